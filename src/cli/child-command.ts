@@ -64,14 +64,15 @@ export class ChildCommand {
   ) {
     const [program = "", ...args] = words;
     const id = randomUUID();
-    const guard = new JobGuard(unrenewedMs);
+    const mark = `${MARK}=${id}`;
+    const guard = new JobGuard(unrenewedMs, mark);
     this.#guard = guard;
     const detached = !hasTerminalStream();
     this.#killAfterMs = killAfterMs;
     this.#unrenewedMs = unrenewedMs;
     this.#child = spawn(program, args, { stdio: "inherit", env: { ...env, [MARK]: id }, detached });
     const { pid = 0 } = this.#child;
-    this.#job = { pid, session: detached ? pid : ownSession(), mark: `${MARK}=${id}` };
+    this.#job = { pid, session: detached ? pid : ownSession(), mark };
     if (pid !== 0) guard.watch(this.#job);
     this.#killAlarm = new Alarm(BOOTTIME, () => {
       process.stderr.write("paxlock: the command took too long to stop: SIGKILL\n");

@@ -11,16 +11,19 @@
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { extname, join } from "node:path";
-import { machineMs, type Job } from "./job-processes.ts";
+import { machineMs, ownSession, type Job } from "./job-processes.ts";
 
 /**
- * The first line is the job, one more tells when it gets SIGKILL; the end of the pipe is the end of
- * `paxlock`. A job with a session of its own gets its signals from the shell, for Node takes seconds to
+ * The first line comes before the job starts, the second one has its pid, one more tells when it gets SIGKILL;
+ * the end of the pipe is the end of `paxlock`.
+ *
+ * A job with a session of its own gets its signals from the shell, for Node takes seconds to
  * start on a busy machine. Only `end-job.ts` can tell a job from others of a shared session, and counts the
  * time that the machine was suspended, since the kill of `paxlock`: `sleep` does not.
  */
 const WAIT = `
-read -r pid session mark || exit
+read -r session mark || exit
+read -r pid its_session && session=$its_session
 told=no kill_at=Infinity
 end() { [ "$pid" = "$session" ] && kill -s "$1" -- "-$pid" 2>/dev/null; }
 while read -r seconds at; do kill_at=$at; { sleep "$seconds" && end KILL; } & done
@@ -33,7 +36,7 @@ export class JobGuard {
   readonly #shell: ChildProcess;
 
   /** Begins before there is a job, so that none runs without a guard. */
-  constructor(stopMs: number) {
+  constructor(stopMs: number, mark: string) {
     const script = join(import.meta.dirname, `end-job${extname(import.meta.url)}`);
     const endJob = [process.execPath, ...process.execArgv, script, String(stopMs)];
     // In a session of its own, so that nothing ends it together with us.
@@ -43,10 +46,11 @@ export class JobGuard {
     });
     this.#shell.on("error", () => undefined);
     this.#shell.stdin?.on("error", () => undefined);
+    this.#shell.stdin?.write(`${ownSession()} ${mark}\n`);
   }
 
-  watch({ pid, session, mark }: Job): void {
-    this.#shell.stdin?.write(`${pid} ${session} ${mark}\n`);
+  watch({ pid, session }: Job): void {
+    this.#shell.stdin?.write(`${pid} ${session}\n`);
   }
 
   /** The lease ends, and the job gets SIGKILL in `ms`, also if we are killed meanwhile. */

@@ -20,6 +20,18 @@ export function machineMs(): number {
   return process.platform === "linux" ? uptime() * 1000 : Number(process.hrtime.bigint()) / 1e6;
 }
 
+/** The job with this mark, by its oldest process; null when there is none, or no /proc. */
+export function findJob(mark: string, sessionOfPaxlock: number): Job | null {
+  const [oldest] = (process.platform === "linux" ? readdirSync("/proc") : [])
+    .filter((name) => isMarked(Number(name), mark))
+    .map((name) => ({ pid: Number(name), fields: statOf(name) }))
+    .filter(({ fields }) => fields.length > 0)
+    .sort((one, other) => Number(one.fields[FIELD.start]) - Number(other.fields[FIELD.start]));
+  if (oldest === undefined) return null;
+  const session = Number(oldest.fields[FIELD.session]);
+  return { pid: session === sessionOfPaxlock ? oldest.pid : session, session, mark };
+}
+
 /**
  * Sends a signal to the job. With a session of its own that goes to the group of its first process, unless `isGroupTold`,
  * and to the leaders of others, for `timeout` passes it on; SIGKILL, which nobody can pass on, to each process.

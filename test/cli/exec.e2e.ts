@@ -115,6 +115,21 @@ function suspendedOnce(file: string): string {
     require("node:module").syncBuiltinESMExports();`;
 }
 
+/** Loaded before `paxlock`, it has that killed in the call that starts its command, once `file` exists. */
+function killedInSpawn(file: string): string {
+  return `
+    const childProcess = require("node:child_process");
+    const { existsSync } = require("node:fs");
+    const { spawn } = childProcess;
+    childProcess.spawn = (program, ...rest) => {
+      const child = spawn(program, ...rest);
+      if (program !== "sh") return child;
+      while (!existsSync(${JSON.stringify(file)}));
+      process.kill(process.pid, "SIGKILL");
+    };
+    require("node:module").syncBuiltinESMExports();`;
+}
+
 const TELL_PIDS = 'echo "on $PPID $$;"';
 
 /** A command that says which signals it gets, but for those that suspend it, and ends by SIGTERM. */
@@ -285,6 +300,23 @@ suite(
             assert.is(readFileSync(file, "utf8"), written, signal);
             cluster.breakLock("a", "");
           }
+        });
+      });
+    });
+
+    test("a command ends though paxlock is killed before it has learned its pid", async () => {
+      await withTemporaryDirectory(async (directory) => {
+        await withFakeCluster(1, async (cluster) => {
+          const [file, preload] = [join(directory, "begun"), join(directory, "killed.cjs")];
+          writeFileSync(preload, killedInSpawn(file));
+          const script = `: > ${file}; sleep 25; echo outlived`;
+          const args = execArgs(cluster.addresses, "a", "--", "sh", "-c", script);
+          const env = { NODE_OPTIONS: `--require ${preload}` };
+          const child = new ManagedProcess(paxlockCommand(args, env));
+
+          assert.is((await child.exited).signal, "SIGKILL");
+          assert.is(child.stdout, "");
+          assert.match(child.stderr, "ended by force");
         });
       });
     });
