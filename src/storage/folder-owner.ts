@@ -136,13 +136,13 @@ function takeNext(directory: string, draft: string, before: string): string | nu
 function removeOlder(directory: string, record: string): void {
   for (const name of readdirSync(directory)) {
     if (name === record || (name !== OWNER_FILE && !RECORD_NAME.test(name))) continue;
-    const { socket } = parseOwner(readOwner(join(directory, name)) ?? "") ?? {};
+    const { socket } = parseOwner(readText(join(directory, name)) ?? "") ?? {};
     if (socket) rmSync(join(directory, socket), { force: true });
     rmSync(join(directory, name));
   }
 }
 
-function readOwner(file: string): string | null {
+function readText(file: string): string | null {
   try {
     return readFileSync(file, "utf8");
   } catch {
@@ -163,7 +163,7 @@ function parseOwner(text: string): OwnerRecord | null {
 }
 
 async function refuseLiveOwner(directory: string, record: string): Promise<void> {
-  const text = readOwner(join(directory, record));
+  const text = readText(join(directory, record));
   const owner = text === null ? null : parseOwner(text);
   if (owner === null || !(await lives(directory, owner))) return;
   throw new StorageOpenError(
@@ -178,6 +178,10 @@ async function lives(directory: string, owner: OwnerRecord): Promise<boolean> {
     const answer = await knock(directory, owner.socket);
     // Without the socket's file nothing can be told from it; any other trouble counts as life.
     if (answer !== "ENOENT") return answer !== "ECONNREFUSED";
+    // Archives leave sockets out, and where one is unpacked any process may have that id. Linux lists a socket
+    // for as long as somebody listens on it, also a deleted one.
+    const sockets = readText(`/proc/${owner.pid}/net/unix`);
+    if (sockets !== null) return sockets.includes(owner.socket);
   }
   if (owner.pid === process.pid) return false;
   try {

@@ -194,6 +194,28 @@ suite(
         });
       }));
 
+    test("a folder from an archive, which has no sockets, opens though another process has its owner's pid", () =>
+      withFolder(async (directory) => {
+        await create(directory);
+        const owner = { pid: process.ppid, socket: "owner-0123456789ab.sock" };
+        writeFileSync(join(directory, "owner-00000009.json"), JSON.stringify(owner));
+
+        await withStorage(directory, (opened) => {
+          assert.is(logOf(opened, 0).length, 1);
+        });
+      }));
+
+    test("a folder that is open is refused though its socket was deleted", () =>
+      withFolder((directory) =>
+        withStorage(directory, async () => {
+          for (const name of readdirSync(directory)) {
+            if (name.endsWith(".sock")) rmSync(join(directory, name));
+          }
+
+          assert.is((await refusal(directory)).code, "locked");
+        }),
+      ));
+
     test("of several openers at the same moment one wins, also of a new folder", () =>
       withFolder(async (directory) => {
         for (let round = 0; round < 3; round++) {
