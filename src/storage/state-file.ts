@@ -233,8 +233,11 @@ export class StateFile {
    */
   isMergeUrgent(bytes: number): boolean {
     const growth = this.#end + bytes + STARTS_BYTES - fstatSync(this.#file).size;
-    const needed = this.#amount(1).bytes + MERGE_BYTES;
-    return growth > 0 && this.#end > needed && this.#free < needed + growth;
+    const oldest = this.#amount(1).bytes;
+    if (growth <= 0 || this.#end <= oldest + MERGE_BYTES) return false;
+    // Once the later runs outweigh the oldest, those no longer tell what a merge leaves: all may be live.
+    const needed = this.#end > 2 * oldest ? this.written.bytes : oldest;
+    return this.#free < needed + MERGE_BYTES + growth;
   }
 
   get #free(): number {

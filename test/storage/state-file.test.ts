@@ -290,6 +290,36 @@ suite(
         }
         assert.ok(refused > 200, `${refused} were refused`);
       }));
+
+    test("a state that has grown since its last merge leaves room for the next, with no idle moment", () =>
+      withFile((path) => {
+        const [rows, bytes] = [12, new Uint8Array(900_000)];
+        const diskBytes = 4 * rows * bytes.length;
+        const { statfsSync } = fs;
+        const free = (): number => diskBytes - fs.statSync(path).size;
+        Object.assign(fs, { statfsSync: () => ({ bavail: free(), bsize: 1 }) });
+        syncBuiltinESMExports();
+        const write = (row: number) => (transaction: Transaction) => {
+          transaction.row(1, { row, bytes, start: 0, end: bytes.length });
+        };
+        let state = StateFile.create(path, SEED, write(rows));
+        try {
+          for (let turn = 0; turn < 5 * rows; turn++) {
+            if (state.isMergeUrgent(bytes.length)) {
+              for (const merge = state.merge(); merge.next().done !== true;);
+              state.close();
+              state = StateFile.open(path);
+            }
+            state.append(write(rows - (turn % rows)));
+
+            assert.ok(free() > rows * bytes.length, `turn ${turn}: ${free()} bytes are free`);
+          }
+        } finally {
+          state.close();
+          Object.assign(fs, { statfsSync });
+          syncBuiltinESMExports();
+        }
+      }));
   },
   { timeoutMs: 60_000 },
 );
