@@ -784,7 +784,9 @@ suite("client/lock: giving up", (test) => {
   });
 
   test("one signal may end any number of waits, without a warning of a leak", async () => {
-    await withClient({}, async ({ cluster, client }) => {
+    // Each wait opens a connection, and thirty take this one process longer than the usual patience.
+    const patient = { requestTimeoutMs: 4_000, attemptTimeoutMs: 4_000, connectTimeoutMs: 4_000 };
+    await withClient(patient, async ({ cluster, client }) => {
       cluster.occupy("a");
       const { signal } = new AbortController();
       const warnings = await warningsOf(async () => {
