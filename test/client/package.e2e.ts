@@ -6,6 +6,7 @@ import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { buildSync } from "esbuild";
 import * as assert from "uvu/assert";
 import { createClient, RefusedError } from "../../src/client/index.ts";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
@@ -76,33 +77,36 @@ console.log(typeof createClient);
 
 const compiler = join(root, "node_modules/typescript/bin/tsc");
 
-/** What users get: the build that the runner has made, else one of the client alone. */
-function build(into: string, scratch: string): void {
-  if (process.env["PAXLOCK_TEST_BUILT"] !== undefined) {
-    symlinkSync(join(root, "dist"), into, "dir");
-    return;
-  }
-  const project = join(scratch, "client.json");
-  const settings = {
-    extends: join(root, "src/tsconfig.json"),
-    compilerOptions: {
-      ...{ rootDir: join(root, "src"), outDir: into, tsBuildInfoFile: join(scratch, "info") },
-      emitDeclarationOnly: false,
-      typeRoots: [join(root, "node_modules/@types")],
-    },
-    files: [join(root, "src/client/index.ts")],
-    include: [],
-  };
-  writeFileSync(project, JSON.stringify(settings));
-  execFileSync(process.execPath, [compiler, "-p", project], { stdio: "inherit" });
-}
+/** Node as it is before 20.19, where `require` loads no ES module. */
+const OLD_NODE = ["--no-experimental-require-module"].filter((flag) =>
+  process.allowedNodeEnvironmentFlags.has(flag),
+);
+
+/** One program of both kinds of module. Classes have private fields: two copies of their types would not fit. */
+const MIXED = {
+  "required.cts": `import client = require("paxlock/client");
+export = client;
+`,
+  "user.mts": `import * as imported from "paxlock/client";
+import required from "./required.cjs";
+
+const create: typeof imported.createClient = required.createClient;
+const same = Object.entries(required).every(([name, value]) => Reflect.get(imported, name) === value);
+console.log(typeof create, same);
+`,
+};
+
+/** The runner has made the build, unless this file is run by hand. */
+let isBuilt = process.env["PAXLOCK_TEST_BUILT"] !== undefined;
 
 /** Makes `paxlock/client` a package of the project in `folder`. */
 function install(folder: string): void {
   const built = join(folder, "node_modules/paxlock");
   mkdirSync(built, { recursive: true });
   copyFileSync(join(root, "package.json"), join(built, "package.json"));
-  build(join(built, "dist"), folder);
+  if (!isBuilt) execFileSync("npm", ["run", "--silent", "build"], { cwd: root, stdio: "inherit" });
+  isBuilt = true;
+  symlinkSync(join(root, "dist"), join(built, "dist"), "dir");
   symlinkSync(join(root, "node_modules"), join(built, "node_modules"), "dir");
   symlinkSync(join(root, "node_modules/@types"), join(folder, "node_modules/@types"), "dir");
 }
@@ -134,8 +138,31 @@ suite(
         writeFileSync(join(folder, "user.ts"), OLD_USER);
         execFileSync(process.execPath, [compiler, "-p", folder], { stdio: "inherit" });
 
-        const output = execFileSync(process.execPath, [join(folder, "user.js")]);
+        const output = execFileSync(process.execPath, [...OLD_NODE, join(folder, "user.js")]);
         assert.is(output.toString(), "function\n");
+      });
+    });
+
+    test("a program that both requires and imports it gets the same classes, also from a bundler", async () => {
+      await withTemporaryDirectory((folder) => {
+        install(folder);
+        for (const [name, text] of Object.entries(MIXED)) writeFileSync(join(folder, name), text);
+        // Node16 has the types of the package checked, too.
+        for (const more of [
+          { module: "Preserve", moduleResolution: "bundler", skipLibCheck: true, noEmit: true },
+          { module: "Node16" },
+        ]) {
+          const compilerOptions = { ...SETTINGS.compilerOptions, ...more };
+          writeFileSync(join(folder, "tsconfig.json"), JSON.stringify({ compilerOptions }));
+          execFileSync(process.execPath, [compiler, "-p", folder], { stdio: "inherit" });
+        }
+        const [user, outfile] = [join(folder, "user.mjs"), join(folder, "bundle.cjs")];
+        buildSync({ entryPoints: [user], outfile, bundle: true, platform: "node" });
+
+        for (const program of [user, outfile]) {
+          const output = execFileSync(process.execPath, [...OLD_NODE, program]);
+          assert.is(output.toString(), "function true\n");
+        }
       });
     });
 
