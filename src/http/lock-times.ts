@@ -1,11 +1,11 @@
 /**
- * Times for which locks are waited for and held, measured by their events. A wait or a hold that began before
+ * Times for which locks are waited for and held, measured by their events. A hold that began before
  * the first event was received is left out, since its beginning is not known.
  */
 import type { Millis } from "../base/ids.ts";
 import type { LockEvent } from "../machine/locks/lock-event.ts";
 
-/** Locks whose waits, or whose holds, are kept in mind. */
+/** Locks whose holds are kept in mind. */
 const KEPT_MAX = 100_000;
 
 /** Characters of a key and its owner, past which they are left out: all that are kept take some 100 MB at most. */
@@ -21,7 +21,6 @@ export interface LockTimes {
 export class LockClock {
   readonly #times: LockTimes;
   readonly #nowMs: () => number;
-  readonly #waiting = new Beginnings();
   readonly #holding = new Beginnings();
 
   constructor(times: LockTimes, nowMs: () => number) {
@@ -30,18 +29,13 @@ export class LockClock {
   }
 
   happened(event: LockEvent): void {
+    if (event.waitedMs !== undefined) this.#times.waited(event.waitedMs / 1000);
     if (event.key.length + event.owner.length > NAMES_MAX) return;
     switch (event.kind) {
+      case "acquired":
+        this.#holding.add(event, this.#nowMs());
+        return;
       case "queued":
-        this.#waiting.add(event, this.#nowMs());
-        return;
-      case "acquired": {
-        const nowMs = this.#nowMs();
-        const sinceMs = this.#waiting.take(event);
-        if (sinceMs !== null) this.#times.waited((nowMs - sinceMs) / 1000);
-        this.#holding.add(event, nowMs);
-        return;
-      }
       case "renewed":
       case "revoked":
         return;
@@ -58,7 +52,7 @@ export class LockClock {
 
 type Who = Pick<LockEvent, "db" | "key" | "owner">;
 
-/** Since when somebody waits or holds; null once that is over. */
+/** Since when somebody holds; null once that is over. */
 interface Beginning {
   db: number;
   owner: string;
@@ -78,7 +72,7 @@ class Beginnings {
   #firstBefore = new Map<string, Beginning>();
   readonly #further = new Map<string, Millis>();
 
-  /** A repeated request continues the wait or the hold that there is. */
+  /** A repeated request continues the hold that there is. */
   add(who: Who, sinceMs: Millis): void {
     const { db, key, owner } = who;
     const first = this.#find(key);

@@ -2,19 +2,19 @@
 import * as assert from "uvu/assert";
 import { LockClock } from "../../src/http/lock-times.ts";
 import type { LockEvent, LockEventKind } from "../../src/machine/locks/lock-event.ts";
+import { LockRig, WAIT } from "../machine/locks/lock-rig.ts";
 import { suite } from "../support/suite.ts";
 
 const rest = { slot: 1, db: 0, token: "", position: 0, session: "", reason: "" } as const;
 
-/** What is told after events at their times, in ms. */
-function told(events: readonly (readonly [atMs: number, kind: LockEventKind, owner: string])[]): {
-  readonly waited: number[];
-  readonly held: number[];
-} {
-  const [waited, held]: [number[], number[]] = [[], []];
+/** The holds that are told after events at their times, in ms. */
+function holds(
+  events: readonly (readonly [atMs: number, kind: LockEventKind, owner: string])[],
+): number[] {
+  const held: number[] = [];
   let nowMs = 0;
   const clock = new LockClock(
-    { waited: (seconds) => waited.push(seconds), held: (seconds) => held.push(seconds) },
+    { waited: () => undefined, held: (seconds) => held.push(seconds) },
     () => nowMs,
   );
   for (const [atMs, kind, owner] of events) {
@@ -22,12 +22,43 @@ function told(events: readonly (readonly [atMs: number, kind: LockEventKind, own
     const event: LockEvent = { ...rest, kind, owner, key: "k" };
     clock.happened(event);
   }
-  return { waited, held };
+  return held;
+}
+
+/** The waits that are told after all that has happened to the locks of a machine. */
+function waits({ events }: LockRig): number[] {
+  const waited: number[] = [];
+  const clock = new LockClock(
+    { waited: (seconds) => waited.push(seconds), held: () => undefined },
+    () => 0,
+  );
+  for (const event of events) clock.happened(event);
+  return waited;
 }
 
 suite("http/lock-times", (test) => {
-  test("a wait ends with the grant, a hold with whatever ends it", () => {
-    const { waited, held } = told([
+  test("a wait lasts from the first request to the grant", () => {
+    const rig = new LockRig();
+    rig.acquire("k", "a", { ttlMs: 60_000 });
+    rig.after(1_000).acquire("k", "b", WAIT);
+    rig.after(1_000).acquire("k", "b", WAIT);
+    rig.after(3_000).release("k", "a");
+    assert.equal(waits(rig), [4]);
+  });
+
+  test("a wait that timed out is no part of a later grant to its owner", () => {
+    const rig = new LockRig();
+    rig.acquire("k", "a", { ttlMs: 60_000 });
+    for (const owner of ["b", "c"]) rig.acquire("k", owner, { waitMs: 100 });
+    rig.after(20_000).acquire("k", "b", WAIT);
+    rig.after(2_000).release("k", "a");
+    rig.release("k", "b");
+    rig.acquire("k", "c");
+    assert.equal(waits(rig), [2]);
+  });
+
+  test("a hold lasts from the grant to whatever ends it", () => {
+    const held = holds([
       [0, "acquired", "a"],
       [1_000, "queued", "b"],
       [2_000, "renewed", "a"],
@@ -35,7 +66,6 @@ suite("http/lock-times", (test) => {
       [5_000, "acquired", "b"],
       [6_500, "released", "b"],
     ]);
-    assert.equal(waited, [4]);
     assert.equal(held, [5, 1.5]);
   });
 
@@ -56,8 +86,8 @@ suite("http/lock-times", (test) => {
     assert.equal(held, [5, 5, 2]);
   });
 
-  test("who asks again has waited and held since the first time, and the unknown is left out", () => {
-    const { waited, held } = told([
+  test("who asks again has held since the first time, and the unknown is left out", () => {
+    const held = holds([
       [0, "released", "z"],
       [0, "queued", "a"],
       [1_000, "queued", "a"],
@@ -66,7 +96,6 @@ suite("http/lock-times", (test) => {
       [4_000, "broken", "a"],
       [5_000, "released", "a"],
     ]);
-    assert.equal(waited, [2]);
     assert.equal(held, [2]);
   });
 });

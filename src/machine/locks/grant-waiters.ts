@@ -158,7 +158,9 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
   if (waiter.bind || waiter.provisional) locks.sessions.meet(waiter);
   locks.waiters.leave(waiter);
   const had = async ? heldToken(keyspace, waiter) : "";
+  const { eventCount } = locks.notifier;
   const grants = keys.map(({ db, key }) => grantLock(keyspace, db, key, waiter));
+  locks.notifier.noteWait(eventCount, Math.max(0, keyspace.nowMs - waiter.arrivedMs));
   const [first] = grants;
   if (first === undefined) return;
   if (async) {

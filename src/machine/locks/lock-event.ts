@@ -45,6 +45,8 @@ export interface LockEvent {
   readonly session: string;
   /** LOCK.REVOKE and LOCK.BREAK; empty for none. */
   readonly reason: string;
+  /** Group time in the queue; only of a grant to a request that waited. */
+  readonly waitedMs?: Millis;
 }
 
 /** One owner waits for another. */

@@ -24,6 +24,14 @@ export class LockNotifier {
     this.#events.length = Math.min(count, this.#events.length);
   }
 
+  /** The grants among the events after the first `count` are those of a request that waited so long. */
+  noteWait(count: number, waitedMs: Millis): void {
+    for (let index = count; index < this.#events.length; index += 1) {
+      const event = this.#events[index];
+      if (event?.kind === "acquired") this.#events[index] = { ...event, waitedMs };
+    }
+  }
+
   takeEvents(): readonly LockEvent[] {
     const taken = this.#events;
     if (taken.length > 0) this.#events = [];
