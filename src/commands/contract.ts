@@ -297,8 +297,8 @@ export interface Session {
   lastCommand: string;
   protocol: 2 | 3;
   db: number;
-  /** An administrator in the database of a tenant, whose rate is not theirs. */
-  readonly isVisitor: boolean;
+  /** The commands that count against a tenant's rate: of a request over HTTP the first one, of an administrator none. */
+  rated: "each" | "next" | "none";
   name: string;
   libraryName: string;
   libraryVersion: string;

@@ -388,7 +388,9 @@ function tenantRefusal(
   if (!isForTenants(spec)) return errors.notForTenants(spec.name);
   // Commands of a transaction were counted when they were sent.
   const { session, server, byExec } = from;
-  return beforeAuth || byExec || session.isVisitor ? null : server.tenants.request(session.db);
+  if (beforeAuth || byExec || session.rated === "none") return null;
+  if (session.rated === "next") session.rated = "none";
+  return server.tenants.request(session.db);
 }
 
 /** Why the user of a session may not do this, or null. */

@@ -228,7 +228,7 @@ export class Server {
 
   /**
    * Serves a client inside this process, which has shown already who it is; `address` is whom it speaks
-   * for, and `trace` is told how far its commands come. The node has to serve.
+   * for, and `trace` is told how far its commands come. They count as one request of a tenant. The node has to serve.
    */
   attach(
     socket: Socket,
@@ -245,6 +245,7 @@ export class Server {
     const db = visits ?? user.tenant?.db ?? 0;
     const isVisitor = visits !== undefined;
     const { session } = this.#connect(socket, { ...about, db, isVisitor }, trace);
+    session.rated = isVisitor ? "none" : "next";
     session.user = name;
     session.access = user.bounds;
   }

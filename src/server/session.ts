@@ -13,7 +13,9 @@ export class ClientSession implements Session {
   lastCommand = "";
   protocol: 2 | 3 = 2;
   db: number;
+  /** An administrator in the database of a tenant. */
   readonly isVisitor: boolean;
+  rated: Session["rated"] = "each";
   name = "";
   libraryName = "";
   libraryVersion = "";

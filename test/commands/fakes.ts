@@ -21,7 +21,7 @@ export function fakeSession(changes: Partial<FakeSession> = {}): FakeSession {
     lastCommand: "",
     protocol: 2,
     db: 0,
-    isVisitor: false,
+    rated: "each",
     name: "",
     libraryName: "",
     libraryVersion: "",

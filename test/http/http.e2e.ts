@@ -149,6 +149,31 @@ suite(
       });
     });
 
+    test("a request counts once against the rate of its tenant, however many commands it takes", async () => {
+      const port = await freePort();
+      await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
+        const client = await paxlock.client();
+        const take = async (query: string, headers = {}): Promise<Response> =>
+          fetch(`http://127.0.0.1:${port}/v1/locks/job${query}`, {
+            method: "POST",
+            headers: { ...headers, "content-type": "application/json", prefer: "respond-async" },
+            body: JSON.stringify({ owner: `of ${query}`, ttlMs: 600_000 }),
+          });
+        // Each tenant has one request to begin with.
+        for (const name of ["a", "b", "c"]) {
+          await client.call("TENANT", "SET", name, "RATE", 1);
+          await client.call("ACL", "SETUSER", name, "on", ">x", "~*", "+@all", `tenant=${name}`);
+          await take(`?tenant=${name}`);
+        }
+        assert.is((await take("", { authorization: "Bearer a:x" })).status, 202);
+        assert.is((await get(port, "/v1/locks/job", "Bearer b:x")).status, 200);
+        assert.is((await get(port, "/v1/locks?sort=waiters", "Bearer c:x")).status, 200);
+
+        const more = Array.from({ length: 100 }, async () => get(port, "/v1/locks", "Bearer c:x"));
+        assert.ok((await Promise.all(more)).some(({ status }) => status === 429));
+      });
+    });
+
     test("a ticket is that of the tenant that asked for it, whatever the protocol", async () => {
       const port = await freePort();
       await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
