@@ -59,6 +59,13 @@ const TOO_MANY_WAIT: Problem = {
   detail: `${HTTP_WAITS_MAX} requests to this port wait for locks, which is as many as may; with the header \`Prefer: respond-async\` a wait needs no connection`,
 };
 
+const TOO_MANY_OF_TENANT: Problem = {
+  status: 429,
+  code: "QUOTA",
+  detail:
+    "the tenant has its share of the requests that may wait at this port; come back when one has ended, or with the header `Prefer: respond-async`, by which a wait needs no connection",
+};
+
 /** `serving` is null until the node serves. */
 export function answering(serving: () => ServingNode | null, connections: HttpConnections): Answer {
   return async (request, reply, body, waits = false) => {
@@ -66,7 +73,11 @@ export function answering(serving: () => ServingNode | null, connections: HttpCo
     if (node === null) return sendProblem(reply, STARTING);
     const visits = visitedDatabase(request, node.server);
     if (typeof visits === "object") return sendProblem(reply, visits);
-    const waitEnds = waits ? connections.wait(request.socket) : () => undefined;
+    const tenant = findUser(userOf(request), node.server)?.tenant?.name ?? null;
+    if (waits && tenant !== null && !connections.hasRoomFor(tenant)) {
+      return sendProblem(reply, TOO_MANY_OF_TENANT);
+    }
+    const waitEnds = waits ? connections.wait(request.socket, tenant) : () => undefined;
     if (waitEnds === null) return sendProblem(reply, TOO_MANY_WAIT);
     const { remoteAddress = "", remotePort = 0 } = request.socket;
     const trace = traceOf(request);

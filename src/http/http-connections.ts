@@ -12,8 +12,8 @@ export class HttpConnections {
   /** Connections that may be closed, the one that has been still for the longest first. */
   readonly #still = new Map<string, Socket>();
   readonly #waiting = new Map<string, Socket>();
-  /** The connection of each request that waits: one may send several. */
-  readonly #waits: string[] = [];
+  /** The requests that wait, each with the name of its connection: one may send several. */
+  readonly #waits: { readonly name: string; readonly tenant: string | null }[] = [];
 
   /** Counts the connections of a listener from now on. */
   watch(listener: Server): void {
@@ -40,15 +40,22 @@ export class HttpConnections {
     move(nameOf(ends), this.#still, this.#still);
   }
 
+  /** True while a tenant has fewer waits than are free: alone it gets half of all, the next one half of the rest. */
+  hasRoomFor(tenant: string): boolean {
+    const own = this.#waits.filter((wait) => wait.tenant === tenant).length;
+    return own === 0 || own < HTTP_WAITS_MAX - this.#waits.length;
+  }
+
   /** Spares the connection of a request that waits, until the result is called; null where too many wait. */
-  wait(ends: Ends): (() => void) | null {
+  wait(ends: Ends, tenant: string | null): (() => void) | null {
     if (this.#waits.length >= HTTP_WAITS_MAX) return null;
     const name = nameOf(ends);
-    this.#waits.push(name);
+    const wait = { name, tenant };
+    this.#waits.push(wait);
     move(name, this.#still, this.#waiting);
     return () => {
-      this.#waits.splice(this.#waits.indexOf(name), 1);
-      if (!this.#waits.includes(name)) move(name, this.#waiting, this.#still);
+      this.#waits.splice(this.#waits.indexOf(wait), 1);
+      if (!this.#waits.some((other) => other.name === name)) move(name, this.#waiting, this.#still);
     };
   }
 }

@@ -49,7 +49,9 @@ suite(
         const waits = Array.from({ length: HTTP_WAITS_MAX }, async (_, index) => post(`o${index}`));
         const ended = Promise.allSettled(waits);
         while (
-          !JSON.stringify(await redis.call("LOCK.INFO", "job")).includes(`,${HTTP_WAITS_MAX},`)
+          !JSON.stringify(await redis.call("LOCK.INFO", "job")).includes(
+            `"waiters",${HTTP_WAITS_MAX},`,
+          )
         ) {
           await sleep(50);
         }
@@ -72,6 +74,40 @@ suite(
         for (const socket of sockets) socket.destroy();
         await paxlock.stop();
         await ended;
+      });
+    });
+
+    test("a tenant leaves half of the waits to others, and gets its own back when they end", async () => {
+      const port = await freePort();
+      await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
+        const redis = await paxlock.client();
+        for (const name of ["a", "b"]) {
+          await redis.call("TENANT", "SET", name);
+          await redis.call("ACL", "SETUSER", name, "on", ">x", "~*", "+@all", `tenant=${name}`);
+        }
+        await redis.call("AUTH", "a", "x");
+        await redis.call("SET", "job", "redis");
+        const post = async (user: string, key: string, owner = "me"): Promise<number> => {
+          const answer = await fetch(`http://127.0.0.1:${port}/v1/locks/${key}`, {
+            method: "POST",
+            headers: { authorization: `Bearer ${user}:x`, "content-type": "application/json" },
+            body: JSON.stringify({ owner, mode: "shared", ttlMs: 600_000, waitMs: 600_000 }),
+          });
+          return answer.status;
+        };
+        const length = HTTP_WAITS_MAX / 2;
+        const waits = Array.from({ length }, async (_, index) => post("a", "job", `o${index}`));
+        void Promise.allSettled(waits);
+        while (
+          !JSON.stringify(await redis.call("LOCK.INFO", "job")).includes(`"waiters",${length},`)
+        ) {
+          await sleep(50);
+        }
+        assert.equal([await post("a", "free"), await post("b", "free")], [429, 200]);
+
+        await redis.call("DEL", "job");
+        assert.equal(new Set(await Promise.all(waits)), new Set([200]));
+        assert.is(await post("a", "free"), 200);
       });
     });
   },
