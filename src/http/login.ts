@@ -24,22 +24,25 @@ export function logIn(request: FastifyRequest, directory: Directory): User | nul
     const user = defaultUser(directory);
     return user.isOn && !user.needsPassword(directory) ? user : null;
   }
-  const [name, password] = credentials(authorization, directory);
-  const user = findUser(name, directory);
-  if (user?.accepts(password, directory) !== true) return null;
-  USERS.set(request, name);
-  return user;
+  for (const [name, password] of credentials(authorization, directory)) {
+    const user = findUser(name, directory);
+    if (user?.accepts(password, directory) !== true) continue;
+    USERS.set(request, name);
+    return user;
+  }
+  return null;
 }
 
 /**
  * One character per byte, as passwords are kept. A bearer token is the password of the default user, unless it begins with
- * the name of another one.
+ * the name of a user. One that begins with `default:` may be either.
  */
-function credentials(authorization: string, directory: Directory): readonly [string, string] {
+function credentials(authorization: string, directory: Directory): (readonly [string, string])[] {
   const [, scheme = "", value = ""] = /^(basic|bearer) +(.+)$/i.exec(authorization) ?? [];
   const isBearer = scheme.toLowerCase() === "bearer";
   const text = isBearer ? value : Buffer.from(value, "base64").toString("latin1");
   const [, name = "", password = ""] = /^([^:]*):([^]*)$/.exec(text) ?? [];
-  if (isBearer && directory.user(name) === null) return [DEFAULT_USER, text];
-  return [name === "" ? DEFAULT_USER : name, password];
+  if (isBearer && name === DEFAULT_USER) return [password, text].map((one) => [name, one]);
+  if (isBearer && directory.user(name) === null) return [[DEFAULT_USER, text]];
+  return [[name === "" ? DEFAULT_USER : name, password]];
 }

@@ -114,6 +114,11 @@ suite(
         assert.is((await get(port, "/metrics", basic("default:päss:wörd"))).status, 200);
         assert.is((await get(port, "/nowhere", basic("default:päss:wörd"))).status, 404);
         assert.is((await get(port, "/metrics", "Bearer secret")).status, 401);
+        for (const token of ["päss:wörd", "default:päss:wörd"]) {
+          const bearer = `Bearer ${Buffer.from(token).toString("latin1")}`;
+          assert.is((await get(port, "/metrics", bearer)).status, 200, token);
+        }
+        assert.is((await get(port, "/metrics", "Bearer default:wrong")).status, 401);
       });
     });
 
