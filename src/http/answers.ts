@@ -245,5 +245,5 @@ export const figures = {
   200: said("The figures", text, "text/plain"),
   401: refusals[401],
   403: refusals[403],
-  503: said("The node is starting", text, "text/plain"),
+  503: refusals[503],
 };

@@ -2,7 +2,6 @@
  * The HTTP port: health for orchestrators and load balancers, figures for monitoring, locks for those who
  * have no Redis client. Access to it is checked here.
  */
-import { createHash } from "node:crypto";
 import { isIP } from "node:net";
 import { Server as TlsServer } from "node:tls";
 import swagger from "@fastify/swagger";
@@ -16,7 +15,7 @@ import { VERSION } from "../config/version.ts";
 import { listenerOptions, secureListener, type ClientTls } from "../transport/tls.ts";
 import { readiness, type Phase } from "./health.ts";
 import * as answers from "./answers.ts";
-import type { ServingNode } from "./command-client.ts";
+import { STARTING, type ServingNode } from "./command-client.ts";
 import { dashboard } from "./dashboard-files.ts";
 import { HttpConnections } from "./http-connections.ts";
 import { lockRoutes } from "./lock-routes.ts";
@@ -206,9 +205,7 @@ export class HttpServer {
       "/metrics",
       { schema: { summary: "Figures for Prometheus", response: answers.figures } },
       async (_, reply) => {
-        if (this.#metrics === null) {
-          return reply.code(503).type("text/plain").send("the node is starting\n");
-        }
+        if (this.#metrics === null) return sendProblem(reply, STARTING);
         return reply.type(this.#metrics.contentType).send(await this.#metrics.text());
       },
     );
@@ -217,11 +214,9 @@ export class HttpServer {
 
   /** The same users as for Redis clients, and the same rule without a password: these routes can send any command. */
   #refusal(request: FastifyRequest): Problem | null {
-    const directory = this.#serving?.server ?? {
-      user: () => null,
-      password: () => this.#settings.values.password,
-      sha256,
-    };
+    // Users are part of the state: before that is read, nobody can be let in or be told that a password is wrong.
+    if (this.#serving === null) return STARTING;
+    const directory = this.#serving.server;
     const user = logIn(request, directory);
     if (user === null) return NEEDS_PASSWORD;
     const { url = "" } = request.routeOptions;
@@ -237,8 +232,4 @@ export class HttpServer {
     const denial = user.access.denial(infoSpec, ["info"]);
     return denial === null ? null : problemOf(notPermitted(denial));
   }
-}
-
-function sha256(text: string): string {
-  return createHash("sha256").update(text, "latin1").digest("hex");
 }
