@@ -128,6 +128,10 @@ export class HttpServer {
       forceCloseConnections: true,
       // Each byte of a key may take three characters.
       routerOptions: { maxParamLength: 3 * KEY_BYTES_MAX },
+      // A path that cannot be decoded reaches no route, nor the handler of errors.
+      frameworkErrors: ({ statusCode = 400, message }, _, reply) => {
+        void sendProblem(reply, { status: statusCode, code: "ERR", detail: message });
+      },
       ajv: { customOptions: { coerceTypes: true, removeAdditional: false } },
     });
     const { server } = routes;

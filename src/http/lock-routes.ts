@@ -189,7 +189,7 @@ export function lockRoutes(
       const { ticket } = request.params;
       const { waitMs = 0 } = request.query;
       const ask = async (call: Call): Promise<Json | Problem> => {
-        const state = await call("LOCK.TICKET", ticket, "WAIT", String(waitMs));
+        const state = await call("LOCK.TICKET", toBytes(ticket), "WAIT", String(waitMs));
         return state === null ? noTicket(ticket) : toJson(state);
       };
       return answer(request, reply, ask, waitMs > 0);
@@ -202,7 +202,7 @@ export function lockRoutes(
     async (request, reply) =>
       answer(request, reply, async (call) => {
         const { ticket } = request.params;
-        const state = await call("LOCK.CANCEL", ticket);
+        const state = await call("LOCK.CANCEL", toBytes(ticket));
         return state === null ? noTicket(ticket) : toJson(state);
       }),
   );

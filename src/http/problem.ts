@@ -2,6 +2,7 @@
 import type { FastifyReply } from "fastify";
 import type { ErrorReply } from "../base/reply.ts";
 import { ERROR_CODES } from "../commands/error-codes.ts";
+import { textOf } from "./json.ts";
 
 /** Codes with a status of their own; the status of others depends on whether a retry helps. */
 const STATUS: Readonly<Record<string, number>> = {
@@ -30,7 +31,7 @@ export function problemOf({ text }: ErrorReply): Problem {
   return {
     status: STATUS[code] ?? BY_RETRY[known?.retry ?? "never"],
     code,
-    detail: text.slice(code.length + 1),
+    detail: textOf(text.slice(code.length + 1)),
   };
 }
 

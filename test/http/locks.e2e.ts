@@ -297,6 +297,9 @@ suite(
         assert.match(await wrong({ owner: "a", ttlMs: 0 }), "ttlMs");
         assert.match(await wrong({ owner: "a", ttlMs: 1, nonsense: 1 }), "additional properties");
         assert.match(await wrong({ owner: "x".repeat(2_000), ttlMs: 1 }), "owner");
+        const { status, body: undecoded } = await ask("/v1/locks/100%");
+        assert.equal([status, undecoded["title"]], [400, "ERR"]);
+        assert.match(String((await ask("/v1/tickets/鍵")).body["detail"]), "鍵");
 
         const form = { "content-type": "text/plain" };
         const simple = await fetch(`http://127.0.0.1:${port}/v1/locks/k/break`, {
