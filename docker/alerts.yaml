@@ -52,13 +52,14 @@ groups:
           action: "Look for whoever else uses the disk."
 
       - alert: PaxlockNodeBehind
+        # Nodes are scraped at different moments, between which a busy cluster applies many entries.
         expr: >
-          max by (group) (paxlock_group_applied_entries_total)
+          max by (group) (paxlock_group_applied_entries_total offset 1m)
           - on (group) group_right paxlock_group_applied_entries_total > 10000
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} is {{ $value }} entries behind in group {{ $labels.group }}"
+          summary: "{{ $labels.instance }} is a minute and {{ $value }} entries behind in group {{ $labels.group }}"
           action: "It is no help when another node fails. Look at its processor and its network before you restart any other."
 
       - alert: PaxlockTenantNearLimit

@@ -32,6 +32,7 @@ const packages = {
   mount: "mount",
   nsenter: "util-linux",
   prometheus: "prometheus",
+  promtool: "prometheus",
   setpriv: "util-linux",
   umount: "mount",
   unshare: "util-linux",

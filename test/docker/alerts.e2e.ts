@@ -1,0 +1,40 @@
+/** Alert rules against made-up figures, for states that take real nodes minutes to reach. */
+import { execFileSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { findProgram } from "../support/programs.ts";
+import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+
+const rules = fileURLToPath(new URL("../../docker/alerts.yaml", import.meta.url));
+
+suite(
+  "docker/alerts",
+  (test) => {
+    test("a node that stands still is behind, and one that is scraped earlier than others is not", async () => {
+      // 3,000 entries a second, and four seconds between the scrapes.
+      const applied = { late: "12000+15000x120", early: "0+15000x120", still: "0+0x120" };
+      const story = {
+        interval: "5s",
+        input_series: Object.entries(applied).map(([instance, values]) => ({
+          series: `paxlock_group_applied_entries_total{group="0",instance="${instance}"}`,
+          values,
+        })),
+        promql_expr_test: [
+          {
+            expr: 'count by (instance) (ALERTS{alertstate="firing"})',
+            eval_time: "10m",
+            exp_samples: [{ labels: '{instance="still"}', value: 1 }],
+          },
+        ],
+      };
+      await withTemporaryDirectory((folder) => {
+        const file = join(folder, "test.yaml");
+        writeFileSync(file, JSON.stringify({ rule_files: [rules], tests: [story] }));
+        execFileSync(findProgram("promtool") ?? "", ["test", "rules", file]);
+      });
+    });
+  },
+  { needs: "promtool" },
+);
