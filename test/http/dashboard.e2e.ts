@@ -172,6 +172,29 @@ suite(
       });
     });
 
+    test("a break that is refused and a node that falls silent do not pass for all being well", async () => {
+      const port = await freePort();
+      await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
+        const redis = await paxlock.client();
+        await redis.call("SET", "job", "worker-1");
+        await redis.call("ACL", "SETUSER", "default", ">x", "-lock.break");
+        await withPage(`http://default:x@127.0.0.1:${port}/`, async (page) => {
+          await page.clock.install();
+          await page.reload();
+          await page.getByRole("button", { name: "break" }).click();
+          await page.getByRole("button", { name: "Break it" }).click();
+          await page.getByRole("dialog").getByText("lock.break").waitFor();
+          await page.getByRole("button", { name: "Close" }).click();
+          await page.getByText("all is well").waitFor();
+
+          await page.route("**/v1/**", () => undefined);
+          await page.getByLabel("Name or pattern").fill("job");
+          await page.clock.fastForward(10_000);
+          await page.getByText("out of date").waitFor();
+        });
+      });
+    });
+
     test("a lock is broken on a phone, in the dark, by keyboard alone", async () => {
       const port = await freePort();
       await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {

@@ -59,6 +59,8 @@ interface TenantUsage {
 }
 
 const REFRESH_MS = 2_000;
+/** A node that is frozen or cut off closes no connection: the page says after so long that it is out of date. */
+const PATIENCE_MS = 10_000;
 const LOCKS_SHOWN = 200;
 /** Looking for locks takes at most one part in so many of the time. */
 const PAUSE_FACTOR = 4;
@@ -95,7 +97,8 @@ class Refused extends Error {
 }
 
 async function ask<T>(path: string, body?: unknown): Promise<T> {
-  const answer = await fetch(path, {
+  // The address of the page may hold a password, and fetch refuses those.
+  const answer = await fetch(new URL(path, location.origin + location.pathname), {
     ...(body === undefined ? { signal: refreshing.signal } : {}),
     ...(body === undefined
       ? {}
@@ -428,7 +431,10 @@ async function intervene(verb: "revoke" | "break", key: string): Promise<void> {
   try {
     await ask(locksPath(`/${encodeURIComponent(key)}/${verb}`), reason === "" ? {} : { reason });
   } catch (thrown) {
-    complain(thrown);
+    // The line of health would be written over by the next refresh.
+    find("#failure").textContent =
+      thrown instanceof Refused ? thrown.message : "This node does not answer.";
+    find<HTMLDialogElement>("#failed").showModal();
   }
   await refresh();
 }
@@ -448,6 +454,7 @@ async function refresh(): Promise<void> {
   refreshing = new AbortController();
   const { signal } = refreshing;
   clearTimeout(timer);
+  timer = setTimeout(complain, PATIENCE_MS, "waiting for this node: the page is out of date");
   const beganMs = performance.now();
   let pauseMs = REFRESH_MS;
   const locks = showLocks().finally(() => {
@@ -455,6 +462,7 @@ async function refresh(): Promise<void> {
   });
   const done = await Promise.allSettled([showCluster(), showTenants(), showActivity(), locks]);
   if (signal.aborted) return;
+  clearTimeout(timer);
   const failed = done.find((each) => each.status === "rejected");
   if (failed !== undefined) complain(failed.reason);
   refreshAfter(pauseMs);
