@@ -219,6 +219,10 @@ export const cluster = ofCommand({
   ),
 });
 
+export const hottest = ofCommand({
+  200: said("The hottest first", object({ locks: list(object({ key: text, grants: number })) })),
+});
+
 export const activity = ofCommand({
   200: said(
     "Totals",

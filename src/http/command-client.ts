@@ -13,6 +13,7 @@ import { isErrorReply, type ClientReply } from "../resp/reply-parser.ts";
 import type { HttpConnections } from "./http-connections.ts";
 import type { Json } from "./json.ts";
 import { userOf } from "./login.ts";
+import type { MetricsSource } from "./metrics.ts";
 import { problemOf, sendProblem, type Problem } from "./problem.ts";
 import { traceOf, type HttpTrace, type HttpTraces } from "./request-traces.ts";
 
@@ -33,8 +34,7 @@ export interface ClientUser {
 /** Makes a client; a trace is told how far its commands come. */
 export type ConnectClient = (user: ClientUser, trace?: HttpTrace) => CommandClient;
 
-export interface ServingNode {
-  readonly server: ServerPort;
+export interface ServingNode extends MetricsSource {
   readonly connect: ConnectClient;
   /** Null where requests are not traced. */
   readonly traces: HttpTraces | null;
@@ -47,7 +47,7 @@ export type Call = (...args: readonly string[]) => Promise<ClientReply>;
 export type Answer = (
   request: FastifyRequest,
   reply: FastifyReply,
-  body: (call: Call) => Promise<Json | Problem>,
+  body: (call: Call, node: ServingNode, db: number) => Promise<Json | Problem>,
   waits?: boolean,
 ) => Promise<FastifyReply>;
 
@@ -73,7 +73,8 @@ export function answering(serving: () => ServingNode | null, connections: HttpCo
     if (node === null) return sendProblem(reply, STARTING);
     const visits = visitedDatabase(request, node.server);
     if (typeof visits === "object") return sendProblem(reply, visits);
-    const tenant = findUser(userOf(request), node.server)?.tenant?.name ?? null;
+    const own = findUser(userOf(request), node.server)?.tenant;
+    const tenant = own?.name ?? null;
     if (waits && tenant !== null && !connections.hasRoomFor(tenant)) {
       return sendProblem(reply, TOO_MANY_OF_TENANT);
     }
@@ -90,11 +91,12 @@ export function answering(serving: () => ServingNode | null, connections: HttpCo
     // Not the reply: one behind another on its connection hears of no end before its turn.
     request.socket.once("close", gone);
     try {
-      const found = await body(async (...args) => {
+      const call: Call = async (...args) => {
         const said = await client.call(...args);
         if (isErrorReply(said)) throw new Refused(problemOf(said));
         return said;
-      });
+      };
+      const found = await body(call, node, visits ?? own?.db ?? 0);
       if (isProblem(found)) return await sendProblem(reply, found);
       return await reply.type("application/json").send(JSON.stringify(found));
     } catch (thrown) {

@@ -19,7 +19,7 @@ import { STARTING, type ServingNode } from "./command-client.ts";
 import { dashboard } from "./dashboard-files.ts";
 import { HttpConnections } from "./http-connections.ts";
 import { lockRoutes } from "./lock-routes.ts";
-import { Metrics, type MetricsSource } from "./metrics.ts";
+import { Metrics } from "./metrics.ts";
 import { nodeRoutes } from "./node-routes.ts";
 import { logIn } from "./login.ts";
 import { problemOf, sendProblem, type Problem } from "./problem.ts";
@@ -103,7 +103,7 @@ export class HttpServer {
   }
 
   /** The node serves from now on. */
-  serve(source: MetricsSource & ServingNode): void {
+  serve(source: ServingNode): void {
     this.#serving = source;
     this.#metrics = new Metrics(source);
     this.#phase = "serving";

@@ -5,6 +5,7 @@ import type { Reply } from "../base/reply.ts";
 import { toBytes } from "../config/values.ts";
 import type { ClientReply } from "../resp/reply-parser.ts";
 import { answering, type Call, type ServingNode } from "./command-client.ts";
+import { hottestLocks } from "./hottest-locks.ts";
 import type { HttpConnections } from "./http-connections.ts";
 import { textOf, toJson, type Json } from "./json.ts";
 import type { Problem } from "./problem.ts";
@@ -79,6 +80,14 @@ export function lockRoutes(
         return { cursor: toJson(next), locks: toJson(locks) };
       });
     },
+  );
+
+  routes.get("/v1/hottest", { schema: schemas.hottest }, async (request, reply) =>
+    answer(request, reply, async (call, node, db) => {
+      // Refused for a user who may not see every lock.
+      await call("LOCK.LIST", "QUEUED", "COUNT", "1");
+      return hottestLocks(node, db);
+    }),
   );
 
   routes.get<Key>("/v1/locks/:key", { schema: schemas.look }, async (request, reply) => {

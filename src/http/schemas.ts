@@ -52,6 +52,12 @@ export const tenantUsage = {
   response: answers.tenantUsage,
 } as const;
 
+export const hottest = {
+  summary: "The locks that are granted most often in the next second",
+  querystring: inTenant,
+  response: answers.hottest,
+} as const;
+
 export const list = {
   summary: "Locks that are held or waited for, some at a time: go on with the cursor until it is 0",
   querystring: {

@@ -195,6 +195,27 @@ suite(
       });
     });
 
+    test("a lock that is taken again and again is the hottest, though it is never seen held", async () => {
+      const port = await freePort();
+      await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
+        const redis = await paxlock.client();
+        const script = `for _, key in ipairs(KEYS) do
+          redis.call("SET", key, "me", "NX") redis.call("DEL", key)
+        end`;
+        await withPage(`http://127.0.0.1:${port}/`, async (page) => {
+          let shown = "";
+          while (!shown.includes("/s")) {
+            await redis.call("SELECT", 1);
+            await redis.call("EVAL", script, 1, "elsewhere");
+            await redis.call("SELECT", 0);
+            await redis.call("EVAL", script, 3, "warm", "<b>hot", "<b>hot");
+            shown = await page.locator("#hottest").innerText();
+          }
+          assert.match(shown, /^Hottest: <b>hot \(\d+\/s\), warm \(\d+\/s\)$/);
+        });
+      });
+    });
+
     test("a lock is broken on a phone, in the dark, by keyboard alone", async () => {
       const port = await freePort();
       await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {

@@ -145,7 +145,14 @@ suite(
         assert.match((await get(port, "/v1/locks", orders)).text, '"owner":"me"');
         assert.is((await get(port, "/v1/locks?tenant=orders", orders)).status, 200);
 
-        const closed = ["/metrics", "/v1/cluster", "/v1/activity", "/v1/tenants", "/"];
+        const closed = [
+          "/metrics",
+          "/v1/hottest",
+          "/v1/cluster",
+          "/v1/activity",
+          "/v1/tenants",
+          "/",
+        ];
         for (const path of [...closed, "/v1/locks?tenant=bills", "/v1/locks/lock?tenant=bills"]) {
           const answer = await get(port, path, orders);
           assert.is(answer.status, 403, path);

@@ -129,6 +129,8 @@ suite(
         await ask(415, `post ${lock}`, "job", { body: me, headers: type });
         await redis.call("ACL", "SETUSER", "ann", "on", ">x", "~ann:*", "+lock.info");
         await ask(403, `get ${lock}`, "job", { headers: { authorization: "Bearer ann:x" } });
+        await ask(403, "get /v1/hottest", "", { headers: { authorization: "Bearer ann:x" } });
+        await ask(200, "get /v1/hottest");
         for (const route of ["/v1/cluster", "/v1/activity", "/livez", "/readyz", "/metrics"]) {
           await ask(200, `get ${route}`);
         }

@@ -268,6 +268,7 @@ function chooseTenant(): void {
   before = null;
   curves.clear();
   find("#tiles").replaceChildren();
+  find("#hottest").replaceChildren();
   showRows([], [], "");
   void refresh();
 }
@@ -294,6 +295,16 @@ async function showCluster(): Promise<void> {
 }
 
 // --- locks ----------------------------------------------------------------------------------------
+
+/** Locks that are held for a moment each time are seldom in the list. */
+async function showHottest(): Promise<void> {
+  const query = tenant.value === "" ? "" : `?tenant=${encodeURIComponent(tenant.value)}`;
+  const { locks } = await ask<{ locks: { key: string; grants: number }[] }>(`v1/hottest${query}`);
+  const names = locks.map(({ key, grants }) => `${brief(key)} (${grants}/s)`).join(", ");
+  const line = find<HTMLElement>("#hottest");
+  line.textContent = `Hottest: ${names || "none was taken in the last second"}`;
+  line.title = names;
+}
 
 /** A lock of exactly this name, or null. */
 async function lockNamed(key: string): Promise<QueuedLock | null> {
@@ -460,6 +471,8 @@ async function refresh(): Promise<void> {
   const locks = showLocks().finally(() => {
     pauseMs = Math.max(REFRESH_MS, PAUSE_FACTOR * (performance.now() - beganMs));
   });
+  // It takes a second, and fails only where the list does.
+  showHottest().catch(() => undefined);
   const done = await Promise.allSettled([showCluster(), showTenants(), showActivity(), locks]);
   if (signal.aborted) return;
   clearTimeout(timer);

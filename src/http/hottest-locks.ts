@@ -1,0 +1,23 @@
+/** The locks that are taken most often. Grants are counted only while somebody asks, so others pay nothing for it. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { textOf, type Json } from "./json.ts";
+import type { MetricsSource } from "./metrics.ts";
+
+const COUNTED_MS = 1_000;
+const SHOWN = 5;
+
+/** Listens to the events of a database for a second; every node has those of the whole cluster. */
+export async function hottestLocks(
+  source: Pick<MetricsSource, "onLockEvent">,
+  db: number,
+): Promise<Json> {
+  const counts = new Map<string, number>();
+  const stop = source.onLockEvent((event) => {
+    if (event.kind !== "acquired" || event.db !== db) return;
+    counts.set(event.key, (counts.get(event.key) ?? 0) + 1);
+  });
+  await sleep(COUNTED_MS);
+  stop();
+  const hottest = [...counts].sort(([, one], [, other]) => other - one).slice(0, SHOWN);
+  return { locks: hottest.map(([key, grants]) => ({ key: textOf(key), grants })) };
+}
