@@ -97,6 +97,7 @@ suite(
             "held:0",
           ]);
           await page.getByLabel("Name or pattern").fill("held:499");
+          await page.locator("#locks[aria-busy=false]").waitFor();
           await names.nth(10).waitFor();
           assert.is(await names.first().textContent(), "held:499");
           await page.getByLabel("Name or pattern").fill("held:4002");
