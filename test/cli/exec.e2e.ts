@@ -384,7 +384,8 @@ suite(
           const times = ["--ttl", "9s", "--kill-after", "20s"];
           const command = ["sh", "-c", `echo $$; exec "$@"`, "sh", ...stubborn(file)];
           const child = startExec(cluster, ...times, "a", "--", ...command);
-          await until(child, () => existsSync(file));
+          // Without the pid, the group would be 0: that of the test itself.
+          await until(child, () => existsSync(file) && child.stdout.endsWith("\n"));
           const group = -Number(child.stdout);
           process.kill(group, "SIGSTOP");
           child.signal("SIGSTOP");
