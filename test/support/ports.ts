@@ -8,13 +8,22 @@ const given = new Set<number>();
 const FIRST = 10_000;
 const COUNT = 22_000;
 
+/** Processes that the runner has at work together each draw from a stripe of their own: 20 ports of each 100. */
+const STRIPE = Number(process.env["PAXLOCK_TEST_LANE"] ?? 0) % 5;
+
+/** The first of `count` ports in a row, below `end`. */
+function draw(count: number, end: number): number {
+  const below = (bound: number): number => Math.floor(Math.random() * bound);
+  return FIRST + 100 * below((end - FIRST) / 100) + 20 * STRIPE + below(Math.max(1, 21 - count));
+}
+
 /**
  * A loopback port that was free a moment ago, another one each time. Another process may take it
  * first, so a caller that starts a server on it should try again when the server finds it taken.
  */
 export async function freePort(): Promise<number> {
   for (;;) {
-    const port = FIRST + Math.floor(Math.random() * COUNT);
+    const port = draw(1, FIRST + COUNT);
     if (given.has(port) || !(await isFree(port))) continue;
     given.add(port);
     return port;
@@ -27,7 +36,7 @@ export async function freePort(): Promise<number> {
  */
 export async function freePortRange(count: number, distance: number): Promise<number> {
   for (;;) {
-    const first = FIRST + Math.floor(Math.random() * (COUNT - count - distance));
+    const first = draw(count, FIRST + COUNT - distance);
     const ports = Array.from({ length: count }, (_, step) => [
       first + step,
       first + step + distance,

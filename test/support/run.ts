@@ -78,6 +78,8 @@ const workers = Math.min(4, availableParallelism());
 
 const progress = new Progress();
 const groups = new Set<number>();
+/** Numbers of the processes at work, by which `ports.ts` keeps them apart. */
+const busyLanes = new Set<number>();
 const scratch = mkdtempSync(join(tmpdir(), "paxlock-run-"));
 mkdirSync(join(root, ".tmp"), { recursive: true });
 /** Of the tests, in the checkout, whose packages they use. */
@@ -105,12 +107,20 @@ interface Command {
 
 /** Runs `node <args>` in a process group of its own, its output in a file. */
 async function run({ args, output, results, watch, yields = false }: Command): Promise<Ended> {
+  let lane = 0;
+  while (busyLanes.has(lane)) lane += 1;
+  busyLanes.add(lane);
   const fd = openSync(output, "a");
   const child = spawn(process.execPath, args, {
     cwd: root,
     detached: true,
     stdio: ["ignore", fd, fd],
-    env: { ...process.env, PAXLOCK_TEST_RESULTS: results, FORCE_COLOR: "0" },
+    env: {
+      ...process.env,
+      PAXLOCK_TEST_RESULTS: results,
+      PAXLOCK_TEST_LANE: String(lane),
+      FORCE_COLOR: "0",
+    },
   });
   closeSync(fd);
   const group = child.pid;
@@ -131,6 +141,7 @@ async function run({ args, output, results, watch, yields = false }: Command): P
   const left = ended.killed === null ? await leftovers(group) : [];
   killGroup(group);
   groups.delete(group);
+  busyLanes.delete(lane);
   return left.length === 0 ? ended : { ...ended, killed: `left running: ${left.join(", ")}` };
 }
 
