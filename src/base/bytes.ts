@@ -348,33 +348,26 @@ const EMPTY = new Uint8Array(0);
 
 /** The bytes from `start` to before `end` as a string of one character per byte. */
 export function latin1(bytes: Uint8Array, start: number, end: number): string {
+  // In one piece: a sum of pieces is a tree of strings, which is copied when it is first looked at.
+  if (end - start <= SHORT_TEXT) {
+    const codes = CODES[end - start] as number[];
+    for (let at = 0; at < codes.length; at++) codes[at] = bytes[start + at] as number;
+    return String.fromCharCode.apply(null, codes);
+  }
   let text = "";
-  let position = start;
-  // Long texts in large pieces, since many small ones would make a deep tree of strings; short ones
-  // eight at a time, which measured two to three times as fast as a call with a list of codes.
-  while (end - position > SHORT_TEXT) {
-    const next = Math.min(end, position + PIECE);
-    text += String.fromCharCode.apply(null, bytes.subarray(position, next) as unknown as number[]);
-    position = next;
+  for (let position = start; position < end; position += PIECE) {
+    const piece = bytes.subarray(position, Math.min(end, position + PIECE));
+    text += String.fromCharCode.apply(null, piece as unknown as number[]);
   }
-  while (end - position >= 8) {
-    text += String.fromCharCode(
-      bytes[position] as number,
-      bytes[position + 1] as number,
-      bytes[position + 2] as number,
-      bytes[position + 3] as number,
-      bytes[position + 4] as number,
-      bytes[position + 5] as number,
-      bytes[position + 6] as number,
-      bytes[position + 7] as number,
-    );
-    position += 8;
-  }
-  while (position < end) text += String.fromCharCode(bytes[position++] as number);
   return text;
 }
 
-const SHORT_TEXT = 256;
+const SHORT_TEXT = 128;
+
+/** By length, used again for every text: a call takes its arguments far faster from these than from a view. */
+const CODES = Array.from({ length: SHORT_TEXT + 1 }, (_, length) =>
+  new Array<number>(length).fill(0),
+);
 
 /** Characters per call, well below the number of arguments that engines take. */
 const PIECE = 4096;

@@ -57,8 +57,9 @@ export class Heap<T extends HeapItem> {
   }
 
   #settle(item: T, index: number): void {
-    const parent = this.#items[(index - 1) >> 1];
-    if (index > 0 && parent !== undefined && this.#before(item, parent)) this.#siftUp(item, index);
+    // The root first: an array is searched for the index -1 as for a name, which is slow.
+    if (index > 0 && this.#before(item, this.#items[(index - 1) >> 1] as T))
+      this.#siftUp(item, index);
     else this.#siftDown(item, index);
   }
 

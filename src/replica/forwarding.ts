@@ -391,9 +391,17 @@ export class ForwardQueue {
     const deadlineMs = Math.max(0, item.sinceTick + requestTicks - tick) * timings.tickMs;
     item.exposures += 1;
     item.attempts += 1;
-    const name = { boot, sequence, attempt: item.attempts, floor: this.#floor() };
-    const group = this.#group;
-    outbound.add(target, { kind: "forward", group, ...name, read, deadlineMs, operation });
+    outbound.add(target, {
+      kind: "forward",
+      group: this.#group,
+      boot,
+      sequence,
+      attempt: item.attempts,
+      floor: this.#floor(),
+      read,
+      deadlineMs,
+      operation,
+    });
     if (this.#context.traces) item.trace?.reached("forwarded", { node: target });
   }
 

@@ -44,12 +44,12 @@ export function serveRequests(work: Work): void {
       shared = received.message as Uint8Array<ArrayBuffer>;
     }
     const length = Atomics.load(control, LENGTH_WORD);
-    let answer: ThreadMessage = { kind: "durable" };
+    let answer: ThreadMessage = null;
     try {
       work.write(shared.subarray(0, length));
     } catch (thrown) {
       work.close();
-      answer = { kind: "failed", reason: reasonOf(thrown) };
+      answer = reasonOf(thrown);
     }
     port.postMessage(answer);
     while (work.tidy?.() === true && Atomics.load(control, REQUEST_WORD) === IDLE);

@@ -31,7 +31,5 @@ export interface ThreadData {
   readonly buffers: MessagePort;
 }
 
-/** Answer of a thread to a write. */
-export type ThreadMessage =
-  | { readonly kind: "durable" }
-  | { readonly kind: "failed"; readonly reason: string };
+/** Answer of a thread to a write: why it failed, or null when it is durable. */
+export type ThreadMessage = string | null;

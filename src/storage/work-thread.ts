@@ -123,7 +123,7 @@ export class WorkThread {
     const worker = newWorker(this.name, { workerData: data, transferList: [port2] });
     port1.unref();
     worker.on("message", (message: ThreadMessage) => {
-      this.#finish(message.kind === "durable" ? null : new Error(message.reason));
+      this.#finish(message === null ? null : new Error(message));
     });
     worker.on("error", (error) => {
       this.#die(new Error(`the ${this.name} of the storage has died: ${error.message}`));

@@ -120,8 +120,17 @@ const ROWS: {
       if (operation === null || floor < 0 || deadlineMs < 0) reader.fail();
       if (operation === null || (read && isWrite(operation))) reader.fail();
       if (operation === null || reader.failed()) return null;
-      const place = { group, boot, sequence, attempt, floor };
-      return { kind: "forward", ...place, read, deadlineMs, operation };
+      return {
+        kind: "forward",
+        group,
+        boot,
+        sequence,
+        attempt,
+        floor,
+        read,
+        deadlineMs,
+        operation,
+      };
     },
   },
   forwarded: {
