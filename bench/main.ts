@@ -12,6 +12,7 @@ import { fileURLToPath } from "node:url";
 import { inspect } from "node:util";
 import { VERSION } from "../src/config/version.ts";
 import { missingPrograms } from "../test/support/programs.ts";
+import { measureBuilds } from "./builds.ts";
 import { measureFigures } from "./figures.ts";
 import { buildPaxlock, paxlockSystem, redisSystem } from "./lock-server.ts";
 import { describeMachine, type Machine } from "./machine.ts";
@@ -51,6 +52,7 @@ interface Report {
   redis: readonly ComparisonRow[] | null;
   memory: readonly FigureRow[] | null;
   locks: readonly LoadRow[] | null;
+  builds: readonly LoadRow[] | null;
   figures: readonly LoadRow[] | null;
   peers: PeersReport | null;
   readonly micro: MicroResult[];
@@ -107,6 +109,7 @@ async function run(options: BenchOptions): Promise<void> {
     redis: null,
     memory: null,
     locks: null,
+    builds: null,
     figures: null,
     peers: null,
     micro: [],
@@ -144,6 +147,10 @@ async function runSection(
       console.log(`## Clients that wait\n\n${howCrowded(rounds)}\n\n${loadTable(report.locks)}\n`);
       break;
     }
+    case "builds":
+      report.builds = await measureBuilds({ ...options, directory, progress });
+      console.log(`## Beside other builds\n\n${loadTable(report.builds)}\n`);
+      break;
     case "figures":
       report.figures = await measureFigures({ directory, rounds, short, progress });
       console.log(`## What figures cost\n\n${loadTable(report.figures)}\n`);
@@ -177,7 +184,7 @@ async function runSection(
 
 function programsFor(sections: readonly Section[]): ("redis-server" | "redis-benchmark")[] {
   if (sections.includes("redis")) return ["redis-server", "redis-benchmark"];
-  return sections.includes("profile") ? ["redis-benchmark"] : [];
+  return sections.includes("profile") || sections.includes("builds") ? ["redis-benchmark"] : [];
 }
 
 function printHead({ date, command, machine, versions, short }: Report): void {

@@ -3,7 +3,7 @@ import { parseArgs } from "node:util";
 
 export const SECTIONS = ["redis", "memory", "locks", "micro"] as const;
 /** Sections that run only when they are named. */
-const NAMED_SECTIONS = ["figures", "peers", "profile"] as const;
+const NAMED_SECTIONS = ["builds", "figures", "peers", "profile"] as const;
 export type Section = (typeof SECTIONS)[number] | (typeof NAMED_SECTIONS)[number];
 
 export interface BenchOptions {
@@ -15,6 +15,8 @@ export interface BenchOptions {
   readonly json: string | null;
   /** Where to draw the comparison with peers, or null. */
   readonly svg: string | null;
+  /** Built checkouts of other commits. */
+  readonly beside: readonly string[];
   /** Folder on the disk to measure, in which the run makes a folder of its own; null for `.tmp`. */
   readonly directory: string | null;
 }
@@ -23,22 +25,24 @@ export interface BenchOptions {
 const ROUNDS_MIN = 3;
 const ROUNDS_MAX = 99;
 
-export const USAGE = `npm run bench -- [redis|memory|locks|micro|figures|peers|profile] [options]
+export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|peers|profile] [options]
 
   redis          Paxlock beside redis-server --appendonly yes --appendfsync always
   memory         memory for each held lock, time of a restart with all of them
   locks          clients that wait: hand-offs through three nodes, long queues, LOCK.LIST
   micro          parts alone: bench/micro/*.ts
+  builds         three nodes as a tenant's, and beside those of other commits
   figures        what it costs that /metrics are read
   peers          Paxlock beside etcd, ZooKeeper, redlock over five Redis, and one Redis;
                  some 20 minutes
   profile        where the server's time goes, with 50 clients and with 50 × pipeline 16
-                 (all but figures, peers and profile without one of these words)
+                 (all but builds, figures, peers and profile without one of these words)
 
   --short        a smoke run of seconds; figures are not judged
   --rounds <n>   rounds of comparisons and of the hand-offs, ${ROUNDS_MIN} to ${ROUNDS_MAX} (default ${ROUNDS_MIN}; with --short 1)
   --json <file>  writes all figures there as well
   --svg <file>   draws the comparison with peers there
+  --beside <dir> a built checkout of another commit, for builds; may be repeated
   --dir <folder> where data is kept during the run, and profiles after it; choose the disk
                  (default .tmp)
   --help         this text
@@ -61,6 +65,7 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
         rounds: { type: "string" },
         json: { type: "string" },
         svg: { type: "string" },
+        beside: { type: "string", multiple: true },
         dir: { type: "string" },
         help: { type: "boolean", short: "h", default: false },
       },
@@ -86,6 +91,9 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
   if (values.svg !== undefined && !sections.includes("peers")) {
     return { kind: "wrong", message: "--svg draws what the benchmark of peers measures" };
   }
+  if (values.beside !== undefined && !sections.includes("builds")) {
+    return { kind: "wrong", message: "--beside names a checkout for the benchmark of builds" };
+  }
   return {
     kind: "run",
     options: {
@@ -94,6 +102,7 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
       rounds: rounds ?? (values.short ? 1 : ROUNDS_MIN),
       json: values.json ?? null,
       svg: values.svg ?? null,
+      beside: values.beside ?? [],
       directory: values.dir ?? null,
     },
   };

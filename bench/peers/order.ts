@@ -1,5 +1,5 @@
 /** What a client process is asked to do, and what it answers: one line of JSON for each step. */
-import type { ClientKind } from "./clients/contract.ts";
+import type { ClientKind, Login } from "./clients/contract.ts";
 import type { Latency } from "./latency.ts";
 
 /** How long a step runs before and while it is measured. */
@@ -35,6 +35,7 @@ export type Step = PairsStep | ContendedStep | HeldStep;
 
 export interface ClientOrder {
   readonly client: ClientKind;
+  readonly login?: Login | undefined;
   /** The ports for each connection; connections take them in turn. */
   readonly targets: readonly (readonly number[])[];
   /** Which target the first connection takes, so that a single worker is not always beside a leader. */

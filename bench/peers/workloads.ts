@@ -68,7 +68,7 @@ async function close(connections: readonly LockConnection[]): Promise<void> {
 /** Opens the connections that a step needs beyond those there are of its kind. */
 async function connect({
   client,
-  order: { targets, firstTarget },
+  order: { targets, firstTarget, login },
   step,
   connections,
 }: {
@@ -82,7 +82,12 @@ async function connect({
     const next = Math.min(CONNECTED_AT_ONCE, wanted - connections.length);
     const some = Array.from({ length: next }, (_, index) => {
       const ports = targets[(firstTarget + connections.length + index) % targets.length] ?? [];
-      return client.connect({ ports, contended: step.kind === "contended", disturbed: false });
+      return client.connect({
+        ports,
+        login,
+        contended: step.kind === "contended",
+        disturbed: false,
+      });
     });
     connections.push(...(await Promise.all(some)));
   }

@@ -1,6 +1,6 @@
 /** `npm run bench` as users call it, in its short form: figures are not judged here. */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { ManagedProcess } from "../support/managed-process.ts";
@@ -171,6 +171,19 @@ suite(
         );
         for (const [name, value = ""] of found.slice(1)) assert.match(value, /^\d/, name);
         assert.equal(readdirSync(directory), []);
+      });
+    });
+
+    test("three nodes take turns with a tenant's, and with those of a checkout that is named", async () => {
+      await withTemporaryDirectory(async (directory) => {
+        const checkout = dirname(dirname(program));
+        const text = await output(["builds", "--short", "--beside", checkout, "--dir", directory]);
+
+        const others = ["- as a tenant", `- beside ${basename(checkout)}`];
+        const loads = ["pairs, SET NX PX, 100 workers", "SET NX PX, 50 clients × pipeline 16"];
+        const names = rows(text).map(([name]) => name);
+        assert.equal(names, ["measurement", ...loads.flatMap((load) => [load, ...others])]);
+        assert.equal(serversIn(directory), []);
       });
     });
 

@@ -18,6 +18,7 @@ suite("benchmark options", (test) => {
         rounds: 3,
         json: null,
         svg: null,
+        beside: [],
         directory: null,
       },
     });
@@ -39,6 +40,7 @@ suite("benchmark options", (test) => {
         rounds: 3,
         json: "out.json",
         svg: null,
+        beside: [],
         directory: "/disk",
       },
     });
@@ -50,6 +52,7 @@ suite("benchmark options", (test) => {
     assert.is(message("--rounds", "2"), "--rounds must be 3 to 99");
     assert.is(message("--rounds", "3.5"), "--rounds must be 3 to 99");
     assert.match(message("--json"), /--json/);
+    assert.match(message("redis", "--beside", "old"), /--beside/);
     assert.match(message("redis", "--svg", "out.svg"), /--svg/);
     assert.is(message("peers", "--svg", "out.svg"), "run");
     assert.is(message("--help", "redis"), "help");

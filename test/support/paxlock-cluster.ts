@@ -21,6 +21,8 @@ export interface ClusterOptions {
   readonly tls?: TlsFiles | undefined;
   /** Between the nodes; without one they reach one another directly. It is closed with the cluster. */
   readonly network?: FlakyNetwork;
+  /** The checkout of another release, which the nodes run. */
+  readonly root?: URL | undefined;
 }
 
 type Door = "redlock" | "sentinel" | "cluster" | "http";
@@ -173,11 +175,11 @@ export class PaxlockCluster {
       `--${door}-port`,
       String(port),
     ]);
-    const { network, tls, args: common = [] } = this.#options;
+    const { network, tls, root, args: common = [] } = this.#options;
     const bind = `127.0.0.1:${this.#portsOf(id).peerBind}`;
     const behind = network === undefined ? [] : ["--peer-bind", bind];
     const args = ["--node-id", String(id), ...behind, ...own, ...doors, ...common];
-    const options = { args, directory: this.directory(id), port: this.clientPort(id), tls };
+    const options = { args, directory: this.directory(id), port: this.clientPort(id), tls, root };
     const node = await Paxlock.start(options, this.#scratch);
     this.#nodes.set(id, node);
     return node;

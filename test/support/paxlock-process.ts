@@ -23,6 +23,8 @@ export interface PaxlockOptions {
   readonly port?: number;
   /** The port is for TLS, and there is none without. Clients show a certificate, those of the tests the same one. */
   readonly tls?: TlsFiles | undefined;
+  /** The checkout of another release, which the node runs. */
+  readonly root?: URL | undefined;
 }
 
 export interface PaxlockResult extends Exit {
@@ -72,7 +74,7 @@ export class Paxlock {
   readonly #options: PaxlockOptions;
   readonly #cwd: string;
   readonly #clients: RespClient[] = [];
-  #root = ROOT;
+  #root: URL;
   #process: ManagedProcess;
   #stdoutBefore = "";
   #stderrBefore = "";
@@ -80,6 +82,7 @@ export class Paxlock {
   private constructor(options: PaxlockOptions, cwd: string, port: number) {
     this.#options = options;
     this.#cwd = cwd;
+    this.#root = options.root ?? ROOT;
     this.port = port;
     this.directory = options.directory ?? join(cwd, "data");
     this.#process = this.#spawn();

@@ -29,7 +29,14 @@ export interface LockConnection {
   close(): Promise<void>;
 }
 
+export interface Login {
+  readonly username: string;
+  readonly password: string;
+}
+
 export interface ConnectOptions {
+  /** For the Redis protocol; without it, the default user. */
+  readonly login?: Login | undefined;
   /** Where to connect: one port, or one of each server where a client needs them all. */
   readonly ports: readonly number[];
   /** Whether others take the same locks; then every taker has a connection of its own. */

@@ -43,8 +43,9 @@ function redisClient(make: (redis: Redis, options: ConnectOptions) => LockConnec
 }
 
 /** A connection that is not made again: a lost one is an error, not a pause. */
-export async function connectRedis({ ports, disturbed }: ConnectOptions): Promise<Redis> {
+export async function connectRedis({ ports, disturbed, login }: ConnectOptions): Promise<Redis> {
   const redis = new Redis({
+    ...login,
     host: "127.0.0.1",
     port: ports[0] ?? NaN,
     enableReadyCheck: false,

@@ -5,23 +5,27 @@ import { VERSION } from "../../../src/config/version.ts";
 import { PaxlockCluster } from "../../../test/support/paxlock-cluster.ts";
 import type { Cluster, ClusterService } from "./contract.ts";
 
-/** `options` go to every node; `name` tells several such services of a run apart. */
-export function paxlockService(options: readonly string[] = [], name = "paxlock"): ClusterService {
+/** `options` go to every node; `name` tells several such services of a run apart; `root` is another checkout. */
+export function paxlockService(
+  options: readonly string[] = [],
+  name = "paxlock",
+  root?: URL,
+): ClusterService {
   return {
     id: "paxlock",
     name: "paxlock",
     missing: () => [],
     title: () => `three Paxlock ${VERSION}`,
-    start: (directory) => start(join(directory, name), options),
+    start: (directory) => start(join(directory, name), options, root),
   };
 }
 
-async function start(scratch: string, options: readonly string[]): Promise<Cluster> {
+async function start(scratch: string, options: readonly string[], root?: URL): Promise<Cluster> {
   mkdirSync(scratch, { recursive: true });
   // The servers must be those that users run.
   process.env["PAXLOCK_TEST_BUILT"] = "1";
   const args = ["--log-level", "info", ...options];
-  const cluster = await PaxlockCluster.prepare({ args }, scratch);
+  const cluster = await PaxlockCluster.prepare({ args, root }, scratch);
   const ids = [1, 2, 3];
   const idAt = (index: number): number => ids[index] ?? 0;
   try {

@@ -1,0 +1,170 @@
+/**
+ * Three nodes of this build beside those of other commits, and beside themselves as a tenant's. Each round
+ * starts all clusters anew, so that none has more locks, or a better day of its compiler, for the whole run;
+ * at each load they take turns.
+ */
+import { randomUUID } from "node:crypto";
+import { existsSync, rmSync } from "node:fs";
+import { basename, join, resolve } from "node:path";
+import { pathToFileURL } from "node:url";
+import { RespClient } from "../test/support/resp-client.ts";
+import type { ClientKind, Login } from "./peers/clients/contract.ts";
+import type { Step } from "./peers/order.ts";
+import { runSteps } from "./peers/run-client.ts";
+import type { Cluster } from "./peers/servers/contract.ts";
+import { paxlockService } from "./peers/servers/paxlock.ts";
+import { usageOf } from "./peers/usage.ts";
+import { ACQUIRE } from "./redis/measurements.ts";
+import { runLoad } from "./redis/redis-benchmark.ts";
+import type { LoadRow } from "./report.ts";
+import { median, ratios, summarize } from "./statistics.ts";
+
+export interface BuildsRun {
+  readonly directory: string;
+  /** Built checkouts of other commits. */
+  readonly beside: readonly string[];
+  readonly rounds: number;
+  readonly short: boolean;
+  readonly progress: (line: string) => void;
+}
+
+interface Contestant {
+  readonly name: string;
+  readonly root?: URL;
+  readonly login?: Login;
+}
+
+interface Running extends Contestant {
+  readonly cluster: Cluster;
+  /** Begins with the leader's in the first round, and with the next one in each further round. */
+  readonly ports: readonly number[];
+}
+
+interface Turn {
+  readonly perSecond: number;
+  /** Processor time of all nodes for each, µs. */
+  readonly micros: number;
+}
+
+type Workload = (running: Running) => Promise<Turn>;
+
+const OURS: Contestant = { name: "this build" };
+const TENANT: Contestant = { name: "a tenant", login: { username: "bench", password: "bench" } };
+
+export async function measureBuilds(run: BuildsRun): Promise<LoadRow[]> {
+  const contestants = [OURS, TENANT, ...run.beside.map(otherBuild)];
+  const loads = workloads(run.short).map(([name, measure]) => ({
+    name,
+    measure,
+    turns: contestants.map((): Turn[] => []),
+  }));
+  const folder = join(run.directory, "builds");
+  for (let round = 0; round < run.rounds; round += 1) {
+    const all: Running[] = [];
+    try {
+      for (const each of contestants) all.push(await start(each, folder, round));
+      // The compiler of V8 does its work.
+      if (!run.short) for (const each of all) await loads[0]?.measure(each);
+      for (const { name, measure, turns } of loads) {
+        for (const [index, each] of rotated([...all.entries()], round)) {
+          turns[index]?.push(await measure(each));
+        }
+        const rates = turns.map((each) => each.at(-1)?.perSecond.toFixed(0));
+        run.progress(`round ${round + 1}: ${name}: ${rates.join(" / ")}`);
+      }
+    } finally {
+      await Promise.all(all.map(({ cluster }) => cluster.stop()));
+      rmSync(folder, { recursive: true, force: true });
+    }
+  }
+  return loads.flatMap(({ name, turns }) => rowsOf(name, contestants, turns));
+}
+
+function otherBuild(checkout: string): Contestant {
+  const path = resolve(checkout);
+  if (!existsSync(join(path, "dist/cli/main.js"))) {
+    throw new Error(`${checkout} has no build of Paxlock: run npm ci and npm run build there`);
+  }
+  return { name: basename(path), root: pathToFileURL(`${path}/`) };
+}
+
+async function start(contestant: Contestant, folder: string, round: number): Promise<Running> {
+  const { root, login } = contestant;
+  const cluster = await paxlockService([], randomUUID(), root).start(folder);
+  if (login !== undefined) {
+    const admin = await RespClient.connect({ port: cluster.ports[0] ?? NaN });
+    // Limits that are checked, and never reached.
+    await admin.call("TENANT", "SET", "bench", "RATE", "10000000", "LOCKS", "10000000");
+    const rules = ["on", `>${login.password}`, "~*", "&*", "+@all", "tenant=bench"];
+    await admin.call("ACL", "SETUSER", login.username, ...rules);
+    admin.close();
+  }
+  const ports = rotated(cluster.ports, (await cluster.leader()) + round);
+  return { ...contestant, cluster, ports };
+}
+
+function rotated<T>(items: readonly T[], by: number): T[] {
+  const first = by % items.length;
+  return [...items.slice(first), ...items.slice(0, first)];
+}
+
+function workloads(short: boolean): [name: string, measure: Workload][] {
+  const times = short ? { warmUpMs: 100, measureMs: 1_000 } : { warmUpMs: 700, measureMs: 1_500 };
+  const pairs = (client: ClientKind, workers: number): Workload =>
+    byClient(client, { kind: "pairs", workers, ...times });
+  const queues = { kind: "contended", workers: 150, locks: 15, holdMs: 0, ...times } as const;
+  const further: [string, Workload][] = [
+    ["pairs, SET NX PX, 500 workers", pairs("redis-script", 500)],
+    ["pairs, SET NX PX, 1 worker", pairs("redis-script", 1)],
+    ["pairs, LOCK.ACQUIRE, 100 workers", pairs("lock-commands", 100)],
+    ["hand-offs, 150 clients, 15 locks", byClient("lock-commands", queues)],
+  ];
+  return [
+    ["pairs, SET NX PX, 100 workers", pairs("redis-script", 100)],
+    ...(short ? [] : further),
+    // Last, for it leaves its locks behind.
+    ["SET NX PX, 50 clients × pipeline 16", pipelined(short ? 1_600 : 180_000)],
+  ];
+}
+
+function byClient(client: ClientKind, step: Step): Workload {
+  return async ({ cluster, ports, login }) => {
+    const [result] = await runSteps({
+      client,
+      login,
+      targets: ports.map((port) => [port]),
+      firstTarget: 0,
+      serverPids: cluster.pids(),
+      device: null,
+      name: randomUUID(),
+      steps: [step],
+    });
+    const { pairs = 0, seconds = 0, serverSeconds = 0 } = result ?? {};
+    return { perSecond: pairs / seconds, micros: (serverSeconds * 1e6) / pairs };
+  };
+}
+
+function pipelined(requests: number): Workload {
+  return async ({ cluster, ports: [port = NaN], login }) => {
+    const used = (): number => usageOf(cluster.pids(), null).processorSeconds;
+    const before = used();
+    const user = login === undefined ? [] : ["--user", login.username, "-a", login.password];
+    const shape = { clients: 50, pipeline: 16, keyspace: 100_000_000 };
+    const load = await runLoad({ port, requests, ...shape, command: [...user, ...ACQUIRE] });
+    return { perSecond: load.requestsPerSecond, micros: ((used() - before) * 1e6) / requests };
+  };
+}
+
+/** The rate of this build, then a ratio for each other contestant, beside that one's processor time. */
+function rowsOf(load: string, all: readonly Contestant[], turns: readonly Turn[][]): LoadRow[] {
+  const ours = (turns[0] ?? []).map(({ perSecond }) => perSecond);
+  return all.map((each, index) => {
+    const rates = (turns[index] ?? []).map(({ perSecond }) => perSecond);
+    const serverMicros = median((turns[index] ?? []).map(({ micros }) => micros));
+    const row = { target: null, reached: null, clientMicros: null, serverMicros };
+    if (each === OURS) return { ...row, name: load, unit: "per second", value: summarize(ours) };
+    return each === TENANT
+      ? { ...row, name: `- as ${each.name}`, unit: "times", value: ratios(rates, ours) }
+      : { ...row, name: `- beside ${each.name}`, unit: "times", value: ratios(ours, rates) };
+  });
+}
