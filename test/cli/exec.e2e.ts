@@ -52,6 +52,9 @@ function together(declare: (test: Test) => void, lanes = 4): (test: Test) => voi
   };
 }
 
+/** A busy machine needs this long to start the guard of a job, and to let the job answer SIGTERM. */
+const KILL_AFTER = "3s";
+
 function execArgs(addresses: readonly string[], ...args: readonly string[]): string[] {
   return ["exec", "--address", addresses.join(","), ...args];
 }
@@ -273,7 +276,7 @@ suite(
 
     test("a lock that was taken away unseen is found lost by the next renewal", async () => {
       await withFakeCluster(1, async (cluster) => {
-        const child = startExec(cluster, "--ttl", "900ms", "a", "--", "sleep", "60");
+        const child = startExec(cluster, "--ttl", "6s", "a", "--", "sleep", "60");
         await until(child, () => cluster.listeners("a") === 1);
         cluster.occupy("a");
 
@@ -289,7 +292,7 @@ suite(
           for (const signal of ["SIGTERM", "SIGKILL"] as const) {
             const file = join(directory, signal);
             const command = pipeline(file, Infinity, "timeout 60 sh");
-            const child = startExec(cluster, "--kill-after", "500ms", "a", "--", ...command);
+            const child = startExec(cluster, "--kill-after", KILL_AFTER, "a", "--", ...command);
             await until(child, () => child.stdout === "on\n");
             await child.end(signal, 10_000);
             const written = readFileSync(file, "utf8");
@@ -326,7 +329,7 @@ suite(
         await withFakeCluster(1, async (cluster) => {
           const file = join(directory, "written");
           // A renewal would find it out after 20 minutes.
-          const times = ["--ttl", "1h", "--kill-after", "500ms"];
+          const times = ["--ttl", "1h", "--kill-after", KILL_AFTER];
           const child = startExec(cluster, ...times, "a", "--", ...pipeline(file));
           await until(child, () => child.stdout === "on\n" && cluster.listeners("a") === 1);
           cluster.tell("a", { event: "revoked", token: "1", reason: "maintenance" });
@@ -357,7 +360,7 @@ suite(
           };
           for (const [killAfter, more, code] of [
             ["20s", 10, 143],
-            ["500ms", Infinity, 143],
+            [KILL_AFTER, Infinity, 143],
           ] as const) {
             writeFileSync(file, "");
             const command = pipeline(file, more);
@@ -445,6 +448,9 @@ suite(
             const result = await runExec(cluster, "a", "--", "sh", "-c", script);
             const { size } = statSync(file);
             await sleep(300);
+            for (let looks = 0; goesOn && looks < 500 && statSync(file).size === size; looks += 1) {
+              await sleep(20);
+            }
             const isOn = statSync(file).size > size;
             writeFileSync(stop, "");
 
@@ -459,9 +465,11 @@ suite(
     test("a lock that was lost unseen is told at the end", async () => {
       await withFakeCluster(1, async (cluster) => {
         cluster.fate = ({ args }) => (args[0] === "subscribe" ? { error: "ERR no" } : "answered");
-        const child = startExec(cluster, "a", "sleep", "0.5");
-        await until(child, () => cluster.owner("a") !== null);
+        const script = `trap "exit 0" USR1; ${TELL_PIDS}; while :; do sleep 0.05; done`;
+        const child = startExec(cluster, "a", "--", "sh", "-c", script);
+        const [, pid] = await pidsFrom(child);
         cluster.occupy("a");
+        process.kill(pid, "SIGUSR1");
 
         assert.is((await child.waitForExit(10_000)).code, 75);
         assert.match(child.stderr, "was lost before the command ended");
@@ -568,7 +576,7 @@ suite(
       await withTemporaryDirectory(async (cwd) => {
         await withFakeCluster(1, async (cluster) => {
           const script =
-            'trap "echo caught" INT; echo on; n=0; while [ $n -lt 40 ]; do n=$((n+1)); sleep 0.02; done; exit 5';
+            'step=0; trap "echo caught; step=1" INT; echo on; n=0; while [ $n -lt 40 ]; do n=$((n+step)); sleep 0.02; done; exit 5';
           writeFileSync(join(cwd, "run"), script);
           const { command, args, env } = paxlockCommand(
             execArgs(cluster.addresses, "a", "--", "sh", "run"),
@@ -608,7 +616,14 @@ suite(
             pipeline(files[index] ?? "", Infinity, worker).at(-1),
           );
           const command = ["sh", "-c", job.join(" & ")];
-          const args = execArgs(cluster.addresses, "--kill-after", "500ms", "a", "--", ...command);
+          const args = execArgs(
+            cluster.addresses,
+            "--kill-after",
+            KILL_AFTER,
+            "a",
+            "--",
+            ...command,
+          );
           const child = startOnTerminal(paxlockCommand(args));
           const areOn = (): boolean => child.stdout === "on\r\n".repeat(files.length);
           await until(child, () => areOn() && cluster.listeners("a") === 1);
