@@ -133,6 +133,12 @@ function killedInSpawn(file: string): string {
     require("node:module").syncBuiltinESMExports();`;
 }
 
+/**
+ * A pause for a shell that is to be seen stopped. Without brackets dash uses vfork, and stays in state D,
+ * not T, when its child is stopped before exec.
+ */
+const STOPPABLE_SLEEP = "(sleep 0.05)";
+
 const TELL_PIDS = 'echo "on $PPID $$;"';
 
 /** A command that says which signals it gets, but for those that suspend it, and ends by SIGTERM. */
@@ -140,7 +146,7 @@ function hearing(column: 0 | 1): string[] {
   const traps = Object.entries(EFFECTS)
     .filter(([, effects]) => effects[column] !== "suspend")
     .map(([name]) => `trap "echo ${name}" ${constants.signals[name as NodeJS.Signals]}`);
-  const script = `${traps.join("; ")}; trap "exit 9" TERM; ${TELL_PIDS}; while :; do sleep 0.05; done`;
+  const script = `${traps.join("; ")}; trap "exit 9" TERM; ${TELL_PIDS}; while :; do ${STOPPABLE_SLEEP}; done`;
   return ["sh", "-c", script];
 }
 
@@ -678,7 +684,7 @@ suite(
     test("what paxlock says in the background of a terminal that refuses it stops both, as all that write there", async () => {
       await withTemporaryDirectory(async (cwd) => {
         await withFakeCluster(1, async (cluster) => {
-          const script = "echo $PPID $$ > pids; mv pids on; until [ -e end ]; do sleep 0.05; done";
+          const script = `echo $PPID $$ > pids; mv pids on; until [ -e end ]; do ${STOPPABLE_SLEEP}; done`;
           const args = execArgs(cluster.addresses, "--ttl", "1h", "a", "--", "sh", "-c", script);
           const paxlock = paxlockCommand(args, {}, cwd);
           const shell =
