@@ -248,6 +248,8 @@ suite(
         const person = [
           'see() { until tail -n 14 screen | grep -qE "$1"; do sleep 0.1; done; }',
           "see 'with a leader'",
+          // Two nodes elect a leader while the third still starts.
+          'for id in 1 2 3; do see "^ +$id .* up +[0-9]+ "; done',
           "kill -9 $(sed -nE 's/^ +3 .* up +([0-9]+) .*/\\1/p' screen | tail -n 1)",
           "see 'Enter starts node 3 again'; printf '\\n'",
           "see '^ +3 .* up +[0-9]+ '; printf '\\003'",
