@@ -735,7 +735,8 @@ suite("client/lock: giving up", (test) => {
         const client = new Client({ addresses: ["${cluster.addresses.join()}"] });
         const stop = new AbortController();
         const given = client.acquire("a", { waitMs: 60_000, signal: stop.signal });
-        setTimeout(() => stop.abort(), 200);
+        while ((await client.info("a")).waiters === 0);
+        stop.abort();
         await given.catch(() => undefined);
         const startMs = performance.now();
         process.on("exit", () => console.log(performance.now() - startMs));

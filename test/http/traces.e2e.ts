@@ -150,8 +150,9 @@ suite(
           assert.is(collector.headers["x-key"], "secret");
 
           const waiting = take(port, { owner: "two", waitMs: 30_000 });
-          await sleep(300);
           const redis = await paxlock.client();
+          while (!String(await redis.call("LOCK.QUEUE", "job")).includes("two")) await sleep(10);
+          await sleep(300);
           await redis.call("LOCK.RELEASE", "job", "one");
           const { steps } = await collector.trace(await waiting);
           assert.equal(

@@ -66,6 +66,7 @@ suite("transport/network", (test) => {
         one.say(2, "x");
         await pause(10);
       }
+      await eventually(() => two.bodies.length >= 60, "the last one arrived");
 
       assert.equal(one.events, ["connected 2"]);
       assert.is(two.bodies.length, 60);
