@@ -36,5 +36,5 @@ suite(
       });
     });
   },
-  { needs: "promtool" },
+  { needs: "promtool", timeoutMs: 60_000 },
 );

@@ -4,7 +4,8 @@ import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 
-const LEASE_MS = 300;
+/** The key is read through another node before this lease ends. */
+const LEASE_MS = 1_500;
 
 /** What rueidislock sends to take a lock, and to extend it. */
 const ACQUIRE =
