@@ -9,6 +9,7 @@ import * as assert from "uvu/assert";
 import { encodeCommand } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withBothServers, type BothServers } from "./both-servers.ts";
+import { chosenSeed } from "./compare-random.ts";
 import { pieces } from "./program.ts";
 
 type End = "half-close" | "disconnect";
@@ -180,7 +181,7 @@ suite(
           fc.asyncProperty(stream, async (sent) => {
             assert.is((await compare(servers, sent)) ?? "", "");
           }),
-          { numRuns: 400 },
+          { seed: chosenSeed(), numRuns: 400 },
         );
       });
     });

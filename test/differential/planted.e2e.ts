@@ -7,6 +7,7 @@ import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { withBothServers } from "./both-servers.ts";
 import { ANY_KEYS } from "./commands.ts";
+import { chosenSeed } from "./compare-random.ts";
 import { dataProgram } from "./programs.ts";
 import type { Program, Step } from "./program.ts";
 import type { Exchange, Side } from "./raw-connection.ts";
@@ -303,7 +304,7 @@ suite(
             changes += 1;
             assert.is.not(difference, null);
           }),
-          { numRuns: 60 },
+          { seed: chosenSeed(), numRuns: 60 },
         );
         assert.ok(changes > 30, `${changes} changes`);
       });
