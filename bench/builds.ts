@@ -1,10 +1,9 @@
 /**
- * Three nodes of this build beside those of other commits, and beside themselves as a tenant's. Each round
- * starts all clusters anew, so that none has more locks, or a better day of its compiler, for the whole run;
- * at each load they take turns.
+ * Three nodes of this build beside those of other commits, and beside themselves as a tenant's. All clusters
+ * stay up, and take turns at each load; each round begins with another one, and at another node.
  */
 import { randomUUID } from "node:crypto";
-import { existsSync, rmSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { RespClient } from "../test/support/resp-client.ts";
@@ -36,7 +35,7 @@ interface Contestant {
 
 interface Running extends Contestant {
   readonly cluster: Cluster;
-  /** Begins with the leader's in the first round, and with the next one in each further round. */
+  /** Begins with the leader's. */
   readonly ports: readonly number[];
 }
 
@@ -48,36 +47,35 @@ interface Turn {
 
 type Workload = (running: Running) => Promise<Turn>;
 
+/** Rounds that do not count: on two cores, V8 compiles for the first ten seconds under load. */
+const FIRST_WARM_UPS = 6;
+
 const OURS: Contestant = { name: "this build" };
 const TENANT: Contestant = { name: "a tenant", login: { username: "bench", password: "bench" } };
 
 export async function measureBuilds(run: BuildsRun): Promise<LoadRow[]> {
   const contestants = [OURS, TENANT, ...run.beside.map(otherBuild)];
-  const loads = workloads(run.short).map(([name, measure]) => ({
-    name,
-    measure,
-    turns: contestants.map((): Turn[] => []),
-  }));
-  const folder = join(run.directory, "builds");
-  for (let round = 0; round < run.rounds; round += 1) {
-    const all: Running[] = [];
-    try {
-      for (const each of contestants) all.push(await start(each, folder, round));
-      // The compiler of V8 does its work.
-      if (!run.short) for (const each of all) await loads[0]?.measure(each);
-      for (const { name, measure, turns } of loads) {
+  const all: Running[] = [];
+  const rows: LoadRow[] = [];
+  try {
+    for (const each of contestants) all.push(await start(each, run.directory));
+    for (const [name, measure] of workloads(run.short)) {
+      const turns = all.map((): Turn[] => []);
+      const warmUps = rows.length === 0 ? FIRST_WARM_UPS : 1;
+      for (let round = run.short ? 0 : -warmUps; round < run.rounds; round += 1) {
         for (const [index, each] of rotated([...all.entries()], round)) {
-          turns[index]?.push(await measure(each));
+          const turn = await measure({ ...each, ports: rotated(each.ports, round) });
+          if (round < 0) continue;
+          turns[index]?.push(turn);
+          run.progress(`round ${round + 1}: ${name}, ${each.name}: ${turn.perSecond.toFixed(0)}/s`);
         }
-        const rates = turns.map((each) => each.at(-1)?.perSecond.toFixed(0));
-        run.progress(`round ${round + 1}: ${name}: ${rates.join(" / ")}`);
       }
-    } finally {
-      await Promise.all(all.map(({ cluster }) => cluster.stop()));
-      rmSync(folder, { recursive: true, force: true });
+      rows.push(...rowsOf(name, contestants, turns));
     }
+  } finally {
+    await Promise.all(all.map(({ cluster }) => cluster.stop()));
   }
-  return loads.flatMap(({ name, turns }) => rowsOf(name, contestants, turns));
+  return rows;
 }
 
 function otherBuild(checkout: string): Contestant {
@@ -88,7 +86,7 @@ function otherBuild(checkout: string): Contestant {
   return { name: basename(path), root: pathToFileURL(`${path}/`) };
 }
 
-async function start(contestant: Contestant, folder: string, round: number): Promise<Running> {
+async function start(contestant: Contestant, folder: string): Promise<Running> {
   const { root, login } = contestant;
   const cluster = await paxlockService([], randomUUID(), root).start(folder);
   if (login !== undefined) {
@@ -99,7 +97,7 @@ async function start(contestant: Contestant, folder: string, round: number): Pro
     await admin.call("ACL", "SETUSER", login.username, ...rules);
     admin.close();
   }
-  const ports = rotated(cluster.ports, (await cluster.leader()) + round);
+  const ports = rotated(cluster.ports, await cluster.leader());
   return { ...contestant, cluster, ports };
 }
 
@@ -123,7 +121,7 @@ function workloads(short: boolean): [name: string, measure: Workload][] {
     ["pairs, SET NX PX, 100 workers", pairs("redis-script", 100)],
     ...(short ? [] : further),
     // Last, for it leaves its locks behind.
-    ["SET NX PX, 50 clients × pipeline 16", pipelined(short ? 1_600 : 180_000)],
+    ["SET NX PX, 50 clients × pipeline 16", pipelined(short ? 1_600 : 100_000)],
   ];
 }
 
