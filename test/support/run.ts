@@ -65,6 +65,9 @@ const BESIDE = new Set([
   "transport",
 ]);
 
+/** Files of those folders that do measure time: that of a job to stop, and that of commits, for an alert. */
+const ALONE = new Set(["test/cli/exec.e2e.ts", "test/docker/operations.e2e.ts"]);
+
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const worker = fileURLToPath(new URL("unit-worker.ts", import.meta.url));
 /** What loading, and winding up, may take beyond a test's own bound. */
@@ -390,7 +393,8 @@ async function endToEnd(files: readonly string[], long: readonly string[]): Prom
 }
 
 function mayRunBeside(file: string): boolean {
-  return !file.endsWith(".clients.ts") && BESIDE.has(name(file).split(sep)[1] ?? "");
+  if (file.endsWith(".clients.ts") || ALONE.has(name(file))) return false;
+  return BESIDE.has(name(file).split(sep)[1] ?? "");
 }
 
 function name(file: string): string {
