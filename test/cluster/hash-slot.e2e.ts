@@ -3,6 +3,7 @@ import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { hashSlot } from "../../src/cluster/hash-slot.ts";
 import { withRedisServer } from "../support/redis-server.ts";
+import "../support/property-seed.ts";
 import { suite } from "../support/suite.ts";
 
 const byte = fc.oneof(

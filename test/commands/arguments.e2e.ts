@@ -11,6 +11,7 @@ import { isWord } from "../../src/commands/arguments.ts";
 import { ALL, lookup, planCommand } from "../../src/commands/table.ts";
 import { withRedisServer } from "../support/redis-server.ts";
 import { RespError, type RespValue } from "../support/resp3-reader.ts";
+import "../support/property-seed.ts";
 import { suite } from "../support/suite.ts";
 import { OWN_GROUPS } from "../tidy/command-notes.ts";
 import { CommandRig } from "./command-rig.ts";

@@ -6,6 +6,7 @@ import { connect } from "node:net";
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { withRedisServer } from "../support/redis-server.ts";
+import "../support/property-seed.ts";
 import { suite } from "../support/suite.ts";
 import { decode, decoder } from "./decoding.ts";
 import type { Decoded } from "./decoding.ts";

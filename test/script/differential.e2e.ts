@@ -13,6 +13,7 @@ import type { Protocol } from "../../src/resp/encoder.ts";
 import { encodeReply } from "../../src/resp/encoder.ts";
 import { withRedisServer } from "../support/redis-server.ts";
 import type { RespClient } from "../support/resp-client.ts";
+import "../support/property-seed.ts";
 import { suite } from "../support/suite.ts";
 import { clientScripts } from "./client-scripts.ts";
 import type { Call } from "./script-fixture.ts";
