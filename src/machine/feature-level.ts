@@ -56,6 +56,8 @@ export const FEATURES = {
   tenants: 2,
   /** The leader answers who waits; before, each node found out for its clients as it applied the log. */
   leaderAnswers: 2,
+  /** NOSCRIPT is kept as any answer to a forwarded operation: its client sends EVAL, so no late copy may run. */
+  keptNoScript: 2,
   /** The bound that an entry names for the bytes of the state is kept with it. */
   keptStateBytesMax: 2,
 } as const;

@@ -652,8 +652,8 @@ export class Machine {
     const known = this.#replyWindows.answerOf(origin);
     if (known !== undefined) return known;
     const reply = this.#execute(operation);
-    // It has not happened: the leader sends it again with the body, under the same sequence.
-    if (reply !== SCRIPT_BODY_NEEDED) this.#replyWindows.keep(origin, reply);
+    if (reply !== SCRIPT_BODY_NEEDED || this.level >= FEATURES.keptNoScript)
+      this.#replyWindows.keep(origin, reply);
     return reply;
   }
 

@@ -199,8 +199,19 @@ suite("machine/reply-window", (test) => {
     assert.is(rig.read(get("k")), "v");
   });
 
-  test("a script that asks for its body has not happened: with the body it runs", () => {
+  test("a late copy of an EVALSHA that got NOSCRIPT does not run beside its client's EVAL", () => {
     const rig = new Rig();
+    const script = evaluation({ steps: [increment("n", 1) as never], end: "done" });
+    const bySha = { ...script, body: null };
+
+    const replies = rig.forwarded([bySha, script, bySha], [from(2), from(3), from(2)]);
+
+    assert.equal(replies, [SCRIPT_BODY_NEEDED, [1], SCRIPT_BODY_NEEDED]);
+    assert.is(rig.read(get("n")), "1");
+  });
+
+  test("in a log of level 1, a script that asked for its body runs when it comes again", () => {
+    const rig = new Rig({ level: 1 });
     const script = evaluation({ steps: [increment("n", 1) as never], end: "done" });
 
     const [asked] = rig.forwarded([{ ...script, body: null }], [from(1)]);

@@ -78,10 +78,6 @@ export class ReplyWindowTwin {
       return { kind: "too-far" };
     }
     const reply = this.#execute(operation);
-    if (reply === this.#answers.bodyNeeded) {
-      this.#arrivals.push({ origin, reply: undefined, bytes: 0 });
-      return { kind: "reply", reply };
-    }
     const live = same.filter(
       (arrival) => arrival.origin.sequence >= floor && arrival.bytes !== Infinity,
     );
