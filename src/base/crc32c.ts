@@ -9,14 +9,6 @@
 const POLYNOMIAL = 0x82f63b78;
 
 const TABLES = buildTables();
-const T0 = TABLES.subarray(0, 256);
-const T1 = TABLES.subarray(256, 512);
-const T2 = TABLES.subarray(512, 768);
-const T3 = TABLES.subarray(768, 1024);
-const T4 = TABLES.subarray(1024, 1280);
-const T5 = TABLES.subarray(1280, 1536);
-const T6 = TABLES.subarray(1536, 1792);
-const T7 = TABLES.subarray(1792, 2048);
 
 /**
  * The checksum of `bytes` from `start` to before `end`, as an unsigned 32-bit number. `seed` is the
@@ -28,6 +20,8 @@ export function crc32c(
   end: number = bytes.length,
   seed: number = 0,
 ): number {
+  // A bundle makes variables of constants, which the loop would fetch and check at each use.
+  const tables = TABLES;
   let crc = ~seed;
   let position = start;
   const wide = end - 7;
@@ -38,18 +32,18 @@ export function crc32c(
       ((bytes[position + 2] as number) << 16) |
       ((bytes[position + 3] as number) << 24);
     crc =
-      (T7[crc & 0xff] as number) ^
-      (T6[(crc >>> 8) & 0xff] as number) ^
-      (T5[(crc >>> 16) & 0xff] as number) ^
-      (T4[crc >>> 24] as number) ^
-      (T3[bytes[position + 4] as number] as number) ^
-      (T2[bytes[position + 5] as number] as number) ^
-      (T1[bytes[position + 6] as number] as number) ^
-      (T0[bytes[position + 7] as number] as number);
+      (tables[0x700 + (crc & 0xff)] as number) ^
+      (tables[0x600 + ((crc >>> 8) & 0xff)] as number) ^
+      (tables[0x500 + ((crc >>> 16) & 0xff)] as number) ^
+      (tables[0x400 + (crc >>> 24)] as number) ^
+      (tables[0x300 + (bytes[position + 4] as number)] as number) ^
+      (tables[0x200 + (bytes[position + 5] as number)] as number) ^
+      (tables[0x100 + (bytes[position + 6] as number)] as number) ^
+      (tables[bytes[position + 7] as number] as number);
     position += 8;
   }
   while (position < end) {
-    crc = (T0[(crc ^ (bytes[position] as number)) & 0xff] as number) ^ (crc >>> 8);
+    crc = (tables[(crc ^ (bytes[position] as number)) & 0xff] as number) ^ (crc >>> 8);
     position += 1;
   }
   return ~crc >>> 0;

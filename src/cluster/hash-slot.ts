@@ -47,6 +47,11 @@ export function groupOfHashSlot(slot: HashSlot, groups: number): GroupId {
   return Math.floor((slot * groups) / HASH_SLOTS);
 }
 
+/** The group that owns a key. */
+export function groupOfKey(key: string, groups: number): GroupId {
+  return groups === 1 ? 0 : groupOfHashSlot(hashSlot(key), groups);
+}
+
 /** The slots of a group, first and last, both included. */
 export function slotsOfGroup(group: GroupId, groups: number): readonly [HashSlot, HashSlot] {
   const first = Math.ceil((group * HASH_SLOTS) / groups);

@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { present } from "../base/assert.ts";
 import { Prng } from "../base/prng.ts";
-import { groupOfHashSlot, hashSlot } from "../cluster/hash-slot.ts";
+import { groupOfKey } from "../cluster/hash-slot.ts";
 import { subscriptionsReply } from "../commands/pubsub.ts";
 import { REDIS_VERSION } from "../commands/redis-version.ts";
 import { machineCommands } from "../commands/machine-commands.ts";
@@ -143,7 +143,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     groups,
     scripts,
     commands: machineCommands,
-    owns: (group, key) => groupOfHashSlot(hashSlot(key), groups) === group,
+    owns: (group, key) => groupOfKey(key, groups) === group,
   };
   let transport: PeerTransport | null = null;
   let replica: Replica;
@@ -223,7 +223,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     replica,
     log: lockLog,
     scheduler: systemScheduler,
-    groupOf: (key) => groupOfHashSlot(hashSlot(key), groups),
+    groupOf: (key) => groupOfKey(key, groups),
   });
   new LockChannels(server.pubsub, replica.locks.feed);
   server.tracking.hear(replica);

@@ -29,6 +29,7 @@ import {
 import type { Clock, PeerAddress, StateWrite, Storage, Transport } from "../base/ports.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { NodeStatus } from "../commands/paxos-status.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import type { EvalOperation, Operation } from "../machine/operation.ts";
 import { groupStateBytesMax } from "../machine/state-bytes.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
@@ -443,6 +444,12 @@ export class Replica {
   /** True when the group has applied the script and nothing on its way takes it away. */
   groupHasScript(groupId: GroupId, sha: string): boolean {
     return this.#scripts.groupHas(this.#group(groupId), sha);
+  }
+
+  /** True when EVALSHA may go to another node without the body: NOSCRIPT from there is right, and final. */
+  leaderHasScript(groupId: GroupId, sha: string): boolean {
+    const { isLeader, machine } = this.#group(groupId);
+    return !isLeader && machine.level >= FEATURES.keptNoScript && this.groupHasScript(groupId, sha);
   }
 
   /** True when too few disks take the writes of a group, as far as this node knows. */

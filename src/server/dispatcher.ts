@@ -278,7 +278,7 @@ export class Dispatcher {
       db: connection.session.db,
       sha: plan.sha,
       // The replica leaves it out of the log where the group has it already.
-      body,
+      body: !reads && this.#replica.leaderHasScript(group, plan.sha) ? plan.body : body,
       keys: plan.keys,
       args: plan.args,
       readOnly: plan.readOnly,

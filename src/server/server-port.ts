@@ -1,7 +1,7 @@
 /** The running node behind a port, for server commands (INFO, CONFIG, CLIENT LIST…). */
 import { createHash, randomBytes, randomInt } from "node:crypto";
 import { present } from "../base/assert.ts";
-import { groupOfHashSlot, hashSlot } from "../cluster/hash-slot.ts";
+import { groupOfKey } from "../cluster/hash-slot.ts";
 import type { Clock } from "../base/ports.ts";
 import { AclLog } from "../commands/acl-log.ts";
 import type { GroupStatistics, ServerPort, TenantUsage } from "../commands/contract.ts";
@@ -71,7 +71,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     monotonicMs: () => clock.monotonicMs(),
     wallMicroseconds,
     random: () => randomInt(0x1_0000_0000),
-    groupOf: (key) => groupOfHashSlot(hashSlot(key), groups),
+    groupOf: (key) => groupOfKey(key, groups),
     *sessions() {
       for (const connection of server.connections()) yield connection.session;
     },
