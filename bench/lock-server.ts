@@ -88,15 +88,16 @@ export function redisSystem(): LockSystem {
 
 /** Compiles Paxlock if a source file is newer than what was compiled. */
 export function buildPaxlock(): void {
+  // Under the test runner, other files start nodes from the build meanwhile.
+  if (process.env["PAXLOCK_TEST_BUILT"]) return;
   const built = join(root, "dist", "cli", "main.js");
-  const stamp = join(root, "dist", ".tsbuildinfo");
   const source = join(root, "src");
   const newest = Math.max(
     ...readdirSync(source, { recursive: true, encoding: "utf8" }).map(
       (path) => statSync(join(source, path)).mtimeMs,
     ),
   );
-  if (existsSync(built) && existsSync(stamp) && statSync(stamp).mtimeMs >= newest) return;
+  if (existsSync(built) && statSync(built).mtimeMs >= newest) return;
   console.error("building dist");
   execFileSync("npm", ["run", "--silent", "build"], { cwd: root, stdio: "inherit" });
 }
