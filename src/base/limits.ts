@@ -309,6 +309,18 @@ export const ELEMENT_OVERHEAD_BYTES = 100;
 export const VALUE_BYTES_MAX = 1024 * 1024;
 
 /**
+ * Elements of a list, of which only their own bytes count for `VALUE_BYTES_MAX`. `redis-benchmark` pushes 200,000, and
+ * a checkpoint encodes all of them when one has changed.
+ */
+export const LIST_ELEMENTS_MAX = 250_000;
+
+/**
+ * Elements of a list that one command may search, copy or return as a range: as many as a hash or set can have. A
+ * script or a pipeline may repeat the command thousands of times while everybody waits.
+ */
+export const LIST_SCANNED_MAX = Math.floor(VALUE_BYTES_MAX / ELEMENT_OVERHEAD_BYTES);
+
+/**
  * Bytes of all keys and values of one command together (MSET, EVAL). One slot of the log carries
  * it whole, and so does one frame between nodes.
  */

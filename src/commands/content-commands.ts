@@ -1,11 +1,15 @@
 /** Functions that the commands of all types share whose values are not strings. */
 import {
   COMBINED_ELEMENTS_MAX,
+  ELEMENT_OVERHEAD_BYTES,
   KEY_BYTES_MAX,
+  LIST_ELEMENTS_MAX,
   PATTERN_BYTES_MAX,
   VALUE_BYTES_MAX,
 } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
+import { LIST_TOO_LONG } from "../machine/error-replies.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import type { Content, ContentChange } from "../machine/keyspace/value-type.ts";
 import type { Item } from "../machine/keyspace/item.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
@@ -83,6 +87,17 @@ export function lengthError(type: string, value: Growth): ErrorReply | null {
     : null;
 }
 
+/** {@link lengthError} for a value that grows in place, as lists do. */
+function growthError(
+  { level }: Keyspace,
+  type: string,
+  { size, bytes }: Growth,
+): ErrorReply | null {
+  if (type !== "list" || level < FEATURES.longLists) return lengthError(type, { size, bytes });
+  if (size > LIST_ELEMENTS_MAX) return LIST_TOO_LONG;
+  return lengthError(type, { size, bytes: bytes - size * ELEMENT_OVERHEAD_BYTES });
+}
+
 /**
  * Makes changes, all or none: the error where a value may not grow so much, or null. A key comes with its
  * first element and goes with the last. `event` tells of it; null leaves that to the caller.
@@ -97,7 +112,7 @@ export function apply<T extends Content>(
   if (growth.bytes > 0) {
     const grown = { size: value.size + growth.size, bytes: value.bytes + growth.bytes };
     const refusal =
-      lengthError(value.type, grown) ?? keyspace.placeRefusal(db, key, item, grown.bytes);
+      growthError(keyspace, value.type, grown) ?? keyspace.placeRefusal(db, key, item, grown.bytes);
     if (refusal !== null) return refusal;
   }
   const target = item ?? keyspace.createContent(db, key, value);

@@ -3,7 +3,7 @@ import type { Reply } from "../base/reply.ts";
 import { NIL_ARRAY, OK } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
-import { bytesOf, List } from "../machine/keyspace/list.ts";
+import { bytesOf, List, scanError } from "../machine/keyspace/list.ts";
 import { isWord, parseInteger } from "./arguments.ts";
 import type { Place, Run } from "./content-commands.ts";
 import { apply, changing, NO_GROWTH, placeOf, reading, tellEvent } from "./content-commands.ts";
@@ -79,7 +79,10 @@ function range(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   const [, , first = "", last = ""] = args;
   const bounds = rangeOf(first, last);
   if (bounds === null) return errors.NOT_AN_INTEGER;
-  return reading(List, ({ items, size }) => items.slice(...bounds(size)))(keyspace, args, db);
+  return reading(List, ({ items, size }) => {
+    const [start, end] = bounds(size);
+    return scanError(end - start) ?? items.slice(start, end);
+  })(keyspace, args, db);
 }
 
 function trim(keyspace: Keyspace, args: readonly string[], db: number): Reply {
@@ -109,14 +112,14 @@ function remove(keyspace: Keyspace, args: readonly string[], db: number): Reply 
   const place = placeOf(List, keyspace, db, key);
   if ("text" in place) return place;
   const { value: list } = place;
+  const error = scanError(list.size);
+  if (error !== null) return error;
   const items = list.texts();
   const places = [...items.keys()].filter((at) => items[at] === element);
   const most = count === 0 ? places.length : Math.min(places.length, Math.abs(Number(count)));
-  const gone = new Set(count < 0 ? places.slice(places.length - most) : places.slice(0, most));
-  if (gone.size === 0) return 0;
-  const left = items.filter((_, at) => !gone.has(at));
-  apply(place, "lrem", NO_GROWTH, () => [list.splice(0, list.size, left)]);
-  return gone.size;
+  const gone = count < 0 ? places.slice(places.length - most) : places.slice(0, most);
+  if (most > 0) apply(place, "lrem", NO_GROWTH, () => [list.remove(element, gone)]);
+  return most;
 }
 
 function setAt(place: Place<List>, [index = "", element = ""]: readonly string[]): Reply {
@@ -139,6 +142,8 @@ function insert(keyspace: Keyspace, args: readonly string[], db: number): Reply 
   if ("text" in place) return place;
   if (place.item === null) return 0;
   const { value: list } = place;
+  const error = scanError(list.size);
+  if (error !== null) return error;
   const at = list.texts().indexOf(pivot);
   if (at < 0) return -1;
   const change = () => [list.splice(isAfter ? at + 1 : at, 0, [element])];
@@ -172,6 +177,8 @@ function position(keyspace: Keyspace, args: readonly string[], db: number): Repl
     }
   }
   return reading(List, (list) => {
+    const error = scanError(list.size);
+    if (error !== null) return error;
     const items = list.texts();
     const places = [...items.keys()];
     if (rank < 0) places.reverse();

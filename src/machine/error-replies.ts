@@ -5,6 +5,8 @@
 import { cText } from "../base/bytes.ts";
 import {
   KEY_BYTES_MAX,
+  LIST_ELEMENTS_MAX,
+  LIST_SCANNED_MAX,
   SCRIPT_MESSAGES_BYTES_MAX,
   SCRIPT_MESSAGES_MAX,
   SCRIPT_REPLACED_BYTES_MAX,
@@ -79,6 +81,11 @@ export const TOO_MANY_SCRIPTS = errorReply(
 
 export const WRITE_IN_READ_ONLY_SCRIPT = errorReply(
   "ERR Write commands are not allowed from read-only scripts.",
+);
+
+export const LIST_TOO_LONG = errorReply(`LIMIT a list has ${LIST_ELEMENTS_MAX} elements at most`);
+export const LIST_SCAN_TOO_LONG = errorReply(
+  `LIMIT a command goes through ${LIST_SCANNED_MAX} elements of a list at most; read it in shorter ranges, or trim it`,
 );
 
 export const SCRIPT_REPLACES_TOO_MUCH = errorReply(

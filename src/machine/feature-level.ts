@@ -60,6 +60,8 @@ export const FEATURES = {
   keptNoScript: 2,
   /** The bound that an entry names for the bytes of the state is kept with it. */
   keptStateBytesMax: 2,
+  /** A list has a bound for its elements and one for their own bytes; before, one for the memory that they count. */
+  longLists: 2,
 } as const;
 
 /** The highest level that this build knows. */

@@ -1,7 +1,7 @@
 /** One of the databases, the part of it that belongs to one group. */
 import { Heap } from "../../base/heap.ts";
 import type { Millis } from "../../base/ids.ts";
-import { CHECKPOINT_ROW_BYTES } from "../../base/limits.ts";
+import { CHECKPOINT_ROW_BYTES, VALUE_BYTES_MAX } from "../../base/limits.ts";
 import { bytesOf } from "../state-bytes.ts";
 import type { Content } from "./value-type.ts";
 import type { Item } from "./item.ts";
@@ -118,7 +118,8 @@ export class Database {
   /** Notes that the next checkpoint must hand out the item. */
   touch(item: Dirty): void {
     if (item.dirtyIndex !== CLEAN) return;
-    this.#dirtyBytes += item.content?.bytes ?? 0;
+    // A long list that counted in full would call for a checkpoint with each element.
+    if (item.content) this.#dirtyBytes += Math.min(item.content.bytes, VALUE_BYTES_MAX);
     item.dirtyIndex = this.#dirty.length;
     this.#dirty.push(item);
   }

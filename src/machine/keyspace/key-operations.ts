@@ -15,6 +15,7 @@ import { parseInteger } from "./integers.ts";
 import type { Item } from "./item.ts";
 import { sizeOf } from "./item.ts";
 import type { Keyspace } from "./keyspace.ts";
+import { List, scanError } from "./list.ts";
 import { holds, isTaken } from "./string-operations.ts";
 
 /** DEL, UNLINK. */
@@ -116,9 +117,13 @@ export function copy(keyspace: Keyspace, operation: CopyOperation): Reply {
   if (hasSharedHolders(item)) return WRONG_TYPE;
   if (!operation.replace && isTaken(keyspace, newDb, newKey)) return 0;
   const target = keyspace.lookup(newDb, newKey);
-  const refusal = keyspace.placeRefusal(newDb, newKey, target, sizeOf(item));
+  const { value, deadlineMs, content } = item;
+  const refusal =
+    (content instanceof List ? scanError(content.size) : null) ??
+    keyspace.placeRefusal(newDb, newKey, target, sizeOf(item));
   if (refusal !== null) return refusal;
-  place(keyspace, { db: newDb, key: newKey, target, from: item });
+  const from = { value, deadlineMs, content: content?.copy() ?? null };
+  place(keyspace, { db: newDb, key: newKey, target, from });
   keyspace.tellEvent("g", "copy_to", { db: newDb, key: newKey });
   return 1;
 }
@@ -130,13 +135,13 @@ function place(
     readonly db: number;
     readonly key: string;
     readonly target: Item | null;
-    readonly from: Item;
+    readonly from: Pick<Item, "value" | "deadlineMs" | "content">;
   },
 ): void {
   const { value, deadlineMs, content } = to.from;
   if (content !== null) {
     if (to.target !== null) keyspace.displace(to.target);
-    keyspace.createContent(to.db, to.key, content.copy(), deadlineMs);
+    keyspace.createContent(to.db, to.key, content, deadlineMs);
   } else if (to.target === null) keyspace.create(to.db, to.key, value, deadlineMs);
   else keyspace.update(to.target, value, deadlineMs, true);
 }

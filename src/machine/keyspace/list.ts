@@ -1,6 +1,8 @@
 /** The value of a list. */
 import { ChunkedList } from "../../base/chunked-list.ts";
-import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
+import { ELEMENT_OVERHEAD_BYTES, LIST_SCANNED_MAX } from "../../base/limits.ts";
+import type { ErrorReply } from "../../base/reply.ts";
+import { LIST_SCAN_TOO_LONG } from "../error-replies.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 
 export class List implements Content {
@@ -42,6 +44,24 @@ export class List implements Content {
     this.#bytes += growth;
     return { growth, undo: () => void this.splice(start, items.length, removed) };
   }
+
+  /** Removes an element at places in ascending order. A script keeps these for its undo, not the whole list. */
+  remove(element: string, places: readonly number[]): ContentChange {
+    const { growth } = this.splice(0, this.size, without(this.texts(), new Set(places)));
+    const undo = (): void => {
+      for (const at of places) this.splice(at, 0, [element]);
+    };
+    return { growth, undo };
+  }
+}
+
+function without(items: readonly string[], places: ReadonlySet<number>): string[] {
+  return items.filter((_, at) => !places.has(at));
+}
+
+/** The error where a command would go through too many elements, or null. No list has so many before `longLists`. */
+export function scanError(elements: number): ErrorReply | null {
+  return elements > LIST_SCANNED_MAX ? LIST_SCAN_TOO_LONG : null;
 }
 
 export function bytesOf(items: readonly string[]): number {

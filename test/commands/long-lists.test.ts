@@ -1,0 +1,79 @@
+/** Lists with more elements than one command may go through. */
+import * as assert from "uvu/assert";
+import {
+  CHECKPOINT_ROWS,
+  LIST_ELEMENTS_MAX,
+  LIST_SCANNED_MAX,
+  VALUE_BYTES_MAX,
+} from "../../src/base/limits.ts";
+import { LIST_SCAN_TOO_LONG, LIST_TOO_LONG } from "../../src/machine/error-replies.ts";
+import { Disk } from "../machine/machine-fixture.ts";
+import { suite } from "../support/suite.ts";
+import { CommandRig } from "./command-rig.ts";
+import { textOf } from "./fakes.ts";
+
+const PUSHED_AT_ONCE = 10_000;
+
+/** Has a list `l` of so many times the element. */
+function withList(size: number, element = "xxx", rig = new CommandRig()): CommandRig {
+  for (let left = size; left > 0; left -= PUSHED_AT_ONCE) {
+    rig.run("rpush", "l", ...Array<string>(Math.min(left, PUSHED_AT_ONCE)).fill(element));
+  }
+  assert.is(rig.run("llen", "l"), size);
+  return rig;
+}
+
+suite(
+  "commands/long-lists",
+  (test) => {
+    test("a list has a bound for its elements, and one for their bytes", () => {
+      const rig = withList(LIST_ELEMENTS_MAX - 1);
+      assert.is(rig.run("lpush", "l", "a", "b"), LIST_TOO_LONG);
+      assert.is(rig.run("lpush", "l", "a"), LIST_ELEMENTS_MAX);
+      const wide = withList(2, "x".repeat(VALUE_BYTES_MAX / 2));
+      assert.match(String(textOf(wide.run("lpush", "l", "a"))), /^LIMIT a list of 1048577 bytes/);
+    });
+
+    test("at level 1 a list ends where commands can still go through it", () => {
+      const rig = withList(LIST_SCANNED_MAX, "", new CommandRig({ level: 1 }));
+      assert.match(String(textOf(rig.run("lpush", "l", ""))), /^LIMIT a list of 1048600 bytes/);
+      assert.is(rig.run("copy", "l", "m"), 1);
+      assert.is(rig.run("lrem", "l", "0", ""), LIST_SCANNED_MAX);
+    });
+
+    test("no command goes through a long list until it is short again", () => {
+      const rig = withList(LIST_SCANNED_MAX + 1);
+      const scans = ["lrange l 0 -1", "lpos l a", "lrem l 0 a", "linsert l after a b", "copy l m"];
+      const refused = () =>
+        scans.filter((line) => rig.run(...line.split(" ")) === LIST_SCAN_TOO_LONG);
+      assert.equal(refused(), scans);
+      assert.equal(rig.run("lrange", "l", "-2", "999999"), ["xxx", "xxx"]);
+      assert.is(rig.run("rpop", "l"), "xxx");
+      assert.equal(refused(), []);
+    });
+
+    test("a change of a long list calls for no checkpoint, and the next one has it", () => {
+      const rig = withList(LIST_ELEMENTS_MAX - 1);
+      const disk = new Disk();
+      disk.write(rig.machine);
+      rig.run("lpush", "l", "a");
+      assert.ok(rig.machine.dirtyRows() < CHECKPOINT_ROWS / 2);
+      disk.write(rig.machine);
+      assert.is(disk.restore().digest(), rig.machine.digest());
+    });
+
+    test("a script that breaks a bound leaves a list as it was before RENAME, LTRIM and LREM", () => {
+      const rig = withList(LIST_SCANNED_MAX);
+      rig.run("lpush", "l", "a", "b", "a", "c", "a");
+      const seen = () => [
+        rig.run("lrange", "l", "0", "9"),
+        rig.run("llen", "l"),
+        rig.machine.stateBytes,
+      ];
+      const before = seen();
+      rig.runInVain(["rename", "l", "m"], ["ltrim", "m", "0", "6"], ["lrem", "m", "-2", "a"]);
+      assert.equal(seen(), before);
+    });
+  },
+  { timeoutMs: 30_000 },
+);
