@@ -4,7 +4,15 @@ import { cp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { freePortRange } from "../support/ports.ts";
-import { installing, language, sumOf, type LibraryRun, type Mode, type Place } from "./library.ts";
+import {
+  installing,
+  language,
+  sumOf,
+  withMinoritiesDown,
+  type LibraryRun,
+  type Mode,
+  type Place,
+} from "./library.ts";
 
 const programs = fileURLToPath(new URL("go/", import.meta.url));
 const pinned = readFileSync(join(programs, "go.mod"), "utf8");
@@ -191,8 +199,7 @@ language({
       (["one address", "Sentinel", "cluster"] as const).map((mode) => walk(library, mode)),
     ),
     walk("redsync", "one address"),
-    walk("redsync", "Redlock"),
-    { ...walk("redsync", "Redlock"), nodeDown: true },
+    ...withMinoritiesDown(walk("redsync", "Redlock")),
     walk("rueidislock", "one address"),
     ...[false, true].flatMap((leadersDie) =>
       (["redislock", "redsync", "rueidislock"] as const).map((library) =>

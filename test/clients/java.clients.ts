@@ -2,7 +2,15 @@
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { SpawnOptions } from "../support/managed-process.ts";
-import { installing, language, sumOf, type LibraryRun, type Mode, type Place } from "./library.ts";
+import {
+  installing,
+  language,
+  sumOf,
+  withMinoritiesDown,
+  type LibraryRun,
+  type Mode,
+  type Place,
+} from "./library.ts";
 
 const folder = fileURLToPath(new URL("java/", import.meta.url));
 
@@ -56,13 +64,12 @@ function program(library: Library, what: string, mode: Mode) {
   };
 }
 
-function walk(library: Library, mode: Mode = "one address", nodeDown = false): LibraryRun {
+function walk(library: Library, mode: Mode = "one address"): LibraryRun {
   return {
     library,
     version: versionOf(library),
     mode,
     what: "a user's walk",
-    nodeDown,
     command: program(library, "walk", mode),
     passed: sumOf(/^(\d+) steps$/gm),
   };
@@ -92,8 +99,7 @@ language({
     walk("Redisson"),
     walk("Redisson", "Sentinel"),
     walk("Redisson", "cluster"),
-    walk("Redisson", "Redlock"),
-    walk("Redisson", "Redlock", true),
+    ...withMinoritiesDown(walk("Redisson", "Redlock")),
     walk("Spring Integration"),
     walk("ShedLock"),
     walk("Jedis"),

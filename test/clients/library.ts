@@ -11,6 +11,8 @@ import { ManagedProcess, type SpawnOptions } from "../support/managed-process.ts
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import type { Program } from "../support/programs.ts";
 import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "./support.ts";
 import { writeRow } from "./table.ts";
 
 /** Which ports the library is given: one node's plain one, or those made for clients of several servers. */
@@ -33,8 +35,10 @@ export interface LibraryRun {
   readonly what: string;
   /** A leader is killed every few seconds, and started again. */
   readonly leadersDie?: boolean;
-  /** The last of the nodes is dead before the program starts, and stays so. */
-  readonly nodeDown?: boolean;
+  /** 0 for a program that starts its own. @default 3 */
+  readonly nodes?: 0 | 3 | 5;
+  /** So many of the last nodes are dead before the program starts, and stay so. */
+  readonly down?: 0 | 1 | 2;
   readonly command: (place: Place) => SpawnOptions;
   /** How many tests or steps of the output passed; none is a failure, as is an exit code other than 0. */
   readonly passed: (output: string) => number;
@@ -47,7 +51,7 @@ export interface Language {
   readonly name: string;
   readonly needs: readonly Program[];
   /** Brings libraries of pinned versions; quick when they are there. */
-  readonly install: (cache: string) => Promise<void>;
+  readonly install?: (cache: string) => Promise<void>;
   readonly runs: readonly LibraryRun[];
 }
 
@@ -73,8 +77,8 @@ export function language({ name, needs, install, runs }: Language): void {
       let installed: Promise<void> | null = null;
       /** Once, also when `ONLY` leaves the first test out; if it fails, all do. */
       const withLibraries = async (): Promise<void> =>
-        (installed ??= mkdir(cache, { recursive: true }).then(async () => install(cache)));
-      test("the libraries come from their registry", withLibraries);
+        (installed ??= mkdir(cache, { recursive: true }).then(async () => install?.(cache)));
+      if (install !== undefined) test("the libraries come from their registry", withLibraries);
       for (const run of runs) {
         const { library, version, mode } = run;
         const row = { library, language: name, version, mode, what: titleOf(run) };
@@ -90,30 +94,69 @@ export function language({ name, needs, install, runs }: Language): void {
   );
 }
 
-function titleOf({ what, leadersDie = false, nodeDown = false }: LibraryRun): string {
-  return `${what}${nodeDown ? ", one node down" : ""}${leadersDie ? ", while leaders are killed" : ""}`;
+/** A run of a Redlock client on three and on five nodes, with each number of them down that leaves a majority. */
+export function withMinoritiesDown(run: LibraryRun): LibraryRun[] {
+  return [run, { ...run, down: 1 }, { ...run, nodes: 5, down: 1 }, { ...run, nodes: 5, down: 2 }];
+}
+
+/** The tests of an `*.e2e.ts` beside this file, as a row. */
+export function endToEnd(library: string, version: string, file: string): LibraryRun {
+  const path = fileURLToPath(new URL(`${file}.e2e.ts`, import.meta.url));
+  // The runner counts the row, not the tests in it, and `ONLY` chooses among rows.
+  const env = { ...process.env, PAXLOCK_TEST_RESULTS: undefined, ONLY: undefined };
+  return {
+    ...{ library, version, mode: "one address", nodes: 0 },
+    what: `\`${file}.e2e.ts\``,
+    command: () => ({ command: process.execPath, args: ["--import", "tsx", path], env }),
+    passed: sumOf(/^ *Passed: +(\d+)/gm),
+  };
+}
+
+function titleOf({ what, leadersDie = false, nodes = 3, down = 0 }: LibraryRun): string {
+  const dead = (["", ", one node down", ", two nodes down"] as const)[down];
+  return `${what}${nodes === 5 ? ", five endpoints" : ""}${dead}${leadersDie ? ", while leaders are killed" : ""}`;
 }
 
 async function runLibrary(run: LibraryRun, cache: string): Promise<number> {
+  const { nodes = 3, down = 0 } = run;
+  if (nodes === 0) {
+    return withTemporaryDirectory(async (scratch) =>
+      passedOf(run, new ManagedProcess(run.command({ cache, ports: [], scratch }))),
+    );
+  }
   const door = DOORS[run.mode];
-  const options = { doors: door === null ? [] : [door], args: run.args ?? [] };
+  const options = { nodes, doors: door === null ? [] : [door], args: run.args ?? [] };
   return withPaxlockCluster(options, async (cluster, scratch) => {
     const ports = cluster.ids.map((id) =>
       door === null ? cluster.clientPort(id) : cluster.doorPort(id, door),
     );
-    if (run.nodeDown === true) await cluster.node(cluster.ids.length).kill();
+    for (const id of cluster.ids.slice(nodes - down)) await cluster.node(id).kill();
+    // A walk does not ask again, so it begins after the election.
+    if (down > 0) await until(async () => isServedByFirst(cluster, nodes - down), LIMIT_MS);
     const guarded = `${scratch}/guard`;
     await mkdir(guarded);
     const program = new ManagedProcess(run.command({ cache, ports, scratch: guarded }));
     const killing = run.leadersDie === true ? killLeaders(cluster, program) : null;
-    const { code } = await program.waitForExit(LIMIT_MS);
+    await program.waitForExit(LIMIT_MS);
     const killed = await killing;
-    assert.is(code, 0, program.describe());
+    const passed = await passedOf(run, program);
     if (killed !== null) assert.ok(killed > 0, "it ended before a leader was killed");
-    const passed = run.passed(`${program.stdout}\n${program.stderr}`);
-    assert.ok(passed > 0, program.describe());
     return passed;
   });
+}
+
+async function passedOf(run: LibraryRun, program: ManagedProcess): Promise<number> {
+  const { code } = await program.waitForExit(LIMIT_MS);
+  assert.is(code, 0, program.describe());
+  const passed = run.passed(`${program.stdout}\n${program.stderr}`);
+  assert.ok(passed > 0, program.describe());
+  return passed;
+}
+
+/** True when each group is led by one of the first `count` nodes. */
+async function isServedByFirst(cluster: PaxlockCluster, count: number): Promise<boolean> {
+  const alive = new Set<unknown>(cluster.ids.slice(0, count));
+  return (await cluster.status(1))?.groups.every(({ leader }) => alive.has(leader)) ?? false;
 }
 
 /** Kills the leader every few seconds for as long as the program runs, and starts it again. */

@@ -1,8 +1,16 @@
-/** Lock libraries for Node: their own tests, and contention; `*.e2e.ts` here have the rest. */
+/** Lock libraries for Node: their own tests, a user's walk, contention, and the `*.e2e.ts` beside this file. */
 import { readFileSync } from "node:fs";
 import { copyFile, mkdir } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
-import { installing, language, sumOf, type LibraryRun } from "./library.ts";
+import {
+  endToEnd,
+  installing,
+  language,
+  sumOf,
+  withMinoritiesDown,
+  type LibraryRun,
+  type Mode,
+} from "./library.ts";
 
 const folder = fileURLToPath(new URL("node/", import.meta.url));
 
@@ -41,11 +49,26 @@ function ownTests(library: keyof typeof tested, version: string): LibraryRun {
   };
 }
 
-/** At one address and as Redlock, calm and while leaders are killed. */
-function contention(library: string, installed: string): LibraryRun[] {
+function versionOf(installed: string): string {
   const manifest = new URL(`../../node_modules/${installed}/package.json`, import.meta.url);
   const packed = JSON.parse(readFileSync(manifest, "utf8")) as { version: string };
-  const version = packed.version.replace(/^v/, "");
+  return packed.version.replace(/^v/, "");
+}
+
+function walk(library: string, installed: string, mode: Mode): LibraryRun {
+  return {
+    ...{ library, version: versionOf(installed), mode, what: "a user's walk" },
+    command: ({ ports }) => ({
+      command: process.execPath,
+      args: ["--import", "tsx", `${folder}/walk.ts`, installed, mode, ...ports.map(String)],
+    }),
+    passed: sumOf(/^(\d+) passed/gm),
+  };
+}
+
+/** At one address and as Redlock, calm and while leaders are killed. */
+function contention(library: string, installed: string): LibraryRun[] {
+  const version = versionOf(installed);
   return (["one address", "Redlock"] as const).flatMap((mode) =>
     [false, true].map((leadersDie) => ({
       ...{ library, version, mode, what: "contention", leadersDie },
@@ -68,6 +91,15 @@ language({
   runs: [
     ownTests("redlock", "4.2.0"),
     ownTests("redis-lock", "1.0.0"),
+    endToEnd("ioredis", versionOf("ioredis"), "ioredis"),
+    endToEnd("node-redis", versionOf("redis"), "node-redis"),
+    endToEnd("redlock", versionOf("redlock5"), "redlock5"),
+    endToEnd("redis-semaphore", versionOf("redis-semaphore"), "redis-semaphore"),
+    ...(["one address", "Sentinel", "cluster"] as const).map((mode) =>
+      walk("ioredis", "ioredis", mode),
+    ),
+    ...withMinoritiesDown(walk("redlock", "redlock4", "Redlock")),
+    ...withMinoritiesDown(walk("redlock", "redlock5", "Redlock")),
     ...contention("redlock", "redlock5"),
     ...contention("redis-semaphore", "redis-semaphore"),
   ],

@@ -1,9 +1,16 @@
-/** Lock libraries for Python: redis-py, python-redis-lock, pottery, redlock-py and portalocker. */
+/** Lock libraries for Python: redis-py, python-redis-lock, pottery, redlock-py, portalocker and celery-redbeat. */
 import { readFileSync } from "node:fs";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { installing, language, sumOf, type LibraryRun, type Mode } from "./library.ts";
+import {
+  installing,
+  language,
+  sumOf,
+  withMinoritiesDown,
+  type LibraryRun,
+  type Mode,
+} from "./library.ts";
 
 const folder = fileURLToPath(new URL("python", import.meta.url));
 const requirements = readFileSync(join(folder, "requirements.txt"), "utf8");
@@ -103,7 +110,7 @@ function testsOfPythonRedisLock(): LibraryRun {
 
 const TITLES = {
   walk: "a user's walk",
-  "walk-without-one": "a user's walk, with one server dead",
+  reports: "takes the lock, and raises for dead servers",
   contention: "contention",
   killing: "contention",
 } as const;
@@ -142,8 +149,14 @@ language({
     ...programs("redis", "one address", ["walk", "contention", "killing"]),
     ...programs("redis", "Sentinel", ["walk"]),
     ...programs("redis", "cluster", ["walk"]),
-    ...programs("pottery", "Redlock", ["walk", "walk-without-one", "contention", "killing"]),
-    ...programs("redlock-py", "Redlock", ["walk"]),
+    ...programs("pottery", "Redlock", ["walk"]).flatMap(withMinoritiesDown),
+    ...programs("pottery", "Redlock", ["contention", "killing"]),
+    ...programs("redlock-py", "Redlock", ["walk"]).flatMap((run): LibraryRun[] => [
+      run,
+      { ...run, nodes: 5 },
+    ]),
+    ...programs("redlock-py", "Redlock", ["reports"]).flatMap(withMinoritiesDown).slice(1),
+    ...programs("celery-redbeat", "one address", ["walk"]),
     ...programs("portalocker", "one address", ["walk"]),
   ],
 });

@@ -29,7 +29,7 @@ function testRslock(cache: string, options: readonly string[]): SpawnOptions {
   return cargo(cache, ["test", "--lib", ...own, ...config, ...options]);
 }
 
-interface Kind extends Pick<LibraryRun, "leadersDie" | "nodeDown"> {
+interface Kind extends Pick<LibraryRun, "leadersDie" | "down"> {
   readonly mode?: Mode;
 }
 
@@ -70,7 +70,7 @@ language({
     },
     run("rslock", "walk"),
     run("rslock", "walk", { mode: "Redlock" }),
-    run("rslock", "walk", { mode: "Redlock", nodeDown: true }),
+    run("rslock", "walk", { mode: "Redlock", down: 1 }),
     run("redis-rs", "walk"),
     run("deadpool-redis", "walk"),
     ...[false, true].flatMap((leadersDie) => [

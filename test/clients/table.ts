@@ -13,7 +13,7 @@ export interface Row {
   readonly result: string;
 }
 
-/** Puts the row in the place of the one for the same run, whatever its version. */
+/** Puts the row in the place of the one for the same run and major version: `redlock` is run in two. */
 export function writeRow(row: Row): void {
   const text = readFileSync(page, "utf8");
   const from = text.indexOf(HEAD);
@@ -38,6 +38,12 @@ function cellsOf(line: string): string[] {
     .map((cell) => cell.trim());
 }
 
-function keyOf([library = "", language = "", , mode = "", what = ""]: readonly string[]): string {
-  return [language, library, mode, what].join("\0").toLowerCase();
+function keyOf([
+  library = "",
+  language = "",
+  version = "",
+  mode = "",
+  what = "",
+]: readonly string[]): string {
+  return [language, library, version.split(".")[0], mode, what].join("\0").toLowerCase();
 }

@@ -9,10 +9,10 @@ A library has a program beside this file, which gives `main` a class of locks wi
 
 import os
 import random
-import socket
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 from redis import Redis
 from redis import exceptions
@@ -42,18 +42,12 @@ def main(lock_class):
     """Arguments: what to do, the mode, a folder, and the ports."""
     what, mode, folder, *texts = sys.argv[1:]
     ports = [int(text) for text in texts]
-    told = list(ports)
 
     def new_lock(lease):
-        return lock_class(mode, told, "order:7", lease)
+        return lock_class(mode, ports, "order:7", lease)
 
     if what == "walk":
         walk(new_lock, ports)
-    elif what == "walk-without-one":
-        with socket.socket() as nobody_listens:
-            nobody_listens.bind((HOST, 0))
-            told[-1] = nobody_listens.getsockname()[1]
-            walk(new_lock, ports)
     else:
         contend(new_lock, os.path.join(folder, "held"), leaders_die=what == "killing")
 
@@ -107,7 +101,8 @@ def take_turn(lock):
 def close_connections(ports):
     """The servers close the connections of all their clients."""
     for port in ports:
-        with Redis(HOST, port) as client:
+        # A node that is down has none.
+        with suppress(exceptions.ConnectionError), Redis.from_url(f"redis://{HOST}:{port}") as client:
             for kind in ("normal", "pubsub"):
                 client.client_kill_filter(_type=kind, skipme=True)
 

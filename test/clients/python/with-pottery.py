@@ -1,4 +1,4 @@
-"""The Redlock of pottery, on several servers, one of which may be dead."""
+"""The Redlock of pottery, on several servers, some of which may be dead."""
 
 from pottery import Redlock
 from pottery.exceptions import ReleaseUnlockedLock

@@ -1,8 +1,11 @@
-"""redlock-py. It can neither extend a lock nor take one while a server is dead, also on Redis."""
+"""redlock-py. It cannot extend a lock, and raises instead of returning one while a server is dead."""
 
-from redlock import Redlock
+import sys
 
-from user import HOST, main
+from redis import exceptions
+from redlock import MultipleRedlockException, Redlock
+
+from user import HOST, LEASE, main, step
 
 
 class Lock:
@@ -22,4 +25,20 @@ class Lock:
         self.manager.unlock(self.lock)
 
 
-main(Lock)
+def with_dead_servers(ports):
+    """The library raises only once it has a majority, which then keeps others out."""
+    first, second = (Lock("Redlock", ports, "order:7", LEASE) for _ in range(2))
+    errors = []
+    try:
+        first.acquire(0)
+    except MultipleRedlockException as raised:
+        errors = raised.errors
+    step("a majority grants", 0 < len(errors) < len(ports) / 2)
+    step("only dead servers fail", all(isinstance(e, exceptions.ConnectionError) for e in errors))
+    step("another one is refused", not second.acquire(0))
+
+
+if sys.argv[1] == "reports":
+    with_dead_servers([int(text) for text in sys.argv[4:]])
+else:
+    main(Lock)
