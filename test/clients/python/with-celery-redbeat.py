@@ -2,7 +2,7 @@
 
 import sys
 import time
-from threading import Thread
+from concurrent.futures import ThreadPoolExecutor
 
 from celery import Celery, signals
 from celery.beat import Service
@@ -13,50 +13,48 @@ from user import HOST, LEASE, PATIENCE, SHORT_LEASE, close_connections, step
 port = int(sys.argv[4])
 
 
-def start(lease):
-    """A scheduler as `celery beat` starts it, and the thread that ends when it has the lock."""
-    app = Celery(broker="memory://")
-    app.conf.update(
-        redbeat_redis_url=f"redis://{HOST}:{port}",
-        redbeat_lock_timeout=lease,
-        beat_schedule={"report": {"task": "report", "schedule": 1}},
-    )
-    service = Service(app, max_interval=0.2, scheduler_cls="redbeat.RedBeatScheduler")
-    scheduler = service.scheduler
-    waiting = Thread(target=signals.beat_init.send, args=[service], daemon=True)
-    waiting.start()
-    return scheduler, waiting
+class Beat:
+    """A scheduler as `celery beat` starts it. It has a thread of its own, to which its lock belongs."""
+
+    def __init__(self, lease):
+        app = Celery(broker="memory://")
+        app.conf.update(
+            redbeat_redis_url=f"redis://{HOST}:{port}",
+            redbeat_lock_timeout=lease,
+            beat_schedule={"report": {"task": "report", "schedule": 1}},
+        )
+        service = Service(app, max_interval=0.2, scheduler_cls="redbeat.RedBeatScheduler")
+        self.scheduler = service.scheduler
+        self.thread = ThreadPoolExecutor(1)
+        self.started = self.thread.submit(signals.beat_init.send, service)
+
+    def ticks(self):
+        """Waits for the start; False when the lock is lost."""
+        try:
+            self.thread.submit(self.scheduler.tick).result(PATIENCE)
+            return True
+        except LockNotOwnedError:
+            return False
+
+    def close(self):
+        self.thread.submit(self.scheduler.close).result(PATIENCE)
 
 
-def has_lock(scheduler, waiting):
-    waiting.join(PATIENCE)
-    return scheduler.lock is not None and scheduler.lock.owned()
-
-
-def ticks(scheduler):
-    try:
-        scheduler.tick()
-        return True
-    except LockNotOwnedError:
-        return False
-
-
-first, waiting = start(SHORT_LEASE)
-step("the first scheduler gets the lock", has_lock(first, waiting))
-second, waiting = start(LEASE)
+first = Beat(SHORT_LEASE)
+step("the first scheduler gets the lock", first.ticks())
+second = Beat(LEASE)
 for _ in range(SHORT_LEASE + 1):
-    first.tick()
+    first.ticks()
     time.sleep(1)
-step("its ticks extend the lock, and the second one waits", waiting.is_alive())
-entry = first.Entry.from_key("redbeat:report", app=first.app)
+step("its ticks extend the lock, and the second one waits", not second.started.done())
+entry = first.scheduler.Entry.from_key("redbeat:report", app=first.scheduler.app)
 step("its task has been sent", entry.total_run_count > 0)
-step("the second one takes over when the ticks stop", has_lock(second, waiting))
-step("the first one cannot go on", not ticks(first))
+step("the second one takes over when the ticks stop", second.ticks())
+step("the first one cannot go on", not first.ticks())
 first.close()
 close_connections([port])
-step("the second one goes on with a new connection", ticks(second))
-lock = second.lock
+step("the second one goes on with a new connection", second.ticks())
+lock = second.scheduler.lock
 second.close()
 step("it releases the lock as it ends", not lock.locked())
-third, waiting = start(LEASE)
-step("the next one gets it", has_lock(third, waiting))
+step("the next one gets it", Beat(LEASE).ticks())
