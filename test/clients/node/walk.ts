@@ -48,11 +48,18 @@ async function withRedlock(): Promise<Acquire> {
     new Redis({ ...at, ...options }).on("error", () => undefined),
   );
   connections.push(() => clients);
-  if (library === "redlock4") return acquiring(new Redlock4(clients, { retryCount: 0 }));
-  const redlock = new Redlock5(clients, { retryCount: 0 });
+  if (library === "redlock4") {
+    return acquiring(new Redlock4(clients, { retryCount: 0 }).on("clientError", logReply));
+  }
+  const redlock = new Redlock5(clients, { retryCount: 0 }).on("error", logReply);
   // Else a server that answers late is sent the acquisition once more, behind the release.
   for (const { value } of Object.values(redlock.scripts)) await clients[0]?.script("LOAD", value);
   return acquiring(redlock);
+}
+
+/** The libraries count an error as a refusal; the output of a failed walk tells the two apart. */
+function logReply(error: Error): void {
+  if (error.name === "ReplyError") console.error(error.message);
 }
 
 function acquiring<Held>(redlock: {
