@@ -7,7 +7,6 @@ import type { ErrorReply } from "../base/reply.ts";
 import { errorReply } from "../base/reply.ts";
 
 export { REPLY_TOO_LONG } from "../commands/error-replies.ts";
-export { NO_SCRIPT } from "../machine/error-replies.ts";
 
 export const TOO_MANY_IN_FLIGHT = errorReply(
   "TRYAGAIN too many commands are waiting for the disk or for other nodes; retry in a moment",

@@ -21,8 +21,7 @@ import { NO_ORIGINS } from "../machine/entry.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { LockOutcome } from "../machine/locks/lock-event.ts";
 import type { DatabaseCounts, Machine } from "../machine/machine.ts";
-import { SCRIPT_BODY_NEEDED } from "../machine/machine.ts";
-import type { EvalOperation, Operation } from "../machine/operation.ts";
+import type { Operation } from "../machine/operation.ts";
 import type { PublishedMessage } from "../machine/publications.ts";
 import type { Effect, Role } from "../paxos/effects.ts";
 import type { PaxosGroup } from "../paxos/group.ts";
@@ -77,13 +76,6 @@ export interface LockHooks {
 /** Messages that scripts published in an applied entry go to the subscribers of this node. */
 export type ScriptsPublished = (messages: readonly PublishedMessage[]) => void;
 
-/** Called when an EVALSHA reached a group that lacks the script. */
-export type ScriptBodyNeeded = (
-  group: GroupReplica,
-  operation: EvalOperation,
-  sink: ReplySink,
-) => void;
-
 /** A failover is over within two leases, one of them that of the leader which is gone. */
 const FAILOVER_LEASES = 3;
 
@@ -98,7 +90,6 @@ export class GroupReplica {
   readonly forwards: ForwardQueue;
   readonly serving: ForwardedOperations;
   readonly #context: ReplicaContext;
-  readonly #onScriptBodyNeeded: ScriptBodyNeeded;
   readonly #onPublished: ScriptsPublished;
   readonly #onAnswer: (operation: Operation, node: NodeId, reply: Reply) => void;
   readonly #time: GroupTime;
@@ -143,7 +134,6 @@ export class GroupReplica {
     options: {
       readonly context: ReplicaContext;
       readonly forwardLoad: InFlightLimit;
-      readonly onScriptBodyNeeded: ScriptBodyNeeded;
       readonly onPublished: ScriptsPublished;
       /** Told by the leader of several nodes of each write, and through which node it came. */
       readonly onAnswer: (operation: Operation, node: NodeId, reply: Reply) => void;
@@ -156,7 +146,6 @@ export class GroupReplica {
     this.#machine = recovered.machine;
     this.#context = context;
     this.#ledTick = context.tick;
-    this.#onScriptBodyNeeded = options.onScriptBodyNeeded;
     this.#onPublished = options.onPublished;
     this.#onAnswer = options.onAnswer;
     this.#locks = options.locks;
@@ -741,12 +730,7 @@ export class GroupReplica {
       }
       if (forwarded) nextOrigin += 1;
       else if (abandoned) continue;
-      if (reply === SCRIPT_BODY_NEEDED && !forwarded) {
-        assert(operation?.kind === "eval", "only a script lacks its body");
-        this.#onScriptBodyNeeded(this, operation, sink);
-      } else {
-        sink.resolve(reply);
-      }
+      sink.resolve(reply);
     }
     if (batch.readSinks.length > 0) this.#answerReads(batch);
   }

@@ -30,7 +30,7 @@ import type { Clock, PeerAddress, StateWrite, Storage, Transport } from "../base
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { NodeStatus } from "../commands/paxos-status.ts";
 import { FEATURES } from "../machine/feature-level.ts";
-import type { EvalOperation, Operation } from "../machine/operation.ts";
+import type { Operation } from "../machine/operation.ts";
 import { groupStateBytesMax } from "../machine/state-bytes.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
 import { Admin } from "./admin.ts";
@@ -251,9 +251,6 @@ export class Replica {
     const group = new GroupReplica(recovered, {
       context: this.#context,
       forwardLoad: this.#forwardLoad,
-      onScriptBodyNeeded: (which, operation, sink) => {
-        this.#retryScript(which, operation, sink);
-      },
       onPublished: (messages) => {
         for (const { channel, message, sharded = false } of messages) {
           this.#onPublished(channel, message, sharded);
@@ -584,13 +581,6 @@ export class Replica {
     if (group.isLeader) return null;
     if (this.#stopping) return errors.STOPPING;
     return group.forwards.full ? errors.TOO_MANY_IN_FLIGHT : null;
-  }
-
-  /** Runs an EVALSHA again with the body its group lacked, or answers NOSCRIPT. */
-  #retryScript(group: GroupReplica, operation: EvalOperation, sink: ReplySink): void {
-    const body = this.#scripts.body(operation.sha);
-    if (body === null) sink.resolve(errors.NO_SCRIPT);
-    else this.write(group.id, { ...operation, body }, sink);
   }
 
   // ── time ──────────────────────────────────────────────────────────────────────────────────────

@@ -674,16 +674,15 @@ suite("replica/scripts", (test) => {
     assert.is(world.replica.scriptCount, 0);
   });
 
-  test("a script that its group has lost is run again with the body of another group", () => {
+  test("an EVALSHA does not run behind the later command that brings its script", () => {
     const world = World.ready();
-    world.write(1, script("body"));
+
+    const [first, second] = [world.write(0, script(null)), world.write(0, script("body"))];
     world.finishDisk();
 
-    const answer = world.write(0, script(null));
-    world.finishDisk();
-
-    assert.equal(answer.replies, ["body"]);
-    assert.is(world.replica.groupHasScript(0, SHA), true);
+    const [reply = null] = first.replies;
+    assert.ok(isError(reply) && reply.text.startsWith("NOSCRIPT "));
+    assert.equal(second.replies, ["body"]);
   });
 
   test("a script that no group has is NOSCRIPT", () => {
