@@ -1,6 +1,7 @@
 /** Two tenants on three nodes: the same names, each for itself, and one that sends ten times what it may. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
+import { quantile } from "../../bench/statistics.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock } from "../support/paxlock-process.ts";
@@ -58,6 +59,23 @@ async function flood(client: RespClient, rate: number, endsMs: number): Promise<
   return taken;
 }
 
+/** Takes a lock at one node and frees it at the next, again and again. */
+async function takeTurns(
+  clients: readonly RespClient[],
+  endsMs: number,
+): Promise<{ pairs: number; p99Ms: number }> {
+  const times: number[] = [];
+  for (let beganMs = performance.now(); beganMs < endsMs; beganMs = performance.now()) {
+    const [one, other] = [clients[times.length % 3], clients[(times.length + 1) % 3]];
+    assert.is(await one?.call("SET", "lock", "quiet", "NX", "PX", 10_000), "OK");
+    assert.is(await other?.call("DEL", "lock"), 1);
+    times.push(performance.now() - beganMs);
+    // The tenant stays below its own rate on a fast machine, too.
+    await sleep(4);
+  }
+  return { pairs: times.length, p99Ms: quantile(times, 0.99) };
+}
+
 suite(
   "tenants on three nodes",
   (test) => {
@@ -67,19 +85,17 @@ suite(
         const quiet = await tenant(cluster, "quiet", ["RATE", 1000]);
         assert.is(await loud[0]?.call("SET", "lock", "loud", "NX"), "OK");
 
+        const calm = await takeTurns(quiet, performance.now() + MEASURED_MS / 4);
         const endsMs = performance.now() + MEASURED_MS;
         const floods = loud.map((client) => flood(client, (10 * RATE) / 3, endsMs));
-        let pairs = 0;
-        for (; performance.now() < endsMs; pairs += 1) {
-          const [one, other] = [quiet[pairs % 3], quiet[(pairs + 1) % 3]];
-          assert.is(await one?.call("SET", "lock", "quiet", "NX", "PX", 10_000), "OK");
-          assert.is(await other?.call("DEL", "lock"), 1);
-        }
+        const { pairs, p99Ms } = await takeTurns(quiet, endsMs);
         const taken = (await Promise.all(floods)).reduce((sum, one) => sum + one, 0);
 
         const allowed = (RATE * MEASURED_MS) / 1000;
         assert.ok(Math.abs(taken - allowed) <= 0.05 * allowed, `${taken} of ${allowed} were taken`);
         assert.ok(pairs > 50, `${pairs} pairs of the other one`);
+        const times = `p99 of its pairs ${p99Ms.toFixed(1)} ms, before the flood ${calm.p99Ms.toFixed(1)} ms`;
+        console.log(`summary: the other tenant: ${times}`);
       });
     });
 
