@@ -310,7 +310,7 @@ export const VALUE_BYTES_MAX = 1024 * 1024;
 
 /**
  * Elements of a list, of which only their own bytes count for `VALUE_BYTES_MAX`. `redis-benchmark` pushes 200,000, and
- * a checkpoint encodes all of them when one has changed.
+ * a checkpoint encodes all of them when one has changed: so a database has one list at most past `LIST_SCANNED_MAX`.
  */
 export const LIST_ELEMENTS_MAX = 250_000;
 
@@ -740,7 +740,7 @@ export const STRING_BYTES_MAX = 2 ** 29 - 24;
  */
 export const SCRIPT_STEPS_MAX = 5_000_000;
 
-/** Steps a command called from a script costs beside its own work. */
+/** Steps a command called from a script costs, and one more for each element or key that it searches, combines or copies. */
 export const SCRIPT_COMMAND_STEPS = 100;
 
 /**

@@ -4,11 +4,12 @@ import {
   ELEMENT_OVERHEAD_BYTES,
   KEY_BYTES_MAX,
   LIST_ELEMENTS_MAX,
+  LIST_SCANNED_MAX,
   PATTERN_BYTES_MAX,
   VALUE_BYTES_MAX,
 } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
-import { LIST_TOO_LONG } from "../machine/error-replies.ts";
+import { LIST_TOO_LONG, SECOND_LONG_LIST } from "../machine/error-replies.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Content, ContentChange } from "../machine/keyspace/value-type.ts";
 import type { Item } from "../machine/keyspace/item.ts";
@@ -89,12 +90,14 @@ export function lengthError(type: string, value: Growth): ErrorReply | null {
 
 /** {@link lengthError} for a value that grows in place, as lists do. */
 function growthError(
-  { level }: Keyspace,
-  type: string,
+  { keyspace, db, item, value: { type } }: Place<Content>,
   { size, bytes }: Growth,
 ): ErrorReply | null {
-  if (type !== "list" || level < FEATURES.longLists) return lengthError(type, { size, bytes });
+  if (type !== "list" || keyspace.level < FEATURES.longLists)
+    return lengthError(type, { size, bytes });
   if (size > LIST_ELEMENTS_MAX) return LIST_TOO_LONG;
+  if (size > LIST_SCANNED_MAX && keyspace.database(db).hasLongListBeside(item))
+    return SECOND_LONG_LIST;
   return lengthError(type, { size, bytes: bytes - size * ELEMENT_OVERHEAD_BYTES });
 }
 
@@ -111,8 +114,7 @@ export function apply<T extends Content>(
   const { keyspace, db, key, item, value } = place;
   if (growth.bytes > 0) {
     const grown = { size: value.size + growth.size, bytes: value.bytes + growth.bytes };
-    const refusal =
-      growthError(keyspace, value.type, grown) ?? keyspace.placeRefusal(db, key, item, grown.bytes);
+    const refusal = growthError(place, grown) ?? keyspace.placeRefusal(db, key, item, grown.bytes);
     if (refusal !== null) return refusal;
   }
   const target = item ?? keyspace.createContent(db, key, value);
@@ -133,6 +135,7 @@ export function store(
   event: string,
 ): Reply {
   const before = keyspace.lookup(db, key);
+  keyspace.scanned += value.size;
   if (value.size > 0) {
     const refusal =
       lengthError(value.type, value) ?? keyspace.placeRefusal(db, key, before, value.bytes);
@@ -149,8 +152,9 @@ export function store(
 }
 
 /** The error where sets have more elements together than one command may look at, or null. */
-export function combinedError(sizes: readonly number[]): ErrorReply | null {
+export function combinedError(keyspace: Keyspace, sizes: readonly number[]): ErrorReply | null {
   const sum = sizes.reduce((all, size) => all + size, 0);
+  keyspace.scanned += sum;
   return sum <= COMBINED_ELEMENTS_MAX ? null : errors.tooManyCombined(sum);
 }
 
@@ -203,6 +207,7 @@ export function scanning<T extends Content>(
     if (match !== null && match.length > PATTERN_BYTES_MAX) {
       return errors.overLimit("a pattern", match.length, PATTERN_BYTES_MAX);
     }
+    keyspace.scanned += value.size;
     const found: string[] = [];
     for (const row of rowsOf(value)) {
       if (match === null || matchesGlob(match, row[0])) found.push(...row);

@@ -81,7 +81,7 @@ function range(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   if (bounds === null) return errors.NOT_AN_INTEGER;
   return reading(List, ({ items, size }) => {
     const [start, end] = bounds(size);
-    return scanError(end - start) ?? items.slice(start, end);
+    return scanError(keyspace, end - start) ?? items.slice(start, end);
   })(keyspace, args, db);
 }
 
@@ -112,7 +112,7 @@ function remove(keyspace: Keyspace, args: readonly string[], db: number): Reply 
   const place = placeOf(List, keyspace, db, key);
   if ("text" in place) return place;
   const { value: list } = place;
-  const error = scanError(list.size);
+  const error = scanError(keyspace, list.size);
   if (error !== null) return error;
   const items = list.texts();
   const places = [...items.keys()].filter((at) => items[at] === element);
@@ -142,7 +142,7 @@ function insert(keyspace: Keyspace, args: readonly string[], db: number): Reply 
   if ("text" in place) return place;
   if (place.item === null) return 0;
   const { value: list } = place;
-  const error = scanError(list.size);
+  const error = scanError(keyspace, list.size);
   if (error !== null) return error;
   const at = list.texts().indexOf(pivot);
   if (at < 0) return -1;
@@ -177,7 +177,7 @@ function position(keyspace: Keyspace, args: readonly string[], db: number): Repl
     }
   }
   return reading(List, (list) => {
-    const error = scanError(list.size);
+    const error = scanError(keyspace, list.size);
     if (error !== null) return error;
     const items = list.texts();
     const places = [...items.keys()];

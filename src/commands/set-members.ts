@@ -105,7 +105,10 @@ function combined(
     if ("text" in place) return place;
     sets.push(place.value.members);
   }
-  const error = combinedError(sets.map(({ size }) => size));
+  const error = combinedError(
+    keyspace,
+    sets.map(({ size }) => size),
+  );
   if (error !== null) return error;
   const [first = new Set<string>(), ...others] = sets;
   if (way === "union") return [...new Set(sets.flatMap((members) => [...members]))];

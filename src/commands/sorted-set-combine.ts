@@ -72,7 +72,10 @@ function combined(
     known.set(key, scores);
   }
   const sources = keys.map((key) => known.get(key) ?? new Map<string, number>());
-  const tooMany = combinedError(sources.map(({ size }) => size));
+  const tooMany = combinedError(
+    keyspace,
+    sources.map(({ size }) => size),
+  );
   if (tooMany !== null) return tooMany;
   const options = parseOptions(rest.slice(keys.length), keys.length, way, use);
   if ("text" in options) return options;

@@ -84,6 +84,9 @@ export const WRITE_IN_READ_ONLY_SCRIPT = errorReply(
 );
 
 export const LIST_TOO_LONG = errorReply(`LIMIT a list has ${LIST_ELEMENTS_MAX} elements at most`);
+export const SECOND_LONG_LIST = errorReply(
+  `LIMIT one list of a database may have more than ${LIST_SCANNED_MAX} elements, and another one has; trim or delete that`,
+);
 export const LIST_SCAN_TOO_LONG = errorReply(
   `LIMIT a command goes through ${LIST_SCANNED_MAX} elements of a list at most; read it in shorter ranges, or trim it`,
 );
@@ -197,8 +200,8 @@ export const TOO_FAR_AHEAD = errorReply(
 export const NO_SCRIPT = errorReply("NOSCRIPT No matching script. Please use EVAL.");
 
 /**
- * The answer to an EVAL without body in a group that lacks the script. The leader knows it by identity and tries
- * again with the body; a client that sent EVALSHA gets it as it is.
+ * The answer to an EVAL without body in a group that lacks the script. Below `keptNoScript` the machine knows it by
+ * identity, and does not keep it.
  */
 export const SCRIPT_BODY_NEEDED = errorReply(NO_SCRIPT.text);
 

@@ -62,6 +62,8 @@ export const FEATURES = {
   keptStateBytesMax: 2,
   /** A list has a bound for its elements and one for their own bytes; before, one for the memory that they count. */
   longLists: 2,
+  /** Each element or key that a command searches, combines or copies is a step of the script that calls it. */
+  scriptsPayForScans: 2,
 } as const;
 
 /** The highest level that this build knows. */

@@ -12,6 +12,7 @@ import { execute } from "./execute.ts";
 import { executeCommand } from "./locks/elements.ts";
 import { exists } from "./keyspace/key-operations.ts";
 import { valueOf } from "./keyspace/string-operations.ts";
+import { FEATURES } from "./feature-level.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { nameIn } from "./namespace.ts";
 import type { EvalOperation, Operation } from "./operation.ts";
@@ -52,6 +53,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
   }
 
   call(args: readonly string[]): Reply {
+    this.#keyspace.scanned = 0;
     const { commands } = this.#environment;
     const command = commands.parse(args, this.#db, this.#keyspace.level, this.#access);
     switch (command.kind) {
@@ -78,6 +80,10 @@ export class RunningScript implements ScriptHost, DirectCommands {
           ? this.#run(command.operation)
           : command.finish(this.#run(command.operation));
     }
+  }
+
+  get scanSteps(): number {
+    return this.#keyspace.level < FEATURES.scriptsPayForScans ? 0 : this.#keyspace.scanned;
   }
 
   forbidWrites(): void {

@@ -6,7 +6,11 @@ import {
   LIST_SCANNED_MAX,
   VALUE_BYTES_MAX,
 } from "../../src/base/limits.ts";
-import { LIST_SCAN_TOO_LONG, LIST_TOO_LONG } from "../../src/machine/error-replies.ts";
+import {
+  LIST_SCAN_TOO_LONG,
+  LIST_TOO_LONG,
+  SECOND_LONG_LIST,
+} from "../../src/machine/error-replies.ts";
 import { Disk } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { CommandRig } from "./command-rig.ts";
@@ -32,6 +36,25 @@ suite(
       assert.is(rig.run("lpush", "l", "a"), LIST_ELEMENTS_MAX);
       const wide = withList(2, "x".repeat(VALUE_BYTES_MAX / 2));
       assert.match(String(textOf(wide.run("lpush", "l", "a"))), /^LIMIT a list of 1048577 bytes/);
+    });
+
+    test("one list of a database is long at a time, whatever is renamed or undone", () => {
+      const rig = withList(LIST_SCANNED_MAX + 1);
+      rig.run("rename", "l", "first");
+      withList(LIST_SCANNED_MAX, "xxx", rig);
+      assert.is(rig.run("lpush", "l", "a"), SECOND_LONG_LIST);
+      rig.runInVain(["lpop", "first"], ["del", "first"], ["lpush", "l", "a"]);
+      assert.is(rig.run("lpush", "l", "a"), SECOND_LONG_LIST);
+      const disk = new Disk();
+      disk.write(rig.machine);
+      const restored = Object.assign(new CommandRig(), { machine: disk.restore() });
+      assert.is(restored.run("lpush", "l", "a"), SECOND_LONG_LIST);
+      rig.run("lpop", "first");
+      assert.is(rig.run("lpush", "l", "a"), LIST_SCANNED_MAX + 1);
+    });
+
+    test("a script goes on writing after it has deleted a long list", () => {
+      assert.equal(withList(LIST_ELEMENTS_MAX).runAll(["del", "l"], ["incr", "done"]), [1, 1]);
     });
 
     test("at level 1 a list ends where commands can still go through it", () => {

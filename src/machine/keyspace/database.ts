@@ -1,7 +1,7 @@
 /** One of the databases, the part of it that belongs to one group. */
 import { Heap } from "../../base/heap.ts";
 import type { Millis } from "../../base/ids.ts";
-import { CHECKPOINT_ROW_BYTES, VALUE_BYTES_MAX } from "../../base/limits.ts";
+import { CHECKPOINT_ROW_BYTES, LIST_SCANNED_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
 import { bytesOf } from "../state-bytes.ts";
 import type { Content } from "./value-type.ts";
 import type { Item } from "./item.ts";
@@ -27,6 +27,7 @@ export class Database {
   #dirty: Dirty[] = [];
   /** Bytes of those that are no strings, as of when they first changed. */
   #dirtyBytes = 0;
+  readonly #longLists = new Set<Item>();
   #deadlineSumMs = 0;
   #bytes = 0;
   readonly #total: { bytes: number };
@@ -85,6 +86,7 @@ export class Database {
   remove(item: Item): void {
     this.#items.remove(item.key);
     this.rows.remove(item);
+    if (item.content !== null) this.#longLists.delete(item);
     if (item.deadlineMs !== 0) this.#unlinkDeadline(item);
     this.addBytes(-bytesOf(item.key.length, sizeOf(item)));
     this.clean(item);
@@ -107,6 +109,18 @@ export class Database {
     item.deadlineMs = deadlineMs;
     if (linked) this.#deadlines.moved(item);
     else this.#deadlines.push(item);
+  }
+
+  /** Counts a change of an item's content, which has been made. */
+  resized(item: Item, growth: number): void {
+    this.addBytes(growth);
+    if ((item.content?.size ?? 0) > LIST_SCANNED_MAX) this.#longLists.add(item);
+    else this.#longLists.delete(item);
+  }
+
+  /** True when a list other than this one has more elements than `LIST_SCANNED_MAX`. */
+  hasLongListBeside(item: Item | null): boolean {
+    return this.#longLists.size > (item !== null && this.#longLists.has(item) ? 1 : 0);
   }
 
   /** Counts what holders have beyond their items. */
@@ -147,6 +161,7 @@ export class Database {
 
   #link(item: Item): void {
     this.#items.add(item.key, item);
+    if (item.content !== null) this.resized(item, 0);
     this.addBytes(bytesOf(item.key.length, sizeOf(item)));
     if (item.deadlineMs === 0) return;
     this.#deadlines.push(item);

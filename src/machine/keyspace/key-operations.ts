@@ -15,7 +15,7 @@ import { parseInteger } from "./integers.ts";
 import type { Item } from "./item.ts";
 import { sizeOf } from "./item.ts";
 import type { Keyspace } from "./keyspace.ts";
-import { List, scanError } from "./list.ts";
+import { scanError } from "./list.ts";
 import { holds, isTaken } from "./string-operations.ts";
 
 /** DEL, UNLINK. */
@@ -119,7 +119,7 @@ export function copy(keyspace: Keyspace, operation: CopyOperation): Reply {
   const target = keyspace.lookup(newDb, newKey);
   const { value, deadlineMs, content } = item;
   const refusal =
-    (content instanceof List ? scanError(content.size) : null) ??
+    scanError(keyspace, content?.size ?? 0) ??
     keyspace.placeRefusal(newDb, newKey, target, sizeOf(item));
   if (refusal !== null) return refusal;
   const from = { value, deadlineMs, content: content?.copy() ?? null };

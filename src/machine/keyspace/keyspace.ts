@@ -57,6 +57,7 @@ import { expiresBefore, isDue, Item, NO_STRING, sizeOf, toItemRow } from "./item
 import type { KeyEventKind, KeyEvents } from "./key-events.ts";
 import type { KeyListener } from "./key-listener.ts";
 import { Leftovers } from "./leftovers.ts";
+import { List } from "./list.ts";
 import { PerDatabase } from "./per-database.ts";
 import type { TenantBounds } from "./tenant-bounds.ts";
 import { boundsByDatabase } from "./tenant-bounds.ts";
@@ -85,6 +86,8 @@ export class Keyspace implements KeyspacePort {
   listener: KeyListener | null = null;
   /** Not part of the replicated state. */
   events: KeyEvents | null = null;
+  /** Elements and keys that commands have gone through since a script last set this to 0; it pays for them. */
+  scanned = 0;
   /** Set when a read comes across a key that is due. */
   sawDue = false;
   /** Lock records, for all that items do not hold. */
@@ -380,11 +383,11 @@ export class Keyspace implements KeyspacePort {
   changeContent(item: Item, { growth, undo }: ContentChange): void {
     this.#assertMayWrite(item.deadlineMs);
     const database = this.database(item.db);
-    database.addBytes(growth);
+    database.resized(item, growth);
     if (this.#journal !== null) {
       const takeBack = (): void => {
         undo();
-        database.addBytes(-growth);
+        database.resized(item, -growth);
       };
       this.#journal.records.push(changeOf(item), { kind: "other", undo: takeBack });
     }
@@ -484,7 +487,9 @@ export class Keyspace implements KeyspacePort {
     if (item.storedMark !== NOT_STORED) this.#rows.remove(item.row, item.storedMark);
     if (this.#journal !== null) {
       this.#journal.records.push({ kind: "removed", item });
-      this.#journal.bytes += sizeOf(item);
+      // One long list would use up all that a script may replace.
+      this.#journal.bytes +=
+        item.content instanceof List ? Math.min(sizeOf(item), VALUE_BYTES_MAX) : sizeOf(item);
     }
   }
 

@@ -59,9 +59,11 @@ function without(items: readonly string[], places: ReadonlySet<number>): string[
   return items.filter((_, at) => !places.has(at));
 }
 
-/** The error where a command would go through too many elements, or null. No list has so many before `longLists`. */
-export function scanError(elements: number): ErrorReply | null {
-  return elements > LIST_SCANNED_MAX ? LIST_SCAN_TOO_LONG : null;
+/** Counts elements that a command goes through; the error for too many, which no value has before `longLists`. */
+export function scanError(counter: { scanned: number }, elements: number): ErrorReply | null {
+  if (elements > LIST_SCANNED_MAX) return LIST_SCAN_TOO_LONG;
+  counter.scanned += Math.max(0, elements);
+  return null;
 }
 
 export function bytesOf(items: readonly string[]): number {

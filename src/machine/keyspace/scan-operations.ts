@@ -32,6 +32,7 @@ export function scan(keyspace: Keyspace, operation: ScanOperation): Reply {
     if (operation.match === null || matchesGlob(operation.match, item.key)) keys.push(item.key);
     return true;
   });
+  keyspace.scanned += looked;
   return [next, keys];
 }
 

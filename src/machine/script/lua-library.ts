@@ -218,6 +218,7 @@ function callCommand(context: LuaContext, state: LuaState, raising: boolean): nu
     return raising ? api.lua_error(state) : 1;
   }
   const reply = host.call(args);
+  context.charge(host.scanSteps ?? 0);
   pushReply(context, state, reply);
   return raising && isError(reply) ? api.lua_error(state) : 1;
 }

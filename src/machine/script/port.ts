@@ -14,6 +14,8 @@ import type { PublishedMessage } from "../publications.ts";
 export interface ScriptHost {
   /** `redis.call`: executes one command of the script; an error reply is raised or returned by the engine. */
   call(args: readonly string[]): Reply;
+  /** Steps that the last `call` costs for the elements and keys that it has gone through. */
+  readonly scanSteps?: number;
   /** `redis.log`: level 0 (debug) to 3 (warning). Nothing depends on it. */
   log?(level: number, text: string): void;
   /** Called before the first command of a script that declared `#!lua flags=no-writes`. */

@@ -1,0 +1,44 @@
+/** A script pays for what its commands go through, also where their answers are short. */
+import * as assert from "uvu/assert";
+import { SCRIPT_STEPS_MAX } from "../../src/base/limits.ts";
+import { machineCommands } from "../../src/commands/machine-commands.ts";
+import { evalOperation } from "../../src/machine/operation.ts";
+import { textOf } from "../commands/fakes.ts";
+import { Rig } from "../machine/machine-fixture.ts";
+import { suite } from "../support/suite.ts";
+import { newEngine, shaOf } from "./script-fixture.ts";
+
+const SIZE = 5_000;
+
+/** How a value is filled, and a command that goes through it. */
+const SCANS = [
+  ["'rpush', 'k', i", "'linsert', 'k', 'after', 'none', 'x'"],
+  ["'rpush', 'k', i", "'lpos', 'k', 'none'"],
+  ["'sadd', 'k', i", "'sdiff', 'k', 'k'"],
+  ["'hset', 'k', i, i", "'hscan', 'k', 0, 'match', 'none'"],
+  ["'set', i, i", "'keys', 'none'"],
+] as const;
+
+async function repeated([fill, scan]: readonly [string, string], times: number, level: number) {
+  const rig = new Rig({ scripts: await newEngine(), commands: machineCommands, level });
+  const body = `for i = 1, ${SIZE} do redis.call(${fill}) end for i = 1, ${times} do redis.call(${scan}) end return 1`;
+  const rest = { db: 0, keys: [], args: [], readOnly: false, access: undefined };
+  return rig.apply(evalOperation({ sha: shaOf(body), body, ...rest }));
+}
+
+suite(
+  "script/scan-steps",
+  (test) => {
+    for (const scan of SCANS) {
+      test(`a loop of ${scan[1]} ends at the bound of steps`, async () => {
+        assert.is(await repeated(scan, 10, 2), 1);
+        assert.match(String(textOf(await repeated(scan, SCRIPT_STEPS_MAX / SIZE, 2))), /steps/);
+      });
+    }
+
+    test("in a log of level 1 such a loop runs to its end", async () => {
+      assert.is(await repeated(SCANS[0], SCRIPT_STEPS_MAX / SIZE, 1), 1);
+    });
+  },
+  { timeoutMs: 60_000 },
+);
