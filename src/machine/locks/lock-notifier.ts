@@ -81,7 +81,7 @@ export class LockNotifier {
     const { session, node, boot, request, async, row } = waiter;
     const ticket = async ? row : 0;
     const elsewhere = waiter.belongsTo?.isElsewhere(waiter) === true;
-    const asked = { session, node, boot, request, ticket };
-    this.#outcomes.push({ ...asked, reply, elsewhere, endsMs });
+    // Field by field: a spread takes V8's slow way here, on every replica and for every grant.
+    this.#outcomes.push({ session, node, boot, request, ticket, reply, elsewhere, endsMs });
   }
 }
