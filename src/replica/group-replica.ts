@@ -728,6 +728,10 @@ export class GroupReplica {
       if (!this.#alone && operation !== undefined) {
         this.#onAnswer(operation, forwarded ? origin.node : this.#context.self, reply);
       }
+      // Each node answers SCRIPT EXISTS from what it has applied.
+      if (operation?.kind === "script-load" || operation?.kind === "script-flush") {
+        this.#awaitEverywhere();
+      }
       if (forwarded) nextOrigin += 1;
       else if (abandoned) continue;
       sink.resolve(reply);

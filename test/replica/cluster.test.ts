@@ -612,3 +612,15 @@ suite("replica/leadership", (test) => {
     assert.is(said(), 1);
   });
 });
+
+suite("replica/cluster: scripts", (test) => {
+  test("a follower has applied SCRIPT LOAD and FLUSH when its client is answered", () => {
+    const world = ClusterWorld.ready();
+    const [node, sha] = [world.follower(0), "a".repeat(40)];
+
+    world.answered(node.write(0, { kind: "script-load", sha, body: "body" }));
+    assert.is(node.replica.scriptBody(sha), "body");
+    world.answered(node.write(0, { kind: "script-flush" }));
+    assert.is(node.replica.scriptBody(sha), null);
+  });
+});
