@@ -8,7 +8,7 @@
  */
 import type { Reply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";
-import { HASH_SLOTS, hashSlot } from "../cluster/hash-slot.ts";
+import { HASH_SLOTS, hashSlot } from "../base/hash-slot.ts";
 import { isWord } from "./arguments.ts";
 import type { ClientNode, CommandSpec, Plan, ServerPort, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";

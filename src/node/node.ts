@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { present } from "../base/assert.ts";
 import { Prng } from "../base/prng.ts";
-import { groupOfKey } from "../cluster/hash-slot.ts";
+import { groupOfKey } from "../base/hash-slot.ts";
 import { subscriptionsReply } from "../commands/pubsub.ts";
 import { REDIS_VERSION } from "../commands/redis-version.ts";
 import { machineCommands } from "../commands/machine-commands.ts";

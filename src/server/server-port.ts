@@ -1,7 +1,7 @@
 /** The running node behind a port, for server commands (INFO, CONFIG, CLIENT LIST…). */
 import { createHash, randomBytes, randomInt } from "node:crypto";
 import { present } from "../base/assert.ts";
-import { groupOfKey } from "../cluster/hash-slot.ts";
+import { groupOfKey } from "../base/hash-slot.ts";
 import type { Clock } from "../base/ports.ts";
 import { AclLog } from "../commands/acl-log.ts";
 import type { GroupStatistics, ServerPort, TenantUsage } from "../commands/contract.ts";

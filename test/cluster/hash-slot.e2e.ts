@@ -1,7 +1,7 @@
 /** Hash slots beside those of a real Redis in cluster mode, over random binary keys. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
-import { hashSlot } from "../../src/cluster/hash-slot.ts";
+import { hashSlot } from "../../src/base/hash-slot.ts";
 import { withRedisServer } from "../support/redis-server.ts";
 import "../support/property-seed.ts";
 import { suite } from "../support/suite.ts";
@@ -13,7 +13,7 @@ const byte = fc.oneof(
 const key = fc.array(byte, { maxLength: 24 }).map((bytes) => bytes.join(""));
 
 suite(
-  "cluster/hash-slot (e2e)",
+  "base/hash-slot (e2e)",
   (test) => {
     test("CLUSTER KEYSLOT gives the same slot", async () => {
       await withRedisServer({ args: ["--cluster-enabled", "yes"] }, async (redis) => {

@@ -20,7 +20,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import * as assert from "uvu/assert";
-import { groupOfHashSlot, hashSlot } from "../../src/cluster/hash-slot.ts";
+import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { waitedMs } from "../support/bystander.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";

@@ -7,7 +7,7 @@ import type { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError, OK } from "../../src/base/reply.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
-import { groupOfHashSlot, hashSlot } from "../../src/cluster/hash-slot.ts";
+import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import { NOBODY } from "../../src/commands/lock-acquire-options.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import type { ReplySink } from "../../src/replica/batch.ts";

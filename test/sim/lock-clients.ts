@@ -9,7 +9,7 @@ import type { GroupId, NodeId } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
-import { groupOfHashSlot, hashSlot } from "../../src/cluster/hash-slot.ts";
+import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import { finishPage, parseCursor } from "../../src/commands/cursor.ts";
 import { NOBODY } from "../../src/commands/lock-acquire-options.ts";
 import { ticketText } from "../../src/commands/lock-ticket.ts";

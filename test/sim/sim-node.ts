@@ -5,7 +5,7 @@
 import type { GroupId, NodeId } from "../../src/base/ids.ts";
 import type { Recovery } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
-import { groupOfHashSlot, hashSlot } from "../../src/cluster/hash-slot.ts";
+import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";

@@ -12,7 +12,7 @@ import { WINDOW_SLOTS } from "../../src/base/limits.ts";
 import { encodeMembers } from "../../src/paxos/members.ts";
 import type { RecoveredGroup } from "../../src/replica/group-replica.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
-import { groupOfHashSlot, hashSlot } from "../../src/cluster/hash-slot.ts";
+import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import { decodeGroupMeta } from "../../src/wire/state-codec.ts";
 import { Acknowledged } from "./checkers/acknowledged.ts";
 import { Agreement } from "./checkers/agreement.ts";

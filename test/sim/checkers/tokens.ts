@@ -1,6 +1,6 @@
 /** The fencing token of a key rises strictly from grant to grant, seen from inside the machines. */
 import { OK } from "../../../src/base/reply.ts";
-import { groupOfHashSlot, hashSlot } from "../../../src/cluster/hash-slot.ts";
+import { groupOfHashSlot, hashSlot } from "../../../src/base/hash-slot.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 

@@ -6,10 +6,10 @@ import {
   HASH_SLOTS,
   hashSlot,
   slotsOfGroup,
-} from "../../src/cluster/hash-slot.ts";
+} from "../../src/base/hash-slot.ts";
 import { suite } from "../support/suite.ts";
 
-suite("cluster/hash-slot", (test) => {
+suite("base/hash-slot", (test) => {
   test("the slot is CRC16 (XMODEM) of the key modulo 16384", () => {
     assert.is(hashSlot("123456789"), 0x31c3 % HASH_SLOTS);
     assert.is(hashSlot("foo"), 12182);

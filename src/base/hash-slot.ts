@@ -1,10 +1,10 @@
 /**
  * Hash slots: where a key belongs. As in a Redis cluster, the slot is CRC16 (XMODEM: polynomial
  * 0x1021, start 0, no reflection) modulo 16384, of the whole key or, where the key has a `{tag}`,
- * of the first non-empty tag alone, so that keys with one tag stay together. Groups own contiguous
- * ranges of slots.
+ * of the first non-empty tag alone, so that keys with one tag stay together. The groups that found a
+ * cluster own contiguous ranges of slots, until slots move: see `cluster/README.md`.
  */
-import type { GroupId, HashSlot } from "../base/ids.ts";
+import type { GroupId, HashSlot } from "./ids.ts";
 
 /** How many hash slots there are; a power of two. */
 export const HASH_SLOTS = 16384;
@@ -42,17 +42,17 @@ export function hashSlot(key: string): HashSlot {
   return crc16(key, 0, key.length) & (HASH_SLOTS - 1);
 }
 
-/** The group that owns a slot: `groups` ranges of (nearly) the same length, in order. */
+/** The group that owns a slot at first: `groups` ranges of (nearly) the same length, in order. */
 export function groupOfHashSlot(slot: HashSlot, groups: number): GroupId {
   return Math.floor((slot * groups) / HASH_SLOTS);
 }
 
-/** The group that owns a key. */
+/** The group that owns a key at first. */
 export function groupOfKey(key: string, groups: number): GroupId {
   return groups === 1 ? 0 : groupOfHashSlot(hashSlot(key), groups);
 }
 
-/** The slots of a group, first and last, both included. */
+/** The slots of a group at first: first and last, both included. */
 export function slotsOfGroup(group: GroupId, groups: number): readonly [HashSlot, HashSlot] {
   const first = Math.ceil((group * HASH_SLOTS) / groups);
   const last = Math.ceil(((group + 1) * HASH_SLOTS) / groups) - 1;
