@@ -70,7 +70,6 @@ export class MachineQueue {
   readonly #machine = new Machine({
     scripts: { compile: () => null, run: () => ({ kind: "done", reply: null }) },
     commands: { execute: () => null, parse: () => ({ kind: "reply", reply: null }) },
-    owns: () => true,
   });
   /** Numbers of the requests that wait, the next one first. */
   #waiting: number[] = [];

@@ -45,7 +45,6 @@ function casesOf(name: string, make: Make): Case[] {
       },
       parse: () => ({ kind: "reply", reply: errorReply("ERR no scripts here") }),
     },
-    owns: () => true,
   });
   const entriesOf = (when: "NX" | "XX"): Uint8Array[] =>
     Array.from({ length: ENTRIES }, (_, entry) =>

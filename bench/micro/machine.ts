@@ -47,7 +47,6 @@ function newMachine(): Machine {
   return new Machine({
     scripts: { compile: () => null, run: () => ({ kind: "done", reply: null }) },
     commands: { execute: () => null, parse: () => ({ kind: "reply", reply: null }) },
-    owns: () => true,
   });
 }
 

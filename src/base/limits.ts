@@ -53,6 +53,36 @@ export const BYTES_IN_FLIGHT_MAX = 256 * 1024 * 1024;
 /** Groups of a cluster: each has a log and leases of its own, and a SCAN cursor names one. */
 export const GROUPS_MAX = 1024;
 
+/** Rows after which a packet of moving hash slots takes no more: requests for these slots wait while it travels. */
+export const PACKET_ROWS = 2_000;
+
+/** Bytes after which a packet takes no more slots. */
+export const PACKET_BYTES = 512 * 1024;
+
+/** Rows of one hash slot, with those that must move with it: 16,000 waiters with their sessions. A larger one stays. */
+export const PACKET_ROWS_MAX = 32_768;
+
+/** Bytes of one hash slot in a packet, which is one operation of a log. A larger one stays. */
+export const PACKET_BYTES_MAX = 7 * 1024 * 1024;
+
+/** How long no hash slots leave a group for a command over all groups that has met a packet on its way. */
+export const MOVES_PAUSE_MS = 100;
+
+/** Moves that may be open at once: the cluster map is written as a whole. */
+export const MOVES_OPEN_MAX = 64;
+
+/** Keys, ranges and options of one PAXOS.MOVE. */
+export const MOVE_PARTS_MAX = 64;
+
+/** Moves that have ended and are still shown by PAXOS.MOVES. */
+export const MOVES_KEPT_MAX = 32;
+
+/** How often a script is undone and run again because it touched a key of another group that it had not named. */
+export const SCRIPT_RERUNS_MAX = 16;
+
+/** Where the upper 16 bits of tokens stop rising with moves: so tokens stay below 2^53, which JavaScript and Lua hold exactly. */
+export const TOKEN_EPOCH_MAX = 31;
+
 // --- nodes ----------------------------------------------------------------------------------------
 
 /** The highest number of a node: one byte in ballots and handshakes. */

@@ -168,7 +168,7 @@ export interface SnapshotInstall {
 
 /** Stored data that {@link Storage} gives back at start, group by group, before the first commit. */
 export interface Recovery {
-  /** How many groups the data folder was created for. */
+  /** How many groups the data folder was created for, or has anything of. Any other has stored nothing. */
   readonly groups: number;
   /** The newest promise of a group, or 0 when it never promised. */
   promise(group: GroupId): Ballot;

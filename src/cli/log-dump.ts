@@ -77,12 +77,13 @@ async function print(directory: string, range: DumpRange, json: boolean): Promis
       },
     });
     try {
-      const { groups, nodeId, clusterId } = folder.meta;
+      const { nodeId, clusterId } = folder.meta;
+      const { recovery } = scan(folder);
+      const { groups } = recovery;
       if (range.group !== null && range.group >= groups) {
         complain(`--group: the folder has the groups 0 to ${groups - 1}`, EXIT_USAGE);
         return;
       }
-      const { recovery } = scan(folder);
       const head = { kind: "folder", cluster: clusterId, node: nodeId, groups };
       let text = json
         ? `${JSON.stringify(head)}\n`

@@ -11,7 +11,7 @@ import { elementOperation, isUnknownElementWait } from "../machine/locks/element
 import { FEATURES } from "../machine/feature-level.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
 import { isWord } from "./arguments.ts";
-import type { CommandSpec, Plan, ServerPort, Session } from "./contract.ts";
+import type { CommandSpec, Plan, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import {
   LIST_ENDS,
@@ -37,9 +37,8 @@ function parseTimeout(text: string): Millis | ErrorReply {
   return waitMs === 0 ? EXPIRE_MS_MAX : Math.min(waitMs, EXPIRE_MS_MAX);
 }
 
-/** A command that waits, as its arguments say. `others` are keys that it uses and does not wait for. */
+/** A command that waits, as its arguments say. */
 interface Asked extends Pick<ElementRequest, "keys" | "type" | "before" | "after" | "waitMs"> {
-  readonly others?: readonly string[];
   /** Makes the answer out of that of the command that takes. */
   readonly show?: (reply: Reply) => Reply;
   /** The answer where nothing is there and nobody waits. */
@@ -84,26 +83,26 @@ function parseMany(type: ElementRequest["type"], ends: readonly [string, string]
 const parseMove: Parse = ([, from = "", to = "", source = "", target = "", timeout = ""]) => {
   const isEnd = (text: string): boolean => LIST_ENDS.some((end) => isWord(text, end));
   if (!isEnd(source) || !isEnd(target)) return errors.SYNTAX_ERROR;
-  return moving([from, to], timeout, { before: ["lmove"], after: [to, source, target] });
+  return moving(from, timeout, { before: ["lmove"], after: [to, source, target] });
 };
 
 const parseRotate: Parse = ([, from = "", to = "", timeout = ""]) =>
-  moving([from, to], timeout, { before: ["rpoplpush"], after: [to] });
+  moving(from, timeout, { before: ["rpoplpush"], after: [to] });
 
 function moving(
-  [from, to]: readonly [string, string],
+  from: string,
   timeout: string,
   command: Pick<Asked, "before" | "after">,
 ): Asked | ErrorReply {
   const waitMs = parseTimeout(timeout);
   if (typeof waitMs !== "number") return waitMs;
-  return { keys: [from], others: [to], type: "list", ...command, waitMs, none: null };
+  return { keys: [from], type: "list", ...command, waitMs, none: null };
 }
 
 /** How a command that waits is planned, and what it is in scripts, where nobody waits. */
 function waiting(parse: Parse): Pick<CommandSpec, "plan" | "script"> {
   return {
-    plan: (args, session, server) => planWait(parse, args, session, server),
+    plan: (args, session) => planWait(parse, args, session),
     script: (args, db): ScriptCommand => {
       const asked = parse(args);
       if ("text" in asked) return { kind: "reply", reply: asked };
@@ -115,18 +114,10 @@ function waiting(parse: Parse): Pick<CommandSpec, "plan" | "script"> {
   };
 }
 
-function planWait(
-  parse: Parse,
-  args: readonly string[],
-  { db }: Session,
-  server: ServerPort,
-): Plan {
+function planWait(parse: Parse, args: readonly string[], { db }: Session): Plan {
   const asked = parse(args);
   if ("text" in asked) return answer(asked);
-  const { keys, others = [], type, before, after, waitMs, none } = asked;
-  const [first = "", ...rest] = [...keys, ...others];
-  const group = server.groupOf(first);
-  if (rest.some((key) => server.groupOf(key) !== group)) return answer(errors.CROSS_SLOT);
+  const { keys, type, before, after, waitMs, none } = asked;
   const { show = (reply) => reply } = asked;
   return {
     kind: "element-wait",

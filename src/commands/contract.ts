@@ -15,6 +15,7 @@ import type {
   LockStateOperation,
   LockTicketOperation,
 } from "../machine/locks/lock-operation.ts";
+import type { KeySlots } from "../base/key-slots.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
 import type { CommandOperation, Operation, WatchedKey } from "../machine/operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
@@ -27,6 +28,10 @@ export interface GroupPlan {
   readonly group: GroupId;
   readonly operation: Operation;
   readonly finish?: (reply: Reply) => Reply;
+  /** The `ticketId` of the ticket that it is about: it goes to the group that has that by now. */
+  readonly ticket?: number;
+  /** The plan in its place once slots have moved. */
+  readonly afterMoves?: () => EveryGroupPlan;
 }
 
 /** Execute in every group; `merge` gets the answers in order of group. */
@@ -43,13 +48,28 @@ export interface StepsPlan {
   readonly next: (reply: Reply) => Plan;
 }
 
+/** Where keys are, as far as this node has applied the logs of the groups. */
+export interface SlotsPort {
+  /** How many groups the cluster was founded with. */
+  readonly foundingGroups: number;
+  /** The group that a key was in at first. */
+  firstGroupOf(key: string): GroupId;
+  ownedBy(group: GroupId): KeySlots;
+  /** True when one group has all keys of a database. */
+  isInOneGroup(db: number): boolean;
+  /** The databases of tenants, by name. */
+  tenantDatabases(): ReadonlyMap<string, number>;
+  /** The row id up to which all groups together have some `count` keys and locks after `cursor`. */
+  pageEnd(db: number, cursor: number, count: number): number;
+}
+
 /** The work that `server` does for one command. */
 export type Plan =
   /** Answer at once. */
   | { readonly kind: "reply"; readonly reply: Reply }
   /**
-   * Execute in the group of the operation's key or keys (see `operationKeys`); several groups are
-   * a CROSSSLOT error, no key at all is group 0. `finish` turns the machine's answer into the reply.
+   * Execute in the group of the operation's key or keys (see `operationKeys`), which are brought together
+   * where they have several. `finish` turns the machine's answer into the reply.
    */
   | {
       readonly kind: "operation";
@@ -131,12 +151,6 @@ export type LockPlan =
       /** The answer in a transaction, where nobody waits, if there is none. */
       readonly none: Reply;
     }
-  /**
-   * LOCK.ACQUIREALL whose keys are of several groups: one group after the other, in the order of
-   * the groups, provisionally; everything is given back where one fails. The operation has all the
-   * keys, in the order given and without repeats, which is also the order of the answer.
-   */
-  | { readonly kind: "lock-all"; readonly operation: LockAcquireAllOperation }
   /**
    * LOCK.WATCH: answers the operation's `[version, state]` as soon as the version is above the
    * given one, nil when that has not come about in `waitMs`; 0 is answered at once.
@@ -502,7 +516,7 @@ export interface ServerPort {
   wallMicroseconds(): bigint;
   /** A random number below 2^32, for RANDOMKEY. */
   random(): number;
-  groupOf(key: string): GroupId;
+  readonly slots: SlotsPort;
   sessions(): Iterable<Session>;
   readonly pubsub: PubSubPort;
   readonly locks: LockPort;

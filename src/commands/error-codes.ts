@@ -108,7 +108,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   },
   {
     code: "CROSSSLOT",
-    meaning: "The keys of one request belong to different groups.",
+    meaning: "The keys of one request belong to different groups, and cannot be tied.",
     retry: "never",
     advice: "Give keys that belong together one hash tag: {order7}:a and {order7}:b.",
   },

@@ -19,6 +19,7 @@ import {
   TENANT_NAME_BYTES_MAX,
   TENANTS_MAX,
   USERS_MAX,
+  MOVE_PARTS_MAX,
 } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { errorReply } from "../base/reply.ts";
@@ -109,6 +110,31 @@ export const REPLY_TOO_LONG = errorReply(
 );
 
 /** Keys of several groups in one request. Redis's sentence first, then the remedy. */
+/** `reason` is that of `changedMap`. */
+export function mapRefusal(reason: string): ErrorReply {
+  return errorReply(`ERR ${reason}`);
+}
+
+export const NO_MOVES_YET = errorReply(
+  "TRYAGAIN not all nodes are known to be of a release that moves hash slots; retry when all are upgraded and running",
+);
+
+export const NOTHING_TO_MOVE = errorReply("ERR say what is to move: KEY, SLOTS or TENANT");
+
+export const NO_OTHER_GROUP = errorReply(
+  "ERR there is no other group to move to; PAXOS.GROUPS 2 founds one",
+);
+
+export const TOO_MANY_MOVE_PARTS = errorReply(
+  `LIMIT a move names at most ${MOVE_PARTS_MAX} keys, ranges and options`,
+);
+
+export function notASlotRange(text: string): ErrorReply {
+  return errorReply(
+    `ERR '${cText(text, 64)}' is no range of hash slots: write first-last, from 0 to 16383, or one number`,
+  );
+}
+
 export const CROSS_SLOT = errorReply(
   "CROSSSLOT Keys in request don't hash to the same slot; give keys that belong together one hash tag, as in {order7}:a and {order7}:b",
 );

@@ -5,7 +5,7 @@ import type { LockAcquireAllOperation } from "../machine/locks/lock-operation.ts
 import { acquireAllOperation } from "../machine/locks/lock-operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
 import { parseInteger } from "./arguments.ts";
-import type { CommandSpec, Plan, ServerPort, Session } from "./contract.ts";
+import type { CommandSpec, Plan, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import { OWNER, TTL } from "./lock-arguments.ts";
 import { CLAIM_ARGUMENTS, DATA, parseClaim } from "./lock-acquire-options.ts";
@@ -32,13 +32,9 @@ function parseAcquireAll(
   return acquireAllOperation(claim, { keys, provisional: false }, claim);
 }
 
-function planAcquireAll(args: readonly string[], session: Session, server: ServerPort): Plan {
+function planAcquireAll(args: readonly string[], session: Session): Plan {
   const operation = parseAcquireAll(args, session.db, false);
-  if (operation.kind === "error") return answer(operation);
-  const [first = "", ...others] = operation.keys;
-  const group = server.groupOf(first);
-  const alone = others.every((key) => server.groupOf(key) === group);
-  return { kind: alone ? "lock-wait" : "lock-all", operation };
+  return operation.kind === "error" ? answer(operation) : { kind: "lock-wait", operation };
 }
 
 function inScript(args: readonly string[], db: number): ScriptCommand {

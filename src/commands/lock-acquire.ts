@@ -29,7 +29,7 @@ function planAcquire(args: readonly string[], session: Session, server: ServerPo
   const operation = parseAcquire(args, session.db, false);
   if (operation.kind === "error") return answer(operation);
   if (!operation.async) return { kind: "lock-wait", operation };
-  const group = server.groupOf(operation.key);
+  const group = server.slots.firstGroupOf(operation.key);
   return {
     kind: "lock-wait",
     operation,

@@ -6,8 +6,8 @@ import {
 } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import type { LockListOperation } from "../machine/locks/lock-operation.ts";
-import type { CommandSpec, Plan } from "./contract.ts";
-import { END_OF_CURSOR, finishPage, parseCursor } from "./cursor.ts";
+import type { CommandSpec, Plan, ServerPort } from "./contract.ts";
+import { END_OF_CURSOR, parseCursor, planPage } from "./cursor.ts";
 import * as errors from "./error-replies.ts";
 import { parseBounded, readOptions } from "./lock-arguments.ts";
 import { answer, inScript } from "./plans.ts";
@@ -52,19 +52,13 @@ function parseList(
   return { cursor: given.get("cursor") ?? "0", operation };
 }
 
-function planList(args: readonly string[], db: number, groups: number): Plan {
+function planList(args: readonly string[], db: number, server: ServerPort | null): Plan {
   const parsed = parseList(args, db);
   if ("kind" in parsed) return answer(parsed);
-  const place = parseCursor(parsed.cursor, groups);
+  const place = parseCursor(parsed.cursor, server?.groups ?? 1);
   if (place === null) return answer(END_OF_CURSOR);
   if ("kind" in place) return answer(place);
-  const { group, row } = place;
-  return {
-    kind: "group",
-    group,
-    operation: { ...parsed.operation, cursor: row },
-    finish: (reply) => finishPage(reply, group, groups),
-  };
+  return planPage(parsed.operation, place, server);
 }
 
 export const lockListSpec = {
@@ -89,6 +83,6 @@ export const lockListSpec = {
     oneOf("which", [token("HELD"), token("QUEUED")], { optional: true }),
     { name: "count", type: "integer", token: "COUNT", optional: true },
   ],
-  plan: (args, session, server) => planList(args, session.db, server.groups),
-  script: (args, db) => inScript(planList(args, db, 1)),
+  plan: (args, session, server) => planList(args, session.db, server),
+  script: (args, db) => inScript(planList(args, db, null)),
 } as const satisfies CommandSpec;

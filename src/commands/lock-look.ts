@@ -69,7 +69,7 @@ function parseQueue(args: readonly string[], db: number): LockQueueOperation | E
 function planQueue(args: readonly string[], session: Session, server: ServerPort): Plan {
   const operation = parseQueue(args, session.db);
   if (operation.kind === "error") return answer(operation);
-  const group = server.groupOf(operation.key);
+  const group = server.slots.firstGroupOf(operation.key);
   return {
     kind: "operation",
     operation,

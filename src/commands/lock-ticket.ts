@@ -3,6 +3,7 @@ import type { GroupId } from "../base/ids.ts";
 import { GROUPS_MAX } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
+import { isTicketNumber, ticketId, ticketOrigin } from "../machine/locks/ticket-id.ts";
 import { keyOfTicket } from "../machine/locks/tickets.ts";
 import { contextOf } from "./acl-log.ts";
 import type { CommandSpec, Plan, ServerPort, Session, TicketCheck } from "./contract.ts";
@@ -17,9 +18,10 @@ interface Ticket {
   readonly waiter: number;
 }
 
-/** A ticket as clients know it: it says what group to ask. */
-export function ticketText(group: GroupId, waiter: number): string {
-  return `${group}-${waiter}`;
+/** A ticket as clients know it. A group whose slots have moved answers an id, any other a number of its own. */
+export function ticketText(answering: GroupId, ticket: number): string {
+  const { group, number } = ticketOrigin(ticketId(answering, ticket));
+  return `${group}-${number}`;
 }
 
 const TICKET = /^(0|[1-9][0-9]{0,3})-([1-9][0-9]{0,15})$/;
@@ -34,7 +36,9 @@ function parseTicket(text: string): Ticket | ErrorReply {
 /** The key that a ticket stands for; nil for one that its asker does not have (any more). */
 function runKeyOf(keyspace: Keyspace, [, text = ""]: readonly string[], db: number): Reply {
   const ticket = parseTicket(text);
-  return "kind" in ticket ? ticket : keyOfTicket(keyspace, ticket.waiter, db);
+  return "kind" in ticket
+    ? ticket
+    : keyOfTicket(keyspace, ticketId(ticket.group, ticket.waiter), db);
 }
 
 /** The check for a user who may not name every key, and of whose ticket it is; undefined where there is nothing to check. */
@@ -68,7 +72,7 @@ function planTicket(args: readonly string[], session: Session, server: ServerPor
   const waitMs = wait === undefined ? 0 : parseWait(wait);
   if (typeof waitMs !== "number") return answer(waitMs);
   const { group, waiter } = ticket;
-  if (group >= server.groups) return answer(null);
+  if (group >= server.groups || !isTicketNumber(waiter)) return answer(null);
   const operation = { kind: "lock-ticket", ticket: waiter } as const;
   const check = checkOf(args, session, server);
   const plan = { kind: "lock-ticket", group, operation, waitMs } as const;
@@ -79,16 +83,16 @@ function planCancel(args: readonly string[], session: Session, server: ServerPor
   const ticket = parseTicket(args[1] ?? "");
   if ("kind" in ticket) return answer(ticket);
   const { group, waiter } = ticket;
-  if (group >= server.groups) return answer(null);
+  if (group >= server.groups || !isTicketNumber(waiter)) return answer(null);
   const operation = { kind: "lock-cancel", ticket: waiter } as const;
-  const plan = { kind: "group", group, operation } as const;
+  const plan = { kind: "group", group, operation, ticket: ticketId(group, waiter) } as const;
   const check = checkOf(args, session, server);
   if (check === undefined) return plan;
   const next = (key: Reply): Plan => {
     const refusal = check.refusal(key);
     return refusal === undefined ? { kind: "steps", first: plan, next: answer } : answer(refusal);
   };
-  const first = { kind: "group", group, operation: check.operation } as const;
+  const first = { ...plan, operation: check.operation };
   return { kind: "alone", plan: () => ({ kind: "steps", first, next }) };
 }
 

@@ -16,6 +16,7 @@ import * as errors from "./error-replies.ts";
 import { pexpireSpec } from "./expire.ts";
 import { getSpec } from "./get.ts";
 import { existsSpec } from "./keys.ts";
+import { CLUSTER_MAP, runMapOperation } from "./map-operations.ts";
 import { limitError } from "./operation-limits.ts";
 import { NOT_ALLOWED_IN_SCRIPT, refusing } from "./plans.ts";
 import { setSpec } from "./set.ts";
@@ -37,6 +38,7 @@ export const machineCommands: MachineCommands = {
   execute: (keyspace, { args, db }) => {
     // Another release may have proposed it. A read is nobody's but this node's.
     const level = keyspace.reading ? FEATURE_LEVEL : keyspace.level;
+    if (args[0] === CLUSTER_MAP && level >= FEATURES.moves) return runMapOperation(keyspace, args);
     const run = atLevel(lookup(args), level)?.spec.run;
     return run === undefined ? errors.unknownCommand(args) : run(keyspace, args, db);
   },

@@ -75,7 +75,6 @@ export function inScript(plan: Plan): ScriptCommand {
     case "paxos":
     case "lock-wait":
     case "element-wait":
-    case "lock-all":
     case "lock-watch":
     case "lock-ticket":
     case "lock-session":

@@ -1,9 +1,8 @@
 /** SCAN, KEYS, RANDOMKEY, DBSIZE: the keys of all groups. */
 import type { ErrorReply, Reply } from "../base/reply.ts";
-import type { ScanOperation } from "../machine/operation.ts";
 import { isWord, parseInteger } from "./arguments.ts";
-import type { CommandSpec, Plan } from "./contract.ts";
-import { END_OF_CURSOR, finishPage, parseCursor } from "./cursor.ts";
+import type { CommandSpec, Plan, ServerPort } from "./contract.ts";
+import { END_OF_CURSOR, parseCursor, planPage } from "./cursor.ts";
 import * as errors from "./error-replies.ts";
 import { answer, firstError, inScript, mergeSum } from "./plans.ts";
 import { NO_KEYS } from "./spec.ts";
@@ -43,20 +42,13 @@ export function parseFilters(args: readonly string[]): Filters | ErrorReply {
   return { count, match, type };
 }
 
-function planScan(args: readonly string[], db: number, groups: number): Plan {
-  const place = parseCursor(args[1] ?? "", groups);
+function planScan(args: readonly string[], db: number, server: ServerPort | null): Plan {
+  const place = parseCursor(args[1] ?? "", server?.groups ?? 1);
   if (place !== null && "kind" in place) return answer(place);
   const filters = parseFilters(args.slice(2));
   if ("text" in filters) return answer(filters);
   if (place === null) return answer(END_OF_CURSOR);
-  const { group, row } = place;
-  const operation: ScanOperation = { kind: "scan", db, cursor: row, ...filters };
-  return {
-    kind: "group",
-    group,
-    operation,
-    finish: (reply) => finishPage(reply, group, groups),
-  };
+  return planPage({ kind: "scan", db, cursor: 0, ...filters }, place, server);
 }
 
 function planKeys(args: readonly string[], db: number): Plan {
@@ -121,8 +113,8 @@ export const scanSpec = {
     { name: "count", type: "integer", token: "COUNT", optional: true },
     { name: "type", type: "string", token: "TYPE", optional: true, since: "6.0.0" },
   ],
-  plan: (args, session, server) => planScan(args, session.db, server.groups),
-  script: (args, db) => inScript(planScan(args, db, 1)),
+  plan: (args, session, server) => planScan(args, session.db, server),
+  script: (args, db) => inScript(planScan(args, db, null)),
 } as const satisfies CommandSpec;
 
 export const keysSpec = {

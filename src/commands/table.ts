@@ -72,6 +72,7 @@ import {
   paxosRemoveNodeSpec,
   paxosStatusSpec,
 } from "./paxos.ts";
+import { paxosCancelSpec, paxosGroupsSpec, paxosMoveSpec, paxosMovesSpec } from "./paxos-moves.ts";
 import { answer, refusing } from "./plans.ts";
 import {
   isRestricted,
@@ -228,7 +229,11 @@ export const ALL: readonly CommandSpec[] = [
   tenantSpec,
   timeSpec,
   paxosAddNodeSpec,
+  paxosCancelSpec,
+  paxosGroupsSpec,
   paxosHandoverSpec,
+  paxosMoveSpec,
+  paxosMovesSpec,
   paxosRemoveNodeSpec,
   paxosStatusSpec,
   askingSpec,

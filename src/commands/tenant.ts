@@ -5,7 +5,7 @@
  *     database   the number of its database
  *     id         another one each time a tenant is made, also where it has the name or database of an earlier one
  *     open       yes, from when it is ready for users until it is about to go
- *     groups     how many groups share its limits
+ *     groups     how many groups share its limits, until slots move
  *     rate locks waiters lease bytes   its limits; those that it does not have are left out
  */
 import { TENANT_LIMIT_MAX, TENANT_NAME_BYTES_MAX } from "../base/limits.ts";
@@ -110,7 +110,7 @@ function planSet(args: readonly string[], server: ServerPort): Plan {
   if (!/^[\x21-\x7e]+$/.test(name) || name.length > TENANT_NAME_BYTES_MAX) {
     return answer(errors.INVALID_TENANT_NAME);
   }
-  const changes = ["groups", String(server.groups)];
+  const changes = ["groups", String(server.slots.foundingGroups)];
   for (let index = 0; index < options.length; index += 2) {
     const word = (options[index] ?? "").toLowerCase();
     const text = options[index + 1];

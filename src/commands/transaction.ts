@@ -187,7 +187,7 @@ function partOf(plan: Plan, db: number, server: ServerPort): Part {
   if (plan.kind === "group" || plan.kind === "every-group") {
     // Which scripts there are is for all to see at once.
     if (plan.operation.kind.startsWith("script-")) return { reply: errors.NOT_INSIDE_MULTI };
-    if (server.groups > 1) return { reply: errors.TRANSACTION_OVER_ALL_KEYS };
+    if (!server.slots.isInOneGroup(db)) return { reply: errors.TRANSACTION_OVER_ALL_KEYS };
   }
   const part = inScript(plan);
   const isPart =

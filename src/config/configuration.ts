@@ -82,6 +82,7 @@ export interface Configuration extends RuntimeValues {
   readonly peers: readonly PeerAddress[];
   /** This node founds no cluster but is added to a running one. */
   readonly join: boolean;
+  readonly ties: boolean;
   /** Where to listen for other nodes, `*` for every address; null: a node on its own. */
   readonly peerBind: Endpoint | null;
   /** Absolute paths of PEM files for mutual TLS between nodes; null: no TLS. */
@@ -162,6 +163,7 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     clusterId: clusterId === "" && peers.length > 0 ? DEFAULT_CLUSTER_ID : clusterId,
     peers,
     join: boolean(values, "join"),
+    ties: boolean(values, "ties"),
     peerBind: peerBind(values, peers),
     peerTls: peerTls(values, workingDirectory),
     peerQueueBytesMax: number(values, "peer-queue-bytes"),

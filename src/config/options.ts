@@ -434,10 +434,20 @@ export const OPTIONS = [
     min: 1,
     max: GROUPS_MAX,
     meaning:
-      "Paxos groups among which keys are shared out by hash slot; each may be led by another node. With one, commands and scripts may name any keys together. Fixed when the data folder is made: later it may be left away, and another number keeps the node from starting.",
+      "Paxos groups that a new cluster begins with, among which keys are shared out by hash slot; each may be led by another node. PAXOS.GROUPS changes the number later. A node that joins is given the number that the cluster began with; for a data folder that exists it may be left away, and another number keeps the node from starting.",
     zero: null,
-    danger:
-      "Cannot be changed for a folder with data. With several, commands with several keys need them in one group ({tags}), and each lock costs more processor time.",
+    danger: "With several, each lock costs more processor time.",
+  },
+  {
+    name: "ties",
+    section: "Data",
+    kind: "boolean",
+    placeholder: "yes|no",
+    default: true,
+    meaning:
+      "For a command, script or transaction with keys of several groups, moves their hash slots to the lowest of these groups. With no, clients of this node get CROSSSLOT for it.",
+    zero: null,
+    danger: "Programs that combine keys at random end with all of them in group 0.",
   },
   {
     name: "node-id",

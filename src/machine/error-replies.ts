@@ -166,6 +166,11 @@ export function unknownCommand(args: readonly string[]): ErrorReply {
   );
 }
 
+/** Between a group and the node that asked it, which then asks the right one. Clients see it only at their deadline. */
+export const MOVED = errorReply(
+  "TRYAGAIN hash slots of this command are moving to another group; nothing was done, retry in a moment",
+);
+
 export const FOREIGN_KEY = errorReply(
   "CROSSSLOT Script attempted to access a key of another group; use one {hash tag} in all its keys",
 );

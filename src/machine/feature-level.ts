@@ -64,6 +64,13 @@ export const FEATURES = {
   longLists: 2,
   /** Each element or key that a command searches, combines or copies is a step of the script that calls it. */
   scriptsPayForScans: 2,
+
+  // Level 3.
+  /**
+   * Hash slots move between groups, and groups are founded; a script that touches a key of another group is undone;
+   * the version that WATCH sees of a key outlasts a move.
+   */
+  moves: 3,
 } as const;
 
 /** The highest level that this build knows. */

@@ -16,17 +16,19 @@
  *    forwarded one that was executed already does nothing and has the answer it had then.
  */
 import { assert } from "../base/assert.ts";
-import type { Millis, NodeId, Slot, WallMillis } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId, Slot, WallMillis } from "../base/ids.ts";
 import {
   CHECKPOINT_LEFTOVERS_MAX,
   DATABASE_KEYS_MAX,
   EXPIRED_PER_ENTRY_MAX,
 } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
-import { OK } from "../base/reply.ts";
+import type { KeySlot } from "../base/key-slots.ts";
+import { errorReply, OK } from "../base/reply.ts";
 import { Digest } from "./digest.ts";
 import type { Entry, OperationOrigin, ProposalName } from "./entry.ts";
-import { SCRIPT_BODY_NEEDED, TOO_MANY_SCRIPTS } from "./error-replies.ts";
+import type { DocumentName } from "./documents.ts";
+import { MOVED, SCRIPT_BODY_NEEDED, TOO_MANY_SCRIPTS, WHOLE_KEYSPACE } from "./error-replies.ts";
 import { execute } from "./execute.ts";
 import { FEATURE_LEVEL, FEATURES, levelRefusal } from "./feature-level.ts";
 import { KeyEvents } from "./keyspace/key-events.ts";
@@ -46,14 +48,30 @@ import { visitFronts, visitWaiting } from "./locks/wait-parties.ts";
 import { digestLocks, markOfRecord, toRecordRow } from "./locks/lock-rows.ts";
 import { leftBehind } from "./locks/sessions.ts";
 import { grantWaiters } from "./locks/grant-waiters.ts";
-import type { EvalOperation, Operation, ScriptLoadOperation } from "./operation.ts";
+import { findTicket, findTicketOperation } from "./locks/tickets.ts";
+import {
+  GUARD,
+  isMisrouted,
+  isMoved,
+  isOverAllKeys,
+  scriptNeeds,
+  unguarded,
+} from "./moves/guard.ts";
+import { executeMoveStep, MOVE_STEP } from "./moves/move-steps.ts";
+import { databaseOf } from "./moves/operation-slots.ts";
+import type { Ownership } from "./moves/ownership.ts";
+import type {
+  CommandOperation,
+  EvalOperation,
+  Operation,
+  ScriptLoadOperation,
+} from "./operation.ts";
 import { isWrite } from "./operation.ts";
 import type { PublishedMessage } from "./publications.ts";
 import { Publications } from "./publications.ts";
 import type { ReplyWindowLimits } from "./reply-window.ts";
 import { ReplyWindows } from "./reply-window.ts";
 import { RowLedger } from "./row-ledger.ts";
-import type { ScriptEnvironment } from "./running-script.ts";
 import { RunningScript } from "./running-script.ts";
 import { ScriptCache } from "./script-cache.ts";
 import type { MachineCommands, ScriptEngine, ScriptOutcome } from "./script/port.ts";
@@ -74,13 +92,9 @@ export interface MachineOptions {
   readonly tokenEpoch?: number;
   readonly scripts: ScriptEngine;
   readonly commands: MachineCommands;
-  /** True when a key belongs to this group; a script that touches another one gets CROSSSLOT. */
-  readonly owns: (key: string) => boolean;
-  /**
-   * True when this group holds all keys there are. If not, a script may not call commands over all
-   * keys (KEYS, SCAN, DBSIZE, RANDOMKEY, FLUSHDB, FLUSHALL): it would see a part and take it for all.
-   */
-  readonly ownsEverything?: boolean;
+  /** Which group it is, and how many the cluster was founded with: that says which slots it owns at first. Left out: the only one. */
+  readonly group?: GroupId;
+  readonly groups?: number;
   /**
    * The most that all keys and values of the group may take, see `groupStateBytesMax`; entries may name less.
    * Replicas of a group must have the same. Left out: as much as a group that is alone.
@@ -131,7 +145,7 @@ export class Machine {
   readonly #scripts: ScriptCache;
   readonly #replyWindows: ReplyWindows;
   readonly #engine: ScriptEngine;
-  readonly #environment: ScriptEnvironment;
+  readonly #commands: MachineCommands;
   #nowMs: Millis = 0;
   #appliedSlot: Slot = 0;
   /** The newest proposal that was executed. */
@@ -142,16 +156,24 @@ export class Machine {
   readonly #expiredPerEntryMax: number;
 
   constructor(options: MachineOptions) {
-    const { tokenEpoch = 0, commands, owns, ownsEverything = false, limits = {} } = options;
+    const { tokenEpoch = 0, commands, group = 0, groups = 1, limits = {} } = options;
     const { databaseKeysMax = DATABASE_KEYS_MAX } = limits;
     const { stateBytesMax = groupStateBytesMax(1) } = options;
-    this.#keyspace = new Keyspace(this.#rows, { tokenEpoch, databaseKeysMax, stateBytesMax });
+    this.#keyspace = new Keyspace(this.#rows, {
+      tokenEpoch,
+      databaseKeysMax,
+      stateBytesMax,
+      group,
+      groups,
+    });
+    // All nodes knew of moves when such a group was founded, and it has to take slots while one of them is away.
+    if (group >= groups) this.#keyspace.level = FEATURES.moves;
     this.#effects = { keyspace: this.#keyspace, publications: this.#publications };
     this.#scripts = new ScriptCache(this.#rows);
     this.#replyWindows = new ReplyWindows(this.#rows, limits.replyWindow);
     this.featureLevel = options.featureLevel ?? FEATURE_LEVEL;
     this.#engine = options.scripts;
-    this.#environment = { commands, owns, ownsEverything };
+    this.#commands = commands;
     this.#expiredPerEntryMax = limits.expiredPerEntryMax ?? EXPIRED_PER_ENTRY_MAX;
   }
 
@@ -310,7 +332,7 @@ export class Machine {
         nextOrigin += 1;
         replies.push(this.#executeOnce(operation, origin));
       } else {
-        replies.push(this.#execute(operation));
+        replies.push(this.#executeIfOwned(operation));
       }
       if (listener !== null) listener.commandEnds();
       this.#serveWaiters();
@@ -324,7 +346,7 @@ export class Machine {
   /** Waiters are served until nothing changes: a taken element may free a key, and a moved one feed another. */
   #serveWaiters(): void {
     do grantWaiters(this.#keyspace);
-    while (handOutElements(this.#keyspace, this.#environment.commands));
+    while (handOutElements(this.#keyspace, this.#commands));
   }
 
   /** Runs the reads placed after `done` operations; returns the index of the next one. */
@@ -355,7 +377,7 @@ export class Machine {
     const nowMs = Math.max(context.nowMs, this.#nowMs);
     this.#keyspace.begin({ nowMs, wallMs: context.wallMs }, true);
     this.#keyspace.sawDue = false;
-    return this.#execute(operation);
+    return this.#executeIfOwned(operation);
   }
 
   /** True when the last {@link read} has shown a key that is due. */
@@ -482,6 +504,47 @@ export class Machine {
     return { keys: size, withDeadline, deadlineSumMs, bytes, waiters };
   }
 
+  // --- moves, for the node of this replica ---
+
+  get ownership(): Ownership {
+    return this.#keyspace.ownership;
+  }
+
+  /** Empty for one that was never written. */
+  document(name: DocumentName): string {
+    return this.#keyspace.documents.get(name);
+  }
+
+  /** Rises with each change of a document, and so of the ownership; not part of the state. */
+  get documentChanges(): number {
+    return this.#keyspace.documents.changes;
+  }
+
+  /** The version that LOCK.WATCH shows of the applied state. */
+  get lockVersion(): number {
+    return this.#appliedSlot + this.ownership.facts.versionBase;
+  }
+
+  /** The key slot of a ticket that is here, or null. */
+  slotOfTicket(id: number): KeySlot | null {
+    return findTicket(this.#keyspace, findTicketOperation(id)) as KeySlot | null;
+  }
+
+  /** The ids of the first `count` keys of a database after row `cursor`, and of as many locks that have a row. */
+  rowsAfter(db: number, cursor: number, count: number): number[] {
+    const ids: number[] = [];
+    for (const rows of [this.#keyspace.database(db).rows, this.#keyspace.locks.records.of(db)]) {
+      const end = ids.length + count;
+      rows.visitAfter(cursor, ({ row }) => ids.push(row) < end);
+    }
+    return ids;
+  }
+
+  /** See `Keyspace.indexSlots`. */
+  indexSlots(limit: number): number {
+    return this.#keyspace.indexSlots(limit);
+  }
+
   // --- checkpoints ---
 
   /**
@@ -493,6 +556,7 @@ export class Machine {
       this.#keyspace.dirtySize +
       this.#keyspace.locks.ledger.dirtySize +
       this.#scripts.dirtySize +
+      this.#keyspace.documents.dirtySize +
       this.#replyWindows.dirtySize +
       this.#rows.removedSize +
       Math.min(this.#keyspace.leftoversSize, CHECKPOINT_LEFTOVERS_MAX)
@@ -512,6 +576,7 @@ export class Machine {
     assert(this.#restoring === null, "a restore must be finished first");
     const changed: StateRow[] = this.#keyspace.takeChanged(leftoversMax);
     for (const script of this.#scripts.takeChanged()) changed.push(script);
+    for (const document of this.#keyspace.documents.takeChanged()) changed.push(document);
     for (const window of this.#replyWindows.takeChanged()) changed.push(window);
     for (const record of this.#keyspace.locks.ledger.takeDirty()) {
       const mark = markOfRecord(record);
@@ -533,7 +598,6 @@ export class Machine {
     this.#lastProposal = meta.lastProposal;
     this.#rows.next = meta.nextRow;
     this.#keyspace.restoreMeta(meta);
-    if (meta.stateBytesMax > 0) this.#keyspace.boundState(meta.stateBytesMax);
     this.#scripts.restoreFlushedBelow(meta.scriptsFlushedBelow);
     this.#keyspace.locks.restoreDeadlocks(meta.deadlocks);
     this.#keyspace.locks.deadlockLook = meta.deadlockLook;
@@ -555,9 +619,12 @@ export class Machine {
         return this.#scripts.restoreRow(row);
       case "reply-window":
         return this.#replyWindows.restoreRow(row);
+      case "document":
+        return this.#keyspace.documents.restoreRow(row);
       case "lock":
       case "holder":
       case "waiter":
+      case "moved-waiter":
       case "element-waiter":
       case "element-answer":
       case "session":
@@ -576,6 +643,9 @@ export class Machine {
     assert(meta !== null, "the meta record comes first");
     this.#restoring = null;
     this.#appliedSlot = appliedSlot;
+    this.#keyspace.locks.notifier.slot = appliedSlot;
+    this.ownership.restored();
+    if (meta.stateBytesMax > 0) this.#keyspace.boundState(meta.stateBytesMax);
     const { storedRows, storedDigest } = this.#rows;
     if (storedRows !== meta.storedRows) {
       return `${meta.storedRows} rows were written, ${storedRows} are there`;
@@ -603,6 +673,7 @@ export class Machine {
     digestLocks(digest, this.#keyspace.locks);
     this.#scripts.digest(digest);
     this.#replyWindows.digest(digest);
+    this.#keyspace.documents.digest(digest);
     return digest.toString();
   }
 
@@ -630,19 +701,49 @@ export class Machine {
     };
   }
 
+  /** Executes an operation as a node has sent it, unless it has come to the wrong group [M2]. */
+  #executeIfOwned(operation: Operation): Reply {
+    const { ownership } = this.#keyspace;
+    if (operation.kind === "command" && this.level >= FEATURES.moves) {
+      if (operation.args[0] === MOVE_STEP) return executeMoveStep(this.#keyspace, operation);
+      if (operation.args[0] === GUARD) return this.#executeGuarded(operation);
+    }
+    if (!ownership.hasMoved) return this.#execute(operation);
+    if (isMisrouted(ownership, operation)) return MOVED;
+    const reply = this.#execute(operation);
+    // The session lives on here at once; its node has to make sure that no packet has kept some of it away.
+    if (operation.kind === "lock-session-attach") return MOVED;
+    const isTicket = operation.kind === "lock-acquire" && operation.async;
+    return isTicket && typeof reply === "number" ? this.#keyspace.shownTicket(reply) : reply;
+  }
+
+  #executeGuarded(guard: CommandOperation): Reply {
+    const operation = unguarded(this.ownership, guard);
+    return operation === null ? MOVED : this.#execute(operation);
+  }
+
+  /** A transaction cannot be undone, so a part that needs keys of another group is refused by itself. */
+  #executePart(part: Operation): Reply {
+    const { ownership } = this.#keyspace;
+    if (ownership.hasMoved && isOverAllKeys(part) && ownership.partOf(databaseOf(part)) < 1) {
+      return WHOLE_KEYSPACE;
+    }
+    return part.kind === "eval" ? this.#evaluate(part, false) : this.#execute(part);
+  }
+
   #execute(operation: Operation): Reply {
+    if (operation.kind === "eval") return this.#evaluate(operation, this.level >= FEATURES.moves);
     this.#keyspace.tellLook(operation);
-    if (operation.kind === "eval") return this.#evaluate(operation);
     if (operation.kind === "script-load") return this.#load(operation);
     if (operation.kind === "script-flush") {
       this.#scripts.flush();
       return OK;
     }
     if (operation.kind === "command") {
-      return executeCommand(this.#keyspace, operation, this.#environment.commands);
+      return executeCommand(this.#keyspace, operation, this.#commands);
     }
     if (operation.kind === "transaction") {
-      return executeTransaction(this.#keyspace, operation, (part) => this.#execute(part));
+      return executeTransaction(this.#keyspace, operation, (part) => this.#executePart(part));
     }
     return execute(this.#keyspace, operation);
   }
@@ -651,7 +752,7 @@ export class Machine {
   #executeOnce(operation: Operation, origin: OperationOrigin): Reply {
     const known = this.#replyWindows.answerOf(origin);
     if (known !== undefined) return known;
-    const reply = this.#execute(operation);
+    const reply = this.#executeIfOwned(operation);
     if (reply !== SCRIPT_BODY_NEEDED || this.level >= FEATURES.keptNoScript)
       this.#replyWindows.keep(origin, reply);
     return reply;
@@ -663,7 +764,9 @@ export class Machine {
     return this.#scripts.addLoaded(sha, body) ? sha : TOO_MANY_SCRIPTS;
   }
 
-  #evaluate(operation: EvalOperation): Reply {
+  /** `mayRerun`: its node runs a script again that has touched a key of another group, when that key is here. */
+  #evaluate(operation: EvalOperation, mayRerun: boolean): Reply {
+    this.#keyspace.tellLook(operation);
     const { sha, keys, args, readOnly } = operation;
     let body = this.#scripts.body(sha);
     if (body === null) {
@@ -673,12 +776,16 @@ export class Machine {
       body = operation.body;
       if (!this.#keyspace.reading) this.#scripts.addEvaluated(sha, body);
     }
-    const host = new RunningScript(this.#effects, this.#environment, operation);
+    const host = new RunningScript(this.#effects, this.#commands, operation);
     const run = { sha, body, keys, args, readOnly, level: this.level };
-    if (this.#keyspace.reading) return this.#engine.run(run, host).reply;
-    this.#keyspace.beginUndo();
-    this.#publications.beginScript();
-    const outcome = this.#engine.run(run, host);
+    const { reading } = this.#keyspace;
+    if (!reading) {
+      this.#keyspace.beginUndo();
+      this.#publications.beginScript();
+    }
+    let outcome = this.#engine.run(run, host);
+    if (mayRerun) outcome = withoutForeignKeys(outcome, host.foreignSlot);
+    if (reading) return outcome.reply;
     const { refusal } = this.#publications;
     return this.#keepOrUndo(refusal === null ? outcome : { kind: "aborted", reply: refusal });
   }
@@ -693,4 +800,10 @@ export class Machine {
     }
     return outcome.reply;
   }
+}
+
+/** No script may answer by itself as if it had not run: its node would run it again [M3]. */
+function withoutForeignKeys(outcome: ScriptOutcome, foreignSlot: KeySlot | null): ScriptOutcome {
+  if (foreignSlot !== null) return { kind: "aborted", reply: scriptNeeds(foreignSlot) };
+  return isMoved(outcome.reply) ? { ...outcome, reply: errorReply(`ERR ${MOVED.text}`) } : outcome;
 }

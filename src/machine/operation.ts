@@ -158,6 +158,8 @@ export interface ScanOperation {
   readonly cursor: number;
   /** How many keys to look at. */
   readonly count: number;
+  /** The last row id to look at. Only a guard carries it, see `moves/guard.ts`. */
+  readonly through?: number;
   /** Glob pattern as in Redis, or null for all. */
   readonly match: string | null;
   /** Lower-case type name, or null for all. */

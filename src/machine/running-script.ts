@@ -1,4 +1,6 @@
 /** The host of one running script: what its commands mean in this group. */
+import type { KeySlot } from "../base/key-slots.ts";
+import { keySlot } from "../base/key-slots.ts";
 import type { Reply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";
 import {
@@ -20,32 +22,26 @@ import { isWrite, operationKeys } from "./operation.ts";
 import type { Publications } from "./publications.ts";
 import type { DirectCommands, MachineCommands, ScriptHost } from "./script/port.ts";
 
-/** The environment that all scripts of a group share. */
-export interface ScriptEnvironment {
-  readonly commands: MachineCommands;
-  readonly owns: (key: string) => boolean;
-  /** The group is the only one, so that its keys are all keys. */
-  readonly ownsEverything: boolean;
-}
-
 export class RunningScript implements ScriptHost, DirectCommands {
   readonly #keyspace: Keyspace;
-  readonly #environment: ScriptEnvironment;
+  readonly #commands: MachineCommands;
   readonly #publications: Publications;
   readonly #access: string | undefined;
   readonly #keys: readonly string[];
   #readOnly: boolean;
   /** SELECT in a script is over when the script is. */
   #db: number;
+  /** The slot of the first key that it has touched and the group does not own. */
+  foreignSlot: KeySlot | null = null;
 
   constructor(
     effects: { readonly keyspace: Keyspace; readonly publications: Publications },
-    environment: ScriptEnvironment,
+    commands: MachineCommands,
     script: Pick<EvalOperation, "db" | "readOnly" | "access" | "keys">,
   ) {
     this.#keyspace = effects.keyspace;
     this.#publications = effects.publications;
-    this.#environment = environment;
+    this.#commands = commands;
     this.#access = script.access;
     this.#keys = script.keys;
     this.#db = script.db;
@@ -54,8 +50,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
 
   call(args: readonly string[]): Reply {
     this.#keyspace.scanned = 0;
-    const { commands } = this.#environment;
-    const command = commands.parse(args, this.#db, this.#keyspace.level, this.#access);
+    const command = this.#commands.parse(args, this.#db, this.#keyspace.level, this.#access);
     switch (command.kind) {
       case "reply":
         // As in Redis, what may not write at all is not told what else is wrong.
@@ -96,12 +91,12 @@ export class RunningScript implements ScriptHost, DirectCommands {
    */
   get direct(): DirectCommands | undefined {
     if (this.#access === undefined) return this;
-    const isAllowed = this.#environment.commands.mayCallDirectly?.(this.#access, this.#keys);
+    const isAllowed = this.#commands.mayCallDirectly?.(this.#access, this.#keys);
     return isAllowed === true ? this : undefined;
   }
 
   get(key: string): Reply {
-    if (!this.#environment.owns(key)) return FOREIGN_KEY;
+    if (!this.#owns(key)) return FOREIGN_KEY;
     this.#keyspace.listener?.looked([nameIn(this.#db, key)]);
     return valueOf(this.#keyspace.look(this.#db, key));
   }
@@ -111,7 +106,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
   }
 
   exists(key: string): Reply {
-    if (!this.#environment.owns(key)) return FOREIGN_KEY;
+    if (!this.#owns(key)) return FOREIGN_KEY;
     this.#keyspace.listener?.looked([nameIn(this.#db, key)]);
     return exists(this.#keyspace, this.#db, key) ? 1 : 0;
   }
@@ -145,16 +140,22 @@ export class RunningScript implements ScriptHost, DirectCommands {
     return this.#run({ kind: "ttl", db: this.#db, key, unit: "ms", absolute: false });
   }
 
+  #owns(key: string): boolean {
+    if (this.#keyspace.ownership.owns(this.#db, key)) return true;
+    this.foreignSlot ??= keySlot(this.#db, key);
+    return false;
+  }
+
   #write(operation: Operation): Reply {
     return this.#readOnly ? WRITE_IN_READ_ONLY_SCRIPT : this.#run(operation);
   }
 
   #run(operation: Operation): Reply {
-    const { owns, ownsEverything, commands } = this.#environment;
     const keys = operationKeys(operation);
-    if (!keys.every(owns)) return FOREIGN_KEY;
+    for (const key of keys) if (!this.#owns(key)) return FOREIGN_KEY;
     this.#keyspace.tellLook(operation);
-    if (operation.kind === "command") return executeCommand(this.#keyspace, operation, commands);
+    if (operation.kind === "command")
+      return executeCommand(this.#keyspace, operation, this.#commands);
     if (
       operation.kind === "eval" ||
       operation.kind === "script-load" ||
@@ -165,7 +166,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
       return NOT_FROM_SCRIPT;
     }
     // A part of the answer, or of the effect, would be a lie: refuse what would be partial.
-    if (keys.length === 0 && !ownsEverything) return WHOLE_KEYSPACE;
+    if (keys.length === 0 && this.#keyspace.ownership.partOf(this.#db) < 1) return WHOLE_KEYSPACE;
     // There is no connection that it could end with, and nobody to come back for it.
     if (operation.kind === "lock-acquire" && (operation.bind || operation.async)) {
       return NOT_FROM_SCRIPT;

@@ -50,8 +50,7 @@ export function missingHeapMb(stored: StoredState, heapBytes: number): number | 
 }
 
 /**
- * The share of one group in what a node may take. The number of groups is fixed when a data folder is
- * created. One string of the largest size fits into any group, also where a thousand of them share.
+ * The share of one of so many groups in what a node may take. One string of the largest size fits into any group, also where a thousand of them share.
  */
 export function groupStateBytesMax(groups: number, nodeBytes = NODE_STATE_BYTES_MAX): number {
   return Math.max(Math.floor(nodeBytes / groups), LARGEST_BYTES);
@@ -60,4 +59,13 @@ export function groupStateBytesMax(groups: number, nodeBytes = NODE_STATE_BYTES_
 /** Bytes that a key counts, the same on every replica, whatever it takes there. */
 export function bytesOf(keyLength: number, valueLength: number): number {
   return keyLength + valueLength + ITEM_OVERHEAD_BYTES;
+}
+
+/** The share of a group once slots have moved: what it has, and an even part of what no group has. */
+export function movedGroupBytesMax(
+  own: number,
+  node: { readonly bytes: number; readonly bytesMax: number; readonly groups: number },
+): number {
+  const free = Math.max(0, node.bytesMax - node.bytes);
+  return Math.max(own + Math.floor(free / node.groups), LARGEST_BYTES);
 }

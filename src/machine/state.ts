@@ -6,6 +6,7 @@
  * in `wire/state-codec.ts`.
  */
 import type { Millis } from "../base/ids.ts";
+import { DOCUMENT_ROW } from "./documents.ts";
 import type { ProposalName } from "./entry.ts";
 import { CONTENT_ROW, STRING_ROW } from "./keyspace/item.ts";
 import type { DeadlockRecord } from "./locks/lock-records.ts";
@@ -14,6 +15,7 @@ import {
   ELEMENT_WAITER_ROW,
   HOLDER_ROW,
   LOCK_ROW,
+  MOVED_WAITER_ROW,
   SESSION_ROW,
   TICKET_ROW,
   WAITER_ROW,
@@ -36,6 +38,8 @@ export const ROW_FORMATS = {
   content: CONTENT_ROW,
   "element-waiter": ELEMENT_WAITER_ROW,
   "element-answer": ELEMENT_ANSWER_ROW,
+  "moved-waiter": MOVED_WAITER_ROW,
+  document: DOCUMENT_ROW,
 } as const;
 
 export type StateRow = ReturnType<(typeof ROW_FORMATS)[keyof typeof ROW_FORMATS]>;

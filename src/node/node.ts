@@ -6,17 +6,14 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { present } from "../base/assert.ts";
 import { Prng } from "../base/prng.ts";
-import { groupOfKey } from "../base/hash-slot.ts";
 import { subscriptionsReply } from "../commands/pubsub.ts";
 import { REDIS_VERSION } from "../commands/redis-version.ts";
 import { machineCommands } from "../commands/machine-commands.ts";
-import type { Slot } from "../base/ids.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { Settings } from "../config/settings.ts";
 import { VERSION } from "../config/version.ts";
 import { FEATURE_LEVEL, FEATURES } from "../machine/feature-level.ts";
 import { createLuaEngine } from "../machine/script/engine.ts";
-import type { Member } from "../paxos/members.ts";
 import { missingHeapMb, nodeStateBytesMax } from "../machine/state-bytes.ts";
 import type { Send } from "../replica/staleness-guard.ts";
 import { askSlotOfNow, NOTHING } from "../replica/staleness-guard.ts";
@@ -44,8 +41,8 @@ import { logLock } from "./log.ts";
 import type { DataFolder } from "./data-folder.ts";
 import { openDataFolder, storageError } from "./data-folder.ts";
 import { memoryLimits } from "./memory.ts";
-import type { MachineParts } from "./recovery.ts";
-import { newMachine, recoverGroup } from "./recovery.ts";
+import type { MachineParts, RecoveryOptions } from "./recovery.ts";
+import { newGroup, newMachine, recoverGroups } from "./recovery.ts";
 import { folderRefusesWrites } from "./start-error.ts";
 import type { Traces } from "./traces.ts";
 
@@ -143,8 +140,8 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     groups,
     scripts,
     commands: machineCommands,
-    owns: (group, key) => groupOfKey(key, groups) === group,
   };
+  const groupParts = groupOptions(configuration, folder, machine);
   let transport: PeerTransport | null = null;
   let replica: Replica;
   const tenantRates = new TenantRates(systemClock, {
@@ -186,6 +183,8 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
         sessionTimeoutMs: configuration.sessionTimeoutMs,
       },
       newMachine: (group) => newMachine(machine, group),
+      newGroup: (id, initialMembers) => newGroup({ ...groupParts, id, initialMembers }),
+      ties: configuration.ties,
       traces: configuration.otlpEndpoint !== "",
       newSessionId: () => randomBytes(16).toString("hex"),
       onAnswered: () => {
@@ -205,7 +204,13 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
       tenantDemand: () => tenantRates.report(),
       compiles: (sha, body) => scripts.compile(sha, body, FEATURE_LEVEL) === null,
     });
-    changesUsers = recoverGroups(replica, { configuration, folder, machine, members });
+    const recovered = recoverGroups({
+      ...groupParts,
+      recovery: folder.recovery,
+      initialMembers: members,
+    });
+    for (const group of recovered) replica.addGroup(group);
+    changesUsers = recovered.some((group) => group.changesUsers);
     transport?.setPeers(configuration.peers);
     await started(replica, configuration.directory);
     transport?.start(replica);
@@ -223,7 +228,6 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     replica,
     log: lockLog,
     scheduler: systemScheduler,
-    groupOf: (key) => groupOfKey(key, groups),
   });
   new LockChannels(server.pubsub, replica.locks.feed);
   server.tracking.hear(replica);
@@ -236,7 +240,6 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     settings,
     server,
     replica,
-    groups,
     storage,
     locks,
     tenantRates,
@@ -323,7 +326,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     port,
     directory: configuration.directory,
     version: VERSION,
-    groups,
+    groups: replica.routing.routes.map.openGroups,
     stop,
     stopped,
   };
@@ -338,23 +341,24 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
 async function usersApplied(replica: Replica, changesUsers: boolean): Promise<void> {
   const group = present(replica.groups[0], "there is a first group");
   const endMs = systemClock.monotonicMs() + USERS_WAIT_MS;
-  const applied = async (slot: () => Slot): Promise<void> => {
-    while (group.machine.appliedSlot < slot() && systemClock.monotonicMs() < endMs) await sleep(5);
+  const until = async (isApplied: () => boolean): Promise<void> => {
+    while (!isApplied() && systemClock.monotonicMs() < endMs) await sleep(5);
   };
   const last = group.paxos.nextSlot - 1;
-  if (changesUsers) await applied(() => last);
+  const hasOwnLog = (): boolean => group.machine.appliedSlot >= last;
+  if (changesUsers) await until(hasOwnLog);
   if (replica.alone || group.machine.userNames().length === 0) return;
-  let newest = Infinity;
+  let isCurrent = (): boolean => false;
   const write: Send = (...asked) => {
     replica.write(...asked);
   };
   const read: Send = (...asked) => {
     replica.read(...asked);
   };
-  askSlotOfNow(group.id, { write, read }, (slot) => {
-    newest = slot ?? last;
+  askSlotOfNow(group.id, { write, read }, (version) => {
+    isCurrent = version === null ? hasOwnLog : () => group.machine.lockVersion >= version;
   });
-  await applied(() => newest);
+  await until(() => isCurrent());
 }
 
 /** Null where the log is to tell of no waits and no holds. */
@@ -400,43 +404,24 @@ function raiseLevel(replica: Replica, isStopping: () => boolean): void {
   });
 }
 
-/**
- * Rebuilds all groups; throws when what the folder holds turns out to be damaged. Answers whether users may change
- * when the logs are applied.
- */
-function recoverGroups(
-  replica: Replica,
-  parts: {
-    readonly configuration: Configuration;
-    readonly folder: DataFolder;
-    readonly machine: MachineParts;
-    readonly members: readonly Member[];
-  },
-): boolean {
-  const { configuration, folder, machine, members } = parts;
-  const { meta, recovery, boot } = folder;
-  // Other nodes, and other starts of this one, wait for other times.
-  const random = new Prng(`${meta.incarnation}/${boot}`);
-  let changesUsers = false;
-  for (let id = 0; id < meta.groups; id += 1) {
-    const group = recoverGroup({
-      id,
-      self: meta.nodeId,
-      recovery,
-      machine,
-      initialMembers: members,
-      random,
-      paxos: {
-        heartbeatTicks: configuration.heartbeatTicks,
-        electionTicksMin: configuration.electionTicksMin,
-        electionTicksMax: configuration.electionTicksMax,
-        leaseMs: configuration.leaderLeaseMs,
-      },
-    });
-    replica.addGroup(group);
-    changesUsers ||= group.changesUsers;
-  }
-  return changesUsers;
+/** What all groups of this start have in common. */
+function groupOptions(
+  configuration: Configuration,
+  { meta, boot }: DataFolder,
+  machine: MachineParts,
+): Omit<RecoveryOptions, "id" | "recovery" | "initialMembers"> {
+  return {
+    self: meta.nodeId,
+    machine,
+    // Other nodes, and other starts of this one, wait for other times.
+    random: new Prng(`${meta.incarnation}/${boot}`),
+    paxos: {
+      heartbeatTicks: configuration.heartbeatTicks,
+      electionTicksMin: configuration.electionTicksMin,
+      electionTicksMax: configuration.electionTicksMax,
+      leaseMs: configuration.leaderLeaseMs,
+    },
+  };
 }
 
 /** Resolves when every group serves; rejects when the disk does not take the first commits. */

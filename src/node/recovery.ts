@@ -5,6 +5,7 @@ import type { GroupId, NodeId, Slot } from "../base/ids.ts";
 import { WINDOW_SLOTS } from "../base/limits.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";
 import type { Prng } from "../base/prng.ts";
+import { decodeMap, foundedGroups, foundersOf } from "../cluster/cluster-map.ts";
 import { FEATURE_LEVEL, levelRefusal } from "../machine/feature-level.ts";
 import type { MachineOptions } from "../machine/machine.ts";
 import { Machine } from "../machine/machine.ts";
@@ -14,7 +15,7 @@ import { PaxosGroup } from "../paxos/group.ts";
 import type { Member } from "../paxos/members.ts";
 import { isMembersValue } from "../paxos/members.ts";
 import type { GroupOptions } from "../paxos/options.ts";
-import type { RecoveredGroup } from "../replica/group-replica.ts";
+import type { RecoveredGroup } from "../replica/options.ts";
 import { featureLevelOf } from "../wire/entry-codec.ts";
 import { decodeGroupMeta, decodeStateRow } from "../wire/state-codec.ts";
 import { StartError } from "./start-error.ts";
@@ -23,23 +24,21 @@ import { StartError } from "./start-error.ts";
 export interface MachineParts {
   /** See {@link MachineOptions.featureLevel}. */
   readonly featureLevel?: number;
-  /** How many groups the cluster has. */
+  /** How many groups the cluster was founded with. */
   readonly groups: number;
   readonly scripts: ScriptEngine;
   readonly commands: MachineCommands;
-  /** True when a key belongs to a group. */
-  readonly owns: (group: GroupId, key: string) => boolean;
 }
 
 /** The state of a group before its first entry, or for a snapshot to be put into. */
 export function newMachine(parts: MachineParts, id: GroupId): Machine {
-  const { featureLevel = FEATURE_LEVEL, groups, scripts, commands, owns } = parts;
+  const { featureLevel = FEATURE_LEVEL, groups, scripts, commands } = parts;
   return new Machine({
     featureLevel,
     scripts,
     commands,
-    owns: (key) => owns(id, key),
-    ownsEverything: groups === 1,
+    group: id,
+    groups,
     stateBytesMax: groupStateBytesMax(groups),
   });
 }
@@ -67,6 +66,38 @@ export interface RecoveryOptions {
   readonly random: Prng;
   /** Times of the group where they are not the defaults. */
   readonly paxos?: Omit<Partial<GroupOptions>, "self" | "members" | "random">;
+}
+
+/** All groups: those that the cluster was founded with, and those that the stored map of group 0 has founded since. */
+export function recoverGroups(options: Omit<RecoveryOptions, "id">): readonly Recovered[] {
+  const first = recoverGroup({ ...options, id: 0 });
+  const map = decodeMap(first.machine.document("cluster-map"), options.machine.groups);
+  const count = foundedGroups(map);
+  if (options.recovery.groups > count) {
+    throw options.recovery.damage(`group ${options.recovery.groups - 1}`, "it was never founded");
+  }
+  return Array.from({ length: count }, (_, id) => {
+    if (id === 0) return first;
+    const initialMembers =
+      id < options.machine.groups ? options.initialMembers : foundersOf(map, id);
+    return recoverGroup({ ...options, id, initialMembers });
+  });
+}
+
+/** A group that is founded while the node runs, with its `initialMembers`. */
+export function newGroup(options: Omit<RecoveryOptions, "recovery">): RecoveredGroup {
+  const { id, initialMembers } = options;
+  const paxos = newPaxos(options, initialMembers, { promised: 0, accepted: [], appliedSlot: 0 });
+  return { id, paxos, machine: newMachine(options.machine, id) };
+}
+
+function newPaxos(
+  { id, self, random, paxos }: Omit<RecoveryOptions, "recovery">,
+  members: readonly Member[],
+  stored: ConstructorParameters<typeof PaxosGroup>[1],
+): PaxosGroup {
+  const own = { self, members, random: random.split(`group ${id}`) };
+  return new PaxosGroup({ window: WINDOW_SLOTS, ...paxos, ...own }, stored);
 }
 
 /**
@@ -110,16 +141,8 @@ export function recoverGroup(options: RecoveryOptions): Recovered {
   const changesUsers =
     id === 0 &&
     [...accepted.values()].some(({ value }) => CHANGES_USERS.test(latin1(value, 0, value.length)));
-  const paxos = new PaxosGroup(
-    {
-      window: WINDOW_SLOTS,
-      ...options.paxos,
-      self: options.self,
-      members,
-      random: options.random.split(`group ${id}`),
-    },
-    { promised: recovery.promise(id), accepted: [...accepted.values()], appliedSlot },
-  );
+  const stored = { promised: recovery.promise(id), accepted: [...accepted.values()], appliedSlot };
+  const paxos = newPaxos(options, members, stored);
   return { id, paxos, machine, changesUsers };
 }
 

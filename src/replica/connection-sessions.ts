@@ -14,15 +14,18 @@
  * The end goes through the same queue of each group as what was asked before, and is sent again until
  * it is carried out. Should the session be resumed at this node meanwhile, it is not sent any more.
  */
-import type { Millis } from "../base/ids.ts";
+import type { GroupId, Millis } from "../base/ids.ts";
 import { LOCK_REQUESTS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
+import type { SessionView } from "../machine/locks/lock-event.ts";
+import { isMoved } from "../machine/moves/guard.ts";
 import type { ReplySink } from "./batch.ts";
 import type { ReplicaContext } from "./context.ts";
 import * as errors from "./error-replies.ts";
-import type { LockCleanups, WriteOperation } from "./lock-cleanups.ts";
+import type { LockCleanup, LockCleanups, WriteOperation } from "./lock-cleanups.ts";
 import { LockSession } from "./lock-session.ts";
+import type { EveryGroup } from "./routing/every-group.ts";
 
 export class LockSessions {
   readonly #context: ReplicaContext;
@@ -30,7 +33,10 @@ export class LockSessions {
   readonly #write: WriteOperation;
   readonly #newId: () => string;
   readonly #groupCount: () => number;
+  readonly #everyGroup: EveryGroup;
   readonly #graceMs: Millis;
+  /** By group and id: ends of sessions that have moved to a group without this node's doing. */
+  readonly #lateEnds = new Map<string, LockCleanup>();
   /** By id: the connections of this node that have the session. */
   readonly #open = new Map<string, readonly LockSession[]>();
 
@@ -42,6 +48,7 @@ export class LockSessions {
       /** A new id: 128 random bits as 32 hexadecimal digits. */
       readonly newId: () => string;
       readonly groupCount: () => number;
+      readonly everyGroup: EveryGroup;
       readonly graceMs: Millis;
     },
   ) {
@@ -50,6 +57,7 @@ export class LockSessions {
     this.#write = parts.write;
     this.#newId = parts.newId;
     this.#groupCount = parts.groupCount;
+    this.#everyGroup = parts.everyGroup;
     this.#graceMs = parts.graceMs;
   }
 
@@ -86,24 +94,45 @@ export class LockSessions {
     const session = new LockSession(id, address, others[0]);
     session.keep();
     this.#open.set(id, [...others, session]);
-    const groups = this.#groupCount();
-    const attached = new Attaching(id, groups, sink);
     const { self, boot } = this.#context;
+    const attach = { kind: "lock-session-attach", session: id, node: self, boot } as const;
+    const tell = (replies: readonly Reply[]): void => {
+      sink.resolve(replies.find(isError) ?? (replies.includes(1) ? id : null));
+    };
+    const replies: Reply[] = [];
+    const groups = this.#groupCount();
     for (let group = 0; group < groups; group += 1) {
       session.touched.add(group);
-      const sink: ReplySink = {
-        resolve: (reply) => {
-          attached.sink.resolve(reply);
-          session.replied(group);
-        },
+      const resolve = (reply: Reply): void => {
+        if (replies.push(reply) === groups) {
+          // Some of what belongs to it may have been in a packet, which would bring the end of its grace along.
+          if (replies.some(isMoved)) this.#everyGroup.send(attach, { resolve: tell });
+          else tell(replies);
+        }
+        session.replied(group);
       };
       // The next end of the session goes behind this, as this goes behind the last one.
       session.asked(group);
       this.#cleanups.behindEndsOf(id, group, () => {
-        this.#write(group, { kind: "lock-session-attach", session: id, node: self, boot }, sink);
+        this.#write(group, attach, { resolve });
       });
     }
     return session;
+  }
+
+  /** Sessions come to a group with moving slots: it has to hear of their end, which may have passed it by. */
+  findMoved(group: GroupId, views: Iterable<SessionView>): void {
+    const { self, boot } = this.#context;
+    for (const [name, end] of this.#lateEnds) {
+      if (!this.#cleanups.isOpen(end)) this.#lateEnds.delete(name);
+    }
+    for (const { session: id, node, boot: itsBoot, endsMs } of views) {
+      if (node !== self || itsBoot !== boot || endsMs !== 0) continue;
+      const [open] = this.#open.get(id) ?? [];
+      const name = `${group} ${id}`;
+      if (open !== undefined) open.touched.add(group);
+      else if (!this.#lateEnds.has(name)) this.#lateEnds.set(name, this.#endIn(group, id, null));
+    }
   }
 
   /** Refuses what would have to be ended later when too much of that is due already; else null. */
@@ -116,7 +145,6 @@ export class LockSessions {
   /** The connection has closed: its requests and its session end. Does nothing the second time. */
   close(session: LockSession): void {
     if (session.closed) return;
-    for (const all of [...session.alls]) all.abandon();
     for (const request of [...session.requests]) {
       if (session.resumable) request.orphan();
       else request.abandon();
@@ -127,7 +155,6 @@ export class LockSessions {
   /** The node stops: its requests end with `reply` where that can be told, its session as by {@link close}. */
   stop(session: LockSession, reply: Reply): void {
     if (session.closed) return;
-    for (const all of [...session.alls]) all.interrupt(reply);
     // One that may be resumed keeps its place: its client is told when its end is in the log.
     if (!session.resumable) {
       for (const request of [...session.requests]) if (request.waits) request.interrupt(reply);
@@ -144,39 +171,12 @@ export class LockSessions {
       return;
     }
     this.#open.delete(session.id);
-    const { self, boot } = this.#context;
-    for (const group of session.touched) {
-      this.#cleanups.do(
-        group,
-        {
-          kind: "lock-session-end",
-          session: session.id,
-          node: self,
-          boot,
-          graceMs: this.#graceMs,
-        },
-        { done: null, behind: session },
-      );
-    }
+    for (const group of session.touched) this.#endIn(group, session.id, session);
   }
-}
 
-/** Gathers what the groups say to a session that is taken up. */
-class Attaching {
-  readonly sink: ReplySink;
-  #missing: number;
-  #error: Reply = null;
-  #isKnown = false;
-
-  constructor(id: string, groups: number, sink: ReplySink) {
-    this.#missing = groups;
-    this.sink = {
-      resolve: (reply) => {
-        if (isError(reply)) this.#error ??= reply;
-        else if (reply === 1) this.#isKnown = true;
-        this.#missing -= 1;
-        if (this.#missing === 0) sink.resolve(this.#error ?? (this.#isKnown ? id : null));
-      },
-    };
+  #endIn(group: GroupId, session: string, behind: LockSession | null): LockCleanup {
+    const { self: node, boot } = this.#context;
+    const end = { kind: "lock-session-end", session, node, boot, graceMs: this.#graceMs } as const;
+    return this.#cleanups.do(group, end, { done: null, behind });
   }
 }

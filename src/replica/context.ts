@@ -25,8 +25,6 @@ export interface ReplicaContext {
   readonly standing: Standing;
   /** Why the disk of this node takes no writes; empty while it does. */
   readonly diskFailure: string;
-  /** Bytes that the keys and values of a group may take on the node with the least memory. */
-  readonly groupStateBytesMax: number;
   readonly reports: PeerReports;
   /** Bytes of entries after which a group is checkpointed, and entries kept behind a checkpoint. */
   readonly checkpointBytes: number;
@@ -37,6 +35,12 @@ export interface ReplicaContext {
   readonly traces: boolean;
   /** The next number of an entry that this start proposes. */
   nextProposal(): number;
+  /** Bytes that the keys and values of a group may take on the node with the least memory. */
+  groupStateBytesMax(group: GroupId): number;
+  /** A group may own other slots: to be called before anybody is answered, who may send something at once. */
+  refreshRoutes(): void;
+  /** A document of `group` has changed, or may have: its slots, its packet, the cluster map. */
+  documentsChanged(group: GroupId): void;
   /** Another membership of `group` is in force. */
   membersChanged(group: GroupId): void;
   /** Runs a turn soon, in which `group` has something to do. */

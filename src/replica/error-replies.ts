@@ -3,6 +3,7 @@
  * was, each once.
  */
 import type { NodeId } from "../base/ids.ts";
+import { SCRIPT_RERUNS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { errorReply } from "../base/reply.ts";
 
@@ -15,6 +16,22 @@ export const TOO_MANY_IN_FLIGHT = errorReply(
 /** Between nodes: the operation goes on to whoever leads. Clients see it only at their deadline. */
 export const NOT_LEADING = errorReply(
   "CLUSTERDOWN this node does not lead the group of this key; retry in a moment",
+);
+
+export const NOT_ARRIVED_IN_TIME = errorReply(
+  "TRYAGAIN the keys of this command have not come to one group in time: a group has no leader, or a node has been away since an upgrade; nothing was done, retry in a moment",
+);
+
+export const TOO_LARGE_TO_TIE = errorReply(
+  "CROSSSLOT the keys of this command are in several groups, and the hash slot of one has too many keys, holders or waiters to be moved; use one {hash tag} in all of them",
+);
+
+export const NO_ROOM_TO_TIE = errorReply(
+  "OOM the keys of this command are in several groups, and the lowest of these has no room for the hash slots of the others, in its memory or in its share of a tenant's limits",
+);
+
+export const TOO_MANY_FOREIGN_KEYS = errorReply(
+  `CROSSSLOT Script attempted to access more than ${SCRIPT_RERUNS_MAX} keys of other groups that it has not named; nothing was done: name them in KEYS`,
 );
 
 export const STOPPING = errorReply(

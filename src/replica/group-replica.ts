@@ -40,6 +40,7 @@ import { GroupTime } from "./group-time.ts";
 import type { InFlightLimit } from "./in-flight-limit.ts";
 import type { KeyFeedListener } from "./key-feed.ts";
 import { KeyFeed } from "./key-feed.ts";
+import type { RecoveredGroup } from "./options.ts";
 import { disksMissed } from "./peer-reports.ts";
 import type { InFlight } from "./proposals.ts";
 import { Proposals } from "./proposals.ts";
@@ -54,13 +55,6 @@ export interface Decided {
   readonly value: Uint8Array;
   /** The members from the next log index on; null where this entry did not change them. */
   readonly members: readonly Member[] | null;
-}
-
-/** A group as it was found on the disk. */
-export interface RecoveredGroup {
-  readonly id: GroupId;
-  readonly paxos: PaxosGroup;
-  readonly machine: Machine;
 }
 
 /** Waiters for locks get their outcome through these calls, as entries and snapshots are applied. */
@@ -176,6 +170,11 @@ export class GroupReplica {
   /** True when a restart of this node would find the members as they are. */
   get membersAreDurable(): boolean {
     return this.#membersSlot <= this.#durableSlot;
+  }
+
+  /** The log index up to which the disk has the state. */
+  get durableSlot(): Slot {
+    return this.#durableSlot;
   }
 
   /** True when this node is the only one that votes: nobody else can ever lead. */
@@ -357,7 +356,8 @@ export class GroupReplica {
 
   /** A member that is away cannot say what it has room for: what the last leader knew holds until it is back. */
   #stateBytesMax(): number {
-    const { self, reports, groupStateBytesMax } = this.#context;
+    const { self, reports } = this.#context;
+    const groupStateBytesMax = this.#context.groupStateBytesMax(this.id);
     if (reports.hasHeardOf(this.#members, self)) return groupStateBytesMax;
     return Math.min(groupStateBytesMax, this.#machine.entryBytesMax);
   }
@@ -439,6 +439,7 @@ export class GroupReplica {
     // Handed out before the snapshot was put in that holds it.
     if (slot <= this.#installedSlot) return;
     const flight = this.#proposals.decided(slot);
+    const { documentChanges } = this.#machine;
     if (flight === undefined) this.#run(this.#decode(value), slot);
     else this.#applyFlight(flight, decided);
     this.#tellOfLocks();
@@ -452,6 +453,10 @@ export class GroupReplica {
     }
     if (this.#role === "leader" && !this.leads && slot >= this.#recoveredThrough) this.#startTime();
     if (this.#proposals.hasLost || this.forwards.held) this.#settleLost();
+    if (this.#machine.documentChanges === documentChanges) return;
+    // Requests wait at every node until it knows where their slots are.
+    if (this.#role === "leader") this.#awaitEverywhere();
+    this.#context.documentsChanged(this.id);
   }
 
   /** Follows the group's role; a new leader first applies what it recovered. */
@@ -523,6 +528,7 @@ export class GroupReplica {
     assert(slot > this.#machine.appliedSlot, "a snapshot is ahead of the state it replaces");
     machine.keyEvents = this.#machine.keyEvents;
     this.#machine = machine;
+    this.#context.refreshRoutes();
     this.tellKeys(this.#keyFeed.listener);
     this.#installedSlot = slot;
     this.#checkpointedSlot = slot;
@@ -533,6 +539,7 @@ export class GroupReplica {
     const skipped = this.#proposals.takeThrough(slot);
     this.paxos.installed(slot, members);
     // The state tells what became of requests for locks; of all else nobody here will learn it.
+    this.#context.documentsChanged(this.id);
     this.#locks.installed(this);
     this.#keyFeed.listener?.replaced();
     for (const batch of skipped) batch.forget(errors.UNDECIDED_IN_TIME);
@@ -591,7 +598,9 @@ export class GroupReplica {
   #run(entry: Entry, slot: Slot, batch: Batch | null = null): readonly Reply[] {
     const isHeard = this.#keyFeed.listener !== null;
     if (isHeard) this.#keyFeed.entryBegins(entry, batch);
+    const { documentChanges } = this.#machine;
     const replies = this.#machine.apply(entry, slot, batch?.reads);
+    if (this.#machine.documentChanges !== documentChanges) this.#context.refreshRoutes();
     if (isHeard) this.#keyFeed.entryEnds();
     const published = this.#machine.takePublished();
     if (slot <= this.#foundThrough) this.#machine.takeEvents();

@@ -68,7 +68,7 @@ export class Inbox {
         this.#takeForGroup(from, message);
         return;
       case "wait-answer":
-        this.#parts.onWaitAnswer(from, message);
+        if (message.group < this.#parts.groups.length) this.#parts.onWaitAnswer(from, message);
         return;
       case "snapshot-chunk":
         receiver.received(from, message);
@@ -109,11 +109,8 @@ export class Inbox {
   ): void {
     const { groups, sender, isStopping } = this.#parts;
     const group = groups[message.group];
-    if (group === undefined) {
-      const reason = `it speaks of group ${message.group}, which does not exist`;
-      this.#parts.onEvent({ kind: "bad-body", from, reason });
-      return;
-    }
+    // It was founded a moment ago; what was said of it is said again.
+    if (group === undefined) return;
     switch (message.kind) {
       case "paxos":
         this.#step(group, from, message.message);

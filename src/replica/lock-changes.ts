@@ -23,6 +23,8 @@ export class LockChanges {
   #touched: string[] = [];
   #watcherCount = 0;
   #idleSinceTick = 0;
+  /** That of the ownership which {@link #since} goes by. */
+  #ownershipVersion = 0;
 
   get watcherCount(): number {
     return this.#watcherCount;
@@ -61,7 +63,7 @@ export class LockChanges {
     if (this.#touched.length === 0) return;
     const touched = this.#touched;
     this.#touched = [];
-    const slot = machine.appliedSlot;
+    const slot = machine.lockVersion;
     const called = new Set<string>();
     for (const name of touched) {
       if (name.includes(":")) this.#changed(name, slot, called);
@@ -83,6 +85,18 @@ export class LockChanges {
     }
   }
 
+  /** Of slots that have entered nothing is known from before; watchers of those that have left look again. */
+  slotsChanged({ ownership, lockVersion }: Machine): void {
+    if (this.#since === null || ownership.facts.version === this.#ownershipVersion) return;
+    this.#ownershipVersion = ownership.facts.version;
+    this.#since = lockVersion;
+    for (const [name, listeners] of [...this.#watchers]) {
+      const colon = name.indexOf(":");
+      if (ownership.owns(Number(name.slice(0, colon)), name.slice(colon + 1))) continue;
+      for (const listener of [...listeners]) listener();
+    }
+  }
+
   /** Stops keeping changes when nobody has watched for `patienceTicks`. */
   tick(machine: Machine, tick: number, patienceTicks: number): void {
     if (this.#since === null) return;
@@ -96,7 +110,8 @@ export class LockChanges {
   }
 
   #begin(machine: Machine): void {
-    this.#since = machine.appliedSlot;
+    this.#since = machine.lockVersion;
+    this.#ownershipVersion = machine.ownership.facts.version;
     this.#changedAt.clear();
     machine.onLockChanged = (db, key) => {
       this.#touched.push(key === null ? String(db) : nameOf(db, key));
@@ -110,7 +125,7 @@ export class LockChanges {
     if (this.#changedAt.size <= LOCK_CHANGES_KEPT_MAX) return;
     for (const [oldest, changedAt] of this.#changedAt) {
       this.#changedAt.delete(oldest);
-      this.#since = changedAt;
+      this.#since = Math.max(this.#since ?? 0, changedAt);
       return;
     }
   }

@@ -11,9 +11,9 @@ import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { LockWrite } from "../machine/locks/lock-operation.ts";
 import type { CommandOperation } from "../machine/operation.ts";
-import type { ReplySink } from "./batch.ts";
 import type { ReplicaContext } from "./context.ts";
 import type { LockSession } from "./lock-session.ts";
+import type { Anchor, RoutedSink } from "./routing/lane.ts";
 
 /** How a cleanup is done: whose operations it goes behind, when, and what is called with its answer. */
 export interface CleanupWay {
@@ -21,19 +21,22 @@ export interface CleanupWay {
   readonly behind: Pick<LockSession, "behind"> | null;
   /** It is owed at once and sent so many ticks later; without it, 0. The same for all that have one. */
   readonly delayTicks?: number;
+  /** The lock that it is about, if any: it goes to the group that has that by then. */
+  readonly anchor?: Anchor;
 }
 
-/** Puts an operation on its way to its group. */
+/** Puts an operation on its way to its group; where the sink has an anchor, to the one that has its lock. */
 export type WriteOperation = (
   group: GroupId,
   operation: LockWrite | CommandOperation,
-  sink: ReplySink,
+  sink: RoutedSink,
 ) => void;
 
 /** An operation on its way, or due again. */
-export class LockCleanup implements ReplySink {
+export class LockCleanup implements RoutedSink {
   readonly group: GroupId;
   readonly operation: LockWrite | CommandOperation;
+  readonly anchor: Anchor | undefined;
   readonly #cleanups: LockCleanups;
   readonly #done: ((reply: Reply) => void) | null;
   /** It has lost its sense: whatever becomes of what is on its way, it is not sent again. */
@@ -44,8 +47,9 @@ export class LockCleanup implements ReplySink {
   constructor(
     cleanups: LockCleanups,
     what: { readonly group: GroupId; readonly operation: LockWrite | CommandOperation },
-    done: ((reply: Reply) => void) | null,
+    { done, anchor }: CleanupWay,
   ) {
+    this.anchor = anchor;
     this.#cleanups = cleanups;
     this.group = what.group;
     this.operation = what.operation;
@@ -84,6 +88,10 @@ export class LockCleanups {
     return this.#open.size;
   }
 
+  isOpen(cleanup: LockCleanup): boolean {
+    return this.#open.has(cleanup);
+  }
+
   /** True when the queue is full: new lock requests are refused. */
   get full(): boolean {
     return this.#open.size >= LOCK_CLEANUPS_MAX;
@@ -101,7 +109,7 @@ export class LockCleanups {
     const way: CleanupWay =
       typeof how === "object" && how !== null ? how : { done: how, behind: null };
     const { behind, delayTicks = 0 } = way;
-    const cleanup = new LockCleanup(this, { group, operation }, way.done);
+    const cleanup = new LockCleanup(this, { group, operation }, way);
     this.#open.add(cleanup);
     if (delayTicks === 0) this.#send(cleanup, behind);
     else this.#delayed.push({ cleanup, dueTick: this.#context.tick + delayTicks, behind });

@@ -19,6 +19,7 @@
  */
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import { Heap } from "../base/heap.ts";
+import { keySlot } from "../base/key-slots.ts";
 import {
   LOCK_REQUESTS_ASKED_MAX,
   LOCK_REQUESTS_CONNECTION_MAX,
@@ -40,15 +41,19 @@ import type {
 } from "../machine/locks/lock-operation.ts";
 import { acquireAllOperation, acquireOperation } from "../machine/locks/lock-operation.ts";
 import { giveUpOperation } from "../machine/locks/release.ts";
+import { ticketId } from "../machine/locks/ticket-id.ts";
 import type { CommandOperation } from "../machine/operation.ts";
 import type { WaitAnswerMessage } from "../wire/peer-messages.ts";
-import type { ReplySink } from "./batch.ts";
 import type { ReplicaContext } from "./context.ts";
 import * as errors from "./error-replies.ts";
 import { LockRequest } from "./lock-request.ts";
 import type { LockCleanups, WriteOperation } from "./lock-cleanups.ts";
 import { isUnknown } from "./lock-cleanups.ts";
 import type { LockSession } from "./lock-session.ts";
+import type { EveryGroup } from "./routing/every-group.ts";
+import type { RoutedSink } from "./routing/lane.ts";
+import type { Routes } from "./routing/routes.ts";
+import { NO_GROUP } from "./routing/routes.ts";
 import type { Send } from "./staleness-guard.ts";
 
 /** Operations that may put a client into a queue. */
@@ -67,8 +72,11 @@ export class LockRequestTable {
   readonly #cleanups: LockCleanups;
   readonly #write: WriteOperation;
   readonly #read: Send;
+  readonly #routes: Routes;
   readonly #leaderOf: (group: GroupId) => NodeId;
   readonly #levelOf: (group: GroupId) => number;
+  readonly #nowOf: (group: GroupId) => Millis;
+  readonly #everyGroup: EveryGroup;
   readonly #isOpen: (session: string) => boolean;
   readonly #graceMs: Millis;
   readonly #sessionTimeoutMs: Millis;
@@ -93,9 +101,13 @@ export class LockRequestTable {
       readonly graceMs: Millis;
       readonly timeoutMs: Millis;
       readonly read: Send;
+      readonly routes: Routes;
       readonly leaderOf: (group: GroupId) => NodeId;
       /** The feature level of a group, as far as it is applied here. */
       readonly levelOf: (group: GroupId) => number;
+      /** Its time, likewise. */
+      readonly nowOf: (group: GroupId) => Millis;
+      readonly everyGroup: EveryGroup;
       /** True when a connection of this node has the session. */
       readonly isOpen: (session: string) => boolean;
     },
@@ -103,8 +115,11 @@ export class LockRequestTable {
     this.#context = context;
     this.#cleanups = parts.cleanups;
     this.#read = parts.read;
+    this.#routes = parts.routes;
     this.#leaderOf = parts.leaderOf;
     this.#levelOf = parts.levelOf;
+    this.#nowOf = parts.nowOf;
+    this.#everyGroup = parts.everyGroup;
     this.#isOpen = parts.isOpen;
     this.#write = parts.write;
     this.#graceMs = parts.graceMs;
@@ -117,15 +132,15 @@ export class LockRequestTable {
   }
 
   /**
-   * Asks for one or several locks of a group in the name of a session. `sink` gets the answer: of the
-   * machine, or why nobody asked, or that nobody knows. The fields of `Asker` are filled in here.
+   * Asks for one or several locks in the name of a session; `group` is what the routes say of them. `sink` gets the
+   * answer: of the machine, or why nobody asked, or that nobody knows. The fields of `Asker` are filled in here.
    */
   ask(
     session: LockSession,
     what: { readonly group: GroupId; readonly operation: LockRequestOperation },
-    sink: ReplySink,
+    sink: RoutedSink,
   ): LockRequest | null {
-    const { group } = what;
+    const group = what.group === NO_GROUP ? 0 : what.group;
     const waits = isWait(what.operation);
     if (waits && (this.#isFull || session.requests.size >= LOCK_REQUESTS_CONNECTION_MAX)) {
       sink.resolve(errors.TOO_MANY_LOCK_REQUESTS);
@@ -138,8 +153,24 @@ export class LockRequestTable {
     const keys = what.operation.kind === "lock-acquire" ? 1 : what.operation.keys.length;
     const element = what.operation.kind === "element" ? what.operation : null;
     const bound = what.operation.kind !== "element" && what.operation.bind;
-    const kind = { waits, claims: false, keys, bound, element };
-    const named = { number, group, session, endsTick, askedTick: tick, ...kind };
+    const { db } = what.operation;
+    const key =
+      what.operation.kind === "lock-acquire" ? what.operation.key : (what.operation.keys[0] ?? "");
+    const named = {
+      number,
+      group,
+      session,
+      endsTick,
+      askedTick: tick,
+      waits,
+      claims: false,
+      keys,
+      bound,
+      element,
+      db,
+      key,
+      ticket: 0,
+    };
     const request = new LockRequest(this, named, sink);
     session.requests.add(request);
     if (waits) {
@@ -150,7 +181,7 @@ export class LockRequestTable {
     const asker = { session: id, node: self, boot, request: number, address };
     if (leavesSomething(what.operation, session.resumable)) session.touched.add(group);
     session.asked(group);
-    this.#write(group, askedBy(what.operation, asker), request);
+    this.#write(what.group, askedBy(what.operation, asker), request);
     return request;
   }
 
@@ -162,12 +193,13 @@ export class LockRequestTable {
   claim(
     session: LockSession,
     { group, ticket }: { readonly group: GroupId; readonly ticket: number },
-    sink: ReplySink,
+    sink: RoutedSink,
   ): LockRequest {
     this.#lastNumber += 1;
     const number = this.#lastNumber;
     const kind = { waits: false, claims: true, keys: 1, bound: false, element: null };
-    const named = { number, group, session, endsTick: 0, askedTick: 0, ...kind };
+    const anchor = { db: 0, key: "", ticket: ticketId(group, ticket) };
+    const named = { number, group, session, endsTick: 0, askedTick: 0, ...kind, ...anchor };
     const request = new LockRequest(this, named, sink);
     session.requests.add(request);
     session.asked(group);
@@ -181,7 +213,7 @@ export class LockRequestTable {
   /** The group has answered the operation of a request. */
   replied(request: LockRequest, reply: Reply): void {
     this.#take(request, reply);
-    request.session.replied(request.group);
+    request.session.replied(request.askedGroup);
   }
 
   #take(request: LockRequest, reply: Reply): void {
@@ -246,9 +278,11 @@ export class LockRequestTable {
     return late !== undefined && number <= late.number ? late : undefined;
   }
 
+  /** The request that a group tells of, and so has had last. */
   #find(group: GroupId, number: number): LockRequest | null {
-    const request = this.#waiting.get(number);
-    return request?.group === group ? request : null;
+    const request = this.#waiting.get(number) ?? null;
+    if (request !== null) request.group = group;
+    return request;
   }
 
   /** A wait is over: its client is told, unless that was answered otherwise. */
@@ -271,8 +305,12 @@ export class LockRequestTable {
    * That is over when it has answered a question that was asked later.
    */
   heardLate(group: GroupId, sinceMs: Millis): void {
-    if (![...this.#waiting.values()].some((request) => request.group === group)) return;
-    const before = this.#late.get(group)?.sinceMs ?? Infinity;
+    // Any request may have moved to this group meanwhile.
+    const requests = [...this.#waiting.values()];
+    if (requests.length === 0) return;
+    const earlier = this.#late.get(group);
+    const isOpen = earlier !== undefined && requests.some(({ number }) => number <= earlier.number);
+    const before = isOpen ? earlier.sinceMs : Infinity;
     const { tick } = this.#context;
     this.#late.set(group, { sinceMs: Math.min(before, sinceMs), number: this.#lastNumber, tick });
     this.askAboutAll();
@@ -295,7 +333,11 @@ export class LockRequestTable {
     const { group } = first;
     const { self: node, boot } = this.#context;
     const late = this.#late.get(group);
-    const names = requests.map(({ session, number }) => ({ session: session.id, request: number }));
+    const names = requests.map(({ session, number, db, key }) => ({
+      session: session.id,
+      request: number,
+      slot: keySlot(db, key),
+    }));
     this.#read(group, lookUpOperation({ node, boot }, names), {
       resolve: (reply) => {
         const lateSince = this.#late.get(group);
@@ -309,18 +351,30 @@ export class LockRequestTable {
         }
         this.#late.delete(group);
         const states = requestStates(reply);
+        const moved = requests.filter(
+          (one, index) => one.group === group && states[index] === "moved",
+        );
         states.forEach((state, index) => {
           const request = requests[index];
-          if (request !== undefined) this.#answered(request, state);
+          // What another group has said of it since is newer.
+          if (request?.group === group) this.#answered(request, state);
         });
-        this.#askAbout(requests.slice(states.length));
+        this.#askAbout(requests.slice(states.length).filter((request) => request.group === group));
+        this.#askByGroup(moved.filter((request) => request.group !== group));
       },
     });
   }
 
   /** The group says what has become of a request. */
   #answered(request: LockRequest, state: RequestState): void {
-    if (this.#find(request.group, request.number) !== request) return;
+    if (!this.#waiting.has(request.number)) return;
+    if (state === "moved") {
+      const group = this.#routes.groupOf(request.db, request.key);
+      // This node has yet to learn where it is.
+      if (group === NO_GROUP || group === request.group) this.askAboutAll();
+      else request.group = group;
+      return;
+    }
     if (state !== "unknown") request.refusal = null;
     if (state === "waiting") request.queued = true;
     else if (state === "unknown") this.#isUnknown(request);
@@ -336,14 +390,39 @@ export class LockRequestTable {
     this.#refuse(request);
     if (!request.queued || !this.#waiting.has(request.number)) return;
     if (request.takes) {
-      request.interruptedInVain();
-      this.#answerClient(request, errors.ELEMENT_LOST);
+      if (this.#routes.hasMoved) this.#findElement(request);
+      else this.#elementIsLost(request);
     } else if (request.endsTick - this.#context.requestTicks <= this.#context.tick) {
       this.#answerClient(request, null);
     } else if (!request.interrupted) {
       request.doubtful = null;
       request.interrupt(errors.WAIT_LOST);
     }
+  }
+
+  /** The answer to a wait for an element stays in the group that gave it, which its key may have passed through unseen. */
+  #findElement(request: LockRequest): void {
+    const { self: node, boot } = this.#context;
+    const name = { session: request.session.id, request: request.number };
+    this.#everyGroup.send(lookUpOperation({ node, boot }, [name]), {
+      resolve: (replies) => {
+        if (!this.#waiting.has(request.number) || replies.some(isError)) return;
+        const states = replies.flatMap(requestStates);
+        const group = states.findIndex((state) => state !== "unknown");
+        const state = states[group];
+        if (state === undefined) {
+          this.#elementIsLost(request);
+          return;
+        }
+        request.group = group;
+        this.#answered(request, state);
+      },
+    });
+  }
+
+  #elementIsLost(request: LockRequest): void {
+    request.interruptedInVain();
+    this.#answerClient(request, errors.ELEMENT_LOST);
   }
 
   /** Nobody knows of a request's command, nor could anybody tell what has become of it. */
@@ -395,14 +474,20 @@ export class LockRequestTable {
     const { tick, timings } = this.#context;
     const retryTicks = Math.ceil(timings.forwardRetryMs / timings.tickMs);
     const lastTick = Math.max(this.#lostTick, tick - retryTicks);
-    const byGroup = new Map<GroupId, LockRequest[]>();
-    let count = 0;
+    const due: LockRequest[] = [];
     for (const request of this.#waiting.values()) {
-      if (request.askedTick > lastTick || count === LOCK_REQUESTS_ASKED_MAX) break;
+      if (request.askedTick > lastTick || due.length === LOCK_REQUESTS_ASKED_MAX) break;
+      due.push(request);
+    }
+    this.#askByGroup(due);
+  }
+
+  #askByGroup(all: readonly LockRequest[]): void {
+    const byGroup = new Map<GroupId, LockRequest[]>();
+    for (const request of all) {
       const requests = byGroup.get(request.group);
       if (requests === undefined) byGroup.set(request.group, [request]);
       else requests.push(request);
-      count += 1;
     }
     for (const requests of byGroup.values()) this.#askAbout(requests);
   }
@@ -428,9 +513,10 @@ export class LockRequestTable {
    * An element has come for a client that had gone. It goes back once at most: where no leader takes it in the time of a
    * request it is lost, as with a node that dies.
    */
-  #putBack({ group, element }: LockRequest, reply: Reply, endsMs: Millis): void {
-    const operation = element === null ? null : putBackOperation(element, reply, endsMs);
-    if (operation !== null) this.#write(group, operation, { resolve: () => undefined });
+  #putBack({ group, element, anchor }: LockRequest, reply: Reply, endsMs: Millis): void {
+    const timeOf = { group, nowMs: this.#nowOf(group) };
+    const operation = element === null ? null : putBackOperation(element, reply, endsMs, timeOf);
+    if (operation !== null) this.#write(group, operation, { anchor, resolve: () => undefined });
   }
 
   /** Ends a wait; what the group says to that decides what the client is told. */
@@ -449,12 +535,11 @@ export class LockRequestTable {
       if (reply !== null) request.interruptedInVain();
       this.#answerClient(request, reply);
     };
-    this.#cleanups.do(request.group, operation, { done, behind: request.session });
-  }
-
-  /** Takes back what a request was granted that was answered with it; `done` is told when that is so. */
-  giveBack(request: LockRequest, done: () => void): void {
-    this.#sendWithdrawal(request, done);
+    this.#cleanups.do(request.askedGroup, operation, {
+      done,
+      behind: request.session,
+      anchor: request,
+    });
   }
 
   get #isFull(): boolean {
@@ -507,13 +592,17 @@ export class LockRequestTable {
 
   #sendWithdrawal(request: LockRequest, done: ((reply: Reply) => void) | null): void {
     const withdrawal = this.#withdrawal(request);
-    this.#cleanups.do(request.group, withdrawal, { done, behind: request.session });
+    this.#cleanups.do(request.askedGroup, withdrawal, {
+      done,
+      behind: request.session,
+      anchor: request,
+    });
   }
 
   #withdrawAfterGrace(request: LockRequest): void {
-    const { group, session } = request;
+    const { askedGroup: group, session } = request;
     const delayTicks = Math.max(1, Math.ceil(this.#graceMs / this.#context.timings.tickMs));
-    const way = { done: null, behind: session, delayTicks };
+    const way = { done: null, behind: session, delayTicks, anchor: request };
     this.#cleanups.do(group, this.#withdrawal(request), way);
   }
 
@@ -553,7 +642,7 @@ function askedBy(operation: LockRequestOperation, asker: Asker): LockWrite | Com
 function leavesSomething(operation: LockRequestOperation, resumable: boolean): boolean {
   if (operation.kind === "element") return false;
   if (operation.bind || (resumable && operation.waitMs > 0)) return true;
-  return operation.kind === "lock-acquire" ? operation.async : operation.provisional;
+  return operation.kind === "lock-acquire" && operation.async;
 }
 
 function isQueued(reply: Reply): boolean {

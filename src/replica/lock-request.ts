@@ -5,9 +5,9 @@ import type { GroupId, Millis } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { ElementRequest } from "../machine/locks/elements.ts";
-import type { ReplySink } from "./batch.ts";
 import type { LockSession } from "./lock-session.ts";
 import type { RequestTrace } from "./request-trace.ts";
+import type { Anchor, Lane, RoutedSink } from "./routing/lane.ts";
 
 /** All requests of this node, as one of them needs them. */
 interface RequestTable {
@@ -17,10 +17,17 @@ interface RequestTable {
 }
 
 /** One request of a client, from its command to its answer. */
-export class LockRequest implements ReplySink, HeapItem {
+export class LockRequest implements RoutedSink, Anchor, HeapItem {
   heapIndex = NOT_IN_HEAP;
   readonly number: number;
-  readonly group: GroupId;
+  /** The group that was last known to have its locks. */
+  group: GroupId;
+  /** The group under which its session counts it as asked. */
+  readonly askedGroup: GroupId;
+  /** The first of its keys; or, of a claim, its ticket. */
+  readonly db: number;
+  readonly key: string;
+  readonly ticket: number;
   readonly session: LockSession;
   /** The tick after which this node waits no longer. */
   readonly endsTick: number;
@@ -51,7 +58,7 @@ export class LockRequest implements ReplySink, HeapItem {
    */
   doubtful: { readonly reply: Reply; readonly sinceMs: Millis } | null = null;
   readonly #requests: RequestTable;
-  #sink: ReplySink | null;
+  #sink: RoutedSink | null;
   /** The reply to the client when its wait is interrupted; undefined while it is not. */
   #interruption: Reply | undefined = undefined;
 
@@ -69,12 +76,19 @@ export class LockRequest implements ReplySink, HeapItem {
       | "bound"
       | "element"
       | "askedTick"
+      | "db"
+      | "key"
+      | "ticket"
     >,
-    sink: ReplySink,
+    sink: RoutedSink,
   ) {
     this.#requests = requests;
     this.number = what.number;
     this.group = what.group;
+    this.askedGroup = what.group;
+    this.db = what.db;
+    this.key = what.key;
+    this.ticket = what.ticket;
     this.session = what.session;
     this.endsTick = what.endsTick;
     this.waits = what.waits;
@@ -84,6 +98,20 @@ export class LockRequest implements ReplySink, HeapItem {
     this.element = what.element;
     this.askedTick = what.askedTick;
     this.#sink = sink;
+  }
+
+  get anchor(): Anchor {
+    return this;
+  }
+
+  get lane(): Lane | undefined {
+    return this.#sink?.lane;
+  }
+
+  sentTo(group: GroupId): void {
+    if (group === this.group) return;
+    this.group = group;
+    if (this.session.touched.has(this.askedGroup)) this.session.touched.add(group);
   }
 
   /** The answer of the operation itself. */

@@ -2,7 +2,7 @@
  * Everything that this node does about locks beside applying its groups' logs: the requests and
  * sessions of its clients, news for those who watch, and what it owes to others.
  *
- *     clients ──▶ ask, askAll, open, resume, close, watch
+ *     clients ──▶ ask, open, resume, close, watch
  *     groups  ──▶ applied, installed ─▶ LockRequestTable (answers) · LockFeed · LockChanges
  *     time    ──▶ tick ─▶ LockRequestTable · LockCleanups · LostNodes · Deadlocks
  */
@@ -13,18 +13,17 @@ import type { ErrorReply } from "../base/reply.ts";
 import type { LockStatistics } from "../commands/contract.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { LockOutcome } from "../machine/locks/lock-event.ts";
-import type { LockAcquireAllOperation } from "../machine/locks/lock-operation.ts";
+import { ticketId } from "../machine/locks/ticket-id.ts";
 import type { WaitAnswerMessage } from "../wire/peer-messages.ts";
-import type { ReplySink } from "./batch.ts";
 import type { ReplicaContext } from "./context.ts";
 import { Deadlocks } from "./deadlocks.ts";
 import * as errors from "./error-replies.ts";
 import type { Send } from "./staleness-guard.ts";
 import { StalenessGuard } from "./staleness-guard.ts";
 import type { GroupReplica } from "./group-replica.ts";
-import { MultiGroupAcquire } from "./multi-group-acquire.ts";
 import type { ChangeListener } from "./lock-changes.ts";
 import { LockChanges } from "./lock-changes.ts";
+import type { WriteOperation } from "./lock-cleanups.ts";
 import { LockCleanups } from "./lock-cleanups.ts";
 import { LockFeed } from "./lock-feed.ts";
 import type { LockRequest } from "./lock-request.ts";
@@ -33,6 +32,8 @@ import { grantAfter, LockRequestTable } from "./lock-request-table.ts";
 import type { LockSession } from "./lock-session.ts";
 import { LockSessions } from "./connection-sessions.ts";
 import { LostNodes } from "./lost-nodes.ts";
+import type { RoutedSink } from "./routing/lane.ts";
+import type { Routing } from "./routing/routing.ts";
 
 /** How long changes are kept for LOCK.WATCH after the last that waited. */
 const WATCH_PATIENCE_MS: Millis = 60_000;
@@ -42,6 +43,7 @@ const STOP_MS: Millis = 2_000;
 
 export interface LocksParts {
   readonly groups: readonly GroupReplica[];
+  readonly routing: Routing;
   readonly write: Send;
   /** Reads state that includes everything acknowledged before. */
   readonly read: Send;
@@ -50,7 +52,7 @@ export interface LocksParts {
   readonly sessionTimeoutMs: Millis;
 }
 
-/** The group of a ticket and its number there. */
+/** The group that issued a ticket and its number there. */
 export interface TicketName {
   readonly group: GroupId;
   readonly ticket: number;
@@ -67,12 +69,11 @@ export class LockService {
   readonly #staleness: StalenessGuard;
   readonly #deadlocks: Deadlocks;
   readonly #changes: LockChanges[] = [];
-  /** Those who wait for news of a ticket, by group and number. */
-  readonly #tickets = new Map<string, Set<() => void>>();
+  /** Those who wait for news of a ticket, by its id. */
+  readonly #tickets = new Map<number, Set<() => void>>();
   #ticketWatchers = 0;
   /** Those who wait for news of any kind. */
   readonly #onStop = new Set<(told: ErrorReply) => void>();
-  readonly #endingAlls = new Set<MultiGroupAcquire>();
   #stopping: {
     readonly done: () => void;
     readonly endsTick: number;
@@ -82,7 +83,11 @@ export class LockService {
   constructor(context: ReplicaContext, parts: LocksParts) {
     this.#context = context;
     this.#parts = parts;
-    const { groups, write, sessionGraceMs: graceMs, sessionTimeoutMs: timeoutMs } = parts;
+    const { groups, routing, sessionGraceMs: graceMs, sessionTimeoutMs: timeoutMs } = parts;
+    const write: WriteOperation = (group, operation, sink) => {
+      if (sink.anchor === undefined) parts.write(group, operation, sink);
+      else routing.router.send(group, operation, "write", sink);
+    };
     this.#cleanups = new LockCleanups(context, write);
     const cleanups = this.#cleanups;
     this.#requests = new LockRequestTable(context, {
@@ -91,8 +96,11 @@ export class LockService {
       graceMs,
       timeoutMs,
       read: parts.read,
+      routes: routing.routes,
       leaderOf: (group) => this.#group(group).leader,
       levelOf: (group) => this.#group(group).machine.level,
+      nowOf: (group) => this.#group(group).machine.nowMs,
+      everyGroup: routing.everyGroup,
       isOpen: (session) => this.sessions.isOpen(session),
     });
     this.#staleness = new StalenessGuard(context, groups, (group, sinceMs) => {
@@ -104,9 +112,10 @@ export class LockService {
       graceMs,
       newId: parts.newSessionId,
       groupCount: () => groups.length,
+      everyGroup: routing.everyGroup,
     });
     this.#lostNodes = new LostNodes(context, { groups, cleanups, timeoutMs, graceMs });
-    this.#deadlocks = new Deadlocks(context, { groups, write, read: parts.read });
+    this.#deadlocks = new Deadlocks(context, { groups, write: parts.write, read: parts.read });
     this.feed = new LockFeed(() => groups.map(({ machine }) => machine));
   }
 
@@ -131,33 +140,14 @@ export class LockService {
   ask(
     session: LockSession,
     what: { readonly group: GroupId; readonly operation: LockRequestOperation },
-    sink: ReplySink,
+    sink: RoutedSink,
   ): LockRequest | null {
     return this.#requests.ask(session, what, sink);
   }
 
   /** See {@link LockRequestTable.claim}. */
-  claim(session: LockSession, ticket: TicketName, sink: ReplySink): LockRequest {
+  claim(session: LockSession, ticket: TicketName, sink: RoutedSink): LockRequest {
     return this.#requests.claim(session, ticket, sink);
-  }
-
-  /** Asks for keys of several groups, all or none, see {@link MultiGroupAcquire}. */
-  askAll(
-    what: {
-      readonly session: LockSession;
-      readonly operation: LockAcquireAllOperation;
-      readonly groupOf: (key: string) => GroupId;
-    },
-    sink: ReplySink,
-  ): MultiGroupAcquire {
-    const parts = {
-      context: this.#context,
-      requests: this.#requests,
-      cleanups: this.#cleanups,
-      ending: this.#endingAlls,
-      groupOf: what.groupOf,
-    };
-    return new MultiGroupAcquire(parts, what, sink);
   }
 
   /** True when one more may wait for news. */
@@ -183,14 +173,14 @@ export class LockService {
     return this.#changesOf(group).mayHaveChanged(lock.db, lock.key, version);
   }
 
-  /** How far this node has applied the group's log. */
-  appliedSlot(group: GroupId): number {
-    return this.#group(group).machine.appliedSlot;
+  /** How far this node has applied the group's log, as a version of LOCK.WATCH. */
+  appliedVersion(group: GroupId): number {
+    return this.#group(group).machine.lockVersion;
   }
 
   /** Calls `listener` when the ticket is granted or ends; the answer ends that. */
   watchTicket({ group, ticket }: TicketName, listener: () => void): () => void {
-    const name = `${group}-${ticket}`;
+    const name = ticketId(group, ticket);
     const listeners = this.#tickets.get(name) ?? new Set<() => void>();
     this.#tickets.set(name, listeners);
     const own = (): void => {
@@ -222,7 +212,7 @@ export class LockService {
     if (outcomes.length === 0) return;
     const { ageMs } = group;
     for (const outcome of outcomes) {
-      if (outcome.ticket !== 0) this.#tellTicket(`${group.id}-${outcome.ticket}`);
+      if (outcome.ticket !== 0) this.#tellTicket(ticketId(group.id, outcome.ticket));
       else if (group.machine.level < FEATURES.leaderAnswers) this.#found(group.id, outcome);
       else if (group.isLeader) this.#answer(group.id, outcome, ageMs);
     }
@@ -260,9 +250,13 @@ export class LockService {
     this.feed.installed(group.machine);
     this.#changes[group.id]?.installed(group.machine);
     if (group.machine.level < FEATURES.leaderAnswers) this.#requests.installed(group.id);
-    const prefix = `${group.id}-`;
-    for (const name of [...this.#tickets.keys()])
-      if (name.startsWith(prefix)) this.#tellTicket(name);
+    // Tickets of any group may have been there.
+    for (const name of [...this.#tickets.keys()]) this.#tellTicket(name);
+  }
+
+  /** Slots may have left a group, or entered it. */
+  slotsChanged(group: GroupReplica): void {
+    this.#changes[group.id]?.slotsChanged(group.machine);
   }
 
   /** Another node has sent something, which is taken in next. */
@@ -277,12 +271,14 @@ export class LockService {
     const { tick, timings } = this.#context;
     this.#staleness.tick();
     this.#requests.tick();
-    for (const all of [...this.#endingAlls]) all.tick();
     this.#cleanups.tick();
     this.#deadlocks.tick();
     const lookTicks = Math.max(1, Math.floor(this.#parts.sessionTimeoutMs / 8 / timings.tickMs));
     if (tick % lookTicks === 0) {
       this.#lostNodes.run();
+      for (const { id, machine } of this.#parts.groups) {
+        if (machine.ownership.hasMoved) this.sessions.findMoved(id, machine.sessionViews());
+      }
       const patience = WATCH_PATIENCE_MS / timings.tickMs;
       this.#changes.forEach((changes, group) => {
         changes.tick(this.#group(group).machine, tick, patience);
@@ -316,7 +312,7 @@ export class LockService {
     stopping.done();
   }
 
-  #tellTicket(name: string): void {
+  #tellTicket(name: number): void {
     for (const listener of [...(this.#tickets.get(name) ?? [])]) listener();
   }
 

@@ -30,8 +30,6 @@ export class LockSession {
   readonly touched: Set<GroupId>;
   /** Its requests that have no answer yet. */
   readonly requests = new Set<SessionRequest>();
-  /** Its requests for keys of several groups that are not over yet. */
-  readonly alls = new Set<Pick<SessionRequest, "abandon" | "interrupt">>();
 
   /** By group: what was asked there and has no answer yet, and what has to come after that. */
   readonly #open: Map<GroupId, { count: number; readonly behind: (() => void)[] }>;

@@ -9,6 +9,15 @@ import { STORAGE_PATIENCE_MS, STORAGE_RETRY_MS } from "../base/limits.ts";
 import type { Clock, Scheduler, Storage, Transport } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Machine } from "../machine/machine.ts";
+import type { PaxosGroup } from "../paxos/group.ts";
+import type { Member } from "../paxos/members.ts";
+
+/** A group as it was found on the disk. */
+export interface RecoveredGroup {
+  readonly id: GroupId;
+  readonly paxos: PaxosGroup;
+  readonly machine: Machine;
+}
 
 export interface ReplicaTimings {
   /** The tick of all groups, of deadlines and of policies. Default 50. */
@@ -80,6 +89,10 @@ export interface ReplicaOptions {
   readonly keptSlots?: number;
   /** An empty state for a group, for a snapshot to be put into. */
   readonly newMachine: (group: GroupId) => Machine;
+  /** The replica of a group that is founded while this node runs, before its first entry. */
+  readonly newGroup: (group: GroupId, members: readonly Member[]) => RecoveredGroup;
+  /** False refuses requests with keys of several groups, instead of bringing those together. Default true. */
+  readonly ties?: boolean;
   /** True when requests may have a trace, which is told how far they have come. Default false. */
   readonly traces?: boolean;
   /** A new session's id: 128 random bits as 32 hexadecimal digits. */

@@ -31,7 +31,7 @@ import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { NodeStatus } from "../commands/paxos-status.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Operation } from "../machine/operation.ts";
-import { groupStateBytesMax } from "../machine/state-bytes.ts";
+import { groupStateBytesMax, movedGroupBytesMax } from "../machine/state-bytes.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
 import { Admin } from "./admin.ts";
 import type { ReplySink } from "./batch.ts";
@@ -41,7 +41,7 @@ import type { ReplicaContext, Standing } from "./context.ts";
 import { DiskQueue } from "./disk-queue.ts";
 import * as errors from "./error-replies.ts";
 import { ExpiryTimer } from "./expiry-timer.ts";
-import type { RecoveredGroup } from "./group-replica.ts";
+import { GroupFounder } from "./group-founder.ts";
 import { GroupReplica } from "./group-replica.ts";
 import { Inbox } from "./inbox.ts";
 import type { KeyFeedListener } from "./key-feed.ts";
@@ -49,11 +49,18 @@ import { LeadershipPolicy } from "./leadership-policy.ts";
 import { InFlightLimit } from "./in-flight-limit.ts";
 import { LockService } from "./lock-service.ts";
 import { MembershipPolicy } from "./membership-policy.ts";
-import type { Ended, ReplicaEvent, ReplicaOptions, ReplicaTimings } from "./options.ts";
+import type {
+  Ended,
+  RecoveredGroup,
+  ReplicaEvent,
+  ReplicaOptions,
+  ReplicaTimings,
+} from "./options.ts";
 import { DEFAULT_TIMINGS } from "./options.ts";
 import { Outbound } from "./outbound.ts";
 import { disksMissed, PeerReports, reportMessage } from "./peer-reports.ts";
 import { RedlockWatch } from "./redlock-watch.ts";
+import { Routing } from "./routing/routing.ts";
 import { Scripts } from "./scripts.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
@@ -97,6 +104,10 @@ export class Replica {
   readonly #admin: Admin;
   /** Lock requests of this node's clients, and their answers. */
   readonly locks: LockService;
+  /** Brings requests to the groups of their keys, and moves those. */
+  readonly routing: Routing;
+  readonly #founder: GroupFounder;
+  #keyListener: KeyFeedListener | null = null;
   readonly #broadcast: Broadcast;
   readonly #subscriptions: SubscriptionQueries;
   readonly #redlock = new RedlockWatch();
@@ -193,8 +204,19 @@ export class Replica {
       members,
       answer: options.onSubscriptionsAsked ?? (() => null),
     });
+    this.routing = new Routing(this.#context, this, options.ties ?? true);
+    this.#founder = new GroupFounder(this.#groups, {
+      wantCheckpoint: (first) => {
+        this.#checkpoints.want(first);
+        this.#loop.schedule();
+      },
+      found: (id, founders) => {
+        this.#found(options.newGroup(id, founders));
+      },
+    });
     this.locks = new LockService(this.#context, {
       groups: this.#groups,
+      routing: this.routing,
       write: (group, operation, sink) => {
         this.write(group, operation, sink);
       },
@@ -263,6 +285,19 @@ export class Replica {
     });
     this.#groups.push(group);
     if (group.id === 0) this.#isMember = this.#knowsItself(group);
+    this.routing.routes.refresh();
+  }
+
+  /** Adds a group to a replica that runs. */
+  #found(recovered: RecoveredGroup): void {
+    this.addGroup(recovered);
+    const group = this.#group(recovered.id);
+    group.tellKeys(this.#keyListener);
+    group.tellKeyEvents(this.#group(0).machine.keyEvents);
+    this.locks.feed.installed(group.machine);
+    this.#announceMembers();
+    group.paxos.start();
+    this.#loop.list(group);
   }
 
   // ── what it is ────────────────────────────────────────────────────────────────────────────────
@@ -339,6 +374,7 @@ export class Replica {
     this.#stopping = true;
     this.#stopTick = this.#ticker.tick;
     this.#onStopped = done;
+    this.routing.stop();
     this.#ticker.stopLooking();
     this.#expiry.stop();
     this.#expiry.proposeTimeAdvance();
@@ -365,6 +401,7 @@ export class Replica {
 
   /** Tells `listener` of keys as the entries of all groups are applied; null tells nobody. */
   tellKeys(listener: KeyFeedListener | null): void {
+    this.#keyListener = listener;
     for (const group of this.#groups) group.tellKeys(listener);
   }
 
@@ -522,7 +559,6 @@ export class Replica {
       this.#options;
     const ticker = this.#ticker;
     const disk = (): DiskQueue => this.#disk;
-    const groupBytesMax = (): number => groupStateBytesMax(this.#groups.length, this.stateBytesMax);
     const standing = (): Standing => {
       if (this.#isMember) return "member";
       return this.#group(0).paxos.hearsLeader ? "joining" : "stranger";
@@ -542,8 +578,12 @@ export class Replica {
       get diskFailure() {
         return disk().complaint;
       },
-      get groupStateBytesMax() {
-        return groupBytesMax();
+      groupStateBytesMax: (group) => this.#groupStateBytesMax(group),
+      refreshRoutes: () => {
+        this.routing.routes.refresh();
+      },
+      documentsChanged: (group) => {
+        this.#documentsChanged(this.#group(group));
       },
       reports: new PeerReports(),
       requestTicks: Math.max(1, Math.ceil(this.#timings.requestTimeoutMs / this.#timings.tickMs)),
@@ -571,6 +611,27 @@ export class Replica {
     return present(this.#groups[id], "the routing names an existing group");
   }
 
+  #groupStateBytesMax(group: GroupId): number {
+    const { routes } = this.routing;
+    if (!routes.hasMoved) return groupStateBytesMax(routes.foundingGroups, this.stateBytesMax);
+    const node = {
+      bytes: this.stateBytes,
+      bytesMax: this.stateBytesMax,
+      groups: routes.map.openGroups,
+    };
+    return movedGroupBytesMax(this.#group(group).machine.stateBytes, node);
+  }
+
+  #documentsChanged(group: GroupReplica): void {
+    this.locks.slotsChanged(group);
+    this.routing.changed(group);
+    this.#foundGroups(group);
+  }
+
+  #foundGroups(first: GroupReplica): void {
+    if (first.id === 0 && !this.#stopping) this.#founder.look(first, this.routing.routes.map);
+  }
+
   #refusal(group: GroupReplica): Reply {
     if (this.#stopping) return errors.STOPPING;
     if (this.#load.full || group.forwards.full) return errors.TOO_MANY_IN_FLIGHT;
@@ -596,6 +657,7 @@ export class Replica {
     this.#sender.expire();
     this.#admin.tick();
     this.#subscriptions.expire();
+    this.routing.tick();
     this.locks.tick();
     if (this.#stopping) this.#goOnStopping();
     else if (this.#ticker.tick % this.#policyTicks === 0) this.#runPolicies();
@@ -672,6 +734,7 @@ export class Replica {
     if (cutThrough > group.paxos.cutSlot) group.paxos.compact(cutThrough);
     this.#sender.checkpointed(id);
     this.#receiver.checkpointed(id);
+    this.#foundGroups(group);
     this.#checkpointIfDue();
     this.#loop.schedule();
   }

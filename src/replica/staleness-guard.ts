@@ -5,6 +5,7 @@
  * looks as if it had just happened: the grant of a lock, say, whose lease is over by now.
  */
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
+import { USERS_DATABASE } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { Operation } from "../machine/operation.ts";
@@ -15,8 +16,8 @@ import type { GroupReplica } from "./group-replica.ts";
 /** Makes an entry and changes nothing. */
 export const NOTHING: Operation = { kind: "delete", db: 0, keys: [] };
 
-/** Answered with the slot of what it shows, see {@link slotOf}. */
-const ANY_STATE: Operation = { kind: "lock-state", db: 0, key: "" };
+/** Answered with the slot of what it shows, see {@link slotOf}; by any group, since no record moves. */
+const ANY_STATE: Operation = { kind: "lock-state", db: USERS_DATABASE, key: "" };
 
 /** Puts an operation on its way to its group. */
 export type Send = (group: GroupId, operation: Operation, sink: ReplySink) => void;
@@ -65,7 +66,7 @@ export class StalenessGuard {
   }
 }
 
-/** Tells the slot with which the state of a group is of now, null where that cannot be known. */
+/** Tells the `lockVersion` with which the state of a group is of now, null where that cannot be known. */
 export function askSlotOfNow(
   group: GroupId,
   { write, read }: { readonly write: Send; readonly read: Send },

@@ -33,6 +33,7 @@ import type { ClientSession } from "./session.ts";
 import type { SlowLog } from "./slow-log.ts";
 import type { Counters } from "./statistics.ts";
 import type { TrackedCommand } from "./tracker.ts";
+import { Lane } from "../replica/routing/lane.ts";
 
 /** Commands of one connection in flight before its input waits. A deeper pipeline gains nothing. */
 const PIPELINE_MAX = 10_000;
@@ -99,6 +100,7 @@ export interface ConnectionHost {
 }
 
 export class Connection implements ReplyOwner, Subscriber {
+  readonly lane = new Lane();
   readonly session: ClientSession;
   readonly trace: RequestTrace | null;
   readonly #socket: Socket;

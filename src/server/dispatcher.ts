@@ -12,14 +12,25 @@ import type { GroupId } from "../base/ids.ts";
 import { LOCK_SHOWN_BYTES } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { noteScriptDenial } from "../commands/acl-log.ts";
-import type { EveryGroupPlan, Plan, ServerPort, StepsPlan } from "../commands/contract.ts";
+import type {
+  EveryGroupPlan,
+  GroupPlan,
+  Plan,
+  ServerPort,
+  StepsPlan,
+} from "../commands/contract.ts";
 import { publish } from "../commands/pubsub.ts";
 import { planCommand } from "../commands/table.ts";
+import { isMoved, needsGuard } from "../machine/moves/guard.ts";
 import { keyNames, namesIn } from "../machine/namespace.ts";
 import type { Operation } from "../machine/operation.ts";
-import { evalOperation, isWrite, operationKeys, soleKey } from "../machine/operation.ts";
-import type { ReplySink } from "../replica/batch.ts";
+import { evalOperation, isWrite } from "../machine/operation.ts";
 import type { Replica } from "../replica/replica.ts";
+import type { RoutedSink, Way } from "../replica/routing/lane.ts";
+import { aboutTicket } from "../replica/routing/lane.ts";
+import type { Router } from "../replica/routing/router.ts";
+import type { Routes } from "../replica/routing/routes.ts";
+import { NO_GROUP } from "../replica/routing/routes.ts";
 import type { ClientNodes } from "./client-nodes.ts";
 import type { Connection } from "./connection.ts";
 import * as errors from "./error-replies.ts";
@@ -35,11 +46,10 @@ const LATE: Plan = { kind: "reply", reply: errors.CLIENT_LEFT };
 /** As in Redis. */
 const WARNING_INTERVAL_MS = 60_000;
 
-/** Stands for "the keys belong to several groups" where a group is expected. */
-const SEVERAL_GROUPS = -1;
-
 export class Dispatcher {
   readonly #replica: Replica;
+  readonly #routes: Routes;
+  readonly #router: Router;
   readonly #port: ServerPort;
   readonly #pubsub: PubSub;
   readonly #tracking: Tracking;
@@ -67,6 +77,8 @@ export class Dispatcher {
   }) {
     this.#lockLog = options.lockLog;
     this.#replica = options.replica;
+    this.#routes = options.replica.routing.routes;
+    this.#router = options.replica.routing.router;
     this.#port = options.port;
     this.#pubsub = options.pubsub;
     this.#tracking = options.tracking;
@@ -96,37 +108,30 @@ export class Dispatcher {
       case "reply":
         connection.reply(plan.reply, args);
         return;
-      case "operation": {
-        const group = this.#groupOf(plan.operation);
-        if (group === SEVERAL_GROUPS) connection.reply(errors.CROSS_SLOT, args);
-        else this.#submit(group, plan, { args, connection });
+      case "operation":
+        this.#submit(this.#routes.groupOfOperation(plan.operation), plan, { args, connection });
         return;
-      }
       case "group":
-        this.#submit(plan.group, plan, { args, connection });
+        this.#submitToGroup(plan, args, connection);
         return;
-      case "every-group": {
-        const refusal = isWrite(plan.operation) ? this.#replica.refusalOfAll() : null;
-        if (refusal !== null) connection.reply(refusal, args);
-        else this.#submitToAll(plan, connection.defer(args, undefined, true));
+      case "every-group":
+        if (this.#mayBeRepeated(plan.operation)) {
+          this.#alone(connection, () => {
+            this.#submitEverywhere(plan, args, connection);
+          });
+        } else this.#submitEverywhere(plan, args, connection);
         return;
-      }
       case "steps":
         this.#takeStep(plan, connection.defer(args, undefined, true));
         return;
       case "script":
         this.#submitScript(plan, args, connection);
         return;
-      case "alone": {
-        const { tracked } = connection;
-        connection.inTurn(() => {
-          connection.tracked = tracked;
+      case "alone":
+        this.#alone(connection, () => {
           this.#carryOut(plan.plan(), args, connection);
-          connection.tracked = null;
-          connection.inTurn(() => undefined);
         });
         return;
-      }
       case "silent":
         return;
       case "close":
@@ -171,7 +176,6 @@ export class Dispatcher {
         return;
       case "lock-wait":
       case "element-wait":
-      case "lock-all":
       case "lock-watch":
       case "lock-ticket":
       case "lock-session":
@@ -181,6 +185,25 @@ export class Dispatcher {
       default:
         unreachable(plan);
     }
+  }
+
+  /**
+   * True when an operation may be sent again for slots that were on their way, which must not be behind later commands.
+   * A write counts even with one group: this node may not have heard of others yet.
+   */
+  #mayBeRepeated(operation: Operation): boolean {
+    return needsGuard(operation) && (isWrite(operation) || this.#replica.groups.length > 1);
+  }
+
+  /** Begins a command when all before it are answered; those behind it wait until it is, too. */
+  #alone(connection: Connection, begin: () => void): void {
+    const { tracked } = connection;
+    connection.inTurn(() => {
+      connection.tracked = tracked;
+      begin();
+      connection.tracked = null;
+      connection.inTurn(() => undefined);
+    });
   }
 
   /** Clients do not fill the log. */
@@ -199,39 +222,87 @@ export class Dispatcher {
     const { operation, finish } = plan;
     if (isWrite(operation)) {
       this.#lockLog?.asks(connection.session, operation);
-      this.#replica.write(group, operation, connection.defer(args, finish, false));
+      this.#router.send(group, operation, "write", connection.defer(args, finish, false));
       return;
     }
     connection.tracked?.looked(keyNames(operation));
     const shown = locksShown(operation);
-    const fresh = shown > 0 || operation.kind === "scan";
     connection.expect(shown * LOCK_SHOWN_BYTES);
-    if (connection.pendingReplies > 0) {
+    this.#read(group, { operation, finish, fresh: shown > 0 }, from);
+  }
+
+  #read(
+    group: GroupId,
+    read: {
+      readonly operation: Operation;
+      readonly finish: ((reply: Reply) => Reply) | undefined;
+      readonly fresh: boolean;
+    },
+    { args, connection }: { readonly args: readonly string[]; readonly connection: Connection },
+  ): void {
+    const { operation, finish, fresh } = read;
+    const isFirst = connection.pendingReplies === 0;
+    const reply =
+      isFirst && group !== NO_GROUP ? this.#replica.tryRead(group, operation) : undefined;
+    if (reply === undefined || isMoved(reply)) {
       const pending = connection.defer(args, finish, fresh);
-      this.#replica.readBehindWrites(group, operation, pending);
-      return;
-    }
-    const reply = this.#replica.tryRead(group, operation);
-    if (reply === undefined) {
-      const pending = connection.defer(args, finish, fresh);
-      this.#replica.read(group, operation, pending);
+      this.#router.send(group, operation, isFirst ? "read" : "readBehindWrites", pending);
       return;
     }
     connection.reply(finish === undefined ? reply : finish(reply), args);
   }
 
-  #submitToAll(plan: EveryGroupPlan, pending: ReplySink): void {
-    const write = isWrite(plan.operation);
-    const gather = new Gather(this.#port.groups, plan.merge, pending);
-    for (let group = 0; group < this.#port.groups; group += 1) {
-      const sink = gather.sink(group);
-      if (write) this.#replica.write(group, plan.operation, sink);
-      else this.#replica.readBehindWrites(group, plan.operation, sink);
+  #submitToGroup(plan: GroupPlan, args: readonly string[], connection: Connection): void {
+    const { afterMoves, operation } = plan;
+    if (afterMoves !== undefined && this.#routes.hasMoved) {
+      this.#carryOut(afterMoves(), args, connection);
+      return;
     }
+    connection.expect(locksShown(operation) * LOCK_SHOWN_BYTES);
+    const way = isWrite(operation)
+      ? "write"
+      : connection.pendingReplies === 0
+        ? "read"
+        : "readBehindWrites";
+    this.#sendToGroup(plan, way, connection.defer(args, undefined, true));
   }
 
-  #takeStep({ first, next }: StepsPlan, sink: ReplySink): void {
-    const taken: ReplySink = {
+  #sendToGroup(plan: GroupPlan, way: Way, sink: RoutedSink): void {
+    const { group, operation, ticket, afterMoves, finish = (reply: Reply) => reply } = plan;
+    const finishing: RoutedSink = {
+      lane: sink.lane,
+      witness: sink.witness ?? null,
+      trace: sink.trace ?? null,
+      get isAbandoned() {
+        return sink.isAbandoned === true;
+      },
+      resolve: (reply) => {
+        if (afterMoves !== undefined && isMoved(reply)) this.#sendToAll(afterMoves(), sink);
+        else sink.resolve(finish(reply));
+      },
+    };
+    if (ticket === undefined) this.#replica[way](group, operation, finishing);
+    else this.#router.send(group, operation, way, aboutTicket(ticket, finishing));
+  }
+
+  #submitEverywhere(plan: EveryGroupPlan, args: readonly string[], connection: Connection): void {
+    const refusal = isWrite(plan.operation) ? this.#replica.refusalOfAll() : null;
+    connection.expect(locksShown(plan.operation) * LOCK_SHOWN_BYTES);
+    if (refusal !== null) connection.reply(refusal, args);
+    else this.#sendToAll(plan, connection.defer(args, undefined, true));
+  }
+
+  #sendToAll({ operation, merge }: EveryGroupPlan, sink: RoutedSink): void {
+    this.#replica.routing.everyGroup.send(operation, {
+      witness: sink.witness ?? null,
+      resolve: (replies) => {
+        sink.resolve(merge(replies));
+      },
+    });
+  }
+
+  #takeStep({ first, next }: StepsPlan, sink: RoutedSink): void {
+    const taken: RoutedSink = {
       resolve: (reply) => {
         const plan = next(reply);
         if (plan.kind === "steps") {
@@ -242,15 +313,8 @@ export class Dispatcher {
         sink.resolve(plan.reply);
       },
     };
-    if (first.kind === "every-group") this.#submitToAll(first, taken);
-    else {
-      const { group, operation, finish = (reply: Reply) => reply } = first;
-      const done = (reply: Reply): void => {
-        taken.resolve(finish(reply));
-      };
-      if (isWrite(operation)) this.#replica.write(group, operation, { resolve: done });
-      else this.#replica.readBehindWrites(group, operation, { resolve: done });
-    }
+    if (first.kind === "every-group") this.#sendToAll(first, taken);
+    else this.#sendToGroup(first, isWrite(first.operation) ? "write" : "readBehindWrites", taken);
   }
 
   #submitScript(
@@ -258,16 +322,14 @@ export class Dispatcher {
     args: readonly string[],
     connection: Connection,
   ): void {
-    const group = this.#groupOfKeys(plan.keys);
-    if (group === SEVERAL_GROUPS) {
-      connection.reply(errors.CROSS_SLOT, args);
-      return;
-    }
+    const group = this.#routes.groupOfKeys(connection.session.db, plan.keys);
+    const isKnown = group !== NO_GROUP;
     const body = plan.body ?? this.#replica.scriptBody(plan.sha);
     // A read-only script that the group lacks passes through the log, to be kept there, unless the
     // disks take nothing.
     const reads =
       plan.readOnly &&
+      isKnown &&
       (this.#replica.groupHasScript(group, plan.sha) || this.#replica.refusesWrites(group));
     // With other nodes, a script may be loaded that this one has not heard of yet: the group knows.
     if (body === null && (this.#replica.alone || reads)) {
@@ -278,7 +340,7 @@ export class Dispatcher {
       db: connection.session.db,
       sha: plan.sha,
       // The replica leaves it out of the log where the group has it already.
-      body: !reads && this.#replica.leaderHasScript(group, plan.sha) ? plan.body : body,
+      body: !reads && isKnown && this.#replica.leaderHasScript(group, plan.sha) ? plan.body : body,
       keys: plan.keys,
       args: plan.args,
       readOnly: plan.readOnly,
@@ -294,37 +356,11 @@ export class Dispatcher {
           };
     if (!reads) {
       this.#lockLog?.asks(connection.session, operation);
-      this.#replica.write(group, operation, connection.defer(args, finish, true));
+      this.#router.send(group, operation, "write", connection.defer(args, finish, true));
       return;
     }
     connection.tracked?.looked(namesIn(operation.db, plan.keys));
-    if (connection.pendingReplies > 0) {
-      this.#replica.readBehindWrites(group, operation, connection.defer(args, finish, true));
-      return;
-    }
-    const reply = this.#replica.tryRead(group, operation);
-    if (reply === undefined) {
-      this.#replica.read(group, operation, connection.defer(args, finish, true));
-      return;
-    }
-    connection.reply(finish === undefined ? reply : finish(reply), args);
-  }
-
-  #groupOf(operation: Operation): GroupId {
-    const key = soleKey(operation);
-    if (key !== null) return this.#port.groupOf(key);
-    return this.#groupOfKeys(operationKeys(operation));
-  }
-
-  #groupOfKeys(keys: readonly string[]): GroupId {
-    const first = keys[0];
-    if (first === undefined) return 0;
-    const group = this.#port.groupOf(first);
-    for (let index = 1; index < keys.length; index += 1) {
-      const key = keys[index];
-      if (key !== undefined && this.#port.groupOf(key) !== group) return SEVERAL_GROUPS;
-    }
-    return group;
+    this.#read(group, { operation, finish, fresh: true }, { args, connection });
   }
 }
 
@@ -338,30 +374,4 @@ function locksShown(operation: Operation): number {
   const { kind } = operation;
   if (kind === "lock-queue" || kind === "lock-list") return operation.count;
   return kind === "lock-info" ? 1 : 0;
-}
-
-/** Collects one answer from each group and merges them when the last has come. */
-class Gather {
-  readonly #replies: Reply[];
-  readonly #merge: (replies: readonly Reply[]) => Reply;
-  readonly #sink: ReplySink;
-  #missing: number;
-
-  constructor(groups: number, merge: (replies: readonly Reply[]) => Reply, sink: ReplySink) {
-    this.#replies = new Array<Reply>(groups).fill(null);
-    this.#merge = merge;
-    this.#sink = sink;
-    this.#missing = groups;
-  }
-
-  sink(group: GroupId): ReplySink {
-    return {
-      witness: this.#sink.witness ?? null,
-      resolve: (reply) => {
-        this.#replies[group] = reply;
-        this.#missing -= 1;
-        if (this.#missing === 0) this.#sink.resolve(this.#merge(this.#replies));
-      },
-    };
-  }
 }

@@ -2,7 +2,7 @@
 import { PATTERNS_MAX, SUBSCRIPTIONS_BYTES_MAX } from "../base/limits.ts";
 import { errorReply } from "../base/reply.ts";
 
-export { CROSS_SLOT, NO_SCRIPT, REPLY_TOO_LONG } from "../commands/error-replies.ts";
+export { NO_SCRIPT, REPLY_TOO_LONG } from "../commands/error-replies.ts";
 
 export const TOO_MANY_CLIENTS = errorReply("ERR max number of clients reached");
 

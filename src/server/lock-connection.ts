@@ -3,8 +3,8 @@
  * is one; the simulator has connections without sockets.
  */
 import type { Reply } from "../base/reply.ts";
-import type { ReplySink } from "../replica/batch.ts";
 import type { LockSession } from "../replica/lock-session.ts";
+import type { RoutedSink } from "../replica/routing/lane.ts";
 import type { Blocker } from "./connection.ts";
 import type { Frame } from "./pubsub.ts";
 
@@ -27,9 +27,9 @@ export interface LockConnection {
     args: readonly string[],
     finish: ((reply: Reply) => Reply) | undefined,
     fresh: boolean,
-  ): ReplySink;
+  ): RoutedSink;
   /** Keeps the place of the answer, and holds up what the client sends behind it. */
-  block(finish: ((reply: Reply) => Reply) | undefined): ReplySink;
+  block(finish: ((reply: Reply) => Reply) | undefined): RoutedSink;
   /** Says by what the wait of {@link block} can be ended; nothing when it is over. */
   blockedBy(blocker: Blocker): void;
   /** Sends a message between the replies. */

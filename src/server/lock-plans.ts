@@ -5,11 +5,14 @@
  * A command that may wait blocks its connection, as BLPOP does in Redis: what is sent behind it is
  * executed when it has its answer.
  */
-import { present, unreachable } from "../base/assert.ts";
+import { unreachable } from "../base/assert.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { Scheduler } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
 import type { LockPlan, LockPort } from "../commands/contract.ts";
+import { elementOperation } from "../machine/locks/elements.ts";
+import { ticketId } from "../machine/locks/ticket-id.ts";
+import { aboutTicket } from "../replica/routing/lane.ts";
 import type { LockRequestOperation } from "../replica/lock-request-table.ts";
 import { isWait } from "../replica/lock-request-table.ts";
 import type { LockSession } from "../replica/lock-session.ts";
@@ -25,21 +28,18 @@ import { LockWatch } from "./lock-watch.ts";
 export class LockPlans {
   readonly #replica: Replica;
   readonly #scheduler: Scheduler;
-  readonly #groupOf: (key: string) => GroupId;
   readonly #pushes: LockPushes;
   readonly #log: LockLog | null;
 
   constructor(options: {
     readonly replica: Replica;
     readonly scheduler: Scheduler;
-    readonly groupOf: (key: string) => GroupId;
     /** Told of waits and holds. @default null */
     readonly log?: LockLog | null;
   }) {
     this.#log = options.log ?? null;
     this.#replica = options.replica;
     this.#scheduler = options.scheduler;
-    this.#groupOf = options.groupOf;
     this.#pushes = new LockPushes(options.replica.locks.feed);
   }
 
@@ -48,9 +48,6 @@ export class LockPlans {
       case "lock-wait":
       case "element-wait":
         this.#ask(plan, args, connection);
-        return;
-      case "lock-all":
-        this.#askAll(plan, args, connection);
         return;
       case "lock-watch":
         if (!this.#replica.locks.mayWatch) {
@@ -86,9 +83,8 @@ export class LockPlans {
   get #parts(): {
     readonly replica: Replica;
     readonly scheduler: Scheduler;
-    readonly groupOf: (key: string) => GroupId;
   } {
-    return { replica: this.#replica, scheduler: this.#scheduler, groupOf: this.#groupOf };
+    return { replica: this.#replica, scheduler: this.#scheduler };
   }
 
   #ask(
@@ -103,8 +99,13 @@ export class LockPlans {
       connection.reply(refusal, args);
       return;
     }
-    const key = operation.kind === "lock-acquire" ? operation.key : operation.keys[0];
-    const group = this.#groupOf(present(key, "there is at least one key"));
+    const { routes } = this.#replica.routing;
+    const group =
+      operation.kind === "lock-acquire"
+        ? routes.groupOf(operation.db, operation.key)
+        : routes.groupOfOperation(
+            operation.kind === "element" ? elementOperation(operation, null) : operation,
+          );
     const session = this.#sessionOf(connection);
     this.#log?.asks(connection.session, operation);
     if (!isWait(operation)) {
@@ -125,24 +126,6 @@ export class LockPlans {
     return this.#log === null ? finish : this.#log.waits(session, operation, finish);
   }
 
-  #askAll(
-    { operation }: Extract<LockPlan, { kind: "lock-all" }>,
-    args: readonly string[],
-    connection: LockConnection,
-  ): void {
-    const { locks } = this.#replica;
-    const refusal = locks.sessions.refusal();
-    if (refusal !== null) {
-      connection.reply(refusal, args);
-      return;
-    }
-    const session = this.#sessionOf(connection);
-    // It goes through several groups, one after the other, in any case.
-    this.#log?.asks(connection.session, operation);
-    const sink = connection.block(this.#timed(connection, operation, undefined));
-    connection.blockedBy(locks.askAll({ session, operation, groupOf: this.#groupOf }, sink));
-  }
-
   #ticket(
     plan: Extract<LockPlan, { kind: "lock-ticket" }>,
     args: readonly string[],
@@ -155,7 +138,13 @@ export class LockPlans {
       const sink = connection.defer(args, undefined, true);
       const { ticket } = operation;
       // Nobody loses a grant for what others have left behind: such a claim is never taken back.
-      if (refusal !== null) this.#replica.write(group, operation, sink);
+      if (refusal !== null)
+        this.#replica.routing.router.send(
+          group,
+          operation,
+          "write",
+          aboutTicket(ticketId(group, ticket), sink),
+        );
       else locks.claim(this.#sessionOf(connection), { group, ticket }, sink);
       return;
     }

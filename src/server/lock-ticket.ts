@@ -4,10 +4,11 @@
  */
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { LockPlan, TicketCheck } from "../commands/contract.ts";
-import type { ReplySink } from "../replica/batch.ts";
+import { ticketId } from "../machine/locks/ticket-id.ts";
 import type { LockRequest } from "../replica/lock-request.ts";
 import type { LockSession } from "../replica/lock-session.ts";
 import type { Replica } from "../replica/replica.ts";
+import type { RoutedSink } from "../replica/routing/lane.ts";
 import type { Blocker } from "./connection.ts";
 import type { LockWaitParts } from "./lock-watch.ts";
 
@@ -17,7 +18,7 @@ export class TicketWait implements Blocker {
   readonly #replica: Replica;
   readonly #session: LockSession;
   readonly #plan: TicketPlan;
-  #sink: ReplySink | null;
+  #sink: RoutedSink | null;
   readonly #stopWatching: () => void;
   readonly #stopTimer: () => void;
   readonly #stopListening: () => void;
@@ -34,7 +35,7 @@ export class TicketWait implements Blocker {
   constructor(
     parts: LockWaitParts & { readonly session: LockSession },
     plan: TicketPlan,
-    sink: ReplySink,
+    sink: RoutedSink,
   ) {
     this.#replica = parts.replica;
     this.#session = parts.session;
@@ -78,7 +79,13 @@ export class TicketWait implements Blocker {
   /** A user who may not have the ticket neither claims it nor learns anything of it. */
   #askAfter({ operation, refusal }: TicketCheck): void {
     this.#isAsking = true;
-    this.#replica.readBehindWrites(this.#plan.group, operation, {
+    const {
+      group,
+      operation: { ticket },
+    } = this.#plan;
+    this.#replica.routing.router.send(group, operation, "readBehindWrites", {
+      lane: this.#sink?.lane,
+      anchor: { db: 0, key: "", ticket: ticketId(group, ticket) },
       resolve: (key) => {
         this.#isAsking = false;
         if (this.#sink === null) return;
@@ -99,6 +106,7 @@ export class TicketWait implements Blocker {
       this.#session,
       { group, ticket },
       {
+        lane: this.#sink.lane,
         resolve: (reply) => {
           this.#isAsking = false;
           if (!isPending(reply)) this.#end(reply);

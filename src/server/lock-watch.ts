@@ -1,6 +1,6 @@
 /**
  * LOCK.WATCH: answers with the state of a lock as soon as it is newer than the version that the client
- * knows; the version is the slot up to which the group's log had been applied for a state.
+ * knows; the version rises with the slot up to which the group's log had been applied for a state, and through moves.
  *
  * This node hears of changes as it applies the log. Whether something has changed before, it knows for
  * a while; where it does not, it answers at once, and the client looks for itself. The state itself is
@@ -12,15 +12,15 @@ import type { Scheduler } from "../base/ports.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { LockPlan } from "../commands/contract.ts";
-import type { ReplySink } from "../replica/batch.ts";
 import { NOTHING, slotOf } from "../replica/staleness-guard.ts";
 import type { Replica } from "../replica/replica.ts";
+import type { RoutedSink } from "../replica/routing/lane.ts";
+import { NO_GROUP } from "../replica/routing/routes.ts";
 import type { Blocker } from "./connection.ts";
 
 export interface LockWaitParts {
   readonly replica: Replica;
   readonly scheduler: Scheduler;
-  readonly groupOf: (key: string) => GroupId;
 }
 
 /** How often it is looked whether this node has applied what was read elsewhere, and how many times. */
@@ -34,7 +34,7 @@ export class LockWatch implements Blocker {
   readonly #scheduler: Scheduler;
   readonly #plan: WatchPlan;
   readonly #group: GroupId;
-  #sink: ReplySink | null;
+  #sink: RoutedSink | null;
   #stopWatching: () => void = () => undefined;
   readonly #stopListening: () => void;
   #stopTimer: () => void = () => undefined;
@@ -44,20 +44,25 @@ export class LockWatch implements Blocker {
   #ending = false;
 
   /** Begins at once; `sink` gets `[version, state]`, nil when nothing has changed in time, or an error. */
-  constructor(parts: LockWaitParts, plan: WatchPlan, sink: ReplySink) {
+  constructor(parts: LockWaitParts, plan: WatchPlan, sink: RoutedSink) {
     this.#replica = parts.replica;
     this.#scheduler = parts.scheduler;
     this.#plan = plan;
-    this.#group = parts.groupOf(plan.operation.key);
+    this.#group = this.#groupNow();
     this.#sink = sink;
     const { operation, version, waitMs } = plan;
     const { locks } = this.#replica;
     this.#stopListening = locks.whenStopping((told) => {
       this.#end(told);
     });
+    if (this.#group === NO_GROUP) {
+      this.#readAndAnswer();
+      return;
+    }
     this.#stopWatching = locks.watch(this.#group, operation, () => {
       // Changes that this node applies late may be in the client's version already.
-      if (locks.appliedSlot(this.#group) > version) this.#readAndAnswer();
+      if (locks.appliedVersion(this.#group) > version || this.#groupNow() !== this.#group)
+        this.#readAndAnswer();
     });
     if (version === 0 || locks.mayHaveChanged(this.#group, operation, version)) {
       this.#readAndAnswer();
@@ -68,10 +73,8 @@ export class LockWatch implements Blocker {
     });
     // The client gets an error now if this node could not answer in the end, also if the time is over before that is
     // known.
-    this.#replica.readBehindWrites(this.#group, operation, {
-      resolve: (reply) => {
-        if (isError(reply) && !this.#reading) this.#end(reply);
-      },
+    this.#read((reply) => {
+      if (isError(reply) && !this.#reading) this.#end(reply);
     });
   }
 
@@ -84,25 +87,38 @@ export class LockWatch implements Blocker {
     this.#end(null);
   }
 
+  #groupNow(): GroupId {
+    const { db, key } = this.#plan.operation;
+    return this.#replica.routing.routes.groupOf(db, key);
+  }
+
+  #read(resolve: (reply: Reply) => void): void {
+    const sink = { lane: this.#sink?.lane, resolve };
+    this.#replica.routing.router.send(
+      this.#groupNow(),
+      this.#plan.operation,
+      "readBehindWrites",
+      sink,
+    );
+  }
+
   /** Says that nothing has changed only where this node knows it. */
   #timeOver(): void {
     if (this.#ending) return;
     this.#ending = true;
     this.#stopTimer();
     // A change that was acknowledged elsewhere may not have come here yet.
-    this.#replica.readBehindWrites(this.#group, this.#plan.operation, {
-      resolve: (reply) => {
-        if (isError(reply)) {
-          if (!this.#reading) this.#end(reply);
-        } else this.#endWhenApplied(reply, CATCH_UP_LOOKS);
-      },
+    this.#read((reply) => {
+      if (isError(reply)) {
+        if (!this.#reading) this.#end(reply);
+      } else this.#endWhenApplied(reply, CATCH_UP_LOOKS);
     });
   }
 
   /** Ends without news when all before `state` is applied here; with the state if that takes too long. */
   #endWhenApplied(state: Reply, looks: number): void {
     if (this.#sink === null || this.#reading) return;
-    if ((slotOf(state) ?? 0) <= this.#replica.locks.appliedSlot(this.#group)) this.#end(null);
+    if ((slotOf(state) ?? 0) <= this.#replica.locks.appliedVersion(this.#group)) this.#end(null);
     else if (looks === 0) this.#end(state);
     else {
       this.#stopTimer = this.#scheduler.after(CATCH_UP_MS, () => {
@@ -120,11 +136,9 @@ export class LockWatch implements Blocker {
   }
 
   #readNow(): void {
-    this.#replica.readBehindWrites(this.#group, this.#plan.operation, {
-      resolve: (reply) => {
-        if (slotOf(reply) === 0) this.#writeNothing();
-        else this.#end(reply);
-      },
+    this.#read((reply) => {
+      if (slotOf(reply) === 0) this.#writeNothing();
+      else this.#end(reply);
     });
   }
 

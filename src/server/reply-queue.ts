@@ -6,8 +6,8 @@
  * connection that waits for nothing has an empty list and writes straight through.
  */
 import type { Reply } from "../base/reply.ts";
-import type { ReplySink } from "../replica/batch.ts";
 import type { RequestTrace } from "../replica/request-trace.ts";
+import type { Lane, RoutedSink } from "../replica/routing/lane.ts";
 import type { TrackedCommand } from "./tracker.ts";
 
 /** The owner writes the replies that have come to the head of the queue. */
@@ -18,10 +18,12 @@ export interface ReplyOwner {
   hasGivenUp(pending: PendingReply): boolean;
   /** Told how far each command has come; null for a client whose commands are not traced. */
   readonly trace: RequestTrace | null;
+  /** Keeps its commands in order while their keys move. */
+  readonly lane: Lane;
 }
 
 /** The place of one command's reply in its connection's order. */
-export class PendingReply implements ReplySink {
+export class PendingReply implements RoutedSink {
   next: PendingReply | null = null;
   reply: Reply = null;
   done = false;
@@ -71,6 +73,10 @@ export class PendingReply implements ReplySink {
 
   get trace(): RequestTrace | null {
     return this.#owner.trace;
+  }
+
+  get lane(): Lane {
+    return this.#owner.lane;
   }
 
   get isAbandoned(): boolean {

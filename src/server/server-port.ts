@@ -1,7 +1,6 @@
 /** The running node behind a port, for server commands (INFO, CONFIG, CLIENT LIST…). */
 import { createHash, randomBytes, randomInt } from "node:crypto";
 import { present } from "../base/assert.ts";
-import { groupOfKey } from "../base/hash-slot.ts";
 import type { Clock } from "../base/ports.ts";
 import { AclLog } from "../commands/acl-log.ts";
 import type { GroupStatistics, ServerPort, TenantUsage } from "../commands/contract.ts";
@@ -14,6 +13,7 @@ import { lockPort } from "./lock-plans.ts";
 import type { Server } from "./server.ts";
 import type { TenantRates } from "./tenant-rates.ts";
 import { Tenants } from "./tenants.ts";
+import { slotsPort } from "./slots-port.ts";
 
 const DATABASES = 16;
 
@@ -33,7 +33,6 @@ export interface ServerPortOptions {
   readonly settings: Settings;
   readonly server: Server;
   readonly replica: Replica;
-  readonly groups: number;
   readonly storage: StorageView;
   readonly locks: LockPlans;
   readonly tenantRates: TenantRates;
@@ -42,7 +41,7 @@ export interface ServerPortOptions {
 }
 
 export function createServerPort(options: ServerPortOptions): ServerPort {
-  const { clock, settings, server, replica, groups } = options;
+  const { clock, settings, server, replica } = options;
   const configuration = settings.configuration;
   // The wall clock in microseconds: its milliseconds, refined by the steady clock between them.
   const wallMicroseconds = (): bigint =>
@@ -61,7 +60,9 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
   return {
     version: VERSION,
     runId: randomBytes(20).toString("hex"),
-    groups,
+    get groups() {
+      return replica.groups.length;
+    },
     featureLevel: () => Math.min(...replica.groups.map(({ machine }) => machine.level)),
     nodeId: replica.self,
     cluster: replica.status().cluster,
@@ -71,7 +72,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     monotonicMs: () => clock.monotonicMs(),
     wallMicroseconds,
     random: () => randomInt(0x1_0000_0000),
-    groupOf: (key) => groupOfKey(key, groups),
+    slots: slotsPort(replica),
     *sessions() {
       for (const connection of server.connections()) yield connection.session;
     },

@@ -13,7 +13,7 @@
  *
  * A write that failed may be tried again, the same or another.
  */
-import { assert, present } from "../base/assert.ts";
+import { assert } from "../base/assert.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
 import { LOG_SEGMENT_BYTES } from "../base/limits.ts";
 import type {
@@ -254,7 +254,7 @@ export class FolderStorage implements Storage {
     const startedMs = performance.now();
     this.#state.run(
       (writer) => {
-        const side = present(this.#sides[group], "the group exists");
+        const side = this.#sides[group] ?? 0;
         listCheckpoint(writer, { group, appliedSlot, cutThrough, side }, meta);
         listLogHead(writer, this.#log.head);
         listRows(writer, { group, side }, rows);
@@ -284,7 +284,7 @@ export class FolderStorage implements Storage {
     assert(this.#closing === null, "the storage is open");
     assert(!this.#installing.has(group), "a group gets one new state at a time");
     this.#installing.add(group);
-    const old = present(this.#sides[group], "the group exists");
+    const old = this.#sides[group] ?? 0;
     const side = otherSide(old);
     return new Install({
       group,
@@ -319,7 +319,6 @@ export class FolderStorage implements Storage {
 
   /** Figures since the folder was opened, without a look at the disk: that may fail, or take its time. */
   statistics(): StorageStatistics {
-    const { meta } = this.#folder;
     return {
       commits: this.#commits,
       failedCommits: this.#failedCommits,
@@ -328,7 +327,7 @@ export class FolderStorage implements Storage {
       checkpoints: this.#checkpoints,
       lastCheckpointUs: this.#lastCheckpointUs,
       segments: this.#log.segments,
-      logBytes: Array.from({ length: meta.groups }, (_, group) => this.#index.bytes(group)),
+      logBytes: Array.from({ length: this.#index.groups }, (_, group) => this.#index.bytes(group)),
     };
   }
 

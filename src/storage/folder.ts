@@ -249,8 +249,8 @@ function checkExpected(
   if (groups !== meta.groups) {
     throw new StorageOpenError(
       "other-groups",
-      `the data folder ${directory} has ${meta.groups} groups, not ${groups}; ` +
-        `the number is fixed at creation: start with --groups ${meta.groups} or choose another --dir`,
+      `the data folder ${directory} was created with ${meta.groups} groups, not ${groups}; ` +
+        `start with --groups ${meta.groups} or choose another --dir, and change the number with PAXOS.GROUPS`,
     );
   }
 }

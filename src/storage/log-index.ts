@@ -66,13 +66,18 @@ interface SegmentUse {
 }
 
 export class LogIndex {
-  readonly #groups: readonly GroupRecords[];
+  readonly #groups: GroupRecords[];
   /** Segments with records that are still needed, oldest first, with the number and bytes of those. */
   readonly #segments = new Map<number, SegmentUse>();
   #bytes = 0;
 
   constructor(groups: number) {
     this.#groups = Array.from({ length: groups }, () => new GroupRecords());
+  }
+
+  /** How many groups it has heard of. */
+  get groups(): number {
+    return this.#groups.length;
   }
 
   /** Bytes of records that all groups need. */
@@ -161,6 +166,8 @@ export class LogIndex {
   }
 
   #of(group: GroupId): GroupRecords {
+    // Groups are founded while the node runs.
+    while (this.#groups.length <= group) this.#groups.push(new GroupRecords());
     return present(this.#groups[group], "the group exists");
   }
 }

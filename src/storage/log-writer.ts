@@ -183,7 +183,8 @@ export class LogWriter {
 
   /** All promises, with those that are about to be made. */
   #inForce(promises: readonly PromiseRecord[]): PromiseRecord[] {
-    const ballots = [...this.#promises];
+    // A group that was founded later leaves a gap where one before it has promised nothing yet.
+    const ballots = this.#promises.slice();
     for (const { group, ballot } of promises) ballots[group] = ballot;
     return ballots.flatMap((ballot, group) => (ballot === 0 ? [] : [{ group, ballot }]));
   }

@@ -1,6 +1,7 @@
 /** Reading a data folder once, at start: what each group had promised, accepted and checkpointed. */
 import { assert, present } from "../base/assert.ts";
 import type { Ballot, GroupId, NodeId, Slot } from "../base/ids.ts";
+import { GROUPS_MAX } from "../base/limits.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";
 import { isIntact } from "../wire/state-codec.ts";
 import type { OpenFolder } from "./folder.ts";
@@ -90,7 +91,8 @@ export class FolderRecovery implements Recovery {
   }
 
   #of(group: GroupId): RecoveredGroup {
-    return present(this.#groups[group], "the group exists and the recovery is not over");
+    assert(this.#state !== null, "the recovery is not over");
+    return this.#groups[group] ?? emptyGroup(null);
   }
 }
 
@@ -111,12 +113,11 @@ export interface Scan {
 export function scan(folder: OpenFolder): Scan {
   const { state, meta, directory } = folder;
   const { boot, logHead, peers } = readFolderValues(folder);
-  const checkpoints = Array.from({ length: meta.groups }, (_, group) =>
+  const checkpoints = Array.from({ length: GROUPS_MAX }, (_, group) =>
     readCheckpoint(folder, group),
   );
-  const groups = checkpoints.map((checkpoint): RecoveredGroup => {
-    return { promise: 0, checkpoint, log: [], ballots: new Map() };
-  });
+  checkpoints.length = Math.max(meta.groups, checkpoints.findLastIndex((one) => one !== null) + 1);
+  const groups = checkpoints.map(emptyGroup);
   const index = new LogIndex(groups.length);
   groups.forEach(({ checkpoint }, group) => {
     if (checkpoint !== null) index.cut(group, checkpoint.head.cutThrough);
@@ -124,6 +125,7 @@ export function scan(folder: OpenFolder): Scan {
   const source = { directory, seed: frameSeed(meta.incarnation), head: logHead };
   const logEnd = readLog(source, (segment, { sequence, records, promises }) => {
     const of = (group: GroupId): RecoveredGroup => {
+      while (groups.length <= group && group < GROUPS_MAX) groups.push(emptyGroup(null));
       const found = groups[group];
       if (found !== undefined) return found;
       const place = `turn ${sequence} in ${segmentName(segment)}`;
@@ -152,6 +154,10 @@ export function scan(folder: OpenFolder): Scan {
     sides: checkpoints.map((checkpoint) => checkpoint?.head.side ?? 0),
     promises: groups.map(({ promise }) => promise),
   };
+}
+
+function emptyGroup(checkpoint: Checkpoint): RecoveredGroup {
+  return { promise: 0, checkpoint, log: [], ballots: new Map() };
 }
 
 function readFolderValues({

@@ -273,7 +273,7 @@ suite(
         const cases: [string[], RegExp][] = [
           [["--cluster-id", "red"], /belongs to cluster blue, not red; .*--dir/],
           [["--node-id", "1"], /belongs to node 2, not 1; .*--dir/],
-          [["--groups", "8"], /has 3 groups, not 8; .*--groups 3 .*--dir/],
+          [["--groups", "8"], /was created with 3 groups, not 8; .*--groups 3 .*--dir/],
         ];
         for (const [args, expected] of cases) {
           assert.match(await refused(["--port", "0", "--dir", "data", ...args], cwd), expected);

@@ -361,7 +361,7 @@ export function ioredisSuite(
           assert.is(await redis.exists("k"), 0);
         }));
 
-      test("among several groups, keys without a common hash tag are refused", () =>
+      test("among several groups without ties, keys without a common hash tag are refused", () =>
         session(async ({ connect }) => {
           const redis = connect();
           const refusal = /^CROSSSLOT Keys in request don't hash to the same slot/;

@@ -381,7 +381,7 @@ suite(
         assert.is(await client.exists(["k", "l"]), 0);
       }));
 
-    test("among several groups, keys without a common hash tag are refused", () =>
+    test("among several groups without ties, keys without a common hash tag are refused", () =>
       session(async ({ connect }) => {
         const client = await connect();
         const refusal = /^CROSSSLOT Keys in request don't hash to the same slot/;

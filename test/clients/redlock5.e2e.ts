@@ -192,7 +192,7 @@ for (const [name, Client] of clients) {
           assert.is(await connect().exists("order:7", "stock:3"), 0);
         }));
 
-      test("among several groups, resources without a common hash tag are refused with the remedy", () =>
+      test("among several groups without ties, resources without a common hash tag are refused with the remedy", () =>
         session(async ({ connect, newRedlock }) => {
           const [reason] = await reasons(newRedlock().acquire(["order7:a", "order8:b"], 20_000));
 

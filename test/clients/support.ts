@@ -23,7 +23,7 @@ end`;
 export const TAG = `return string.format("%s:%d:%s", KEYS[1], #ARGV, tostring(ARGV[1] + 1))`;
 
 /** Keys without a common hash tag are then in different groups, mostly. */
-export const SEVERAL_GROUPS = { args: ["--groups", "8"] } as const;
+export const SEVERAL_GROUPS = { args: ["--groups", "8", "--ties", "no"] } as const;
 
 /** How long a node may take to start again under load, in ms. */
 export const RECONNECT_MS = 20_000;

@@ -83,7 +83,7 @@ suite("commands/acl", (test) => {
   });
 
   test("what locks hold is shown to who may read them, also where a call names no key", () => {
-    const users = new Users({ ownsEverything: true });
+    const users = new Users({});
     users.run("SET bob:k secret");
     users.run("ACL SETUSER ann on >x ~ann:* %W~bob:* ~o?d:* +@all");
     const ann = users.login("ann");

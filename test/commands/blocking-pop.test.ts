@@ -30,7 +30,7 @@ class WaitingRig extends CommandRig {
 
   /** Sends a command that may wait, in a session of the name of who sends it. */
   ask(who: string, line: string): unknown {
-    const plan = planCommand(line.split(" "), fakeSession(), fakeServer({ groupOf: () => 0 }));
+    const plan = planCommand(line.split(" "), fakeSession(), fakeServer());
     if (plan.kind === "reply") return textOf(plan.reply);
     if (plan.kind !== "element-wait") throw new Error(`${plan.kind} does not wait`);
     this.#requests += 1;

@@ -6,6 +6,8 @@ import type { Reply } from "../../src/base/reply.ts";
 import { publish } from "../../src/commands/pubsub.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { planCommand } from "../../src/commands/table.ts";
+import { slotsOfGroup } from "../../src/base/hash-slot.ts";
+import { KeySlots } from "../../src/base/key-slots.ts";
 
 export type FakeSession = { -readonly [Field in keyof Session]: Session[Field] };
 
@@ -65,6 +67,7 @@ export function fakeServer(
     ["timeout", "0"],
   ]);
   const log: SlowEntry[] = [];
+  const { groups = 8 } = changes;
   return {
     version: "0.1.0",
     nodeId: 1,
@@ -72,13 +75,20 @@ export function fakeServer(
     sentinelMaster: "mymaster",
     nodes: () => 3,
     runId: "ab".repeat(20),
-    groups: 8,
+    groups,
     featureLevel: () => FEATURE_LEVEL,
     startedAtMs: 0,
     monotonicMs: () => 121_000,
     wallMicroseconds: () => 1_700_000_000_000_123n,
     random: () => 5,
-    groupOf: (key) => key.length % 8,
+    slots: {
+      foundingGroups: groups,
+      firstGroupOf: (key) => key.length % 8,
+      ownedBy: (group) => KeySlots.ofHashSlots(...slotsOfGroup(group, groups)),
+      isInOneGroup: () => groups === 1,
+      tenantDatabases: () => new Map(),
+      pageEnd: (_db, cursor, count) => cursor + count,
+    },
     sessions: () => sessions,
     pubsub: {
       channelCount: () => 0,

@@ -25,11 +25,13 @@ import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import { commandSyntax } from "../tidy/command-syntax.ts";
 import { fakeServer, fakeSession, plan, replyOf, textOf, words } from "./fakes.ts";
+import { ticketId } from "../../src/machine/locks/ticket-id.ts";
 
 /** What a command becomes: an error's text, or its plan without what cannot be compared. */
 function planned(line: string | readonly string[]): unknown {
   const made = plan(line);
   if (made.kind === "reply") return textOf(made.reply);
+  if ("afterMoves" in made) return { ...made, finish: "a function", afterMoves: "a function" };
   if ("finish" in made) return { ...made, finish: "a function" };
   return made;
 }
@@ -71,8 +73,8 @@ const ticket = (changes: object = {}): object => ({
   finish: "a function",
 });
 
-const acquireAll = (kind: "lock-wait" | "lock-all", keys: string[], changes = {}): object => ({
-  kind,
+const acquireAll = (keys: string[], changes = {}): object => ({
+  kind: "lock-wait",
   operation: { kind: "lock-acquire-all", ...claim, keys, provisional: false, ...changes },
 });
 
@@ -112,6 +114,7 @@ const list = (changes: object = {}, group = 0): object => ({
     ...changes,
   },
   finish: "a function",
+  afterMoves: "a function",
 });
 
 const watch = (version: number, waitMs: number): object => ({
@@ -217,13 +220,13 @@ const VECTORS: readonly (readonly [string, unknown])[] = [
   ["lock.acquire k o 1000 delay -1", bounds("DELAY", 0, LOCK_WAIT_MS_MAX)],
   ["lock.acquire k o 1000 async claim 0", bounds("CLAIM", 1, LOCK_WAIT_MS_MAX)],
   // LOCK.ACQUIREALL: the fake server's groups are the lengths of the keys
-  ["lock.acquireall 2 a b o 1000", acquireAll("lock-wait", ["a", "b"])],
-  ["lock.acquireall 1 a o 1000", acquireAll("lock-wait", ["a"])],
-  ["lock.acquireall 3 a b a o 1000", acquireAll("lock-wait", ["a", "b"])],
-  ["lock.acquireall 2 a bb o 1000", acquireAll("lock-all", ["a", "bb"])],
+  ["lock.acquireall 2 a b o 1000", acquireAll(["a", "b"])],
+  ["lock.acquireall 1 a o 1000", acquireAll(["a"])],
+  ["lock.acquireall 3 a b a o 1000", acquireAll(["a", "b"])],
+  ["lock.acquireall 2 a bb o 1000", acquireAll(["a", "bb"])],
   [
     "lock.acquireall 2 a bb o 0 bind shared wait 9 priority 1 delay 2 data d reentrant",
-    acquireAll("lock-all", ["a", "bb"], {
+    acquireAll(["a", "bb"], {
       ttlMs: 0,
       bind: true,
       mode: "shared",
@@ -234,10 +237,7 @@ const VECTORS: readonly (readonly [string, unknown])[] = [
       reentrant: true,
     }),
   ],
-  [
-    "lock.acquireall 1 a o 1000 permits 1 of 3",
-    acquireAll("lock-wait", ["a"], { mode: "permits", limit: 3 }),
-  ],
+  ["lock.acquireall 1 a o 1000 permits 1 of 3", acquireAll(["a"], { mode: "permits", limit: 3 })],
   ["lock.acquireall 1 a o", arity("lock.acquireall")],
   ["lock.acquireall 2 a o 1000", SYNTAX],
   ["lock.acquireall 3 a o 1000", SYNTAX],
@@ -344,7 +344,12 @@ const VECTORS: readonly (readonly [string, unknown])[] = [
   ],
   [
     "lock.cancel 3-1207",
-    { kind: "group", group: 3, operation: { kind: "lock-cancel", ticket: 1_207 } },
+    {
+      kind: "group",
+      group: 3,
+      operation: { kind: "lock-cancel", ticket: 1_207 },
+      ticket: ticketId(3, 1_207),
+    },
   ],
   ["lock.ticket 8-1", null],
   ["lock.cancel 8-1", null],

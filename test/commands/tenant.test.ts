@@ -24,7 +24,7 @@ class Cluster extends Rig {
   readonly server: ServerPort;
 
   constructor(options: ConstructorParameters<typeof Rig>[0] = {}) {
-    super({ commands: machineCommands, scripts: engine, ownsEverything: true, ...options });
+    super({ commands: machineCommands, scripts: engine, ...options });
     this.server = fakeServer({
       groups: 1,
       nodes: () => 1,

@@ -223,12 +223,13 @@ const NARROWER: readonly MeantDifference[] = [
     example: [["SET", "k", "v", "PXAT", "9223372036854775807"]],
   },
   {
-    title: "keys of several groups in one command or script are refused",
+    title: "commands over all keys are refused in a script or transaction, among several groups",
     reason:
-      "a group is a log of its own; a hash tag puts keys together. There is one group unless --groups says otherwise",
-    applies: ({ ours }) => ours.includes("-CROSSSLOT "),
+      "a group is a log of its own, and has a part of the keys. There is one group unless --groups or PAXOS.GROUPS says otherwise",
+    applies: ({ ours }) =>
+      /CROSSSLOT (Script attempted to access all keys|a transaction runs)/.test(ours),
     severalGroups: true,
-    example: [["DEL", "a", "b"]],
+    example: [["EVAL", "return redis.call('dbsize')", "0"]],
   },
   CLOSED_FOR_STRANGERS,
   {

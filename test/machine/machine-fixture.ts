@@ -101,8 +101,9 @@ export const programCommands: MachineCommands = {
   },
 };
 
-/** Keys with this prefix belong to another group. */
-export const FOREIGN = "foreign:";
+/** The second of two groups has the key "a", and not this one. */
+export const FOREIGN = "b";
+export const SECOND_OF_TWO = { group: 1, groups: 2 } as const;
 
 /** An entry of operations that no other node sent, proposed by a node that is alone. */
 export function localEntry(
@@ -122,8 +123,6 @@ export function newMachine(options: Partial<MachineOptions> = {}): Machine {
   return new Machine({
     scripts: new ProgramEngine(),
     commands: programCommands,
-    owns: (key) => !key.startsWith(FOREIGN),
-    ownsEverything: true,
     ...options,
   });
 }

@@ -3,7 +3,7 @@ import type { Prng } from "../../src/base/prng.ts";
 import type { ExpireMode, Operation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operation.ts";
 import type { Program, Step } from "./machine-fixture.ts";
-import { bodyOf, evaluation, FOREIGN, shaOf } from "./machine-fixture.ts";
+import { bodyOf, evaluation, shaOf } from "./machine-fixture.ts";
 
 const KEYS = ["a", "b", "c", "lock:1", "lock:2", "{x}é", ""];
 const VALUES = [
@@ -154,9 +154,6 @@ export class RandomOperations {
 
   #step(): Step {
     if (this.#prng.chance(1, 10)) return { kind: "select", db: this.#prng.pick([0, 1]) };
-    if (this.#prng.chance(1, 20)) {
-      return { kind: "get", db: 0, key: FOREIGN };
-    }
     const nested = new Set(["eval", "script-load", "script-flush"]);
     for (;;) {
       const operation = this.any();

@@ -20,6 +20,7 @@ import {
   Disk,
   evaluation,
   FOREIGN,
+  SECOND_OF_TWO,
   get,
   lock,
   many,
@@ -33,6 +34,9 @@ import {
   shaOf,
 } from "./machine-fixture.ts";
 import { RandomOperations } from "./random-operations.ts";
+import { keySlot } from "../../src/base/key-slots.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
+import { neededSlot } from "../../src/machine/moves/guard.ts";
 
 const READ_ONLY = errorReply("ERR Write commands are not allowed from read-only scripts.");
 
@@ -96,13 +100,22 @@ suite("machine/scripts", (test) => {
     assert.equal(rig.read({ ...reader, readOnly: true }), ["me", READ_ONLY], "due, yet there");
   });
 
-  test("a key of another group is refused with CROSSSLOT, the script goes on", () => {
-    const rig = new Rig();
+  test("a script that touches a key of another group is undone, and names the slot", () => {
+    const rig = new Rig(SECOND_OF_TWO);
+
+    const reply = rig.evaluate([set("a", "v"), get(FOREIGN), set("a", "w")]);
+
+    assert.is(neededSlot(reply), keySlot(0, FOREIGN));
+    assert.is(rig.read(get("a")), null);
+  });
+
+  test("before slots moved, a key of another group is refused with CROSSSLOT, the script goes on", () => {
+    const rig = new Rig({ ...SECOND_OF_TWO, level: FEATURES.moves - 1 });
     const foreign = [
       get(FOREIGN),
-      many("delete", "k", FOREIGN),
-      rename("k", FOREIGN),
-      set("k", "v"),
+      many("delete", "a", FOREIGN),
+      rename("a", FOREIGN),
+      set("a", "v"),
     ];
 
     const replies = rig.evaluate(foreign) as Reply[];
@@ -116,7 +129,7 @@ suite("machine/scripts", (test) => {
   test("commands over all keys are refused where the group holds only a part of them", () => {
     const whole = [scan(0, 9), database("dbsize"), database("randomkey")];
     whole.push({ kind: "flush", db: null });
-    const part = new Rig({ ownsEverything: false });
+    const part = new Rig(SECOND_OF_TWO);
     part.apply(set("k", "v"));
 
     for (const reply of part.evaluate(whole) as Reply[]) {
@@ -124,7 +137,7 @@ suite("machine/scripts", (test) => {
     }
 
     assert.is(part.read(get("k")), "v");
-    const only = new Rig({ ownsEverything: true });
+    const only = new Rig();
     only.apply(set("k", "v"));
     assert.equal(only.evaluate(whole), [[0, ["k"]], 1, "k", OK]);
   });
@@ -205,10 +218,14 @@ suite("machine/scripts", (test) => {
     ];
     for (const [operation, shortCut] of shortCuts) {
       for (const key of ["k", "absent", FOREIGN]) {
+        const group = key === FOREIGN ? { ...SECOND_OF_TWO, level: FEATURES.moves - 1 } : {};
         for (const readOnly of [false, true]) {
           const named = "keys" in operation ? { ...operation, keys: [key] } : { ...operation, key };
-          const program = new Rig();
-          const native = new Rig({ scripts: nativeEngine((host) => shortCut(host, key)) });
+          const program = new Rig(group);
+          const native = new Rig({
+            ...group,
+            scripts: nativeEngine((host) => shortCut(host, key)),
+          });
           const script = evaluation({ steps: [named as Operation], end: "done" }, { readOnly });
           for (const rig of [program, native]) rig.apply(lock("k", "me", 50));
 

@@ -66,7 +66,6 @@ function recovered(
       groups: 1,
       scripts: new ProgramEngine(),
       commands: programCommands,
-      owns: () => true,
     },
     initialMembers: members,
     random: new Prng(1),

@@ -25,21 +25,14 @@ import { isError } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { recoverGroup } from "../../src/node/recovery.ts";
+import { newGroup, newMachine, recoverGroups } from "../../src/node/recovery.ts";
 import type { Member } from "../../src/paxos/members.ts";
 import type { GroupReplica } from "../../src/replica/group-replica.ts";
 import type { ReplicaEvent, ReplicaTimings } from "../../src/replica/options.ts";
 import { Replica } from "../../src/replica/replica.ts";
 import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import { decodePeerBody } from "../../src/wire/peer-codec.ts";
-import {
-  Answer,
-  echoEngine,
-  ManualClock,
-  ManualScheduler,
-  newMachine,
-  sessionIds,
-} from "./world.ts";
+import { Answer, echoEngine, ManualClock, ManualScheduler, sessionIds } from "./world.ts";
 
 const LINK_MS = 1;
 const DISK_MS = 1;
@@ -138,7 +131,7 @@ interface DurableGroup {
 
 /** What a node has on its disk. */
 export class TestDisk implements Storage {
-  readonly groups: readonly DurableGroup[];
+  readonly groups: DurableGroup[] = [];
   scheduler: Scheduler | null = null;
   /** Why every write fails, or null. */
   failing: string | null = null;
@@ -152,12 +145,7 @@ export class TestDisk implements Storage {
   writes = 0;
 
   constructor(groups: number) {
-    this.groups = Array.from({ length: groups }, () => ({
-      promise: 0,
-      log: [],
-      checkpoint: null,
-      rows: new Map<number, Uint8Array>(),
-    }));
+    this.#group(groups - 1);
   }
 
   commit(commit: Commit, done: Stored): void {
@@ -249,6 +237,9 @@ export class TestDisk implements Storage {
   }
 
   #group(id: GroupId): DurableGroup {
+    while (this.groups.length <= id) {
+      this.groups.push({ promise: 0, log: [], checkpoint: null, rows: new Map() });
+    }
     return present(this.groups[id], "the group exists");
   }
 
@@ -275,6 +266,7 @@ function sorted(rows: ReadonlyMap<number, Uint8Array>): StoredRow[] {
 }
 
 export interface ClusterOptions {
+  readonly ties?: boolean;
   readonly nodes?: number;
   readonly groups?: number;
   readonly timings?: ReplicaTimings;
@@ -327,6 +319,13 @@ export class TestNode {
     this.#scheduler = own;
     this.disk.scheduler = own;
     const recovery = this.disk.recovery();
+    const random = new Prng(`${this.id}/${this.boot}`);
+    const machine = {
+      groups: this.#world.groupCount,
+      scripts: echoEngine,
+      commands: machineCommands,
+    };
+    const parts = { self: this.id, machine, random };
     const replica = new Replica({
       self: this.id,
       boot: this.boot,
@@ -338,7 +337,9 @@ export class TestNode {
       scheduler: own,
       timings: options.timings ?? {},
       stateBytesMax: options.stateBytesMax?.[this.id] ?? NODE_STATE_BYTES_MAX,
-      newMachine,
+      newMachine: (group) => newMachine(machine, group),
+      newGroup: (id, initialMembers) => newGroup({ ...parts, id, initialMembers }),
+      ties: options.ties ?? true,
       newSessionId: sessionIds(1 + this.id * 0x10000 + this.boot * 0x1000),
       onAnswered: () => undefined,
       onStorage: () => undefined,
@@ -351,19 +352,9 @@ export class TestNode {
       onSubscriptionsAsked: () => this.subscribers,
       compiles: () => true,
     });
-    const random = new Prng(`${this.id}/${this.boot}`);
-    for (let id = 0; id < this.#world.groupCount; id += 1) {
-      replica.addGroup(
-        recoverGroup({
-          id,
-          self: this.id,
-          recovery,
-          machine: { groups: 2, scripts: echoEngine, commands: machineCommands, owns: () => true },
-          initialMembers: this.#initialMembers,
-          random,
-        }),
-      );
-    }
+    const initialMembers = this.#initialMembers;
+    for (const group of recoverGroups({ ...parts, recovery, initialMembers }))
+      replica.addGroup(group);
     this.#replica = replica;
     replica.start((failure) => {
       if (failure !== null) throw failure;

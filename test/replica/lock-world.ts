@@ -8,7 +8,6 @@ import type {
   LockReleaseOperation,
 } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import type { MultiGroupAcquire } from "../../src/replica/multi-group-acquire.ts";
 import type { LockRequest } from "../../src/replica/lock-request.ts";
 import type { LockSession } from "../../src/replica/lock-session.ts";
 import type { ClusterWorld, TestNode } from "./cluster-world.ts";
@@ -108,10 +107,11 @@ export class LockClient {
     return answer;
   }
 
+  /** All keys are of one group. */
   askAll(operation: LockAcquireAllOperation): LockAnswer {
     const answer = new LockAnswer();
-    const { session } = this;
-    answer.request = this.node.replica.locks.askAll({ session, operation, groupOf }, answer);
+    const what = { group: groupOf(operation.keys[0] ?? ""), operation };
+    answer.request = this.node.replica.locks.ask(this.session, what, answer);
     return answer;
   }
 
@@ -125,7 +125,7 @@ export class LockClient {
 }
 
 export class LockAnswer extends Answer {
-  request: LockRequest | MultiGroupAcquire | null = null;
+  request: LockRequest | null = null;
 
   /** What it was told: the token, `nil`, or the code of an error; `-` before that. */
   get told(): string {

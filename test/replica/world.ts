@@ -21,7 +21,7 @@ import type { Operation, SetOperation } from "../../src/machine/operation.ts";
 import type { ScriptEngine } from "../../src/machine/script/port.ts";
 import { PaxosGroup } from "../../src/paxos/group.ts";
 import type { ReplySink } from "../../src/replica/batch.ts";
-import type { RecoveredGroup } from "../../src/replica/group-replica.ts";
+import type { RecoveredGroup } from "../../src/replica/options.ts";
 import { Replica } from "../../src/replica/replica.ts";
 
 /** A clock that moves only when told. */
@@ -225,8 +225,10 @@ export class World {
       },
       compiles: (_, body) => !body.includes("no Lua"),
       newMachine,
+      newGroup: (id) => this.#group(id, 1),
     });
-    for (let id = 0; id < (options.groups ?? 2); id += 1) this.replica.addGroup(this.#group(id));
+    const { groups = 2 } = options;
+    for (let id = 0; id < groups; id += 1) this.replica.addGroup(this.#group(id, groups));
   }
 
   /** A replica that leads all its groups, with nothing in flight. */
@@ -268,10 +270,10 @@ export class World {
     return answer;
   }
 
-  #group(id: GroupId): RecoveredGroup {
+  #group(id: GroupId, groups: number): RecoveredGroup {
     return {
       id,
-      machine: newMachine(),
+      machine: newMachine(id, groups),
       paxos: new PaxosGroup(
         { self: 1, members: [{ id: 1, voter: true, address: "" }], window: 2 },
         { promised: 0, accepted: [], appliedSlot: 0 },
@@ -290,8 +292,8 @@ export function sessionIds(first = 1): () => string {
 }
 
 /** A state without a key, whose scripts are those of {@link echoEngine}. */
-export function newMachine(): Machine {
-  return new Machine({ scripts: echoEngine, commands: machineCommands, owns: () => true });
+export function newMachine(group = 0, groups = 1): Machine {
+  return new Machine({ group, groups, scripts: echoEngine, commands: machineCommands });
 }
 
 /** `SET key value NX PX ms`. */

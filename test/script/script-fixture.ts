@@ -42,8 +42,6 @@ export class ScriptNode {
     this.machine = new Machine({
       scripts,
       commands,
-      owns: () => true,
-      ownsEverything: true,
     });
   }
 

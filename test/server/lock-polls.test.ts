@@ -7,19 +7,19 @@ import { LockWatch } from "../../src/server/lock-watch.ts";
 import { TicketWait } from "../../src/server/lock-ticket.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
-import { acquire, groupOf, holderOf, LockClient, release } from "../replica/lock-world.ts";
+import { acquire, holderOf, LockClient, release } from "../replica/lock-world.ts";
 import { Answer } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
 
-const STATE: Operation & { kind: "lock-state" } = { kind: "lock-state", db: 0, key: "0k" };
+const STATE: Operation & { kind: "lock-state" } = { kind: "lock-state", db: 0, key: "0j" };
 
 /** A cluster where `holder` has 0k, and the ticket of one that waits for it, asked for at a follower. */
 function staged(): { world: ClusterWorld; node: TestNode; client: LockClient; ticket: number } {
   const world = ClusterWorld.ready();
   const node = world.follower(0);
   const client = new LockClient(node);
-  world.answered(client.ask(acquire("0k", "holder")));
-  const ticket = Number(world.answered(client.ask(acquire("0k", "waiter", { async: true }))));
+  world.answered(client.ask(acquire("0j", "holder")));
+  const ticket = Number(world.answered(client.ask(acquire("0j", "waiter", { async: true }))));
   return { world, node, client, ticket };
 }
 
@@ -33,11 +33,7 @@ class Poll extends Answer {
     const { replica } = node;
     const operation = { kind: "lock-ticket", ticket } as const;
     const plan = { kind: "lock-ticket", group: 0, operation, waitMs } as const;
-    this.wait = new TicketWait(
-      { replica, scheduler: world.scheduler, groupOf, session },
-      plan,
-      this,
-    );
+    this.wait = new TicketWait({ replica, scheduler: world.scheduler, session }, plan, this);
   }
 }
 
@@ -49,7 +45,7 @@ function pollLock(
   const answer = new Answer();
   const plan = { kind: "lock-watch", operation: STATE, version, waitMs } as const;
   const { replica } = node;
-  new LockWatch({ replica, scheduler: world.scheduler, groupOf }, plan, answer);
+  new LockWatch({ replica, scheduler: world.scheduler }, plan, answer);
   return answer;
 }
 
@@ -74,7 +70,7 @@ function codeOf(reply: Reply): string {
 suite("server/lock-polls", (test) => {
   test("a ticket that waits still when its time is over is answered as it is then", () => {
     const { world, client, ticket } = staged();
-    const late = Number(world.answered(client.ask(acquire("0k", "late", { async: true }))));
+    const late = Number(world.answered(client.ask(acquire("0j", "late", { async: true }))));
     const answer = new Poll(world, client, late, 2_000);
     world.pass(1_000);
     world.answered(client.node.write(0, { kind: "lock-cancel", ticket }));
@@ -92,15 +88,15 @@ suite("server/lock-polls", (test) => {
     const poll = new Poll(world, gone, ticket, 60_000);
     world.pass(100);
     // Its node learns of the grant and claims it; the connection closes before the answer is there.
-    client.release("0k", "holder");
+    client.release("0j", "holder");
     world.until("it claims", () => gone.session.requests.size > 0);
     poll.wait.gone();
     gone.close();
 
-    world.until("the claim is in", () => holderOf(world, "0k") === "waiter");
+    world.until("the claim is in", () => holderOf(world, "0j") === "waiter");
     world.pass(900);
-    assert.is(holderOf(world, "0k"), "waiter");
-    world.until("it is given back", () => holderOf(world, "0k") === "", 300);
+    assert.is(holderOf(world, "0j"), "waiter");
+    world.until("it is given back", () => holderOf(world, "0j") === "", 300);
   });
 
   test("a client that is back in time with its ticket keeps what was claimed for it", () => {
@@ -108,7 +104,7 @@ suite("server/lock-polls", (test) => {
     const gone = new LockClient(node);
     const poll = new Poll(world, gone, ticket, 60_000);
     world.pass(100);
-    client.release("0k", "holder");
+    client.release("0j", "holder");
     world.until("it claims", () => gone.session.requests.size > 0);
     poll.wait.gone();
     gone.close();
@@ -118,7 +114,7 @@ suite("server/lock-polls", (test) => {
     assert.is(field(world.answered(back), "state"), "claimed");
     world.pass(5_000);
 
-    assert.is(holderOf(world, "0k"), "waiter");
+    assert.is(holderOf(world, "0j"), "waiter");
   });
 
   test("whoever polls a ticket and is cut off from the others is told so when its time is over", () => {
@@ -143,7 +139,7 @@ suite("server/lock-polls", (test) => {
     world.cut(node.id);
     world.until("another leads", () => world.ledByAnother(0, node));
     const other = world.nodes.find((one) => one !== node && one.group(0).leads);
-    assert.is(world.answered(other?.write(0, release("0k", "holder")) ?? new Answer()), 1);
+    assert.is(world.answered(other?.write(0, release("0j", "holder")) ?? new Answer()), 1);
 
     assert.is(codeOf(world.answered(answer, 9_000)), "CLUSTERDOWN");
   });
@@ -171,13 +167,13 @@ suite("server/lock-polls", (test) => {
 
   test("a node that stops tells those who poll to ask another, and of a grant that they claim", () => {
     const { world, node, client, ticket } = staged();
-    const late = Number(world.answered(client.ask(acquire("0k", "late", { async: true }))));
+    const late = Number(world.answered(client.ask(acquire("0j", "late", { async: true }))));
     const watch = pollLock(world, node, { version: 1_000_000, waitMs: 60_000 });
     const poll = new Poll(world, new LockClient(node), late, 60_000);
     const claimer = new LockClient(node);
     const claim = new Poll(world, claimer, ticket, 60_000);
     world.pass(100);
-    client.release("0k", "holder");
+    client.release("0j", "holder");
     world.until("it claims", () => claimer.session.requests.size > 0);
 
     node.replica.locks.stop(() => undefined);
@@ -198,9 +194,9 @@ suite("server/lock-polls", (test) => {
     const answer = pollLock(world, node, { version, waitMs: 1_000 });
     world.pass(996);
     // Acknowledged by the others, and here with the next word of the leader.
-    assert.is(world.answered(leader.write(0, release("0k", "holder")), 4), 1);
+    assert.is(world.answered(leader.write(0, release("0j", "holder")), 4), 1);
     assert.equal(answer.replies, []);
-    assert.ok(node.replica.locks.appliedSlot(0) < leader.replica.locks.appliedSlot(0));
+    assert.ok(node.replica.locks.appliedVersion(0) < leader.replica.locks.appliedVersion(0));
 
     const reply = world.answered(answer);
 

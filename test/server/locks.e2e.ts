@@ -241,13 +241,13 @@ suite(
     test("LOCK.ACQUIREALL over several groups waits for longer than its leases are", async () => {
       await withPaxlock({ args: ["--groups", "4"] }, async (paxlock) => {
         const [one, two] = [await paxlock.client(), await paxlock.client()];
-        // One of each group, in the order in which they are asked for.
+        // One of each group.
         const keys = ["b", "c", "d", "a"];
         for (const key of keys.slice(1)) await one.call("LOCK.ACQUIRE", key, "other", MINUTE);
         const all = two.call("LOCK.ACQUIREALL", "4", ...keys, "me", "500", "WAIT", MINUTE);
         for (const key of keys.slice(1)) {
           await sleep(800);
-          assert.is(await one.call("PTTL", "b"), -1, "it has no lease yet");
+          assert.is(await one.call("EXISTS", "b"), 0, "it takes all at once");
           assert.is(await one.call("LOCK.RELEASE", key, "other"), 1);
         }
 

@@ -21,7 +21,7 @@ import type { Swarm } from "./swarm.ts";
 export interface Servers {
   readonly ids: readonly NodeId[];
   /** Hands an operation to a node; false when nobody listens there. */
-  request(node: NodeId, group: number, operation: Operation, sink: ReplySink): boolean;
+  request(node: NodeId, operation: Operation, sink: ReplySink): boolean;
 }
 
 export interface ClientsWitness {
@@ -180,7 +180,7 @@ export class Clients {
       this.#end(call, "unknown", next);
     });
     this.#pending += 1;
-    if (this.#servers.request(node, group, operationOf(action), sink)) return true;
+    if (this.#servers.request(node, operationOf(action), sink)) return true;
     this.#events.cancel(timeout);
     call.returnedMs = this.#events.nowMs;
     this.#end(call, "refused", () => undefined);

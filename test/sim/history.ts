@@ -65,6 +65,7 @@ export interface Call {
   readonly id: number;
   readonly client: number;
   readonly node: NodeId;
+  /** The group that its first key is in before any move. */
   readonly group: GroupId;
   readonly action: Action;
   /** True time when it was handed to a node. */

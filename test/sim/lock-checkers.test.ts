@@ -20,7 +20,6 @@ import { LockBound } from "./checkers/lock-bound.ts";
 import { LockClosed } from "./checkers/lock-closed.ts";
 import { LockDeadlocks } from "./checkers/lock-deadlocks.ts";
 import { LockDelivered } from "./checkers/lock-delivered.ts";
-import { LockKept } from "./checkers/lock-kept.ts";
 import { LockList } from "./checkers/lock-list.ts";
 import { LockQueue } from "./checkers/lock-queue.ts";
 import { LockRefused } from "./checkers/lock-refused.ts";
@@ -99,7 +98,6 @@ class Rig {
   readonly list: LockList;
   readonly delivered: LockDelivered;
   readonly refused: LockRefused;
-  readonly kept: LockKept;
   readonly bound: LockBound;
   readonly tally = new Tally();
   #slot = 0;
@@ -113,9 +111,8 @@ class Rig {
     this.closed = new LockClosed(twins);
     this.list = new LockList(twins);
     this.delivered = new LockDelivered(twins);
-    this.refused = new LockRefused(twins, 1_000);
-    this.kept = new LockKept(twins, 1_000);
-    this.bound = new LockBound(twins, () => 0, 0);
+    this.refused = new LockRefused(twins);
+    this.bound = new LockBound(twins, 0);
   }
 
   /** Applies an entry; `tamper` changes what the checkers are told of it. */
@@ -503,45 +500,6 @@ suite("sim/lock-checkers", (test) => {
     tell(again, null);
   });
 
-  test("an older lock that is not as it was, or not as was asked, is found", () => {
-    const again = { provisional: true, reentrant: true };
-    const ask = acquireAll(["all:1", "all:2"], "a", again);
-    const begin = (): Rig => {
-      const rig = new Rig();
-      rig.apply(0, [acquire("all:1", "a")]);
-      rig.kept.onStep({ kind: "asked", call: call(null), nowMs: 1 });
-      rig.apply(1, [acquireAll(["all:1"], "a", { ...again, request: ask.request })]);
-      return rig;
-    };
-    const call = (reply: Reply): LockCall => {
-      return { ...told({ kind: "lock-all", operation: ask }, 1, 5, reply), id: 0 };
-    };
-    const tellIt = (rig: Rig, reply: Reply): void => {
-      rig.kept.onStep({ kind: "told", call: call(reply), nowMs: 5 });
-    };
-    const { session, node, boot, request } = ask;
-    const who = { session, node, boot, request };
-    const terms = { ttlMs: 1_000, reentrant: true, bind: false, last: true, address: "" };
-    const confirm = { kind: "lock-confirm", db: 0, owner: "a", ...who, ...terms } as const;
-    const granted: Reply = [[["all:1", "1"]], 1_000];
-
-    const refused = begin();
-    fires(/a is refused, and all:1 is not as it was/, () => {
-      tellIt(refused, null);
-    });
-    const withdrawn = begin();
-    withdrawn.apply(2, [{ kind: "lock-withdraw", ...who }]);
-    tellIt(withdrawn, null);
-
-    const forgotten = begin();
-    fires(/a is granted, and all:1 is not as it asked/, () => {
-      tellIt(forgotten, granted);
-    });
-    const takenOver = begin();
-    takenOver.apply(2, [{ ...confirm, keys: ["all:1"], tokens: ["1"] }]);
-    tellIt(takenOver, granted);
-  });
-
   test("a bound lock that is lost while its owner is connected is found [L9]", () => {
     const begin = (sessionOf: "a" | null): { rig: Rig; call: LockCall } => {
       const rig = new Rig();
@@ -651,20 +609,6 @@ suite("sim/lock-checkers", (test) => {
     tell(checker, told(lockWait(acquire("rw:0", "e")), 13, 14, grant(5)));
   });
 
-  test("who waited for several groups holds for as long as it is told, and another is found", () => {
-    const checker = new LockTold(0);
-    const operation = acquireAll(["all:1", "all:2"], "a", { ttlMs: 100, waitMs: 900 });
-    const pairs = [
-      ["all:1", "1"],
-      ["all:2", "2"],
-    ];
-    tell(checker, told({ kind: "lock-all", operation }, 0, 500, [pairs, 90]));
-    fires(/b is told it has all:1 exclusive, which a holds exclusive/, () => {
-      tell(checker, told(lockWait(acquire("all:1", "b")), 510, 580, grant(3)));
-    });
-    tell(checker, told(lockWait(acquire("all:2", "b")), 510, 590, grant(4)));
-  });
-
   test("permits that add up to more than there are are found as clients are told", () => {
     const checker = new LockTold(0);
     const two = { mode: "permits", permits: 1, limit: 2 } as const;
@@ -685,8 +629,7 @@ suite("sim/lock-checkers", (test) => {
   });
 
   test("a client that is not answered in its time after healing is found", () => {
-    const answers = (): LockAnswers =>
-      new LockAnswers({ requestTimeoutMs: 800, groups: 2, driftPpm: 0 });
+    const answers = (): LockAnswers => new LockAnswers({ requestTimeoutMs: 800, driftPpm: 0 });
     const waits = told(lockWait(acquire("rw:0", "a", { waitMs: 300 })), 1_000, Infinity, null);
     const checker = answers();
     checker.onStep({ kind: "asked", call: waits, nowMs: 1_000 });

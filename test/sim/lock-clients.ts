@@ -10,10 +10,10 @@ import type { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
-import { finishPage, parseCursor } from "../../src/commands/cursor.ts";
 import { NOBODY } from "../../src/commands/lock-acquire-options.ts";
 import { ticketText } from "../../src/commands/lock-ticket.ts";
 import type { LockMode } from "../../src/machine/locks/lock-operation.ts";
+import { ticketId } from "../../src/machine/locks/ticket-id.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { Action, Call } from "./history.ts";
@@ -51,8 +51,6 @@ export type LockDeed = Extract<
   | "sessions resumed"
   | "silent nodes left"
   | "locks granted over groups"
-  | "older locks taken over"
-  | "older locks left alone"
   | "locks bound"
   | "readers that wrote"
   | "writers that read"
@@ -167,6 +165,7 @@ export class LockClients {
     this.#events.in(delayMs * 1000, run);
   }
 
+  /** The group that a key is in at first. */
   groupOf(key: string): GroupId {
     return groupOfHashSlot(hashSlot(key), this.swarm.groups);
   }
@@ -632,7 +631,7 @@ class LockClient {
       data: "",
       provisional: false,
     } as const;
-    this.#ask({ kind: groups.size === 1 ? "lock-wait" : "lock-all", operation }, (call) => {
+    this.#ask({ kind: "lock-wait", operation }, (call) => {
       const isGranted = grantsOf(call).length > 0;
       if (groups.size > 1 && isGranted) this.#all.witness.did("locks granted over groups");
       next(call);
@@ -662,8 +661,6 @@ class LockClient {
       const request = { ...wish, ...more, owner, waitMs };
       this.#acquireAll(this.#random.shuffle(keys), request, (call) => {
         const isGranted = grantsOf(call).length > 0;
-        if (isGranted) this.#all.witness.did("older locks taken over");
-        else if (call.outcome === "answered") this.#all.witness.did("older locks left alone");
         this.#releaseAll(isGranted || call.outcome === "unknown" ? keys : older, owner);
       });
     };
@@ -747,9 +744,9 @@ class LockClient {
         this.think();
         return;
       }
-      const ticket = Number(call.reply.split("-")[1]);
+      const [issuer = 0, ticket = 0] = call.reply.split("-").map(Number);
       this.#all.later(this.#random.below(120), () => {
-        this.#useTicket({ key, owner, group, ticket });
+        this.#useTicket({ key, owner, group: issuer, ticket });
       });
     });
   }
@@ -763,7 +760,7 @@ class LockClient {
     const { key, owner, group, ticket } = what;
     if (this.#random.chance(1, 3)) {
       const operation = { kind: "lock-cancel", ticket } as const;
-      this.#ask({ kind: "group", group, operation }, (call) => {
+      this.#ask({ kind: "group", group, operation, ticket: ticketId(group, ticket) }, (call) => {
         if (fieldOf(call.reply, "state") === "cancelled")
           this.#all.witness.did("tickets cancelled");
         this.think();
@@ -806,21 +803,16 @@ class LockClient {
 
   /** LOCK.LIST from its beginning to its end. */
   #walk(cursor: string, walk: { readonly fromMs: number; readonly keys: Set<string> }): void {
-    const { groups } = this.#all.swarm;
-    const place = parseCursor(cursor, groups);
-    if (place === null || "kind" in place) throw new Error(`LOCK.LIST answered cursor ${cursor}`);
-    const { group, row } = place;
-    const operation: Operation = {
+    const operation = {
       kind: "lock-list",
       db: 0,
-      cursor: row,
+      cursor: 0,
       count: 1 + this.#random.below(6),
       match: null,
       owner: null,
       which: "all",
-    };
-    const finish = (reply: Reply): Reply => finishPage(reply, group, groups);
-    this.#ask({ kind: "group", group, operation, finish }, ({ outcome, reply }) => {
+    } as const;
+    this.#ask({ kind: "page", operation, cursor }, ({ outcome, reply }) => {
       if (outcome !== "answered" || !isArray(reply)) {
         this.think();
         return;

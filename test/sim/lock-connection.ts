@@ -3,16 +3,15 @@
  * for clients that send one command at a time. What it asks is carried out by the server's own
  * `LockPlans`; what the client sends is received in the order in which it was sent, and its end last.
  */
-import type { GroupId } from "../../src/base/ids.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import type { Operation } from "../../src/machine/operation.ts";
-import { isWrite, operationKeys } from "../../src/machine/operation.ts";
-import type { ReplySink } from "../../src/replica/batch.ts";
 import type { LockSession } from "../../src/replica/lock-session.ts";
 import type { Replica } from "../../src/replica/replica.ts";
+import type { RoutedSink } from "../../src/replica/routing/lane.ts";
+import { Lane } from "../../src/replica/routing/lane.ts";
 import type { Blocker } from "../../src/server/connection.ts";
 import type { LockConnection } from "../../src/server/lock-connection.ts";
 import type { LockPlans } from "../../src/server/lock-plans.ts";
+import { dispatch } from "./dispatch.ts";
 import type { LockAsk } from "./lock-history.ts";
 import type { SimProcess } from "./process.ts";
 
@@ -28,7 +27,6 @@ export interface ConnectionHost {
   readonly process: SimProcess;
   readonly replica: Replica;
   readonly plans: LockPlans;
-  readonly groupOf: (key: string) => GroupId;
   /** The connection is closed. */
   forget(connection: SimConnection): void;
 }
@@ -40,6 +38,7 @@ export class SimConnection implements LockConnection {
   readonly #host: ConnectionHost;
   readonly #user: ConnectionUser;
   readonly #sent: (() => void)[] = [];
+  readonly #lane = new Lane();
   #blocker: Blocker | null = null;
   #blocked = false;
   /** Nothing is told to the client any more. */
@@ -111,17 +110,19 @@ export class SimConnection implements LockConnection {
     _: readonly string[],
     finish: ((reply: Reply) => Reply) | undefined,
     __: boolean,
-  ): ReplySink {
+  ): RoutedSink {
     return {
+      lane: this.#lane,
       resolve: (reply) => {
         this.reply(finish === undefined ? reply : finish(reply));
       },
     };
   }
 
-  block(finish: ((reply: Reply) => Reply) | undefined): ReplySink {
+  block(finish: ((reply: Reply) => Reply) | undefined): RoutedSink {
     this.#blocked = true;
     return {
+      lane: this.#lane,
       resolve: (reply) => {
         this.#blocked = false;
         this.#blocker = null;
@@ -152,38 +153,19 @@ export class SimConnection implements LockConnection {
   /** As the dispatcher does. */
   #carryOut(ask: LockAsk): void {
     switch (ask.kind) {
-      case "operation": {
-        const [key = ""] = operationKeys(ask.operation);
-        this.#submit(this.#host.groupOf(key), ask.operation, ask.finish);
-        break;
-      }
+      case "operation":
       case "group":
-        this.#submit(ask.group, ask.operation, ask.finish);
+      case "every-group":
+      case "page":
+        dispatch(this.#host.replica, ask, this.defer([], undefined, true));
         break;
       case "lock-wait":
       case "element-wait":
-      case "lock-all":
       case "lock-watch":
       case "lock-ticket":
       case "lock-session":
         this.#host.plans.carryOut(ask, [], this);
         break;
     }
-  }
-
-  #submit(
-    group: GroupId,
-    operation: Operation,
-    finish: ((reply: Reply) => Reply) | undefined,
-  ): void {
-    const { replica } = this.#host;
-    const sink = this.defer([], finish, true);
-    if (isWrite(operation)) {
-      replica.write(group, operation, sink);
-      return;
-    }
-    const reply = replica.tryRead(group, operation);
-    if (reply === undefined) replica.read(group, operation, sink);
-    else sink.resolve(reply);
   }
 }

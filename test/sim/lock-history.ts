@@ -6,23 +6,18 @@ import type {
   LockAcquireAllOperation,
   LockAcquireOperation,
 } from "../../src/machine/locks/lock-operation.ts";
+import type { Ask } from "./dispatch.ts";
 import type { Outcome } from "./history.ts";
 
 /** What simulated connections carry out: what commands of locks become. */
-export type LockAsk = Extract<
-  Plan,
-  {
-    readonly kind:
-      | "operation"
-      | "group"
-      | "lock-wait"
-      | "element-wait"
-      | "lock-all"
-      | "lock-watch"
-      | "lock-ticket"
-      | "lock-session";
-  }
->;
+export type LockAsk =
+  | Ask
+  | Extract<
+      Plan,
+      {
+        readonly kind: "lock-wait" | "element-wait" | "lock-watch" | "lock-ticket" | "lock-session";
+      }
+    >;
 
 /** One command of one client. */
 export interface LockCall {
@@ -44,7 +39,7 @@ export interface LockCall {
 
 /** The claim of a call that asks for locks, or null. */
 export function claimOf({ ask }: LockCall): LockAcquireOperation | LockAcquireAllOperation | null {
-  return ask.kind === "lock-wait" || ask.kind === "lock-all" ? ask.operation : null;
+  return ask.kind === "lock-wait" ? ask.operation : null;
 }
 
 /** The keys of a claim. */

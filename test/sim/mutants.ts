@@ -209,8 +209,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a forwarded operation is executed each time it comes",
     file: "machine/machine.ts",
-    find: "if (known !== undefined) return known;\n    const reply = this.#execute(operation);",
-    replace: "const reply = this.#execute(operation);\n    if (known !== undefined) return reply;",
+    find: "if (known !== undefined) return known;\n    const reply = this.#executeIfOwned(operation);",
+    replace:
+      "const reply = this.#executeIfOwned(operation);\n    if (known !== undefined) return reply;",
     known: "mutant-2",
   },
   {
@@ -498,15 +499,6 @@ export const MUTANTS: readonly Mutant[] = [
     flags: ["--lock-clients=12"],
   },
   {
-    title: "LOCK.ACQUIREALL leaves keys behind when its coordinator dies",
-    file: "machine/locks/holder-table.ts",
-    find: "if (holder.bound) this.bind(holder);",
-    replace: "if (holder.bind) this.bind(holder);",
-    runs: 200,
-    flags: ["--lock-clients=12", "--groups=4"],
-    known: "mutant-9",
-  },
-  {
     title: "permits that are taken are given once more",
     file: "machine/locks/grant.ts",
     find: "lock.used - (own?.permits ?? 0) + permits <= limitOf(lock);",
@@ -523,43 +515,10 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a wait that others end goes on behind the answer",
     file: "replica/lock-request-table.ts",
-    find: "    this.#cleanups.do(request.group, operation, { done, behind: request.session });\n",
+    find: "    this.#cleanups.do(request.askedGroup, operation, {",
     replace:
-      "    this.#answerClient(request, null);\n    this.#cleanups.do(request.group, operation, { done, behind: request.session });\n",
+      "    this.#answerClient(request, null);\n    this.#cleanups.do(request.askedGroup, operation, {",
     flags: ["--lock-clients=12"],
-  },
-  {
-    title: "LOCK.ACQUIREALL leaves older locks as they were, though all groups have granted theirs",
-    file: "replica/multi-group-acquire.ts",
-    find: "if (!this.#decided && this.#heldBefore.length > 0) {",
-    replace: "if (!this.#decided && this.#heldBefore.length < 0) {",
-    flags: ["--lock-clients=12", "--groups=4"],
-  },
-  {
-    title: "LOCK.ACQUIREALL takes older locks over while another group may refuse still",
-    file: "replica/multi-group-acquire.ts",
-    find: "this.#send(this.#granted, false);",
-    replace: "this.#send(this.#granted, true);",
-    scenario: {
-      file: "replica/lock-all-held.test.ts",
-      title: "a lock is lost at any step",
-    },
-  },
-  {
-    title: "the leases of LOCK.ACQUIREALL run while other groups are waited for",
-    file: "machine/locks/grant.ts",
-    find: "return terms.provisional === true ? 0 : leaseEnd(keyspace, lock, terms.ttlMs);",
-    replace: "return leaseEnd(keyspace, lock, terms.ttlMs);",
-    flags: ["--lock-clients=12", "--groups=4"],
-    known: "mutant-3",
-  },
-  {
-    title: "LOCK.ACQUIREALL tells of more time than is left of its leases",
-    file: "replica/multi-group-acquire.ts",
-    find: "Math.floor(this.#endsMs - this.#nowMs)",
-    replace: "Math.floor(this.#endsMs - this.#nowMs + 50)",
-    flags: ["--lock-clients=12", "--groups=4"],
-    known: "mutant-19",
   },
   {
     title: "a client has its turn while it is away",
@@ -579,23 +538,5 @@ export const MUTANTS: readonly Mutant[] = [
       file: "replica/lock-waits.test.ts",
       title: "a node that led as it was cut off finds its waiters",
     },
-  },
-  {
-    title: "what was granted for a lost node stays where its client has gone on elsewhere",
-    file: "machine/locks/sessions.ts",
-    find: "const gathered = left.filter(isLost);",
-    replace: "const gathered = left.slice(0, 0);",
-    scenario: {
-      file: "replica/lock-all.test.ts",
-      title: "a client goes on elsewhere",
-    },
-  },
-  {
-    title: "LOCK.ACQUIREALL does not give back what the first group has granted",
-    file: "replica/multi-group-acquire.ts",
-    find: "this.#parts.requests.giveBack(share.request, oneLess);",
-    replace:
-      "if (share === this.#granted[0]) oneLess();\n      else this.#parts.requests.giveBack(share.request, oneLess);",
-    flags: ["--lock-clients=12"],
   },
 ];

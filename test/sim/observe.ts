@@ -5,15 +5,20 @@
  */
 import type { GroupId, Slot } from "../../src/base/ids.ts";
 import type { Reply } from "../../src/base/reply.ts";
+import { isError } from "../../src/base/reply.ts";
 import type { Entry } from "../../src/machine/entry.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import type { LockOutcome } from "../../src/machine/locks/lock-event.ts";
 import type { Machine } from "../../src/machine/machine.ts";
+import { GUARD, isMoved } from "../../src/machine/moves/guard.ts";
+import type { Operation } from "../../src/machine/operation.ts";
 import type { Effect } from "../../src/paxos/effects.ts";
 import type { PaxosGroup } from "../../src/paxos/group.ts";
+import { NOTHING } from "../../src/replica/staleness-guard.ts";
 
 /** What a machine has applied. */
 export interface Applied {
+  /** With its operations as they ran, see {@link asExecuted}. */
   readonly entry: Entry;
   readonly isVoid: boolean;
   readonly replies: readonly Reply[];
@@ -44,6 +49,18 @@ export function observePaxos(group: GroupId, paxos: PaxosGroup, witness: GroupWi
   };
 }
 
+/** A late copy, or one that its group has no room to answer. */
+const NOT_EXECUTED = /^UNKNOWN .*not executed now/;
+
+/** An operation without its guard; in place of one whose answer says that it has not run, one that does nothing. */
+function asExecuted(operation: Operation, reply: Reply = null): Operation {
+  // The group takes the session up, and answers "moved" all the same.
+  if (operation.kind === "lock-session-attach" && isMoved(reply)) return operation;
+  if (isError(reply) && (isMoved(reply) || NOT_EXECUTED.test(reply.text))) return NOTHING;
+  if (operation.kind !== "command" || operation.args[0] !== GUARD) return operation;
+  return (JSON.parse(operation.args[1] ?? "") as readonly [unknown, Operation])[1];
+}
+
 export function observeMachine(group: GroupId, machine: Machine, witness: GroupWitness): Machine {
   const apply = machine.apply.bind(machine);
   const takeOutcomes = machine.takeOutcomes.bind(machine);
@@ -51,7 +68,9 @@ export function observeMachine(group: GroupId, machine: Machine, witness: GroupW
   machine.apply = (entry, slot, reads) => {
     const isVoid = machine.isVoid(entry);
     const replies = apply(entry, slot, reads);
-    const done = isVoid ? { ...entry, operations: [], origins: NO_ORIGINS } : entry;
+    const done = isVoid
+      ? { ...entry, operations: [], origins: NO_ORIGINS }
+      : { ...entry, operations: entry.operations.map((one, at) => asExecuted(one, replies[at])) };
     // They are handed out once: kept for the replica, which asks next.
     const outcomes = takeOutcomes();
     kept = kept.length === 0 ? outcomes : [...kept, ...outcomes];

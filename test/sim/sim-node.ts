@@ -2,23 +2,22 @@
  * One machine: a disk that lasts, and one process after another that runs the production replica on
  * fake ports. The counterpart of `node/node.ts`.
  */
-import type { GroupId, NodeId } from "../../src/base/ids.ts";
-import type { Recovery } from "../../src/base/ports.ts";
+import type { NodeId } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
-import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
-import type { Operation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operation.ts";
-import type { MachineParts } from "../../src/node/recovery.ts";
-import { newMachine, recoverGroup } from "../../src/node/recovery.ts";
+import type { MachineParts, RecoveryOptions } from "../../src/node/recovery.ts";
+import { newGroup, newMachine, recoverGroups } from "../../src/node/recovery.ts";
 import type { ReplySink } from "../../src/replica/batch.ts";
-import type { RecoveredGroup } from "../../src/replica/group-replica.ts";
-import type { ReplicaEvent, ReplicaTimings } from "../../src/replica/options.ts";
+import type { RecoveredGroup, ReplicaEvent, ReplicaTimings } from "../../src/replica/options.ts";
 import { Replica } from "../../src/replica/replica.ts";
+import type { RoutedSink } from "../../src/replica/routing/lane.ts";
 import { LockPlans } from "../../src/server/lock-plans.ts";
 import type { NodeView } from "./checkers/checker.ts";
 import type { SimDisk } from "./disk.ts";
+import type { Ask } from "./dispatch.ts";
+import { dispatch } from "./dispatch.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { ConnectionUser } from "./lock-connection.ts";
 import { SimConnection } from "./lock-connection.ts";
@@ -132,7 +131,7 @@ export class SimNode {
   /** Starts a process on the disk. Throws a {@link DiskFault} when the disk refuses. */
   boot(): void {
     const { events, network, cluster } = this.#world;
-    const { groups, turnUs } = cluster.swarm;
+    const { turnUs } = cluster.swarm;
     // The machine's wall clock goes on; the monotonic one of the new process begins anew.
     this.#wallMs = this.#clock.wallMs();
     const process = new SimProcess(events, { turnUs }, () => {
@@ -169,6 +168,8 @@ export class SimNode {
         keptSlots: cluster.swarm.keptSlots,
         newMachine: (group) =>
           observeMachine(group, newMachine(this.#machineParts(), group), this.#witness),
+        newGroup: (id, initialMembers) =>
+          this.#observed(newGroup({ ...this.#groupOptions(), id, initialMembers })),
         newSessionId: () => sessionId(random),
         onAnswered: () => undefined,
         onStorage: () => undefined,
@@ -178,8 +179,10 @@ export class SimNode {
         compiles: (sha, body) => nativeScripts.compile(sha, body, FEATURE_LEVEL) === null,
       });
       this.#replica = replica;
-      this.#plans = new LockPlans({ replica, scheduler, groupOf: this.#groupOf });
-      for (let id = 0; id < groups; id += 1) this.#addGroup(replica, recovery, id);
+      this.#plans = new LockPlans({ replica, scheduler });
+      for (const group of recoverGroups({ ...this.#groupOptions(), recovery })) {
+        replica.addGroup(this.#observed(group));
+      }
       transport.listen(replica);
       replica.start(() => undefined);
     });
@@ -197,21 +200,17 @@ export class SimNode {
     else this.#powerLost();
   }
 
-  /** Hands an operation to the process; false when there is none, or it does not listen. */
-  request(group: GroupId, operation: Operation, sink: ReplySink): boolean {
+  /** Hands a pipeline of commands to the process; false when there is none, or it does not listen. */
+  request(pipeline: readonly { readonly ask: Ask; readonly sink: RoutedSink }[]): boolean {
     const process = this.#process;
     const replica = this.#replica;
     if (process === null || replica === null) return false;
-    if (!isWrite(operation)) this.#armStall(process, replica, group);
-    if (process.running) {
-      process.enter(() => {
-        dispatch(replica, group, { operation, sink });
-      });
-    } else {
-      process.post(0, () => {
-        dispatch(replica, group, { operation, sink });
-      });
-    }
+    if (pipeline[0] !== undefined) this.#armStall(process, replica, pipeline[0].ask);
+    const receive = (): void => {
+      for (const [at, { ask, sink }] of pipeline.entries()) dispatch(replica, ask, sink, at === 0);
+    };
+    if (process.running) process.enter(receive);
+    else process.post(0, receive);
     return true;
   }
 
@@ -221,11 +220,10 @@ export class SimNode {
     const replica = this.#replica;
     const plans = this.#plans;
     if (process === null || replica === null || plans === null) return null;
-    const groupOf = this.#groupOf;
     const forget = (connection: SimConnection): void => {
       this.#connections.delete(connection);
     };
-    const connection = new SimConnection(id, { process, replica, plans, groupOf, forget }, user);
+    const connection = new SimConnection(id, { process, replica, plans, forget }, user);
     this.#connections.add(connection);
     return connection;
   }
@@ -246,19 +244,19 @@ export class SimNode {
   }
 
   /** Between the two looks at the lease there is a reading of the clock, or several. */
-  #armStall(process: SimProcess, replica: Replica, group: GroupId): void {
-    if (this.stallReadMs === 0 || !process.running || !replica.groups[group]?.leads) return;
+  #armStall(process: SimProcess, replica: Replica, ask: Ask): void {
+    if (this.stallReadMs === 0 || !process.running) return;
+    if (ask.kind !== "operation" || isWrite(ask.operation)) return;
+    if (!replica.groups[replica.routing.routes.groupOfOperation(ask.operation)]?.leads) return;
     process.stallAfter(2, this.stallReadMs * 1000);
     this.stallReadMs = 0;
   }
 
-  #addGroup(replica: Replica, recovery: Recovery, id: GroupId): void {
+  #groupOptions(): Omit<RecoveryOptions, "id" | "recovery"> {
     const { swarm, founders } = this.#world.cluster;
     const isFounder = founders.includes(this.id);
-    const group = recoverGroup({
-      id,
+    return {
       self: this.id,
-      recovery,
       machine: this.#machineParts(),
       initialMembers: isFounder
         ? founders.map((founder) => ({ id: founder, voter: true, address: addressOf(founder) }))
@@ -271,15 +269,15 @@ export class SimNode {
         electionTicksMin: ELECTION_TICKS,
         electionTicksMax: 2 * ELECTION_TICKS,
       },
-    });
-    observePaxos(id, group.paxos, this.#witness);
-    observeMachine(id, group.machine, this.#witness);
-    replica.addGroup(group);
-    this.#witness.restored(group);
+    };
   }
 
-  readonly #groupOf = (key: string): GroupId =>
-    groupOfHashSlot(hashSlot(key), this.#world.cluster.swarm.groups);
+  #observed(group: RecoveredGroup): RecoveredGroup {
+    observePaxos(group.id, group.paxos, this.#witness);
+    observeMachine(group.id, group.machine, this.#witness);
+    this.#witness.restored(group);
+    return group;
+  }
 
   #machineParts(): MachineParts {
     const { groups } = this.#world.cluster.swarm;
@@ -288,7 +286,6 @@ export class SimNode {
       groups,
       scripts: nativeScripts,
       commands: machineCommands,
-      owns: (group, key) => groupOfHashSlot(hashSlot(key), groups) === group,
     };
   }
 
@@ -346,19 +343,4 @@ function sessionId(random: Prng): string {
   let id = "";
   for (let digit = 0; digit < 32; digit += 1) id += random.below(16).toString(16);
   return id;
-}
-
-/** What the dispatcher does with a parsed command. */
-function dispatch(
-  replica: Replica,
-  group: GroupId,
-  { operation, sink }: { readonly operation: Operation; readonly sink: ReplySink },
-): void {
-  if (isWrite(operation)) {
-    replica.write(group, operation, sink);
-    return;
-  }
-  const reply = replica.tryRead(group, operation);
-  if (reply === undefined) replica.read(group, operation, sink);
-  else sink.resolve(reply);
 }

@@ -10,7 +10,7 @@ import type { GroupId, NodeId, Slot } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { WINDOW_SLOTS } from "../../src/base/limits.ts";
 import { encodeMembers } from "../../src/paxos/members.ts";
-import type { RecoveredGroup } from "../../src/replica/group-replica.ts";
+import type { RecoveredGroup } from "../../src/replica/options.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import { decodeGroupMeta } from "../../src/wire/state-codec.ts";
@@ -30,7 +30,6 @@ import { LockBound } from "./checkers/lock-bound.ts";
 import { LockClosed } from "./checkers/lock-closed.ts";
 import { LockDeadlocks } from "./checkers/lock-deadlocks.ts";
 import { LockDelivered } from "./checkers/lock-delivered.ts";
-import { LockKept } from "./checkers/lock-kept.ts";
 import type { DeadlockTerms } from "./checkers/lock-deadlocks.ts";
 import { LockList } from "./checkers/lock-list.ts";
 import { LockQueue } from "./checkers/lock-queue.ts";
@@ -38,6 +37,7 @@ import { LockRefused } from "./checkers/lock-refused.ts";
 import { LockTold } from "./checkers/lock-told.ts";
 import { OneLease } from "./checkers/one-lease.ts";
 import { SameState } from "./checkers/same-state.ts";
+import { SlotOwners } from "./checkers/slot-owners.ts";
 import { TokensRise } from "./checkers/tokens.ts";
 import { Clients, isLock, wasGranted } from "./clients.ts";
 import type { DiskWitness } from "./disk.ts";
@@ -54,7 +54,7 @@ import { Network } from "./network.ts";
 import type { NodeWitness, World } from "./sim-node.ts";
 import { SimNode } from "./sim-node.ts";
 import type { Swarm } from "./swarm.ts";
-import { drawSwarm, givesUpAfterMs } from "./swarm.ts";
+import { drawSwarm } from "./swarm.ts";
 import { Tally } from "./tally.ts";
 import type { TraceLevel } from "./trace.ts";
 import { NONE, Trace } from "./trace.ts";
@@ -113,6 +113,7 @@ export class Simulation implements World, FaultyWorld {
   readonly #checkers: readonly Checker[];
   readonly #acknowledged: Acknowledged;
   readonly #agreement: Agreement;
+  readonly #owners: SlotOwners;
   readonly #sameState: SameState;
   readonly #linearizable: Linearizable;
   readonly #oneLease = new OneLease();
@@ -151,6 +152,7 @@ export class Simulation implements World, FaultyWorld {
     this.#agreement = new Agreement(swarm.groups, founders);
     const committed = (group: GroupId, slot: Slot): number | null =>
       this.#agreement.committed(group, slot);
+    this.#owners = new SlotOwners({ groups: swarm.groups, groupsMax: swarm.groups }, tally);
     this.#sameState = new SameState(swarm.groups);
     this.#acknowledged = new Acknowledged(swarm.groups);
     this.#bounds = new Bounds(WINDOW_SLOTS);
@@ -174,9 +176,8 @@ export class Simulation implements World, FaultyWorld {
       new LockList(twins),
       new LockDelivered(twins),
       new LockTold(swarm.driftPpm),
-      new LockRefused(twins, givesUpAfterMs(swarm)),
-      new LockKept(twins, givesUpAfterMs(swarm)),
-      new LockBound(twins, (key) => groupOfHashSlot(hashSlot(key), swarm.groups), swarm.driftPpm),
+      new LockRefused(twins),
+      new LockBound(twins, swarm.driftPpm),
       this.#lockAnswers,
     ];
     const elements = new Elements(groupOfHashSlot(hashSlot(ELEMENT_KEYS[0]), swarm.groups));
@@ -406,7 +407,8 @@ export class Simulation implements World, FaultyWorld {
         if (applied.isVoid) this.tally.add("void entries");
         if (applied.entry.level > FEATURE_LEVEL) this.tally.add("entries of a newer release");
         const nowMs = this.events.nowMs;
-        this.step({ kind: "applied", node: id, group, slot, ...applied, nowMs });
+        const transfers = this.#owners.follow(group, slot, applied);
+        this.step({ kind: "applied", node: id, group, slot, ...applied, transfers, nowMs });
       },
       restored: (group) => {
         this.#restored(node(), group);
@@ -538,7 +540,8 @@ export class Simulation implements World, FaultyWorld {
       get ids() {
         return nodes.filter(({ retired }) => !retired).map(({ id }) => id);
       },
-      request: (id, group, operation, sink) => this.node(id).request(group, operation, sink),
+      request: (id, operation, sink) =>
+        this.node(id).request([{ ask: { kind: "operation", operation }, sink }]),
     };
   }
 

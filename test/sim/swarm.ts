@@ -79,15 +79,6 @@ export function tickMsOf({ leaseMs }: Pick<Swarm, "leaseMs">): number {
   return leaseMs / ELECTION_TICKS;
 }
 
-/**
- * The least time, in true ms, after which a node gives up on a request: it counts ticks of its own clock, and
- * the first of them may be at hand.
- */
-export function givesUpAfterMs(swarm: Swarm): number {
-  const { requestTimeoutMs, driftPpm, driftFactor } = swarm;
-  return (requestTimeoutMs - tickMsOf(swarm)) / (1 + (driftPpm * driftFactor) / 1e6);
-}
-
 export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
   // Each of them is on in two thirds of the runs.
   const faults = FAULT_KINDS.filter(() => random.chance(2, 3));

@@ -23,8 +23,6 @@ const KINDS = [
   "locks granted in turn",
   "locks granted together",
   "locks granted over groups",
-  "older locks taken over",
-  "older locks left alone",
   "locks taken once more",
   "locks bound",
   "readers that wrote",
@@ -45,6 +43,12 @@ const KINDS = [
   "elements put in",
   "elements taken",
   "walks through all locks",
+  "packets of ties",
+  "packets of moves",
+  "packets returned",
+  "rows moved",
+  "waiters moved",
+  "answers of moved",
   "bodies sent",
   "bodies dropped",
   "bodies doubled",
@@ -78,7 +82,11 @@ const KINDS = [
 export type Count = (typeof KINDS)[number];
 
 /** What need not happen. */
-const UNWANTED: ReadonlySet<Count> = new Set<Count>(["keys left unjudged"]);
+const UNWANTED: ReadonlySet<Count> = new Set<Count>([
+  "keys left unjudged",
+  "packets of moves",
+  "packets returned",
+]);
 
 export class Tally {
   readonly #counts = new Map<Count, number>(KINDS.map((kind) => [kind, 0]));

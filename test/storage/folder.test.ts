@@ -83,7 +83,7 @@ suite(
         assert.match(cluster.message, /belongs to cluster 00c0ffee00c0ffee, not ff; choose/);
         assert.is(node.code, "other-node");
         assert.is(groups.code, "other-groups");
-        assert.match(groups.message, /has 4 groups, not 8; .*--groups 4/);
+        assert.match(groups.message, /was created with 4 groups, not 8; .*--groups 4/);
         assert.equal(otherFiles(directory), ["owner-N.json", DATA_FILE]);
       }));
 

@@ -6,29 +6,24 @@
  * what a reader who looks up one command should know.
  */
 
-const ONE_GROUP = "of several groups only keys of one, else `CROSSSLOT`";
+const SPLIT = "with keys of several groups, not at one moment";
 const GROUP_BY_GROUP = "several groups one after the other, not at one moment";
 const ONE_PORT = "on the port of `--cluster-port`; elsewhere as with cluster mode off";
 const AGAIN = "with a count below 0 no more than 100,000 at once";
-const SCRIPT = `${ONE_GROUP}; bounded, and past a bound all its effects are undone`;
+const SCRIPT = "bounded, and past a bound all its effects are undone";
 
 /** By the command's name. */
 export const COMMAND_NOTES: ReadonlyMap<string, string> = new Map([
   ["set", "`IFEQ` and `IFNE` are those of Redis 8.4"],
   ["delex", "Redis 8.4, without `IFDEQ` and `IFDNE`"],
   ["delifeq", "Valkey 9"],
-  ["mget", ONE_GROUP],
-  ["mset", ONE_GROUP],
-  ["msetnx", ONE_GROUP],
-  ["copy", ONE_GROUP],
-  ["del", ONE_GROUP],
-  ["exists", ONE_GROUP],
-  ["rename", ONE_GROUP],
-  ["renamenx", ONE_GROUP],
-  ["touch", `${ONE_GROUP}; reads leave no trace`],
-  ["unlink", ONE_GROUP],
+  ["mget", SPLIT],
+  ["del", SPLIT],
+  ["exists", SPLIT],
+  ["touch", `${SPLIT}; reads leave no trace`],
+  ["unlink", SPLIT],
   ["keys", GROUP_BY_GROUP],
-  ["scan", "one group after the other; cursors are numbers of our own"],
+  ["scan", "cursors are numbers of our own"],
   ["randomkey", GROUP_BY_GROUP],
   ["dbsize", `${GROUP_BY_GROUP}; counts due keys that are not taken away yet`],
   ["flushall", `${GROUP_BY_GROUP}; \`ASYNC\` and \`SYNC\` are the same`],
@@ -63,7 +58,7 @@ export const COMMAND_NOTES: ReadonlyMap<string, string> = new Map([
   ["client", "no `PAUSE`, `UNPAUSE`"],
   [
     "exec",
-    "keys of one group, 4,096 commands, and answers of 8 MB; what waits is answered at once; what " +
+    "4,096 commands, and answers of 8 MB; what waits is answered at once; what " +
       "cannot be part of it, `SUBSCRIBE` say, is an error in its place; `PUBLISH` answers 0",
   ],
   ["acl", "[users](#users) of the whole cluster; no `LOAD` and `SAVE`, no selectors"],

@@ -1121,7 +1121,7 @@ export class LockMachineTwin {
           holds,
           permits,
           "remaining-ms": this.#remaining(holder),
-          "since-ms": this.#store.nowMs - holder.sinceMs,
+          "since-ms": Math.max(0, this.#store.nowMs - holder.sinceMs),
           session,
           address,
           data,
@@ -1159,7 +1159,7 @@ export class LockMachineTwin {
   #note(note: TwinNote | null): Expected {
     if (note === null) return null;
     const { reason, by, atMs } = note;
-    return { kind: "map", fields: { reason, by, "ago-ms": this.#store.nowMs - atMs } };
+    return { kind: "map", fields: { reason, by, "ago-ms": Math.max(0, this.#store.nowMs - atMs) } };
   }
 
   #queueReply({ db, key, count }: Of<"lock-queue">): Expected {
@@ -1175,7 +1175,7 @@ export class LockMachineTwin {
           permits,
           priority,
           position: places.indexOf(place) + 1,
-          "waited-ms": this.#store.nowMs - arrivedMs,
+          "waited-ms": Math.max(0, this.#store.nowMs - arrivedMs),
           "remaining-ms": Math.max(0, deadlineMs - this.#store.nowMs),
           session,
           address,

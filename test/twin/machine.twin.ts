@@ -13,7 +13,7 @@ import { isWrite } from "../../src/machine/operation.ts";
 import type { ScriptRow } from "../../src/machine/script-cache.ts";
 import type { StateRow } from "../../src/machine/state.ts";
 import type { Program } from "../machine/machine-fixture.ts";
-import { FOREIGN, programOf } from "../machine/machine-fixture.ts";
+import { programOf } from "../machine/machine-fixture.ts";
 import { matchesGlobTwin } from "./glob.twin.ts";
 
 type StringRow = Extract<StateRow, { kind: "string" }>;
@@ -477,15 +477,6 @@ export class MachineTwin {
       }
       if (readOnly && isWrite(step)) {
         return errorReply("ERR Write commands are not allowed from read-only scripts.");
-      }
-      const names = ["key", "newKey", "keys"].flatMap((field) =>
-        field in step ? (step as unknown as Record<string, string | string[]>)[field] : [],
-      );
-      if (names.some((name) => name?.startsWith(FOREIGN))) {
-        return errorReply(
-          "CROSSSLOT Script attempted to access a key of another group; " +
-            "use one {hash tag} in all its keys",
-        );
       }
       return this.#run(("db" in step ? { ...step, db: selected } : step) as Operation);
     });

@@ -1,9 +1,8 @@
 /** What a data folder holds: the state of each group after all of its log. */
-import type { GroupId, Slot } from "../../src/base/ids.ts";
+import type { Slot } from "../../src/base/ids.ts";
 import type { AcceptedRecord } from "../../src/base/ports.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import { REDIS_VERSION } from "../../src/commands/redis-version.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
@@ -34,12 +33,10 @@ export async function replay(directory: string): Promise<readonly GroupState[]> 
   try {
     const { nodeId, groups } = folder.meta;
     const { recovery } = scan(folder);
-    const owns = (group: GroupId, key: string): boolean =>
-      groupOfHashSlot(hashSlot(key), groups) === group;
     return Array.from({ length: groups }, (_, id) => {
       const { machine } = recoverGroup({
         ...{ id, self: nodeId, recovery, random: new Prng(1) },
-        machine: { groups, scripts, commands: machineCommands, owns },
+        machine: { groups, scripts, commands: machineCommands },
         initialMembers: [1, 2, 3].map((member) => ({ id: member, voter: true, address: "" })),
       });
       const checkpoint = machine.appliedSlot;

@@ -246,6 +246,30 @@ const storedReplies = fc
 const notice = fc.record({ reason: text, address: text, atMs: time }, { noNullPrototype: true });
 const grantFields = { tokenEpoch: row, tokenCounter: row, deadlineMs: time };
 
+const waiterFields = {
+  row,
+  ...askerFields,
+  place: row,
+  db,
+  keys: texts,
+  owner: text,
+  mode: fc.constantFrom("exclusive", "shared", "permits"),
+  permits: row,
+  ttlMs: time,
+  priority: row,
+  reentrant: fc.boolean(),
+  bind: fc.boolean(),
+  provisional: fc.boolean(),
+  all: fc.boolean(),
+  upgrade: fc.boolean(),
+  async: fc.boolean(),
+  claimMs: time,
+  delayMs: time,
+  arrivedMs: time,
+  deadlineMs: time,
+  data: text,
+};
+
 const rowFields: {
   readonly [Kind in StateRow["kind"]]: Readonly<Record<string, fc.Arbitrary<unknown>>>;
 } = {
@@ -329,28 +353,13 @@ const rowFields: {
     deadlineMs: time,
     replies: reply.map((one) => [{ sequence: 0, reply: one }]),
   },
-  waiter: {
+  waiter: waiterFields,
+  "moved-waiter": { ...waiterFields, ticket: row },
+  document: {
     row,
-    ...askerFields,
-    place: row,
-    db,
-    keys: texts,
-    owner: text,
-    mode: fc.constantFrom("exclusive", "shared", "permits"),
-    permits: row,
-    ttlMs: time,
-    priority: row,
-    reentrant: fc.boolean(),
-    bind: fc.boolean(),
-    provisional: fc.boolean(),
-    all: fc.boolean(),
-    upgrade: fc.boolean(),
-    async: fc.boolean(),
-    claimMs: time,
-    delayMs: time,
-    arrivedMs: time,
-    deadlineMs: time,
-    data: text,
+    name: fc.constantFrom("ownership", "packet", "cluster-map"),
+    version: row,
+    text,
   },
   session: { row, version: row, session: text, ...startFields, endsMs: time },
   ticket: {

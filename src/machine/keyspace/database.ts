@@ -7,7 +7,7 @@ import type { Content } from "./value-type.ts";
 import type { Item } from "./item.ts";
 import { CLEAN, expiresBefore, sizeOf } from "./item.ts";
 import { KeyMap } from "./key-map.ts";
-import { RowList } from "./row-list.ts";
+import { KeyedRows } from "./keyed-rows.ts";
 
 /** An item, or what LOCK.ACQUIRE knows of a holder: a row that goes when its database is flushed. */
 export interface Dirty {
@@ -22,7 +22,7 @@ export interface Dirty {
 export class Database {
   readonly #items = new KeyMap<Item>();
   readonly #deadlines = new Heap<Item>(expiresBefore);
-  readonly rows = new RowList<Item>();
+  readonly rows = new KeyedRows<Item>();
   /** Rows that the last checkpoint does not have as they are now, in no order. */
   #dirty: Dirty[] = [];
   /** Bytes of those that are no strings, as of when they first changed. */

@@ -17,6 +17,7 @@ import { sizeOf } from "./item.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { scanError } from "./list.ts";
 import { holds, isTaken } from "./string-operations.ts";
+import { FEATURES } from "../feature-level.ts";
 
 /** DEL, UNLINK. */
 export function deleteKeys(keyspace: Keyspace, operation: KeysOperation): Reply {
@@ -59,9 +60,14 @@ export function exists(keyspace: Keyspace, db: number, key: string): boolean {
 export function versionOf(keyspace: Keyspace, db: number, key: string): string {
   const item = keyspace.lookup(db, key);
   if (item === null) return "";
-  const { row, tokenEpoch, tokenCounter, deadlineMs, writtenMs } = item;
+  const { row, tokenEpoch, tokenCounter, deadlineMs, writtenMs, sinceMs } = item;
   const digest = new Digest();
-  for (const number of [row, tokenEpoch, tokenCounter, deadlineMs, writtenMs]) {
+  // A move gives a key another row and shifts its times; the token is its own in any group.
+  const mayMove = keyspace.level >= FEATURES.moves;
+  const numbers = mayMove
+    ? [tokenEpoch, tokenCounter, deadlineMs === 0 ? -1 : deadlineMs - sinceMs, writtenMs - sinceMs]
+    : [row, tokenEpoch, tokenCounter, deadlineMs, writtenMs];
+  for (const number of numbers) {
     digest.addNumber(number);
   }
   // Waiters for a lock do not change it.
@@ -70,7 +76,7 @@ export function versionOf(keyspace: Keyspace, db: number, key: string): string {
     ...(exclusiveHolder === null ? [] : [exclusiveHolder]),
     ...inOrder(sharedHolders ?? new Map()),
   ]) {
-    digest.addNumber(holder.row);
+    digest.addNumber(mayMove ? holder.tokenCounter : holder.row);
     digest.addNumber(holder.version);
   }
   return digest.toString();

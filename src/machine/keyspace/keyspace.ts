@@ -10,12 +10,14 @@
  *      refused for it.
  */
 import { assert } from "../../base/assert.ts";
-import type { Millis, WallMillis } from "../../base/ids.ts";
+import type { GroupId, Millis, WallMillis } from "../../base/ids.ts";
 import {
   DATABASES,
   STATE_DATABASES,
   TENANTS_DATABASE,
   KEY_BYTES_MAX,
+  NODE_STATE_BYTES_MAX,
+  TOKEN_EPOCH_MAX,
   SCRIPT_REPLACED_BYTES_MAX,
   VALUE_BYTES_MAX,
 } from "../../base/limits.ts";
@@ -35,6 +37,9 @@ import {
   VALUE_TOO_LONG,
 } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
+import { Documents } from "../documents.ts";
+import { Ownership } from "../moves/ownership.ts";
+import { ticketId } from "../locks/ticket-id.ts";
 import { isTenantDatabase, keyNames, nameIn } from "../namespace.ts";
 import type { Operation } from "../operation.ts";
 import { isWrite } from "../operation.ts";
@@ -92,6 +97,8 @@ export class Keyspace implements KeyspacePort {
   sawDue = false;
   /** Lock records, for all that items do not hold. */
   readonly locks: LockTable;
+  readonly documents: Documents;
+  readonly ownership: Ownership;
   readonly #rows: RowLedger;
   /** Of all databases: each write asks for it. */
   readonly #total = { bytes: 0 };
@@ -99,8 +106,8 @@ export class Keyspace implements KeyspacePort {
   readonly #flushedBelow: number[] = Array.from({ length: STATE_DATABASES }, () => 0);
   readonly #leftovers = new Leftovers();
   readonly #databaseKeysMax: number;
-  /** The most that all keys may take where an entry names no less. */
-  readonly stateBytesMax: number;
+  /** The share of a group whose slots have never moved. */
+  readonly #foundingBytesMax: number;
   /** The bound in the running entry. */
   #entryBytesMax: number;
   #tokenEpoch: number;
@@ -122,14 +129,37 @@ export class Keyspace implements KeyspacePort {
       readonly tokenEpoch: number;
       readonly databaseKeysMax: number;
       readonly stateBytesMax: number;
+      readonly group: GroupId;
+      readonly groups: number;
     },
   ) {
     this.#rows = rows;
+    this.documents = new Documents(rows);
+    this.ownership = new Ownership(this.documents, options.group, options.groups);
     this.locks = new LockTable(rows, this);
     this.#tokenEpoch = options.tokenEpoch;
     this.#databaseKeysMax = options.databaseKeysMax;
-    this.stateBytesMax = options.stateBytesMax;
+    this.#foundingBytesMax = options.stateBytesMax;
     this.#entryBytesMax = options.stateBytesMax;
+  }
+
+  /** The most that all keys may take where an entry names no less. Once slots have moved, entries name the share. */
+  get stateBytesMax(): number {
+    return this.ownership.hasMoved ? NODE_STATE_BYTES_MAX : this.#foundingBytesMax;
+  }
+
+  /** The version of LOCK.WATCH: rises with each entry, and through a move. */
+  get lockVersion(): number {
+    return this.locks.notifier.slot + this.ownership.facts.versionBase;
+  }
+
+  /** A ticket for a node that may take the answer for that of another group, see `ticket-id.ts`. */
+  shownTicket(ticket: number): number {
+    return this.ownership.hasMoved ? ticketId(this.ownership.group, ticket) : ticket;
+  }
+
+  hasKeysIn(db: number): boolean {
+    return this.#databases.isInUse(db) && this.database(db).size > 0;
   }
 
   get tokenEpoch(): number {
@@ -279,12 +309,12 @@ export class Keyspace implements KeyspacePort {
     return more.bytes > 0 && bytes + more.bytes > bounds.bytes ? tenantHasBytes(bounds) : null;
   }
 
-  /** Why the tenant of a database may not wait for one more lock or element, or null; so for everybody else. */
-  tenantWaitRefusal(db: number): ErrorReply | null {
+  /** Why the tenant of a database may not have so many more waiters, or null; so for everybody else. */
+  tenantWaitRefusal(db: number, more = 1): ErrorReply | null {
     if (!isTenantDatabase(db)) return null;
     const bounds = this.#boundsOf(db);
     if (bounds === null) return TENANT_GONE;
-    if (this.waitersIn(db) < bounds.waiters) return null;
+    if (this.waitersIn(db) + more <= bounds.waiters) return null;
     return tenantHasWaiters(bounds);
   }
 
@@ -302,9 +332,10 @@ export class Keyspace implements KeyspacePort {
   }
 
   #boundsOf(db: number): TenantBounds | null {
-    if (this.#bounds === null || this.#boundsChanges !== this.recordChanges) {
-      this.#bounds = boundsByDatabase(this.database(TENANTS_DATABASE));
-      this.#boundsChanges = this.recordChanges;
+    const changes = this.recordChanges + this.documents.changes;
+    if (this.#bounds === null || this.#boundsChanges !== changes) {
+      this.#bounds = boundsByDatabase(this.database(TENANTS_DATABASE), this.ownership);
+      this.#boundsChanges = changes;
     }
     return this.#bounds.get(db) ?? null;
   }
@@ -540,6 +571,37 @@ export class Keyspace implements KeyspacePort {
     return record === null ? item.deadlineMs : Math.min(item.deadlineMs, record.deadlineMs);
   }
 
+  // --- moves ---
+
+  /** A key goes to another group. */
+  evict(item: Item): void {
+    this.database(item.db).remove(item);
+    if (item.storedMark !== NOT_STORED) this.#rows.remove(item.row, item.storedMark);
+  }
+
+  /** A key comes from another group; false if it is here already. */
+  admit(row: ItemRow): boolean {
+    const item = this.#addRow(row);
+    if (item !== null) this.database(item.db).touch(item);
+    return item !== null;
+  }
+
+  /** From now on tokens and row ids are above all that another group has handed out [M4]. */
+  goOnAbove(other: Pick<MachineMeta, "tokenEpoch" | "tokenCounter" | "nextRow">): void {
+    const above = Math.max(other.tokenEpoch, Math.min(other.tokenEpoch + 1, TOKEN_EPOCH_MAX));
+    this.#tokenEpoch = Math.max(this.#tokenEpoch, above);
+    this.#tokenCounter = Math.max(this.#tokenCounter, other.tokenCounter);
+    this.#rows.next = Math.max(this.#rows.next, other.nextRow);
+  }
+
+  /** Prepares up to `limit` more rows to be found by hash slot, so that no move has to do it for all at once; answers how many. */
+  indexSlots(limit: number): number {
+    let left = limit;
+    for (const { rows } of this.#databases.inUse) left -= rows.index(left);
+    for (const records of this.locks.records.inUse) left -= records.index(left);
+    return limit - left;
+  }
+
   // --- undo ---
 
   /** Starts to note changes. Ended by {@link keep} or {@link undo}. */
@@ -639,10 +701,16 @@ export class Keyspace implements KeyspacePort {
     const mark = markOf(row);
     this.#rows.store(NOT_STORED, mark);
     if (this.restoreLeftover(row.db, row.row, mark)) return true;
+    const item = this.#addRow(row);
+    if (item !== null) item.storedMark = mark;
+    return item !== null;
+  }
+
+  #addRow(row: ItemRow): Item | null {
     const database = this.database(row.db);
-    if (database.get(row.key) !== undefined) return false;
+    if (database.get(row.key) !== undefined) return null;
     const content = row.kind === "string" ? null : CONTENTS[row.type](row.texts);
-    if (row.kind !== "string" && content === null) return false;
+    if (row.kind !== "string" && content === null) return null;
     const value = row.kind === "string" ? row.value : NO_STRING;
     const item = new Item(row.db, row.row, row.key, value);
     item.content = content;
@@ -651,9 +719,8 @@ export class Keyspace implements KeyspacePort {
     item.tokenCounter = row.tokenCounter;
     item.sinceMs = row.sinceMs;
     item.writtenMs = row.writtenMs;
-    item.storedMark = mark;
     database.append(item);
-    return true;
+    return item;
   }
 
   /** Adds everything that replicas must agree on. */
@@ -661,7 +728,7 @@ export class Keyspace implements KeyspacePort {
     digest.addNumber(this.#tokenEpoch);
     digest.addNumber(this.#tokenCounter);
     for (let db = 0; db < STATE_DATABASES; db += 1) {
-      const hasRows = this.#databases.isInUse(db) && this.database(db).size > 0;
+      const hasRows = this.hasKeysIn(db);
       // Older releases know of no others.
       if (db >= DATABASES && !hasRows && this.#flushedBelow[db] === 0) continue;
       const { rows } = this.database(db);

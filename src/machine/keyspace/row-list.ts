@@ -27,6 +27,11 @@ export class RowList<T extends Row> {
     return this.#size;
   }
 
+  /** True when it has no chunk, not even an empty one. */
+  protected get isUnused(): boolean {
+    return this.#chunks.length === 0;
+  }
+
   /** Adds an item with a row id above all others. */
   append(item: T): void {
     const last = this.#chunks[this.#chunks.length - 1];

@@ -21,6 +21,10 @@ export function scan(keyspace: Keyspace, operation: ScanOperation): Reply {
   let last = operation.cursor;
   let next = 0;
   rows.visitAfter(operation.cursor, (item) => {
+    if (operation.through !== undefined && item.row > operation.through) {
+      next = operation.through;
+      return false;
+    }
     if (looked >= operation.count) {
       next = last;
       return false;

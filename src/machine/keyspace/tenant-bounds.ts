@@ -1,4 +1,5 @@
 /** Limits of tenants in a group, by their records in its reserved database. See `machine/tenants.ts`. */
+import type { Ownership } from "../moves/ownership.ts";
 import type { Database } from "./database.ts";
 import { Hash } from "./hash.ts";
 
@@ -14,18 +15,24 @@ export interface TenantBounds {
 }
 
 /**
- * The bounds of all tenants, by their databases. As with the memory for all keys, each group has its share: keys are
- * spread evenly over the groups.
+ * The bounds of all tenants, by their databases. Each group has an even share; once slots have moved, a group that owns
+ * more of a tenant's slots has as much more.
  */
-export function boundsByDatabase(tenants: Database): ReadonlyMap<number, TenantBounds> {
+export function boundsByDatabase(
+  tenants: Database,
+  ownership: Ownership,
+): ReadonlyMap<number, TenantBounds> {
   const bounds = new Map<number, TenantBounds>();
   tenants.rows.visitAfter(0, ({ key: name, content }) => {
     if (!(content instanceof Hash)) return true;
     const limit = (field: string): number => Number(content.fields.get(field) ?? Infinity);
-    const share = (field: string): number => Math.ceil(limit(field) / limit("groups"));
+    const groups = ownership.hasMoved
+      ? Math.min(ownership.facts.groups, 1 / ownership.partOf(limit("database")))
+      : limit("groups");
+    const share = (field: string): number => Math.ceil(limit(field) / groups);
     bounds.set(limit("database"), {
       name,
-      groups: limit("groups"),
+      groups: Math.ceil(groups),
       locks: share("locks"),
       waiters: share("waiters"),
       leaseMs: limit("lease"),

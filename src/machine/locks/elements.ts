@@ -5,13 +5,12 @@
  * [L15] An element goes to whoever has waited longest of those who can take it, when the operation that brought
  *       it has ended: a whole script, or transaction.
  */
-import type { Millis } from "../../base/ids.ts";
+import type { GroupId, Millis } from "../../base/ids.ts";
 import { LOCK_WAITERS_MAX } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
 import { queueFull, unknownCommand, WRONG_TYPE } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
-import type { ContentType } from "../keyspace/value-decoder.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { CommandOperation } from "../operation.ts";
 import type { MachineCommands } from "../script/port.ts";
@@ -22,13 +21,9 @@ import type { Asker } from "./lock-operation.ts";
 import type { Lock, Waiter } from "./lock-records.ts";
 import { giveUp } from "./release.ts";
 import { keepAlive } from "./sessions.ts";
-
-/** The command to run on a key that has an element, in two parts: the key goes between them. */
-interface Taking {
-  readonly type: ContentType;
-  readonly before: readonly string[];
-  readonly after: readonly string[];
-}
+import type { Taking } from "./taking.ts";
+import { destinationOf } from "./taking.ts";
+import { FIND_TICKET, findTicket } from "./tickets.ts";
 
 /** A command that waits, before anybody has said who asks. */
 export interface ElementRequest extends Taking {
@@ -49,6 +44,18 @@ export function elementOperation(request: ElementRequest, asker: Asker | null): 
   return { kind: "command", db, args: [ELEMENT, asked, ...keys], keys, write: true };
 }
 
+/** The key that an operation of {@link elementOperation} needs beside those that it names, or null. */
+export function elementDestination({ args }: CommandOperation): string | null {
+  if (args[0] !== ELEMENT) return null;
+  return destinationOf((JSON.parse(args[1] ?? "") as readonly [Taking])[0]);
+}
+
+/** The group whose time `endsMs` is in, and how late it is there: the key may have moved to another since. */
+interface GroupTime {
+  readonly group: GroupId;
+  readonly nowMs: Millis;
+}
+
 /** Puts back what was taken for a client that has gone. */
 const PUT_BACK = "lock.element.back";
 
@@ -61,6 +68,7 @@ export function putBackOperation(
   { db, before, after }: Pick<ElementRequest, "db" | "before" | "after">,
   reply: Reply,
   endsMs: Millis,
+  timeOf?: GroupTime,
 ): CommandOperation | null {
   const [command = ""] = before;
   if (!isList(reply) || (command !== "lmpop" && command !== "zmpop")) return null;
@@ -74,7 +82,7 @@ export function putBackOperation(
   return {
     kind: "command",
     db,
-    args: [PUT_BACK, JSON.stringify([endsMs, back]), key],
+    args: [PUT_BACK, JSON.stringify([endsMs, back, timeOf]), key],
     keys: [key],
     write: true,
   };
@@ -97,7 +105,15 @@ function putBack(
   { db, keys, args }: CommandOperation,
   commands: MachineCommands,
 ): Reply {
-  const [endsMs, back] = JSON.parse(args[1] ?? "") as readonly [Millis, readonly string[]];
+  const asked = JSON.parse(args[1] ?? "") as readonly [
+    Millis,
+    readonly string[],
+    (GroupTime | null)?,
+  ];
+  const [thereMs, back, timeOf = null] = asked;
+  const { hasMoved, group } = keyspace.ownership;
+  const isElsewhere = hasMoved && thereMs !== 0 && timeOf !== null && timeOf.group !== group;
+  const endsMs = isElsewhere ? Math.max(1, thereMs - timeOf.nowMs + keyspace.nowMs) : thereMs;
   const [key = ""] = keys;
   if (endsMs !== 0 && keyspace.nowMs > endsMs) return 0;
   const isThere = keyspace.lookup(db, key) !== null;
@@ -122,6 +138,7 @@ export function executeCommand(
     if (operation.args[0] === ELEMENT) return takeOrWait(keyspace, operation, commands);
     if (operation.args[0] === PUT_BACK) return putBack(keyspace, operation, commands);
   }
+  if (!operation.write && operation.args[0] === FIND_TICKET) return findTicket(keyspace, operation);
   const special = operation.write ? giveUp(keyspace, operation) : lookUp(keyspace, operation);
   return special ?? commands.execute(keyspace, operation);
 }

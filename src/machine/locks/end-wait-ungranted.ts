@@ -28,7 +28,7 @@ export function endWaitUngranted(
 export function forget({ locks }: Keyspace, waiter: Waiter, state: TicketState): void {
   locks.leave(waiter);
   if (!waiter.async) return;
-  const { row, owner, lock } = waiter;
-  const part = { ticket: row, state, db: lock.db, key: lock.key, owner };
+  const { ticket, owner, lock } = waiter;
+  const part = { ticket, state, db: lock.db, key: lock.key, owner };
   locks.tickets.addEnded({ ...part, tokenEpoch: 0, tokenCounter: 0 });
 }

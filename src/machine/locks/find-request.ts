@@ -3,6 +3,7 @@
  * may be gone. Asked as a read, so that whoever leads answers, by a name that is none of a client's commands.
  */
 import type { Millis } from "../../base/ids.ts";
+import type { KeySlot } from "../../base/key-slots.ts";
 import { PEER_BODY_SPLIT_BYTES } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
@@ -15,6 +16,8 @@ import type { Home } from "./lock-records.ts";
 
 const LOOK_UP = "lock.requests";
 
+const HAS_MOVED = 2;
+
 type RequestName = Pick<LockWithdrawOperation, "session" | "node" | "boot" | "request">;
 
 /** The end of a wait, as the client's node hears of it. */
@@ -26,14 +29,14 @@ export interface WaitEnd {
   readonly endsMs: Millis;
 }
 
-/** `unknown`: it ended so that nothing is left of it, or has not come yet. */
-export type RequestState = "unknown" | "waiting" | (WaitEnd & { readonly keys: number });
+/** `unknown`: it ended so that nothing is left of it, or has not come yet. `moved`: another group may know. */
+export type RequestState = "unknown" | "waiting" | "moved" | (WaitEnd & { readonly keys: number });
 
 export function lookUpOperation(
   { node, boot }: Home,
-  requests: readonly Pick<RequestName, "session" | "request">[],
+  requests: readonly (Pick<RequestName, "session" | "request"> & { readonly slot?: KeySlot })[],
 ): CommandOperation {
-  const names = requests.map(({ session, request }) => [session, request]);
+  const names = requests.map(({ session, request, slot }) => [session, request, slot ?? null]);
   const args = [LOOK_UP, JSON.stringify([node, boot, names])];
   return { kind: "command", db: 0, args, keys: [], write: false };
 }
@@ -43,6 +46,7 @@ export function requestStates(reply: Reply): readonly RequestState[] {
   return (reply as readonly Reply[]).map((state): RequestState => {
     if (state === null) return "unknown";
     if (state === 1) return "waiting";
+    if (state === HAS_MOVED) return "moved";
     const [answer = null, elsewhere, endsMs, keys] = state as readonly Reply[];
     return {
       reply: answer,
@@ -59,12 +63,20 @@ export function requestStates(reply: Reply): readonly RequestState[] {
  */
 export function lookUp(keyspace: Keyspace, { args }: CommandOperation): Reply | undefined {
   if (args[0] !== LOOK_UP) return undefined;
-  const asked = JSON.parse(args[1] ?? "") as readonly [number, number, readonly [string, number][]];
+  const asked = JSON.parse(args[1] ?? "") as readonly [
+    number,
+    number,
+    readonly [string, number, (KeySlot | null)?][],
+  ];
   const [node, boot, names] = asked;
   const states: Reply[] = [];
   let bytes = 0;
-  for (const [session, request] of names) {
-    const state = find(keyspace, { session, node, boot, request });
+  const { hasMoved, slots } = keyspace.ownership;
+  for (const [session, request, slot = null] of names) {
+    const isElsewhere = hasMoved && slot !== null && !slots.has(slot);
+    // The answer to a wait for an element stays where it was given.
+    const state =
+      find(keyspace, { session, node, boot, request }) ?? (isElsewhere ? HAS_MOVED : null);
     states.push(state);
     bytes += replyBytes(state, PEER_BODY_SPLIT_BYTES);
     if (bytes >= PEER_BODY_SPLIT_BYTES) break;

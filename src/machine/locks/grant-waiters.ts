@@ -165,7 +165,7 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
   if (first === undefined) return;
   if (async) {
     const { db, key } = waiter.lock;
-    const part = { ticket: waiter.row, db, key, owner, ...tokenPartsOf(first) };
+    const part = { ticket: waiter.ticket, db, key, owner, ...tokenPartsOf(first) };
     if (had === tokenOf(first)) {
       // Nothing is left to be claimed or to be given back.
       locks.tickets.addEnded({ ...part, state: "claimed" });

@@ -19,7 +19,7 @@ import { infoOf, map } from "./lock-view.ts";
  * be too long to be sent.
  */
 export function listLocks(keyspace: Keyspace, operation: LockListOperation): Reply {
-  const { db, cursor, count, which } = operation;
+  const { db, cursor, count, which, through = Infinity } = operation;
   const items = which === "queued" ? [] : rowsAfter(keyspace.database(db).rows, cursor, count + 1);
   const records = keyspace.locks.records.of(db);
   const locks = which === "held" ? [] : rowsAfter(records, cursor, count + 1);
@@ -31,6 +31,10 @@ export function listLocks(keyspace: Keyspace, operation: LockListOperation): Rep
   for (; looked < count; looked += 1) {
     const item = items[nextItem];
     const record = locks[nextLock];
+    if (Math.min(item?.row ?? Infinity, record?.row ?? Infinity) > through) {
+      last = through;
+      break;
+    }
     if (item !== undefined && (record === undefined || item.row < record.row)) {
       nextItem += 1;
       last = item.row;

@@ -78,8 +78,8 @@ export class LockNotifier {
 
   /** Answers a request that waited; `endsMs` is the end of an element's key, 0 for none. */
   recordOutcome(waiter: Waiter, reply: Reply, endsMs: Millis = 0): void {
-    const { session, node, boot, request, async, row } = waiter;
-    const ticket = async ? row : 0;
+    const { session, node, boot, request, async } = waiter;
+    const ticket = async ? waiter.ticket : 0;
     const elsewhere = waiter.belongsTo?.isElsewhere(waiter) === true;
     // Field by field: a spread takes V8's slow way here, on every replica and for every grant.
     this.#outcomes.push({ session, node, boot, request, ticket, reply, elsewhere, endsMs });

@@ -319,6 +319,8 @@ export interface LockListOperation {
   readonly cursor: number;
   /** How many locks to look at; each further holder of one counts, too. */
   readonly count: number;
+  /** See `ScanOperation`. */
+  readonly through?: number;
   /** Glob pattern, or null for all. */
   readonly match: string | null;
   /** Only locks that this owner has to do with as `which` says; null for anybody. */

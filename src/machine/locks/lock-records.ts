@@ -285,6 +285,11 @@ export class Waiter extends LockRecord {
     return this.lock.db;
   }
 
+  /** The number of its ticket, if it has one. */
+  get ticket(): number {
+    return this.row;
+  }
+
   get keys(): readonly string[] {
     const { key } = this.lock;
     return this.others === null ? [key] : [key, ...this.others.map((other) => other.key)];
@@ -358,6 +363,16 @@ export class Waiter extends LockRecord {
 
   get data(): string {
     return this.terms.data;
+  }
+}
+
+/** A waiter with a ticket that has come from another group: its row id is new, and its ticket is not. */
+export class MovedWaiter extends Waiter {
+  /** See `ticket-id.ts`. */
+  issued = 0;
+
+  override get ticket(): number {
+    return this.issued;
   }
 }
 

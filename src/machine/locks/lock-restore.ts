@@ -1,5 +1,5 @@
 /**
- * Reads the rows of locks back. They come in order of row id, which says nothing of what belongs to
+ * Reads the rows of locks back, of a checkpoint or of a packet. They come in order of row id, which says nothing of what belongs to
  * what: so they are noted first, and tied together when all are there.
  */
 import type { Keyspace } from "../keyspace/keyspace.ts";
@@ -19,21 +19,23 @@ const UNFIT = "rows of locks do not fit together";
 
 export class LockRestore {
   readonly #keyspace: Keyspace;
-  readonly #rows: RowLedger;
+  readonly #rows: RowLedger | null;
   readonly #locks = new Set<Lock>();
   readonly #holders: Holder[] = [];
   readonly #waiters: Waiter[] = [];
   readonly #elementWaiters: Waiter[] = [];
+  readonly #tickets: Ticket[] = [];
 
-  constructor(keyspace: Keyspace, rows: RowLedger) {
+  /** `rows` is null for those of a packet: they are not stored yet, and their sessions are there already. */
+  constructor(keyspace: Keyspace, rows: RowLedger | null) {
     this.#keyspace = keyspace;
     this.#rows = rows;
   }
 
   /** Takes a row; false for one that does not belong to those before it. */
   take(row: LockStateRow): boolean {
-    const storedMark = markOfRecord(row);
-    this.#rows.store(NOT_STORED, storedMark);
+    const storedMark = this.#rows === null ? NOT_STORED : markOfRecord(row);
+    this.#rows?.store(NOT_STORED, storedMark);
     switch (row.kind) {
       case "lock":
         return this.#takeLock(row, storedMark);
@@ -41,6 +43,7 @@ export class LockRestore {
         if (this.#keyspace.restoreLeftover(row.db, row.row, storedMark)) return true;
         return this.#takeHolder(row, storedMark);
       case "waiter":
+      case "moved-waiter":
         return this.#takeWaiter(row, storedMark);
       case "element-waiter":
         return this.#takeElementWaiter(row, storedMark);
@@ -63,6 +66,7 @@ export class LockRestore {
         const ticket = new Ticket(row.row, row);
         ticket.version = row.version;
         ticket.storedMark = storedMark;
+        this.#tickets.push(ticket);
         return this.#keyspace.locks.tickets.restore(ticket, row.deadlineMs);
       }
     }
@@ -93,14 +97,24 @@ export class LockRestore {
           return UNFIT;
       }
     }
-    for (const ticket of locks.tickets.byNumber.values()) {
+    for (const ticket of this.#tickets) {
       if (ticket.state !== "granted") continue;
       const holder = this.#granted(ticket);
       if (holder === null) return UNFIT;
       holder.ticket = ticket;
     }
-    locks.restored();
+    if (this.#rows === null) this.#markDirty();
+    else locks.restored();
     return null;
+  }
+
+  #markDirty(): void {
+    const { ledger } = this.#keyspace.locks;
+    for (const holder of this.#holders) this.#keyspace.database(holder.db).touch(holder);
+    for (const lock of this.#locks) if (lock.row !== 0) ledger.markDirty(lock);
+    for (const records of [this.#waiters, this.#elementWaiters, this.#tickets]) {
+      for (const record of records) ledger.markDirty(record);
+    }
   }
 
   /** The holder of a granted ticket that nobody has claimed yet. */
@@ -160,7 +174,7 @@ export class LockRestore {
     return this.#keyspace.locks.holders.restore(holder);
   }
 
-  #takeWaiter(row: RowOf<"waiter">, storedMark: number): boolean {
+  #takeWaiter(row: RowOf<"waiter" | "moved-waiter">, storedMark: number): boolean {
     const locks = row.keys.map((key) => this.#lock(row.db, key));
     if (locks.length === 0 || new Set(locks).size !== locks.length) return false;
     const waiter = this.#keyspace.locks.waiters.makeWaiter(row.row, locks, row);

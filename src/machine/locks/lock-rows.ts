@@ -16,6 +16,7 @@ import {
   ElementQueue,
   Holder,
   Lock,
+  MovedWaiter,
   Session,
   Ticket,
   TICKET_STATES,
@@ -117,6 +118,13 @@ export const WAITER_ROW = rowFormat((fields, from: Waiter) => ({
   data: fields.text(from.data),
 }));
 
+/** A waiter whose ticket is not its row id. */
+export const MOVED_WAITER_ROW = rowFormat((fields, from: Waiter) => ({
+  ...WAITER_ROW(fields, from),
+  kind: "moved-waiter" as const,
+  ticket: fields.varint(from.ticket),
+}));
+
 /** A request that waits for an element of a list or a sorted set; its row id is its place. */
 export const ELEMENT_WAITER_ROW = rowFormat((fields, from: Waiter) => ({
   kind: "element-waiter" as const,
@@ -178,6 +186,7 @@ export type LockStateRow =
   | ReturnType<
       | typeof LOCK_ROW
       | typeof WAITER_ROW
+      | typeof MOVED_WAITER_ROW
       | typeof ELEMENT_WAITER_ROW
       | typeof ELEMENT_ANSWER_ROW
       | typeof SESSION_ROW
@@ -200,6 +209,7 @@ export function markOfRecord(record: {
 /** The row of a record. */
 export function toRecordRow(record: LockRecord): LockStateRow {
   if (record instanceof Holder) return HOLDER_ROW(COPY, record);
+  if (record instanceof MovedWaiter) return MOVED_WAITER_ROW(COPY, record);
   if (record instanceof Waiter) {
     const isForElement = record.lock instanceof ElementQueue;
     return isForElement ? ELEMENT_WAITER_ROW(COPY, record) : WAITER_ROW(COPY, record);

@@ -16,8 +16,8 @@ import type { Millis } from "../../base/ids.ts";
 import { SortedList } from "../../base/sorted-list.ts";
 import type { Item } from "../keyspace/item.ts";
 import { KeyMap } from "../keyspace/key-map.ts";
+import { KeyedRows } from "../keyspace/keyed-rows.ts";
 import { PerDatabase } from "../keyspace/per-database.ts";
-import { RowList } from "../keyspace/row-list.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { NOT_STORED } from "../row-ledger.ts";
 import { HolderTable } from "./holder-table.ts";
@@ -49,7 +49,7 @@ export class LockTable {
   /** Per database: the locks of keys that have no item. */
   readonly absent = new PerDatabase(() => new KeyMap<Lock>());
   /** Per database: the locks that have a row. */
-  readonly records = new PerDatabase(() => new RowList<Lock>());
+  readonly records = new PerDatabase(() => new KeyedRows<Lock>());
   /** Locks to look at when the operation ends. */
   #touched: Lock[] = [];
   /** Waiters to look at after them, by their places; empty between operations. */
@@ -552,6 +552,14 @@ export class LockTable {
       lock.item.lock = null;
       lock.item = null;
     }
+  }
+
+  /** A lock without holders and waiters goes to another group, with all that it says. Its item goes next. */
+  evict(lock: Lock): void {
+    if (lock.item !== null) lock.item.lock = null;
+    Object.assign(lock, { item: null, options: NO_OPTIONS, delayUntilMs: 0 });
+    Object.assign(lock, { revoke: null, lastBreak: null });
+    this.#dropLock(lock);
   }
 
   restoreDeadlocks(deadlocks: readonly DeadlockRecord[]): void {

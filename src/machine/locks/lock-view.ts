@@ -61,7 +61,7 @@ export function lockInfo(keyspace: Keyspace, operation: LockKeyOperation): Reply
 
 /** LOCK.WATCH's look: the applied slot, and LOCK.INFO. */
 export function lockState(keyspace: Keyspace, { db, key }: LockStateOperation): Reply {
-  return [keyspace.locks.notifier.slot, lockInfo(keyspace, { kind: "lock-info", db, key })];
+  return [keyspace.lockVersion, lockInfo(keyspace, { kind: "lock-info", db, key })];
 }
 
 /** The fields of LOCK.INFO. A later version may add fields. */
@@ -170,7 +170,8 @@ export function lockQueue(keyspace: Keyspace, operation: LockQueueOperation): Re
   return shown;
 }
 
-function waiterMap({ nowMs }: Keyspace, waiter: Waiter, position: number): MapReply {
+function waiterMap(keyspace: Keyspace, waiter: Waiter, position: number): MapReply {
+  const { nowMs } = keyspace;
   return map([
     ["owner", waiter.owner],
     ["mode", waiter.mode],
@@ -182,7 +183,7 @@ function waiterMap({ nowMs }: Keyspace, waiter: Waiter, position: number): MapRe
     ["session", waiter.session],
     ["address", waiter.address],
     ["data", waiter.data],
-    ["ticket", waiter.async ? waiter.row : null],
+    ["ticket", waiter.async ? keyspace.shownTicket(waiter.ticket) : null],
   ]);
 }
 

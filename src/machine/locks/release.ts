@@ -266,7 +266,7 @@ export function withdraw(keyspace: Keyspace, operation: LockWithdrawOperation): 
 }
 
 /** The name under which the log has {@link giveUp}. It is none of a client's commands. */
-const GIVE_UP = "lock.giveup";
+export const GIVE_UP = "lock.giveup";
 
 /** For the log. Releases that do not know it take it for an unknown command. */
 export function giveUpOperation(asked: LockWithdrawOperation): CommandOperation {

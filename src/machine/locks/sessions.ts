@@ -6,6 +6,7 @@
  * connection that takes a session up, or is granted what another one holds, takes nothing from that one;
  * and one that closes takes itself away alone.
  */
+import { present } from "../../base/assert.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
@@ -74,6 +75,35 @@ function takeUp(keyspace: Keyspace, session: Session, { node, boot }: Home): voi
     for (const lock of locksOf(waiter)) {
       (lock instanceof ElementQueue ? keyspace.locks.elements : keyspace.locks).touch(lock);
     }
+  }
+}
+
+/**
+ * A session comes with moving slots, from one of its homes; `endsMs` is 0 where it lives. This group may know it, too,
+ * and either may have heard more: the longer life counts. Its node ends it again where that was too long.
+ */
+export function mergeSession(
+  keyspace: Keyspace,
+  from: Home & { readonly session: string },
+  endsMs: Millis,
+): void {
+  const { sessions } = keyspace.locks;
+  const known = sessions.find(from.session);
+  if (known === null) {
+    sessions.meet(from);
+    const met = present(sessions.find(from.session), "it was met");
+    if (endsMs !== 0) sessions.setEnd(met, endsMs);
+  } else if (endsMs === 0) {
+    if (known.deadlineMs !== 0 || !known.isAt(from)) takeUp(keyspace, known, from);
+  } else if (known.deadlineMs !== 0 && known.deadlineMs < endsMs) {
+    sessions.setEnd(known, endsMs);
+  }
+}
+
+/** Sessions that were merged have their holders now. */
+export function bindAllToLongest(keyspace: Keyspace, ids: readonly string[]): void {
+  for (const id of ids) {
+    bindToLongest(keyspace, present(keyspace.locks.sessions.find(id), "it was merged"));
   }
 }
 

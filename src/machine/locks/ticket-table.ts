@@ -7,6 +7,7 @@ import {
   LOCK_TICKETS_KEPT_MAX,
 } from "../../base/limits.ts";
 import { SortedList } from "../../base/sorted-list.ts";
+import { BucketIndex } from "../moves/bucket-index.ts";
 import type { TicketPart, TicketState } from "./lock-records.ts";
 import type { KeyspacePort } from "./keyspace-port.ts";
 import type { LockLedger } from "./lock-ledger.ts";
@@ -17,6 +18,10 @@ export class TicketTable {
   readonly #host: KeyspacePort;
   /** By number of ticket, in no order that matters. */
   readonly byNumber = new Map<number, Ticket>();
+  readonly bySlot = new BucketIndex(
+    () => this.byNumber.values(),
+    ({ key }: Ticket) => [key],
+  );
   /** Those that have come to their end, the oldest first. */
   readonly #ended = new SortedList<Ticket>(endsBefore);
 
@@ -41,6 +46,7 @@ export class TicketTable {
   #insert(ticket: Ticket, deadlineMs: Millis): void {
     ticket.deadlineMs = deadlineMs;
     this.byNumber.set(ticket.ticket, ticket);
+    this.bySlot.add(ticket);
     this.#ledger.heap.push(ticket);
     this.#ledger.addBytes(ticketBytes(ticket));
     if (ticket.state !== "granted") this.#ended.insert(ticket);
@@ -64,6 +70,7 @@ export class TicketTable {
 
   forget(ticket: Ticket): void {
     this.byNumber.delete(ticket.ticket);
+    this.bySlot.remove(ticket);
     this.#ledger.heap.remove(ticket);
     this.#ledger.addBytes(-ticketBytes(ticket));
     if (ticket.state !== "granted") this.#ended.remove(ticket);

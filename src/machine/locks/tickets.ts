@@ -1,7 +1,9 @@
 /** LOCK.TICKET and LOCK.CANCEL: requests whose client did not stay to wait [L10]. */
+import { keySlot } from "../../base/key-slots.ts";
 import type { MapReply, Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { isSameTenant } from "../namespace.ts";
+import type { CommandOperation } from "../operation.ts";
 import type { Grant } from "./grant.ts";
 import { grantOf, remainingOf, tokenOf } from "./grant.ts";
 import type { Asker, LockTicketOperation } from "./lock-operation.ts";
@@ -9,18 +11,20 @@ import type { Holder, Ticket, Waiter } from "./lock-records.ts";
 import { lockOf } from "./lock-facts.ts";
 import { formatToken } from "./format-token.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
+import { ticketNumber } from "./ticket-id.ts";
 
 /** LOCK.TICKET claims what was granted, LOCK.CANCEL gives it back; both tell what has become of it. */
 export function ticket(keyspace: Keyspace, operation: LockTicketOperation): Reply {
   const { locks, nowMs } = keyspace;
-  const waiter = locks.waiters.find(operation.ticket);
-  if (waiter?.async === true) {
+  const number = ticketNumber(keyspace.ownership.group, operation.ticket);
+  const waiter = locks.waiters.withTicket(number);
+  if (waiter !== null) {
     if (nowMs > waiter.deadlineMs) endWaitUngranted(keyspace, waiter, null, "timed-out");
     else if (operation.kind === "lock-cancel")
       endWaitUngranted(keyspace, waiter, null, "cancelled");
     else return pending(keyspace, waiter);
   }
-  const found = locks.tickets.byNumber.get(operation.ticket);
+  const found = locks.tickets.byNumber.get(number);
   if (found === undefined) return null;
   if (found.state === "granted") endClaim(keyspace, found, operation);
   else if (nowMs > found.deadlineMs) {
@@ -34,11 +38,32 @@ export function ticket(keyspace: Keyspace, operation: LockTicketOperation): Repl
   return shown(keyspace, found);
 }
 
-/** The key of a ticket, which it has for good; null for one of another tenant, or that is not known (any more). */
-export function keyOfTicket({ locks }: Keyspace, number: number, db: number): string | null {
-  const waiter = locks.waiters.find(number);
-  const found = waiter?.async === true ? waiter.lock : locks.tickets.byNumber.get(number);
-  return found !== undefined && isSameTenant(found.db, db) ? found.key : null;
+/** The lock of a ticket, which it has for good; null for one that is not known here (any more). */
+export function lockOfTicket(
+  { locks, ownership }: Keyspace,
+  id: number,
+): { readonly db: number; readonly key: string } | null {
+  const number = ticketNumber(ownership.group, id);
+  return locks.waiters.withTicket(number)?.lock ?? locks.tickets.byNumber.get(number) ?? null;
+}
+
+/** The key of a ticket; null for one of another tenant, or that is not known (any more). */
+export function keyOfTicket(keyspace: Keyspace, id: number, db: number): string | null {
+  const found = lockOfTicket(keyspace, id);
+  return found !== null && isSameTenant(found.db, db) ? found.key : null;
+}
+
+/** The name of a read that finds a ticket's key slot. It is none of a client's commands. */
+export const FIND_TICKET = "lock.ticket.slot";
+
+/** Answers the key slot of a ticket, or nil. */
+export function findTicketOperation(id: number): CommandOperation {
+  return { kind: "command", db: 0, args: [FIND_TICKET, String(id)], keys: [], write: false };
+}
+
+export function findTicket(keyspace: Keyspace, { args }: CommandOperation): Reply {
+  const found = lockOfTicket(keyspace, Number(args[1]));
+  return found === null ? null : keySlot(found.db, found.key);
 }
 
 /** A granted ticket is claimed, or given back unclaimed. */

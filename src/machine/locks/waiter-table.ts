@@ -9,14 +9,16 @@ import {
   STATE_DATABASES,
 } from "../../base/limits.ts";
 import { RowList } from "../keyspace/row-list.ts";
+import { BucketIndex } from "../moves/bucket-index.ts";
 import { bytesOf } from "../state-bytes.ts";
 import { locksOf } from "./lock-facts.ts";
 import type { KeyspacePort } from "./keyspace-port.ts";
 import type { LockLedger } from "./lock-ledger.ts";
 import type { LockNotifier } from "./lock-notifier.ts";
 import type { Lock, Terms, WaitPlace, WaitTerms } from "./lock-records.ts";
-import { Waiter } from "./lock-records.ts";
+import { MovedWaiter, Waiter } from "./lock-records.ts";
 import type { SessionTable } from "./session-table.ts";
+import { keysOfElementWait } from "./taking.ts";
 import { SortedWaiters } from "./wait-queue.ts";
 import { SharedTerms } from "./wait-terms.ts";
 
@@ -30,6 +32,10 @@ export class WaiterTable {
   readonly #sessions: SessionTable;
   readonly #touch: (lock: Lock) => void;
   readonly rows = new RowList<Waiter>();
+  /** Of those that wait for elements; the others are found by their locks. */
+  readonly bySlot = new BucketIndex(() => this.#all(), keysOfElementWait);
+  /** By ticket. */
+  readonly #moved = new Map<number, Waiter>();
   readonly #terms = new SharedTerms();
   /** By database. */
   readonly #counts = new Uint32Array(STATE_DATABASES);
@@ -54,6 +60,12 @@ export class WaiterTable {
   /** How many wait in a database. */
   countIn(db: number): number {
     return this.#counts[db] ?? 0;
+  }
+
+  #all(): Waiter[] {
+    const all: Waiter[] = [];
+    this.rows.visitAfter(0, (waiter) => all.push(waiter) > 0);
+    return all;
   }
 
   #count(db: number, more: number): void {
@@ -116,8 +128,16 @@ export class WaiterTable {
   }
 
   /** A waiter of a checkpoint, which {@link restore} puts in its place. */
-  makeWaiter(row: number, locks: readonly Lock[], asked: WaitTerms & WaitPlace): Waiter {
-    return new Waiter(row, locks, this.#terms.of(asked, asked.upgrade), asked);
+  makeWaiter(
+    row: number,
+    locks: readonly Lock[],
+    asked: WaitTerms & WaitPlace & { readonly ticket?: number },
+  ): Waiter {
+    const terms = this.#terms.of(asked, asked.upgrade);
+    if (asked.ticket === undefined) return new Waiter(row, locks, terms, asked);
+    const waiter = new MovedWaiter(row, locks, terms, asked);
+    waiter.issued = asked.ticket;
+    return waiter;
   }
 
   /** Puts a waiter that has its row into queues, heap and account. */
@@ -130,6 +150,7 @@ export class WaiterTable {
       this.#touch(lock);
     }
     this.#count(waiter.lock.db, 1);
+    this.bySlot.add(waiter);
     this.#ledger.heap.push(waiter);
     this.#ledger.addBytes(this.#bytesOfWaiter(waiter));
   }
@@ -146,8 +167,10 @@ export class WaiterTable {
       if (this.#notifier.onChanged !== null) this.#notifier.onChanged(lock.db, lock.key);
     }
     this.#count(waiter.lock.db, -1);
+    this.bySlot.remove(waiter);
     this.#ledger.heap.remove(waiter);
     this.rows.remove(waiter);
+    if (this.#moved.size > 0 && waiter instanceof MovedWaiter) this.#moved.delete(waiter.ticket);
     this.#ledger.addBytes(-this.#bytesOfWaiter(waiter));
     this.#ledger.removeRow(waiter);
     this.#sessions.unfollow(waiter);
@@ -165,7 +188,13 @@ export class WaiterTable {
     if (this.#notifier.onChanged !== null) this.#notifier.onChanged(lock.db, lock.key);
   }
 
-  /** The waiter with a number. */
+  /** The waiter with a ticket. */
+  withTicket(ticket: number): Waiter | null {
+    const waiter = this.#moved.get(ticket) ?? this.find(ticket);
+    return waiter?.async === true && waiter.ticket === ticket ? waiter : null;
+  }
+
+  /** The waiter with a row id. */
   find(row: number): Waiter | null {
     let found: Waiter | null = null;
     this.rows.visitAfter(row - 1, (waiter) => {
@@ -186,6 +215,7 @@ export class WaiterTable {
     if ((!waiter.async || waiter.bind) && this.#sessions.find(waiter.session) === null)
       return false;
     this.rows.append(waiter);
+    if (waiter instanceof MovedWaiter) this.#moved.set(waiter.ticket, waiter);
     if (!waiter.async || waiter.bind) this.#sessions.follow(waiter);
     this.#line(waiter);
     return true;

@@ -4,10 +4,12 @@
  * and judge the whole history at the end. Each can be wrong without the others being wrong.
  */
 import type { Ballot, GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
+import type { KeySlots } from "../../../src/base/key-slots.ts";
 import type { Commit } from "../../../src/base/ports.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import type { Entry } from "../../../src/machine/entry.ts";
 import type { LockOutcome } from "../../../src/machine/locks/lock-event.ts";
+import type { Packet } from "../../../src/machine/moves/packet.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import type { Call } from "../history.ts";
 import type { LockCall } from "../lock-history.ts";
@@ -51,6 +53,15 @@ export interface WorldView {
   readonly nodes: readonly NodeView[];
 }
 
+/** Slots have left a group, or entered one: the old one again, if their packet was refused. */
+export interface Transfer {
+  readonly way: "out" | "in";
+  /** The same on both ways. */
+  readonly name: string;
+  readonly slots: KeySlots;
+  readonly packet: Packet;
+}
+
 /** Something that happened. */
 export type Step =
   /** A commit reached the disk of `node`. */
@@ -81,12 +92,14 @@ export type Step =
       readonly node: NodeId;
       readonly group: GroupId;
       readonly slot: Slot;
-      /** Without its operations where it is void. */
+      /** With its operations as they ran: none where it is void, and no guards. */
       readonly entry: Entry;
       readonly isVoid: boolean;
       readonly replies: readonly Reply[];
       /** The waits that came to their end with it. */
       readonly outcomes: readonly LockOutcome[];
+      /** By the index of the operation; only where the entry is applied for the first time. */
+      readonly transfers?: ReadonlyMap<number, Transfer>;
       readonly machine: MachineView;
       readonly nowMs: number;
     }

@@ -13,17 +13,11 @@ const SLACK_MS = 700;
 export class LockAnswers implements Checker {
   readonly name = "every wait is answered in its time [L3]";
   readonly #requestTimeoutMs: number;
-  readonly #groups: number;
   readonly #rate: number;
   readonly #open = new Set<LockCall>();
 
-  constructor(options: {
-    readonly requestTimeoutMs: number;
-    readonly groups: number;
-    readonly driftPpm: number;
-  }) {
+  constructor(options: { readonly requestTimeoutMs: number; readonly driftPpm: number }) {
     this.#requestTimeoutMs = options.requestTimeoutMs;
-    this.#groups = options.groups;
     this.#rate = 1 + (2 * options.driftPpm) / 1_000_000;
   }
 
@@ -52,11 +46,7 @@ export class LockAnswers implements Checker {
   #patienceMs(call: LockCall): number {
     const requestMs = this.#requestTimeoutMs;
     const claim = claimOf(call);
-    if (claim !== null) {
-      // One group after the other, then all of them once more.
-      const requests = call.ask.kind === "lock-all" ? this.#groups + 2 : 1;
-      return claim.waitMs + requests * requestMs;
-    }
+    if (claim !== null) return claim.waitMs + requestMs;
     if (call.ask.kind === "lock-ticket" || call.ask.kind === "lock-watch") {
       return call.ask.waitMs + 2 * requestMs;
     }

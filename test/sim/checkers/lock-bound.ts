@@ -4,7 +4,7 @@
  * whenever those carry it out. It ends by its own lease, by its owner, by an operator, and with a node of
  * which the others have heard nothing for the session timeout.
  */
-import type { GroupId, NodeId } from "../../../src/base/ids.ts";
+import type { NodeId } from "../../../src/base/ids.ts";
 import type { LockCall } from "../lock-history.ts";
 import { claimOf, grantsOf, isArray, keysOfClaim } from "../lock-history.ts";
 import type { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
@@ -27,7 +27,6 @@ interface Bound {
 export class LockBound implements Checker {
   readonly name = "a bound lock stays while its owner is connected [L9]";
   readonly #twins: () => readonly LockMachineTwin[];
-  readonly #groupOf: (key: string) => GroupId;
   readonly #slowest: number;
   #locks: readonly Bound[] = [];
   /** By connection: the id of its session, where it has asked for that. */
@@ -35,13 +34,8 @@ export class LockBound implements Checker {
   /** When the others gave up a node last. */
   readonly #lostMs = new Map<NodeId, number>();
 
-  constructor(
-    twins: () => readonly LockMachineTwin[],
-    groupOf: (key: string) => GroupId,
-    driftPpm: number,
-  ) {
+  constructor(twins: () => readonly LockMachineTwin[], driftPpm: number) {
     this.#twins = twins;
-    this.#groupOf = groupOf;
     this.#slowest = 1 - (2 * driftPpm) / 1_000_000;
   }
 
@@ -126,7 +120,7 @@ export class LockBound implements Checker {
       for (const lock of this.#locks) if (lock.key === operation.key) this.#drop(lock);
     }
     for (const lock of this.#locks) {
-      if (lock.connection === 0 || this.#groupOf(lock.key) !== step.group) continue;
+      if (lock.connection === 0) continue;
       if (step.nowMs > lock.untilMs) {
         this.#drop(lock);
       } else if (!this.#isHeld(lock)) {
@@ -147,7 +141,7 @@ export class LockBound implements Checker {
   }
 
   #isHeld({ key, owner }: Bound): boolean {
-    const held = this.#twins()[this.#groupOf(key)]?.find(0, key)?.holders ?? [];
+    const held = this.#twins().flatMap((twin) => twin.find(0, key)?.holders ?? []);
     return held.some((holder) => holder.owner === owner);
   }
 

@@ -17,6 +17,7 @@ import type { Refused } from "./lock-queue.ts";
 
 interface Edge {
   readonly group: GroupId;
+  /** Its place, which it keeps when it moves. */
   readonly waiter: string;
   /** By group time. */
   readonly arrivedMs: Millis;
@@ -63,7 +64,8 @@ export class LockDeadlocks implements Checker {
     const twin = this.#twins()[step.group];
     if (twin === undefined) return;
     this.#passes(step.group, twin, step.nowMs);
-    if (twin.touched.size > 0) this.#update(step.group, twin, step.nowMs);
+    if (twin.touched.size > 0 || (step.transfers?.size ?? 0) > 0)
+      this.#update(step.group, twin, step.nowMs);
   }
 
   /** A victim was refused; told before it has left its queue. */
@@ -138,7 +140,7 @@ export class LockDeadlocks implements Checker {
       const name = `${place} ${holder}`;
       now.add(name);
       if (present.has(name)) continue;
-      const waiter = `${group}/${place}`;
+      const waiter = String(place);
       const times = { arrivedMs, fromMs: nowMs, untilMs: Infinity };
       const edge: Edge = { group, waiter, owner, holder, ...times };
       present.set(name, edge);

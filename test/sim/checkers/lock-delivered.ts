@@ -67,12 +67,11 @@ export class LockDelivered implements Checker {
     const grant = this.#grants.get(owner);
     if (grant === undefined || this.#asked.get(owner) !== 1) return;
     if ((this.#reached.get(`${node}/${grant.group}`) ?? 0) < grant.slot) return;
-    const twin = this.#twins()[grant.group];
     // Of several locks nobody is told a part.
     const isHeld = (key: string): boolean =>
-      (twin?.find(0, key)?.holders ?? []).some(
-        (holder) => holder.owner === owner && holder.request !== 0,
-      );
+      this.#twins()
+        .flatMap((twin) => twin.find(0, key)?.holders ?? [])
+        .some((holder) => holder.owner === owner && holder.request !== 0);
     if (!keys.every(isHeld)) return;
     throw new Violation(
       this.name,

@@ -2,6 +2,8 @@
  * LOCK.LIST misses no lock that was held all the time of a walk, however it moved in the meantime; and
  * of an owner it lists what that one holds as held, and what it waits for as queued.
  */
+import { keySlot } from "../../../src/base/key-slots.ts";
+import { guarded, isMoved } from "../../../src/machine/moves/guard.ts";
 import { fieldOf, isArray, isQueued } from "../lock-history.ts";
 import type { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
 import type { Checker, Step } from "./checker.ts";
@@ -54,9 +56,10 @@ export class LockList implements Checker {
     ];
     const owner = owners[step.slot % owners.length]?.owner;
     if (owner === undefined) return;
+    const slot = keySlot(0, keys[0]?.key ?? waiters[0]?.keys[0] ?? "");
     for (const which of ["held", "queued"] as const) {
       const expected = twin.listed({ db: 0, match: null, owner, which }).join(" ");
-      const listed = namesOf(listOf(step, { owner, which }));
+      const listed = namesOf(listOf(step, { owner, which }, slot));
       if (listed === expected) continue;
       throw new Violation(
         this.name,
@@ -77,12 +80,15 @@ export class LockList implements Checker {
   }
 }
 
+/** `slot` is one that the group owns. */
 function listOf(
   { machine, entry: { nowMs, wallMs } }: Applied,
   whose: { readonly owner: string; readonly which: "held" | "queued" },
+  slot: number,
 ): string[] {
   const list = { kind: "lock-list", db: 0, cursor: 0, count: ALL, match: null, ...whose } as const;
-  const page = machine.read(list, { nowMs, wallMs });
+  const plain = machine.read(list, { nowMs, wallMs });
+  const page = isMoved(plain) ? machine.read(guarded(list, { slot }), { nowMs, wallMs }) : plain;
   const locks = isArray(page) ? page[1] : undefined;
   return locks !== undefined && isArray(locks)
     ? locks.map((one) => String(fieldOf(one, "key")))

@@ -6,20 +6,23 @@
  * answers to each of them and to those who have waited must be what the twin expects, and so must be who
  * holds and who waits for the keys it touched. So no newcomer passes one who waits, nobody gets a lock
  * when the time to wait is over, readers and writers never overlap, permits are counted once, and nothing
- * is held by a session that has ended.
+ * is held by a session that has ended. When slots move, their locks go from one twin to the other.
  */
 import type { GroupId, Slot } from "../../../src/base/ids.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import type { OperationOrigin } from "../../../src/machine/entry.ts";
+import { isMoved } from "../../../src/machine/moves/guard.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
-import { Comparison, Difference, nameOf } from "../../twin/lock-comparison.ts";
+import { Difference, nameOf } from "../../twin/lock-comparison.ts";
 import { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
 import type { Expected } from "../../twin/lock-state.twin.ts";
 import { isArray, isQueued } from "../lock-history.ts";
 import type { Count, Tally } from "../tally.ts";
-import type { Checker, Step } from "./checker.ts";
+import type { Checker, Step, Transfer } from "./checker.ts";
 import { Violation } from "./checker.ts";
+import { GroupComparison } from "./group-comparison.ts";
+import { countOn, putInto, takeOutOf } from "./twin-moves.ts";
 
 type Applied = Extract<Step, { kind: "applied" }>;
 
@@ -35,7 +38,8 @@ export interface Refused {
 
 interface Facts {
   readonly twin: LockMachineTwin;
-  readonly comparison: Comparison;
+  /** The same for all groups, as is {@link newest}. */
+  readonly comparison: GroupComparison;
   slot: Slot;
   /** True time at which the newest entry was applied first. */
   appliedMs: number;
@@ -48,6 +52,10 @@ interface Facts {
 export class LockQueue implements Checker {
   readonly name = "locks are granted in the order of their queues [L2]";
   readonly #groups: Facts[];
+  /** By name: those on their way. */
+  readonly #packets = new Map<string, LockMachineTwin>();
+  /** The twin that has run last. */
+  #last = new LockMachineTwin();
   readonly #tally: Tally;
   readonly #onRefused: (refused: Refused, nowMs: number) => void;
 
@@ -59,19 +67,21 @@ export class LockQueue implements Checker {
   ) {
     this.#tally = tally;
     this.#onRefused = onRefused;
+    const comparison = new GroupComparison();
+    const newest: Facts["newest"] = new Map();
     this.#groups = Array.from({ length: groups }, () => ({
       twin: new LockMachineTwin(),
-      comparison: new Comparison(),
+      comparison,
       slot: 0,
       appliedMs: 0,
       executed: new Set(),
-      newest: new Map(),
+      newest,
     }));
   }
 
-  /** What the groups are as of the newest applied entries. */
+  /** What the groups are as of the newest applied entries; behind them, the packets on their way. */
   get twins(): readonly LockMachineTwin[] {
-    return this.#groups.map(({ twin }) => twin);
+    return [...this.#groups.map(({ twin }) => twin), ...this.#packets.values()];
   }
 
   /**
@@ -110,10 +120,15 @@ export class LockQueue implements Checker {
     const operations: Operation[] = [];
     const replies: Reply[] = [];
     const expected: Expected[] = [];
+    comparison.group = step.group;
+    countOn(twin, this.#last);
+    this.#last = twin;
     twin.begin(entry);
     for (const [index, applied] of entry.operations.entries()) {
+      const transfer = step.transfers?.get(index);
+      if (transfer !== undefined) this.#transfer(twin, transfer);
       const givenUp = givenUpBy(applied);
-      const operation = givenUp ?? applied;
+      let operation = givenUp ?? applied;
       const reply = step.replies[index] ?? null;
       const origin = origins.get(index);
       if (isError(reply) && NOT_NOW.test(reply.text)) continue;
@@ -123,17 +138,19 @@ export class LockQueue implements Checker {
       if (operation.kind === "lock-victim") {
         // Only the machine knows whether that one still waits.
         if (reply !== 1) continue;
-        this.#refused(step, facts, operation);
+        operation = { ...operation, waiter: this.#refused(step, facts, operation) };
       }
       operations.push(operation);
       replies.push(reply);
-      expected.push(
+      const answer =
         givenUp === null
-          ? twin.run(comparison.translate(withoutScript(operation), "twin"))
-          : twin.giveUp(givenUp),
-      );
+          ? twin.run(comparison.forTwin(withoutScript(operation), twin))
+          : twin.giveUp(givenUp);
+      // Of a session that is taken up, a group whose slots have moved tells nothing.
+      expected.push(isMoved(reply) ? { kind: "anything" } : answer);
       this.#count(operation, reply);
     }
+    comparison.noteTokens(twin);
     comparison.answers(
       operations,
       { replies, outcomes },
@@ -147,12 +164,21 @@ export class LockQueue implements Checker {
     for (const key of twin.touched) compareKey(step, facts, key);
   }
 
-  /** The twin knows the victim by what that one is told. */
+  #transfer(twin: LockMachineTwin, { way, name, slots }: Transfer): void {
+    const packet = this.#packets.get(name);
+    if (way === "out") this.#packets.set(name, takeOutOf(twin, slots));
+    if (way === "out" || packet === undefined) return;
+    this.#packets.delete(name);
+    this.#tally.add("waiters moved", packet.state.waiters.length);
+    putInto(twin, packet);
+  }
+
+  /** The twin knows the victim by what that one is told; answers its id there. */
   #refused(
     { group, outcomes, nowMs }: Applied,
-    { twin, comparison }: Facts,
-    { cycle, waiter }: Extract<Operation, { kind: "lock-victim" }>,
-  ): void {
+    { twin }: Facts,
+    { cycle }: Extract<Operation, { kind: "lock-victim" }>,
+  ): number {
     this.#tally.add("deadlock victims");
     const text = `DEADLOCK ${cycle.join(" -> ")}`;
     const told = outcomes.filter(({ reply }) => isError(reply) && reply.text === text).map(nameOf);
@@ -161,8 +187,8 @@ export class LockQueue implements Checker {
         claim.owner === cycle[0] && told.includes(nameOf({ ...claim, ticket: async ? id : 0 })),
     );
     if (victim === undefined) throw new Difference(text, told, "somebody of that name who waits");
-    comparison.ticket(String(waiter), victim.id, text);
     this.#onRefused({ group, cycle }, nowMs);
+    return victim.id;
   }
 
   #count({ kind }: Operation, reply: Reply): void {
@@ -188,7 +214,10 @@ function compareKey({ entry, machine }: Applied, facts: Facts, key: string): voi
     { kind: "lock-info", db: 0, key },
     { kind: "lock-queue", db: 0, key, count: 1_000 },
   ] as const) {
-    comparison.reply(machine.read(look, entry), twin.read(look, entry), `${look.kind} ${key}`);
+    const actual = machine.read(look, entry);
+    // It has left with this entry, and is compared where it arrives.
+    if (isMoved(actual) && twin.find(0, key) === undefined) return;
+    comparison.reply(actual, twin.read(look, entry), `${look.kind} ${key}`);
   }
   const expected = Math.max(0, ...(twin.find(0, key)?.holders ?? []).map(({ token }) => token));
   const before = newest.get(key) ?? { expected: 0, actual: 0n };

@@ -12,15 +12,13 @@ import { Violation } from "./checker.ts";
 export class LockRefused implements Checker {
   readonly name = "who is told that it gets nothing neither waits nor holds";
   readonly #twins: () => readonly LockMachineTwin[];
-  readonly #givesUpMs: number;
   /** By key and owner: how many calls have asked; of several, another may have been granted. */
   readonly #asked = new Map<string, number>();
   /** By key: the owners that were refused it. */
   readonly #refused = new Map<string, Set<string>>();
 
-  constructor(twins: () => readonly LockMachineTwin[], givesUpMs: number) {
+  constructor(twins: () => readonly LockMachineTwin[]) {
     this.#twins = twins;
-    this.#givesUpMs = givesUpMs;
   }
 
   onStep(step: Step): void {
@@ -44,12 +42,10 @@ export class LockRefused implements Checker {
   }
 
   #told(call: LockCall): void {
-    const { ask, outcome, reply, invokedMs, returnedMs } = call;
+    const { outcome, reply } = call;
     const claim = claimOf(call);
     if (claim === null || outcome !== "answered" || grantsOf(call).length > 0) return;
     if (claim.kind === "lock-acquire" && claim.async) return;
-    // One that took so long may have been told before everything was given back, see `MultiGroupAcquire`.
-    if (ask.kind === "lock-all" && returnedMs - invokedMs >= this.#givesUpMs) return;
     if (reply !== null && typeof reply !== "object") return;
     for (const key of keysOfClaim(claim)) {
       if (this.#asked.get(`${key} ${claim.owner}`) !== 1) continue;

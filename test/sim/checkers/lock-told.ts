@@ -4,15 +4,12 @@
  * does not go with that. Readers share, a writer is alone, permits never add up to more than there are;
  * and who is told later, having asked after the other was told, has a higher token.
  *
- * The leases of LOCK.ACQUIREALL over several groups begin when all have granted: a client that asked for
- * the locks only once goes by the remaining time that it is told.
- *
  * Locks that are bound to a session end with it, which their client may be the last to hear: of those
  * only the tokens are judged.
  */
 import type { LockMode } from "../../../src/machine/locks/lock-operation.ts";
 import type { LockCall } from "../lock-history.ts";
-import { claimOf, fixedLimit, grantsOf, isArray, keysOfClaim } from "../lock-history.ts";
+import { claimOf, fixedLimit, grantsOf, keysOfClaim } from "../lock-history.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 
@@ -103,7 +100,7 @@ export class LockTold implements Checker {
     for (const { key, token } of grantsOf(call)) {
       const own = this.#askedBy(key, claim.owner);
       this.#judgeToken(call, { key, owner: claim.owner, token: BigInt(token) }, own);
-      const untilMs = Math.max(own.untilMs, own.calls > 1 ? 0 : this.#toldEndMs(call));
+      const { untilMs } = own;
       if (own.bound || untilMs <= call.returnedMs) continue;
       // It may have been taken away on the way.
       if ((this.#brokenMs.get(key) ?? -Infinity) >= call.invokedMs) continue;
@@ -113,12 +110,6 @@ export class LockTold implements Checker {
       this.#letGo(key, owner);
       this.#holds.set(key, [...(this.#holds.get(key) ?? []), hold]);
     }
-  }
-
-  /** Until when a client may act by what it was told is left; 0 where that was said a while ago. */
-  #toldEndMs({ ask, reply, returnedMs }: LockCall): number {
-    const remainingMs = ask.kind === "lock-all" && isArray(reply) ? Number(reply[1]) : -1;
-    return remainingMs === -1 ? 0 : this.#endMs(returnedMs, remainingMs);
   }
 
   #judge(call: LockCall, key: string, hold: Hold): void {

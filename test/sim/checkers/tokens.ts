@@ -1,17 +1,14 @@
 /** The fencing token of a key rises strictly from grant to grant, seen from inside the machines. */
 import { OK } from "../../../src/base/reply.ts";
-import { groupOfHashSlot, hashSlot } from "../../../src/base/hash-slot.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 
 export class TokensRise implements Checker {
   readonly name = "tokens rise";
-  readonly #groups: number;
   readonly #applied: number[];
   readonly #grants = new Map<string, { readonly owner: string; readonly token: bigint }>();
 
   constructor(groups: number) {
-    this.#groups = groups;
     this.#applied = Array.from({ length: groups }, () => 0);
   }
 
@@ -28,11 +25,8 @@ export class TokensRise implements Checker {
       }
     }
     for (const [key, owner] of granted) {
-      if (groupOfHashSlot(hashSlot(key), this.#groups) !== group) {
-        throw new Violation(this.name, `group ${group} grants ${key}, which is not its own`);
-      }
       const context = { nowMs: machine.nowMs, wallMs: entry.wallMs };
-      // Released in the same entry, or a repeat of an operation whose grant is over.
+      // Released or moved in the same entry, or a repeat of an operation whose grant is over.
       if (machine.read({ kind: "get", db: 0, key }, context) !== owner) continue;
       const reply = machine.read({ kind: "lock-token", db: 0, key }, context);
       if (typeof reply !== "string") {

@@ -1,0 +1,218 @@
+/**
+ * The cluster map: which groups are wanted, and which moves. Group 0 keeps it, as JSON, and so it is read for ever.
+ *
+ * [C1] The map wants, logs decide. The owner of a slot is in the logs of the groups; a move here is a wish that their
+ *      leaders carry out, and it shrinks as its slots are seen to arrive.
+ * [C3] A group is founded once, by the members that the map names. Closed, it owns nothing and keeps its log.
+ */
+import { groupOfHashSlot, HASH_SLOTS, slotsOfGroup } from "../base/hash-slot.ts";
+import type { GroupId, Millis, NodeId, WallMillis } from "../base/ids.ts";
+import type { KeySlot, SlotBounds } from "../base/key-slots.ts";
+import { KeySlots } from "../base/key-slots.ts";
+import { MOVES_KEPT_MAX, MOVES_OPEN_MAX } from "../base/limits.ts";
+
+export interface FoundingMember {
+  readonly id: NodeId;
+  readonly address: string;
+  readonly voter: boolean;
+}
+
+/** Groups that were founded together: those below `groups` that no earlier founding has. */
+export interface Founding {
+  readonly groups: number;
+  readonly members: readonly FoundingMember[];
+}
+
+/** Where the slots of a move go: to one group, or evenly over so many, as in a cluster that is founded with them. */
+export type Destination = { readonly group: GroupId } | { readonly spread: number };
+
+export interface Wish {
+  /** As an operator reads it: `slots 0-8191`. */
+  readonly subject: string;
+  readonly slots: SlotBounds;
+  /** Those by which progress is counted: most namespaces belong to no tenant. */
+  readonly counted: SlotBounds;
+  readonly to: Destination;
+}
+
+export interface Move extends Wish {
+  readonly id: number;
+  readonly state: "moving" | "done" | "cancelled" | "failed";
+  /** Of `slots`, those that have not arrived, and may still. */
+  readonly left: SlotBounds;
+  /** How many of `counted` have arrived. */
+  readonly arrived: number;
+  /** Why some slots stay where they are; empty while none does. */
+  readonly reason: string;
+  readonly beganMs: WallMillis;
+  /** 0 while it is open. */
+  readonly endedMs: WallMillis;
+  /** The longest time that one of its packets was on its way. */
+  readonly longestPauseMs: Millis;
+}
+
+export interface ClusterMap {
+  /** Rises with each change. */
+  readonly version: number;
+  /** Groups below this are open; all others are being emptied, or closed. */
+  readonly openGroups: number;
+  /** The first is that of the cluster, whose members each data folder knows. */
+  readonly foundings: readonly Founding[];
+  readonly lastMove: number;
+  /** The oldest first. */
+  readonly moves: readonly Move[];
+}
+
+export type MapChange =
+  /** `spread` is null where no slots are to go to new groups. */
+  | { readonly kind: "groups"; readonly count: number; readonly spread: Wish | null }
+  | ({ readonly kind: "found" } & Founding)
+  | ({ readonly kind: "move" } & Wish)
+  | { readonly kind: "cancel"; readonly id: number }
+  | { readonly kind: "arrived"; readonly id: number; readonly slots: SlotBounds }
+  | { readonly kind: "paused"; readonly id: number; readonly pauseMs: Millis }
+  /** These slots cannot move; the others go on. */
+  | {
+      readonly kind: "stuck";
+      readonly id: number;
+      readonly slots: SlotBounds;
+      readonly reason: string;
+    };
+
+/** `text` is empty in a cluster whose map was never changed. */
+export function decodeMap(text: string, foundingGroups: number): ClusterMap {
+  if (text !== "") return JSON.parse(text) as ClusterMap;
+  const foundings = [{ groups: foundingGroups, members: [] }];
+  return { version: 0, openGroups: foundingGroups, foundings, lastMove: 0, moves: [] };
+}
+
+/** How many groups there are, open or not. */
+export function foundedGroups({ foundings }: ClusterMap): number {
+  return foundings.at(-1)?.groups ?? 0;
+}
+
+/** The members that a group began with; empty for one that the cluster was founded with. */
+export function foundersOf({ foundings }: ClusterMap, group: GroupId): readonly FoundingMember[] {
+  return foundings.find(({ groups }) => group < groups)?.members ?? [];
+}
+
+export function openMoves({ moves }: ClusterMap): readonly Move[] {
+  return moves.filter(({ state }) => state === "moving");
+}
+
+/** The group that a slot of a move goes to. */
+export function destinationOf({ to }: Wish, slot: KeySlot): GroupId {
+  return "group" in to ? to.group : groupOfHashSlot(slot % HASH_SLOTS, to.spread);
+}
+
+/** The slots that a move has yet to bring to a group. */
+export function leftFor({ to, left }: Move, group: GroupId): KeySlots {
+  if ("group" in to) return to.group === group ? new KeySlots(left) : KeySlots.NONE;
+  if (group >= to.spread) return KeySlots.NONE;
+  return KeySlots.ofHashSlots(...slotsOfGroup(group, to.spread)).intersection(new KeySlots(left));
+}
+
+/** The map after a change, or why there is no such change, in words for a person. */
+export function changedMap(
+  map: ClusterMap,
+  change: MapChange,
+  wallMs: WallMillis,
+): ClusterMap | string {
+  const next = applied(map, change, wallMs);
+  if (typeof next === "string") return next;
+  const ended = next.moves.filter(({ state }) => state !== "moving");
+  const dropped = new Set(ended.sort((a, b) => b.id - a.id).slice(MOVES_KEPT_MAX));
+  const moves = next.moves.filter((move) => !dropped.has(move));
+  return { ...next, version: map.version + 1, moves };
+}
+
+function applied(map: ClusterMap, change: MapChange, wallMs: WallMillis): ClusterMap | string {
+  switch (change.kind) {
+    case "groups":
+      return withGroups(map, change, wallMs);
+    case "found": {
+      const { groups, members } = change;
+      if (groups <= foundedGroups(map)) return map;
+      return { ...map, foundings: [...map.foundings, { groups, members }] };
+    }
+    case "move":
+      return withMove(map, change, wallMs);
+    case "cancel":
+    case "arrived":
+    case "paused":
+    case "stuck": {
+      const move = map.moves.find(({ id }) => id === change.id);
+      if (move === undefined) return `there is no move ${change.id}; PAXOS.MOVES lists them`;
+      const next = changedMove(move, change, wallMs);
+      if (typeof next === "string") return next;
+      return { ...map, moves: map.moves.map((one) => (one === move ? next : one)) };
+    }
+  }
+}
+
+function withGroups(
+  map: ClusterMap,
+  { count, spread }: Extract<MapChange, { kind: "groups" }>,
+  wallMs: WallMillis,
+): ClusterMap | string {
+  const inTheWay = openMoves(map).find(({ to }) => highestGroup(to) >= count);
+  if (inTheWay !== undefined) {
+    return `move ${inTheWay.id} brings slots to group ${highestGroup(inTheWay.to)}; wait for it, or end it with PAXOS.CANCEL`;
+  }
+  const next = { ...map, openGroups: count };
+  return spread === null ? next : withMove(next, spread, wallMs);
+}
+
+function withMove(map: ClusterMap, wish: Wish, wallMs: WallMillis): ClusterMap | string {
+  const { subject, slots, counted, to } = wish;
+  const group = highestGroup(to);
+  if (group >= map.openGroups) {
+    const state = group < foundedGroups(map) ? "is closed, or being emptied" : "does not exist";
+    return `group ${group} ${state}: the open groups are 0 to ${map.openGroups - 1}, and PAXOS.GROUPS opens more`;
+  }
+  const open = openMoves(map);
+  if (open.length >= MOVES_OPEN_MAX) return `${MOVES_OPEN_MAX} moves are open; wait for one to end`;
+  const wanted = new KeySlots(slots);
+  const other = open.find(({ left }) => new KeySlots(left).intersection(wanted).size > 0);
+  if (other !== undefined) {
+    return `move ${other.id} (${other.subject}) has some of these slots; wait for it, or end it with PAXOS.CANCEL`;
+  }
+  const id = map.lastMove + 1;
+  const move: Move = {
+    ...{ id, subject, slots, counted, to, state: "moving", left: slots, arrived: 0 },
+    ...{ reason: "", beganMs: wallMs, endedMs: 0, longestPauseMs: 0 },
+  };
+  return { ...map, lastMove: id, moves: [...map.moves, move] };
+}
+
+function changedMove(
+  move: Move,
+  change: Extract<MapChange, { id: number }>,
+  wallMs: WallMillis,
+): Move | string {
+  if (change.kind === "paused") {
+    return { ...move, longestPauseMs: Math.max(move.longestPauseMs, change.pauseMs) };
+  }
+  if (move.state !== "moving") {
+    if (change.kind !== "cancel" || move.state === "cancelled") return move;
+    return `move ${move.id} has ended (${move.state}); to take it back, move its slots again`;
+  }
+  if (change.kind === "cancel") return { ...move, state: "cancelled", left: [], endedMs: wallMs };
+  const before = new KeySlots(move.left);
+  const slots = before.intersection(new KeySlots(change.slots));
+  const left = before.without(slots).bounds;
+  const next =
+    change.kind === "stuck"
+      ? { ...move, left, reason: slots.size === 0 ? move.reason : change.reason }
+      : {
+          ...move,
+          left,
+          arrived: move.arrived + slots.intersection(new KeySlots(move.counted)).size,
+        };
+  if (left.length > 0) return next;
+  return { ...next, state: next.reason === "" ? "done" : "failed", endedMs: wallMs };
+}
+
+function highestGroup(to: Destination): GroupId {
+  return "group" in to ? to.group : to.spread - 1;
+}

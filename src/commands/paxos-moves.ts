@@ -1,0 +1,276 @@
+/**
+ * PAXOS.GROUPS, PAXOS.MOVE, PAXOS.MOVES, PAXOS.CANCEL: an operator's wishes for the cluster map. The leaders of the
+ * groups carry them out, see `cluster/README.md`. Commands of Paxlock's own.
+ */
+import { HASH_SLOTS, hashSlot } from "../base/hash-slot.ts";
+import type { GroupId } from "../base/ids.ts";
+import { KeySlots, namespaceOf } from "../base/key-slots.ts";
+import { GROUPS_MAX, MOVE_PARTS_MAX } from "../base/limits.ts";
+import type { ErrorReply, MapReply, Reply } from "../base/reply.ts";
+import { isError, OK } from "../base/reply.ts";
+import type { ClusterMap, MapChange, Move, Wish } from "../cluster/cluster-map.ts";
+import { foundedGroups } from "../cluster/cluster-map.ts";
+import { FEATURES } from "../machine/feature-level.ts";
+import type { CommandOperation } from "../machine/operation.ts";
+import { isWord, parseInteger } from "./arguments.ts";
+import type { CommandSpec, GroupPlan, Plan, ServerPort } from "./contract.ts";
+import * as errors from "./error-replies.ts";
+import { changeMapOperation, mapOfReply, READ_MAP } from "./map-operations.ts";
+import { answer } from "./plans.ts";
+import { NO_KEYS, token } from "./spec.ts";
+
+function askMap(operation: CommandOperation, finish: (reply: Reply) => Reply): GroupPlan {
+  const unknown = errors.unknownCommand(operation.args).text;
+  return {
+    kind: "group",
+    group: 0,
+    operation,
+    finish: (reply) => {
+      if (!isError(reply)) return finish(reply);
+      return reply.text === unknown ? errors.NO_MOVES_YET : reply;
+    },
+  };
+}
+
+function change(wanted: MapChange, finish: (lastMove: Reply) => Reply): GroupPlan {
+  return askMap(changeMapOperation(wanted), finish);
+}
+
+function show(reply: (map: ClusterMap) => Reply): Plan {
+  return askMap(READ_MAP, (text) => {
+    const map = mapOfReply(text);
+    return map === null ? text : reply(map);
+  });
+}
+
+function numberIn(text: string, least: number, most: number): number | null {
+  const value = parseInteger(text);
+  return value !== null && value >= least && value <= most ? Number(value) : null;
+}
+
+/** Key slots of clients without a tenant, and of the tenants that there are. */
+function inUse(server: ServerPort): KeySlots {
+  const namespaces = server.slots.tenantDatabases().values();
+  return [...namespaces].reduce(
+    (slots, db) => slots.union(KeySlots.ofNamespace(namespaceOf(db))),
+    KeySlots.ofNamespace(0),
+  );
+}
+
+// --- PAXOS.GROUPS ---
+
+function planGroups(args: readonly string[], server: ServerPort): Plan {
+  const [, text, option, ...rest] = args;
+  if (text === undefined) return show((map) => groupsReply(map, server));
+  const count = numberIn(text, 1, GROUPS_MAX);
+  if (count === null) return answer(errors.outOfBounds("the number of groups", 1, GROUPS_MAX));
+  if (option === undefined) return change({ kind: "groups", count, spread: null }, () => OK);
+  if (!isWord(option, "spread") || rest.length > 0) return answer(errors.SYNTAX_ERROR);
+  const spread: Wish = {
+    subject: "all slots",
+    slots: KeySlots.ALL.bounds,
+    counted: inUse(server).bounds,
+    to: { spread: count },
+  };
+  return change({ kind: "groups", count, spread }, (id) => id);
+}
+
+function groupsReply(map: ClusterMap, server: ServerPort): Reply {
+  const tenants = [...server.slots.tenantDatabases()];
+  const length = Math.max(map.openGroups, foundedGroups(map));
+  return Array.from({ length }, (_, group): MapReply => {
+    const owned = server.slots.ownedBy(group);
+    const shared = owned.inNamespace(0);
+    const ofTenants = tenants.map(
+      ([name, db]) => [name, owned.inNamespace(namespaceOf(db)).size] as const,
+    );
+    const opened = group < server.groups ? "serving" : "founding";
+    const closed = owned.size > 0 ? "emptying" : "closed";
+    return {
+      kind: "map",
+      entries: [
+        ["group", group],
+        ["state", group < map.openGroups ? opened : closed],
+        ["slots", shared.size],
+        ["ranges", [...shared.ranges()].map(([first, end]) => [first, end - 1])],
+        ["tenant-slots", { kind: "map", entries: ofTenants.filter(([, slots]) => slots > 0) }],
+      ],
+    };
+  });
+}
+
+// --- PAXOS.MOVE ---
+
+interface Asked {
+  readonly subjects: string[];
+  /** Hash slots, in each namespace; null for all. */
+  slots: KeySlots | null;
+  hasKeys: boolean;
+  tenant: string | null;
+  to: GroupId | null;
+}
+
+const RANGE = /^(\d{1,5})(?:-(\d{1,5}))?$/;
+
+/** Of keys and ranges that are named, so many are shown. */
+const SUBJECTS_SHOWN = 4;
+
+function parseMove(args: readonly string[]): Asked | ErrorReply {
+  const asked: Asked = { subjects: [], slots: null, hasKeys: false, tenant: null, to: null };
+  const add = (subject: string, first: number, last: number): void => {
+    asked.subjects.push(subject);
+    asked.slots = KeySlots.ofHashSlots(first, last).union(asked.slots ?? KeySlots.NONE);
+  };
+  if (args.length > 1 + 2 * MOVE_PARTS_MAX) return errors.TOO_MANY_MOVE_PARTS;
+  for (let index = 1; index < args.length; index += 2) {
+    const word = (args[index] ?? "").toLowerCase();
+    const text = args[index + 1];
+    if (text === undefined) return errors.SYNTAX_ERROR;
+    if (word === "key") {
+      const slot = hashSlot(text);
+      asked.hasKeys = true;
+      add(`key ${text.slice(0, 64).replaceAll(/[^ -~]/g, "?")} (slot ${slot})`, slot, slot);
+    } else if (word === "slots") {
+      const [, first = "NaN", last = first] = RANGE.exec(text) ?? [];
+      const isRange = Number(first) <= Number(last) && Number(last) < HASH_SLOTS;
+      if (!isRange) return errors.notASlotRange(text);
+      add(`slots ${text}`, Number(first), Number(last));
+    } else if (word === "tenant" && asked.tenant === null) {
+      asked.tenant = text;
+    } else if (word === "to" && asked.to === null) {
+      asked.to = numberIn(text, 0, GROUPS_MAX - 1);
+      if (asked.to === null) return errors.outOfBounds("TO", 0, GROUPS_MAX - 1);
+    } else {
+      return errors.SYNTAX_ERROR;
+    }
+  }
+  return asked.slots === null && asked.tenant === null ? errors.NOTHING_TO_MOVE : asked;
+}
+
+function planMove(args: readonly string[], server: ServerPort): Plan {
+  const asked = parseMove(args);
+  if ("text" in asked) return answer(asked);
+  const { subjects, tenant, hasKeys } = asked;
+  const db = tenant === null ? 0 : server.slots.tenantDatabases().get(tenant);
+  if (db === undefined) return answer(errors.noSuchTenant(tenant ?? ""));
+  const named = asked.slots ?? KeySlots.ALL;
+  // Ranges are those of everybody; a key is that of one namespace.
+  const slots = tenant === null && !hasKeys ? named : named.inNamespace(namespaceOf(db));
+  const shown = subjects.slice(0, SUBJECTS_SHOWN);
+  if (subjects.length > SUBJECTS_SHOWN) shown.push(`${subjects.length - SUBJECTS_SHOWN} more`);
+  if (tenant !== null) shown.push(`tenant ${tenant}`);
+  const counted = slots.intersection(inUse(server)).bounds;
+  const moveTo = (group: GroupId): Plan => {
+    const wish = { subject: shown.join(", "), slots: slots.bounds, counted, to: { group } };
+    return { kind: "steps", first: change({ kind: "move", ...wish }, (id) => id), next: answer };
+  };
+  if (asked.to !== null) return moveTo(asked.to);
+  return {
+    kind: "steps",
+    first: askMap(READ_MAP, (text) => text),
+    next: (text) => {
+      const map = mapOfReply(text);
+      if (map === null) return answer(text);
+      const group = emptiestGroup(map, slots, server);
+      return group === null ? answer(errors.NO_OTHER_GROUP) : moveTo(group);
+    },
+  };
+}
+
+/** The open group with the fewest slots, of those that do not have all of `slots` already. */
+function emptiestGroup(map: ClusterMap, slots: KeySlots, server: ServerPort): GroupId | null {
+  const used = inUse(server);
+  const candidates = Array.from({ length: map.openGroups }, (_, group) => {
+    const owned = server.slots.ownedBy(group);
+    return { group, size: owned.intersection(used).size, lacks: slots.without(owned).size };
+  }).filter(({ lacks }) => lacks > 0);
+  return candidates.sort((a, b) => a.size - b.size || a.group - b.group)[0]?.group ?? null;
+}
+
+// --- PAXOS.MOVES, PAXOS.CANCEL ---
+
+function moveReply(move: Move, nowMs: number): MapReply {
+  const { id, subject, to, state, counted, arrived, beganMs, endedMs } = move;
+  return {
+    kind: "map",
+    entries: [
+      ["id", id],
+      ["subject", subject],
+      ["to", "group" in to ? to.group : null],
+      ["state", state],
+      ["slots", new KeySlots(counted).size],
+      ["arrived", arrived],
+      ["elapsed-ms", Math.max(0, Math.round((endedMs === 0 ? nowMs : endedMs) - beganMs))],
+      ["longest-pause-ms", move.longestPauseMs],
+      ["reason", move.reason],
+    ],
+  };
+}
+
+function planMoves(server: ServerPort): Plan {
+  return show(({ moves }) => {
+    const nowMs = Number(server.wallMicroseconds() / 1000n);
+    return moves.map((move) => moveReply(move, nowMs));
+  });
+}
+
+function planCancel([, text = ""]: readonly string[]): Plan {
+  const id = numberIn(text, 1, Number.MAX_SAFE_INTEGER);
+  return id === null ? answer(errors.NOT_AN_INTEGER) : change({ kind: "cancel", id }, () => OK);
+}
+
+const shape = {
+  flags: ["admin", "noscript", "loading", "stale"],
+  categories: [],
+  keys: NO_KEYS,
+  tips: ["nondeterministic_output"],
+  group: "paxos",
+  since: "0.1.0",
+  complexity: "O(N) in the number of groups and moves",
+  level: FEATURES.moves,
+} as const;
+
+export const paxosGroupsSpec = {
+  ...shape,
+  name: "paxos.groups",
+  arity: -1,
+  summary:
+    "Returns the groups with their hash slots; or founds groups, or empties and closes the last ones",
+  arguments: [
+    { name: "count", type: "integer", optional: true },
+    { ...token("SPREAD"), optional: true },
+  ],
+  plan: (args, _session, server) => planGroups(args, server),
+} as const satisfies CommandSpec;
+
+export const paxosMoveSpec = {
+  ...shape,
+  name: "paxos.move",
+  arity: -3,
+  summary:
+    "Begins to move hash slots, keys or a tenant to another group; returns the number of the move",
+  arguments: [
+    { name: "name", type: "string", token: "KEY", optional: true },
+    { name: "first-last", type: "string", token: "SLOTS", optional: true },
+    { name: "tenant", type: "string", token: "TENANT", optional: true },
+    { name: "group", type: "integer", token: "TO", optional: true },
+  ],
+  plan: (args, _session, server) => planMove(args, server),
+} as const satisfies CommandSpec;
+
+export const paxosMovesSpec = {
+  ...shape,
+  name: "paxos.moves",
+  arity: 1,
+  summary: "Returns the open moves and the last that have ended, with their progress",
+  plan: (_args, _session, server) => planMoves(server),
+} as const satisfies CommandSpec;
+
+export const paxosCancelSpec = {
+  ...shape,
+  name: "paxos.cancel",
+  arity: 2,
+  summary: "Ends a move; slots that have arrived stay in their new group",
+  arguments: [{ name: "move", type: "integer" }],
+  plan: planCancel,
+} as const satisfies CommandSpec;

@@ -1,0 +1,65 @@
+/**
+ * Rows with keys, which can be found by hash slot as well. The index for that costs a checksum for each row that comes
+ * or goes, so it is made when it is first asked for, or in portions before. It is not part of the state.
+ */
+import { HASH_SLOTS, hashSlot } from "../../base/hash-slot.ts";
+import type { HashSlot } from "../../base/ids.ts";
+import { RowList } from "./row-list.ts";
+
+/** Hash slots that share a list: a thousand rows of a million. */
+export const BUCKET_SLOTS = 16;
+
+export class KeyedRows<
+  T extends { readonly row: number; readonly key: string },
+> extends RowList<T> {
+  #buckets: (RowList<T> | undefined)[] = [];
+  /** Rows up to this id are in the index; Infinity once all are. */
+  #indexedThrough = 0;
+
+  override append(item: T): void {
+    super.append(item);
+    if (item.row <= this.#indexedThrough) this.#bucketFor(item).append(item);
+  }
+
+  override insert(item: T): void {
+    // An empty list appends by itself.
+    const isIndexed = !this.isUnused && item.row <= this.#indexedThrough;
+    super.insert(item);
+    if (isIndexed) this.#bucketFor(item).insert(item);
+  }
+
+  override remove(item: T): void {
+    super.remove(item);
+    if (item.row <= this.#indexedThrough) this.#bucketFor(item).remove(item);
+  }
+
+  /** Puts up to `limit` more rows into the index; answers how many. */
+  index(limit: number): number {
+    if (this.#indexedThrough === Infinity) return 0;
+    if (this.#indexedThrough === 0) this.#buckets = new Array<undefined>(HASH_SLOTS / BUCKET_SLOTS);
+    let count = 0;
+    this.visitAfter(this.#indexedThrough, (item) => {
+      if (count >= limit) return false;
+      this.#bucketFor(item).append(item);
+      this.#indexedThrough = item.row;
+      count += 1;
+      return true;
+    });
+    if (count < limit) this.#indexedThrough = Infinity;
+    return count;
+  }
+
+  /** Calls `visit` with the rows of the {@link BUCKET_SLOTS} hash slots that `slot` is one of. */
+  visitBucket(slot: HashSlot, visit: (item: T) => void): void {
+    if (this.size === 0) return;
+    this.index(Infinity);
+    this.#buckets[Math.floor(slot / BUCKET_SLOTS)]?.visitAfter(0, (item) => {
+      visit(item);
+      return true;
+    });
+  }
+
+  #bucketFor({ key }: T): RowList<T> {
+    return (this.#buckets[Math.floor(hashSlot(key) / BUCKET_SLOTS)] ??= new RowList<T>());
+  }
+}

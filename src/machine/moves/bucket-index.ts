@@ -1,0 +1,62 @@
+/**
+ * Records by the buckets of their keys' slots, for those that `KeyedRows` does not fit: one may have several keys. It is
+ * made when it is first asked for, and is not part of the state.
+ */
+import type { KeySlot } from "../../base/key-slots.ts";
+import { keySlot, namespaceOf } from "../../base/key-slots.ts";
+import { BUCKET_SLOTS } from "../keyspace/keyed-rows.ts";
+
+export function bucketOf(slot: KeySlot): number {
+  return Math.floor(slot / BUCKET_SLOTS);
+}
+
+export class BucketIndex<T extends { readonly db: number }> {
+  readonly #all: () => Iterable<T>;
+  readonly #keysOf: (record: T) => readonly string[];
+  #buckets: Map<number, Set<T>> | null = null;
+  /** By namespace. */
+  readonly #counts: number[] = [];
+
+  constructor(all: () => Iterable<T>, keysOf: (record: T) => readonly string[]) {
+    this.#all = all;
+    this.#keysOf = keysOf;
+  }
+
+  add(record: T): void {
+    if (this.#buckets === null) return;
+    for (const bucket of this.#bucketsOf(record, 1)) {
+      this.#buckets.set(bucket, (this.#buckets.get(bucket) ?? new Set<T>()).add(record));
+    }
+  }
+
+  remove(record: T): void {
+    if (this.#buckets === null) return;
+    for (const bucket of this.#bucketsOf(record, -1)) {
+      const records = this.#buckets.get(bucket);
+      if (records?.delete(record) === true && records.size === 0) this.#buckets.delete(bucket);
+    }
+  }
+
+  hasAnyIn(namespace: number): boolean {
+    this.#make();
+    return (this.#counts[namespace] ?? 0) > 0;
+  }
+
+  /** In no order that replicas agree on. */
+  in(bucket: number): Iterable<T> {
+    this.#make();
+    return this.#buckets?.get(bucket) ?? [];
+  }
+
+  #make(): void {
+    if (this.#buckets !== null) return;
+    this.#buckets = new Map();
+    for (const record of this.#all()) this.add(record);
+  }
+
+  #bucketsOf(record: T, more: number): number[] {
+    const namespace = namespaceOf(record.db);
+    this.#counts[namespace] = (this.#counts[namespace] ?? 0) + more;
+    return this.#keysOf(record).map((key) => bucketOf(keySlot(record.db, key)));
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * [M2] An operation runs in the group that owns its slots at that point of the log, or nowhere.
+ * [M3] {@link MOVED} is answered only for what has not run and never will here: it is kept as any other answer.
+ *
+ * Most operations name their keys. Those that concern keys without naming them, a withdrawal or FLUSHALL, come inside a
+ * *guard* that says what their node takes for granted. Without one they run only where no slot has ever moved.
+ */
+import type { KeySlot } from "../../base/key-slots.ts";
+import type { ErrorReply, Reply } from "../../base/reply.ts";
+import { errorReply, isError } from "../../base/reply.ts";
+import { MOVED } from "../error-replies.ts";
+import { GIVE_UP } from "../locks/release.ts";
+import { FIND_TICKET } from "../locks/tickets.ts";
+import type { CommandOperation, Operation } from "../operation.ts";
+import { isWrite } from "../operation.ts";
+import { slotsOf } from "./operation-slots.ts";
+import type { Ownership } from "./ownership.ts";
+
+/** The group owns this slot; or it has this version of its ownership, and so the slots that the node knows of. */
+export type Expectation = { readonly slot: KeySlot } | { readonly version: number };
+
+/** The name under which the log has a guard. It is none of a client's commands. */
+export const GUARD = "slots.guard";
+
+export function guarded(operation: Operation, expectation: Expectation): CommandOperation {
+  const args = [GUARD, JSON.stringify([expectation, operation])];
+  return { kind: "command", db: 0, args, keys: [], write: isWrite(operation) };
+}
+
+/** The operation in a guard, or null where the group is not as its node expects. */
+export function unguarded(ownership: Ownership, { args }: CommandOperation): Operation | null {
+  const [expected, operation] = JSON.parse(args[1] ?? "") as readonly [Expectation, Operation];
+  const isMet =
+    "slot" in expected
+      ? ownership.slots.has(expected.slot)
+      : ownership.facts.version === expected.version;
+  return isMet ? operation : null;
+}
+
+const OVER_ALL_KEYS: ReadonlySet<Operation["kind"]> = new Set([
+  ...(["flush", "scan", "dbsize", "randomkey", "lock-list"] as const),
+]);
+
+/** True when an operation reads or changes all keys of a database. */
+export function isOverAllKeys({ kind }: Operation): boolean {
+  return OVER_ALL_KEYS.has(kind);
+}
+
+/** True when an operation concerns keys that it does not name. */
+export function needsGuard(operation: Operation): boolean {
+  const { kind } = operation;
+  if (kind === "lock-withdraw" || kind === "lock-ticket" || kind === "lock-cancel") return true;
+  if (kind !== "command") return isOverAllKeys(operation);
+  const [name, , , step] = operation.args;
+  if (name === "tenant") return step === "adopt" || step === "forget";
+  return name === GIVE_UP || name === FIND_TICKET || name === "lock.ticket";
+}
+
+/** True when an operation that came as it is must not run in a group whose slots have moved. */
+export function isMisrouted({ slots }: Ownership, operation: Operation): boolean {
+  return needsGuard(operation) || !slotsOf(operation).every((slot) => slots.has(slot));
+}
+
+/** True when an answer says that the operation has to be sent to another group. */
+export function isMoved(reply: Reply): boolean {
+  return isError(reply) && reply.text.startsWith(MOVED.text);
+}
+
+/** The answer to a script that was undone, since it touched a key of another group that it had not named. */
+export function scriptNeeds(slot: KeySlot): ErrorReply {
+  return errorReply(`${MOVED.text} #${slot}`);
+}
+
+/** The slot in an answer of {@link scriptNeeds}; null for any other that {@link isMoved}. */
+export function neededSlot(reply: Reply): KeySlot | null {
+  const rest = isError(reply) ? reply.text.slice(MOVED.text.length) : "";
+  return /^ #\d+$/.test(rest) ? Number(rest.slice(2)) : null;
+}

@@ -1,0 +1,161 @@
+/**
+ * The steps of a move, as the logs of the two groups have them. Each may be repeated without harm.
+ *
+ *     old group   leave ──────────────────────┬─▶ forget
+ *                   │                 taken   │
+ *     new group     └─▶ enter | refuse ───────┤
+ *                                     refused │
+ *     old group                               └─▶ return
+ *
+ * [M1] A slot has at most one owner: `enter` carries a packet that `leave` has made, the first of `enter` and `refuse`
+ *      counts for ever, and `return` follows a refusal only. A group has one packet on its way at a time.
+ */
+import type { GroupId } from "../../base/ids.ts";
+import type { SlotBounds } from "../../base/key-slots.ts";
+import { KeySlots } from "../../base/key-slots.ts";
+import { MOVES_PAUSE_MS } from "../../base/limits.ts";
+import type { Reply } from "../../base/reply.ts";
+import { isError, OK } from "../../base/reply.ts";
+import type { Keyspace } from "../keyspace/keyspace.ts";
+import type { CommandOperation } from "../operation.ts";
+import { findTenant, tenantNames } from "../tenants.ts";
+import type { Packet } from "./packet.ts";
+import { decodePacket, encodePacket } from "./packet.ts";
+import { putIn } from "./put-in.ts";
+import { takeOut } from "./take-out.ts";
+
+interface Leave {
+  readonly step: "leave";
+  readonly slots: SlotBounds;
+  readonly to: GroupId;
+  /** See `Outgoing`. */
+  readonly move: number;
+  /** How many groups are open. */
+  readonly groups: number;
+  /** Of a tie: a database of the client that needs it, whose namespace has all the slots. */
+  readonly tiedFor?: number | undefined;
+}
+
+interface Decision {
+  readonly step: "enter" | "refuse";
+  readonly from: GroupId;
+  readonly number: number;
+}
+
+interface End {
+  readonly step: "forget" | "return";
+  readonly number: number;
+}
+
+/** `pause` keeps slots where they are for a moment, for a command over all groups. */
+export type MoveStep = Leave | Decision | End | { readonly step: "pause" };
+
+/** The name under which the log has a step. It is none of a client's commands. */
+export const MOVE_STEP = "slots.move";
+
+/** The answers to `enter` and `refuse`. One that is repeated when its group has sent later packets gets neither. */
+export const TAKEN = "taken";
+export const REFUSED = "refused";
+
+/** `packet` is that of `enter`. */
+export function moveOperation(step: MoveStep, packet = ""): CommandOperation {
+  const args = [MOVE_STEP, JSON.stringify(step), packet];
+  return { kind: "command", db: 0, args, keys: [], write: true };
+}
+
+/** The answer to `leave`. */
+export interface Departure {
+  /** The number of the packet; 0 where none has left. */
+  readonly number: number;
+  readonly tooLarge: KeySlots;
+}
+
+/** Null for an error, and where the group lets no slots leave just now. */
+export function departureOf(reply: Reply): Departure | null {
+  if (reply === null || isError(reply)) return null;
+  const [number = 0, ...tooLarge] = reply as readonly number[];
+  return { number, tooLarge: new KeySlots(tooLarge) };
+}
+
+export function executeMoveStep(keyspace: Keyspace, { args }: CommandOperation): Reply {
+  const step = JSON.parse(args[1] ?? "") as MoveStep;
+  switch (step.step) {
+    case "leave":
+      return leave(keyspace, step);
+    case "enter":
+    case "refuse":
+      return decide(keyspace, step, args[2] ?? "");
+    case "forget":
+    case "return":
+      return end(keyspace, step);
+    case "pause":
+      keyspace.ownership.change({ pausedUntilMs: keyspace.nowMs + MOVES_PAUSE_MS });
+      return OK;
+  }
+}
+
+function leave(keyspace: Keyspace, { slots: asked, to, move, groups, tiedFor }: Leave): Reply {
+  const { ownership, nowMs } = keyspace;
+  const { version, sent, outgoing, pausedUntilMs } = ownership.facts;
+  if (outgoing !== null || nowMs < pausedUntilMs || to === ownership.group) return null;
+  const bytesBefore = keyspace.stateBytes;
+  const wanted = ownership.slots.intersection(new KeySlots(asked));
+  const { slots, tooLarge, rows } = takeOut(keyspace, wanted);
+  if (slots.size === 0) return [0, ...tooLarge.bounds];
+  const head = {
+    slots: slots.bounds,
+    bytes: bytesBefore - keyspace.stateBytes,
+    nowMs,
+    nextRow: keyspace.locks.ledger.takeNumber(),
+    tokenEpoch: keyspace.tokenEpoch,
+    tokenCounter: keyspace.tokenCounter,
+    lockVersion: keyspace.lockVersion,
+    groups,
+    tiedFor,
+    tenants: tenantNames(keyspace).map(
+      (name) => [name, [...(findTenant(keyspace, name) ?? [])]] as const,
+    ),
+  };
+  keyspace.documents.set("packet", encodePacket(head, rows));
+  const number = sent + 1;
+  ownership.change({
+    version: version + 1,
+    slots: ownership.slots.without(slots).bounds,
+    groups,
+    sent: number,
+    outgoing: { number, to, slots: slots.bounds, move },
+  });
+  return [number, ...tooLarge.bounds];
+}
+
+function decide(keyspace: Keyspace, { step, from, number }: Decision, text: string): Reply {
+  const { ownership } = keyspace;
+  const last = ownership.facts.verdicts[from];
+  if (last !== undefined && number < last.number) return null;
+  if (last?.number === number) return last.isTaken ? TAKEN : REFUSED;
+  const packet = step === "enter" ? decodePacket(text) : null;
+  const isTaken = packet !== null && hasRoom(keyspace, packet);
+  if (isTaken) putIn(keyspace, packet);
+  ownership.change({ verdicts: { ...ownership.facts.verdicts, [from]: { number, isTaken } } });
+  return isTaken ? TAKEN : REFUSED;
+}
+
+/** A tenant's tie counts for its limits here: else it could fill a group again and again, and tie what it has away. */
+function hasRoom(keyspace: Keyspace, { bytes, rows, tiedFor: db }: Packet): boolean {
+  if (keyspace.growthRefusal(bytes) !== null) return false;
+  if (db === undefined) return true;
+  const keys = rows.filter(({ kind }) => kind === "string" || kind === "content").length;
+  const waiters = rows.filter(({ kind }) => kind.endsWith("waiter")).length;
+  if (waiters > 0 && keyspace.tenantWaitRefusal(db, waiters) !== null) return false;
+  return keyspace.tenantRefusal(db, { keys, bytes }) === null;
+}
+
+/** A packet that comes back is never refused for want of room: it has nowhere else to go. */
+function end(keyspace: Keyspace, { step, number }: End): Reply {
+  const { ownership, documents } = keyspace;
+  if (ownership.facts.outgoing?.number !== number) return 0;
+  if (step === "return") putIn(keyspace, decodePacket(documents.get("packet")));
+  documents.set("packet", "");
+  ownership.change(step === "return" ? { outgoing: null, returned: number } : { outgoing: null });
+  return 1;
+}

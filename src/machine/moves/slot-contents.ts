@@ -1,0 +1,156 @@
+/** Finds what a group has in key slots, and which slots have to move together. Changes nothing. */
+import { HASH_SLOTS } from "../../base/hash-slot.ts";
+import type { KeySlot, KeySlots } from "../../base/key-slots.ts";
+import { databasesOf, keySlot, NAMESPACES } from "../../base/key-slots.ts";
+import type { Item } from "../keyspace/item.ts";
+import { BUCKET_SLOTS } from "../keyspace/keyed-rows.ts";
+import type { Keyspace } from "../keyspace/keyspace.ts";
+import { keysOfElementWait } from "../locks/taking.ts";
+import { lockOf } from "../locks/lock-facts.ts";
+import type { Holder, Lock, Ticket, Waiter } from "../locks/lock-records.ts";
+import { bucketOf } from "./bucket-index.ts";
+
+/** Things of one slot, or of several. */
+export class Contents {
+  readonly items: Item[] = [];
+  readonly locks = new Set<Lock>();
+  readonly elementWaiters = new Set<Waiter>();
+  readonly tickets: Ticket[] = [];
+}
+
+/** Slots that no move may part, and their things. */
+export interface Unit {
+  readonly slots: ReadonlySet<KeySlot>;
+  readonly contents: Contents;
+}
+
+/** All who hold a lock, or are noted beside those. */
+export function holdersOf(lock: Lock): Holder[] {
+  const { pendingReacquires, suspendedSharedHold, exclusiveHolder, sharedHolders } = lock;
+  return [
+    ...(pendingReacquires ?? []),
+    ...[suspendedSharedHold, exclusiveHolder].filter((holder) => holder !== null),
+    ...(sharedHolders?.values() ?? []),
+  ];
+}
+
+export class SlotContents {
+  readonly #keyspace: Keyspace;
+  readonly #buckets = new Map<number, Map<KeySlot, Contents>>();
+  /** By namespace: those that have keys or locks. */
+  readonly #databases: (readonly number[] | undefined)[] = [];
+  readonly #loadedBuckets = new Set<number>();
+
+  constructor(keyspace: Keyspace) {
+    this.#keyspace = keyspace;
+  }
+
+  /** Those of `wanted` that have anything, in ascending order; buckets are read as they are reached. */
+  *slotsInUse(wanted: KeySlots): Generator<KeySlot> {
+    for (let namespace = 0; namespace < NAMESPACES; namespace += 1) {
+      if (this.#isEmpty(namespace)) continue;
+      for (const [from, to] of wanted.inNamespace(namespace).ranges()) {
+        for (let bucket = bucketOf(from); bucket <= bucketOf(to - 1); bucket += 1) {
+          const slots = [...(this.#bucket(bucket)?.keys() ?? [])];
+          yield* slots.filter((slot) => slot >= from && slot < to).sort((a, b) => a - b);
+        }
+      }
+    }
+  }
+
+  /**
+   * A slot with all that are linked to it by a request for several keys, one that waits or one that may be given back
+   * still: such a request is granted, asked about and withdrawn in one group.
+   */
+  unitOf(first: KeySlot): Unit {
+    const slots = new Set([first]);
+    const all = new Contents();
+    const followed = new Set<Holder | Waiter>();
+    for (const slot of slots) {
+      const contents = this.#bucket(bucketOf(slot))?.get(slot);
+      if (contents === undefined) continue;
+      for (const item of contents.items) all.items.push(item);
+      for (const ticket of contents.tickets) all.tickets.push(ticket);
+      for (const waiter of contents.elementWaiters) {
+        if (all.elementWaiters.has(waiter)) continue;
+        all.elementWaiters.add(waiter);
+        for (const key of keysOfElementWait(waiter)) slots.add(keySlot(waiter.db, key));
+      }
+      for (const lock of contents.locks) {
+        all.locks.add(lock);
+        for (const { db, key } of this.#linkedTo(lock, followed)) slots.add(keySlot(db, key));
+      }
+    }
+    return { slots, contents: all };
+  }
+
+  /** Requests in `followed` are left out, and the others added to it. */
+  *#linkedTo(lock: Lock, followed: Set<Holder | Waiter>): Generator<Lock> {
+    for (const waiter of lock.queue ?? []) {
+      if (waiter.others === null || followed.has(waiter)) continue;
+      followed.add(waiter);
+      yield waiter.lock;
+      yield* waiter.others;
+    }
+    for (const holder of holdersOf(lock)) {
+      if (!holder.all || followed.has(holder)) continue;
+      const { session, node, boot, request } = holder;
+      for (const other of this.#keyspace.locks.holders.ofRequest(session, node, boot, request)) {
+        followed.add(other);
+        yield other.lock;
+      }
+    }
+  }
+
+  #bucket(bucket: number): ReadonlyMap<KeySlot, Contents> | undefined {
+    if (!this.#loadedBuckets.has(bucket)) {
+      this.#loadedBuckets.add(bucket);
+      this.#load(bucket * BUCKET_SLOTS);
+    }
+    return this.#buckets.get(bucket);
+  }
+
+  #load(slot: KeySlot): void {
+    const keyspace = this.#keyspace;
+    const { tickets, elements } = keyspace.locks;
+    const bucket = bucketOf(slot);
+    for (const ticket of tickets.bySlot.in(bucket)) this.#contentsOf(ticket).tickets.push(ticket);
+    for (const waiter of elements.waiters.bySlot.in(bucket)) {
+      const { db } = waiter;
+      const keys = keysOfElementWait(waiter).filter((key) => bucketOf(keySlot(db, key)) === bucket);
+      for (const key of keys) this.#contentsOf({ db, key }).elementWaiters.add(waiter);
+    }
+    for (const db of this.#usedDatabases(Math.floor(slot / HASH_SLOTS))) {
+      keyspace.database(db).rows.visitBucket(slot % HASH_SLOTS, (item) => {
+        const contents = this.#contentsOf(item);
+        contents.items.push(item);
+        const lock = lockOf(item);
+        if (lock !== null) contents.locks.add(lock);
+      });
+      keyspace.locks.records.of(db).visitBucket(slot % HASH_SLOTS, (lock) => {
+        this.#contentsOf(lock).locks.add(lock);
+      });
+    }
+  }
+
+  #usedDatabases(namespace: number): readonly number[] {
+    const { records } = this.#keyspace.locks;
+    return (this.#databases[namespace] ??= databasesOf(namespace).filter(
+      (db) => this.#keyspace.hasKeysIn(db) || (records.isInUse(db) && records.of(db).size > 0),
+    ));
+  }
+
+  #isEmpty(namespace: number): boolean {
+    const { tickets, elements } = this.#keyspace.locks;
+    if (this.#usedDatabases(namespace).length > 0) return false;
+    return !tickets.bySlot.hasAnyIn(namespace) && !elements.waiters.bySlot.hasAnyIn(namespace);
+  }
+
+  #contentsOf({ db, key }: { readonly db: number; readonly key: string }): Contents {
+    const slot = keySlot(db, key);
+    const bucket = this.#buckets.get(bucketOf(slot)) ?? new Map<KeySlot, Contents>();
+    const contents = bucket.get(slot) ?? new Contents();
+    this.#buckets.set(bucketOf(slot), bucket.set(slot, contents));
+    return contents;
+  }
+}

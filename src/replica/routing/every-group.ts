@@ -1,0 +1,112 @@
+/**
+ * Operations for all groups. One that concerns all keys, such as FLUSHALL, must meet each slot once: a packet on its
+ * way must not survive a flush. So it is sent when this node sees each slot in one group, and runs only in a group that
+ * is still as seen. Where one is not, moves are paused for a moment and all groups are asked again.
+ */
+import type { Reply } from "../../base/reply.ts";
+import { MOVED } from "../../machine/error-replies.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import { guarded, isMoved, needsGuard } from "../../machine/moves/guard.ts";
+import { moveOperation } from "../../machine/moves/move-steps.ts";
+import type { Operation } from "../../machine/operation.ts";
+import { isWrite } from "../../machine/operation.ts";
+import type { ReplicaContext } from "../context.ts";
+import type { KeyWitness } from "../key-witness.ts";
+import type { GroupPort } from "./ports.ts";
+import { UNHEARD } from "./ports.ts";
+import type { Routes } from "./routes.ts";
+
+/** Gets the answers in order of group, once. */
+export interface GroupsSink {
+  readonly witness?: KeyWitness | null;
+  resolve(replies: readonly Reply[]): void;
+}
+
+interface Job {
+  readonly operation: Operation;
+  readonly sink: GroupsSink;
+  readonly sinceTick: number;
+  /** Of the last attempt, and the routes that it went by. */
+  replies: readonly Reply[];
+  version: number;
+}
+
+const PAUSE = moveOperation({ step: "pause" });
+
+export class EveryGroup {
+  readonly #context: ReplicaContext;
+  readonly #port: GroupPort;
+  readonly #routes: Routes;
+  #waiting: Job[] = [];
+  #pausedTick = -1;
+
+  constructor(context: ReplicaContext, port: GroupPort, routes: Routes) {
+    this.#context = context;
+    this.#port = port;
+    this.#routes = routes;
+  }
+
+  send(operation: Operation, sink: GroupsSink): void {
+    const sinceTick = this.#context.tick;
+    this.#attempt({ operation, sink, sinceTick, replies: [MOVED], version: -1 });
+  }
+
+  /** The routes have changed, or time has passed. */
+  goOn(): void {
+    for (const job of this.#take()) {
+      if (this.#context.tick - job.sinceTick < this.#context.requestTicks) this.#attempt(job);
+      else job.sink.resolve(job.replies);
+    }
+  }
+
+  stop(): void {
+    for (const { sink, replies } of this.#take()) sink.resolve(replies);
+  }
+
+  #take(): readonly Job[] {
+    const taken = this.#waiting;
+    if (taken.length > 0) this.#waiting = [];
+    return taken;
+  }
+
+  #attempt(job: Job): void {
+    const { operation, sink } = job;
+    const routes = this.#routes;
+    const meetsSlots = needsGuard(operation) || operation.kind === "lock-session-attach";
+    if (meetsSlots && (job.version === routes.version || (routes.hasMoved && !routes.isWhole))) {
+      this.#wait(job);
+      return;
+    }
+    job.version = routes.version;
+    const groups = [...this.#port.groups];
+    const replies = groups.map((): Reply => null);
+    const way = isWrite(operation) ? "write" : "readBehindWrites";
+    let missing = groups.length;
+    const asked = groups.map(({ machine }) => {
+      const { version } = machine.ownership.facts;
+      return meetsSlots && version !== 0 ? guarded(operation, { version }) : operation;
+    });
+    for (const [group, own] of asked.entries()) {
+      this.#port[way](group, own, {
+        witness: sink.witness ?? null,
+        resolve: (reply) => {
+          replies[group] = reply;
+          missing -= 1;
+          if (missing > 0) return;
+          job.replies = replies;
+          if (meetsSlots && replies.some(isMoved)) this.#attempt(job);
+          else sink.resolve(replies);
+        },
+      });
+    }
+  }
+
+  #wait(job: Job): void {
+    this.#waiting.push(job);
+    if (this.#pausedTick === this.#context.tick) return;
+    this.#pausedTick = this.#context.tick;
+    for (const { id, machine } of this.#port.groups) {
+      if (machine.level >= FEATURES.moves) this.#port.write(id, PAUSE, UNHEARD);
+    }
+  }
+}

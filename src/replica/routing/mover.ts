@@ -1,0 +1,184 @@
+/**
+ * Carries moves through, in the groups that this node leads. All that it goes by is in the logs, and each step is
+ * harmless twice: whoever leads next goes on where this node has stopped.
+ */
+import { HASH_SLOTS } from "../../base/hash-slot.ts";
+import type { GroupId } from "../../base/ids.ts";
+import { KeySlots } from "../../base/key-slots.ts";
+import type { MapChange, Move } from "../../cluster/cluster-map.ts";
+import { destinationOf, foundedGroups, leftFor, openMoves } from "../../cluster/cluster-map.ts";
+import { changeMapOperation } from "../../commands/map-operations.ts";
+import { moveOperation, REFUSED, TAKEN } from "../../machine/moves/move-steps.ts";
+import type { Outgoing } from "../../machine/moves/ownership.ts";
+import type { ReplicaContext } from "../context.ts";
+import type { GroupReplica } from "../group-replica.ts";
+import type { Departures, Journey } from "./departures.ts";
+import type { GroupPort } from "./ports.ts";
+import type { Routes } from "./routes.ts";
+
+/** Rows that a node indexes by hash slot in a tick, which takes some 10 ms. */
+const INDEXED_PER_TICK = 20_000;
+
+/** How long a group that is being emptied waits after slots could not leave it. */
+const REST_MS = 2_000;
+
+export class Mover {
+  readonly #context: ReplicaContext;
+  readonly #port: GroupPort;
+  readonly #routes: Routes;
+  readonly #departures: Departures;
+  /** Groups whose packet is being delivered by this node, with the tick from which it may try again after a failure. */
+  readonly #delivering = new Map<GroupId, number>();
+  readonly #restsUntilTick = new Map<GroupId, number>();
+  /** Slots that were found too large for a packet since the group last rested. */
+  readonly #tooLarge = new Map<GroupId, KeySlots>();
+  #changesOnTheirWay = 0;
+
+  constructor(
+    context: ReplicaContext,
+    parts: { readonly port: GroupPort; readonly routes: Routes; readonly departures: Departures },
+  ) {
+    this.#context = context;
+    this.#port = parts.port;
+    this.#routes = parts.routes;
+    this.#departures = parts.departures;
+  }
+
+  /** A group begins a packet of a move once a tick at most: clients and their ties have the time between. */
+  tick(): void {
+    const { groups } = this.#port;
+    if (groups[0]?.leads === true && this.#changesOnTheirWay === 0) this.#keepMap(groups[0]);
+    if (groups.length === 1) return;
+    let room = INDEXED_PER_TICK;
+    for (const group of groups) {
+      room -= group.machine.indexSlots(room);
+      this.deliver(group);
+      if (room > 0 && group.leads) this.#sendNext(group);
+    }
+  }
+
+  /** Brings the packet of a group to its end, if it has one and this node leads it. */
+  deliver({ id: from, leads, machine }: GroupReplica): void {
+    const { outgoing } = machine.ownership.facts;
+    if (outgoing === null || !leads || outgoing.to >= this.#port.groups.length) return;
+    if ((this.#delivering.get(from) ?? 0) > this.#context.tick) return;
+    this.#delivering.set(from, Infinity);
+    const { number, to } = outgoing;
+    const { clock } = this.#context;
+    const beganMs = clock.monotonicMs();
+    const isCancelled = this.#moveOf(outgoing)?.state === "cancelled";
+    const operation = isCancelled
+      ? moveOperation({ step: "refuse", from, number })
+      : moveOperation({ step: "enter", from, number }, machine.document("packet"));
+    this.#port.write(to, operation, {
+      resolve: (verdict) => {
+        if (verdict !== TAKEN && verdict !== REFUSED) {
+          this.#delivering.set(from, this.#context.tick + 1);
+          return;
+        }
+        if (verdict === TAKEN)
+          this.#noteArrival(outgoing, Math.ceil(clock.monotonicMs() - beganMs));
+        else if (!isCancelled) this.#noteFull(from, outgoing);
+        const step = verdict === TAKEN ? "forget" : "return";
+        this.#port.write(from, moveOperation({ step, number }), {
+          resolve: (reply) => {
+            this.#delivering.set(from, typeof reply === "number" ? 0 : this.#context.tick + 1);
+          },
+        });
+      },
+    });
+  }
+
+  #moveOf({ move }: Pick<Outgoing, "move">): Move | undefined {
+    return this.#routes.map.moves.find(({ id }) => id === move);
+  }
+
+  /** A tie may take the slots back before the leader of group 0 has seen them: they have arrived all the same. */
+  #noteArrival(outgoing: Outgoing, pauseMs: number): void {
+    const move = this.#moveOf(outgoing);
+    if (move === undefined) return;
+    if (pauseMs > move.longestPauseMs) this.#changeMap({ kind: "paused", id: move.id, pauseMs });
+    this.#changeMap({ kind: "arrived", id: move.id, slots: outgoing.slots });
+  }
+
+  #noteFull(from: GroupId, outgoing: Outgoing): void {
+    this.#rest(from);
+    const move = this.#moveOf(outgoing);
+    if (move === undefined) return;
+    const reason = `group ${outgoing.to} has no room for more keys`;
+    this.#changeMap({
+      kind: "stuck",
+      id: move.id,
+      slots: leftFor(move, outgoing.to).bounds,
+      reason,
+    });
+  }
+
+  #sendNext({ id: from }: GroupReplica): void {
+    if ((this.#restsUntilTick.get(from) ?? 0) > this.#context.tick) return;
+    const journey = this.#nextJourney(from);
+    if (journey === null) {
+      if (this.#tooLarge.has(from)) this.#rest(from);
+      return;
+    }
+    this.#departures.ask(journey, ({ tooLarge }) => {
+      if (tooLarge.size === 0) return;
+      this.#tooLarge.set(from, tooLarge.union(this.#tooLarge.get(from) ?? KeySlots.NONE));
+      if (journey.move === 0) return;
+      const slot = (tooLarge.bounds[0] ?? 0) % HASH_SLOTS;
+      const reason = `hash slot ${slot} has more keys, holders and waiters than a packet takes, and stays in group ${from}`;
+      this.#changeMap({ kind: "stuck", id: journey.move, slots: tooLarge.bounds, reason });
+    });
+  }
+
+  /** The oldest move that wants slots of the group elsewhere; then, of a closed group, all that it has. */
+  #nextJourney(from: GroupId): Journey | null {
+    const { map } = this.#routes;
+    const moves = openMoves(map);
+    if (moves.length === 0 && from < map.openGroups) return null;
+    const owned = this.#routes.ownedBy(from).without(this.#tooLarge.get(from) ?? KeySlots.NONE);
+    for (const move of moves) {
+      const misplaced = owned.intersection(new KeySlots(move.left)).without(leftFor(move, from));
+      const [first] = misplaced.bounds;
+      if (first === undefined) continue;
+      const to = destinationOf(move, first);
+      return { from, to, slots: misplaced.intersection(leftFor(move, to)), move: move.id };
+    }
+    if (from < map.openGroups || owned.size === 0) return null;
+    return { from, to: from % map.openGroups, slots: owned, move: 0 };
+  }
+
+  #rest(group: GroupId): void {
+    const { tick, timings } = this.#context;
+    this.#tooLarge.delete(group);
+    this.#restsUntilTick.set(group, tick + Math.ceil(REST_MS / timings.tickMs));
+  }
+
+  /** The leader of group 0 founds the groups that are wanted, and notes slots that were in their place already. */
+  #keepMap({ members }: GroupReplica): void {
+    const routes = this.#routes;
+    const { map } = routes;
+    if (map.openGroups > foundedGroups(map)) {
+      this.#changeMap({ kind: "found", groups: map.openGroups, members });
+    }
+    for (const move of openMoves(map)) {
+      const arrived = this.#port.groups
+        .reduce(
+          (all, { id }) => all.union(leftFor(move, id).intersection(routes.ownedBy(id))),
+          KeySlots.NONE,
+        )
+        .without(routes.contested);
+      if (arrived.size > 0)
+        this.#changeMap({ kind: "arrived", id: move.id, slots: arrived.bounds });
+    }
+  }
+
+  #changeMap(change: MapChange): void {
+    this.#changesOnTheirWay += 1;
+    this.#port.write(0, changeMapOperation(change), {
+      resolve: () => {
+        this.#changesOnTheirWay -= 1;
+      },
+    });
+  }
+}

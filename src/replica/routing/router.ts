@@ -1,0 +1,320 @@
+/**
+ * Brings each request to the group that owns its keys, also while those move.
+ *
+ *     send ─┬─▶ in flight ─┬─▶ answered
+ *           ▼       ▲      │ "moved": it has not run [M3]
+ *           waiting ┘ ◀────┘ for its slots to arrive somewhere, or to be tied
+ *
+ * The requests of a connection share a lane, which keeps their order: none is sent while an earlier one waits, or may
+ * still come back from a group that had its slots by older routes. Their replies leave in that order in any case.
+ */
+import { present } from "../../base/assert.ts";
+import type { GroupId } from "../../base/ids.ts";
+import type { KeySlots } from "../../base/key-slots.ts";
+import {
+  FORWARDED_BYTES_MAX,
+  FORWARDED_NODE_OPERATIONS_MAX,
+  SCRIPT_RERUNS_MAX,
+} from "../../base/limits.ts";
+import type { Reply } from "../../base/reply.ts";
+import { isError } from "../../base/reply.ts";
+import { CROSS_SLOT, NO_MOVES_YET } from "../../commands/error-replies.ts";
+import { FOREIGN_KEY, MOVED } from "../../machine/error-replies.ts";
+import { findTicketOperation } from "../../machine/locks/tickets.ts";
+import { guarded, isMoved, neededSlot, needsGuard } from "../../machine/moves/guard.ts";
+import { databaseOf } from "../../machine/moves/operation-slots.ts";
+import type { Operation } from "../../machine/operation.ts";
+import { sizeOf } from "../batch.ts";
+import type { ReplicaContext } from "../context.ts";
+import * as errors from "../error-replies.ts";
+import { InFlightLimit } from "../in-flight-limit.ts";
+import type { Departures } from "./departures.ts";
+import type { EveryGroup } from "./every-group.ts";
+import type { Lane, RoutedSink, Way } from "./lane.ts";
+import { RoutedRequest } from "./lane.ts";
+import type { GroupPort } from "./ports.ts";
+import type { Routes } from "./routes.ts";
+import { NO_GROUP } from "./routes.ts";
+import { isSplittable, split } from "./split.ts";
+import { Ties } from "./ties.ts";
+
+/** So many requests of a pipeline have their slots tied at once. */
+const TIED_AHEAD = 256;
+
+export class Router {
+  readonly #context: ReplicaContext;
+  readonly #port: GroupPort;
+  readonly #routes: Routes;
+  readonly #everyGroup: EveryGroup;
+  readonly #departures: Departures;
+  /** Null where ties are switched off. */
+  readonly #ties: Ties | null;
+  /** Lanes in which anything waits. */
+  readonly #stalled = new Set<Lane>();
+  readonly #load = new InFlightLimit({
+    operations: FORWARDED_NODE_OPERATIONS_MAX,
+    bytes: FORWARDED_BYTES_MAX,
+  });
+  #isStopped = false;
+
+  constructor(
+    context: ReplicaContext,
+    parts: {
+      readonly port: GroupPort;
+      readonly routes: Routes;
+      readonly everyGroup: EveryGroup;
+      readonly departures: Departures;
+      readonly ties: boolean;
+    },
+  ) {
+    this.#context = context;
+    this.#port = parts.port;
+    this.#routes = parts.routes;
+    this.#everyGroup = parts.everyGroup;
+    this.#departures = parts.departures;
+    const onRefused = (slots: KeySlots, reply: Reply): void => {
+      this.#refuse((request) => this.#needsTie(request, slots), reply);
+    };
+    this.#ties = parts.ties ? new Ties(parts, onRefused) : null;
+  }
+
+  /**
+   * `group` is what the routes say of the operation just now, {@link NO_GROUP} included. One that names no key has the
+   * anchor of its sink, and `group` is where its lock was as long as no slot has moved.
+   */
+  send(group: GroupId, operation: Operation, way: Way, sink: RoutedSink): void {
+    const request = new RoutedRequest(operation, way, sink, this.#answered);
+    const { lane } = request;
+    lane.lastNumber += 1;
+    request.number = lane.lastNumber;
+    request.sinceTick = this.#context.tick;
+    request.group = group;
+    const isKnown = group !== NO_GROUP && !(this.#routes.hasMoved && needsGuard(operation));
+    if (isKnown && lane.waiting.length === 0 && this.#isItsTurn(request)) {
+      this.#dispatch(request, group);
+    } else if (this.#load.full) {
+      sink.resolve(errors.TOO_MANY_IN_FLIGHT);
+    } else {
+      this.#park(request, lane.waiting.length);
+      if (lane.waiting.length === 1) this.#advance(lane);
+      this.#ties?.ask();
+    }
+  }
+
+  /** Routes have changed, a group is ready for another packet, or time has passed. */
+  goOn(): void {
+    this.#ties?.findRefused();
+    if (this.#stalled.size === 0) return;
+    for (const lane of [...this.#stalled]) this.#advance(lane);
+    this.#ties?.ask();
+  }
+
+  tick(): void {
+    const lateTick = this.#context.tick - this.#context.requestTicks;
+    this.#refuse(({ sinceTick }) => sinceTick <= lateTick, errors.NOT_ARRIVED_IN_TIME);
+    this.goOn();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#refuse(() => true, errors.STOPPING);
+  }
+
+  #isItsTurn(request: RoutedRequest): boolean {
+    const { inFlight, version, linked } = request.lane;
+    if (inFlight === 0) return true;
+    if (version !== this.#routes.version) return false;
+    // A request with several slots comes back when one of them has moved: none with another may run before it.
+    return linked === null || !request.slots.some((slot) => linked.has(slot));
+  }
+
+  #dispatch(request: RoutedRequest, group: GroupId): void {
+    const { lane } = request;
+    lane.inFlight += 1;
+    lane.version = this.#routes.version;
+    request.version = lane.version;
+    if (this.#port.groups.length > 1) lane.noteSlots(request);
+    request.sink.sentTo?.(group);
+    this.#port[request.way](group, this.#operationFor(request, group), request);
+  }
+
+  #operationFor(request: RoutedRequest, group: GroupId): Operation {
+    const { operation } = request;
+    if (operation.kind === "eval" && operation.body === null && group !== request.group) {
+      // The body was left out for another group.
+      return { ...operation, body: this.#port.scriptBody(operation.sha) };
+    }
+    if (!this.#routes.hasMoved || !needsGuard(operation)) return operation;
+    if (this.#port.groups[group]?.machine.ownership.hasMoved !== true) return operation;
+    const slot = present(request.slots[0], "an operation without keys has an anchor");
+    const ticket = request.sink.anchor?.ticket ?? 0;
+    return guarded("ticket" in operation ? { ...operation, ticket } : operation, { slot });
+  }
+
+  readonly #answered = (request: RoutedRequest, reply: Reply): void => {
+    const { lane } = request;
+    lane.inFlight -= 1;
+    const { sentBehindScripts } = lane;
+    lane.forgetSlots(request);
+    if (isMoved(reply)) {
+      this.#cameBack(request, reply, sentBehindScripts);
+    } else {
+      if (lane.waiting.length > 0) this.#refuseOvertaken(request);
+      request.sink.resolve(reply);
+    }
+    if (lane.waiting.length === 0) return;
+    this.#advance(lane);
+    this.#ties?.ask();
+  };
+
+  #cameBack(request: RoutedRequest, reply: Reply, sentBehind: Lane["sentBehindScripts"]): void {
+    const { lane } = request;
+    const needed = request.operation.kind === "eval" ? neededSlot(reply) : null;
+    if (needed === null || request.slots.includes(needed)) {
+      request.returnedTick = this.#context.tick;
+    } else if (request.reruns < SCRIPT_RERUNS_MAX) {
+      request.reruns += 1;
+      request.slots.push(needed);
+      if ((sentBehind?.get(needed) ?? 0) > request.number && this.#ties !== null) {
+        // A later request has had that key already. The client's next try finds it tied.
+        this.#ties.want(request.slots, databaseOf(request.operation));
+        this.#ties.ask();
+        request.sink.resolve(MOVED);
+        return;
+      }
+    } else {
+      request.sink.resolve(errors.TOO_MANY_FOREIGN_KEYS);
+      return;
+    }
+    lane.version = -1;
+    this.#park(request, lane.waiting.findLastIndex(({ number }) => number <= request.number) + 1);
+  }
+
+  /** A slot may leave and come back between two requests of a pipeline: the first must not run behind the second. */
+  #refuseOvertaken(later: RoutedRequest): void {
+    if ((later.lane.waiting[0]?.number ?? Infinity) >= later.number) return;
+    const isOvertaken = ({ number, slots }: RoutedRequest): boolean =>
+      number < later.number && slots.some((slot) => later.slots.includes(slot));
+    this.#refuseIn(later.lane, isOvertaken, MOVED);
+  }
+
+  #park(request: RoutedRequest, index: number): void {
+    if (this.#isStopped) {
+      request.sink.resolve(errors.STOPPING);
+      return;
+    }
+    request.lane.waiting.splice(index, 0, request);
+    this.#load.add(1, sizeOf(request.operation));
+    this.#stalled.add(request.lane);
+  }
+
+  #takeFirst(lane: Lane): RoutedRequest {
+    const request = present(lane.waiting.shift(), "a request waits");
+    this.#load.remove(1, sizeOf(request.operation));
+    if (lane.waiting.length === 0) this.#stalled.delete(lane);
+    return request;
+  }
+
+  /** Sends the requests of a lane as far as they can go, and notes the ties that the rest needs. */
+  #advance(lane: Lane): void {
+    if (lane.isAdvancing) return;
+    lane.isAdvancing = true;
+    while (lane.waiting[0] !== undefined && this.#isItsTurn(lane.waiting[0])) {
+      if (!this.#step(lane.waiting[0])) break;
+    }
+    lane.isAdvancing = false;
+    if (lane.inFlight > 0) return;
+    for (const { slots, operation } of lane.waiting.slice(0, TIED_AHEAD)) {
+      if (slots.length > 1 && !isSplittable(operation))
+        this.#ties?.want(slots, databaseOf(operation));
+    }
+  }
+
+  /** Does the next thing for the first request of a lane; false where it has to wait. */
+  #step(request: RoutedRequest): boolean {
+    const { lane, operation, sink } = request;
+    const routes = this.#routes;
+    if (request.way === "write" && request.isAbandoned) {
+      this.#takeFirst(lane).sink.resolve(errors.GIVEN_UP);
+      return true;
+    }
+    // This node has yet to apply what the group that refused it has.
+    if (request.returnedTick === this.#context.tick && request.version === routes.version) {
+      return false;
+    }
+    const { slots } = request;
+    if (slots.length === 0 && sink.anchor !== undefined)
+      return this.#findTicket(request, sink.anchor.ticket);
+    const group = routes.groupOfSlots(slots, databaseOf(operation));
+    if (group !== NO_GROUP) {
+      this.#dispatch(this.#takeFirst(lane), group);
+      return true;
+    }
+    if (slots.length < 2 || slots.some((slot) => routes.groupOfSlot(slot) === NO_GROUP))
+      return false;
+    if (this.#ties === null) {
+      this.#takeFirst(lane).sink.resolve(request.reruns > 0 ? FOREIGN_KEY : CROSS_SLOT);
+      return true;
+    }
+    if (!isSplittable(operation)) {
+      if (!this.#departures.hasOlderMember) return false;
+      this.#takeFirst(lane).sink.resolve(NO_MOVES_YET);
+      return true;
+    }
+    this.#takeFirst(lane);
+    for (const part of split(operation, sink, (key) => routes.groupOf(operation.db, key))) {
+      const child = new RoutedRequest(part.operation, request.way, part.sink, this.#answered);
+      child.number = request.number;
+      child.sinceTick = request.sinceTick;
+      this.#park(child, 0);
+      if (child.lane !== lane) this.#advance(child.lane);
+    }
+    return true;
+  }
+
+  /** True when the slot of the ticket is known. One that this node has not applied yet is asked for. */
+  #findTicket(request: RoutedRequest, ticket: number): boolean {
+    if (request.isSearching) return false;
+    for (const { machine } of this.#port.groups) {
+      const slot = machine.slotOfTicket(ticket);
+      if (slot === null) continue;
+      request.slots.push(slot);
+      return true;
+    }
+    request.isSearching = true;
+    this.#everyGroup.send(findTicketOperation(ticket), {
+      resolve: (replies) => {
+        const slot = replies.find((reply) => typeof reply === "number");
+        if (slot !== undefined) request.slots.push(slot);
+        else this.#refuseIn(request.lane, (one) => one === request, replies.find(isError) ?? null);
+        this.#advance(request.lane);
+      },
+    });
+    // The answer may be there already.
+    return request.slots.length > 0 || request.lane.waiting[0] !== request;
+  }
+
+  #needsTie({ slots, operation }: RoutedRequest, of: KeySlots): boolean {
+    if (isSplittable(operation) || !slots.some((slot) => of.has(slot))) return false;
+    return slots.length > 1 && this.#routes.groupOfSlots(slots, 0) === NO_GROUP;
+  }
+
+  #refuse(isRefused: (request: RoutedRequest) => boolean, reply: Reply): void {
+    for (const lane of [...this.#stalled]) this.#refuseIn(lane, isRefused, reply);
+  }
+
+  #refuseIn(lane: Lane, isRefused: (request: RoutedRequest) => boolean, reply: Reply): void {
+    const refused: RoutedRequest[] = [];
+    let kept = 0;
+    for (const request of lane.waiting) {
+      if (isRefused(request)) refused.push(request);
+      else lane.waiting[kept++] = request;
+    }
+    lane.waiting.length = kept;
+    if (kept === 0) this.#stalled.delete(lane);
+    for (const { operation, sink } of refused) {
+      this.#load.remove(1, sizeOf(operation));
+      sink.resolve(reply);
+    }
+  }
+}

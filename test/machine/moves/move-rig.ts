@@ -1,0 +1,55 @@
+/** Groups whose slots are moved by hand, step by step. */
+import { KeySlots } from "../../../src/base/key-slots.ts";
+import type { Reply } from "../../../src/base/reply.ts";
+import { machineCommands } from "../../../src/commands/machine-commands.ts";
+import type { MachineOptions } from "../../../src/machine/machine.ts";
+import type { Departure } from "../../../src/machine/moves/move-steps.ts";
+import { departureOf, moveOperation, TAKEN } from "../../../src/machine/moves/move-steps.ts";
+import { LockRig } from "../locks/lock-rig.ts";
+
+export class Group extends LockRig {
+  readonly id: number;
+  readonly options: Partial<MachineOptions>;
+
+  /** Group 0 has all slots at first. Each has a time of its own. */
+  constructor(id: number, options: Partial<MachineOptions> = {}) {
+    const all = { group: id, groups: 1, commands: machineCommands, ...options };
+    super(all);
+    this.id = id;
+    this.options = all;
+    this.nowMs = [1_000_000, 20, 5_000_000][id] ?? 0;
+  }
+
+  /** The number of its last packet. */
+  get sent(): number {
+    return this.machine.ownership.facts.sent;
+  }
+
+  leave(to: Group, slots = KeySlots.ALL): Departure | null {
+    const step = { step: "leave", slots: slots.bounds, to: to.id, move: 0, groups: 2 } as const;
+    return departureOf(this.apply(moveOperation(step)));
+  }
+
+  enter(from: Group, packet = from.machine.document("packet"), number = from.sent): Reply {
+    return this.apply(moveOperation({ step: "enter", from: from.id, number }, packet));
+  }
+
+  refuse(from: Group): Reply {
+    return this.apply(moveOperation({ step: "refuse", from: from.id, number: from.sent }));
+  }
+
+  end(step: "forget" | "return"): Reply {
+    return this.apply(moveOperation({ step, number: this.sent }));
+  }
+
+  /** Moves slots in as many packets as they need; answers how many. */
+  move(to: Group, slots = KeySlots.ALL): number {
+    let packets = 0;
+    for (; this.machine.ownership.slots.intersection(slots).size > 0; packets += 1) {
+      if (this.leave(to, slots)?.number !== this.sent) throw new Error("nothing has left");
+      if (to.enter(this) !== TAKEN) throw new Error("the packet was not taken");
+      this.end("forget");
+    }
+    return packets;
+  }
+}

@@ -1,0 +1,328 @@
+/** Slots that leave one group and enter another: what travels, and what each step answers. */
+import * as assert from "uvu/assert";
+import { keySlot, KeySlots, namespaceOf } from "../../../src/base/key-slots.ts";
+import {
+  FIRST_TENANT_DATABASE,
+  MOVES_PAUSE_MS,
+  PACKET_ROWS,
+  PACKET_ROWS_MAX,
+} from "../../../src/base/limits.ts";
+import { errorReply, OK } from "../../../src/base/reply.ts";
+import { MOVED } from "../../../src/machine/error-replies.ts";
+import { FEATURES } from "../../../src/machine/feature-level.ts";
+import { elementOperation, putBackOperation } from "../../../src/machine/locks/elements.ts";
+import { lookUpOperation, requestStates } from "../../../src/machine/locks/find-request.ts";
+import { ticketId } from "../../../src/machine/locks/ticket-id.ts";
+import { guarded, isMoved } from "../../../src/machine/moves/guard.ts";
+import { moveOperation, REFUSED, TAKEN } from "../../../src/machine/moves/move-steps.ts";
+import { decodeStateRow, encodeStateRow } from "../../../src/wire/state-codec.ts";
+import { golden } from "../../support/golden.ts";
+import { suite } from "../../support/suite.ts";
+import { asking, askingAll, ending, field, SHARED, textOf, WAIT } from "../locks/lock-rig.ts";
+import { Disk, evaluation, get, lock, pttl, Rig, set } from "../machine-fixture.ts";
+import { Group } from "./move-rig.ts";
+import { present } from "../../../src/base/assert.ts";
+import { machineCommands } from "../../../src/commands/machine-commands.ts";
+import type { ScriptEngine } from "../../../src/machine/script/port.ts";
+import { slotOf } from "../../../src/replica/staleness-guard.ts";
+
+const slotsOf = (...keys: string[]) => KeySlots.of(keys.map((key) => keySlot(0, key)));
+
+const command = (line: string, keys: string[], db = 0, write = true) =>
+  ({ kind: "command", db, args: line.split(" "), keys, write }) as const;
+
+function pair(): [Group, Group] {
+  return [new Group(0), new Group(1)];
+}
+
+suite("machine/moves", (test) => {
+  test("a key is in one group at a time, and nowhere while it travels", () => {
+    const [from, to] = pair();
+    from.apply(set("a", "1"), set("b", "2"));
+
+    from.leave(to, slotsOf("a"));
+    assert.equal([from.read(get("a")), from.apply(set("a", "x"))], [MOVED, MOVED]);
+    to.enter(from);
+
+    assert.equal([to.read(get("a")), to.read(get("b"))], ["1", MOVED]);
+    assert.equal([from.read(get("a")), from.read(get("b"))], [MOVED, "2"]);
+  });
+
+  test("a lease is longer by a move, whatever the time of the new group", () => {
+    const [from, to] = pair();
+    const third = new Group(2);
+    from.apply(lock("a", "me", 500));
+
+    from.pass(100).leave(to);
+    to.pass(5_000).enter(from);
+    assert.is(to.read(pttl("a")), 401);
+    to.move(third);
+
+    assert.is(third.read(pttl("a")), 402);
+  });
+
+  test("tokens rise through moves, in both parts, and stay exact as numbers", () => {
+    let [from, to] = pair();
+    let last = 0n;
+    for (let move = 0; move < 40; move += 1) {
+      from.apply(set("a", `owner ${move}`));
+      const token = from.token("a");
+      assert.ok(token % 2n ** 48n > last % 2n ** 48n);
+      assert.is(token >> 48n, BigInt(Math.min(move, 31)));
+      last = token;
+      from.move(to);
+      assert.is(to.token("a"), token);
+      [from, to] = [to, from];
+    }
+
+    assert.ok(last <= BigInt(Number.MAX_SAFE_INTEGER));
+  });
+
+  test("the first of enter and refuse counts, and each step may come again", () => {
+    const [from, to] = pair();
+    from.apply(set("a", "1"));
+    from.leave(to, slotsOf("a"));
+    const first = from.machine.document("packet");
+
+    assert.is(from.leave(to, slotsOf("b")), null, "one packet at a time");
+    assert.equal([to.refuse(from), to.enter(from)], [REFUSED, REFUSED]);
+    assert.equal([from.end("return"), from.end("return"), from.read(get("a"))], [1, 0, "1"]);
+    from.leave(to, slotsOf("a"));
+    assert.is(to.enter(from), TAKEN);
+    to.apply(set("a", "2"));
+
+    assert.equal([to.enter(from), to.refuse(from), to.enter(from, first, 1)], [TAKEN, TAKEN, null]);
+    assert.equal([from.end("forget"), from.end("return"), to.read(get("a"))], [1, 0, "2"]);
+  });
+
+  test("a late copy of a request that was answered as moved does not run when its slot is back", () => {
+    const [from, to] = pair();
+    const origin = { node: 2, boot: 1, sequence: 1, floor: 1 };
+    from.move(to);
+    assert.equal(from.forwarded([set("a", "late")], [origin]), [MOVED]);
+    to.move(from);
+
+    assert.equal(from.forwarded([set("a", "late")], [origin]), [MOVED]);
+    assert.is(from.read(get("a")), null);
+  });
+
+  test("what names no key runs in a guard only, and only where that is met", () => {
+    const [from, to] = pair();
+    from.apply(set("a", "1"));
+    from.move(to, slotsOf("a"));
+    const flush = { kind: "flush", db: null } as const;
+
+    assert.equal([to.apply(flush), to.apply(guarded(flush, { version: 2 }))], [MOVED, MOVED]);
+    assert.is(to.apply(guarded(flush, { slot: keySlot(0, "b") })), MOVED);
+    assert.is(to.read(get("a")), "1");
+    assert.is(to.apply(guarded(flush, { version: 1 })), OK);
+    assert.is(to.read(get("a")), null);
+  });
+
+  test("no slots leave during a pause", () => {
+    const [from, to] = pair();
+    from.apply(moveOperation({ step: "pause" }));
+
+    assert.is(from.leave(to), null);
+    assert.is(from.pass(MOVES_PAUSE_MS).leave(to)?.number, 1);
+  });
+
+  test("below its feature level a step is an unknown command", () => {
+    const old = new Rig({ commands: machineCommands, level: FEATURES.moves - 1 });
+
+    assert.match(textOf(old.apply(moveOperation({ step: "pause" }))), "ERR unknown command");
+  });
+
+  test("a script cannot answer as if it had not run", () => {
+    const scripts: ScriptEngine = {
+      compile: () => null,
+      run: () => ({ kind: "done", reply: errorReply(MOVED.text) }),
+    };
+
+    const reply = new Rig({ scripts }).apply(evaluation({ steps: [], end: "done" }));
+
+    assert.not.ok(isMoved(reply));
+  });
+
+  test("many keys go in packets of bounded size, each key once", () => {
+    const [from, to] = pair();
+    const keys = Array.from({ length: 2.5 * PACKET_ROWS }, (_, index) => `key ${index}`);
+    from.apply(...keys.slice(0, PACKET_ROWS).map((key) => set(key, key)));
+    from.machine.indexSlots(PACKET_ROWS / 2);
+    from.apply(...keys.slice(PACKET_ROWS).map((key) => set(key, key)));
+
+    assert.is(from.move(to), 3);
+
+    assert.equal([from.machine.counts(0).keys, to.machine.counts(0).keys], [0, keys.length]);
+  });
+
+  test("a slot that no packet has room for stays, and serves", () => {
+    const [from, to] = pair();
+    from.apply(...Array.from({ length: PACKET_ROWS_MAX + 1 }, (_, at) => set(`{a}${at}`, "v")));
+
+    assert.equal(from.leave(to)?.tooLarge, slotsOf("a"));
+
+    assert.is(from.read(get("{a}7")), "v");
+  });
+
+  test("a group without room refuses a packet", () => {
+    const [from, to] = [new Group(0), new Group(1, { stateBytesMax: 1_000 })];
+    from.apply(set("a", "x".repeat(2_000)));
+    from.leave(to);
+
+    assert.is(to.enter(from), REFUSED);
+    assert.is(to.machine.ownership.slots.size, 0);
+  });
+
+  test("keys that one request waits for, or was granted, move together", () => {
+    const [from, to] = pair();
+    const asker = { session: "s", node: 1, boot: 1, request: 9_999, address: "" };
+    const taking = { type: "list", before: ["lmove"], after: ["target", "left", "left"] } as const;
+    from.acquire("a", "holder");
+    from.apply(askingAll(["a", "b"], "waiter", WAIT), askingAll(["c", "d"], "both"));
+    from.apply(
+      elementOperation({ kind: "element", db: 0, keys: ["source"], waitMs: 99, ...taking }, asker),
+    );
+
+    from.move(to, slotsOf("b", "c", "target"));
+
+    assert.equal(to.machine.ownership.slots, slotsOf("a", "b", "c", "d", "source", "target"));
+    to.release("a", "holder");
+    to.apply(command("rpush source x", ["source"]));
+    assert.equal(to.answers(), ["of waiter: granted", "s: x"]);
+  });
+
+  test("a request is asked about where its lock is; its ticket keeps its name", () => {
+    const [from, to] = pair();
+    const waiting = asking("a", "waiter", WAIT);
+    from.acquire("a", "holder");
+    const ticket = from.acquire("a", "later", { ...WAIT, async: true });
+    from.apply(waiting);
+    from.move(to);
+    const look = lookUpOperation(waiting, [{ ...waiting, slot: keySlot(0, "a") }]);
+    const id = ticketId(0, Number(ticket));
+
+    assert.equal(
+      [from, to].flatMap((one) => requestStates(one.read(look))),
+      ["moved", "waiting"],
+    );
+    assert.equal(
+      [from, to].map(({ machine }) => machine.slotOfTicket(id)),
+      [null, keySlot(0, "a")],
+    );
+    to.release("a", "holder");
+    const claim = guarded({ kind: "lock-ticket", ticket: id }, { slot: keySlot(0, "a") });
+    assert.is(field(to.apply(claim), "state"), "claimed");
+  });
+
+  test("of two records of a session, the one that lives longer counts", () => {
+    for (const [endsHere, endsThere, livesMs] of [
+      [null, 50, Infinity],
+      [50, null, Infinity],
+      [50, 300, 300],
+      [300, 50, 301],
+    ] as const) {
+      const [from, to] = pair();
+      const bound = { bind: true, ttlMs: 0 };
+      from.move(to, slotsOf("b"));
+      from.acquire("a", "me", bound);
+      to.acquire("b", "me", bound);
+      if (endsHere !== null) from.apply(ending("of me", endsHere));
+      if (endsThere !== null) to.apply(ending("of me", endsThere));
+
+      from.move(to);
+
+      to.after(Math.min(livesMs, 10_000));
+      assert.equal([to.who("a"), to.who("b")], ["me < ", "me < "]);
+      if (livesMs !== Infinity) assert.equal([to.after(1).who("a"), to.who("b")], [" < ", " < "]);
+    }
+  });
+
+  test("WATCH sees the same version after a move, and LOCK.WATCH a higher one", () => {
+    const [from, to] = pair();
+    const watch = command("watch a", ["a"], 0, false);
+    from.acquire("a", "me", SHARED);
+    for (let entry = 0; entry < 10; entry += 1) from.after(1);
+    const [version, before] = [from.read(watch), from.machine.lockVersion];
+
+    from.move(to);
+
+    assert.equal(to.read(watch), version);
+    assert.ok((slotOf(to.read({ kind: "lock-state", db: 0, key: "a" })) ?? 0) > before);
+  });
+
+  test("a tenant moves alone, and has its whole limit in the group that has all of it", () => {
+    const [from, to] = pair();
+    const db = FIRST_TENANT_DATABASE;
+    from.apply(command(`tenant set t adopt database ${db} id 1 groups 1 locks 2`, []));
+    from.apply(set("a", "tenant's", { db }), set("a", "ours"));
+
+    from.move(to, KeySlots.ofNamespace(namespaceOf(db)));
+
+    assert.equal([from.read(get("a")), to.read(get("a", db))], ["ours", "tenant's"]);
+    assert.is(to.apply(set("b", "v", { db })), OK);
+    assert.match(textOf(to.apply(set("c", "v", { db }))), "QUOTA");
+  });
+
+  test("a tenant cannot pass its limit by tying what it has to another group", () => {
+    const [from, to] = pair();
+    const db = FIRST_TENANT_DATABASE;
+    const slots = (key: string) => KeySlots.of([keySlot(db, key)]);
+    from.apply(command(`tenant set t adopt database ${db} id 1 groups 1 locks 2`, []));
+    from.move(to, slots("a"));
+    const tie = (key: string) => {
+      from.apply(set(key, "v", { db }));
+      from.apply(
+        moveOperation({
+          step: "leave",
+          slots: slots(key).bounds,
+          to: 1,
+          move: 0,
+          groups: 2,
+          tiedFor: db,
+        }),
+      );
+      const verdict = to.enter(from);
+      from.end(verdict === TAKEN ? "forget" : "return");
+      return verdict;
+    };
+
+    assert.equal([tie("b"), tie("c")], [TAKEN, REFUSED]);
+  });
+
+  test("an element that goes back after a move has what was left of its key's time", () => {
+    const [from, to] = pair();
+    const taking = { db: 0, before: ["lmpop"], after: ["left"] };
+    const timeOf = { group: 0, nowMs: from.nowMs };
+    const back = putBackOperation(taking, ["list", ["x"]], from.nowMs + 500, timeOf);
+    from.move(to);
+
+    to.apply(present(back, "it can go back"));
+
+    assert.is(to.read(pttl("list")), 500);
+  });
+
+  test("packets and the rows of moves are read for ever", () => {
+    const [from, to] = pair();
+    from.apply(lock("plain", "me", 500), command("hset hash field value", ["hash"]));
+    from.acquire("a", "reader", { ...SHARED, bind: true, request: 1 });
+    from.acquire("a", "writer", { ...WAIT, async: true, request: 2 });
+    from.leave(to);
+    const packet = golden("moves-v1/packet", () =>
+      Buffer.from(from.machine.document("packet"), "latin1"),
+    );
+
+    assert.is(to.enter(from, Buffer.from(packet).toString("latin1")), TAKEN);
+
+    assert.equal([to.who("a"), to.read(pttl("plain"))], ["reader < writer", 501]);
+    const disk = new Disk();
+    disk.write(to.machine);
+    for (const kind of ["document", "moved-waiter"]) {
+      const row = present(
+        disk.sorted().find((one) => one.kind === kind),
+        "there is one",
+      );
+      assert.equal(decodeStateRow(golden(`moves-v1/row-${kind}`, () => encodeStateRow(row))), row);
+    }
+  });
+});

@@ -1,0 +1,298 @@
+/** Slots that move between the groups of several replicas, and the requests that follow them. */
+import * as assert from "uvu/assert";
+import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
+import { OK } from "../../src/base/reply.ts";
+import { changeMapOperation } from "../../src/commands/map-operations.ts";
+import { moveOperation } from "../../src/machine/moves/move-steps.ts";
+import { isWrite } from "../../src/machine/operation.ts";
+import { Lane } from "../../src/replica/routing/lane.ts";
+import { append, get, many, mset, set } from "../machine/machine-fixture.ts";
+import { suite } from "../support/suite.ts";
+import { ClusterWorld, textOf } from "./cluster-world.ts";
+import { acquire, acquireAll, LockAnswer, LockClient, release } from "./lock-world.ts";
+import { Answer } from "./world.ts";
+import type { TestNode } from "./cluster-world.ts";
+import { present } from "../../src/base/assert.ts";
+import type { Reply } from "../../src/base/reply.ts";
+import type { MapChange } from "../../src/cluster/cluster-map.ts";
+import type {
+  LockAcquireAllOperation,
+  LockAcquireOperation,
+} from "../../src/machine/locks/lock-operation.ts";
+import type { Operation } from "../../src/machine/operation.ts";
+
+/** With three groups, "b" is in group 0, "c" in 1 and "a" in 2. */
+const slotsOf = (...keys: string[]) => KeySlots.of(keys.map((key) => keySlot(0, key)));
+
+const anyNode = ({ up }: ClusterWorld) => present(up[0], "a node runs");
+
+function send(node: TestNode, operation: Operation, lane?: Lane) {
+  const { router, routes } = node.replica.routing;
+  const answer = Object.assign(new Answer(), { lane });
+  const way = isWrite(operation) ? "write" : "readBehindWrites";
+  router.send(routes.groupOfOperation(operation), operation, way, answer);
+  return answer;
+}
+
+function ask(client: LockClient, operation: LockAcquireOperation | LockAcquireAllOperation) {
+  const { locks, routing } = client.node.replica;
+  const answer = new LockAnswer();
+  const what = { group: routing.routes.groupOfOperation(operation), operation };
+  answer.request = locks.ask(client.session, what, answer);
+  return answer;
+}
+
+function changeMap(world: ClusterWorld, change: MapChange) {
+  return world.answered(anyNode(world).write(0, changeMapOperation(change)));
+}
+
+function beginMove(world: ClusterWorld, slots: KeySlots, group: number) {
+  const { bounds } = slots;
+  const wish = { subject: "some", slots: bounds, counted: bounds, to: { group } };
+  return changeMap(world, { kind: "move", ...wish });
+}
+
+function ended(world: ClusterWorld, id: Reply) {
+  const moveAt = ({ replica }: TestNode) =>
+    replica.routing.routes.map.moves.find((one) => one.id === id);
+  const isOver = (node: TestNode) => (moveAt(node)?.state ?? "moving") !== "moving";
+  const isWhole = ({ replica }: TestNode) => replica.routing.routes.isWhole;
+  world.until("the move has ended", () => world.up.every((node) => isOver(node) && isWhole(node)));
+  return moveAt(anyNode(world));
+}
+
+function move(world: ClusterWorld, slots: KeySlots, group: number) {
+  assert.is(ended(world, beginMove(world, slots, group))?.state, "done");
+}
+
+const groupOf = (node: TestNode, key: string) => node.replica.routing.routes.groupOf(0, key);
+
+const hasPacket = (node: TestNode, group: number) =>
+  node.group(group).machine.ownership.facts.outgoing !== null;
+
+suite("replica/moves", (test) => {
+  test("a pipeline keeps its order while its key moves to and fro", () => {
+    const world = ClusterWorld.ready();
+    const lanes = world.nodes.map(() => new Lane());
+    const answers = world.nodes.map((): Answer[] => []);
+    const key = (node: number) => `{a}${node}`;
+    const goOn = () => {
+      for (const [at, node] of world.nodes.entries()) {
+        answers[at]?.push(send(node, append(key(at), "x"), lanes[at]));
+      }
+    };
+
+    for (const group of [0, 1, 2, 1]) {
+      beginMove(world, slotsOf("a"), group);
+      for (let ms = 0; ms < 200; ms += 1) {
+        goOn();
+        world.pass(1);
+      }
+      assert.is(groupOf(world.node(1), "a"), group);
+    }
+
+    for (const own of answers) {
+      assert.equal(
+        own.map((answer) => world.answered(answer)),
+        own.map((_, index) => index + 1),
+      );
+    }
+  });
+
+  test("a request is refused rather than run behind a later one, when its slot leaves and returns between them", () => {
+    const world = ClusterWorld.ready();
+    const leader = world.leader(2);
+    const lane = new Lane();
+    world.answered(send(leader, set("a", "")));
+    const slots = slotsOf("a").bounds;
+
+    leader.write(2, moveOperation({ step: "leave", slots, to: 0, move: 0, groups: 3 }));
+    const first = send(leader, append("a", "1"), lane);
+    leader.write(2, moveOperation({ step: "return", number: 1 }));
+    const second = send(leader, append("a", "2"), lane);
+
+    assert.match(textOf(world.answered(first)), "TRYAGAIN");
+    assert.is(world.answered(second), 1);
+  });
+
+  test("waiters keep their places and are answered by the new group; one that leaves is gone there", () => {
+    const world = ClusterWorld.ready();
+    const clients = [1, 2, 3, 1].map((id) => new LockClient(world.node(id)));
+    const answers = clients.map((client, at) => {
+      const answer = ask(client, acquire("a", `owner ${at}`));
+      world.pass(20);
+      return answer;
+    });
+
+    move(world, slotsOf("a"), 0);
+    clients[1]?.close();
+    world.pass(5_000);
+    world.answered(send(world.node(2), release("a", "owner 0")));
+
+    world.pass(20);
+    const [first = "", , third = "", fourth] = answers.map(({ told }) => told);
+    assert.ok(BigInt(third) > BigInt(first));
+    assert.is(fourth, "-");
+  });
+
+  test("a bound lock ends with its connection after a move, also one that closed as the lock travelled", () => {
+    for (const closesMeanwhile of [false, true]) {
+      const world = ClusterWorld.ready();
+      const client = new LockClient(world.node(1));
+      world.answered(ask(client, acquire("a", "me", { bind: true, ttlMs: 0 })));
+      const id = beginMove(world, slotsOf("a"), 0);
+      world.until("the lock has left", () => hasPacket(world.leader(2), 2));
+      if (closesMeanwhile) client.close();
+      ended(world, id);
+      assert.is(world.answered(send(world.node(2), get("a"))), "me");
+
+      client.close();
+      world.pass(2_000);
+
+      assert.is(world.answered(send(world.node(2), get("a"))), null);
+    }
+  });
+
+  test("a session that is resumed while its lock travels keeps it", () => {
+    const world = ClusterWorld.ready({ timings: { sessionGraceMs: 3_000 } });
+    const [gone, back] = [new LockClient(world.node(1)), new LockClient(world.node(2))];
+    const session = gone.id();
+    world.answered(ask(gone, acquire("a", "me", { bind: true, ttlMs: 0 })));
+    gone.close();
+    const leader = world.leader(2);
+    beginMove(world, slotsOf("a"), 1);
+    world.until("the lock has left", () => hasPacket(leader, 2));
+    leader.kill();
+
+    assert.is(world.answered(back.resume(session)), session);
+    world.pass(10_000);
+
+    assert.is(world.answered(send(back.node, get("a"))), "me");
+  });
+
+  test("the next leader goes on with a packet; a flush does not spare it", () => {
+    const world = ClusterWorld.ready();
+    world.answered(send(world.node(1), set("a", "v")));
+    const leader = world.leader(2);
+    const id = beginMove(world, slotsOf("a"), 0);
+    world.until("the key has left", () => hasPacket(leader, 2));
+    leader.kill();
+    const flushed = new Answer();
+
+    anyNode(world).replica.routing.everyGroup.send({ kind: "flush", db: null }, flushed);
+
+    assert.equal(world.answered(flushed), [OK, OK, OK]);
+    assert.is(ended(world, id)?.state, "done");
+    assert.is(world.answered(send(anyNode(world), get("a"))), null);
+  });
+
+  test("a packet of a cancelled move comes back; an ended move cannot be cancelled", () => {
+    const world = ClusterWorld.ready();
+    world.answered(send(world.node(1), set("a", "v")));
+    const leader = world.leader(2);
+    const id = beginMove(world, slotsOf("a"), 1);
+    world.until("the key has left", () => hasPacket(leader, 2));
+    leader.kill();
+
+    changeMap(world, { kind: "cancel", id: 1 });
+
+    assert.is(world.answered(send(anyNode(world), get("a"))), "v");
+    assert.equal([ended(world, id)?.state, groupOf(anyNode(world), "a")], ["cancelled", 2]);
+    move(world, slotsOf("a"), 1);
+    assert.match(textOf(changeMap(world, { kind: "cancel", id: 2 })), "has ended (done)");
+  });
+
+  test("keys of one request are tied in the lowest of their groups; those of DEL and MGET stay", () => {
+    const world = ClusterWorld.ready();
+    const node = world.node(1);
+    for (const key of ["a", "b", "c"]) world.answered(send(node, set(key, key)));
+
+    assert.equal(world.answered(send(node, many("mget", "a", "b", "c", "a"))), [..."abca"]);
+    assert.is(world.answered(send(node, many("delete", "a", "c", "none"))), 2);
+    assert.equal(
+      [..."abc"].map((key) => groupOf(node, key)),
+      [2, 0, 1],
+    );
+    assert.is(textOf(world.answered(send(node, mset({ a: "1", c: "2" })))), textOf(OK));
+    assert.equal(
+      [..."abc"].map((key) => groupOf(node, key)),
+      [1, 0, 1],
+    );
+    world.answered(send(node, many("delete", "a", "b", "c")));
+    const all = ask(new LockClient(node), acquireAll(["a", "b", "c"], "me"));
+
+    world.answered(all);
+    assert.match(all.told, /^a,\d+ b,\d+ c,\d+$/);
+    assert.equal(
+      [..."abc"].map((key) => groupOf(node, key)),
+      [0, 0, 0],
+    );
+  });
+
+  test("a command over all groups that is sent from a reply meets the packet of that reply's entry", () => {
+    const world = ClusterWorld.ready({ nodes: 1 });
+    const node = world.node(1);
+    move(world, slotsOf("c"), 0);
+    world.answered(send(node, set("a", "v")));
+    const counted = new Answer();
+    const leave = { step: "leave", slots: slotsOf("a").bounds, to: 0, move: 0, groups: 3 } as const;
+
+    node.replica.write(2, moveOperation(leave), {
+      resolve: () => {
+        node.replica.routing.everyGroup.send({ kind: "dbsize", db: 0, pick: 0 }, counted);
+      },
+    });
+
+    assert.equal(world.answered(counted), [1, 0, 0]);
+  });
+
+  test("a move ends though a tie takes its slot back at once", () => {
+    const world = ClusterWorld.ready();
+    const node = world.node(1);
+    const tie = (): void => {
+      const operation = mset({ a: "1", b: "2" });
+      const { router, routes } = node.replica.routing;
+      router.send(routes.groupOfOperation(operation), operation, "write", { resolve: tie });
+    };
+    tie();
+    world.pass(200);
+
+    move(world, slotsOf("a"), 2);
+  });
+
+  test("without ties such keys are refused", () => {
+    const world = ClusterWorld.ready({ ties: false });
+
+    assert.match(
+      textOf(world.answered(send(world.node(1), mset({ a: "1", c: "2" })))),
+      "CROSSSLOT",
+    );
+  });
+
+  test("nothing is tied while a node is of an older release", () => {
+    const world = ClusterWorld.ready({ featureLevel: 2 });
+
+    const reply = world.answered(send(world.node(1), mset({ a: "1", c: "2" })));
+
+    assert.match(textOf(reply), /^TRYAGAIN not all nodes .* release/);
+  });
+
+  test("a group is founded while a node is away, outlasts a restart of all, and is emptied again", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    world.answered(send(world.node(1), set("a", "v")));
+    const away = world.follower(0);
+    away.kill();
+
+    changeMap(world, { kind: "groups", count: 2, spread: null });
+    move(world, KeySlots.ALL, 1);
+    for (const node of world.up) node.kill();
+    for (const node of world.nodes) node.start();
+
+    world.pass(3_000);
+    assert.equal([world.answered(send(away, get("a"))), groupOf(away, "a")], ["v", 1]);
+    changeMap(world, { kind: "groups", count: 1, spread: null });
+    world.until("group 1 is empty", () => away.group(0).machine.ownership.ownsEverything);
+    assert.is(world.answered(send(away, get("a"))), "v");
+    assert.match(textOf(beginMove(world, slotsOf("a"), 1)), "group 1 is closed");
+  });
+});

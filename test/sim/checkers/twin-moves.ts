@@ -1,0 +1,118 @@
+/**
+ * Carries the locks of key slots from one twin to another. A packet is a twin in which no time passes, so a checker that
+ * looks for a lock finds it on its way, too. All twins of a run count tokens, rows and waiters on from one another.
+ */
+import type { KeySlots } from "../../../src/base/key-slots.ts";
+import { keySlot } from "../../../src/base/key-slots.ts";
+import { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
+import type { TwinBond, TwinHolder, TwinSession, TwinState } from "../../twin/lock-state.twin.ts";
+
+/** A move makes each time longer by this, since stamps are rounded down. */
+export const MOVE_ROUNDING_MS = 1;
+
+/** Changes nothing; after it the twin grants whose turn it is, and forgets sessions that have nothing. */
+const SETTLE = { kind: "lock-look", look: 0 } as const;
+
+const stateOf = (twin: LockMachineTwin): TwinState => twin.state;
+
+export function countOn(twin: LockMachineTwin, from: LockMachineTwin): void {
+  const { tokens, rows, waiterIds } = from.state;
+  Object.assign(stateOf(twin), { tokens, rows, waiterIds });
+}
+
+/** Takes all of the slots out of a twin, with copies of the sessions that it belongs to. */
+export function takeOutOf(twin: LockMachineTwin, slots: KeySlots): LockMachineTwin {
+  const packet = new LockMachineTwin();
+  packet.begin({ nowMs: twin.nowMs, wallMs: 0 });
+  const [from, to] = [stateOf(twin), stateOf(packet)];
+  const leaves = ({ db, key }: { db: number; key: string }): boolean => slots.has(keySlot(db, key));
+  [to.keys, from.keys] = parted(from.keys, leaves);
+  [to.locks, from.locks] = parted(from.locks, leaves);
+  [to.tickets, from.tickets] = parted(from.tickets, leaves);
+  [to.waiters, from.waiters] = parted(from.waiters, ({ claim, keys }) =>
+    keys.some((key) => leaves({ db: claim.db, key })),
+  );
+  to.sessions = structuredClone(from.sessions);
+  packet.run(SETTLE);
+  twin.run(SETTLE);
+  return packet;
+}
+
+/** Puts a packet into a twin: times go on with what was left of them, and its rows are the newest. */
+export function putInto(twin: LockMachineTwin, packet: LockMachineTwin): void {
+  const [from, to] = [stateOf(packet), stateOf(twin)];
+  shiftTimes(from, twin.nowMs - packet.nowMs + MOVE_ROUNDING_MS);
+  for (const session of from.sessions) merge(to, session);
+  const holders = from.keys.flatMap((key) => key.holders).flatMap(withReader);
+  const rows = [...from.keys, ...holders, ...from.tickets].filter(({ row }) => row !== 0);
+  for (const one of rows.sort((a, b) => a.row - b.row)) one.row = to.rows += 1;
+  to.keys.push(...from.keys);
+  to.locks.push(...from.locks);
+  to.tickets.push(...from.tickets);
+  to.waiters.push(...from.waiters);
+  for (const holder of to.keys.flatMap((key) => key.holders)) showLongest(to, holder);
+  for (const { key } of [...from.keys, ...from.locks]) twin.touched.add(key);
+  for (const key of from.waiters.flatMap(({ keys }) => keys)) twin.touched.add(key);
+  twin.run(SETTLE);
+}
+
+function parted<T>(all: readonly T[], isFirst: (one: T) => boolean): [T[], T[]] {
+  return [all.filter(isFirst), all.filter((one) => !isFirst(one))];
+}
+
+function withReader(holder: TwinHolder): TwinHolder[] {
+  return holder.reader === null ? [holder] : [holder, holder.reader];
+}
+
+function shiftTimes({ keys, waiters, locks, sessions, tickets }: TwinState, byMs: number): void {
+  // 0 is no end.
+  const end = (ms: number): number => (ms === 0 ? 0 : Math.max(1, ms + byMs));
+  for (const holder of keys.flatMap((key) => key.holders).flatMap(withReader)) {
+    holder.deadlineMs = end(holder.deadlineMs);
+    holder.sinceMs += byMs;
+  }
+  for (const waiter of waiters) {
+    waiter.deadlineMs = end(waiter.deadlineMs);
+    waiter.arrivedMs += byMs;
+  }
+  for (const lock of locks) {
+    lock.delayUntilMs = end(lock.delayUntilMs);
+    if (lock.revoke !== null) lock.revoke.atMs += byMs;
+    // A group whose time has just begun cannot say that a break is older than that.
+    if (lock.lastBreak !== null) lock.lastBreak.atMs = Math.max(0, lock.lastBreak.atMs + byMs);
+  }
+  for (const session of sessions) session.endsMs = end(session.endsMs);
+  for (const ticket of tickets) {
+    ticket.claimUntilMs = end(ticket.claimUntilMs);
+    ticket.endedMs = end(ticket.endedMs);
+  }
+}
+
+/** Of a session that both know, the longer life counts. */
+function merge(state: TwinState, session: TwinSession): void {
+  const known = state.sessions.find(({ id }) => id === session.id);
+  if (known === undefined) {
+    state.sessions.push({ ...session, row: (state.rows += 1) });
+  } else if (session.endsMs !== 0) {
+    if (known.endsMs !== 0) known.endsMs = Math.max(known.endsMs, session.endsMs);
+  } else {
+    const homes = known.endsMs === 0 ? known.homes : [];
+    const further = session.homes.filter(
+      ({ node, boot }) => !homes.some((home) => home.node === node && home.boot === boot),
+    );
+    known.homes = [...homes, ...further];
+    known.endsMs = 0;
+  }
+}
+
+/** A lock of several sessions is shown as that of the one that lives longest. */
+function showLongest({ sessions }: TwinState, holder: TwinHolder): void {
+  const endOf = ({ session }: TwinBond): number =>
+    sessions.find(({ id }) => id === session)?.endsMs || Infinity;
+  const most = Math.max(...holder.also.map(endOf));
+  const next = holder.also.find((one) => endOf(one) === most);
+  if (next === undefined || most <= endOf(holder)) return;
+  const { session, node, boot, address } = holder;
+  holder.also = [...holder.also.filter((one) => one !== next), { session, node, boot, address }];
+  Object.assign(holder, next);
+}

@@ -1,0 +1,96 @@
+/** Hands planned commands to a replica: the counterpart of `server/dispatcher.ts`, without its connection. */
+import { assert } from "../../src/base/assert.ts";
+import type { Reply } from "../../src/base/reply.ts";
+import type { EveryGroupPlan, GroupPlan, Plan } from "../../src/commands/contract.ts";
+import { parseCursor, planPage } from "../../src/commands/cursor.ts";
+import type { LockListOperation } from "../../src/machine/locks/lock-operation.ts";
+import { isMoved } from "../../src/machine/moves/guard.ts";
+import type { Operation, ScanOperation } from "../../src/machine/operation.ts";
+import { isWrite } from "../../src/machine/operation.ts";
+import type { Replica } from "../../src/replica/replica.ts";
+import type { RoutedSink } from "../../src/replica/routing/lane.ts";
+import { aboutTicket } from "../../src/replica/routing/lane.ts";
+import { NO_GROUP } from "../../src/replica/routing/routes.ts";
+import { slotsPort } from "../../src/server/slots-port.ts";
+
+/** One step of SCAN or LOCK.LIST: its plan depends on the node that is asked. */
+interface PageAsk {
+  readonly kind: "page";
+  readonly operation: ScanOperation | LockListOperation;
+  readonly cursor: string;
+}
+
+export type Ask =
+  | { readonly kind: "operation"; readonly operation: Operation }
+  | GroupPlan
+  | EveryGroupPlan
+  | PageAsk;
+
+/** `isFirst`: no earlier command of the connection waits for its answer. */
+export function dispatch(replica: Replica, ask: Ask, sink: RoutedSink, isFirst = true): void {
+  switch (ask.kind) {
+    case "operation":
+      submit(replica, ask.operation, sink, isFirst);
+      return;
+    case "group":
+      sendToGroup(replica, ask, sink);
+      return;
+    case "every-group": {
+      const refusal = isWrite(ask.operation) ? replica.refusalOfAll() : null;
+      if (refusal === null) sendToAll(replica, ask, sink);
+      else sink.resolve(refusal);
+      return;
+    }
+    case "page": {
+      const plan = pagePlan(replica, ask);
+      assert(plan.kind === "group" || plan.kind === "every-group", "groups have the pages");
+      dispatch(replica, plan, sink);
+    }
+  }
+}
+
+function submit(replica: Replica, operation: Operation, sink: RoutedSink, isFirst: boolean): void {
+  const { routes, router } = replica.routing;
+  const group = routes.groupOfOperation(operation);
+  if (isWrite(operation)) {
+    router.send(group, operation, "write", sink);
+    return;
+  }
+  const reply = isFirst && group !== NO_GROUP ? replica.tryRead(group, operation) : undefined;
+  if (reply !== undefined && !isMoved(reply)) sink.resolve(reply);
+  else router.send(group, operation, isFirst ? "read" : "readBehindWrites", sink);
+}
+
+function sendToGroup(replica: Replica, plan: GroupPlan, sink: RoutedSink): void {
+  const { group, operation, ticket, afterMoves, finish = (reply: Reply) => reply } = plan;
+  const { routes, router } = replica.routing;
+  if (afterMoves !== undefined && routes.hasMoved) {
+    sendToAll(replica, afterMoves(), sink);
+    return;
+  }
+  const way = isWrite(operation) ? "write" : "read";
+  const finishing: RoutedSink = {
+    lane: sink.lane,
+    resolve: (reply) => {
+      if (afterMoves !== undefined && isMoved(reply)) sendToAll(replica, afterMoves(), sink);
+      else sink.resolve(finish(reply));
+    },
+  };
+  if (ticket === undefined) replica[way](group, operation, finishing);
+  else router.send(group, operation, way, aboutTicket(ticket, finishing));
+}
+
+function sendToAll(replica: Replica, { operation, merge }: EveryGroupPlan, sink: RoutedSink): void {
+  replica.routing.everyGroup.send(operation, {
+    resolve: (replies) => {
+      sink.resolve(merge(replies));
+    },
+  });
+}
+
+function pagePlan(replica: Replica, { operation, cursor }: PageAsk): Plan {
+  const groups = replica.groups.length;
+  const place = parseCursor(cursor, groups);
+  if (place === null || "kind" in place) throw new Error(`a page has led to cursor ${cursor}`);
+  return planPage(operation, place, { groups, slots: slotsPort(replica) });
+}
