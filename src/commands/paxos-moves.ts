@@ -9,7 +9,7 @@ import { GROUPS_MAX, MOVE_PARTS_MAX } from "../base/limits.ts";
 import type { ErrorReply, MapReply, Reply } from "../base/reply.ts";
 import { isError, OK } from "../base/reply.ts";
 import type { ClusterMap, MapChange, Move, Wish } from "../cluster/cluster-map.ts";
-import { foundedGroups } from "../cluster/cluster-map.ts";
+import { foundedGroups, leftFor } from "../cluster/cluster-map.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { CommandOperation } from "../machine/operation.ts";
 import { isWord, parseInteger } from "./arguments.ts";
@@ -189,13 +189,23 @@ function emptiestGroup(map: ClusterMap, slots: KeySlots, server: ServerPort): Gr
 
 // --- PAXOS.MOVES, PAXOS.CANCEL ---
 
-function moveReply(move: Move, nowMs: number): MapReply {
+/** The groups that have slots which the move has yet to bring elsewhere, as far as this node knows. */
+function sourcesOf(move: Move, server: ServerPort): GroupId[] {
+  const left = new KeySlots(move.left).intersection(new KeySlots(move.counted));
+  return Array.from({ length: left.size === 0 ? 0 : server.groups }, (_, group) => group).filter(
+    (group) =>
+      server.slots.ownedBy(group).intersection(left).without(leftFor(move, group)).size > 0,
+  );
+}
+
+function moveReply(move: Move, nowMs: number, from: readonly GroupId[]): MapReply {
   const { id, subject, to, state, counted, arrived, beganMs, endedMs } = move;
   return {
     kind: "map",
     entries: [
       ["id", id],
       ["subject", subject],
+      ["from", from],
       ["to", "group" in to ? to.group : null],
       ["state", state],
       ["slots", new KeySlots(counted).size],
@@ -210,7 +220,7 @@ function moveReply(move: Move, nowMs: number): MapReply {
 function planMoves(server: ServerPort): Plan {
   return show(({ moves }) => {
     const nowMs = Number(server.wallMicroseconds() / 1000n);
-    return moves.map((move) => moveReply(move, nowMs));
+    return moves.map((move) => moveReply(move, nowMs, sourcesOf(move, server)));
   });
 }
 
