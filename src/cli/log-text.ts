@@ -3,7 +3,9 @@ import { unreachable } from "../base/assert.ts";
 import type { GroupId, Slot } from "../base/ids.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";
 import type { OperationOrigin, Proposal } from "../machine/entry.ts";
-import type { Operation } from "../machine/operation.ts";
+import { GUARD } from "../machine/moves/guard.ts";
+import { MOVE_STEP } from "../machine/moves/move-steps.ts";
+import type { CommandOperation, Operation } from "../machine/operation.ts";
 import { describeBallot } from "../paxos/ballot.ts";
 import type { Member } from "../paxos/membership.ts";
 import { decodeMembers, isMembersValue } from "../paxos/members.ts";
@@ -214,16 +216,35 @@ function operationText(operation: Operation, origin: OperationOrigin | null): st
     const condition = watched.length === 0 ? "" : ` unless changed: ${watched.join("; ")};`;
     return `transaction${condition} [${parts.join(" | ")}]`;
   }
-  const fields = Object.entries(operation)
-    .filter(([name, value]) => name !== "kind" && value !== "" && value !== null)
-    .map(
-      ([name, value]) => `${words(name)} ${DATA_FIELDS.has(name) ? shown(value) : String(value)}`,
-    );
   const from =
     origin === null
       ? ""
       : `; from node ${origin.node}, start ${origin.boot}, number ${origin.sequence}`;
-  return `${operation.kind}${fields.length === 0 ? "" : ` ${fields.join(", ")}`}${from}`;
+  const ofMoves = operation.kind === "command" ? moveText(operation) : null;
+  return `${ofMoves ?? `${operation.kind}${fieldsText(operation)}`}${from}`;
+}
+
+/** A step of a move, or an operation in a guard, which the log has as JSON; null for any other command. */
+function moveText({ args: [name, json = "", packet = ""] }: CommandOperation): string | null {
+  if (name === GUARD) {
+    const [expected, inner] = JSON.parse(json) as readonly [object, Operation];
+    return `if the group has${fieldsText(expected)}: ${operationText(inner, null)}`;
+  }
+  if (name !== MOVE_STEP) return null;
+  const { step, slots, ...rest } = JSON.parse(json) as { step: string; slots?: readonly number[] };
+  const bounds = slots === undefined ? "" : `, bounds of key slots ${shown(slots)}`;
+  const size = packet === "" ? "" : `, packet of ${packet.length} bytes`;
+  return `slots-${step}${fieldsText(rest)}${bounds}${size}`;
+}
+
+/** Each field by name, behind a space. */
+function fieldsText(of: object): string {
+  return Object.entries(of)
+    .filter(([name, value]) => name !== "kind" && value !== "" && value !== null)
+    .map(
+      ([name, value]) => ` ${words(name)} ${DATA_FIELDS.has(name) ? shown(value) : String(value)}`,
+    )
+    .join(",");
 }
 
 /** `expireMs` as `expire-ms`. */

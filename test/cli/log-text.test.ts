@@ -3,6 +3,8 @@ import * as assert from "uvu/assert";
 import type { AcceptedRecord, Recovery } from "../../src/base/ports.ts";
 import { dump, lineText, type DumpLine, type DumpRange } from "../../src/cli/log-text.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
+import { guarded } from "../../src/machine/moves/guard.ts";
+import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import { ballotOf } from "../../src/paxos/ballot.ts";
 import { encodeMembers } from "../../src/paxos/members.ts";
 import { NO_OP } from "../../src/paxos/records.ts";
@@ -96,6 +98,24 @@ suite("cli/log-text", (test) => {
     lock-victim look 259, waiter 5, cycle ["\\u001b[2J" "b"]
 `,
     );
+  });
+
+  test("steps of a move and guarded operations are told in words, a packet by its size", () => {
+    const operations = [
+      moveOperation({ step: "leave", slots: [0, 8192], to: 2, move: 3, groups: 4 }),
+      moveOperation({ step: "enter", from: 0, number: 7 }, "x".repeat(2_000_000)),
+      guarded({ kind: "get", db: 0, key: "\x1b[2J" }, { slot: 12 }),
+    ];
+    const stamps = { level: 0, nowMs: 1, wallMs: 0, proposal: null, origins: NO_ORIGINS };
+    const log = visitOf([record(1, 5, encodeEntry({ ...stamps, operations }))]);
+    const found: string[] = [];
+    dump({ ...RECOVERY, log }, { group: 1, from: 1 }, (line) => found.push(lineText(line)));
+
+    assert.equal(found.join("").split("\n").slice(2, -1), [
+      "    slots-leave to 2, move 3, groups 4, bounds of key slots [0 8192]",
+      "    slots-enter from 0, number 7, packet of 2000000 bytes",
+      '    if the group has slot 12: get db 0, key "\\u001b[2J"',
+    ]);
   });
 
   test("every kind of value is told in words", () => {
