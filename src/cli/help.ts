@@ -9,6 +9,7 @@ import {
   LOCAL_COMMAND,
   LOCKS_COMMAND,
   LOG_DUMP_COMMAND,
+  MOVE_COMMAND,
   STATUS_COMMAND,
   TENANTS_COMMAND,
   type OwnCommand,
@@ -27,6 +28,7 @@ export const COMMANDS: ReadonlyMap<string, string> = new Map([
   ["info", "Tells all about one lock: paxlock info nightly."],
   ["break", "Takes a lock away from whoever holds it, after asking: paxlock break nightly."],
   ["tenants", "Shows the tenants of a cluster: what each uses, and what it may."],
+  ["move", "Moves a key, hash slots or a tenant to another group while clients use them."],
   ["help", "Explains a command and its options: paxlock help serve."],
 ]);
 
@@ -77,6 +79,8 @@ export function commandHelp(name: string): string | null {
       return breakHelp();
     case "tenants":
       return tenantsHelp();
+    case "move":
+      return moveHelp();
     default:
       return COMMANDS.has(name) ? generalHelp() : null;
   }
@@ -102,6 +106,7 @@ export function statusHelp(): string {
     usage: "paxlock status [--host host] [--port port] [--json | --watch | --quick]",
     paragraphs: [
       "Prints the nodes with their addresses and whether they are up, and for each group its leader and ballot, the slots chosen and applied, what is left of the leader's lease, and by how many slots each other member is behind. A node that was added and does not vote yet is shown with how far it has caught up, and a change of members that is not through in every group with what is left of it.",
+      "Each group is shown with its state and the number of its hash slots, and each open move with how far it is, where the user may run PAXOS.GROUPS and PAXOS.MOVES and group 0 has a leader.",
       "The node is found by the options of paxlock serve: --port, --bind, --requirepass-file, --config and their variables. What starts a node also finds it. One node is asked, and through it the others.",
       "Exit codes: 0 all is well; 1 a group has no leader, a node is down or the one asked does not answer, and the reason is printed; 2 wrong option.",
     ],
@@ -131,6 +136,21 @@ export function tenantsHelp(): string {
     paragraphs: [
       "One row for each tenant, with what it uses and what it may: requests in a second over all nodes, locks, waiters, bytes of keys and values, and the longest lease. Tenants are made and changed with TENANT SET.",
       "The node is found by the options of paxlock serve. Exit codes: 0 shown, 1 no answer or a refusal, 2 wrong option.",
+    ],
+  });
+}
+
+/** The text of `paxlock help move`. */
+export function moveHelp(): string {
+  return ownHelp(MOVE_COMMAND, {
+    does: "moves a key, hash slots or a tenant to another group.",
+    usage:
+      "paxlock move [--key key] [--slots first-last] [--tenant name] [--to group] [--json]\n" +
+      "       paxlock move --follow move | --cancel move",
+    paragraphs: [
+      "Locks, queues, leases and sessions go along, and fencing tokens go on rising; a request for a slot that is on its way waits for it. PAXOS.GROUPS founds groups, and paxlock status shows them with their slots.",
+      "The cluster carries the move out, and this command shows how far it is: on a terminal in one line, elsewhere in a line each second. It goes on asking while the node is away or a leader is elected, for 30 seconds. Ctrl-C ends the command and not the move; --cancel does that.",
+      "The node is found by the options of paxlock serve. Exit codes: 0 all slots have arrived, or --cancel was taken; 1 the server refused, some slots could not move, or the move was cancelled; 2 wrong option; 69 no answer, and a move that was begun goes on; 130 stopped, and the move goes on.",
     ],
   });
 }

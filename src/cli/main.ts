@@ -31,6 +31,7 @@ async function main(argv: readonly string[]): Promise<void> {
     case "info":
     case "break":
     case "tenants":
+    case "move":
       if (asksForHelp(rest)) help([command]);
       else await run(command, rest);
       return;
@@ -56,7 +57,9 @@ async function main(argv: readonly string[]): Promise<void> {
 
 /** Each command is loaded only now, so that help and version need no logger and no database. */
 async function run(
-  command: "serve" | "local" | "status" | "log" | "exec" | "locks" | "info" | "break" | "tenants",
+  command:
+    | ("serve" | "local" | "status" | "log" | "tenants" | "move")
+    | ("exec" | "locks" | "info" | "break"),
   rest: readonly string[],
 ): Promise<void> {
   switch (command) {
@@ -78,6 +81,8 @@ async function run(
       return (await import("./lock-break.ts")).breakLock(rest);
     case "tenants":
       return (await import("./tenants.ts")).tenants(rest);
+    case "move":
+      return (await import("./move.ts")).move(rest);
   }
 }
 

@@ -332,6 +332,58 @@ export const TENANTS_COMMAND = {
   ],
 } as const satisfies OwnCommand;
 
+export const MOVE_COMMAND = {
+  name: "move",
+  takesServeOptions: true,
+  options: [
+    {
+      name: "key",
+      placeholder: "key",
+      meaning: "Moves the hash slot of this key, with all other keys in it.",
+      default: null,
+    },
+    {
+      name: "slots",
+      placeholder: "first-last",
+      meaning: "Moves these hash slots, of 0 to 16383: 0-8191, or several with commas between.",
+      default: null,
+      repeats: true,
+    },
+    {
+      name: "tenant",
+      placeholder: "name",
+      meaning: "Moves all keys of this tenant; with --key or --slots, only those.",
+      default: null,
+    },
+    {
+      name: "to",
+      placeholder: "group",
+      meaning: "The group that they go to.",
+      default: "the open group with the fewest slots that lacks some of them",
+    },
+    {
+      name: "follow",
+      placeholder: "move",
+      meaning: "Begins nothing, and shows the move with this number until it ends.",
+      default: null,
+    },
+    {
+      name: "cancel",
+      placeholder: "move",
+      meaning: "Ends the move with this number. Slots that have arrived stay in their new group.",
+      default: null,
+    },
+    HOST_OPTION,
+    USER_OPTION,
+    {
+      name: "json",
+      placeholder: null,
+      meaning: "Prints one JSON object in each line, for programs; the last one has the outcome.",
+      default: null,
+    },
+  ],
+} as const satisfies OwnCommand;
+
 /** Every command that has a table of options here. */
 export const OWN_COMMANDS: readonly OwnCommand[] = [
   LOCAL_COMMAND,
@@ -342,4 +394,5 @@ export const OWN_COMMANDS: readonly OwnCommand[] = [
   INFO_COMMAND,
   BREAK_COMMAND,
   TENANTS_COMMAND,
+  MOVE_COMMAND,
 ];

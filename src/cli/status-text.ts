@@ -1,26 +1,67 @@
 /** The output of `paxlock status`: the state of the cluster as tables, or as JSON. */
 import type { ClusterView, ViewGroup, ViewMember, ViewNode } from "../commands/cluster-view.ts";
+import type { GroupSlots, Layout } from "./layout.ts";
+import { count, moveText } from "./move-text.ts";
 
 /** Tables for a person; changes under way and problems stand at the end, one line each. */
-export function statusText(view: ClusterView): string {
+export function statusText(view: ClusterView, layout: Layout | null = null): string {
   const nodes = view.nodes.map((node) => nodeRow(node, view.asked));
-  const groups = view.groups.map(groupRow);
+  const head = ["group", "leader", "ballot", "chosen", "applied", "lease", "behind"];
+  const groups = view.groups.map((group) => [
+    ...groupRow(group),
+    ...(layout === null ? [] : slotCells(layout.groups[group.group])),
+  ]);
+  const changes = [...view.changes, ...(layout === null ? [] : layoutChanges(layout))];
   return [
     `cluster ${view.cluster}, as seen from node ${view.asked}`,
     "",
     ...table(["node", "peer address", "state", "votes", "leads", "version"], nodes),
     "",
-    ...table(["group", "leader", "ballot", "chosen", "applied", "lease", "behind"], groups),
+    ...table(layout === null ? head : [...head, "state", "hash slots"], groups),
     "",
-    ...view.changes.map((text) => `~ under way: ${text}`),
+    ...changes.map((text) => `~ under way: ${text}`),
     ...(view.problems.length === 0 ? ["All is well."] : view.problems.map((text) => `! ${text}`)),
     "",
   ].join("\n");
 }
 
-/** One JSON object in one line, with the fields of {@link ClusterView}. */
-export function statusJson(view: ClusterView): string {
-  return `${JSON.stringify(view)}\n`;
+/** One JSON object in one line, with the fields of {@link ClusterView}, and `layout`. */
+export function statusJson(view: ClusterView, layout: Layout | null = null): string {
+  return `${JSON.stringify({ ...view, layout })}\n`;
+}
+
+/** Of ranges and of tenants, a row names so many. */
+const NAMED_MAX = 3;
+
+/** `8,192 (0-8191); tenant orders 16,384`. */
+function slotCells(group: GroupSlots | undefined): string[] {
+  if (group === undefined) return ["-", "-"];
+  const { state, slots, ranges: owned, tenantSlots } = group;
+  const runs = owned.map(([first, last]) => (first === last ? `${first}` : `${first}-${last}`));
+  const where = runs.length > NAMED_MAX ? `${count(runs.length)} ranges` : runs.join(", ");
+  const own = slots === 0 ? "0" : `${count(slots)} (${where})`;
+  // Tenants that were not moved by themselves have the slots of everybody.
+  const apart = Object.entries(tenantSlots).filter(([, size]) => size !== slots);
+  if (apart.length === 0) return [state, own];
+  const named = apart.map(([name, size]) => `tenant ${name} ${count(size)}`);
+  return [
+    state,
+    `${own}; ${apart.length > NAMED_MAX ? `${apart.length} tenants` : named.join(", ")}`,
+  ];
+}
+
+function layoutChanges({ groups, moves }: Layout): string[] {
+  const being = (state: string, done: string): string[] => {
+    const those = groups.filter((group) => group.state === state).map(({ group }) => group);
+    if (those.length === 0) return [];
+    const names = ranges(those);
+    return [`${those.length === 1 ? `group ${names} is` : `groups ${names} are`} being ${done}`];
+  };
+  return [
+    ...being("founding", "founded"),
+    ...being("emptying", "emptied"),
+    ...moves.filter(({ state }) => state === "moving").map(moveText),
+  ];
 }
 
 function nodeRow(

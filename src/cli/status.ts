@@ -15,6 +15,8 @@ import { askedPort, clientTls } from "./client-tls.ts";
 import type { ClusterView } from "../commands/cluster-view.ts";
 import { viewCluster } from "../commands/cluster-view.ts";
 import { complain } from "./complain.ts";
+import type { Layout } from "./layout.ts";
+import { askLayout } from "./layout.ts";
 import type { NodeAddress } from "./node-client.ts";
 import { NodeClient, NodeUnreachable } from "./node-client.ts";
 import { STATUS_COMMAND, STATUS_WAIT_MS } from "./own-commands.ts";
@@ -116,8 +118,8 @@ export function cannotServe({ node, diskFailure, groups }: NodeStatus): string |
 
 async function once(asked: Asked): Promise<void> {
   try {
-    const view = await askCluster(asked.address, asked.timeoutMs);
-    process.stdout.write(asked.json ? statusJson(view) : statusText(view));
+    const { view, layout } = await askCluster(asked.address, asked.timeoutMs);
+    process.stdout.write((asked.json ? statusJson : statusText)(view, layout));
     if (view.problems.length > 0) process.exitCode = EXIT_FAILED;
   } catch (thrown) {
     failed(thrown);
@@ -131,8 +133,8 @@ async function watch(asked: Asked): Promise<void> {
   while (!stop.aborted) {
     let text: string;
     try {
-      const view = await askCluster(asked.address, asked.timeoutMs);
-      text = asked.json ? statusJson(view) : statusText(view);
+      const { view, layout } = await askCluster(asked.address, asked.timeoutMs);
+      text = (asked.json ? statusJson : statusText)(view, layout);
     } catch (thrown) {
       if (!(thrown instanceof NodeUnreachable)) throw thrown;
       text = asked.json
@@ -146,7 +148,10 @@ async function watch(asked: Asked): Promise<void> {
 }
 
 /** Asks one node, and through it every other it can reach; rejects with {@link NodeUnreachable}. */
-export async function askCluster(address: NodeAddress, timeoutMs: number): Promise<ClusterView> {
+async function askCluster(
+  address: NodeAddress,
+  timeoutMs: number,
+): Promise<{ readonly view: ClusterView; readonly layout: Layout | null }> {
   const client = await NodeClient.open(address, timeoutMs);
   try {
     const asked = await askStatus(client, null);
@@ -160,7 +165,10 @@ export async function askCluster(address: NodeAddress, timeoutMs: number): Promi
       // It was reached a moment ago and now is not: the view shows it as down.
       if (typeof other !== "string") others.push(other);
     }
-    return viewCluster(asked, others);
+    const view = viewCluster(asked, others);
+    // The map is read in group 0: without a leader that answers, the question would only wait.
+    const hasMap = (view.groups[0]?.leaseMs ?? null) !== null;
+    return { view, layout: hasMap ? await askLayout(client) : null };
   } finally {
     client.close();
   }

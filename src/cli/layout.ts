@@ -1,0 +1,103 @@
+/** The answers to PAXOS.GROUPS and PAXOS.MOVES: which hash slots each group has, and which are moving. */
+import type { ClientReply } from "../resp/reply-parser.ts";
+import type { NodeClient } from "./node-client.ts";
+import { NodeUnreachable } from "./node-client.ts";
+
+export interface GroupSlots {
+  readonly group: number;
+  /** `founding`, `serving`, `emptying` or `closed`. */
+  readonly state: string;
+  /** Of clients without a tenant: how many, and the first and last of each range. */
+  readonly slots: number;
+  readonly ranges: readonly (readonly [number, number])[];
+  /** By the name of the tenant. */
+  readonly tenantSlots: Readonly<Record<string, number>>;
+}
+
+export interface MoveProgress {
+  readonly id: number;
+  readonly subject: string;
+  /** The groups that have yet to send slots. */
+  readonly from: readonly number[];
+  /** Null where the slots are spread over all groups. */
+  readonly to: number | null;
+  /** `moving`, `done`, `cancelled` or `failed`. */
+  readonly state: string;
+  readonly slots: number;
+  readonly arrived: number;
+  readonly elapsedMs: number;
+  readonly longestPauseMs: number;
+  /** Why some slots stay; empty while none does. */
+  readonly reason: string;
+}
+
+export interface Layout {
+  /** By their number. */
+  readonly groups: readonly GroupSlots[];
+  readonly moves: readonly MoveProgress[];
+}
+
+/** Null where the node does not tell: it is of an older release, the user lacks the right, or no answer comes. */
+export async function askLayout(client: NodeClient): Promise<Layout | null> {
+  try {
+    const groups = await client.call("PAXOS.GROUPS");
+    if (!Array.isArray(groups)) return null;
+    return { groups: readGroups(groups), moves: readMoves(await client.call("PAXOS.MOVES")) };
+  } catch (thrown) {
+    if (thrown instanceof NodeUnreachable) return null;
+    throw thrown;
+  }
+}
+
+function readGroups(reply: ClientReply): readonly GroupSlots[] {
+  return listOf(reply)
+    .map(fieldsOf)
+    .map((fields) => ({
+      group: Number(fields.get("group")),
+      state: textOf(fields.get("state")),
+      slots: Number(fields.get("slots")),
+      ranges: listOf(fields.get("ranges")).map((range) => {
+        const [first, last] = listOf(range);
+        return [Number(first), Number(last)] as const;
+      }),
+      tenantSlots: Object.fromEntries(
+        [...fieldsOf(fields.get("tenant-slots"))].map(([name, size]) => [name, Number(size)]),
+      ),
+    }));
+}
+
+/** Empty for an error. */
+export function readMoves(reply: ClientReply): readonly MoveProgress[] {
+  return listOf(reply)
+    .map(fieldsOf)
+    .map((fields) => ({
+      id: Number(fields.get("id")),
+      subject: textOf(fields.get("subject")),
+      from: listOf(fields.get("from")).map(Number),
+      to: fields.get("to") === null ? null : Number(fields.get("to")),
+      state: textOf(fields.get("state")),
+      slots: Number(fields.get("slots")),
+      arrived: Number(fields.get("arrived")),
+      elapsedMs: Number(fields.get("elapsed-ms")),
+      longestPauseMs: Number(fields.get("longest-pause-ms")),
+      reason: textOf(fields.get("reason")),
+    }));
+}
+
+function listOf(reply: ClientReply | undefined): readonly ClientReply[] {
+  return Array.isArray(reply) ? (reply as readonly ClientReply[]) : [];
+}
+
+function textOf(reply: ClientReply | undefined): string {
+  return typeof reply === "string" ? reply : "";
+}
+
+/** A map comes as a flat list. */
+function fieldsOf(reply: ClientReply | undefined): ReadonlyMap<string, ClientReply> {
+  const items = listOf(reply);
+  const fields = new Map<string, ClientReply>();
+  for (let index = 0; index + 1 < items.length; index += 2) {
+    fields.set(textOf(items[index]), items[index + 1] ?? null);
+  }
+  return fields;
+}

@@ -1,0 +1,180 @@
+/**
+ * `paxlock move`: begins a move and shows it until it ends. The cluster carries it out, with or without this process.
+ *
+ *     all slots have arrived ─▶ exit 0 · refused, failed, cancelled ─▶ exit 1
+ *     no answer ─▶ exit 69 · Ctrl-C ─▶ exit 130; in both the move goes on
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import { GROUPS_MAX } from "../base/limits.ts";
+import { toBytes } from "../config/values.ts";
+import type { ClientReply } from "../resp/reply-parser.ts";
+import { isErrorReply } from "../resp/reply-parser.ts";
+import { complain } from "./complain.ts";
+import type { MoveProgress } from "./layout.ts";
+import { readMoves } from "./layout.ts";
+import { moveText } from "./move-text.ts";
+import type { NodeAddress } from "./node-client.ts";
+import { NodeClient, NodeUnreachable } from "./node-client.ts";
+import { MOVE_COMMAND } from "./own-commands.ts";
+import { ownNumber, splitOptions } from "./own-options.ts";
+import { Screen } from "./screen.ts";
+import { addressOf } from "./status.ts";
+import { stopSignal, unlessStopped } from "./unless-stopped.ts";
+
+const EXIT = { failed: 1, usage: 2, unavailable: 69, stopped: 130 } as const;
+
+/** Longer than a node waits, by default, before it says why it cannot answer. */
+const ANSWER_MS = 10_000;
+const LOOK_MS = 100;
+/** Between two lines of progress that are not drawn over each other. */
+const LINE_MS = 1_000;
+/** How long a move is followed without an answer: its node may be restarted meanwhile. */
+const PATIENCE_MS = 30_000;
+/** Errors of a cluster that cannot answer just now. */
+const PASSING = /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN) /;
+
+type Order =
+  | { readonly kind: "begin"; readonly words: readonly string[] }
+  | { readonly kind: "follow" | "cancel"; readonly id: number };
+
+/** Runs the command; the exit code is set, not taken. */
+export async function move(argv: readonly string[]): Promise<void> {
+  const split = splitOptions(argv, MOVE_COMMAND);
+  if (!split.ok) {
+    complain(split.message, EXIT.usage);
+    return;
+  }
+  const order = orderOf(split.own);
+  const address = addressOf(split.serve, split.own);
+  if (typeof order === "string" || typeof address === "string") {
+    complain(typeof order === "string" ? order : String(address), EXIT.usage);
+    return;
+  }
+  const follower = new MoveFollower(address, split.own.has("json"));
+  try {
+    await follower.run(order);
+  } catch (thrown) {
+    if (!(thrown instanceof NodeUnreachable)) throw thrown;
+    complain(thrown.message, EXIT.unavailable);
+  } finally {
+    follower.close();
+  }
+}
+
+/** What the options ask for, or what is wrong with them. */
+export function orderOf(own: ReadonlyMap<string, string>): Order | string {
+  const given = ["follow", "cancel", "key", "slots", "tenant", "to"].filter((name) =>
+    own.has(name),
+  );
+  const [kind, other] = given;
+  if (kind === "follow" || kind === "cancel") {
+    if (other !== undefined) return `--${kind} does not go with --${other}`;
+    const id = ownNumber(own.get(kind), { name: kind, min: 1, max: 1e15 - 1, otherwise: 0 });
+    return typeof id === "string" ? id : { kind, id };
+  }
+  if (kind === undefined || kind === "to") {
+    return 'say what is to move: --key, --slots or --tenant; see "paxlock help move"';
+  }
+  const to = ownNumber(own.get("to"), { name: "to", min: 0, max: GROUPS_MAX - 1, otherwise: 0 });
+  if (typeof to === "string") return to;
+  const words = given.flatMap((name) => {
+    const text = toBytes(own.get(name) ?? "");
+    const values = name === "slots" ? text.split(",") : [name === "to" ? String(to) : text];
+    return values.flatMap((value) => [name.toUpperCase(), value]);
+  });
+  return { kind: "begin", words };
+}
+
+class MoveFollower {
+  readonly #address: NodeAddress;
+  readonly #json: boolean;
+  readonly #screen = new Screen(process.stdout);
+  #client: NodeClient | null = null;
+  #isClosed = false;
+  #shownMs = -Infinity;
+
+  constructor(address: NodeAddress, json: boolean) {
+    this.#address = address;
+    this.#json = json;
+  }
+
+  async run(order: Order): Promise<void> {
+    // A wrong address is told at once, and not waited for.
+    this.#client = await NodeClient.open(this.#address, ANSWER_MS);
+    if (order.kind === "follow") return this.#follow(order.id, "done");
+    const words =
+      order.kind === "begin" ? ["PAXOS.MOVE", ...order.words] : ["PAXOS.CANCEL", String(order.id)];
+    const reply = await this.#client.call(...words);
+    if (isErrorReply(reply)) {
+      complain(reply.text, PASSING.test(reply.text) ? EXIT.unavailable : EXIT.failed);
+    } else if (order.kind === "begin") {
+      await this.#follow(Number(reply), "done");
+    } else {
+      await this.#follow(order.id, "cancelled");
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#client?.close();
+  }
+
+  async #follow(id: number, wanted: "done" | "cancelled"): Promise<void> {
+    const stop = stopSignal();
+    const goesOn = `move ${id} goes on: paxlock move --follow ${id} shows it, --cancel ${id} ends it`;
+    let heardMs = performance.now();
+    while (!stop.aborted) {
+      const answer = await unlessStopped(this.#askMoves(), stop);
+      if (answer === null) break;
+      if (typeof answer !== "string") {
+        if (this.#tell(answer.reply, { id, wanted })) return;
+        heardMs = performance.now();
+      } else if (performance.now() - heardMs > PATIENCE_MS) {
+        complain(`${answer}; ${goesOn}`, EXIT.unavailable);
+        return;
+      }
+      await sleep(LOOK_MS, null, { signal: stop }).catch(() => null);
+    }
+    complain(goesOn, EXIT.stopped);
+  }
+
+  /** A text says why there is no answer just now. */
+  async #askMoves(): Promise<{ readonly reply: ClientReply } | string> {
+    try {
+      if (this.#client?.isOpen !== true)
+        this.#client = await NodeClient.open(this.#address, ANSWER_MS);
+      if (this.#isClosed) this.#client.close();
+      const reply = await this.#client.call("PAXOS.MOVES");
+      return isErrorReply(reply) && PASSING.test(reply.text) ? reply.text : { reply };
+    } catch (thrown) {
+      if (!(thrown instanceof NodeUnreachable)) throw thrown;
+      return thrown.message;
+    }
+  }
+
+  /** Shows an answer to PAXOS.MOVES; true when there is no more to come. */
+  #tell(
+    reply: ClientReply,
+    { id, wanted }: { readonly id: number; readonly wanted: string },
+  ): boolean {
+    const found = readMoves(reply).find((one) => one.id === id);
+    if (found === undefined) {
+      const why = isErrorReply(reply) ? reply.text : "there is none, or it ended long ago";
+      complain(`move ${id} cannot be shown: ${why}`, EXIT.failed);
+      return true;
+    }
+    this.#show(found);
+    if (found.state === "moving") return false;
+    if (found.state !== wanted) process.exitCode = EXIT.failed;
+    return true;
+  }
+
+  #show(progress: MoveProgress): void {
+    const isDrawnOver = this.#screen.inPlace && !this.#json;
+    const isDue = isDrawnOver || performance.now() - this.#shownMs >= LINE_MS;
+    if (progress.state === "moving" && !isDue) return;
+    this.#shownMs = performance.now();
+    if (this.#json) process.stdout.write(`${JSON.stringify(progress)}\n`);
+    else this.#screen.show(`${moveText(progress)}\n`);
+  }
+}

@@ -1,0 +1,100 @@
+/** Moves and the slots of groups in words, and the options of `paxlock move`. */
+import * as assert from "uvu/assert";
+import type { GroupSlots, MoveProgress } from "../../src/cli/layout.ts";
+import { orderOf } from "../../src/cli/move.ts";
+import { moveText } from "../../src/cli/move-text.ts";
+import { statusText } from "../../src/cli/status-text.ts";
+import type { ClusterView, ViewGroup } from "../../src/commands/cluster-view.ts";
+import { suite } from "../support/suite.ts";
+
+const MOVE: MoveProgress = {
+  ...{ id: 3, subject: "slots 0-8191", from: [1], to: 2, state: "moving", slots: 8192 },
+  ...{ arrived: 3072, elapsedMs: 3500, longestPauseMs: 22, reason: "" },
+};
+
+function viewOf(groups: number): ClusterView {
+  const group = (_: unknown, id: number): ViewGroup => ({
+    ...{ group: id, leader: 1, ballot: "1.1", chosenSlot: 5, appliedSlot: 5 },
+    ...{ leaseMs: 0, refusesWrites: false, members: [] },
+  });
+  const rest = { cluster: "c", asked: 1, nodes: [], changes: [], problems: [] };
+  return { ...rest, groups: Array.from({ length: groups }, group) };
+}
+
+function slotsOf(group: number, state: string, more: Partial<GroupSlots> = {}): GroupSlots {
+  return { group, state, slots: 0, ranges: [], tenantSlots: {}, ...more };
+}
+
+suite("cli/move-text", (test) => {
+  test("a move is one line in each of its states", () => {
+    const cases: readonly (readonly [Partial<MoveProgress>, string])[] = [
+      [{}, "moving 8,192 slots from group 1 to 2: 37 %, 6 s left, longest pause 22 ms"],
+      [
+        { arrived: 0, longestPauseMs: 0, from: [0, 1] },
+        "moving 8,192 slots from groups 0, 1 to 2: 0 %",
+      ],
+      [
+        { to: null, longestPauseMs: 0 },
+        "moving 8,192 slots evenly over the groups: 37 %, 6 s left",
+      ],
+      [
+        { state: "done", from: [], slots: 1 },
+        "moved 1 slot to group 2 in 3.5 s, longest pause 22 ms",
+      ],
+      [
+        { state: "cancelled", from: [], longestPauseMs: 0 },
+        "cancelled with 3,072 of 8,192 slots moved to group 2",
+      ],
+    ];
+    for (const [changes, text] of cases) {
+      assert.is(moveText({ ...MOVE, ...changes }), `${text} (move 3: slots 0-8191)`);
+    }
+    assert.match(moveText({ ...MOVE, state: "failed", reason: "no room" }), /^failed .*; no room$/);
+  });
+
+  test("status shows slots, tenants that are apart, groups that change and open moves", () => {
+    const ranges = [0, 2, 4, 6].map((slot) => [slot, slot] as const);
+    const groups = [
+      slotsOf(0, "serving", {
+        slots: 8192,
+        ranges: [[0, 8191]],
+        tenantSlots: { a: 8192, b: 16_384 },
+      }),
+      slotsOf(1, "emptying", { slots: 4, ranges }),
+      slotsOf(2, "founding"),
+    ];
+    const text = statusText(viewOf(2), {
+      groups,
+      moves: [MOVE, { ...MOVE, id: 2, state: "done" }],
+    });
+
+    assert.match(text, /^ {2}0 .* serving +8,192 \(0-8191\); tenant b 16,384$/m);
+    assert.match(text, /^ {2}1 .* emptying +4 \(4 ranges\)$/m);
+    assert.equal(text.match(/(?<=^~ under way: ).*/gm), [
+      "group 2 is being founded",
+      "group 1 is being emptied",
+      moveText(MOVE),
+    ]);
+  });
+
+  test("status does without what the node does not tell", () => {
+    assert.match(statusText(viewOf(1), null), / lease {2}behind\n/);
+    assert.match(statusText(viewOf(1), { groups: [], moves: [] }), /^ {2}0 .* - +-$/m);
+  });
+
+  test("options become the words of PAXOS.MOVE, or say what is wrong", () => {
+    const order = (options: Record<string, string>): unknown =>
+      orderOf(new Map(Object.entries(options)));
+
+    assert.equal(order({ to: "2", slots: "0-9,20", key: "é,", tenant: "t" }), {
+      kind: "begin",
+      words: ["KEY", "\xc3\xa9,", "SLOTS", "0-9", "SLOTS", "20", "TENANT", "t", "TO", "2"],
+    });
+    assert.equal(order({ cancel: "4", json: "" }), { kind: "cancel", id: 4 });
+    assert.match(String(order({})), "say what is to move");
+    assert.match(String(order({ to: "1" })), "say what is to move");
+    assert.match(String(order({ key: "k", to: "1024" })), "from 0 to 1023");
+    assert.match(String(order({ follow: "0" })), "--follow");
+    assert.is(order({ cancel: "4", key: "k" }), "--cancel does not go with --key");
+  });
+});
