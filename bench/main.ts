@@ -19,6 +19,7 @@ import { describeMachine, type Machine } from "./machine.ts";
 import { measureLocks } from "./locks/locks.ts";
 import { measureMemory } from "./memory.ts";
 import { microNames, runMicro, type MicroResult } from "./microbenchmarks.ts";
+import { measureMoves } from "./moves/moves.ts";
 import { parseOptions, USAGE, type BenchOptions, type Section } from "./options.ts";
 import { chartSvg, peersChart } from "./peers/chart.ts";
 import { measurePeers } from "./peers/peers.ts";
@@ -54,6 +55,7 @@ interface Report {
   locks: readonly LoadRow[] | null;
   builds: readonly LoadRow[] | null;
   figures: readonly LoadRow[] | null;
+  moves: readonly LoadRow[] | null;
   peers: PeersReport | null;
   readonly micro: MicroResult[];
 }
@@ -111,6 +113,7 @@ async function run(options: BenchOptions): Promise<void> {
     locks: null,
     builds: null,
     figures: null,
+    moves: null,
     peers: null,
     micro: [],
   };
@@ -154,6 +157,10 @@ async function runSection(
     case "figures":
       report.figures = await measureFigures({ directory, rounds, short, progress });
       console.log(`## What figures cost\n\n${loadTable(report.figures)}\n`);
+      break;
+    case "moves":
+      report.moves = await measureMoves({ directory, rounds, short, progress });
+      console.log(`## Slots that move\n\n${loadTable(report.moves)}\n`);
       break;
     case "peers": {
       report.peers = await measurePeers({ directory, rounds, short, progress });

@@ -187,6 +187,21 @@ suite(
       });
     });
 
+    test("slots move there and back under workers, of whose requests none fails", async () => {
+      await withTemporaryDirectory(async (directory) => {
+        const found = rows(await output(["moves", "--short", "--dir", directory])).slice(1);
+
+        for (const [name, value = ""] of found) assert.match(value, /^-?\d/, name);
+        const failures = found.filter(([name]) => name?.endsWith("a request fails"));
+        assert.equal(
+          failures.map(([, value = ""]) => Number(value.split(" ")[0])),
+          [0, 0, 0, 0],
+        );
+        assert.is(found.at(-2)?.[0], "machine alone: a packet out of 10,000 locks");
+        assert.equal(readdirSync(directory), []);
+      });
+    });
+
     test("every microbenchmark runs", async () => {
       const folder = join(dirname(program), "micro");
       const text = await output(["micro", "--short"]);
