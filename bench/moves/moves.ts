@@ -9,7 +9,7 @@ import { move, openGroups } from "../../test/support/moves.ts";
 import { PaxlockCluster } from "../../test/support/paxlock-cluster.ts";
 import type { RespClient } from "../../test/support/resp-client.ts";
 import { fillLocks, uniqueOwner } from "../fill.ts";
-import { reached, type LoadRow, type Target, type Unit } from "../report.ts";
+import { loadTable, reached, type LoadRow, type Target, type Unit } from "../report.ts";
 import { median, quantile, summarize } from "../statistics.ts";
 import { measureMachineMove } from "./machine-move.ts";
 import { Workers, type WorkerLoad } from "./workers.ts";
@@ -41,7 +41,7 @@ const counted = (value: number): string => value.toLocaleString("en-US");
 export async function measureMoves(run: MovesRun): Promise<LoadRow[]> {
   const { workers, held } = run.short ? SHORT : FULL;
   const loads = {
-    resting: { workers, connections: workers, restMsMax: run.short ? 20 : 1_000 },
+    resting: { workers, connections: workers, restMsMax: run.short ? 20 : 2_000 },
     "flat out": { workers, connections: 3, restMsMax: 0 },
   };
   const scratch = join(run.directory, "moves");
@@ -60,7 +60,9 @@ export async function measureMoves(run: MovesRun): Promise<LoadRow[]> {
       for (const [manner, load] of Object.entries(loads)) {
         await cluster.untilWell();
         const name = `${counted(workers)} workers ${manner}, ${counted(count)} held`;
-        rows.push(...(await measureLoad({ ...run, rounds }, { cluster, admin, name, load })));
+        const found = await measureLoad({ ...run, rounds }, { cluster, admin, name, load });
+        run.progress(loadTable(found));
+        rows.push(...found);
       }
     }
   } finally {
@@ -79,9 +81,7 @@ async function measureLoad(
   const rounds: Round[] = [];
   try {
     while (rounds.length < run.rounds) {
-      const round = await thereAndBack(run, workers, admin);
-      rounds.push(round);
-      run.progress(`${name}: moves of ${round.elapsedMs.join(" and ")} ms`);
+      rounds.push(await thereAndBack(run, workers, admin));
     }
   } finally {
     await workers.stop();
@@ -92,7 +92,12 @@ async function measureLoad(
     ["- requests without a move", "per second", ({ calm }) => (calm.length * 1000) / (2 * calmMs)],
     ["- p99.9 without a move", "ms", ({ calm }) => tail(calm)],
     ["- p99.9 during the moves", "ms", ({ moving }) => tail(moving)],
-    ["- p99.9, added by them", "ms", ({ calm, moving }) => tail(moving) - tail(calm), ADDED_WAIT],
+    [
+      "- p99.9, added by them",
+      "ms",
+      ({ calm, moving }) => Math.max(0, tail(moving) - tail(calm)),
+      ADDED_WAIT,
+    ],
     ["- longest wait without a move", "ms", ({ calm }) => quantile(calm, 1)],
     ["- longest wait during the moves", "ms", ({ moving }) => quantile(moving, 1)],
     ["- longest pause of a packet", "ms", ({ pausesMs }) => Math.max(...pausesMs)],
