@@ -17,6 +17,9 @@ const HALF = ["SLOTS", "8192-16383"] as const;
 /** Locks that are only held, so that a move has several packets. */
 const HELD = 20_000;
 
+/** A change of leader may cost a read its answer, moves or not: a busy machine must not cause one. */
+const STEADY = ["--election-timeout", "2s", "--leader-lease", "2s"];
+
 /** A client beside the crowd: what it has found wrong, once it is told to end. */
 type Bystander = () => Promise<readonly string[]>;
 
@@ -107,11 +110,14 @@ suite(
   "cluster/moves under load",
   (test) => {
     test("2,000 workers notice nothing while half of all slots move to another group and back", async () => {
-      await withPaxlockCluster({}, async (cluster) => {
+      await withPaxlockCluster({ args: STEADY }, async (cluster) => {
         const ports = cluster.ids.map((id) => cluster.clientPort(id));
         const admin = await cluster.node(1).client();
         await openGroups(admin, 2);
         await fillLocks({ port: cluster.clientPort(1), count: HELD, leaseMs: LONG_MS });
+        await cluster.until("no group is still to be handed to its preferred node", ({ groups }) =>
+          groups.map(({ leader }) => leader).join() === "1,2" ? null : "not yet",
+        );
         const session = await cluster.node(2).client();
         const bound = [keyIn("bound", 0, 8191), keyIn("bound", 8192, 16383)];
         for (const key of bound) await taken(session, "LOCK.ACQUIRE", key, "me", 0, "BIND");
