@@ -39,6 +39,8 @@ export interface EveryGroupPlan {
   readonly kind: "every-group";
   readonly operation: Operation;
   readonly merge: (replies: readonly Reply[]) => Reply;
+  /** The answer in a transaction, which asks no other group. */
+  readonly unasked?: () => Reply;
 }
 
 /** One step, and what its answer leads to: a reply ends the command, or further steps follow. */

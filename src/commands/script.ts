@@ -1,5 +1,7 @@
 /** SCRIPT: the scripts that EVALSHA can name. They are replicated state, in every group. */
 import type { Reply } from "../base/reply.ts";
+import { FEATURES } from "../machine/feature-level.ts";
+import { SCRIPTS_KNOWN } from "../machine/script-cache.ts";
 import { isWord } from "./arguments.ts";
 import type { CommandSpec, Plan, ServerPort } from "./contract.ts";
 import * as errors from "./error-replies.ts";
@@ -16,13 +18,21 @@ function planLoad(args: readonly string[], server: ServerPort): Plan {
   };
 }
 
+/** EVAL leaves its script in one group only, and that is enough for EVALSHA. */
 function planExists(args: readonly string[], server: ServerPort): Plan {
-  const found: Reply[] = [];
-  for (let index = 2; index < args.length; index += 1) {
-    const sha = (args[index] ?? "").toLowerCase();
-    found.push(server.script(sha) === null ? 0 : 1);
-  }
-  return answer(found);
+  const shas = args.slice(2).map((sha) => sha.toLowerCase());
+  const unasked = (): Reply => shas.map((sha) => Number(server.script(sha) !== null));
+  if (server.featureLevel() < FEATURES.leaderKnowsScripts) return answer(unasked());
+  return {
+    kind: "every-group",
+    operation: { kind: "command", db: 0, args: [SCRIPTS_KNOWN, ...shas], keys: [], write: false },
+    merge: (replies) =>
+      firstError(replies) ??
+      shas.map((_, index) =>
+        Number(replies.some((known) => Array.isArray(known) && known[index] === 1)),
+      ),
+    unasked,
+  };
 }
 
 function planFlush(args: readonly string[]): Plan {

@@ -184,6 +184,7 @@ function partOf(plan: Plan, db: number, server: ServerPort): Part {
       finish: (reply) => (reply === null ? none : finish(reply)),
     };
   }
+  if (plan.kind === "every-group" && plan.unasked !== undefined) return { reply: plan.unasked() };
   if (plan.kind === "group" || plan.kind === "every-group") {
     // Which scripts there are is for all to see at once.
     if (plan.operation.kind.startsWith("script-")) return { reply: errors.NOT_INSIDE_MULTI };

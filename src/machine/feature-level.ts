@@ -71,6 +71,8 @@ export const FEATURES = {
    * the version that WATCH sees of a key outlasts a move.
    */
   moves: 3,
+  /** Leaders answer SCRIPT EXISTS; before, each node did by what it had applied. */
+  leaderKnowsScripts: 3,
 } as const;
 
 /** The highest level that this build knows. */

@@ -73,7 +73,7 @@ import type { ReplyWindowLimits } from "./reply-window.ts";
 import { ReplyWindows } from "./reply-window.ts";
 import { RowLedger } from "./row-ledger.ts";
 import { RunningScript } from "./running-script.ts";
-import { ScriptCache } from "./script-cache.ts";
+import { ScriptCache, SCRIPTS_KNOWN } from "./script-cache.ts";
 import type { MachineCommands, ScriptEngine, ScriptOutcome } from "./script/port.ts";
 import type { Checkpoint, MachineMeta, StateRow } from "./state.ts";
 import { groupStateBytesMax } from "./state-bytes.ts";
@@ -740,6 +740,8 @@ export class Machine {
       return OK;
     }
     if (operation.kind === "command") {
+      const { args } = operation;
+      if (args[0] === SCRIPTS_KNOWN) return args.slice(1).map((sha) => Number(this.hasScript(sha)));
       return executeCommand(this.#keyspace, operation, this.#commands);
     }
     if (operation.kind === "transaction") {

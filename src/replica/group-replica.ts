@@ -737,7 +737,7 @@ export class GroupReplica {
       if (!this.#alone && operation !== undefined) {
         this.#onAnswer(operation, forwarded ? origin.node : this.#context.self, reply);
       }
-      // Each node answers SCRIPT EXISTS from what it has applied.
+      // A transaction finds the scripts that its node has applied.
       if (operation?.kind === "script-load" || operation?.kind === "script-flush") {
         this.#awaitEverywhere();
       }

@@ -145,6 +145,21 @@ suite(
       });
     });
 
+    test("SCRIPT EXISTS tells at once what another node has loaded, evaluated or flushed", async () => {
+      await withCluster(async (cluster) => {
+        const [one, two] = [await cluster.client(1), await cluster.client(2)];
+        for (let round = 0; round < 50; round += 1) {
+          const body = `return ${round}`;
+          const sha = String(await insist(one, "SCRIPT", "LOAD", body));
+          assert.equal(await insist(two, "SCRIPT", "EXISTS", sha.toUpperCase(), "no"), [1, 0]);
+          await insist(one, "SCRIPT", "FLUSH");
+          assert.equal(await insist(two, "SCRIPT", "EXISTS", sha), [0]);
+          await insist(one, "EVAL", body, "1", `key${round}`);
+          assert.equal(await insist(two, "SCRIPT", "EXISTS", sha), [1]);
+        }
+      });
+    });
+
     test("kill -9 of the leader: its locks stay, another leads, and the dead one comes back", async () => {
       await withCluster(async (cluster) => {
         const one = await cluster.client(1);

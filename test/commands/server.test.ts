@@ -2,6 +2,8 @@
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import type { Plan } from "../../src/commands/contract.ts";
+import { CROSS_SLOT } from "../../src/commands/error-replies.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import { fakeServer, fakeSession, plan, replyOf, textOf } from "./fakes.ts";
 
@@ -145,13 +147,33 @@ suite("commands/server", (test) => {
     }
   });
 
-  test("SCRIPT loads and flushes in every group and knows what is loaded", () => {
+  test("SCRIPT EXISTS asks every group, and one that has the script is enough", () => {
+    const { merge } = planned("script exists a b c", "every-group");
+    const [first, second] = [
+      [1, 0, 0],
+      [0, 0, 1],
+    ];
+    assert.equal(merge([first, second]), [1, 0, 1]);
+    assert.is(merge([first, CROSS_SLOT]), CROSS_SLOT);
+  });
+
+  test("SCRIPT EXISTS is answered by the node in a transaction, and beside older nodes", () => {
+    const line = `script exists ${"A".repeat(40)} b`;
+    const older = { ...fakeServer(), featureLevel: () => FEATURES.leaderKnowsScripts - 1 };
+    assert.equal(replyOf(line, fakeSession(), older), [1, 0]);
+
+    const session = fakeSession();
+    for (const each of ["multi", line]) plan(each, session);
+    const exec = plan("exec", session);
+    assert.equal(exec.kind === "alone" && exec.plan(), { kind: "reply", reply: [[1, 0]] });
+  });
+
+  test("SCRIPT loads and flushes in every group", () => {
     const load = planned("script load abc", "every-group");
     const sha = "3".padStart(40, "0");
     assert.equal(load.operation, { kind: "script-load", sha, body: "abc" });
     assert.is(load.merge([sha, sha]), sha);
     assert.is(planned("script flush sync", "every-group").operation.kind, "script-flush");
-    assert.equal(replyOf(`script exists ${"A".repeat(40)} b`), [1, 0]);
     assert.match(String(textOf(replyOf("script flush foo"))), /only support SYNC\|ASYNC/);
     assert.is(textOf(replyOf("script kill")), "NOTBUSY No scripts in execution right now.");
     assert.is(textOf(replyOf("script debug foo")), "ERR Use SCRIPT DEBUG YES/SYNC/NO");

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import { SCRIPTS_KNOWN } from "../../src/machine/script-cache.ts";
 import { preferredLeader } from "../../src/replica/leadership-policy.ts";
 import { encodePeerBody } from "../../src/wire/peer-codec.ts";
 import { suite } from "../support/suite.ts";
@@ -622,5 +623,19 @@ suite("replica/cluster: scripts", (test) => {
     assert.is(node.replica.scriptBody(sha), "body");
     world.answered(node.write(0, { kind: "script-flush" }));
     assert.is(node.replica.scriptBody(sha), null);
+  });
+
+  test("a follower that is behind tells the scripts that the leader has", () => {
+    const world = ClusterWorld.ready();
+    const [leader, behind, sha] = [world.leader(0), world.follower(0), "a".repeat(40)];
+    const args = [SCRIPTS_KNOWN, sha, "other"];
+    const known = { kind: "command", db: 0, args, keys: [], write: false } as const;
+
+    world.cut(behind.id);
+    world.answered(leader.write(0, { kind: "script-load", sha, body: "body" }));
+    const answer = behind.read(0, known);
+    assert.is(behind.replica.scriptBody(sha), null);
+    world.heal();
+    assert.equal(world.answered(answer), [1, 0]);
   });
 });

@@ -40,8 +40,8 @@ export const COMMAND_NOTES: ReadonlyMap<string, string> = new Map([
   ["evalsha_ro", SCRIPT],
   [
     "script",
-    "no debugger; `KILL` never finds one, for a script ends at its bounds; `EXISTS` tells what the " +
-      "node that is asked has applied, which may be a moment behind what another node has answered",
+    "no debugger; `KILL` never finds one, for a script ends at its bounds; in a transaction `EXISTS` " +
+      "tells what the node has applied, which may be a moment behind what another node has answered",
   ],
   ["subscribe", "`__lock@<db>__:<key>` tells what happens to a lock"],
   ["psubscribe", "of 4,096 patterns a node at most"],
