@@ -8,6 +8,7 @@ import type { FlakyNetwork } from "./flaky-proxy.ts";
 import { Paxlock } from "./paxlock-process.ts";
 import { freePort } from "./ports.ts";
 import { RespClient } from "./resp-client.ts";
+import { RespError } from "./resp3-reader.ts";
 import { withTemporaryDirectory } from "./temporary-directory.ts";
 
 export interface ClusterOptions {
@@ -101,12 +102,14 @@ export class PaxlockCluster {
     return join(this.#scratch, `node-${id}`);
   }
 
-  /** Starts all nodes at once and waits until every group is led. */
+  /** Starts all nodes at once and waits until every group is led, and Redlock ports are open. */
   async startAll(): Promise<void> {
     const ids = [...this.#ports.keys()];
     const peers = ids.map((id) => `${id}=${this.peerAddress(id)}`).join(",");
     await Promise.all(ids.map(async (id) => this.#start(id, ["--peers", peers])));
     await this.untilWell();
+    if (!this.#options.doors?.includes("redlock")) return;
+    for (const id of ids) await this.#untilRedlockOpens(id);
   }
 
   /** Starts an empty node that waits to be added, knowing the given nodes. */
@@ -164,6 +167,23 @@ export class PaxlockCluster {
   async destroy(): Promise<void> {
     for (const node of this.#nodes.values()) await node.destroy();
     await this.#options.network?.close();
+  }
+
+  /** The port of a new cluster answers TRYAGAIN until its node has applied the feature level: up to a second. */
+  async #untilRedlockOpens(id: number): Promise<void> {
+    const { tls } = this.#options;
+    const client = await RespClient.connect({ port: this.doorPort(id, "redlock"), tls });
+    const endMs = performance.now() + WAIT_LIMIT_MS;
+    try {
+      for (;;) {
+        const reply = await client.call("PING");
+        if (!(reply instanceof RespError && reply.message.startsWith("TRYAGAIN"))) return;
+        if (performance.now() > endMs) throw new Error(`node ${id}: ${reply.message}`);
+        await sleep(50);
+      }
+    } finally {
+      client.close();
+    }
   }
 
   #running(): number[] {
