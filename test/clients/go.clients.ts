@@ -54,6 +54,7 @@ const OWN_TESTS: readonly OwnTests[] = [
     address: "51200",
     variable: "firstPort",
     // Each client is tested on servers that nobody has used.
+    // TestTryLock asks once, with 400 ms for the answers, and sleeps for ever if that fails: on a starved machine.
     patterns: [
       "^Test(Scripts|Err)",
       "/^redigo$",
@@ -78,6 +79,9 @@ const OWN_TESTS: readonly OwnTests[] = [
     ],
   },
 ];
+
+/** Go ends a test that hangs after this, and prints where it stands. */
+const OWN_TESTS_LIMIT = "5m";
 
 /** As many as the tests of redsync start, each at a port of its own. */
 const REDSYNC_SERVERS = 48;
@@ -137,7 +141,12 @@ function ownTests({ library, patterns }: OwnTests): LibraryRun {
       command: "sh",
       args: [
         "-ec",
-        patterns.map((each) => `${library}.test -test.v -test.run '${each}'`).join("\n"),
+        patterns
+          .map(
+            (each) =>
+              `${library}.test -test.v -test.timeout ${OWN_TESTS_LIMIT} -test.run '${each}'`,
+          )
+          .join("\n"),
       ],
       env: {
         // Tests that start a redis-server find that of `go/redis-server`.
@@ -206,6 +215,7 @@ language({
         contention(library, "one address", leadersDie),
       ),
     ),
+    contention("go-redis", "one address", true),
     contention("redislock", "Sentinel", true),
     contention("redislock", "cluster", true),
     contention("redsync", "Redlock", true),

@@ -41,7 +41,9 @@ export async function freePortRange(count: number, distance: number): Promise<nu
       first + step,
       first + step + distance,
     ]);
-    if ((await Promise.all(ports.flat().map(isFree))).every(Boolean)) return first;
+    if (!(await Promise.all(ports.flat().map(isFree))).every(Boolean)) continue;
+    for (const port of ports.flat()) given.add(port);
+    return first;
   }
 }
 
