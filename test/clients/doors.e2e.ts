@@ -115,6 +115,21 @@ suite(
       });
     });
 
+    test("a lock that three Redlock ports have granted is free once two have released it", async () => {
+      await withPaxlockCluster({ doors: ["redlock"] }, async (cluster) => {
+        const clients = redlockClients(cluster);
+        await connected(clients, 3);
+        const all = new Redlock4(clients, { retryCount: 0 });
+        const lock = await all.lock("job", 60_000);
+        await assertRejects(all.lock("job", 60_000), /Exceeded/);
+
+        await new Redlock4(clients.slice(1)).release(lock);
+
+        assert.is((await all.lock("job", 60_000)).attempts, 1);
+        for (const client of clients) client.disconnect();
+      });
+    });
+
     test("ioredis and node-redis by Sentinel and in cluster mode, while the leader dies", async () => {
       await withPaxlockCluster({ doors: ["sentinel", "cluster"] }, async (cluster) => {
         const places = (door: "sentinel" | "cluster") =>
