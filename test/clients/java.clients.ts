@@ -15,7 +15,13 @@ import {
 const folder = fileURLToPath(new URL("java/", import.meta.url));
 
 /** The kind of lock that its workers contend for. */
-const CONTENDED = { Redisson: "RLock", "Spring Integration": "registry that asks again" } as const;
+const CONTENDED = {
+  Redisson: "RLock",
+  "Spring Integration": "registry that asks again",
+  ShedLock: "task lock",
+  Jedis: "key with a token",
+  Lettuce: "key with a token",
+} as const;
 
 const artifacts = {
   Redisson: "redisson",
@@ -86,7 +92,7 @@ function contention(
     mode,
     what: "contention",
     leadersDie,
-    command: program(library, CONTENDED[library], mode),
+    command: program(library, mode === "Redlock" ? "RedissonRedLock" : CONTENDED[library], mode),
     passed: sumOf(/^(\d+) turns$/gm),
   };
 }
@@ -110,5 +116,9 @@ language({
     contention("Redisson", true, "cluster"),
     contention("Spring Integration", false),
     contention("Spring Integration", true),
+    contention("ShedLock", true),
+    contention("Jedis", true),
+    contention("Lettuce", true),
+    contention("Redisson", true, "Redlock"),
   ],
 });

@@ -16,6 +16,7 @@ const folder = fileURLToPath(new URL("node/", import.meta.url));
 
 /** Libraries whose packages have their tests; the folders name what these need. */
 const tested = { redlock: "test.js", "redis-lock": "test/test.js" } as const;
+const REDIS_LOCK = "1.0.0";
 
 async function install(cache: string): Promise<void> {
   for (const library of Object.keys(tested)) {
@@ -66,22 +67,20 @@ function walk(library: string, installed: string, mode: Mode): LibraryRun {
   };
 }
 
-/** At one address and as Redlock, calm and while leaders are killed. */
-function contention(library: string, installed: string): LibraryRun[] {
-  const version = versionOf(installed);
-  return (["one address", "Redlock"] as const).flatMap((mode) =>
-    [false, true].map((leadersDie) => ({
-      ...{ library, version, mode, what: "contention", leadersDie },
-      command: ({ ports, scratch }) => ({
-        command: process.execPath,
-        args: [
-          ...["--import", "tsx", `${folder}/contention.ts`, library, scratch],
-          ...(mode === "Redlock" ? ports : ports.slice(0, 1)).map(String),
-        ],
-      }),
-      passed: sumOf(/^passed: (\d+)$/gm),
-    })),
-  );
+/** `installed` is the library's name in `node_modules`, here or in the cache. */
+function contention(library: string, installed: string, mode: Mode, leadersDie = true): LibraryRun {
+  const version = installed === "redis-lock" ? REDIS_LOCK : versionOf(installed);
+  return {
+    ...{ library, version, mode, what: "contention", leadersDie },
+    command: ({ cache, ports, scratch }) => ({
+      command: process.execPath,
+      args: [
+        ...["--import", "tsx", `${folder}/contention.ts`, installed, mode, cache, scratch],
+        ...(mode === "one address" ? ports.slice(0, 1) : ports).map(String),
+      ],
+    }),
+    passed: sumOf(/^passed: (\d+)$/gm),
+  };
 }
 
 language({
@@ -90,17 +89,25 @@ language({
   install,
   runs: [
     ownTests("redlock", "4.2.0"),
-    ownTests("redis-lock", "1.0.0"),
+    ownTests("redis-lock", REDIS_LOCK),
     endToEnd("ioredis", versionOf("ioredis"), "ioredis"),
     endToEnd("node-redis", versionOf("redis"), "node-redis"),
     endToEnd("redlock", versionOf("redlock5"), "redlock5"),
     endToEnd("redis-semaphore", versionOf("redis-semaphore"), "redis-semaphore"),
-    ...(["one address", "Sentinel", "cluster"] as const).map((mode) =>
+    ...(["one address", "Sentinel", "cluster"] as const).flatMap((mode) => [
       walk("ioredis", "ioredis", mode),
-    ),
+      contention("ioredis", "ioredis", mode),
+    ]),
     ...withMinoritiesDown(walk("redlock", "redlock4", "Redlock")),
     ...withMinoritiesDown(walk("redlock", "redlock5", "Redlock")),
-    ...contention("redlock", "redlock5"),
-    ...contention("redis-semaphore", "redis-semaphore"),
+    ...(["one address", "Redlock"] as const).flatMap((mode) =>
+      [false, true].flatMap((leadersDie) => [
+        contention("redlock", "redlock5", mode, leadersDie),
+        contention("redis-semaphore", "redis-semaphore", mode, leadersDie),
+      ]),
+    ),
+    contention("redlock", "redlock4", "Redlock"),
+    contention("node-redis", "redis", "one address"),
+    contention("redis-lock", "redis-lock", "one address"),
   ],
 });

@@ -113,6 +113,7 @@ const TITLES = {
   reports: "takes the lock, and raises for dead servers",
   contention: "contention",
   killing: "contention",
+  keeping: "keeps its lock",
 } as const;
 
 /** The program beside this file that uses the library. */
@@ -127,7 +128,7 @@ function programs(
     version: versionOf(library),
     mode,
     what: TITLES[task],
-    leadersDie: task === "killing",
+    leadersDie: task === "killing" || task === "keeping",
     command: ({ cache, ports, scratch }) => ({
       command: pythonOf(cache),
       args: ["-B", program, task, mode, scratch, ...ports.map(String)],
@@ -147,8 +148,8 @@ language({
     testsOfRedisPy(3),
     testsOfPythonRedisLock(),
     ...programs("redis", "one address", ["walk", "contention", "killing"]),
-    ...programs("redis", "Sentinel", ["walk"]),
-    ...programs("redis", "cluster", ["walk"]),
+    ...programs("redis", "Sentinel", ["walk", "killing"]),
+    ...programs("redis", "cluster", ["walk", "killing"]),
     ...programs("pottery", "Redlock", ["walk"]).flatMap(withMinoritiesDown),
     ...programs("pottery", "Redlock", ["contention", "killing"]),
     ...programs("redlock-py", "Redlock", ["walk"]).flatMap((run): LibraryRun[] => [
@@ -156,7 +157,8 @@ language({
       { ...run, nodes: 5 },
     ]),
     ...programs("redlock-py", "Redlock", ["reports"]).flatMap(withMinoritiesDown).slice(1),
-    ...programs("celery-redbeat", "one address", ["walk"]),
-    ...programs("portalocker", "one address", ["walk"]),
+    ...programs("redlock-py", "Redlock", ["killing"]),
+    ...programs("celery-redbeat", "one address", ["walk", "keeping"]),
+    ...programs("portalocker", "one address", ["walk", "killing"]),
   ],
 });

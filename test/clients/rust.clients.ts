@@ -73,6 +73,7 @@ language({
     run("rslock", "walk", { mode: "Redlock", down: 1 }),
     run("redis-rs", "walk"),
     run("deadpool-redis", "walk"),
+    run("deadpool-redis", "contention", { leadersDie: true }),
     ...[false, true].flatMap((leadersDie) => [
       run("rslock", "contention", { leadersDie }),
       run("rslock", "contention", { mode: "Redlock", leadersDie }),

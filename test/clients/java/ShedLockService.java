@@ -46,6 +46,7 @@ final class ShedLockService implements LockUse.Service {
 
     @Override
     public boolean release() {
+      if (lock == null) return false;
       try {
         lock.unlock();
         return true;

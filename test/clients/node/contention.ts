@@ -1,14 +1,20 @@
-/**
- * Workers take turns under one lock, and look whether they are alone: `contention.ts LIBRARY SCRATCH PORT…`.
- * With several ports, the library takes them for the independent servers of Redlock.
- */
+/** Workers take turns under one lock, and look whether they are alone: `contention.ts LIBRARY MODE CACHE SCRATCH PORT…`. */
+import { randomUUID } from "node:crypto";
 import { open, rm } from "node:fs/promises";
+import { createRequire } from "node:module";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Redis } from "ioredis";
+import { Cluster, Redis } from "ioredis";
+import { createClient } from "redis";
 import { Mutex, RedlockMutex } from "redis-semaphore";
-import Redlock, { ExecutionError, ResourceLockedError } from "redlock5";
+import Redlock4 from "redlock4";
+import Redlock5, { ExecutionError, ResourceLockedError } from "redlock5";
+import { UNLOCK } from "../support.ts";
 
+const [name = "", mode = "", cache = "", scratch = "", ...ports] = process.argv.slice(2);
+const addresses = ports.map((port) => ({ host: "127.0.0.1", port: Number(port) }));
+
+const KEY = "contended";
 const WORKERS = 5;
 const DURATION_MS = 20_000;
 /** Long, so that a machine that stands still for a while is not taken for two owners. */
@@ -16,44 +22,108 @@ const LEASE_MS = 10_000;
 /** One turn of so many takes a second. */
 const LONG_TURN_EVERY = 25;
 
-/** A server that cannot answer just now, and the words of ioredis; after UNKNOWN the command may have been done. */
+/** A server that cannot answer just now, and the words of ioredis and node-redis; after UNKNOWN the command may have been done. */
 const PASSING =
-  /^(CLUSTERDOWN|LOADING|MASTERDOWN|READONLY|TRYAGAIN|UNKNOWN) |\b(ECONNREFUSED|ECONNRESET|EPIPE)\b|^Connection is closed|^Reached the max retries|^Stream isn't writeable/;
+  /^(CLUSTERDOWN|LOADING|MASTERDOWN|READONLY|TRYAGAIN|UNKNOWN) |\b(ECONNREFUSED|ECONNRESET|EPIPE)\b|^Connection is closed|^Reached the max retries|^Stream isn't writeable|^Socket closed unexpectedly/;
 
 type Release = () => Promise<unknown>;
 /** Tries for a while; null when others had the lock all the time. */
 type Acquire = () => Promise<Release | null>;
 
-const libraries: Readonly<Record<string, (connections: readonly Redis[]) => Acquire>> = {
-  redlock: (connections) => {
-    const redlock = new Redlock([...connections]);
+type RedisLock = (client: unknown) => (key: string, leaseMs: number) => Promise<Release>;
+
+const libraries: Readonly<Record<string, () => Acquire | Promise<Acquire>>> = {
+  ioredis: () => {
+    const options = mode === "Sentinel" ? { sentinels: addresses, name: "locks" } : addresses[0];
+    const client = mode === "cluster" ? new Cluster(addresses) : new Redis({ ...options });
+    client.on("error", mustPass);
+    return byHand(
+      async (owner) => client.set(KEY, owner, "PX", LEASE_MS, "NX"),
+      async (owner) => client.eval(UNLOCK, 1, KEY, owner),
+    );
+  },
+
+  redis: async () => {
+    const client = await nodeRedis(createClient);
+    const expiration = { type: "PX", value: LEASE_MS } as const;
+    return byHand(
+      async (owner) => client.set(KEY, owner, { condition: "NX", expiration }),
+      async (owner) => client.eval(UNLOCK, { keys: [KEY], arguments: [owner] }),
+    );
+  },
+
+  "redis-lock": async () => {
+    const load = createRequire(join(cache, "redis-lock", "package.json"));
+    const client = await nodeRedis(
+      (load("redis") as { createClient: typeof createClient }).createClient,
+    );
+    const lock = (load("redis-lock") as RedisLock)(client);
+    return async () => {
+      const release = await lock(KEY, LEASE_MS);
+      // Its release deletes the lock of any owner, so it is never sent twice.
+      return async () => release().catch(mustPass);
+    };
+  },
+
+  redlock4: () => {
+    const redlock = new Redlock4(addresses.map(connect)).on("clientError", mustPass);
+    return async () => {
+      const lock = await unlessRefused(redlock.acquire([KEY], LEASE_MS));
+      return lock === null ? null : async () => unlessRefused(lock.unlock());
+    };
+  },
+
+  redlock5: () => {
+    const redlock = new Redlock5(addresses.map(connect));
     redlock.on("error", (error: Error) => {
       if (!(error instanceof ResourceLockedError)) mustPass(error);
     });
-    const unlessRefused = async <T>(asked: Promise<T>): Promise<T | null> =>
-      asked.catch((error: unknown) => {
-        if (error instanceof ExecutionError) return null;
-        throw error;
-      });
     return async () => {
-      const lock = await unlessRefused(redlock.acquire(["contended"], LEASE_MS));
+      const lock = await unlessRefused(redlock.acquire([KEY], LEASE_MS));
       return lock === null ? null : async () => unlessRefused(lock.release());
     };
   },
 
-  "redis-semaphore": (connections) => {
-    const [first, ...others] = connections;
+  "redis-semaphore": () => {
+    const connections = addresses.map(connect);
+    const [first] = connections;
     if (first === undefined) throw new Error("give a port");
     const options = { lockTimeout: LEASE_MS, acquireTimeout: 2_000 };
     return async () => {
       const mutex =
-        others.length === 0
-          ? new Mutex(first, "contended", options)
-          : new RedlockMutex([...connections], "contended", options);
+        mode === "Redlock"
+          ? new RedlockMutex(connections, KEY, options)
+          : new Mutex(first, KEY, options);
       return (await mutex.tryAcquire()) ? async () => mutex.release() : null;
     };
   },
 };
+
+/** The lock that teams write themselves: SET NX, and a script that compares the owner. */
+function byHand(
+  setNx: (owner: string) => Promise<string | null>,
+  unlock: (owner: string) => Promise<unknown>,
+): Acquire {
+  return async () => {
+    const owner = randomUUID();
+    if ((await setNx(owner)) !== null) return async () => unlock(owner);
+    await sleep(20);
+    return null;
+  };
+}
+
+async function nodeRedis(create: typeof createClient) {
+  return create({ url: `redis://127.0.0.1:${ports[0] ?? ""}` })
+    .on("error", mustPass)
+    .connect();
+}
+
+async function unlessRefused<T>(asked: Promise<T>): Promise<T | null> {
+  return asked.catch((error: unknown) => {
+    if (error instanceof ExecutionError || error instanceof Redlock4.LockError) return null;
+    throw error;
+  });
+}
 
 function mustPass(thrown: unknown): void {
   if (!(thrown instanceof Error && PASSING.test(thrown.message))) throw thrown;
@@ -72,9 +142,9 @@ async function patiently<T>(ask: () => Promise<T>): Promise<T> {
 }
 
 /** One of several servers may be down, so that no command waits for it. */
-function connect(port: number, _: number, { length }: readonly number[]): Redis {
-  const options = length === 1 ? {} : { maxRetriesPerRequest: 0, enableOfflineQueue: false };
-  return new Redis({ port, ...options }).on("error", mustPass);
+function connect(address: (typeof addresses)[number]): Redis {
+  const options = mode === "Redlock" ? { maxRetriesPerRequest: 0, enableOfflineQueue: false } : {};
+  return new Redis({ ...address, ...options }).on("error", mustPass);
 }
 
 /** The last turn is one after the end, so that each worker had the lock after the last failure. */
@@ -95,13 +165,12 @@ async function takeTurns(acquire: Acquire, file: string, endMs: number): Promise
   }
 }
 
-const [name = "", scratch = "", ...ports] = process.argv.slice(2);
 const library = libraries[name];
 if (library === undefined) throw new Error(`${name} is no library`);
 const endMs = performance.now() + DURATION_MS;
 const turns = await Promise.all(
   Array.from({ length: WORKERS }, async () =>
-    takeTurns(library(ports.map(Number).map(connect)), join(scratch, "owner"), endMs),
+    takeTurns(await library(), join(scratch, "owner"), endMs),
   ),
 );
 console.log(`passed: ${turns.reduce((sum, each) => sum + each)}`);

@@ -5,6 +5,8 @@ A library has a program beside this file, which gives `main` a class of locks wi
 - `acquire(wait)` takes the lock within so many seconds, or at once for 0, and says whether it did;
 - `extend()` begins the lease anew; left out where the library cannot;
 - `release()` says whether the lock was still held, or None where the library does not tell.
+
+A lock that ends with its connection has `lost`, too: its holder stops working once that is true.
 """
 
 import os
@@ -118,7 +120,9 @@ def contend(new_lock, guard, leaders_die):
             if not patiently(lock.acquire, PATIENCE):
                 continue
             os.close(os.open(guard, os.O_CREAT | os.O_EXCL))
-            time.sleep(1 if random.random() < 0.02 else 0.003)
+            done = time.monotonic() + (1 if random.random() < 0.02 else 0.003)
+            while time.monotonic() < done and not getattr(lock, "lost", False):
+                time.sleep(0.003)
             os.remove(guard)
             # A release whose answer is lost is sent again, and finds the lock gone.
             if patiently(lock.release) is False and not leaders_die:
@@ -132,8 +136,8 @@ def contend(new_lock, guard, leaders_die):
             try:
                 return ask(*arguments)
             except Exception as error:
-                # pottery has an error of its own, which names those of the servers.
-                causes = getattr(error, "redis_errors", [error])
+                # pottery and redlock-py have errors of their own, which name those of the servers.
+                causes = getattr(error, "redis_errors", getattr(error, "errors", [error]))
                 passes = all(isinstance(cause, TRANSIENT) for cause in causes)
                 if not leaders_die or not passes or time.monotonic() > last:
                     raise

@@ -20,6 +20,10 @@ class Lock:
         except AlreadyLocked:
             return False
 
+    @property
+    def lost(self):
+        return self.lock.lost
+
     def release(self):
         held = self.lock.thread is not None and not self.lock.lost
         self.lock.release()
