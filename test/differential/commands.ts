@@ -241,6 +241,8 @@ function hashCommands(key: Arguments): readonly (readonly [number, Arguments])[]
   ];
 }
 
+const popCount = options(1, join(word("count"), one(fc.constantFrom("1", "2", "0", "x"))));
+
 function listCommands(key: Arguments, near: Arguments): readonly (readonly [number, Arguments])[] {
   const element = fc.constantFrom("a", "b", "", "1", "x".repeat(70));
   const end = one(fc.constantFrom("left", "RIGHT", "right", "up"));
@@ -261,6 +263,7 @@ function listCommands(key: Arguments, near: Arguments): readonly (readonly [numb
     [1, join(word("linsert"), key, one(fc.constantFrom("before", "AFTER", "x")), some(element, 2))],
     [2, join(word("lmove"), near, near, end, end)],
     [1, join(word("rpoplpush"), near, near)],
+    [1, join(word("lmpop"), word("2"), near, near, end, popCount)],
   ];
 }
 
@@ -272,7 +275,9 @@ function setCommands(key: Arguments, near: Arguments): readonly (readonly [numbe
   return [
     [6, join(one(fc.constantFrom("sadd", "sadd", "srem")), key, some(member))],
     [2, join(one(fc.constantFrom("sismember", "smismember")), key, some(member, 2))],
-    [1, join(word("scard"), key)],
+    [2, join(one(fc.constantFrom("scard", "smembers")), key)],
+    [1, join(word("sscan"), key, word("0"), options(1, join(word("match"), one(member))))],
+    [2, join(one(fc.constantFrom("sinter", "sunion", "sdiff")), near, options(2, near))],
     [1, join(word("srandmember"), key, options(1, one(drawn)))],
     // All of them, or the states would differ from there on.
     [1, join(word("spop"), key, one(fc.constantFrom(ALL_MEMBERS, "0", "-1", "x")))],
@@ -396,6 +401,10 @@ function sortedSetCommands(
       join(one(fc.constantFrom("zunionstore", "zinterstore")), near, counted, near, near, weights),
     ],
     [1, join(word("zscan"), key, word("0"))],
+    [
+      1,
+      join(word("zmpop"), counted, near, near, one(fc.constantFrom("min", "MAX", "x")), popCount),
+    ],
   ];
 }
 

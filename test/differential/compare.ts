@@ -37,6 +37,11 @@ type Comparison =
 
 const BY_NAME: Readonly<Record<string, Comparison>> = {
   keys: "unordered",
+  sdiff: "unordered",
+  sinter: "unordered",
+  smembers: "unordered",
+  sscan: "unordered",
+  sunion: "unordered",
   ttl: "seconds",
   expiretime: "seconds",
   pttl: "milliseconds",

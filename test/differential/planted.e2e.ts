@@ -319,7 +319,7 @@ function isExact(step: Step): boolean {
     step.kind === "pipeline" &&
     step.commands.every(
       ({ args }) =>
-        !/^(keys|p?ttl|p?expiretime|randomkey|spop|[hsz]rand(field|member)|hello|object)$/i.test(
+        !/^(keys|p?ttl|p?expiretime|randomkey|s(pop|members|scan|inter|union|diff)|[hsz]rand(field|member)|hello|object)$/i.test(
           args[0] ?? "",
         ),
     )

@@ -415,8 +415,8 @@ function callsOf(keys: Keys): fc.Arbitrary<string> {
   // What goes through all keys or draws answers in any order, and DBSIZE counts what Redis has not met. Where
   // there are groups, a refusal that the script swallows would let the states part unseen.
   const elsewhere = severalGroups
-    ? /^(keys|randomkey|dbsize|flush.*|spop|[hsz]rand(field|member))$/i
-    : /^(keys|randomkey|dbsize|spop|[hsz]rand(field|member))$/i;
+    ? /^(keys|randomkey|dbsize|flush.*|s(pop|members|scan|inter|union|diff)|[hsz]rand(field|member))$/i
+    : /^(keys|randomkey|dbsize|s(pop|members|scan|inter|union|diff)|[hsz]rand(field|member))$/i;
   const command = dataCommand(near, !severalGroups)
     .map((args) => (elsewhere.test(args[0] ?? "") ? ["ping"] : args))
     .map((args) => args.map(literal).join(","));
