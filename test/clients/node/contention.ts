@@ -24,7 +24,7 @@ const LONG_TURN_EVERY = 25;
 
 /** A server that cannot answer just now, and the words of ioredis and node-redis; after UNKNOWN the command may have been done. */
 const PASSING =
-  /^(CLUSTERDOWN|LOADING|MASTERDOWN|READONLY|TRYAGAIN|UNKNOWN) |\b(ECONNREFUSED|ECONNRESET|EPIPE)\b|^Connection is closed|^Reached the max retries|^Stream isn't writeable|^Socket closed unexpectedly/;
+  /^(CLUSTERDOWN|LOADING|MASTERDOWN|READONLY|TRYAGAIN|UNKNOWN) |\b(ECONNREFUSED|ECONNRESET|EPIPE)\b|^Connection is closed|^Reached the max retries|^Stream isn't writeable|^Socket closed unexpectedly|^All sentinels are unreachable\. Retrying/;
 
 type Release = () => Promise<unknown>;
 /** Tries for a while; null when others had the lock all the time. */
