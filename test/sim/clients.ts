@@ -15,6 +15,7 @@ import type { Event, EventQueue } from "./event-queue.ts";
 import type { Action, Call, Outcome } from "./history.ts";
 import { MIXED_KEYS } from "./lock-clients.ts";
 import { isMixed } from "./lock-history.ts";
+import { PUT, PUT_SHA } from "./script-engine.ts";
 import type { Swarm } from "./swarm.ts";
 
 /** Where clients send their operations. */
@@ -37,12 +38,14 @@ const EXTEND =
 const RELEASE_SHA = sha1Hex(RELEASE);
 const EXTEND_SHA = sha1Hex(EXTEND);
 
-/** The keys of a run. A pair has two keys of one group. */
+/** The keys of a run. A pair has two keys of one slot. */
 interface Keys {
   readonly locks: readonly string[];
   readonly leases: readonly string[];
   readonly counters: readonly string[];
   readonly pairs: readonly (readonly [string, string])[];
+  /** Pairs of two slots, which are tied as they are written; only where slots move. */
+  readonly farPairs: readonly (readonly [string, string])[];
   /** Written by transactions alone. */
   readonly watched: readonly string[];
 }
@@ -97,6 +100,9 @@ export class Clients {
       leases: named("lease", LEASES),
       counters: named("count", COUNTERS),
       watched: named("watched", WATCHED),
+      farPairs: named("far", parts.swarm.moves ? PAIRS : 0).map(
+        (name) => [`${name}:a`, `${name}:b`] as const,
+      ),
       pairs: named("pair", PAIRS).map((name) => [`{${name}}:a`, `{${name}}:b`] as const),
     };
   }
@@ -119,13 +125,14 @@ export class Clients {
 
   /** Reads every key through every node: what was acknowledged must be there. */
   readEverything(): void {
-    const { locks, leases, counters, pairs, watched } = this.#keys;
+    const { locks, leases, counters, pairs, farPairs, watched } = this.#keys;
     const done: Next = () => undefined;
     for (const node of this.#servers.ids) {
       for (const key of [...locks, ...leases, ...counters, ...watched]) {
         this.call(0, node, { kind: "get", key }, done);
       }
       for (const keys of pairs) this.call(0, node, { kind: "get-all", keys }, done);
+      for (const key of farPairs.flat()) this.call(0, node, { kind: "get", key }, done);
     }
   }
 
@@ -212,7 +219,7 @@ export class Clients {
   }
 }
 
-function outcomeOf(reply: Reply): Outcome {
+export function outcomeOf(reply: Reply): Outcome {
   if (!isError(reply)) return "answered";
   if (REFUSED.test(reply.text)) return "refused";
   if (UNKNOWN.test(reply.text)) return "unknown";
@@ -243,7 +250,11 @@ class Client {
   }
 
   #act(): void {
-    const { locks, leases, counters, pairs } = this.#clients.keys;
+    const { locks, leases, counters, pairs, farPairs } = this.#clients.keys;
+    if (farPairs.length > 0 && this.#random.chance(1, 10)) {
+      this.#farPair(this.#random.pick(farPairs));
+      return;
+    }
     const drawn = this.#random.below(100);
     if (drawn < 55) this.#lock(this.#random.pick(locks));
     else if (drawn < 65) this.#lease(this.#random.pick(leases));
@@ -361,6 +372,23 @@ class Client {
     });
   }
 
+  #farPair(keys: readonly [string, string]): void {
+    const { locks, leases } = this.#clients.keys;
+    const put = { kind: "put", keys, value: `p${this.#clients.unique()}` } as const;
+    const others = [...keys, this.#random.pick(locks), this.#random.pick(leases)];
+    const action = this.#random.pick<Action>([
+      put,
+      { ...put, by: "transaction" },
+      { ...put, by: "script" },
+      { kind: "get-all", keys, by: "transaction" },
+      { kind: "get-all", keys: others, by: "parts" },
+      { kind: "get-all", keys, by: "parts" },
+    ]);
+    this.#ask(action, () => {
+      this.think();
+    });
+  }
+
   /** Changes a key unless others have since it was seen. */
   #swap(key: string): void {
     this.#ask({ kind: "watch", key }, ({ outcome, reply }) => {
@@ -395,6 +423,23 @@ function inHash(name: string, key: string, ...args: readonly string[]): Operatio
     keys: [key],
     write: name === "HINCRBY",
   };
+}
+
+function putOperation({ keys, value, by }: Extract<Action, { kind: "put" }>): Operation {
+  const mset = (some: readonly string[]) =>
+    ({
+      kind: "mset",
+      db: 0,
+      keys: some,
+      values: some.map(() => value),
+      onlyIfNone: false,
+    }) as const;
+  if (by === undefined) return mset(keys);
+  if (by === "transaction") {
+    return { kind: "transaction", watched: [], operations: keys.map((key) => mset([key])) };
+  }
+  const named = { keys: keys.slice(0, 1), args: [value, ...keys.slice(1)] };
+  return { kind: "eval", db: 0, sha: PUT_SHA, body: PUT, ...named, readOnly: false };
 }
 
 /** The operation that the command of an action becomes. */
@@ -448,13 +493,7 @@ export function operationOf(action: Action): Operation {
     case "add":
       return { kind: "increment", db: 0, key: action.key, by: BigInt(action.by) };
     case "put":
-      return {
-        kind: "mset",
-        db: 0,
-        keys: action.keys,
-        values: action.keys.map(() => action.value),
-        onlyIfNone: false,
-      };
+      return putOperation(action);
     case "get":
       return { kind: "get", db: 0, key: action.key };
     case "watch": {
@@ -477,7 +516,12 @@ export function operationOf(action: Action): Operation {
       return { kind: "transaction", watched: [{ db: 0, key, version }], operations };
     }
     case "get-all":
-      return { kind: "mget", db: 0, keys: action.keys };
+      if (action.by !== "transaction") return { kind: "mget", db: 0, keys: action.keys };
+      return {
+        kind: "transaction",
+        watched: [],
+        operations: action.keys.map((key) => ({ kind: "get", db: 0, key })),
+      };
     case "ttl":
       return { kind: "ttl", db: 0, key: action.key, unit: "ms", absolute: false };
     case "token":

@@ -112,6 +112,7 @@ export class SimDisk {
   rotten = 0;
 
   constructor(options: {
+    /** The most that there will be. */
     readonly groups: number;
     readonly timing: DiskTiming;
     readonly random: Prng;
@@ -340,8 +341,9 @@ export class SimDisk {
     }
     for (const [group, through] of this.#cuts.entries()) index.cut(group, through);
     this.#index = index;
+    const logged = logs.findLastIndex((log) => log.length > 0);
     return {
-      groups: this.#groups,
+      groups: 1 + Math.max(0, logged, ...promises.keys(), ...this.#states.keys()),
       promise: (group) => promises.get(group) ?? 0,
       checkpoint: (group) => this.#states.get(group) ?? null,
       rows: (group, visit) => {

@@ -1,8 +1,7 @@
 /** Hands planned commands to a replica: the counterpart of `server/dispatcher.ts`, without its connection. */
-import { assert } from "../../src/base/assert.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { EveryGroupPlan, GroupPlan, Plan } from "../../src/commands/contract.ts";
-import { parseCursor, planPage } from "../../src/commands/cursor.ts";
+import { END_OF_CURSOR, parseCursor, planPage } from "../../src/commands/cursor.ts";
 import type { LockListOperation } from "../../src/machine/locks/lock-operation.ts";
 import { isMoved } from "../../src/machine/moves/guard.ts";
 import type { Operation, ScanOperation } from "../../src/machine/operation.ts";
@@ -43,8 +42,8 @@ export function dispatch(replica: Replica, ask: Ask, sink: RoutedSink, isFirst =
     }
     case "page": {
       const plan = pagePlan(replica, ask);
-      assert(plan.kind === "group" || plan.kind === "every-group", "groups have the pages");
-      dispatch(replica, plan, sink);
+      if (plan.kind === "group" || plan.kind === "every-group") dispatch(replica, plan, sink);
+      else if (plan.kind === "reply") sink.resolve(plan.reply);
     }
   }
 }
@@ -91,6 +90,8 @@ function sendToAll(replica: Replica, { operation, merge }: EveryGroupPlan, sink:
 function pagePlan(replica: Replica, { operation, cursor }: PageAsk): Plan {
   const groups = replica.groups.length;
   const place = parseCursor(cursor, groups);
-  if (place === null || "kind" in place) throw new Error(`a page has led to cursor ${cursor}`);
+  // It names a group that this node has not founded yet.
+  if (place === null) return { kind: "reply", reply: END_OF_CURSOR };
+  if ("kind" in place) throw new Error(`a page has led to cursor ${cursor}`);
   return planPage(operation, place, { groups, slots: slotsPort(replica) });
 }

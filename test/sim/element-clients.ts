@@ -11,10 +11,13 @@ import type { ConnectionUser, SimConnection } from "./lock-connection.ts";
 import type { LockServers } from "./lock-clients.ts";
 import type { LockAsk } from "./lock-history.ts";
 import { isArray } from "./lock-history.ts";
+import type { Swarm } from "./swarm.ts";
 import type { Count } from "./tally.ts";
 
-/** All of one group. */
-export const ELEMENT_KEYS = ["{queue}:0", "{queue}:1"] as const;
+/** Of one slot; where slots move, of two, which are tied by a wait for both. */
+export function elementKeysOf({ moves }: Pick<Swarm, "moves">): readonly [string, string] {
+  return moves ? ["queue:0", "queue:1"] : ["{queue}:0", "{queue}:1"];
+}
 
 export interface ElementWitness {
   /** A client is told that its element is in a list. */
@@ -31,6 +34,7 @@ const WAIT_MS_MOST = 900;
 export class ElementClients {
   readonly #events: EventQueue;
   readonly #clients: ElementClient[] = [];
+  readonly keys: readonly [string, string];
   readonly servers: LockServers;
   readonly witness: ElementWitness;
   #elements = 0;
@@ -42,11 +46,13 @@ export class ElementClients {
     random: Prng,
     parts: {
       readonly count: number;
+      readonly keys: readonly [string, string];
       readonly servers: LockServers;
       readonly witness: ElementWitness;
     },
   ) {
     this.#events = events;
+    this.keys = parts.keys;
     this.servers = parts.servers;
     this.witness = parts.witness;
     for (let id = 1; id <= parts.count; id += 1) {
@@ -125,7 +131,7 @@ class ElementClient {
   }
 
   #put(): void {
-    const key = this.#random.pick(ELEMENT_KEYS);
+    const key = this.#random.pick(this.#all.keys);
     const element = this.#all.newElement();
     const args = ["rpush", key, element];
     const operation = { kind: "command", db: 0, args, keys: [key], write: true } as const;
@@ -138,7 +144,7 @@ class ElementClient {
 
   #take(): void {
     const first = this.#random.below(2);
-    const both = [ELEMENT_KEYS[first], ELEMENT_KEYS[1 - first]].map(String);
+    const both = [this.#all.keys[first], this.#all.keys[1 - first]].map(String);
     const keys = this.#random.chance(1, 3) ? both : both.slice(0, 1);
     const waitMs = 1 + this.#random.below(WAIT_MS_MOST);
     const taking = { type: "list", before: ["lmpop", "1"], after: ["left"] } as const;

@@ -234,7 +234,10 @@ export class FaultInjector {
     const living = this.#world.nodes.filter(({ retired }) => !retired);
     if (living.length < 3) return false;
     if (living.some((node) => node !== victim && (!node.up || node.disk.rotten > 0))) return false;
-    for (let group = 0; group < this.#world.swarm.groups; group += 1) {
+    // A group that is being founded has yet to find its majority.
+    const wanted = living.map(({ replica }) => replica?.routing.routes.map.openGroups ?? 0);
+    const groups = Math.max(...wanted, ...living.map(({ replica }) => replica?.groups.length ?? 0));
+    for (let group = 0; group < groups; group += 1) {
       const leader = living.find(({ replica }) => replica?.groups[group]?.isLeader === true);
       const members = leader?.replica?.groups[group]?.paxos.members ?? [];
       const voters = members.filter(({ voter }) => voter).map(({ id }) => id);

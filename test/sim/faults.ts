@@ -88,26 +88,44 @@ export function planFaults(random: Prng, swarm: Swarm): readonly Fault[] {
   let lasting = 0;
   let atMs = random.between(50, 400);
   for (let id = 1; atMs < swarm.ticks; id += 1) {
-    // Every number is drawn for every fault, so that a change of one list moves nothing else.
-    const kind = random.pick(swarm.faults);
-    const name = random.pick(NAMES[kind]);
-    const leaderOf = random.chance(1, 2) ? random.below(swarm.groups) : null;
-    const fault: Fault = {
-      id,
-      atMs,
-      kind,
-      name,
-      leaderOf,
-      place: random.below(swarm.nodes),
-      forMs: random.pick([20, 100, 400, 900, 1_600]) + random.below(100),
-      count: random.between(1, random.pick([3, 12, 60])),
-      variant: random.next(),
-    };
+    const fault = drawFault(random, swarm, { id, atMs });
+    const { name } = fault;
     if (LASTING.has(name)) lasting += 1;
     if (!LASTING.has(name) || lasting <= LASTING_MAX) faults.push(fault);
     atMs += random.between(10, 2 * swarm.faultEveryMs);
   }
   return faults;
+}
+
+/** Every number is drawn for every fault, so that a change of one list moves nothing else. */
+function drawFault(random: Prng, swarm: Swarm, when: Pick<Fault, "id" | "atMs">): Fault {
+  const kind = random.pick(swarm.faults);
+  const name = random.pick(NAMES[kind]);
+  const leaderOf = random.chance(1, 2) ? random.below(swarm.groups) : null;
+  return {
+    ...when,
+    kind,
+    name,
+    leaderOf,
+    place: random.below(swarm.nodes),
+    forMs: random.pick([20, 100, 400, 900, 1_600]) + random.below(100),
+    count: random.between(1, random.pick([3, 12, 60])),
+    variant: random.next(),
+  };
+}
+
+/** One step of a move in so many is followed by a fault. */
+const AIMED_ODDS = 10;
+
+/**
+ * Now and then a fault for the leader of a group in which a step of a move is proposed or applied: few that are
+ * planned fall into those milliseconds. It has no number, and is left out with its kind only.
+ */
+export function aimedFault(random: Prng, swarm: Swarm, group: number): Fault | null {
+  if (swarm.faults.length === 0 || !random.chance(1, AIMED_ODDS)) return null;
+  const fault = drawFault(random, swarm, { id: 0, atMs: 0 });
+  if (LASTING.has(fault.name)) return null;
+  return { ...fault, leaderOf: group, forMs: Math.min(fault.forMs, 2 * swarm.leaseMs) };
 }
 
 /** A fault in words. */

@@ -21,7 +21,13 @@ export type Action =
     }
   | { readonly kind: "expire"; readonly key: string; readonly ttlMs: number }
   | { readonly kind: "add"; readonly key: string; readonly by: number }
-  | { readonly kind: "put"; readonly keys: readonly string[]; readonly value: string }
+  /** MSET, or the same by other means. */
+  | {
+      readonly kind: "put";
+      readonly keys: readonly string[];
+      readonly value: string;
+      readonly by?: "transaction" | "script";
+    }
   | { readonly kind: "get"; readonly key: string }
   /** WATCH and GET: answers `[[version], value]`. */
   | { readonly kind: "watch"; readonly key: string }
@@ -33,7 +39,12 @@ export type Action =
       readonly from: string | null;
       readonly value: string;
     }
-  | { readonly kind: "get-all"; readonly keys: readonly string[] }
+  /** MGET of keys that share a slot, or a transaction; by `parts`, an MGET that reads each key at a moment of its own. */
+  | {
+      readonly kind: "get-all";
+      readonly keys: readonly string[];
+      readonly by?: "transaction" | "parts";
+    }
   | { readonly kind: "ttl"; readonly key: string }
   | { readonly kind: "token"; readonly key: string }
   /** LOCK.ACQUIRE, exclusive: answers a grant or nil, in the end. */

@@ -75,6 +75,15 @@ const APART = ["all:1", "all:2", "all:3", "all:4"] as const;
 /** The keys that old clients lock, too. */
 export const MIXED_KEYS: readonly string[] = MIXED;
 
+export const LOCK_KEYS: readonly string[] = [
+  MIXED,
+  SHARED,
+  COUNTED,
+  TOGETHER,
+  CROSSED,
+  APART,
+].flat();
+
 const LIMITS = { "sem:0": 2, "sem:1": 5 } as const;
 
 /** Errors that say something about the lock: answers like any other. */
@@ -397,17 +406,22 @@ class LockClient {
         return;
       }
       const drawn = this.#random.below(100);
-      if (drawn < 24) this.#single(this.#random.pick(MIXED), {});
+      if (drawn < 24) this.#single(this.#pick(MIXED), {});
       else if (drawn < 28) this.#plain(this.#random.pick(TOGETHER));
-      else if (drawn < 50) this.#readOrWrite(this.#random.pick(SHARED));
-      else if (drawn < 62) this.#permits(this.#random.pick(COUNTED));
+      else if (drawn < 50) this.#readOrWrite(this.#pick(SHARED));
+      else if (drawn < 62) this.#permits(this.#pick(COUNTED));
       else if (drawn < 70) this.#several();
       else if (drawn < 76) this.#andOthers();
       else if (drawn < 84) this.#crossed();
-      else if (drawn < 91) this.#ticket(this.#random.pick([...SHARED, ...COUNTED]));
+      else if (drawn < 91) this.#ticket(this.#pick([...SHARED, ...COUNTED]));
       else if (drawn < 96) this.#look();
       else this.#rule();
     });
+  }
+
+  /** The few clients of a short run meet at the first key of each kind. */
+  #pick<Key>(keys: readonly Key[]): Key {
+    return this.#random.pick(this.#all.swarm.short ? keys.slice(0, 1) : keys);
   }
 
   #owner(): string {

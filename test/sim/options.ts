@@ -33,7 +33,10 @@ export const USAGE = `npm run sim -- [flags]
   --lock-clients=N   clients that wait for locks, 0 to 1000
   --element-clients=N
                      clients that wait for elements of lists, 0 to 1000
-  --cycles          those do nothing but wait for one another in cycles
+  --cycles           those do nothing but wait for one another in cycles
+  --moves            an operator moves slots and founds groups, as in a third of all runs
+  --no-moves         none does
+  --short            a second under faults, with few clients
   --faults=A,B       of network, disk, clock, crash, pause, handover, members; or none
   --without=N,N      leave out planned faults by number
   --drift=beyond     clocks drift further than assumed: runs must fail
@@ -61,6 +64,9 @@ export function readFlags(args: readonly string[]): Flags | string {
         "lock-clients": { type: "string" },
         "element-clients": { type: "string" },
         cycles: { type: "boolean" },
+        moves: { type: "boolean" },
+        "no-moves": { type: "boolean" },
+        short: { type: "boolean" },
         faults: { type: "string" },
         without: { type: "string" },
         drift: { type: "string" },
@@ -107,9 +113,15 @@ class Reader {
       const value = numbers[name];
       if (value !== null) given[name] = value;
     }
-    if (this.#values["cycles"] === true) {
-      given.cycles = true;
-      this.#overrides.push("--cycles");
+    for (const flag of ["cycles", "short"] as const) {
+      if (this.#values[flag] !== true) continue;
+      given[flag] = true;
+      this.#overrides.push(`--${flag}`);
+    }
+    for (const flag of ["moves", "no-moves"]) {
+      if (this.#values[flag] !== true) continue;
+      given.moves = flag === "moves";
+      this.#overrides.push(`--${flag}`);
     }
     const faults = this.#faults();
     if (faults !== null) given.faults = faults;

@@ -11,7 +11,7 @@ import { suite } from "../support/suite.ts";
 
 function passed(seed: string, given: Partial<Swarm>): Tally {
   const outcome = runOnce({
-    ...{ seed, given, without: new Set<number>(), trace: "off" },
+    ...{ seed, given: { moves: false, ...given }, without: new Set<number>(), trace: "off" },
     write: () => undefined,
   });
   if (outcome.kind === "passed") return outcome.tally;

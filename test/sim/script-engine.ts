@@ -1,14 +1,26 @@
 /**
  * Scripts without Lua: those that nearly every lock client sends, which run natively in production
- * too. Any other is refused; the simulated clients send none.
+ * too, and {@link PUT}. Any other is refused; the simulated clients send none.
  */
-import { errorReply } from "../../src/base/reply.ts";
+import type { Reply } from "../../src/base/reply.ts";
+import { errorReply, isError, OK } from "../../src/base/reply.ts";
+import { sha1Hex } from "../../src/base/sha1.ts";
 import { LEAVE_TO_LUA, NativeCall } from "../../src/machine/script/native-programs.ts";
 import type { NativeScript } from "../../src/machine/script/native-scripts.ts";
 import { recognise } from "../../src/machine/script/native-scripts.ts";
-import type { ScriptEngine } from "../../src/machine/script/port.ts";
+import type { ScriptEngine, ScriptHost, ScriptRun } from "../../src/machine/script/port.ts";
 
 const NO_LUA = errorReply("ERR the simulator runs the scripts of lock clients only");
+
+/** Writes ARGV[1] to its keys, and to keys that it has not named: the rest of ARGV. */
+export const PUT = `for _, key in ipairs(KEYS) do redis.call("set", key, ARGV[1]) end
+for at = 2, #ARGV do redis.call("set", ARGV[at], ARGV[1]) end
+return redis.status_reply("OK")`;
+export const PUT_SHA = sha1Hex(PUT);
+
+function put({ keys, args: [value = "", ...others] }: ScriptRun, host: ScriptHost): Reply {
+  return [...keys, ...others].map((key) => host.call(["set", key, value])).find(isError) ?? OK;
+}
 
 const known = new Map<string, NativeScript | null>();
 
@@ -19,8 +31,9 @@ function native(sha: string, body: string): NativeScript | null {
 }
 
 export const nativeScripts: ScriptEngine = {
-  compile: (sha, body) => (native(sha, body) === null ? NO_LUA : null),
+  compile: (sha, body) => (sha !== PUT_SHA && native(sha, body) === null ? NO_LUA : null),
   run: (run, host) => {
+    if (run.sha === PUT_SHA) return { kind: "done", reply: put(run, host) };
     const script = native(run.sha, run.body);
     const reply =
       script === null ? LEAVE_TO_LUA : script.program(new NativeCall(run, host, script.callLines));

@@ -12,7 +12,10 @@ import { WINDOW_SLOTS } from "../../src/base/limits.ts";
 import { encodeMembers } from "../../src/paxos/members.ts";
 import type { RecoveredGroup } from "../../src/replica/options.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
-import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
+import { groupOfKey } from "../../src/base/hash-slot.ts";
+import { decodeMap, foundedGroups, foundersOf } from "../../src/cluster/cluster-map.ts";
+import type { Machine } from "../../src/machine/machine.ts";
+import { decodeEntry } from "../../src/wire/entry-codec.ts";
 import { decodeGroupMeta } from "../../src/wire/state-codec.ts";
 import { Acknowledged } from "./checkers/acknowledged.ts";
 import { Agreement } from "./checkers/agreement.ts";
@@ -35,9 +38,10 @@ import { LockList } from "./checkers/lock-list.ts";
 import { LockQueue } from "./checkers/lock-queue.ts";
 import { LockRefused } from "./checkers/lock-refused.ts";
 import { LockTold } from "./checkers/lock-told.ts";
+import { MovedLeases } from "./checkers/moved-leases.ts";
 import { OneLease } from "./checkers/one-lease.ts";
 import { SameState } from "./checkers/same-state.ts";
-import { SlotOwners } from "./checkers/slot-owners.ts";
+import { moveStepOf, SlotOwners } from "./checkers/slot-owners.ts";
 import { TokensRise } from "./checkers/tokens.ts";
 import { Clients, isLock, wasGranted } from "./clients.ts";
 import type { DiskWitness } from "./disk.ts";
@@ -46,15 +50,17 @@ import { EventQueue } from "./event-queue.ts";
 import type { FaultyWorld } from "./fault-injector.ts";
 import { FaultInjector } from "./fault-injector.ts";
 import type { Fault } from "./faults.ts";
-import { planFaults } from "./faults.ts";
-import { ELEMENT_KEYS, ElementClients } from "./element-clients.ts";
-import { LockClients } from "./lock-clients.ts";
+import { aimedFault, planFaults } from "./faults.ts";
+import { ElementClients, elementKeysOf } from "./element-clients.ts";
+import { LOCK_KEYS, LockClients } from "./lock-clients.ts";
 import { claimOf } from "./lock-history.ts";
 import { Network } from "./network.ts";
+import { Operator } from "./operator.ts";
 import type { NodeWitness, World } from "./sim-node.ts";
 import { SimNode } from "./sim-node.ts";
+import { SOLE_KEYS, SoleClient } from "./sole-client.ts";
 import type { Swarm } from "./swarm.ts";
-import { drawSwarm } from "./swarm.ts";
+import { drawSwarm, groupsMaxOf } from "./swarm.ts";
 import { Tally } from "./tally.ts";
 import type { TraceLevel } from "./trace.ts";
 import { NONE, Trace } from "./trace.ts";
@@ -84,8 +90,6 @@ const CALM_FROM_MS = 1_500;
 const CALM_TERMS: DeadlockTerms = { patienceMs: 1_000, skewMs: 50 };
 /** After faults everything takes its time, and group time has stood still now and then. */
 const ROUGH_TERMS: DeadlockTerms = { patienceMs: 3_000, skewMs: 3_000 };
-/** After healing clients go on for so long. */
-const AFTERMATH_MS = 1_500;
 
 /** The cluster did not come to rest in time after everything was healed. */
 export class NotAlive extends Error {
@@ -105,6 +109,12 @@ export class Simulation implements World, FaultyWorld {
   readonly clients: Clients;
   readonly lockClients: LockClients;
   readonly elementClients: ElementClients;
+  readonly #soleClient: SoleClient;
+  readonly #operator: Operator;
+  readonly #aim: Prng;
+  /** How many groups the map has founded. */
+  #groups: number;
+  #mapText = "";
   readonly #lockQueue: LockQueue;
   readonly #lockDeadlocks: LockDeadlocks;
   readonly #lockClosed: LockClosed;
@@ -146,15 +156,17 @@ export class Simulation implements World, FaultyWorld {
       tally,
       trace: this.trace,
     });
-    this.#led = Array.from({ length: swarm.groups }, () => ({ ballot: 0, sinceMs: 0 }));
+    const groupsMax = groupsMaxOf(swarm);
+    this.#groups = swarm.groups;
+    this.#led = Array.from({ length: groupsMax }, () => ({ ballot: 0, sinceMs: 0 }));
     const founders = Array.from({ length: swarm.nodes }, (_, index) => index + 1);
     this.cluster = { swarm, founders };
-    this.#agreement = new Agreement(swarm.groups, founders);
+    this.#agreement = new Agreement(groupsMax, founders);
     const committed = (group: GroupId, slot: Slot): number | null =>
       this.#agreement.committed(group, slot);
-    this.#owners = new SlotOwners({ groups: swarm.groups, groupsMax: swarm.groups }, tally);
-    this.#sameState = new SameState(swarm.groups);
-    this.#acknowledged = new Acknowledged(swarm.groups);
+    this.#owners = new SlotOwners({ groups: swarm.groups, groupsMax }, tally);
+    this.#sameState = new SameState(groupsMax);
+    this.#acknowledged = new Acknowledged(groupsMax);
     this.#bounds = new Bounds(WINDOW_SLOTS);
     this.#linearizable = new Linearizable(
       { driftPpm: 2 * swarm.driftPpm },
@@ -164,7 +176,7 @@ export class Simulation implements World, FaultyWorld {
     const twins = (): LockQueue["twins"] => this.#lockQueue.twins;
     this.#lockDeadlocks = new LockDeadlocks(twins, this.#isCalm ? CALM_TERMS : ROUGH_TERMS);
     this.#lockClosed = new LockClosed(twins);
-    this.#lockQueue = new LockQueue(swarm.groups, tally, (refused, nowMs) => {
+    this.#lockQueue = new LockQueue(groupsMax, tally, (refused, nowMs) => {
       this.#lockDeadlocks.refused(refused, nowMs);
     });
     this.#lockAnswers = new LockAnswers(swarm);
@@ -180,18 +192,20 @@ export class Simulation implements World, FaultyWorld {
       new LockBound(twins, swarm.driftPpm),
       this.#lockAnswers,
     ];
-    const elements = new Elements(groupOfHashSlot(hashSlot(ELEMENT_KEYS[0]), swarm.groups));
+    const elementKeys = elementKeysOf(swarm);
+    const elements = new Elements(elementKeys, (key) => groupOfKey(key, swarm.groups));
     this.#checkers = [
       this.#agreement,
       new Memory(this.#agreement),
       this.#sameState,
       new GroupTimeIsSlow({
-        groups: swarm.groups,
+        groups: groupsMax,
         driftPpm: swarm.driftPpm,
         committed,
         turnBeganMs: () => (this.#running?.process?.enteredUs ?? 0) / 1000,
       }),
-      new TokensRise(swarm.groups),
+      new TokensRise(groupsMax),
+      new MovedLeases(),
       this.#acknowledged,
       new Exclusion(swarm.driftPpm, isLock),
       new AtomicPuts(),
@@ -212,6 +226,7 @@ export class Simulation implements World, FaultyWorld {
     });
     this.elementClients = new ElementClients(events, this.#root.split("element clients"), {
       count: swarm.elementClients,
+      keys: elementKeys,
       servers: this.#lockServers(),
       witness: {
         put: (element) => {
@@ -229,6 +244,17 @@ export class Simulation implements World, FaultyWorld {
       ({ id }) => !options.without.has(id),
     );
     this.#injector = new FaultInjector(this, this.#root.split("injector"));
+    this.#soleClient = new SoleClient(this, this.#root.split("sole client"));
+    const inUse = [
+      ...[...Object.values({ ...this.clients.keys }).flat(2), ...SOLE_KEYS],
+      ...(swarm.lockClients === 0 ? [] : [...LOCK_KEYS, ...LOCK_KEYS]),
+      ...(swarm.elementClients === 0 ? [] : Array.from({ length: 8 }, () => elementKeys).flat()),
+    ];
+    this.#operator = new Operator(this, this.#root.split("operator"), () => {
+      const waitedFor = twins().flatMap(({ state }) => state.waiters.flatMap(({ keys }) => keys));
+      return [...inUse, ...Array.from({ length: 30 }, () => waitedFor).flat()];
+    });
+    this.#aim = this.#root.split("aim");
   }
 
   get nodes(): readonly SimNode[] {
@@ -256,7 +282,7 @@ export class Simulation implements World, FaultyWorld {
       },
     };
     const disk = new SimDisk({
-      groups: swarm.groups,
+      groups: groupsMaxOf(swarm),
       random: random.split("disk"),
       timing: {
         leastUs: 50,
@@ -301,12 +327,18 @@ export class Simulation implements World, FaultyWorld {
     this.clients.start();
     this.lockClients.start();
     this.elementClients.start();
+    if (this.swarm.moves) {
+      this.#soleClient.start();
+      this.#operator.start();
+    }
     this.events.runUntil(this.swarm.ticks * 1000);
     this.#heal();
-    this.events.runUntil(this.events.nowUs + AFTERMATH_MS * 1000);
+    this.events.runUntil(this.events.nowUs + this.swarm.aftermathMs * 1000);
     this.clients.stop();
     this.lockClients.stop();
     this.elementClients.stopped = true;
+    this.#soleClient.stopped = true;
+    this.#operator.stop();
     this.#awaitRest();
     this.clients.readEverything();
     this.#awaitRest();
@@ -382,6 +414,7 @@ export class Simulation implements World, FaultyWorld {
         this.line("propose", id, group, slot, value.length);
         this.#running = node();
         this.step({ kind: "proposed", node: id, group, slot, value, nowMs: this.events.nowMs });
+        if (this.swarm.moves) this.#proposed(group, value);
       },
       effect: (group, effect) => {
         if (effect.kind === "commit") {
@@ -409,6 +442,11 @@ export class Simulation implements World, FaultyWorld {
         const nowMs = this.events.nowMs;
         const transfers = this.#owners.follow(group, slot, applied);
         this.step({ kind: "applied", node: id, group, slot, ...applied, transfers, nowMs });
+        if (!this.swarm.moves) return;
+        if (transfers.size > 0) this.#aimAt(group);
+        if (group === 0 && operations.some(({ kind }) => kind === "command")) {
+          this.#noteFoundings(applied.machine);
+        }
       },
       restored: (group) => {
         this.#restored(node(), group);
@@ -433,6 +471,40 @@ export class Simulation implements World, FaultyWorld {
         this.#restored(node(), group);
       },
     };
+  }
+
+  #proposed(group: GroupId, value: Uint8Array): void {
+    for (const step of decodeEntry(value)?.operations.map(moveStepOf) ?? []) {
+      if (step === null || step.step === "pause") continue;
+      if (step.step === "leave") this.#operator.leaves(step.move);
+      this.#aimAt(group);
+    }
+  }
+
+  #aimAt(group: GroupId): void {
+    const fault = aimedFault(this.#aim, this.swarm, group);
+    if (fault === null) return;
+    this.events.in(this.#aim.pick([0, this.#aim.below(2 * this.swarm.delayUsMost)]), () => {
+      if (this.#healed) return;
+      this.tally.add("faults aimed at a move");
+      this.#injector.inject(fault);
+    });
+  }
+
+  #noteFoundings(first: Machine): void {
+    const text = first.document("cluster-map");
+    if (text === this.#mapText) return;
+    this.#mapText = text;
+    const map = decodeMap(text, this.swarm.groups);
+    for (; this.#groups < foundedGroups(map); this.#groups += 1) {
+      const voters = foundersOf(map, this.#groups).filter(({ voter }) => voter);
+      this.#agreement.founded(
+        this.#groups,
+        voters.map(({ id }) => id),
+      );
+      this.tally.add("groups founded");
+      this.#aimAt(0);
+    }
   }
 
   #restored(node: SimNode, { id, machine, paxos }: RecoveredGroup): void {
@@ -608,22 +680,24 @@ export class Simulation implements World, FaultyWorld {
     const { pending } = this.lockClients;
     if (pending > 0) return `${pending} calls of clients of locks have no answer`;
     if (this.elementClients.pending > 0) return "clients of elements have no answer";
+    if (this.#soleClient.pending) return "the client with a database of its own has no answer";
     const busy = this.#injector.unrest();
     if (busy !== null) return busy;
-    for (let group = 0; group < this.swarm.groups; group += 1) {
+    for (let group = 0; group < this.#groups; group += 1) {
       const slots = new Set<Slot>();
       let leaders = 0;
       for (const node of this.#nodes) {
         if (node.retired) continue;
         const replica = node.replica?.groups[group];
-        if (replica === undefined) return `node ${node.id} is down`;
+        if (replica === undefined) return `node ${node.id} is down, or lacks group ${group}`;
         slots.add(replica.machine.appliedSlot);
         if (replica.paxos.canRead(node.clock.peekMs(), node.clock.peekAwakeSinceMs)) leaders += 1;
       }
       if (leaders !== 1) return `group ${group} has ${leaders} leaders with a lease`;
       if (slots.size > 1) return `group ${group} is applied up to ${[...slots].join(", ")}`;
     }
-    return null;
+    const living = this.#nodes.filter(({ retired }) => !retired);
+    return living.map((node) => Operator.unrest(node)).find((why) => why !== null) ?? null;
   }
 
   #lookForForgotten(): void {
@@ -644,7 +718,7 @@ export class Simulation implements World, FaultyWorld {
    */
   #ledForMs(): readonly number[] {
     const { nowMs } = this.events;
-    return this.#led.map((before, group) => {
+    return this.#led.slice(0, this.#groups).map((before, group) => {
       const leader = this.#nodes.find(
         ({ replica, clock }) =>
           replica?.groups[group]?.paxos.canRead(clock.peekMs(), clock.peekAwakeSinceMs) === true,

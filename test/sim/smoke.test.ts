@@ -13,7 +13,7 @@ import { suite } from "../support/suite.ts";
 
 const options = (seed: string, given: Partial<Swarm> = {}): RunOptions => ({
   seed,
-  given: { ticks: 2_000, clients: 8, ...given },
+  given: { ticks: 2_000, clients: 8, moves: false, ...given },
   without: new Set(),
   trace: "off",
   write: () => undefined,
@@ -24,7 +24,7 @@ function passed(seed: string, given: Partial<Swarm> = {}): Passed {
   if (outcome.kind === "passed") return outcome;
   throw new Error(
     `${outcome.reason}\n${outcome.stack}\n` +
-      `replay: npm run sim -- --seed=${seed} --ticks=2000 --clients=8`,
+      `replay: npm run sim -- --seed=${seed} --ticks=2000 --clients=8 --no-moves`,
   );
 }
 
@@ -51,7 +51,7 @@ suite(
 
     test("clients that wait for locks survive every kind of fault, and have their turns", () => {
       const total = new Tally();
-      for (const seed of ["in turn", "in line", "in order"]) {
+      for (const seed of ["in turn", "in line", "in order", "in time"]) {
         total.merge(passed(seed, { faults: FAULT_KINDS, lockClients: 10 }).tally);
       }
       for (const kind of [
@@ -73,6 +73,21 @@ suite(
         "tickets claimed",
         "tickets cancelled",
         "walks through all locks",
+      ] as const) {
+        assert.ok(total.of(kind) > 0, `no run had any ${kind}`);
+      }
+    });
+
+    test("slots move and groups are founded under every kind of fault", () => {
+      const total = new Tally();
+      const given = { faults: FAULT_KINDS, moves: true, short: true, ticks: 1_000, clients: 2 };
+      for (const seed of ["to", "and", "fro", "again"]) total.merge(passed(seed, given).tally);
+      for (const kind of [
+        "packets of moves",
+        "packets of ties",
+        "groups founded",
+        "answers of moved",
+        "pipelines",
       ] as const) {
         assert.ok(total.of(kind) > 0, `no run had any ${kind}`);
       }

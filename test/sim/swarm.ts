@@ -18,9 +18,18 @@ export type FaultKind = (typeof FAULT_KINDS)[number];
 
 export interface Swarm {
   readonly nodes: number;
+  /** Those that the cluster is founded with. */
   readonly groups: number;
+  /** An operator moves slots and founds groups, and clients use keys of several groups together. */
+  readonly moves: boolean;
+  /** The run is small, for many of them: see {@link shortened}. */
+  readonly short: boolean;
+  /** Milliseconds between two wishes of that operator, on average. */
+  readonly moveEveryMs: number;
   /** Virtual milliseconds under faults. */
   readonly ticks: number;
+  /** Virtual milliseconds after healing in which clients go on. */
+  readonly aftermathMs: number;
   /** Virtual milliseconds after healing in which the cluster must come to rest. */
   readonly quietMs: number;
   readonly faults: readonly FaultKind[];
@@ -79,6 +88,11 @@ export function tickMsOf({ leaseMs }: Pick<Swarm, "leaseMs">): number {
   return leaseMs / ELECTION_TICKS;
 }
 
+/** The operator founds two groups at most. */
+export function groupsMaxOf({ groups, moves }: Pick<Swarm, "groups" | "moves">): number {
+  return moves ? groups + 2 : groups;
+}
+
 export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
   // Each of them is on in two thirds of the runs.
   const faults = FAULT_KINDS.filter(() => random.chance(2, 3));
@@ -93,10 +107,18 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
   const cycles =
     given.cycles ?? (given.lockClients === undefined && random.split("cycles").chance(1, 3));
   // Each of them does what several of the others do: with them a run is smaller, to take no longer.
-  const most = lockClients === 0 ? { ticks: 10_000, clients: 48 } : { ticks: 4_000, clients: 6 };
+  const moving = random.split("moves");
+  const isMoving = moving.chance(1, 3);
+  const moves = given.moves ?? isMoving;
+  const most =
+    lockClients === 0 && !moves ? { ticks: 10_000, clients: 48 } : { ticks: 4_000, clients: 6 };
   const drawn: Swarm = {
     nodes: random.pick([3, 3, 3, 5]),
     groups: random.pick([1, 2, 4, 4]),
+    moves,
+    short: false,
+    moveEveryMs: moving.pick([30, 100, 300]),
+    aftermathMs: 1_500,
     ticks: Math.min(random.pick([4_000, 6_000, 10_000]), most.ticks),
     quietMs: 12_000,
     faults,
@@ -131,8 +153,34 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
     driftFactor: 1,
   };
   // A verdict that is late, while others look already, is what cycles are there for.
-  if (cycles && network) return { ...drawn, lateOdds: LATE_ODDS_OF_CIRCLES, ...given };
-  return { ...drawn, ...given };
+  const late = cycles && network ? { lateOdds: LATE_ODDS_OF_CIRCLES } : {};
+  const short = given.short === true ? shortened(random.split("short")) : {};
+  return { ...drawn, ...late, ...short, ...given };
+}
+
+/** Few clients in a small cluster that soon has its leaders, with faults and moves close together. */
+function shortened(random: Prng): Partial<Swarm> {
+  const lockClients = random.pick([0, 3, 4, 5]);
+  return {
+    nodes: random.chance(1, 10) ? 5 : 3,
+    groups: random.pick([1, 2, 2]),
+    ticks: 1_000,
+    aftermathMs: 150,
+    faultEveryMs: random.pick([150, 300]),
+    moveEveryMs: random.pick([30, 80]),
+    clients: 2,
+    lockClients,
+    elementClients: lockClients > 0 ? 0 : random.pick([0, 5, 5]),
+    lockWaitMsMost: random.pick([100, 300]),
+    sessionGraceMs: random.pick([20, 200]),
+    sessionTimeoutMs: 400,
+    locks: 2,
+    thinkMs: random.pick([10, 30]),
+    leaseMsMost: random.pick([200, 1_000]),
+    clientTimeoutMs: 300,
+    requestTimeoutMs: 800,
+    leaseMs: random.pick([120, 240]),
+  };
 }
 
 /** All options, one per line. */

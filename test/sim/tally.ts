@@ -43,12 +43,23 @@ const KINDS = [
   "elements put in",
   "elements taken",
   "walks through all locks",
+  "moves",
+  "moves back",
+  "moves cancelled",
+  "spreads",
+  "openings",
+  "closings",
+  "groups founded",
+  "faults aimed at a move",
   "packets of ties",
   "packets of moves",
   "packets returned",
   "rows moved",
   "waiters moved",
   "answers of moved",
+  "pipelines",
+  "flushes",
+  "scans",
   "bodies sent",
   "bodies dropped",
   "bodies doubled",
@@ -82,11 +93,7 @@ const KINDS = [
 export type Count = (typeof KINDS)[number];
 
 /** What need not happen. */
-const UNWANTED: ReadonlySet<Count> = new Set<Count>([
-  "keys left unjudged",
-  "packets of moves",
-  "packets returned",
-]);
+const UNWANTED: ReadonlySet<Count> = new Set<Count>(["keys left unjudged"]);
 
 export class Tally {
   readonly #counts = new Map<Count, number>(KINDS.map((kind) => [kind, 0]));

@@ -6,6 +6,7 @@ import type { LockOutcome } from "../../../src/machine/locks/lock-event.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import type { Action, Call } from "../history.ts";
 import { changes } from "../history.ts";
+import { PUT_SHA } from "../script-engine.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 
@@ -25,6 +26,7 @@ function identityOfOperation(operation: Operation): string | number | null {
   if (operation.kind === "lock-break") return `!${operation.reason}`;
   if (operation.kind !== "eval") return null;
   const [owner = "", ttlMs] = operation.args;
+  if (operation.sha === PUT_SHA) return owner;
   return ttlMs === undefined ? `-${owner}` : `~${owner}/${ttlMs}`;
 }
 

@@ -64,6 +64,11 @@ export class Agreement implements Checker {
     }));
   }
 
+  /** A group that the cluster did not begin with has these voters at first. */
+  founded(group: GroupId, ids: readonly NodeId[]): void {
+    this.#group(group).voters[0] = { from: 1, ids };
+  }
+
   /** The mark of the value that was committed in a slot, or null. */
   committed(group: GroupId, slot: Slot): number | null {
     return this.#group(group).slots.get(slot)?.committed ?? null;

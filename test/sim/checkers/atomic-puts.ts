@@ -8,7 +8,7 @@ export class AtomicPuts implements Checker {
   onStep(step: Step): void {
     if (step.kind !== "returned" || step.call.outcome !== "answered") return;
     const { action, reply, id } = step.call;
-    if (action.kind !== "get-all" || !Array.isArray(reply)) return;
+    if (action.kind !== "get-all" || action.by === "parts" || !Array.isArray(reply)) return;
     if (reply.length === action.keys.length && reply.every((value) => value === reply[0])) return;
     throw new Violation(this.name, `call ${id} reads ${JSON.stringify(reply)}`);
   }

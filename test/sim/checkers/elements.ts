@@ -4,24 +4,25 @@
  * The first replica to apply a slot speaks for all. A plain model of the lists and of those who wait says what each
  * operation has to come to.
  */
-import type { NodeId, Slot } from "../../../src/base/ids.ts";
+import type { GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
+import { keySlot } from "../../../src/base/key-slots.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import type { LockOutcome } from "../../../src/machine/locks/lock-event.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
-import { ELEMENT_KEYS } from "../element-clients.ts";
 import { isArray } from "../lock-history.ts";
-import type { Checker, Step } from "./checker.ts";
+import type { Checker, Step, Transfer } from "./checker.ts";
 import { Violation } from "./checker.ts";
 import { givenUpBy } from "./lock-queue.ts";
+import { MOVE_ROUNDING_MS } from "./twin-moves.ts";
 
 interface Waiting {
   readonly name: string;
   readonly node: NodeId;
   readonly boot: number;
   readonly keys: readonly string[];
-  readonly endsMs: number;
-  /** Its node is taken for lost. */
+  endsMs: number;
+  /** Its node is taken for lost, or has ended its session. */
   isAway: boolean;
 }
 
@@ -35,20 +36,31 @@ interface Asked {
   };
 }
 
+/** The lists of a group or of a packet, and who waits for them. */
+interface Place {
+  readonly lists: Map<string, string[]>;
+  /** In the order in which they came. */
+  waiting: Waiting[];
+  /** The newest entry of a group. */
+  slot: Slot;
+}
+
+const emptyPlace = (): Place => ({ lists: new Map(), waiting: [], slot: 0 });
+
 export class Elements implements Checker {
   readonly name = "an element goes to who has waited longest [L15]";
-  readonly #lists = new Map<string, string[]>(ELEMENT_KEYS.map((key) => [key, []]));
-  /** In the order in which they came. */
-  #waiting: Waiting[] = [];
+  /** By group, or by the name of a packet. */
+  readonly #places = new Map<GroupId | string, Place>();
+  /** That of the entry which is judged. */
+  #here = emptyPlace();
   readonly #put = new Set<string>();
   readonly #taken = new Set<string>();
   readonly #told = new Set<string>();
   readonly #executed = new Set<string>();
-  readonly #group: number;
-  #slot: Slot = 0;
 
-  constructor(group: number) {
-    this.#group = group;
+  /** `groupOf` is the group that a key is in at first. */
+  constructor(keys: readonly string[], groupOf: (key: string) => GroupId) {
+    for (const key of keys) this.#place(groupOf(key)).lists.set(key, []);
   }
 
   /** A client is told that its element is in. */
@@ -64,26 +76,51 @@ export class Elements implements Checker {
   }
 
   onStep(step: Step): void {
-    if (step.kind !== "applied" || step.group !== this.#group || step.isVoid) return;
-    if (step.slot <= this.#slot) return;
-    this.#slot = step.slot;
+    if (step.kind !== "applied" || step.isVoid) return;
+    this.#here = this.#place(step.group);
+    if (step.slot <= this.#here.slot) return;
+    this.#here.slot = step.slot;
     this.#applied(step);
   }
 
-  #applied({ entry, replies, outcomes, machine }: Applied): void {
+  #place(name: GroupId | string): Place {
+    const place = this.#places.get(name) ?? emptyPlace();
+    this.#places.set(name, place);
+    return place;
+  }
+
+  #transfer({ way, name, slots, packet }: Transfer, nowMs: number): void {
+    const [from, to] =
+      way === "out" ? [this.#here, this.#place(name)] : [this.#place(name), this.#here];
+    const moves = (key: string): boolean => slots.has(keySlot(0, key));
+    for (const [key, list] of from.lists) {
+      if (moves(key) && from.lists.delete(key)) to.lists.set(key, list);
+    }
+    const moved = from.waiting.filter(({ keys }) => keys.some(moves));
+    from.waiting = from.waiting.filter((one) => !moved.includes(one));
+    to.waiting.push(...moved);
+    if (way === "in")
+      for (const one of moved) one.endsMs += nowMs - packet.nowMs + MOVE_ROUNDING_MS;
+  }
+
+  #applied({ group, entry, replies, outcomes, machine, transfers }: Applied): void {
+    // Waits whose time is over end before any slot leaves.
+    this.#here.waiting = this.#here.waiting.filter(({ endsMs }) => endsMs >= entry.nowMs);
     const origins = new Map(entry.origins.map((origin) => [origin.index, origin]));
     const expected: string[] = [];
     for (const [index, operation] of entry.operations.entries()) {
       const reply = replies[index] ?? null;
       const origin = origins.get(index);
-      const name = origin && `${origin.node}.${origin.boot}.${origin.sequence}`;
+      const name = origin && `${group} ${origin.node}.${origin.boot}.${origin.sequence}`;
       if (isError(reply) || (name !== undefined && this.#executed.has(name))) continue;
       if (name !== undefined) this.#executed.add(name);
+      const transfer = transfers?.get(index);
+      if (transfer !== undefined) this.#transfer(transfer, entry.nowMs);
       this.#run(operation, reply, entry.nowMs);
       expected.push(...this.#handOut(entry.nowMs));
     }
     this.#compare(outcomes, expected, entry.nowMs);
-    for (const [key, list] of this.#lists) {
+    for (const [key, list] of this.#here.lists) {
       const args = ["lrange", key, "0", "-1"];
       const look = { kind: "command", db: 0, args, keys: [key], write: false } as const;
       const there = JSON.stringify(machine.read(look, entry));
@@ -95,23 +132,28 @@ export class Elements implements Checker {
     const operation = givenUpBy(applied) ?? applied;
     if (operation.kind === "lock-withdraw") {
       const { session, request } = operation;
-      this.#waiting = this.#waiting.filter(({ name }) => name !== `${session} ${request}`);
+      this.#here.waiting = this.#here.waiting.filter(
+        ({ name }) => name !== `${session} ${request}`,
+      );
     } else if (operation.kind === "lock-node-lost") {
       const { node, boot } = operation;
-      for (const one of this.#waiting) one.isAway ||= one.node === node && one.boot <= boot;
+      for (const one of this.#here.waiting) one.isAway ||= one.node === node && one.boot <= boot;
+    } else if (operation.kind === "lock-session-end") {
+      for (const one of this.#here.waiting)
+        one.isAway ||= one.name.startsWith(`${operation.session} `);
     }
     if (operation.kind !== "command") return;
     const [command, key = "", element = ""] = operation.args;
     if (command === "rpush") {
       this.#put.add(element);
-      this.#lists.get(key)?.push(element);
+      this.#here.lists.get(key)?.push(element);
     } else if (command === "lock.element.back") {
       // Its client had gone before it was told.
       const [list = ""] = operation.keys;
       const [, [, , back = ""]] = JSON.parse(key) as [number, string[]];
       if (this.#told.has(back)) this.#fail(`${back} was told of, and put back`);
       if (!this.#taken.delete(back)) this.#fail(`${back} was put back, and nobody had it`);
-      this.#lists.get(list)?.unshift(back);
+      this.#here.lists.get(list)?.unshift(back);
     } else if (command === "lock.element") {
       this.#ask(operation.keys, key, reply, nowMs);
     }
@@ -119,7 +161,7 @@ export class Elements implements Checker {
 
   #ask(keys: readonly string[], text: string, reply: Reply, nowMs: number): void {
     const [, waitMs, asker] = JSON.parse(text) as [unknown, Asked["waitMs"], Asked["asker"]];
-    const key = keys.find((one) => (this.#lists.get(one)?.length ?? 0) > 0);
+    const key = keys.find((one) => (this.#here.lists.get(one)?.length ?? 0) > 0);
     if (key !== undefined) {
       const element = this.#take(key);
       if (elementOf(reply) !== element) this.#fail(`${element} was there, not what was answered`);
@@ -128,11 +170,11 @@ export class Elements implements Checker {
     if (isArray(reply)) this.#fail("an element was answered that is in no list");
     const { session, request, node, boot } = asker;
     const name = `${session} ${request}`;
-    this.#waiting.push({ name, node, boot, keys, endsMs: nowMs + waitMs, isAway: false });
+    this.#here.waiting.push({ name, node, boot, keys, endsMs: nowMs + waitMs, isAway: false });
   }
 
   #take(key: string): string {
-    const element = this.#lists.get(key)?.shift() ?? "";
+    const element = this.#here.lists.get(key)?.shift() ?? "";
     this.#taken.add(element);
     return element;
   }
@@ -140,13 +182,13 @@ export class Elements implements Checker {
   /** Who has to get an element now, and which. */
   #handOut(nowMs: number): string[] {
     const handed: string[] = [];
-    for (const key of this.#lists.keys()) {
-      while ((this.#lists.get(key)?.length ?? 0) > 0) {
-        const next = this.#waiting.find(
+    for (const key of this.#here.lists.keys()) {
+      while ((this.#here.lists.get(key)?.length ?? 0) > 0) {
+        const next = this.#here.waiting.find(
           (one) => one.keys.includes(key) && !one.isAway && one.endsMs >= nowMs,
         );
         if (next === undefined) break;
-        this.#waiting = this.#waiting.filter((one) => one !== next);
+        this.#here.waiting = this.#here.waiting.filter((one) => one !== next);
         handed.push(`${next.name}: ${this.#take(key)}`);
       }
     }
@@ -162,10 +204,10 @@ export class Elements implements Checker {
         actual.push(`${name}: ${element}`);
         continue;
       }
-      const ended = this.#waiting.find((one) => one.name === name);
+      const ended = this.#here.waiting.find((one) => one.name === name);
       if (ended === undefined) continue;
       if (!ended.isAway && ended.endsMs >= nowMs) this.#fail(`${name} was sent home too early`);
-      this.#waiting = this.#waiting.filter((one) => one !== ended);
+      this.#here.waiting = this.#here.waiting.filter((one) => one !== ended);
     }
     if (actual.join() !== expected.join()) {
       this.#fail(`handed out: ${actual.join() || "nothing"}, not ${expected.join() || "nothing"}`);
@@ -173,7 +215,7 @@ export class Elements implements Checker {
   }
 
   #fail(what: string): never {
-    throw new Violation(this.name, `slot ${this.#slot}: ${what}`);
+    throw new Violation(this.name, `slot ${this.#here.slot}: ${what}`);
   }
 }
 

@@ -1,0 +1,43 @@
+/** A key has no less of its lease left as it enters a group than as it left the other. */
+import { keySlot } from "../../../src/base/key-slots.ts";
+import { slotsOf } from "../../../src/machine/moves/operation-slots.ts";
+import { isQueued } from "../lock-history.ts";
+import type { Checker, Step, Transfer } from "./checker.ts";
+import { Violation } from "./checker.ts";
+
+type Applied = Extract<Step, { kind: "applied" }>;
+
+export class MovedLeases implements Checker {
+  readonly name = "a move makes no lease shorter [M4]";
+
+  onStep(step: Step): void {
+    if (step.kind !== "applied") return;
+    for (const [index, transfer] of step.transfers ?? []) {
+      if (transfer.way === "in") this.#entered(step, index, transfer);
+    }
+  }
+
+  #entered(
+    { entry, machine, transfers, group }: Applied,
+    index: number,
+    { packet }: Transfer,
+  ): void {
+    const later = entry.operations.slice(index + 1);
+    // What follows in the same entry may have changed a key, or taken it away again.
+    if (later.some(({ kind }) => kind === "flush" || kind === "eval")) return;
+    if ([...(transfers ?? [])].some(([at, { way }]) => at > index && way === "out")) return;
+    const changed = new Set(later.flatMap(slotsOf));
+    for (const row of packet.rows) {
+      if (row.kind !== "string" || changed.has(keySlot(row.db, row.key))) continue;
+      // Their holders have leases of their own, which the twin follows to the millisecond.
+      if (isQueued(row.key)) continue;
+      const { db, key, deadlineMs } = row;
+      const before = deadlineMs === 0 ? Infinity : deadlineMs - packet.nowMs;
+      const ttl = machine.read({ kind: "ttl", db, key, unit: "ms", absolute: false }, entry);
+      const after = ttl === -1 ? Infinity : Number(ttl);
+      if (after >= before && (after === Infinity) === (before === Infinity)) continue;
+      const what = `${key} has left with ${before} ms, and has ${after} ms in group ${group}`;
+      throw new Violation(this.name, what);
+    }
+  }
+}

@@ -1,0 +1,150 @@
+/**
+ * An operator who never leaves the slots in peace: moves keys in use and ranges, moves them back, cancels, founds groups,
+ * spreads slots over them and closes them. No wish is repeated: one that is refused or lost is as good as another.
+ */
+import { HASH_SLOTS } from "../../src/base/hash-slot.ts";
+import type { GroupId } from "../../src/base/ids.ts";
+import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
+import type { Prng } from "../../src/base/prng.ts";
+import { isError } from "../../src/base/reply.ts";
+import type { ClusterMap, MapChange, Wish } from "../../src/cluster/cluster-map.ts";
+import { foundedGroups, openMoves } from "../../src/cluster/cluster-map.ts";
+import { changeMapOperation } from "../../src/commands/map-operations.ts";
+import type { Routes } from "../../src/replica/routing/routes.ts";
+import { NO_GROUP } from "../../src/replica/routing/routes.ts";
+import type { FaultyWorld } from "./fault-injector.ts";
+import type { SimNode } from "./sim-node.ts";
+import { groupsMaxOf, tickMsOf } from "./swarm.ts";
+import type { Count } from "./tally.ts";
+
+/** A wish, and what it counts as when the map takes it. */
+type Deed = readonly [MapChange, Count];
+
+const wishFor = (slots: KeySlots, to: Wish["to"]): Wish => ({
+  subject: "slots",
+  slots: slots.bounds,
+  counted: slots.inNamespace(0).bounds,
+  to,
+});
+
+export class Operator {
+  readonly #world: FaultyWorld;
+  readonly #random: Prng;
+  readonly #keys: () => readonly string[];
+  /** The slots of the last move, and where the first of them was. */
+  #last: { readonly slots: KeySlots; readonly from: GroupId } | null = null;
+  #isStopped = false;
+
+  /** `keys` are those that are worth moving just now. */
+  constructor(world: FaultyWorld, random: Prng, keys: () => readonly string[]) {
+    this.#world = world;
+    this.#random = random;
+    this.#keys = keys;
+  }
+
+  start(): void {
+    const { events, swarm } = this.#world;
+    events.in(this.#random.between(1, 2 * swarm.moveEveryMs) * 1000, () => {
+      if (this.#isStopped) return;
+      this.#ask((routes) => this.#draw(routes));
+      this.start();
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** A packet of a move is about to leave: only a cancellation at this moment brings it back. */
+  leaves(move: number): void {
+    if (move === 0 || this.#isStopped || !this.#random.chance(1, 6)) return;
+    this.#world.events.in(0, () => {
+      this.#ask(() => [{ kind: "cancel", id: move }, "moves cancelled"]);
+    });
+  }
+
+  /** What is left to do about moves as a node sees them, or null. */
+  static unrest({ id, replica }: SimNode): string | null {
+    if (replica === null) return null;
+    const { map } = replica.routing.routes;
+    const groups = Math.max(map.openGroups, foundedGroups(map));
+    if (replica.groups.length < groups) return `node ${id} has not founded group ${groups - 1}`;
+    for (const { id: group, machine } of replica.groups) {
+      const { facts, slots } = machine.ownership;
+      if (facts.outgoing !== null || machine.document("packet") !== "") {
+        return `group ${group} has a packet on its way`;
+      }
+      if (group >= map.openGroups && slots.size > 0) return `closed group ${group} has slots`;
+    }
+    const [open] = openMoves(map);
+    if (open !== undefined) return `move ${open.id} is open`;
+    return replica.routing.routes.isWhole ? null : `node ${id} knows no owner of some slots`;
+  }
+
+  #ask(draw: (routes: Routes) => Deed): void {
+    const up = this.#world.nodes.filter((node) => node.up && !node.retired);
+    const node = up.length === 0 ? null : this.#random.pick(up);
+    const routes = node?.replica?.routing.routes;
+    if (node === null || routes === undefined) return;
+    const [change, count] = draw(routes);
+    const ask = { kind: "group", group: 0, operation: changeMapOperation(change) } as const;
+    node.request([
+      {
+        ask,
+        sink: {
+          resolve: (reply) => {
+            if (isError(reply)) return;
+            this.#world.tally.add(count);
+            if (change.kind === "move") this.#cancelSoon(Number(reply));
+          },
+        },
+      },
+    ]);
+  }
+
+  #cancelSoon(id: number): void {
+    if (!this.#random.chance(1, 8)) return;
+    const { events, swarm } = this.#world;
+    events.in(this.#random.below(2_000 * tickMsOf(swarm)), () => {
+      if (!this.#isStopped) this.#ask(() => [{ kind: "cancel", id }, "moves cancelled"]);
+    });
+  }
+
+  #draw(routes: Routes): Deed {
+    const random = this.#random;
+    const { map } = routes;
+    const drawn = random.below(100);
+    if (drawn < 15 || map.openGroups === 1) return this.#changeGroups(map);
+    if (drawn < 30 && this.#last !== null) {
+      const { slots, from } = this.#last;
+      this.#last = null;
+      return [{ kind: "move", ...wishFor(slots, { group: from }) }, "moves back"];
+    }
+    const first = random.below(HASH_SLOTS);
+    const range = KeySlots.ofHashSlots(first >> 1, random.between(first, HASH_SLOTS - 1));
+    const slots =
+      drawn < 65
+        ? KeySlots.of(
+            Array.from({ length: random.between(1, 4) }, () =>
+              keySlot(0, random.pick(this.#keys())),
+            ),
+          )
+        : drawn < 90
+          ? range.inNamespace(0)
+          : range;
+    const owner = routes.groupOfSlot(slots.bounds[0] ?? 0);
+    const from = owner === NO_GROUP ? 0 : owner;
+    const group = (from + random.between(1, map.openGroups - 1)) % map.openGroups;
+    this.#last = { slots, from };
+    return [{ kind: "move", ...wishFor(slots, { group }) }, "moves"];
+  }
+
+  #changeGroups({ openGroups }: ClusterMap): Deed {
+    const count = this.#random.between(openGroups === 1 ? 2 : 1, groupsMaxOf(this.#world.swarm));
+    if (count < openGroups) return [{ kind: "groups", count, spread: null }, "closings"];
+    if (count > openGroups && this.#random.chance(1, 3)) {
+      return [{ kind: "groups", count, spread: null }, "openings"];
+    }
+    return [{ kind: "groups", count, spread: wishFor(KeySlots.ALL, { spread: count }) }, "spreads"];
+  }
+}

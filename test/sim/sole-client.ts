@@ -1,0 +1,215 @@
+/**
+ * A client that has a database to itself, and so knows what each answer must be: to pipelines on few keys, to DEL and
+ * MGET over several groups, and to FLUSHDB, DBSIZE and SCAN, while slots move. After a write whose outcome nobody knows it
+ * goes on in the next database.
+ */
+import type { NodeId } from "../../src/base/ids.ts";
+import type { Prng } from "../../src/base/prng.ts";
+import type { Reply } from "../../src/base/reply.ts";
+import { isError, OK } from "../../src/base/reply.ts";
+import { mergeOk, mergeSum } from "../../src/commands/plans.ts";
+import type { Operation } from "../../src/machine/operation.ts";
+import { isWrite } from "../../src/machine/operation.ts";
+import { Lane } from "../../src/replica/routing/lane.ts";
+import { Violation } from "./checkers/checker.ts";
+import { sameReply } from "./checkers/same-state.ts";
+import { outcomeOf } from "./clients.ts";
+import type { Ask } from "./dispatch.ts";
+import type { FaultyWorld } from "./fault-injector.ts";
+
+const NAME = "a client that is alone in a database is told what it has done";
+
+export const SOLE_KEYS = ["own:0", "own:1", "own:2", "own:3", "own:4", "own:5"] as const;
+
+/** Database 0 is that of the other clients. */
+const DATABASES = { first: 1, last: 15 } as const;
+
+const THINK_MS_MOST = 40;
+
+/** Undefined where no answer has come in time. */
+type Answer = Reply | undefined;
+
+export class SoleClient {
+  readonly #world: FaultyWorld;
+  readonly #random: Prng;
+  readonly #values = new Map<string, string>();
+  #db: number = DATABASES.first;
+  #written = 0;
+  #node: NodeId = 0;
+  pending = false;
+  stopped = false;
+
+  constructor(world: FaultyWorld, random: Prng) {
+    this.#world = world;
+    this.#random = random;
+  }
+
+  start(): void {
+    this.#world.events.in(this.#random.below(THINK_MS_MOST * 1000), () => {
+      if (!this.stopped && this.#db <= DATABASES.last) this.#act();
+    });
+  }
+
+  #act(): void {
+    const db = this.#db;
+    const drawn = this.#random.below(10);
+    if (drawn === 0) this.#run([{ kind: "flush", db }]);
+    else if (drawn === 1) this.#run([{ kind: "dbsize", db, pick: 0 }]);
+    else if (drawn === 2) this.#scan("0", new Set());
+    else {
+      const keys = this.#random.shuffle(SOLE_KEYS).slice(0, this.#random.between(1, 4));
+      this.#run(Array.from({ length: this.#random.between(1, 6) }, () => this.#draw(keys)));
+    }
+  }
+
+  #draw(keys: readonly string[]): Operation {
+    const db = this.#db;
+    const key = this.#random.pick(keys);
+    const value = `w${(this.#written += 1)}`;
+    const drawn = this.#random.below(20);
+    if (drawn < 10) return { kind: "append", db, key, value };
+    if (drawn < 13) return { kind: "get", db, key };
+    if (drawn < 17) return { kind: "mget", db, keys };
+    if (drawn < 19) return { kind: "delete", db, keys };
+    const two = keys.slice(0, 2);
+    return { kind: "mset", db, keys: two, values: two.map(() => value), onlyIfNone: false };
+  }
+
+  #run(operations: readonly Operation[]): void {
+    this.#send(operations.map(askOf), (answers) => {
+      this.#judge(operations, answers);
+      if (operations.length > 1) this.#world.tally.add("pipelines");
+      this.start();
+    });
+  }
+
+  #judge(operations: readonly Operation[], answers: readonly Answer[]): void {
+    const outcomes = answers.map((one) => (one === undefined ? "unknown" : outcomeOf(one)));
+    const fail = (index: number, expected: unknown): never => {
+      const what = `${JSON.stringify(operations[index])}, number ${index + 1} of its pipeline`;
+      this.#fail(
+        `${what}, answers ${JSON.stringify(answers[index])}, not ${JSON.stringify(expected)}`,
+      );
+    };
+    /** The values behind each command. */
+    const states: ReadonlyMap<string, string>[] = [];
+    for (const [index, operation] of operations.entries()) {
+      if (outcomes[index] === "unknown" && isWrite(operation)) {
+        this.#db += 1;
+        this.#values.clear();
+        return;
+      }
+      if (outcomes[index] === "answered" && keysRead(operation).length === 0) {
+        const expected = this.#expect(operation);
+        if (!sameReply(answers[index] ?? null, expected)) fail(index, expected);
+      }
+      states.push(new Map(this.#values));
+    }
+    // A read sees all writes before it. One that was sent to its leader again may see later ones of its pipeline, too.
+    for (const [index, operation] of operations.entries()) {
+      if (outcomes[index] !== "answered") continue;
+      const values = [answers[index]].flat();
+      for (const [at, key] of keysRead(operation).entries()) {
+        const possible = states.slice(index).map((state) => state.get(key) ?? null);
+        if (!possible.some((value) => value === values[at])) fail(index, possible);
+      }
+    }
+  }
+
+  /** Does it to the values, and says the answer. */
+  #expect(operation: Operation): Reply {
+    const values = this.#values;
+    if (operation.kind === "append") {
+      const value = (values.get(operation.key) ?? "") + operation.value;
+      values.set(operation.key, value);
+      return value.length;
+    }
+    if (operation.kind === "delete")
+      return operation.keys.filter((key) => values.delete(key)).length;
+    if (operation.kind === "dbsize") return values.size;
+    if (operation.kind === "mset") {
+      for (const key of operation.keys) values.set(key, operation.values[0] ?? "");
+    } else {
+      this.#world.tally.add("flushes");
+      values.clear();
+    }
+    return OK;
+  }
+
+  #scan(cursor: string, seen: Set<string>): void {
+    const count = this.#random.between(1, 3);
+    const operation = {
+      kind: "scan",
+      db: this.#db,
+      cursor: 0,
+      count,
+      match: null,
+      type: null,
+    } as const;
+    this.#send([{ kind: "page", operation, cursor }], ([answer]) => {
+      if (answer !== undefined && !isError(answer)) {
+        const [next, keys] = answer as readonly [string, readonly string[]];
+        for (const key of keys) seen.add(key);
+        if (next !== "0") {
+          this.#scan(next, seen);
+          return;
+        }
+        const [found, there] = [seen, this.#values.keys()].map((all) => [...all].sort().join());
+        if (found !== there) this.#fail(`SCAN shows [${found}], not [${there}]`);
+        this.#world.tally.add("scans");
+      }
+      this.start();
+    });
+  }
+
+  /** Sends a pipeline to some node; `then` is called once, when all is answered or the client's time is over. */
+  #send(asks: readonly Ask[], then: (answers: readonly Answer[]) => void): void {
+    const { events, nodes, swarm, tally } = this.#world;
+    const up = nodes.filter((node) => node.up && !node.retired);
+    if (up.length === 0) {
+      this.start();
+      return;
+    }
+    const answers = asks.map((): Answer => undefined);
+    const end = (): void => {
+      this.pending = false;
+      then([...answers]);
+    };
+    let isOver = false;
+    const timeout = events.in(swarm.clientTimeoutMs * 1000, () => {
+      isOver = true;
+      end();
+    });
+    const lane = new Lane();
+    const pipeline = asks.map((ask, index) => {
+      const resolve = (reply: Reply): void => {
+        if (answers[index] !== undefined) this.#fail("a command is answered twice");
+        answers[index] = reply;
+        if (isOver || answers.includes(undefined)) return;
+        events.cancel(timeout);
+        events.in(0, end);
+      };
+      return { ask, sink: { lane, resolve } };
+    });
+    const node = this.#random.pick(up);
+    this.#node = node.id;
+    this.pending = true;
+    tally.add("operations", asks.length);
+    node.request(pipeline);
+  }
+
+  #fail(what: string): never {
+    throw new Violation(NAME, `at node ${this.#node}: ${what}`);
+  }
+}
+
+function keysRead(operation: Operation): readonly string[] {
+  if (operation.kind === "get") return [operation.key];
+  return operation.kind === "mget" ? operation.keys : [];
+}
+
+function askOf(operation: Operation): Ask {
+  if (operation.kind === "flush") return { kind: "every-group", operation, merge: mergeOk };
+  if (operation.kind === "dbsize") return { kind: "every-group", operation, merge: mergeSum };
+  return { kind: "operation", operation };
+}
