@@ -159,7 +159,9 @@ export class Mover {
     const routes = this.#routes;
     const { map } = routes;
     if (map.openGroups > foundedGroups(map)) {
-      this.#changeMap({ kind: "found", groups: map.openGroups, members });
+      // A learner is added later, as to any group: in a log without an entry it would never count as caught up.
+      const voters = members.filter(({ voter }) => voter);
+      this.#changeMap({ kind: "found", groups: map.openGroups, members: voters });
     }
     for (const move of openMoves(map)) {
       const arrived = this.#port.groups
