@@ -42,6 +42,14 @@ suite("sim/options", (test) => {
     assert.equal(flags.overrides, ["--cycles"]);
   });
 
+  test("moves are switched on or off, and runs made short", () => {
+    const [on, off] = [readFlags(["--moves", "--short"]), readFlags(["--no-moves"])];
+    if (typeof on === "string" || typeof off === "string") throw new Error("they are flags");
+    assert.equal(on.given, { short: true, moves: true });
+    assert.equal(on.overrides, ["--short", "--moves"]);
+    assert.equal(off.given, { moves: false });
+  });
+
   test("faults can be switched off altogether", () => {
     const flags = readFlags(["--faults=none"]);
     assert.equal(typeof flags === "string" ? flags : flags.given, { faults: [] });

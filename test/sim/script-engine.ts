@@ -2,13 +2,19 @@
  * Scripts without Lua: those that nearly every lock client sends, which run natively in production
  * too, and {@link PUT}. Any other is refused; the simulated clients send none.
  */
-import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, isError, OK } from "../../src/base/reply.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
+import { MOVED } from "../../src/machine/error-replies.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import { LEAVE_TO_LUA, NativeCall } from "../../src/machine/script/native-programs.ts";
 import type { NativeScript } from "../../src/machine/script/native-scripts.ts";
 import { recognise } from "../../src/machine/script/native-scripts.ts";
-import type { ScriptEngine, ScriptHost, ScriptRun } from "../../src/machine/script/port.ts";
+import type {
+  ScriptEngine,
+  ScriptHost,
+  ScriptOutcome,
+  ScriptRun,
+} from "../../src/machine/script/port.ts";
 
 const NO_LUA = errorReply("ERR the simulator runs the scripts of lock clients only");
 
@@ -18,8 +24,12 @@ for at = 2, #ARGV do redis.call("set", ARGV[at], ARGV[1]) end
 return redis.status_reply("OK")`;
 export const PUT_SHA = sha1Hex(PUT);
 
-function put({ keys, args: [value = "", ...others] }: ScriptRun, host: ScriptHost): Reply {
-  return [...keys, ...others].map((key) => host.call(["set", key, value])).find(isError) ?? OK;
+function put({ keys, args, level }: ScriptRun, host: ScriptHost): ScriptOutcome {
+  const [value = "", ...others] = args;
+  const error = [...keys, ...others].map((key) => host.call(["set", key, value])).find(isError);
+  // Until a group has heard of all its nodes it ties nothing, and the script would end half done: it is sent again.
+  if (error !== undefined && level < FEATURES.moves) return { kind: "aborted", reply: MOVED };
+  return { kind: "done", reply: error ?? OK };
 }
 
 const known = new Map<string, NativeScript | null>();
@@ -33,7 +43,7 @@ function native(sha: string, body: string): NativeScript | null {
 export const nativeScripts: ScriptEngine = {
   compile: (sha, body) => (sha !== PUT_SHA && native(sha, body) === null ? NO_LUA : null),
   run: (run, host) => {
-    if (run.sha === PUT_SHA) return { kind: "done", reply: put(run, host) };
+    if (run.sha === PUT_SHA) return put(run, host);
     const script = native(run.sha, run.body);
     const reply =
       script === null ? LEAVE_TO_LUA : script.program(new NativeCall(run, host, script.callLines));

@@ -443,7 +443,10 @@ export class Simulation implements World, FaultyWorld {
         const transfers = this.#owners.follow(group, slot, applied);
         this.step({ kind: "applied", node: id, group, slot, ...applied, transfers, nowMs });
         if (!this.swarm.moves) return;
-        if (transfers.size > 0) this.#aimAt(group);
+        for (const { way, packet } of transfers.values()) {
+          if (way === "out") this.#soleClient.packetLeft(packet);
+          this.#aimAt(group);
+        }
         if (group === 0 && operations.some(({ kind }) => kind === "command")) {
           this.#noteFoundings(applied.machine);
         }

@@ -8,6 +8,7 @@ import type { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError, OK } from "../../src/base/reply.ts";
 import { mergeOk, mergeSum } from "../../src/commands/plans.ts";
+import type { Packet } from "../../src/machine/moves/packet.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operation.ts";
 import { Lane } from "../../src/replica/routing/lane.ts";
@@ -15,6 +16,7 @@ import { Violation } from "./checkers/checker.ts";
 import { sameReply } from "./checkers/same-state.ts";
 import { outcomeOf } from "./clients.ts";
 import type { Ask } from "./dispatch.ts";
+import type { Event } from "./event-queue.ts";
 import type { FaultyWorld } from "./fault-injector.ts";
 
 const NAME = "a client that is alone in a database is told what it has done";
@@ -36,6 +38,7 @@ export class SoleClient {
   #db: number = DATABASES.first;
   #written = 0;
   #node: NodeId = 0;
+  #thinking: Event | null = null;
   pending = false;
   stopped = false;
 
@@ -45,20 +48,39 @@ export class SoleClient {
   }
 
   start(): void {
-    this.#world.events.in(this.#random.below(THINK_MS_MOST * 1000), () => {
-      if (!this.stopped && this.#db <= DATABASES.last) this.#act();
+    this.#after(this.#random.below(THINK_MS_MOST * 1000), () => {
+      this.#act();
+    });
+  }
+
+  /** A flush is worth most while keys are on their way. */
+  packetLeft({ rows }: Packet): void {
+    const hasKeys = rows.some((row) => row.kind === "string" && row.db === this.#db);
+    if (this.#thinking === null || !hasKeys || this.#random.chance(1, 2)) return;
+    this.#world.events.cancel(this.#thinking);
+    this.#after(this.#random.below(2 * this.#world.swarm.delayUsMost), () => {
+      this.#run([{ kind: "flush", db: this.#db }]);
+    });
+  }
+
+  #after(delayUs: number, act: () => void): void {
+    this.#thinking = this.#world.events.in(delayUs, () => {
+      this.#thinking = null;
+      if (!this.stopped && this.#db <= DATABASES.last) act();
     });
   }
 
   #act(): void {
     const db = this.#db;
-    const drawn = this.#random.below(10);
+    const drawn = this.#random.below(12);
     if (drawn === 0) this.#run([{ kind: "flush", db }]);
     else if (drawn === 1) this.#run([{ kind: "dbsize", db, pick: 0 }]);
     else if (drawn === 2) this.#scan("0", new Set());
     else {
       const keys = this.#random.shuffle(SOLE_KEYS).slice(0, this.#random.between(1, 4));
-      this.#run(Array.from({ length: this.#random.between(1, 6) }, () => this.#draw(keys)));
+      // The order of a pipeline rests on that of the links between nodes.
+      const length = this.#world.swarm.mode === "stream" ? this.#random.between(1, 6) : 1;
+      this.#run(Array.from({ length }, () => this.#draw(keys)));
     }
   }
 

@@ -154,13 +154,14 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
   };
   // A verdict that is late, while others look already, is what cycles are there for.
   const late = cycles && network ? { lateOdds: LATE_ODDS_OF_CIRCLES } : {};
-  const short = given.short === true ? shortened(random.split("short")) : {};
+  const short = given.short === true ? shortened(random.split("short"), given) : {};
   return { ...drawn, ...late, ...short, ...given };
 }
 
 /** Few clients in a small cluster that soon has its leaders, with faults and moves close together. */
-function shortened(random: Prng): Partial<Swarm> {
-  const lockClients = random.pick([0, 3, 4, 5]);
+function shortened(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
+  const drawn = random.pick([0, 3, 4, 5]);
+  const lockClients = given.lockClients ?? drawn;
   return {
     nodes: random.chance(1, 10) ? 5 : 3,
     groups: random.pick([1, 2, 2]),
