@@ -31,6 +31,9 @@ const CIRCLES = ["--lock-clients=12", "--cycles", "--clients=1"] as const;
 /** Clients that wait for elements of lists. */
 const ELEMENTS = ["--lock-clients=0", "--element-clients=8"] as const;
 
+/** Small runs in which slots move; `--lock-clients` is 0 unless it is named. */
+const MOVES = ["--moves", "--short"] as const;
+
 export const MUTANTS: readonly Mutant[] = [
   {
     title: "a feature is used before all nodes know it",
@@ -57,6 +60,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "    if (!isThere(keyspace, waiter)) continue;\n",
     replace: "",
     flags: ELEMENTS,
+    known: "mutant-3",
   },
   {
     title: "an answer leaves before its record is on disk",
@@ -130,7 +134,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (known === undefined) {",
     runs: 400,
     flags: ["--faults=network,crash", "--nodes=3", "--groups=4"],
-    known: "mutant-8",
+    known: "mutant-36",
   },
   {
     title: "a new leader fills open slots with no-ops",
@@ -143,7 +147,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "paxos/acceptor.ts",
     find: '    if (ballot < this.#promised) {\n      this.#nack(from, ballot, "ballot");\n      return false;\n    }\n    if (slot',
     replace: "    if (slot",
-    known: "mutant-8",
+    known: "mutant-2",
   },
   {
     title: "a leader counts its lease from the answer, not from the question",
@@ -271,7 +275,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '    this.#outbox.send(to, { kind: "handover", ballot: leadership.ballot }, 0);',
     runs: 400,
     flags: ["--faults=handover,network,pause"],
-    known: "d-8",
+    known: "d-2",
   },
   {
     title: "clocks that drift are not allowed for",
@@ -281,7 +285,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "return leaseMs;",
     runs: 600,
     flags: ["--faults=network,clock", "--nodes=3", "--groups=16", "--clients=2"],
-    known: "c-60",
+    known: "c-1",
   },
   {
     title: "a newcomer passes those who wait",
@@ -296,6 +300,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "return lock !== null && (this.isDelayed(lock) || this.hasWaiters(lock));",
     replace: "return lock !== null && this.isDelayed(lock);",
     flags: ["--lock-clients=12"],
+    known: "mutant-3",
   },
   {
     title: "a waiter is granted after its deadline",
@@ -416,8 +421,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/locks/deadlock-victim.ts",
     find: "  if (look !== locks.deadlockLook) return 0;\n",
     replace: "  if (look === 0) return 0;\n",
-    flags: [...CIRCLES, "--groups=3", "--nodes=3", "--ticks=10000", "--faults=network,handover"],
-    known: "mutant-10",
+    scenario: {
+      file: "replica/deadlocks.test.ts",
+      title: "a verdict of the leader before is void",
+    },
   },
   {
     title: "what waits for a closed connection is left to the end of its session",
@@ -490,6 +497,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "const isOver = nextItem >= items.length && nextLock >= locks.length;",
     replace: "const isOver = nextItem >= items.length || nextLock >= locks.length;",
     flags: ["--lock-clients=12"],
+    known: "mutant-3",
   },
   {
     title: "what an owner waits for is listed as held by it",
@@ -527,6 +535,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if ((waiter.belongsTo?.deadlineMs ?? 0) !== 0) return false;",
     replace: "",
     flags: ["--lock-clients=12"],
+    known: "a-8",
   },
   {
     title: "a node gives up on its proposals before it looks for them in the snapshot that it got",
@@ -538,5 +547,95 @@ export const MUTANTS: readonly Mutant[] = [
       file: "replica/lock-waits.test.ts",
       title: "a node that led as it was cut off finds its waiters",
     },
+  },
+  {
+    title: "tokens of the new group are not raised above those of the old one",
+    file: "machine/keyspace/keyspace.ts",
+    find: "    this.#tokenEpoch = Math.max(this.#tokenEpoch, above);\n    this.#tokenCounter = Math.max(this.#tokenCounter, other.tokenCounter);\n",
+    replace: "",
+    flags: [...MOVES, "--faults=none"],
+  },
+  {
+    title: "times are not shifted to the clock of the new group",
+    file: "machine/moves/put-in.ts",
+    find: "keyspace.nowMs - packet.nowMs + ROUNDING_MS;",
+    replace: "ROUNDING_MS;",
+    flags: [...MOVES, "--faults=none"],
+  },
+  {
+    title: "a packet enters after it was refused",
+    file: "machine/moves/move-steps.ts",
+    find: "if (last?.number === number) return last.isTaken ? TAKEN : REFUSED;",
+    replace: "if (last?.number === number && last.isTaken) return TAKEN;",
+    runs: 1_000,
+    flags: [...MOVES, "--faults=network,pause", "--element-clients=0"],
+    known: "mutant-59",
+  },
+  {
+    title: "a packet is taken twice",
+    file: "machine/moves/move-steps.ts",
+    find: "if (last?.number === number) return last.isTaken ? TAKEN : REFUSED;",
+    replace: "if (last?.number === number && !last.isTaken) return REFUSED;",
+    runs: 200,
+    flags: [...MOVES, "--faults=crash,handover"],
+  },
+  {
+    title: "the old group serves on",
+    file: "machine/moves/guard.ts",
+    find: "return needsGuard(operation) || !slotsOf(operation).every((slot) => slots.has(slot));",
+    replace: "return needsGuard(operation) || (slots.size < 0 && slotsOf(operation).length > 0);",
+    flags: [...MOVES, "--faults=none"],
+  },
+  {
+    title: "the answer that slots have moved is not kept in the reply window",
+    file: "machine/machine.ts",
+    find: "    if (reply !== SCRIPT_BODY_NEEDED || this.level",
+    replace:
+      "    if (isMoved(reply)) return reply;\n    if (reply !== SCRIPT_BODY_NEEDED || this.level",
+    runs: 1_000,
+    flags: [...MOVES, "--faults=network", "--clients=8", "--element-clients=0"],
+    known: "mutant-193",
+  },
+  {
+    title: "the end of a session is lost while its locks move",
+    file: "replica/lock-service.ts",
+    find: "if (machine.ownership.hasMoved) this.sessions.findMoved(id, machine.sessionViews());",
+    replace: "if (id < 0) this.sessions.findMoved(id, machine.sessionViews());",
+    flags: [...MOVES, "--faults=none", "--lock-clients=6"],
+    known: "mutant-18",
+  },
+  {
+    title: "a flush spares a packet on its way",
+    file: "replica/routing/every-group.ts",
+    find: "(job.version === routes.version || (routes.hasMoved && !routes.isWhole))",
+    replace: '(job.version === routes.version || (operation.kind !== "flush" && !routes.isWhole))',
+    known: "mutant-25",
+    runs: 400,
+    flags: [...MOVES, "--faults=none", "--clients=1", "--element-clients=0"],
+  },
+  {
+    title: "a group makes promises before the map that founds it is on the disk",
+    file: "replica/group-founder.ts",
+    find: "if (first.durableSlot < next.slot) {",
+    replace: "if (first.durableSlot < 0) {",
+    flags: [...MOVES, "--faults=crash"],
+    known: "mutant-14",
+  },
+  {
+    title: "a command overtakes one of its pipeline that waits for its slot",
+    file: "replica/routing/router.ts",
+    find: "if (isKnown && lane.waiting.length === 0 && this.#isItsTurn(request)) {",
+    replace: "if (isKnown) {",
+    flags: [...MOVES, "--faults=none"],
+    known: "mutant-3",
+  },
+  {
+    title: "rows that have moved may be behind the cursor of a SCAN",
+    file: "machine/keyspace/keyspace.ts",
+    find: "    this.#rows.next = Math.max(this.#rows.next, other.nextRow);\n",
+    replace: "",
+    runs: 400,
+    flags: [...MOVES, "--faults=none", "--clients=1", "--element-clients=0"],
+    known: "mutant-14",
   },
 ];

@@ -68,6 +68,13 @@ suite(
       assert.ok(tally.of("snapshots installed") > 0, "nobody got a snapshot");
     });
 
+    // In a log without an entry the learner never counted as caught up, and PAXOS.REMOVENODE waited for its vote.
+    test("a group that is founded while a node is replaced comes to have all voters", () => {
+      const tally = passed("b-93", { moves: true, short: true });
+      assert.ok(tally.of("groups founded") > 0, "no group was founded");
+      assert.ok(tally.of("disks wiped") > 0, "no node was replaced");
+    });
+
     // The first step of a walk came before an entry of the same moment, and the walk had missed its lock.
     test("a walk through LOCK.LIST need not show what came with its first step", () => {
       const tally = passed("eye-1-2", { lockClients: 8 });
