@@ -338,6 +338,7 @@ export class LockRequestTable {
       request: number,
       slot: keySlot(db, key),
     }));
+    const wereQueued = requests.map(({ queued }) => queued);
     this.#read(group, lookUpOperation({ node, boot }, names), {
       resolve: (reply) => {
         const lateSince = this.#late.get(group);
@@ -357,7 +358,11 @@ export class LockRequestTable {
         states.forEach((state, index) => {
           const request = requests[index];
           // What another group has said of it since is newer.
-          if (request?.group === group) this.#answered(request, state);
+          if (request?.group !== group) return;
+          // The group may have looked before the command came, whose reply has overtaken this one.
+          if (state === "unknown" && request.queued && wereQueued[index] === false)
+            this.askAboutAll();
+          else this.#answered(request, state);
         });
         this.#askAbout(requests.slice(states.length).filter((request) => request.group === group));
         this.#askByGroup(moved.filter((request) => request.group !== group));
