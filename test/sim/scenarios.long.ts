@@ -75,6 +75,14 @@ suite(
       assert.ok(tally.of("disks wiped") > 0, "no node was replaced");
     });
 
+    // The group had looked for the request before it came, and that answer arrived behind QUEUED: the client got nil.
+    test("an old answer that a request is unknown does not end its wait", () => {
+      const clients = { lockClients: 8, clients: 1, ticks: 2_000 } as const;
+      const faults = ["network", "crash", "pause", "handover"] as const;
+      const tally = passed("d-240", { moves: true, short: true, ...clients, faults });
+      assert.ok(tally.of("waits that timed out") > 0, "no wait came to its end");
+    });
+
     // The first step of a walk came before an entry of the same moment, and the walk had missed its lock.
     test("a walk through LOCK.LIST need not show what came with its first step", () => {
       const tally = passed("eye-1-2", { lockClients: 8 });

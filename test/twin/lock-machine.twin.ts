@@ -1001,6 +1001,8 @@ export class LockMachineTwin {
     );
     const found = this.run(asked);
     for (const one of beside) this.#dismiss(one, null, "cancelled");
+    this.#settle();
+    this.#forget();
     return found;
   }
 

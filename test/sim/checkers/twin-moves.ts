@@ -28,6 +28,8 @@ export function takeOutOf(twin: LockMachineTwin, slots: KeySlots): LockMachineTw
   const leaves = ({ db, key }: { db: number; key: string }): boolean => slots.has(keySlot(db, key));
   [to.keys, from.keys] = parted(from.keys, leaves);
   [to.locks, from.locks] = parted(from.locks, leaves);
+  // The rounding must not bring back a delay that is over.
+  for (const lock of to.locks) if (lock.delayUntilMs < twin.nowMs) lock.delayUntilMs = 0;
   [to.tickets, from.tickets] = parted(from.tickets, leaves);
   [to.waiters, from.waiters] = parted(from.waiters, ({ claim, keys }) =>
     keys.some((key) => leaves({ db: claim.db, key })),
