@@ -54,7 +54,7 @@ export const BYTES_IN_FLIGHT_MAX = 256 * 1024 * 1024;
 export const GROUPS_MAX = 1024;
 
 /** Rows after which a packet of moving hash slots takes no more: requests for these slots wait while it travels. */
-export const PACKET_ROWS = 2_000;
+export const PACKET_ROWS = 1_000;
 
 /** Bytes after which a packet takes no more slots. */
 export const PACKET_BYTES = 512 * 1024;

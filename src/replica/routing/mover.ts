@@ -19,7 +19,7 @@ import type { Routes } from "./routes.ts";
 /** Rows that a node indexes by hash slot in a tick, which takes some 10 ms. */
 const INDEXED_PER_TICK = 20_000;
 
-/** How long a group that is being emptied waits after slots could not leave it. */
+/** How long a group waits after slots could not leave it, and at most between two packets. */
 const REST_MS = 2_000;
 
 export class Mover {
@@ -30,6 +30,8 @@ export class Mover {
   /** Groups whose packet is being delivered by this node, with the tick from which it may try again after a failure. */
   readonly #delivering = new Map<GroupId, number>();
   readonly #restsUntilTick = new Map<GroupId, number>();
+  /** The tick in which the newest packet of a group was asked for, until the rest behind it begins. */
+  readonly #beganTick = new Map<GroupId, number>();
   /** Slots that were found too large for a packet since the group last rested. */
   readonly #tooLarge = new Map<GroupId, KeySlots>();
   #changesOnTheirWay = 0;
@@ -114,14 +116,26 @@ export class Mover {
     });
   }
 
-  #sendNext({ id: from }: GroupReplica): void {
-    if ((this.#restsUntilTick.get(from) ?? 0) > this.#context.tick) return;
+  #sendNext({ id: from, machine }: GroupReplica): void {
+    const { tick } = this.#context;
+    if ((this.#restsUntilTick.get(from) ?? 0) > tick) return;
+    const beganTick = this.#beganTick.get(from);
+    if (beganTick !== undefined) {
+      if (machine.ownership.facts.outgoing !== null) return;
+      this.#beganTick.delete(from);
+      // Each replica stands still for a packet: a move takes half of the time at most, however busy the nodes are.
+      if (tick - beganTick > 1) {
+        this.#restsUntilTick.set(from, tick + Math.min(tick - beganTick, this.#restTicks));
+        return;
+      }
+    }
     const journey = this.#nextJourney(from);
     if (journey === null) {
       if (this.#tooLarge.has(from)) this.#rest(from);
       return;
     }
-    this.#departures.ask(journey, ({ tooLarge }) => {
+    this.#departures.ask(journey, ({ number, tooLarge }) => {
+      if (number !== 0) this.#beganTick.set(from, tick);
       if (tooLarge.size === 0) return;
       this.#tooLarge.set(from, tooLarge.union(this.#tooLarge.get(from) ?? KeySlots.NONE));
       if (journey.move === 0) return;
@@ -149,9 +163,12 @@ export class Mover {
   }
 
   #rest(group: GroupId): void {
-    const { tick, timings } = this.#context;
     this.#tooLarge.delete(group);
-    this.#restsUntilTick.set(group, tick + Math.ceil(REST_MS / timings.tickMs));
+    this.#restsUntilTick.set(group, this.#context.tick + this.#restTicks);
+  }
+
+  get #restTicks(): number {
+    return Math.ceil(REST_MS / this.#context.timings.tickMs);
   }
 
   /** The leader of group 0 founds the groups that are wanted, and notes slots that were in their place already. */
