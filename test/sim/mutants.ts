@@ -594,7 +594,7 @@ export const MUTANTS: readonly Mutant[] = [
       "    if (isMoved(reply)) return reply;\n    if (reply !== SCRIPT_BODY_NEEDED || this.level",
     runs: 1_000,
     flags: [...MOVES, "--faults=network", "--clients=8", "--element-clients=0"],
-    known: "mutant-193",
+    known: "mutant-37",
   },
   {
     title: "the end of a session is lost while its locks move",
@@ -602,14 +602,14 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (machine.ownership.hasMoved) this.sessions.findMoved(id, machine.sessionViews());",
     replace: "if (id < 0) this.sessions.findMoved(id, machine.sessionViews());",
     flags: [...MOVES, "--faults=none", "--lock-clients=6"],
-    known: "mutant-18",
+    known: "mutant-10",
   },
   {
     title: "a flush spares a packet on its way",
     file: "replica/routing/every-group.ts",
     find: "(job.version === routes.version || (routes.hasMoved && !routes.isWhole))",
     replace: '(job.version === routes.version || (operation.kind !== "flush" && !routes.isWhole))',
-    known: "mutant-25",
+    known: "mutant-35",
     runs: 400,
     flags: [...MOVES, "--faults=none", "--clients=1", "--element-clients=0"],
   },
@@ -636,6 +636,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "",
     runs: 400,
     flags: [...MOVES, "--faults=none", "--clients=1", "--element-clients=0"],
-    known: "mutant-14",
+    known: "mutant-64",
   },
 ];
