@@ -4,6 +4,7 @@
  * is still as seen. Where one is not, moves are paused for a moment and all groups are asked again.
  */
 import type { Reply } from "../../base/reply.ts";
+import { isError } from "../../base/reply.ts";
 import { MOVED } from "../../machine/error-replies.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { guarded, isMoved, needsGuard } from "../../machine/moves/guard.ts";
@@ -93,9 +94,11 @@ export class EveryGroup {
           replies[group] = reply;
           missing -= 1;
           if (missing > 0) return;
-          job.replies = replies;
+          // A write that an earlier attempt has done in part must not be told as not done at all.
+          if (way !== "write" || !replies.every(isError) || job.replies.every(isError))
+            job.replies = replies;
           if (meetsSlots && replies.some(isMoved)) this.#attempt(job);
-          else sink.resolve(replies);
+          else sink.resolve(job.replies);
         },
       });
     }
