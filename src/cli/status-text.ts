@@ -25,9 +25,9 @@ export function statusText(view: ClusterView, layout: Layout | null = null): str
   ].join("\n");
 }
 
-/** One JSON object in one line, with the fields of {@link ClusterView}, and `layout`. */
+/** One JSON object in one line, with the fields of {@link ClusterView}, and `layout` where it is known. */
 export function statusJson(view: ClusterView, layout: Layout | null = null): string {
-  return `${JSON.stringify({ ...view, layout })}\n`;
+  return `${JSON.stringify(layout === null ? view : { ...view, layout })}\n`;
 }
 
 /** Of ranges and of tenants, a row names so many. */
