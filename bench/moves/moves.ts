@@ -1,5 +1,5 @@
 /**
- * What clients of three nodes notice while half of all hash slots move to another group and back: their waits during
+ * Clients of three nodes, while half of all hash slots move to another group and back: their waits during
  * the moves, beside those of the same load before each move.
  */
 import { mkdirSync } from "node:fs";

@@ -30,7 +30,7 @@ export interface Wish {
   /** As an operator reads it: `slots 0-8191`. */
   readonly subject: string;
   readonly slots: SlotBounds;
-  /** Those by which progress is counted: most namespaces belong to no tenant. */
+  /** The slots by which progress is counted: most namespaces belong to no tenant. */
   readonly counted: SlotBounds;
   readonly to: Destination;
 }

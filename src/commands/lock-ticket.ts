@@ -2,6 +2,7 @@
 import type { GroupId } from "../base/ids.ts";
 import { GROUPS_MAX } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
 import { isTicketNumber, ticketId, ticketOrigin } from "../machine/locks/ticket-id.ts";
 import { keyOfTicket } from "../machine/locks/tickets.ts";
@@ -63,6 +64,12 @@ function checkOf(
   };
 }
 
+/** A node that is behind may not know the group of a ticket yet, once groups can be founded. */
+function mayExist({ group, waiter }: Ticket, server: ServerPort): boolean {
+  if (!isTicketNumber(waiter)) return false;
+  return group < server.groups || server.featureLevel() >= FEATURES.moves;
+}
+
 function planTicket(args: readonly string[], session: Session, server: ServerPort): Plan {
   const given = readOptions(args, 2, [["wait", 1]]);
   if ("kind" in given) return answer(given);
@@ -72,7 +79,7 @@ function planTicket(args: readonly string[], session: Session, server: ServerPor
   const waitMs = wait === undefined ? 0 : parseWait(wait);
   if (typeof waitMs !== "number") return answer(waitMs);
   const { group, waiter } = ticket;
-  if (group >= server.groups || !isTicketNumber(waiter)) return answer(null);
+  if (!mayExist(ticket, server)) return answer(null);
   const operation = { kind: "lock-ticket", ticket: waiter } as const;
   const check = checkOf(args, session, server);
   const plan = { kind: "lock-ticket", group, operation, waitMs } as const;
@@ -83,7 +90,7 @@ function planCancel(args: readonly string[], session: Session, server: ServerPor
   const ticket = parseTicket(args[1] ?? "");
   if ("kind" in ticket) return answer(ticket);
   const { group, waiter } = ticket;
-  if (group >= server.groups || !isTicketNumber(waiter)) return answer(null);
+  if (!mayExist(ticket, server)) return answer(null);
   const operation = { kind: "lock-cancel", ticket: waiter } as const;
   const plan = { kind: "group", group, operation, ticket: ticketId(group, waiter) } as const;
   const check = checkOf(args, session, server);

@@ -192,13 +192,14 @@ export class LockRequestTable {
    */
   claim(
     session: LockSession,
-    { group, ticket }: { readonly group: GroupId; readonly ticket: number },
+    { group: issuer, ticket }: { readonly group: GroupId; readonly ticket: number },
     sink: RoutedSink,
   ): LockRequest {
+    const group = this.#routes.knows(issuer) ? issuer : 0;
     this.#lastNumber += 1;
     const number = this.#lastNumber;
     const kind = { waits: false, claims: true, keys: 1, bound: false, element: null };
-    const anchor = { db: 0, key: "", ticket: ticketId(group, ticket) };
+    const anchor = { db: 0, key: "", ticket: ticketId(issuer, ticket) };
     const named = { number, group, session, endsTick: 0, askedTick: 0, ...kind, ...anchor };
     const request = new LockRequest(this, named, sink);
     session.requests.add(request);
@@ -206,7 +207,7 @@ export class LockRequestTable {
     const { self, boot } = this.#context;
     const asker = { session: session.id, node: self, boot, request: number };
     const claimer = { ...asker, address: session.address };
-    this.#write(group, { kind: "lock-ticket", ticket, claimer }, request);
+    this.#write(issuer, { kind: "lock-ticket", ticket, claimer }, request);
     return request;
   }
 

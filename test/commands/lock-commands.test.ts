@@ -351,8 +351,8 @@ const VECTORS: readonly (readonly [string, unknown])[] = [
       ticket: ticketId(3, 1_207),
     },
   ],
-  ["lock.ticket 8-1", null],
-  ["lock.cancel 8-1", null],
+  ["lock.ticket 0-4398046511104", null],
+  ["lock.cancel 0-4398046511104", null],
   ...[
     "1207",
     "3-",

@@ -260,6 +260,18 @@ suite("replica/moves", (test) => {
     move(world, slotsOf("a"), 2);
   });
 
+  test("a ticket of a group that a node does not know is looked for, and not found", () => {
+    const world = ClusterWorld.ready();
+    const client = new LockClient(world.node(1));
+    const answer = new Answer();
+
+    client.node.replica.locks.claim(client.session, { group: 7, ticket: 1 }, answer);
+    client.id();
+
+    assert.is(world.answered(answer), null);
+    client.close();
+  });
+
   test("without ties such keys are refused", () => {
     const world = ClusterWorld.ready({ ties: false });
 

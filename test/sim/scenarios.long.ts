@@ -83,6 +83,12 @@ suite(
       assert.ok(tally.of("waits that timed out") > 0, "no wait came to its end");
     });
 
+    // A new node was asked for a ticket of a group that it had no replica of yet, and ended with an assertion.
+    test("a ticket of a founded group is found by a node that does not know the group", () => {
+      const tally = passed("moves2-178", { moves: true, short: true });
+      assert.ok(tally.of("groups founded") > 0, "no group was founded");
+    });
+
     // The first step of a walk came before an entry of the same moment, and the walk had missed its lock.
     test("a walk through LOCK.LIST need not show what came with its first step", () => {
       const tally = passed("eye-1-2", { lockClients: 8 });

@@ -1,4 +1,4 @@
-/** What a waiter for an element does when its turn comes, see `elements.ts`. */
+/** The command that a waiter for an element runs when its turn comes, see `elements.ts`. */
 import type { ContentType } from "../keyspace/value-decoder.ts";
 import type { Waiter } from "./lock-records.ts";
 

@@ -17,7 +17,7 @@ export function ticketOrigin(id: number): { readonly group: GroupId; readonly nu
   return { group: Math.floor(id / NUMBERS) - 1, number: id % NUMBERS };
 }
 
-/** What `group` calls a ticket that is given by its id, or by that already. */
+/** The number that a ticket has in `group`, from its id or from that number. */
 export function ticketNumber(group: GroupId, ticket: number): number {
   return ticketOrigin(ticket).group === group ? ticket % NUMBERS : ticket;
 }

@@ -17,7 +17,7 @@ export type PacketRow = Exclude<
 /** The state of the old group as the packet left: the new one goes on above it [M4]. */
 export interface PacketHead {
   readonly slots: SlotBounds;
-  /** What the rows count for the bound of the state. */
+  /** Bytes that the rows count for the bound of the state. */
   readonly bytes: number;
   readonly nowMs: Millis;
   readonly nextRow: number;

@@ -89,7 +89,8 @@ export class Router {
     request.number = lane.lastNumber;
     request.sinceTick = this.#context.tick;
     request.group = group;
-    const isKnown = group !== NO_GROUP && !(this.#routes.hasMoved && needsGuard(operation));
+    // A ticket may be of a group that this node has not heard of yet.
+    const isKnown = this.#routes.knows(group) && !(this.#routes.hasMoved && needsGuard(operation));
     if (isKnown && lane.waiting.length === 0 && this.#isItsTurn(request)) {
       this.#dispatch(request, group);
     } else if (this.#load.full) {

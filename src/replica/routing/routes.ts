@@ -74,6 +74,11 @@ export class Routes {
     this.#claims = null;
   }
 
+  /** False for {@link NO_GROUP}, and for a group that this node has no replica of yet. */
+  knows(group: GroupId): boolean {
+    return group !== NO_GROUP && group < this.#groups.length;
+  }
+
   groupOf(db: number, key: string): GroupId {
     if (this.#hasMoved) return this.groupOfSlot(keySlot(db, key));
     return groupOfKey(key, this.#foundingGroups);
