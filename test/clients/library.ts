@@ -166,7 +166,8 @@ async function killLeaders(cluster: PaxlockCluster, program: ManagedProcess): Pr
     if (program.exit !== null) return killed;
     const view = await cluster.view();
     const leader = view?.groups[0]?.leader;
-    if (typeof leader !== "number") continue;
+    // 0 stands for none, during an election.
+    if (typeof leader !== "number" || leader === 0) continue;
     await cluster.node(leader).kill();
     await sleep(500);
     await cluster.node(leader).restart();
