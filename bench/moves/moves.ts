@@ -55,7 +55,7 @@ export async function measureMoves(run: MovesRun): Promise<LoadRow[]> {
     for (const count of [0, held]) {
       const port = cluster.clientPort(1);
       if (count > 0) await fillLocks({ port, count, leaseMs: LEASE_MS, owner: uniqueOwner });
-      // With a million locks, one move is 250 packets.
+      // With a million locks, one move is 500 packets.
       const rounds = count > 0 ? 1 : run.rounds;
       for (const [manner, load] of Object.entries(loads)) {
         await cluster.untilWell();
