@@ -61,7 +61,7 @@ export async function move(argv: readonly string[]): Promise<void> {
   }
 }
 
-/** What the options ask for, or what is wrong with them. */
+/** The request in the options, or their fault. */
 export function orderOf(own: ReadonlyMap<string, string>): Order | string {
   const given = ["follow", "cancel", "key", "slots", "tenant", "to"].filter((name) =>
     own.has(name),

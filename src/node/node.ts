@@ -404,7 +404,7 @@ function raiseLevel(replica: Replica, isStopping: () => boolean): void {
   });
 }
 
-/** What all groups of this start have in common. */
+/** The options that all groups of this start share. */
 function groupOptions(
   configuration: Configuration,
   { meta, boot }: DataFolder,

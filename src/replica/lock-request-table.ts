@@ -358,7 +358,7 @@ export class LockRequestTable {
         );
         states.forEach((state, index) => {
           const request = requests[index];
-          // What another group has said of it since is newer.
+          // Another group has told of it since, which is newer.
           if (request?.group !== group) return;
           // The group may have looked before the command came, whose reply has overtaken this one.
           if (state === "unknown" && request.queued && wereQueued[index] === false)

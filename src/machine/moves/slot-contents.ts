@@ -45,7 +45,7 @@ export class SlotContents {
     this.#keyspace = keyspace;
   }
 
-  /** Those of `wanted` that have anything, in ascending order; buckets are read as they are reached. */
+  /** The `wanted` slots that have anything, in ascending order; buckets are read as they are reached. */
   *slotsInUse(wanted: KeySlots): Generator<KeySlot> {
     for (let namespace = 0; namespace < NAMESPACES; namespace += 1) {
       if (this.#isEmpty(namespace)) continue;

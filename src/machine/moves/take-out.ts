@@ -13,9 +13,9 @@ import type { Contents } from "./slot-contents.ts";
 import { holdersOf, SlotContents } from "./slot-contents.ts";
 
 export interface TakenOut {
-  /** Those that were asked for, as far as one packet goes, and those that are linked to them. */
+  /** The slots that were asked for, as far as one packet goes, and the slots linked to them. */
   readonly slots: KeySlots;
-  /** Those that stay, since no packet has room for them. */
+  /** Slots that stay, since no packet has room for them. */
   readonly tooLarge: KeySlots;
   readonly rows: readonly string[];
 }
