@@ -10,7 +10,7 @@
  * An answer that comes so late that much of its lease may be over is renewed before it is handed out:
  * how long ago the grant was made is not known, only that it was after the request was sent.
  */
-import { linkSignals, pause, unlessAborted } from "./clock.ts";
+import { LinkedAbort, pause, unlessAborted, within } from "./clock.ts";
 import { NoAnswer, ServerError, type Late, type RawReply } from "./connection.ts";
 import {
   NotAcquiredError,
@@ -77,8 +77,7 @@ async function lineOrGrant(
   const { clock, lines } = tools;
   const { keys, settings } = request;
   const endMs = startMs + settings.waitMs;
-  const leave = new AbortController();
-  const stop = linkSignals([settings.signal, tools.closing, leave.signal]);
+  const stop = new LinkedAbort(settings.signal, tools.closing);
   let turn: Promise<WaitLine> | null = null;
   try {
     for (;;) {
@@ -101,14 +100,8 @@ async function lineOrGrant(
     }
   } finally {
     // It may have come in this very moment.
-    turn?.then(
-      (line) => {
-        lines.give(line);
-      },
-      () => undefined,
-    );
-    leave.abort();
-    stop.unlink();
+    turn?.then((line) => lines.give(line)).catch(() => undefined);
+    stop.end();
   }
 }
 
@@ -132,7 +125,7 @@ async function askInLine(
 async function askOnce(tools: Tools, request: AcquireRequest): Promise<Granted> {
   const { clock, requester, settings } = tools;
   const startMs = clock.nowMs();
-  const stop = linkSignals([request.settings.signal, tools.closing]);
+  const stop = new LinkedAbort(request.settings.signal, tools.closing);
   const { signal } = stop;
   const withinMs = settings.requestTimeoutMs;
   const beforeRepeat = async () => counted(tools, request, { withinMs, signal });
@@ -179,7 +172,7 @@ class Wait {
   readonly #request: AcquireRequest;
   readonly #line: WaitLine;
   /** The caller's signal and the end of the client. */
-  readonly #stop: ReturnType<typeof linkSignals>;
+  readonly #stop: LinkedAbort;
   readonly #startMs: number;
   readonly #endMs: number;
   /** When a node answered last, whatever it said. */
@@ -199,7 +192,7 @@ class Wait {
     this.#tools = tools;
     this.#request = request;
     this.#line = line;
-    this.#stop = linkSignals([request.settings.signal, tools.closing]);
+    this.#stop = new LinkedAbort(request.settings.signal, tools.closing);
     this.#startMs = startMs;
     this.#endMs = startMs + request.settings.waitMs;
     this.#heardMs = tools.clock.nowMs();
@@ -301,22 +294,16 @@ class Wait {
       for (let answers = 0; answers < 2;) {
         await pause(settings.attemptTimeoutMs, signal);
         if (signal.aborted || endpoint === null) return;
-        const probe = requester.probe(endpoint, command, settings.attemptTimeoutMs);
-        const isAnswered = await probe.then(
-          () => true,
-          () => false,
+        await requester.probe(endpoint, command, settings.attemptTimeoutMs).then(
+          () => (answers += 1),
+          () => undefined,
         );
-        if (isAnswered) answers += 1;
       }
     };
     return (answer, connection) => {
       given(answer, connection);
-      const answered = new AbortController();
-      const stop = linkSignals([closing, answered.signal]);
-      const ended = (): void => {
-        answered.abort();
-        stop.unlink();
-      };
+      const stop = new LinkedAbort(closing);
+      const ended = (): void => stop.end();
       answer.then(ended, ended);
       void end(stop.signal);
     };
@@ -375,14 +362,11 @@ class Wait {
     if (this.#pending !== null && endpoint !== null && clientId !== "") {
       const command = ["CLIENT", "UNBLOCK", clientId];
       const unblocked = requester.probe(endpoint, command, settings.attemptTimeoutMs);
-      const over = new AbortController();
       // The line must not be used again before both have come: the next wait would be ended.
       const both = Promise.all([this.#pending, unblocked]).then(([answer]) => answer);
-      reply = await Promise.race([
-        both.catch(() => undefined),
-        pause(settings.attemptTimeoutMs / UNBLOCK_PART, over.signal).then(() => undefined),
-      ]);
-      over.abort();
+      const patienceMs = settings.attemptTimeoutMs / UNBLOCK_PART;
+      const silence = (): Error => new NoAnswer("the wait was not ended", true);
+      reply = await within(both, patienceMs, silence).catch(() => undefined);
     }
     // An answer that is still to come would be taken for that of the next request.
     if (reply === undefined) this.#line.drop("is not waited at any more");

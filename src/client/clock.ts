@@ -4,6 +4,7 @@
  */
 import { setMaxListeners } from "node:events";
 import { uptime } from "node:os";
+import { setTimeout as sleep } from "node:timers/promises";
 import { SuspendAwareClock } from "../base/suspend-aware-clock.ts";
 
 /** Milliseconds from an arbitrary start; never steps back. */
@@ -98,16 +99,23 @@ export class Alarm {
 
 /** Settles after `ms`, at once when `signal` aborts; never rejects. */
 export async function pause(ms: number, signal?: AbortSignal): Promise<void> {
-  if (ms <= 0 || signal?.aborted === true) return;
-  await new Promise<void>((resolve) => {
-    const done = (): void => {
-      clearTimeout(timer);
-      signal?.removeEventListener("abort", done);
-      resolve();
-    };
-    const timer = setTimeout(done, Math.min(ms, TIMEOUT_MS_MAX));
-    signal?.addEventListener("abort", done, { once: true });
+  if (ms > 0) await sleep(Math.min(ms, TIMEOUT_MS_MAX), null, { signal }).catch(() => undefined);
+}
+
+/** Calls `listener` when `signal` is aborted, at once if it is already; returns how to stop listening. */
+export function whenAborted(signal: AbortSignal | undefined, listener: () => void): () => void {
+  if (signal?.aborted === true) listener();
+  else signal?.addEventListener("abort", listener, { once: true });
+  return () => signal?.removeEventListener("abort", listener);
+}
+
+/** `work`, or the rejection with `failure` after `ms`. The work goes on unseen. */
+export async function within<T>(work: Promise<T>, ms: number, failure: () => Error): Promise<T> {
+  let timer: NodeJS.Timeout | undefined;
+  const over = new Promise<never>((_, reject) => {
+    if (ms <= TIMEOUT_MS_MAX) timer = setTimeout(() => reject(failure()), ms);
   });
+  return Promise.race([work, over]).finally(() => clearTimeout(timer));
 }
 
 /**
@@ -119,20 +127,11 @@ export async function unlessAborted<T>(
   signal: AbortSignal | undefined,
 ): Promise<T> {
   if (signal === undefined) return work;
-  let stop = (): void => undefined;
+  let unlisten: (() => void) | undefined;
   const aborted = new Promise<never>((_, reject) => {
-    stop = () => {
-      reject(signal.reason);
-    };
+    unlisten = whenAborted(signal, () => reject(signal.reason));
   });
-  if (signal.aborted) stop();
-  else signal.addEventListener("abort", stop, { once: true });
-  try {
-    return await Promise.race([work, aborted]);
-  } finally {
-    work.catch(() => undefined);
-    signal.removeEventListener("abort", stop);
-  }
+  return Promise.race([work, aborted]).finally(unlisten);
 }
 
 /**
@@ -167,26 +166,31 @@ export function signalByClock(abort: AbortController, look: () => void): AbortSi
   });
 }
 
-/** One signal for several: aborted with the reason of the first. `unlink` once it is not needed. */
-export function linkSignals(signals: readonly (AbortSignal | undefined)[]): {
-  readonly signal: AbortSignal;
-  readonly unlink: () => void;
-} {
-  const all = new AbortController();
-  const links = signals
-    .filter((signal) => signal !== undefined)
-    .map((signal) => {
-      const stop = (): void => {
-        all.abort(signal.reason);
-      };
-      if (signal.aborted) stop();
-      else signal.addEventListener("abort", stop, { once: true });
-      return { signal, stop };
-    });
-  return {
-    signal: all.signal,
-    unlink: () => {
-      for (const { signal, stop } of links) signal.removeEventListener("abort", stop);
-    },
-  };
+/**
+ * A controller that is also aborted by the first of several signals, with its reason. The caller must call
+ * {@link unlink} or {@link end}. `AbortSignal.any` has no such call: in Node 20 a source keeps an entry for
+ * each signal ever made of it, and the client's own signal would grow with each request.
+ */
+export class LinkedAbort extends AbortController {
+  readonly #unlinks: (() => void)[];
+
+  constructor(...signals: (AbortSignal | undefined)[]) {
+    super();
+    this.#unlinks = signals.map((signal) => whenAborted(signal, () => this.abort(signal?.reason)));
+  }
+
+  abortAfter(ms: number, reason: Error): void {
+    const timer = setTimeout(() => this.abort(reason), Math.min(ms, TIMEOUT_MS_MAX));
+    this.#unlinks.push(() => clearTimeout(timer));
+  }
+
+  unlink(): void {
+    for (const unlink of this.#unlinks) unlink();
+  }
+
+  /** Unlinks, and ends whatever still listens. */
+  end(): void {
+    this.unlink();
+    this.abort();
+  }
 }

@@ -6,7 +6,7 @@
 import { Redis } from "ioredis";
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
 import { errorMessage } from "../base/error-message.ts";
-import { TIMEOUT_MS_MAX } from "./clock.ts";
+import { whenAborted, within } from "./clock.ts";
 import type { ClientSettings } from "./options.ts";
 
 /** A reply as RESP2 has it; a map is a list of names and values. */
@@ -49,8 +49,7 @@ export type Late = (answer: Promise<RawReply>, connection: Connection) => void;
 export class Connection {
   readonly endpoint: Endpoint;
   readonly #redis: Redis;
-  readonly #closed: Promise<void>;
-  #close: () => void = () => undefined;
+  readonly #ended = new AbortController();
   /** Reject the requests on the way. */
   readonly #calls = new Set<(thrown: NoAnswer) => void>();
   /** Requests on the way whose answers are of interest however late they come. */
@@ -65,12 +64,9 @@ export class Connection {
     redis.on("error", (error: Error) => {
       this.#failure = errorMessage(error);
     });
-    this.#closed = new Promise((resolve) => {
-      this.#close = resolve;
-    });
     redis.once("end", () => {
       this.#isOpen = false;
-      this.#close();
+      this.#ended.abort();
     });
   }
 
@@ -109,10 +105,7 @@ export class Connection {
     const timer = setTimeout(() => {
       connection.close(`no greeting within ${connectTimeoutMs} ms`);
     }, connectTimeoutMs);
-    const stop = (): void => {
-      connection.close(CLOSED);
-    };
-    end.addEventListener("abort", stop, { once: true });
+    const unlisten = whenAborted(end, () => connection.close(CLOSED));
     try {
       await redis.connect();
       return connection;
@@ -123,7 +116,7 @@ export class Connection {
       throw new NoAnswer(`${formatEndpoint(endpoint)}: ${failure}`, false);
     } finally {
       clearTimeout(timer);
-      end.removeEventListener("abort", stop);
+      unlisten();
     }
   }
 
@@ -131,9 +124,9 @@ export class Connection {
     return this.#isOpen;
   }
 
-  /** Settles when the connection has ended or was left, by whomever. */
-  get closed(): Promise<void> {
-    return this.#closed;
+  /** Aborted when the connection has ended or was left, by whomever. */
+  get ended(): AbortSignal {
+    return this.#ended.signal;
   }
 
   /**
@@ -143,26 +136,24 @@ export class Connection {
   async call(args: readonly string[], timeoutMs: number, late?: Late): Promise<RawReply> {
     const [command = "", ...rest] = args;
     if (!this.#isOpen) throw this.#noAnswer(this.#failure, false);
-    let timer: NodeJS.Timeout | undefined;
-    let giveUp = (_: NoAnswer): void => undefined;
-    const givenUp = new Promise<never>((_, reject) => {
-      giveUp = reject;
-      if (timeoutMs > TIMEOUT_MS_MAX) return;
-      timer = setTimeout(() => {
-        reject(this.#noAnswer(`no answer within ${Math.round(timeoutMs)} ms`, true));
-      }, timeoutMs);
-    });
     const answer = this.#redis.call(command, rest) as Promise<RawReply>;
+    let giveUp = (_: NoAnswer): void => undefined;
+    const answered = new Promise<RawReply>((resolve, reject) => {
+      giveUp = reject;
+      answer.then(resolve, reject);
+    });
     this.#calls.add(giveUp);
-    if (late !== undefined) this.#awaited += 1;
-    const settled = (): void => {
-      if (late === undefined) return;
-      this.#awaited -= 1;
-      if (this.#awaited === 0 && !this.#isOpen) this.#disconnect();
-    };
-    answer.then(settled, settled);
+    if (late !== undefined) {
+      this.#awaited += 1;
+      const settled = (): void => {
+        this.#awaited -= 1;
+        if (this.#awaited === 0 && !this.#isOpen) this.#disconnect();
+      };
+      answer.then(settled, settled);
+    }
+    const silence = () => this.#noAnswer(`no answer within ${Math.round(timeoutMs)} ms`, true);
     try {
-      return await Promise.race([answer, givenUp]);
+      return await within(answered, timeoutMs, silence);
     } catch (thrown) {
       if (thrown instanceof NoAnswer) {
         late?.(answer, this);
@@ -173,7 +164,6 @@ export class Connection {
       }
       throw this.#noAnswer(this.#failure, true);
     } finally {
-      clearTimeout(timer);
       this.#calls.delete(giveUp);
     }
   }
@@ -200,7 +190,7 @@ export class Connection {
     this.#failure = reason;
     this.#isOpen = false;
     for (const giveUp of this.#calls) giveUp(this.#noAnswer(reason, true));
-    this.#close();
+    this.#ended.abort();
   }
 
   #disconnect(): void {

@@ -3,7 +3,7 @@
  * by its own clock before its lease ends, so that two never lead at one time.
  */
 import type { Tools } from "./tools.ts";
-import { signalByClock } from "./clock.ts";
+import { signalByClock, whenAborted } from "./clock.ts";
 import { LockLostError } from "./errors.ts";
 import type { Holding } from "./holding.ts";
 import type { LossSignal, RevokeSignal } from "./lock.ts";
@@ -182,15 +182,11 @@ class HeldLeadership implements Leadership {
     this.epoch = holding.tokens[0] ?? 0n;
     this.#holding = holding;
     this.#ended = ended;
-    const stop = (): void => {
+    this.signal = signalByClock(this.#abort, () => holding.check());
+    whenAborted(holding.signal, () => {
       this.#abort.abort(holding.signal.reason);
       ended();
-    };
-    this.signal = signalByClock(this.#abort, () => {
-      holding.check();
     });
-    if (holding.signal.aborted) stop();
-    else holding.signal.addEventListener("abort", stop, { once: true });
   }
 
   get revoked(): RevokeSignal {

@@ -117,17 +117,13 @@ export class EventSubscription {
   /** Ends when the connection has, when another node is in use by now, or nothing is followed. */
   async #untilAway(connection: Connection): Promise<void> {
     const { attemptTimeoutMs } = this.#settings;
-    const ended = new AbortController();
-    void connection.closed.then(() => {
-      ended.abort();
-    });
     while (connection.isOpen && this.#isKept() && this.#isInUse(connection.endpoint)) {
       try {
         await connection.call(["ping"], attemptTimeoutMs);
       } catch (thrown) {
         if (thrown instanceof NoAnswer) connection.close(thrown.message);
       }
-      await pause(attemptTimeoutMs / 2, ended.signal);
+      await pause(attemptTimeoutMs / 2, connection.ended);
     }
   }
 

@@ -7,7 +7,7 @@ import { acquire, type Granted } from "./acquisition.ts";
 import { longestLease, renewAll } from "./renewal.ts";
 import type { Tools } from "./tools.ts";
 import { acquireCommand, doing, type AcquireRequest } from "./acquire-request.ts";
-import { linkSignals, manyMayListen, signalByClock, unlessAborted } from "./clock.ts";
+import { LinkedAbort, manyMayListen, signalByClock, unlessAborted } from "./clock.ts";
 import { releaseHold } from "./reentrant-holds.ts";
 import { RefusedError, RevokedError, UnavailableError, type LockLostError } from "./errors.ts";
 import type { Hold } from "./hold-ledger.ts";
@@ -157,7 +157,7 @@ export class Holding {
 
   /** Waits until the session of a bound lock is known to live. */
   async proven(): Promise<void> {
-    await this.#keeper?.proven();
+    await this.#keeper?.proven;
     this.throwIfLost();
   }
 
@@ -173,7 +173,7 @@ export class Holding {
   /** From sharing it to having it alone. */
   async upgrade({ waitMs = 0, signal }: UpgradeOptions): Promise<void> {
     if (waitMs !== Infinity) whole("waitMs", waitMs, { min: 0 });
-    const stop = linkSignals([manyMayListen(signal), this.#abort.signal, this.#leaving.signal]);
+    const stop = new LinkedAbort(manyMayListen(signal), this.#abort.signal, this.#leaving.signal);
     try {
       const turn = this.#inTurn(async () => this.#upgradeNow(waitMs, stop.signal));
       await unlessAborted(turn, stop.signal);

@@ -5,7 +5,7 @@
  */
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
 import type { AddressBook } from "./address-book.ts";
-import { pause, type Clock } from "./clock.ts";
+import { pause, whenAborted, within, type Clock } from "./clock.ts";
 import { Connection, NoAnswer, ServerError, type Late, type RawReply } from "./connection.ts";
 import { ClientClosedError, UnavailableError } from "./errors.ts";
 import type { ClientSettings } from "./options.ts";
@@ -148,7 +148,10 @@ export class Requester {
     { timeoutMs, late }: { readonly timeoutMs: number; readonly late?: Late | undefined },
   ): Promise<{ readonly reply: RawReply; readonly sentMs: number }> {
     const startMs = this.#clock.nowMs();
-    const connection = await within(this.#open(endpoint), timeoutMs, endpoint);
+    const connection = await within(this.#open(endpoint), timeoutMs, () => {
+      const text = `${formatEndpoint(endpoint)}: no connection within ${Math.round(timeoutMs)} ms`;
+      return new NoAnswer(text, false);
+    });
     const sentMs = this.#clock.nowMs();
     const leftMs = Math.max(1, timeoutMs - (sentMs - startMs));
     try {
@@ -181,7 +184,7 @@ export class Requester {
     };
     opening.then((connection) => {
       if (this.isClosed) connection.close("the client is closed");
-      void connection.closed.then(forget);
+      whenAborted(connection.ended, forget);
     }, forget);
     return opening;
   }
@@ -204,23 +207,4 @@ export function mayHaveHappened(thrown: ServerError | NoAnswer): boolean {
 export function pauseMs(attempt: number, nodes: number): number {
   const round = attempt + 1 - nodes;
   return round < 0 ? 0 : Math.min(PAUSE_MS.max, PAUSE_MS.first * 2 ** Math.min(round, 10));
-}
-
-async function within(
-  opening: Promise<Connection>,
-  timeoutMs: number,
-  endpoint: Endpoint,
-): Promise<Connection> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => {
-      const text = `${formatEndpoint(endpoint)}: no connection within ${Math.round(timeoutMs)} ms`;
-      reject(new NoAnswer(text, false));
-    }, timeoutMs);
-  });
-  try {
-    return await Promise.race([opening, late]);
-  } finally {
-    clearTimeout(timer);
-  }
 }

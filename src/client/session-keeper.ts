@@ -10,7 +10,7 @@
  */
 import type { Endpoint } from "../base/address.ts";
 import type { Tools } from "./tools.ts";
-import { Alarm, pause } from "./clock.ts";
+import { Alarm, LinkedAbort, pause, whenAborted } from "./clock.ts";
 import { NoAnswer, ServerError } from "./connection.ts";
 import type { LossReason } from "./errors.ts";
 import { countedEndMs } from "./lease.ts";
@@ -28,11 +28,8 @@ export class SessionKeeper {
   readonly #kept: Kept;
   readonly #stop = new AbortController();
   readonly #end: Alarm;
-  readonly #proven: Promise<void>;
-  /** Ends the pause between two rounds. */
-  #wake = (): void => undefined;
-  /** The end of the connection that is listened for. */
-  #disconnected: Promise<void> | null = null;
+  /** Settles when the session has shown that it lives, or when it is lost. */
+  readonly proven: Promise<void>;
   #endMs: number;
   /** When the node was last known to reach the others. */
   #reachedMs: number;
@@ -48,11 +45,10 @@ export class SessionKeeper {
     this.#reachedMs = tools.clock.nowMs();
     this.#endMs = this.#reachedMs + tools.settings.sessionGraceMs;
     this.#end.set(this.#endMs);
-    let prove = (): void => undefined;
-    this.#proven = new Promise((resolve) => {
-      prove = resolve;
+    this.proven = new Promise((resolve) => {
+      whenAborted(this.#stop.signal, resolve);
+      void this.#run(resolve);
     });
-    void this.#run(prove);
   }
 
   /** The time until the session's grace ends by this process's clock, in ms. */
@@ -65,11 +61,6 @@ export class SessionKeeper {
     if (this.remainingMs() === 0) this.#lose("session-over");
   }
 
-  /** Settles when the session has shown that it lives, or when it is lost. */
-  async proven(): Promise<void> {
-    await this.#proven;
-  }
-
   stop(): void {
     this.#stop.abort();
     this.#end.clear();
@@ -77,32 +68,19 @@ export class SessionKeeper {
 
   async #run(prove: () => void): Promise<void> {
     const { settings } = this.#tools;
-    this.#stop.signal.addEventListener("abort", prove, { once: true });
+    const { line } = this.#kept;
+    const restMs = Math.min(settings.sessionGraceMs, settings.attemptTimeoutMs) / 3;
+    let broken: AbortSignal | undefined;
     while (!this.#stop.signal.aborted) {
-      const restMs = Math.min(settings.sessionGraceMs, settings.attemptTimeoutMs) / 3;
       const isAlive = await this.#showLife();
       if (isAlive) prove();
-      const broken = new AbortController();
-      this.#wake = () => {
-        broken.abort();
-      };
-      this.#stop.signal.addEventListener("abort", this.#wake, { once: true });
-      if (isAlive) this.#listen();
-      const isConnected = isAlive && this.#kept.line.endpoint !== null;
-      await pause(isConnected ? restMs : Math.min(restMs, 20), broken.signal);
-      this.#stop.signal.removeEventListener("abort", this.#wake);
+      // A connection that breaks is come back from at once; after an attempt that failed there is a pause.
+      if (isAlive) broken = line.disconnected;
+      else if (broken?.aborted === true) broken = undefined;
+      const wake = new LinkedAbort(this.#stop.signal, broken);
+      await pause(isAlive && line.endpoint !== null ? restMs : Math.min(restMs, 20), wake.signal);
+      wake.unlink();
     }
-  }
-
-  /** A connection that breaks is come back from at once. */
-  #listen(): void {
-    const { disconnected } = this.#kept.line;
-    // Once for each connection: what listens to a promise stays until that settles.
-    if (disconnected === this.#disconnected) return;
-    this.#disconnected = disconnected;
-    void disconnected.then(() => {
-      if (disconnected === this.#disconnected) this.#wake();
-    });
   }
 
   /** One round: connected, in the session, still the holder. */

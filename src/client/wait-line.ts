@@ -5,6 +5,7 @@
  */
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
 import type { AddressBook } from "./address-book.ts";
+import { whenAborted } from "./clock.ts";
 import { Connection, NoAnswer, ServerError, type Late, type RawReply } from "./connection.ts";
 import { ClientClosedError, TooManyWaitsError } from "./errors.ts";
 import type { ClientSettings } from "./options.ts";
@@ -39,9 +40,9 @@ export class WaitLine {
     return this.#clientId;
   }
 
-  /** Settles when the present connection has ended; at once when there is none. */
-  get disconnected(): Promise<void> {
-    return this.#connection?.closed ?? Promise.resolve();
+  /** Aborted when the present connection has ended. */
+  get disconnected(): AbortSignal | undefined {
+    return this.#connection?.ended;
   }
 
   /**
@@ -199,7 +200,15 @@ export class WaitLines {
     if (this.#waiting.size >= this.#settings.maxQueuedWaits) {
       throw new TooManyWaitsError(this.#waiting.size);
     }
-    return this.#standInLine(signal);
+    let unlisten: (() => void) | undefined;
+    return new Promise<WaitLine>((resolve, reject) => {
+      const waiting: Waiting = { resolve, reject };
+      this.#waiting.add(waiting);
+      unlisten = whenAborted(signal, () => {
+        this.#waiting.delete(waiting);
+        reject(signal?.reason);
+      });
+    }).finally(unlisten);
   }
 
   /** How many are in use. */
@@ -230,22 +239,5 @@ export class WaitLines {
     for (const line of [...this.#idle.splice(0), ...this.#used]) line.close();
     for (const { reject } of this.#waiting) reject(new ClientClosedError());
     this.#waiting.clear();
-  }
-
-  async #standInLine(signal: AbortSignal | undefined): Promise<WaitLine> {
-    let stop = (): void => undefined;
-    try {
-      return await new Promise<WaitLine>((resolve, reject) => {
-        const waiting: Waiting = { resolve, reject };
-        this.#waiting.add(waiting);
-        stop = () => {
-          this.#waiting.delete(waiting);
-          reject(signal?.reason);
-        };
-        signal?.addEventListener("abort", stop, { once: true });
-      });
-    } finally {
-      signal?.removeEventListener("abort", stop);
-    }
   }
 }

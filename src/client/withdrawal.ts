@@ -4,7 +4,7 @@
  * request of this client has the same owner. A node that was frozen may execute a request much later; so its answer
  * is awaited for as long as the connection lasts.
  */
-import { linkSignals, pause, unlessAborted } from "./clock.ts";
+import { LinkedAbort, unlessAborted, whenAborted } from "./clock.ts";
 import type { Late, RawReply } from "./connection.ts";
 import { releaseHold, unknownHold } from "./reentrant-holds.ts";
 import { ClientClosedError, UnavailableError } from "./errors.ts";
@@ -40,17 +40,13 @@ export async function turn(
   const { owner } = request.settings;
   // A request that changes the mode comes from a holder, so there is no withdrawal to wait for.
   if (request.settle !== undefined || !ledger.isTaken(owner, request.keys)) return;
-  const passed = new AbortController();
-  const late = new AbortController();
-  void pause(settings.requestTimeoutMs, passed.signal).then(() => {
-    late.abort(new UnavailableError(doing(request), { said: "the last request is not withdrawn" }));
-  });
-  const stop = linkSignals([signal, late.signal]);
+  const stop = new LinkedAbort(signal);
+  const said = "the last request is not withdrawn";
+  stop.abortAfter(settings.requestTimeoutMs, new UnavailableError(doing(request), { said }));
   try {
     await ledger.pass(owner, request.keys, stop.signal);
   } finally {
     stop.unlink();
-    passed.abort();
   }
 }
 
@@ -83,7 +79,11 @@ export async function withdraw(
   const { ledger } = tools;
   const { keys, settings } = request;
   const { owner, reentrant } = settings;
-  const stop = overtime(tools);
+  const stop = new LinkedAbort();
+  // `close()` waits for this, so it has the time of one attempt from then on.
+  const unlisten = whenAborted(tools.closing, () => {
+    stop.abortAfter(tools.settings.attemptTimeoutMs, new ClientClosedError());
+  });
   const { signal } = stop;
   try {
     // Nobody may take what this one has added for what another has, but nor wait for a frozen node.
@@ -112,31 +112,9 @@ export async function withdraw(
       done();
     }
   } finally {
+    unlisten();
     stop.end();
   }
-}
-
-/** A signal that ends what nobody waits for, some time after the client was closed. */
-function overtime({ closing, settings }: Tools): {
-  readonly signal: AbortSignal;
-  readonly end: () => void;
-} {
-  const over = new AbortController();
-  const ended = new AbortController();
-  const begin = (): void => {
-    void pause(settings.attemptTimeoutMs, ended.signal).then(() => {
-      over.abort(new ClientClosedError());
-    });
-  };
-  if (closing.aborted) begin();
-  else closing.addEventListener("abort", begin, { once: true });
-  return {
-    signal: over.signal,
-    end: () => {
-      closing.removeEventListener("abort", begin);
-      ended.abort();
-    },
-  };
 }
 
 /**
