@@ -22,7 +22,7 @@ import {
 import type { LeaseSpan } from "./lease.ts";
 import { refusal } from "./refusals.ts";
 import { longestLease, renewAll } from "./renewal.ts";
-import { canPass, mayHaveHappened, pauseMs, type Answer } from "./requester.ts";
+import { canPass, mayHaveHappened, type Answer } from "./requester.ts";
 import type { Tools } from "./tools.ts";
 import type { WaitLine } from "./wait-line.ts";
 import { acquireCommand, doing, readReply, type AcquireRequest } from "./acquire-request.ts";
@@ -300,8 +300,8 @@ class Wait {
         );
       }
     };
-    return (answer, connection) => {
-      given(answer, connection);
+    return (answer) => {
+      given(answer);
       const stop = new LinkedAbort(closing);
       const ended = (): void => stop.end();
       answer.then(ended, ended);
@@ -335,9 +335,9 @@ class Wait {
   }
 
   async #pause(): Promise<void> {
-    const { clock, book } = this.#tools;
+    const { clock, dialer } = this.#tools;
     const leftMs = Math.max(0, this.#endMs - clock.nowMs());
-    const forMs = pauseMs(this.#attempt, book.size);
+    const forMs = dialer.pauseMs(this.#attempt);
     this.#attempt += 1;
     const { waitMs } = this.#request.settings;
     await pause(waitMs === 0 ? forMs : Math.min(forMs, leftMs), this.#stop.signal);

@@ -9,7 +9,7 @@ import { setMaxListeners } from "node:events";
 import { acquire } from "./acquisition.ts";
 import type { Tools } from "./tools.ts";
 import type { AcquireRequest } from "./acquire-request.ts";
-import { AddressBook } from "./address-book.ts";
+import { Dialer } from "./dialer.ts";
 import { BOOTTIME, type Clock } from "./clock.ts";
 import { Election, type ElectionOptions } from "./election.ts";
 import { ClientClosedError } from "./errors.ts";
@@ -71,16 +71,16 @@ export class Client implements AsyncDisposable {
     const settings = clientSettings(options);
     // As many listen as there are requests that wait.
     setMaxListeners(0, this.#abort.signal);
-    const book = new AddressBook(settings.endpoints, clock);
-    const requester = new Requester(settings, clock, book);
+    const dialer = new Dialer(settings, clock);
+    const requester = new Requester(settings, clock, dialer);
     this.#tools = {
       settings,
       clock,
-      book,
+      dialer,
       requester,
-      lines: new WaitLines(settings, book),
+      lines: new WaitLines(settings, dialer),
       nodes: new NodeWatch(settings, requester),
-      events: new EventSubscription(settings, clock, book),
+      events: new EventSubscription(settings, clock, dialer),
       ledger: new HoldLedger(),
       isHolder: (owner) => [...this.#holdings].some((holding) => holding.owner === owner),
       closing: this.#abort.signal,
@@ -261,15 +261,14 @@ export class Client implements AsyncDisposable {
   }
 
   async #closeAll(): Promise<void> {
-    const { lines, events, requester } = this.#tools;
+    const { lines, dialer } = this.#tools;
     this.#abort.abort(new ClientClosedError());
     await Promise.allSettled([...this.#holdings].map(async (holding) => holding.closeDown()));
     // Withdrawals begin when the waits have heard of it.
     await new Promise((resolve) => setImmediate(resolve));
     while (this.#background.size > 0) await Promise.allSettled(this.#background);
-    events.close();
     lines.close();
-    requester.close();
+    dialer.close();
   }
 
   async #hold(

@@ -42,9 +42,9 @@ export class NoAnswer extends Error {
 
 /**
  * Gets the answer to a request that was given up; it rejects when there is to be none. The connection
- * lasts until then, unless it is closed.
+ * lasts until then, unless the client is closed.
  */
-export type Late = (answer: Promise<RawReply>, connection: Connection) => void;
+export type Late = (answer: Promise<RawReply>) => void;
 
 export class Connection {
   readonly endpoint: Endpoint;
@@ -58,37 +58,39 @@ export class Connection {
   #isDisconnecting = false;
   #failure = "the node closed the connection";
 
-  private constructor(endpoint: Endpoint, redis: Redis) {
+  private constructor(endpoint: Endpoint, redis: Redis, closed: AbortSignal) {
     this.endpoint = endpoint;
     this.#redis = redis;
     redis.on("error", (error: Error) => {
       this.#failure = errorMessage(error);
     });
+    const unlisten = whenAborted(closed, () => this.close(CLOSED));
     redis.once("end", () => {
+      unlisten();
       this.#isOpen = false;
       this.#ended.abort();
     });
   }
 
   /**
-   * Connects and gives the password; rejects with {@link NoAnswer} or {@link ServerError}. `end` is of
-   * whoever it is for, and ends the connecting, not the connection.
+   * Connects and gives the password; rejects with {@link NoAnswer} or {@link ServerError}. `closed` ends
+   * the connection at any time; `giveUp` is of whoever it is for, and ends the connecting alone.
    */
   static async open(
     endpoint: Endpoint,
     settings: ClientSettings,
-    end: AbortSignal,
+    { closed, giveUp }: { readonly closed: AbortSignal; readonly giveUp: AbortSignal | undefined },
   ): Promise<Connection> {
     const { username, password, tls, db, name, connectTimeoutMs } = settings;
-    if (end.aborted) throw new NoAnswer(`${formatEndpoint(endpoint)}: ${CLOSED}`, false);
+    if (closed.aborted) throw new NoAnswer(`${formatEndpoint(endpoint)}: ${CLOSED}`, false);
     const redis = new Redis({
       host: endpoint.host,
       port: endpoint.port,
       db,
-      ...(username === undefined ? {} : { username }),
-      ...(password === undefined ? {} : { password }),
-      ...(tls === undefined ? {} : { tls }),
-      ...(name === undefined ? {} : { connectionName: name }),
+      username,
+      password,
+      tls,
+      connectionName: name,
       protocol: 2,
       clientInfoTag: "paxlock",
       connectTimeout: connectTimeoutMs,
@@ -100,12 +102,12 @@ export class Connection {
       retryStrategy: null,
       maxRetriesPerRequest: 0,
     });
-    const connection = new Connection(endpoint, redis);
+    const connection = new Connection(endpoint, redis, closed);
     // ioredis bounds the connecting, not the greeting behind it: a frozen node takes connections.
     const timer = setTimeout(() => {
       connection.close(`no greeting within ${connectTimeoutMs} ms`);
     }, connectTimeoutMs);
-    const unlisten = whenAborted(end, () => connection.close(CLOSED));
+    const unlisten = whenAborted(giveUp, () => connection.close(CLOSED));
     try {
       await redis.connect();
       return connection;
@@ -156,7 +158,7 @@ export class Connection {
       return await within(answered, timeoutMs, silence);
     } catch (thrown) {
       if (thrown instanceof NoAnswer) {
-        late?.(answer, this);
+        late?.(answer);
         throw thrown;
       }
       if (thrown instanceof Error && thrown.name === "ReplyError") {

@@ -6,13 +6,11 @@
  * its subscription begins, and reads the state of the lock then. An event that is missed all the same shows at the
  * next renewal.
  */
-import type { Endpoint } from "../base/address.ts";
-import type { AddressBook } from "./address-book.ts";
+import type { Dialer } from "./dialer.ts";
 import { pause, type Clock } from "./clock.ts";
-import { Connection, NoAnswer, ServerError } from "./connection.ts";
+import { NoAnswer, ServerError, type Connection } from "./connection.ts";
 import type { ClientSettings } from "./options.ts";
 import { readMessage, type LockMessage } from "./replies.ts";
-import { pauseMs } from "./requester.ts";
 
 /** How long a connection is kept that nothing is followed on, for the next lock. */
 const IDLE_MS = 10_000;
@@ -33,7 +31,7 @@ interface Topic {
 export class EventSubscription {
   readonly #settings: ClientSettings;
   readonly #clock: Clock;
-  readonly #book: AddressBook;
+  readonly #dialer: Dialer;
   /** By channel. */
   readonly #topics = new Map<string, Topic>();
   /** The subscribed connection; null while there is none. */
@@ -41,12 +39,11 @@ export class EventSubscription {
   /** When something was followed last. */
   #wantedMs = -Infinity;
   #isRunning = false;
-  readonly #end = new AbortController();
 
-  constructor(settings: ClientSettings, clock: Clock, book: AddressBook) {
+  constructor(settings: ClientSettings, clock: Clock, dialer: Dialer) {
     this.#settings = settings;
     this.#clock = clock;
-    this.#book = book;
+    this.#dialer = dialer;
   }
 
   /** Follows a key until the function that it returns is called. */
@@ -58,7 +55,7 @@ export class EventSubscription {
     if (known === undefined) {
       this.#topics.set(channel, topic);
       if (this.#connection !== null) void this.#subscribe(this.#connection, channel, topic);
-      else this.#start();
+      else if (!this.#isRunning) void this.#run();
     } else if (topic.isHeard) follower.listening();
     return () => {
       if (!topic.followers.delete(follower) || topic.followers.size > 0) return;
@@ -67,30 +64,20 @@ export class EventSubscription {
     };
   }
 
-  close(): void {
-    this.#end.abort();
-    this.#connection?.close("the client is closed");
-  }
-
-  #start(): void {
-    if (this.#isRunning || this.#end.signal.aborted) return;
-    this.#isRunning = true;
-    void this.#run();
-  }
-
   /** Stays connected for as long as anything is followed. */
   async #run(): Promise<void> {
+    this.#isRunning = true;
     for (let attempt = 0; this.#isWanted(); attempt += 1) {
-      const endpoint = this.#book.choose();
+      const endpoint = this.#dialer.choose();
       try {
-        const connection = await Connection.open(endpoint, this.#settings, this.#end.signal);
+        const connection = await this.#dialer.connect(endpoint);
         attempt = 0;
         await this.#listen(connection);
       } catch (thrown) {
         // A password that is wrong, say, is for those to tell who ask for something.
-        if (thrown instanceof NoAnswer) this.#book.failed(endpoint);
+        if (thrown instanceof NoAnswer) this.#dialer.failed(endpoint);
       }
-      await pause(pauseMs(attempt, this.#book.size), this.#end.signal);
+      await pause(this.#dialer.pauseMs(attempt), this.#dialer.closed);
     }
     this.#isRunning = false;
   }
@@ -117,7 +104,8 @@ export class EventSubscription {
   /** Ends when the connection has, when another node is in use by now, or nothing is followed. */
   async #untilAway(connection: Connection): Promise<void> {
     const { attemptTimeoutMs } = this.#settings;
-    while (connection.isOpen && this.#isKept() && this.#isInUse(connection.endpoint)) {
+    // A node that is cut off from the others has no news and does not know it; requests find out.
+    while (connection.isOpen && this.#isKept() && this.#dialer.choose() === connection.endpoint) {
       try {
         await connection.call(["ping"], attemptTimeoutMs);
       } catch (thrown) {
@@ -128,18 +116,13 @@ export class EventSubscription {
   }
 
   #isWanted(): boolean {
-    return this.#topics.size > 0 && !this.#end.signal.aborted;
+    return this.#topics.size > 0 && !this.#dialer.closed.aborted;
   }
 
   #isKept(): boolean {
     const nowMs = this.#clock.nowMs();
     if (this.#isWanted()) this.#wantedMs = nowMs;
-    return !this.#end.signal.aborted && nowMs - this.#wantedMs < IDLE_MS;
-  }
-
-  /** A node that is cut off from the others has no news and does not know it; requests find out. */
-  #isInUse(endpoint: Endpoint): boolean {
-    return this.#book.choose() === endpoint;
+    return nowMs - this.#wantedMs < IDLE_MS;
   }
 
   async #subscribe(connection: Connection, channel: string, topic: Topic): Promise<void> {

@@ -4,9 +4,9 @@
  * twice is answered with what it has, and tokens tell an old request from a new one.
  */
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
-import type { AddressBook } from "./address-book.ts";
+import type { Dialer } from "./dialer.ts";
 import { pause, whenAborted, within, type Clock } from "./clock.ts";
-import { Connection, NoAnswer, ServerError, type Late, type RawReply } from "./connection.ts";
+import { NoAnswer, ServerError, type Connection, type Late, type RawReply } from "./connection.ts";
 import { ClientClosedError, UnavailableError } from "./errors.ts";
 import type { ClientSettings } from "./options.ts";
 import { refusal } from "./refusals.ts";
@@ -40,24 +40,18 @@ export interface RequestOptions {
   readonly late?: Late | undefined;
 }
 
-/** Pauses between attempts, doubling: not to flood nodes that are starting or electing. */
-const PAUSE_MS = { first: 20, max: 500 } as const;
-
 export class Requester {
   readonly #settings: ClientSettings;
   readonly #clock: Clock;
-  readonly #book: AddressBook;
+  readonly #dialer: Dialer;
   readonly #connections = new Map<Endpoint, Promise<Connection>>();
   /** Since when a connection has answered nothing, of those that have missed an answer. */
   readonly #silentSinceMs = new Map<Connection, number>();
-  /** Those that late answers may come on. */
-  readonly #late = new Set<Connection>();
-  readonly #end = new AbortController();
 
-  constructor(settings: ClientSettings, clock: Clock, book: AddressBook) {
+  constructor(settings: ClientSettings, clock: Clock, dialer: Dialer) {
     this.#settings = settings;
     this.#clock = clock;
-    this.#book = book;
+    this.#dialer = dialer;
   }
 
   /**
@@ -70,7 +64,7 @@ export class Requester {
     let doubt = false;
     let said = "none was asked";
     for (let attempt = 0; ; attempt += 1) {
-      if (this.isClosed) throw new ClientClosedError();
+      if (this.#dialer.closed.aborted) throw new ClientClosedError();
       const leftMs = endMs - this.#clock.nowMs();
       if (leftMs <= 0) throw new UnavailableError(options.doing, { said });
       if (doubt) {
@@ -87,7 +81,7 @@ export class Requester {
         doubt ||= mayHaveHappened(thrown);
         said = thrown.message;
       }
-      const patienceMs = pauseMs(attempt, this.#book.size);
+      const patienceMs = this.#dialer.pauseMs(attempt);
       const restMs = endMs - this.#clock.nowMs();
       await pause(Math.min(patienceMs, Math.max(0, restMs)), options.signal);
       options.signal?.throwIfAborted();
@@ -99,45 +93,16 @@ export class Requester {
     await this.#ask(endpoint, args, { timeoutMs });
   }
 
-  get isClosed(): boolean {
-    return this.#end.signal.aborted;
-  }
-
-  /** Leaves a connection open for a late answer, until the client is closed. */
-  keep(connection: Connection, answer: Promise<unknown>): void {
-    if (this.isClosed) connection.close("the client is closed");
-    else this.#late.add(connection);
-    const forget = (): void => {
-      this.#late.delete(connection);
-    };
-    answer.then(forget, forget);
-  }
-
-  close(): void {
-    this.#end.abort();
-    for (const opening of this.#connections.values()) {
-      void opening.then(
-        (connection) => {
-          connection.close("the client is closed");
-        },
-        () => undefined,
-      );
-    }
-    this.#connections.clear();
-    for (const connection of this.#late) connection.close("the client is closed");
-    this.#late.clear();
-  }
-
   async #attempt(
     args: readonly string[],
     timeoutMs: number,
     late: Late | undefined,
   ): Promise<{ readonly reply: RawReply; readonly sentMs: number }> {
-    const endpoint = this.#book.choose();
+    const endpoint = this.#dialer.choose();
     try {
       return await this.#ask(endpoint, args, { timeoutMs, late });
     } catch (thrown) {
-      if (!(thrown instanceof ServerError) || canPass(thrown)) this.#book.failed(endpoint);
+      if (!(thrown instanceof ServerError) || canPass(thrown)) this.#dialer.failed(endpoint);
       throw thrown;
     }
   }
@@ -177,15 +142,12 @@ export class Requester {
   #open(endpoint: Endpoint): Promise<Connection> {
     const known = this.#connections.get(endpoint);
     if (known !== undefined) return known;
-    const opening = Connection.open(endpoint, this.#settings, this.#end.signal);
+    const opening = this.#dialer.connect(endpoint);
     this.#connections.set(endpoint, opening);
     const forget = (): void => {
       if (this.#connections.get(endpoint) === opening) this.#connections.delete(endpoint);
     };
-    opening.then((connection) => {
-      if (this.isClosed) connection.close("the client is closed");
-      whenAborted(connection.ended, forget);
-    }, forget);
+    opening.then((connection) => whenAborted(connection.ended, forget), forget);
     return opening;
   }
 }
@@ -201,10 +163,4 @@ export function canPass({ code, message }: ServerError): boolean {
 /** True when the request may have had its effect although it failed. */
 export function mayHaveHappened(thrown: ServerError | NoAnswer): boolean {
   return thrown instanceof NoAnswer ? thrown.sent : thrown.code === "UNKNOWN";
-}
-
-/** How long to pause after a failed attempt: not at all until every node has been asked once. */
-export function pauseMs(attempt: number, nodes: number): number {
-  const round = attempt + 1 - nodes;
-  return round < 0 ? 0 : Math.min(PAUSE_MS.max, PAUSE_MS.first * 2 ** Math.min(round, 10));
 }

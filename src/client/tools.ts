@@ -1,5 +1,5 @@
 /** Settings and services that all parts of a client share. */
-import type { AddressBook } from "./address-book.ts";
+import type { Dialer } from "./dialer.ts";
 import type { Clock } from "./clock.ts";
 import type { HoldLedger } from "./hold-ledger.ts";
 import type { EventSubscription } from "./event-subscription.ts";
@@ -11,7 +11,7 @@ import type { WaitLines } from "./wait-line.ts";
 export interface Tools {
   readonly settings: ClientSettings;
   readonly clock: Clock;
-  readonly book: AddressBook;
+  readonly dialer: Dialer;
   readonly requester: Requester;
   readonly lines: WaitLines;
   readonly nodes: NodeWatch;

@@ -4,9 +4,9 @@
  * and a bound lock its holder.
  */
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
-import type { AddressBook } from "./address-book.ts";
+import type { Dialer } from "./dialer.ts";
 import { whenAborted } from "./clock.ts";
-import { Connection, NoAnswer, ServerError, type Late, type RawReply } from "./connection.ts";
+import { NoAnswer, ServerError, type Connection, type Late, type RawReply } from "./connection.ts";
 import { ClientClosedError, TooManyWaitsError } from "./errors.ts";
 import type { ClientSettings } from "./options.ts";
 import { canPass } from "./requester.ts";
@@ -17,7 +17,7 @@ const IDLE_MAX = 8;
 /** A place to wait: a session, and the connection that it has at present. */
 export class WaitLine {
   readonly #settings: ClientSettings;
-  readonly #book: AddressBook;
+  readonly #dialer: Dialer;
   #connection: Connection | null = null;
   #session: string | null = null;
   /** The node's own number of the connection. */
@@ -25,9 +25,9 @@ export class WaitLine {
   #isConnecting = false;
   readonly #end = new AbortController();
 
-  constructor(settings: ClientSettings, book: AddressBook) {
+  constructor(settings: ClientSettings, dialer: Dialer) {
     this.#settings = settings;
-    this.#book = book;
+    this.#dialer = dialer;
   }
 
   /** The node it is connected to; null while it is not. */
@@ -53,11 +53,11 @@ export class WaitLine {
   async connect(): Promise<"same" | "resumed" | "new"> {
     if (this.#hasEnded()) throw new ClientClosedError();
     if (this.#connection?.isOpen === true) return "same";
-    const endpoint = this.#book.choose();
+    const endpoint = this.#dialer.choose();
     let connection: Connection | null = null;
     this.#isConnecting = true;
     try {
-      connection = await Connection.open(endpoint, this.#settings, this.#end.signal);
+      connection = await this.#dialer.connect(endpoint, this.#end.signal);
       this.#connection = connection;
       if (this.#hasEnded()) throw new ClientClosedError();
       return await this.#enterSession(connection);
@@ -65,7 +65,7 @@ export class WaitLine {
       connection?.close("it has no session");
       if (this.#hasEnded()) throw new ClientClosedError();
       if (thrown instanceof NoAnswer || (thrown instanceof ServerError && canPass(thrown))) {
-        this.#book.failed(endpoint);
+        this.#dialer.failed(endpoint);
       }
       // The unanswered request was about the session: the caller's own request has not been sent.
       throw thrown instanceof NoAnswer ? new NoAnswer(thrown.message, false) : thrown;
@@ -84,7 +84,7 @@ export class WaitLine {
       // A request that is still waiting may block the next one on this connection.
       if (thrown instanceof NoAnswer) {
         connection.leave(thrown.message);
-        this.#book.failed(connection.endpoint);
+        this.#dialer.failed(connection.endpoint);
       }
       throw thrown;
     }
@@ -103,7 +103,7 @@ export class WaitLine {
   turnAway(reason: string): void {
     const { endpoint } = this;
     this.drop(reason);
-    if (endpoint !== null) this.#book.failed(endpoint);
+    if (endpoint !== null) this.#dialer.failed(endpoint);
   }
 
   /** True when a connection is being made, for whoever had the line until now. */
@@ -164,15 +164,15 @@ interface Waiting {
 /** All lines of a client; who finds none free stands in line for one. */
 export class WaitLines {
   readonly #settings: ClientSettings;
-  readonly #book: AddressBook;
+  readonly #dialer: Dialer;
   readonly #idle: WaitLine[] = [];
   readonly #used = new Set<WaitLine>();
   readonly #waiting = new Set<Waiting>();
   #isClosed = false;
 
-  constructor(settings: ClientSettings, book: AddressBook) {
+  constructor(settings: ClientSettings, dialer: Dialer) {
     this.#settings = settings;
-    this.#book = book;
+    this.#dialer = dialer;
   }
 
   /** A line of one's own; null when as many are in use as there may be. */
@@ -183,7 +183,7 @@ export class WaitLines {
   /** A line of one's own, however many are in use. */
   extra(): WaitLine {
     if (this.#isClosed) throw new ClientClosedError();
-    const line = this.#idle.pop() ?? new WaitLine(this.#settings, this.#book);
+    const line = this.#idle.pop() ?? new WaitLine(this.#settings, this.#dialer);
     line.forgetSession();
     this.#used.add(line);
     return line;

@@ -5,7 +5,7 @@ import { NoAnswer, ServerError, type RawReply } from "./connection.ts";
 import { ClientClosedError, UnavailableError } from "./errors.ts";
 import { refusal } from "./refusals.ts";
 import { readWatch, type LockInfo } from "./replies.ts";
-import { canPass, pauseMs } from "./requester.ts";
+import { canPass } from "./requester.ts";
 import type { WaitLine } from "./wait-line.ts";
 
 /** A state of a lock. */
@@ -59,7 +59,7 @@ interface Looked {
 
 /** One answer, from whatever node gives it. */
 async function ask(tools: Tools, line: WaitLine, looked: Looked): Promise<RawReply> {
-  const { book, clock, requester, settings } = tools;
+  const { dialer, clock, settings } = tools;
   const doing = `watching ${JSON.stringify(looked.key)}`;
   let heardMs = clock.nowMs();
   for (let attempt = 0; ; attempt += 1) {
@@ -70,7 +70,7 @@ async function ask(tools: Tools, line: WaitLine, looked: Looked): Promise<RawRep
       return await unlessAborted(wait(tools, line, looked), looked.signal);
     } catch (thrown) {
       if (!(thrown instanceof ServerError || thrown instanceof NoAnswer)) throw thrown;
-      if (requester.isClosed) throw new ClientClosedError();
+      if (dialer.closed.aborted) throw new ClientClosedError();
       if (thrown instanceof ServerError && !canPass(thrown)) {
         throw refusal({ doing, keys: [looked.key] }, thrown);
       }
@@ -79,7 +79,7 @@ async function ask(tools: Tools, line: WaitLine, looked: Looked): Promise<RawRep
         throw new UnavailableError(doing, { said: thrown.message });
       }
     }
-    await pause(pauseMs(attempt, book.size), looked.signal);
+    await pause(dialer.pauseMs(attempt), looked.signal);
   }
 }
 

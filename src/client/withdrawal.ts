@@ -148,8 +148,7 @@ export function lateGrant(
   { keys, together, settings }: AcquireRequest,
   late: Outcome,
 ): Late {
-  return (answer, connection) => {
-    tools.requester.keep(connection, answer);
+  return (answer) => {
     const reply = answer.then(
       // The request may have found out by itself that it was counted.
       (told) => (settings.reentrant && told !== null ? undefined : told),

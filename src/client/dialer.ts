@@ -1,0 +1,69 @@
+/**
+ * Opens the connections of a client, and closes them all at its end. Chooses the node to turn to: the
+ * first as long as it answers, then the one after it.
+ */
+import { setMaxListeners } from "node:events";
+import type { Endpoint } from "../base/address.ts";
+import type { Clock } from "./clock.ts";
+import { Connection } from "./connection.ts";
+import type { ClientSettings } from "./options.ts";
+
+/** How long a node that did not answer is left out while there are others. */
+const AVOIDED_MS = 2_000;
+
+/** Pauses between attempts, doubling: not to flood nodes that are starting or electing. */
+const PAUSE_MS = { first: 20, max: 500 } as const;
+
+export class Dialer {
+  readonly #settings: ClientSettings;
+  readonly #clock: Clock;
+  /** A ring that begins with the preferred node. */
+  readonly #nodes: { readonly endpoint: Endpoint; avoidedUntilMs: number }[];
+  readonly #end = new AbortController();
+  readonly closed: AbortSignal = this.#end.signal;
+
+  constructor(settings: ClientSettings, clock: Clock) {
+    this.#settings = settings;
+    this.#clock = clock;
+    this.#nodes = settings.endpoints.map((endpoint) => ({ endpoint, avoidedUntilMs: -Infinity }));
+    // Each connection listens.
+    setMaxListeners(0, this.closed);
+  }
+
+  /** The node to ask now. With all of them in doubt, the one that has been so for longest. */
+  choose(): Endpoint {
+    const nowMs = this.#clock.nowMs();
+    const usable = this.#nodes.find((node) => node.avoidedUntilMs <= nowMs);
+    if (usable === undefined) {
+      return this.#nodes.reduce((a, b) => (b.avoidedUntilMs < a.avoidedUntilMs ? b : a)).endpoint;
+    }
+    this.#rotate(this.#nodes.indexOf(usable));
+    return usable.endpoint;
+  }
+
+  /** The node did not answer, or could not do what any node can. */
+  failed(endpoint: Endpoint): void {
+    const node = this.#nodes.find((each) => each.endpoint === endpoint);
+    if (node !== undefined) node.avoidedUntilMs = this.#clock.nowMs() + AVOIDED_MS;
+    if (node === this.#nodes[0]) this.#rotate(1);
+  }
+
+  /** How long to pause after a failed attempt: not at all until every node has been asked once. */
+  pauseMs(attempt: number): number {
+    const round = attempt + 1 - this.#nodes.length;
+    return round < 0 ? 0 : Math.min(PAUSE_MS.max, PAUSE_MS.first * 2 ** Math.min(round, 10));
+  }
+
+  /** As {@link Connection.open}. */
+  async connect(endpoint: Endpoint, giveUp?: AbortSignal): Promise<Connection> {
+    return Connection.open(endpoint, this.#settings, { closed: this.closed, giveUp });
+  }
+
+  close(): void {
+    this.#end.abort();
+  }
+
+  #rotate(steps: number): void {
+    this.#nodes.push(...this.#nodes.splice(0, steps));
+  }
+}
