@@ -1,5 +1,6 @@
 /** A request for locks, as a command of the wire and as errors name it. */
 import type { RawReply } from "./connection.ts";
+import { quoted } from "./errors.ts";
 import type { AcquireSettings } from "./options.ts";
 import { readGrant, readGrants, type GrantReply } from "./replies.ts";
 
@@ -45,5 +46,5 @@ export function readReply({ keys, together }: AcquireRequest, reply: RawReply): 
 
 /** The request as errors name it. */
 export function doing({ keys }: AcquireRequest): string {
-  return `acquiring ${keys.map((key) => JSON.stringify(key)).join(", ")}`;
+  return `acquiring ${quoted(keys)}`;
 }

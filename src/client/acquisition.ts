@@ -20,9 +20,9 @@ import {
   UnavailableError,
 } from "./errors.ts";
 import type { LeaseSpan } from "./lease.ts";
-import { refusal } from "./refusals.ts";
+import { canPass, mayHaveHappened, refusal } from "./refusals.ts";
 import { longestLease, renewAll } from "./renewal.ts";
-import { canPass, mayHaveHappened, type Answer } from "./requester.ts";
+import type { Answer } from "./requester.ts";
 import type { Tools } from "./tools.ts";
 import type { WaitLine } from "./wait-line.ts";
 import { acquireCommand, doing, readReply, type AcquireRequest } from "./acquire-request.ts";
@@ -127,8 +127,6 @@ async function askOnce(tools: Tools, request: AcquireRequest): Promise<Granted> 
   const startMs = clock.nowMs();
   const stop = new LinkedAbort(request.settings.signal, tools.closing);
   const { signal } = stop;
-  const withinMs = settings.requestTimeoutMs;
-  const beforeRepeat = async () => counted(tools, request, { withinMs, signal });
   const outcome: Outcome = { tokens: [] };
   let asked: Promise<Answer> | null = null;
   let granted: Granted | null;
@@ -136,13 +134,12 @@ async function askOnce(tools: Tools, request: AcquireRequest): Promise<Granted> 
   let doubt = false;
   try {
     await turn(tools, request, signal);
-    asked = requester.send(acquireCommand(request, 0), {
-      doing: doing(request),
+    asked = requester.send("acquiring", acquireCommand(request, 0), {
       keys: request.keys,
-      timeoutMs: withinMs,
+      timeoutMs: settings.requestTimeoutMs,
       signal,
       late: lateGrant(tools, request, outcome),
-      ...(request.settings.reentrant ? { beforeRepeat } : {}),
+      beforeRepeat: request.settings.reentrant ? () => counted(tools, request, signal) : undefined,
     });
     const answer = await unlessAborted(asked, signal);
     isTold = true;
@@ -231,7 +228,10 @@ class Wait {
       await unlessAborted(this.#line.connect(), this.#stop.signal);
       this.#heardMs = clock.nowMs();
       const askMs = Math.min(WAIT_MS_MAX, Math.max(0, Math.ceil(this.#endMs - clock.nowMs())));
-      const again = this.#doubt && reentrant ? await this.#counted() : null;
+      const again =
+        this.#doubt && reentrant
+          ? await counted(this.#tools, this.#request, this.#stop.signal)
+          : null;
       const sentMs = clock.nowMs();
       const answer = again ?? { sentMs, reply: await this.#call(askMs) };
       this.#heardMs = clock.nowMs();
@@ -246,20 +246,12 @@ class Wait {
     } catch (thrown) {
       if (!(thrown instanceof ServerError || thrown instanceof NoAnswer)) throw thrown;
       this.#pending = null;
-      const asked = { doing: doing(this.#request), keys: this.#request.keys };
-      if (thrown instanceof ServerError && !canPass(thrown)) throw refusal(asked, thrown);
+      if (!canPass(thrown)) throw refusal(thrown, doing(this.#request), this.#request.keys);
       if (thrown instanceof ServerError) this.#line.turnAway(thrown.message);
       this.#doubt ||= mayHaveHappened(thrown);
       await this.#failed(thrown);
     }
     return null;
-  }
-
-  /** The grant of an earlier attempt that got no answer; null when there was none. */
-  async #counted(): Promise<Answer | null> {
-    const { signal } = this.#stop;
-    const withinMs = this.#tools.settings.requestTimeoutMs;
-    return counted(this.#tools, this.#request, { withinMs, signal });
   }
 
   /** Sends the request and waits for its end, for as long as the node is there. */
@@ -294,10 +286,7 @@ class Wait {
       for (let answers = 0; answers < 2;) {
         await pause(settings.attemptTimeoutMs, signal);
         if (signal.aborted || endpoint === null) return;
-        await requester.probe(endpoint, command, settings.attemptTimeoutMs).then(
-          () => (answers += 1),
-          () => undefined,
-        );
+        if ((await requester.probe(endpoint, command).catch(() => null)) !== null) answers += 1;
       }
     };
     return (answer) => {
@@ -360,8 +349,7 @@ class Wait {
     const { endpoint, clientId } = this.#line;
     let reply: RawReply | undefined;
     if (this.#pending !== null && endpoint !== null && clientId !== "") {
-      const command = ["CLIENT", "UNBLOCK", clientId];
-      const unblocked = requester.probe(endpoint, command, settings.attemptTimeoutMs);
+      const unblocked = requester.probe(endpoint, ["CLIENT", "UNBLOCK", clientId]);
       // The line must not be used again before both have come: the next wait would be ended.
       const both = Promise.all([this.#pending, unblocked]).then(([answer]) => answer);
       const patienceMs = settings.attemptTimeoutMs / UNBLOCK_PART;
@@ -394,16 +382,16 @@ async function confirmed(
   const { keys } = request;
   const { owner, ttlMs } = request.settings;
   const withinMs = Math.min(tools.settings.requestTimeoutMs, ttlMs || remainingMs);
-  const named = { keys, tokens, owner, withinMs };
+  const named = { keys, tokens, owner };
   let span: LeaseSpan | null;
   try {
-    span = await renewAll(tools, { ...named, ttlMs });
+    span = await renewAll(tools, { ...named, ttlMs }, withinMs);
   } catch (thrown) {
     const longestMs =
       thrown instanceof RefusedError ? await longestLease(tools, keys, withinMs) : Infinity;
     // It was granted when leases had become shorter than this one.
     if (longestMs === Infinity) throw thrown;
-    span = await renewAll(tools, { ...named, ttlMs: longestMs });
+    span = await renewAll(tools, { ...named, ttlMs: longestMs }, withinMs);
   }
   return span === null ? null : { tokens, holds, line, ...span };
 }

@@ -27,7 +27,6 @@ import {
 } from "./options.ts";
 import type { RawReply } from "./connection.ts";
 import {
-  readInfo,
   readList,
   readNumber,
   readOptions,
@@ -37,7 +36,7 @@ import {
   type LockOptions,
   type LockWaiter,
 } from "./replies.ts";
-import { Requester } from "./requester.ts";
+import { Requester, type RequestOptions } from "./requester.ts";
 import { Semaphore } from "./semaphore.ts";
 import { runWhileHeld, type Kept } from "./run-while-held.ts";
 import { WaitLines } from "./wait-line.ts";
@@ -169,13 +168,14 @@ export class Client implements AsyncDisposable {
 
   /** The state of a lock; null when nobody holds it or waits for it. */
   async info(key: string): Promise<LockInfo | null> {
-    return readInfo("LOCK.INFO", await this.#ask("looking at", key, ["LOCK.INFO", key]));
+    this.#checkOpen();
+    return this.#tools.requester.info(key);
   }
 
   /** The first who wait for a lock, in the order in which they get it. `count` is 100 by default. */
   async queue(key: string, { count = QUEUE_COUNT } = {}): Promise<LockWaiter[]> {
     const args = ["LOCK.QUEUE", key, "COUNT", String(whole("count", count, { min: 1 }))];
-    return readQueue(await this.#ask("looking at", key, args));
+    return readQueue(await this.#ask("looking at", args));
   }
 
   /**
@@ -194,7 +194,7 @@ export class Client implements AsyncDisposable {
     let next = "0";
     do {
       const args = ["LOCK.LIST", "CURSOR", next, ...filters];
-      const { cursor, locks } = readList(await this.#ask("listing", "locks", args));
+      const { cursor, locks } = readList(await this.#ask("listing", args, { keys: ["locks"] }));
       yield* locks;
       next = cursor;
     } while (next !== "0");
@@ -209,12 +209,12 @@ export class Client implements AsyncDisposable {
   /** True when a token is that of a present holder: for what a lock protects. */
   async check(key: string, token: bigint): Promise<boolean> {
     const args = ["LOCK.CHECK", key, String(token)];
-    return readNumber("LOCK.CHECK", await this.#ask("checking", key, args)) === 1;
+    return readNumber("LOCK.CHECK", await this.#ask("checking", args)) === 1;
   }
 
   /** The options of a lock. */
   async options(key: string): Promise<LockOptions> {
-    const reply = await this.#ask("looking at", key, ["LOCK.GETOPTIONS", key]);
+    const reply = await this.#ask("looking at", ["LOCK.GETOPTIONS", key]);
     return readOptions("LOCK.GETOPTIONS", reply);
   }
 
@@ -223,13 +223,13 @@ export class Client implements AsyncDisposable {
   /** Takes a lock away from whoever holds it; who waits is next. Returns from how many. */
   async break(key: string, { reason = "" } = {}): Promise<number> {
     const args = ["LOCK.BREAK", key, ...(reason === "" ? [] : ["REASON", reason])];
-    return readNumber("LOCK.BREAK", await this.#ask("breaking", key, args));
+    return readNumber("LOCK.BREAK", await this.#ask("breaking", args));
   }
 
   /** Asks whoever holds a lock to let go, which `revoked` of theirs tells. Returns how many. */
   async revoke(key: string, { reason = "" } = {}): Promise<number> {
     const args = ["LOCK.REVOKE", key, ...(reason === "" ? [] : ["REASON", reason])];
-    return readNumber("LOCK.REVOKE", await this.#ask("revoking", key, args));
+    return readNumber("LOCK.REVOKE", await this.#ask("revoking", args));
   }
 
   /** Sets options of a lock, at once and also for those who wait; 0 takes one away. */
@@ -241,7 +241,7 @@ export class Client implements AsyncDisposable {
       if (value !== undefined) args.push(word, String(whole(word, value, { min: 0 })));
     }
     if (policy !== undefined) args.push("POLICY", policy.toUpperCase());
-    await this.#ask("setting options of", key, args);
+    await this.#ask("setting options of", args);
   }
 
   // --- the end ------------------------------------------------------------------------------------
@@ -308,12 +308,9 @@ export class Client implements AsyncDisposable {
     }
   }
 
-  async #ask(verb: string, key: string, args: readonly string[]): Promise<RawReply> {
+  async #ask(verb: string, args: readonly string[], options?: RequestOptions): Promise<RawReply> {
     this.#checkOpen();
-    const { requester, settings } = this.#tools;
-    const doing = `${verb} ${JSON.stringify(key)}`;
-    const timeoutMs = settings.requestTimeoutMs;
-    return (await requester.send(args, { doing, keys: [key], timeoutMs })).reply;
+    return (await this.#tools.requester.send(verb, args, options)).reply;
   }
 
   #inBackground(work: Promise<unknown>): void {

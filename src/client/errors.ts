@@ -61,7 +61,7 @@ export class NotAcquiredError extends PaxlockError {
 
   constructor(keys: readonly string[], waitedMs: number) {
     super("NOT_ACQUIRED", {
-      message: `${list(keys)} could not be acquired within ${Math.round(waitedMs)} ms`,
+      message: `${quoted(keys)} could not be acquired within ${Math.round(waitedMs)} ms`,
       advice: "try again later, wait longer (waitMs), or see who holds it (info, queue)",
     });
     this.keys = keys;
@@ -107,7 +107,7 @@ export class LockLostError extends PaxlockError {
 
   constructor(keys: readonly string[], reason: LossReason, said = "", lateMs = 0) {
     super("LOCK_LOST", {
-      message: `the lock on ${list(keys)} was lost: ${LOSS_TEXT[reason]}${inBrackets(said)}`,
+      message: `the lock on ${quoted(keys)} was lost: ${LOSS_TEXT[reason]}${inBrackets(said)}`,
       advice: "stop the work that it protects at once, and acquire it again before going on",
     });
     this.keys = keys;
@@ -126,7 +126,7 @@ export class RevokedError extends PaxlockError {
 
   constructor(key: string, said: string) {
     super("REVOKED", {
-      message: `the lock on ${list([key])} is asked for back${inBrackets(said)}`,
+      message: `the lock on ${quoted([key])} is asked for back${inBrackets(said)}`,
       advice: "bring the work that it protects to an end and release it; it is held until then",
     });
     this.key = key;
@@ -142,7 +142,7 @@ export class DeadlockError extends PaxlockError {
 
   constructor(keys: readonly string[], cycle: readonly string[]) {
     super("DEADLOCK", {
-      message: `waiting for ${list(keys)} is a deadlock: ${cycle.join(" -> ")}`,
+      message: `waiting for ${quoted(keys)} is a deadlock: ${cycle.join(" -> ")}`,
       advice: "release what this owner holds and start over; take locks in one order to avoid it",
     });
     this.cycle = cycle;
@@ -155,7 +155,7 @@ export class QueueFullError extends PaxlockError {
 
   constructor(keys: readonly string[], said: string) {
     super("QUEUE_FULL", {
-      message: `the queue of ${list(keys)} is full (${said})`,
+      message: `the queue of ${quoted(keys)} is full (${said})`,
       advice: "try again later, or raise the lock's maxWaiters",
     });
   }
@@ -167,7 +167,7 @@ export class WrongModeError extends PaxlockError {
 
   constructor(keys: readonly string[], said: string) {
     super("WRONG_MODE", {
-      message: `${list(keys)} cannot be used like that (${said})`,
+      message: `${quoted(keys)} cannot be used like that (${said})`,
       advice: "use one mode for one key: exclusive and shared, or permits",
     });
   }
@@ -179,7 +179,7 @@ export class LimitDiffersError extends PaxlockError {
 
   constructor(keys: readonly string[], said: string) {
     super("LIMIT_DIFFERS", {
-      message: `${list(keys)} has another limit (${said})`,
+      message: `${quoted(keys)} has another limit (${said})`,
       advice: "let all users of a semaphore give the same limit, or set it with setOptions",
     });
   }
@@ -240,7 +240,8 @@ export class ClientClosedError extends PaxlockError {
   }
 }
 
-function list(keys: readonly string[]): string {
+/** Keys as messages name them. */
+export function quoted(keys: readonly string[]): string {
   return keys.map((key) => JSON.stringify(key)).join(", ");
 }
 

@@ -8,7 +8,7 @@
 import type { Tools } from "./tools.ts";
 import { Alarm } from "./clock.ts";
 import type { LossReason } from "./errors.ts";
-import { readInfo, readNumber, type LockMessage } from "./replies.ts";
+import { readNumber, type LockMessage } from "./replies.ts";
 
 /** How long a lock is held before its messages are listened to, in ms. */
 const LISTEN_AFTER_MS = 50;
@@ -107,26 +107,20 @@ export class HoldWatch {
   }
 
   async #see(key: string): Promise<void> {
-    const { requester, settings, clock } = this.#tools;
+    const { requester, clock } = this.#tools;
     const { token, isChanging, isAlone, lost, revoked } = this.#watched;
     if (isChanging()) return;
     const known = token(key);
     const isOld = (): boolean =>
       this.#state !== "listening" || isChanging() || token(key) !== known;
-    const asked = {
-      doing: `looking at ${JSON.stringify(key)}`,
-      keys: [key],
-      timeoutMs: settings.requestTimeoutMs,
-    };
     if (!isAlone()) {
       // Thousands may share it; whether it is held is all that is asked, and a wish may be missed.
-      const { reply } = await requester.send(["LOCK.CHECK", key, String(known)], asked);
+      const { reply } = await requester.send("looking at", ["LOCK.CHECK", key, String(known)]);
       if (readNumber("LOCK.CHECK", reply) === 0 && !isOld()) lost("not-holder", "");
       return;
     }
-    const { reply } = await requester.send(["LOCK.INFO", key], asked);
+    const info = await requester.info(key);
     if (isOld()) return;
-    const info = readInfo("LOCK.INFO", reply);
     const holder = info?.holders.find((each) => each.token === known);
     if (holder !== undefined) {
       if (info?.revoke && info.revoke.agoMs <= holder.sinceMs) revoked(key, info.revoke.reason);

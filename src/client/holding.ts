@@ -6,10 +6,16 @@ import { setMaxListeners } from "node:events";
 import { acquire, type Granted } from "./acquisition.ts";
 import { longestLease, renewAll } from "./renewal.ts";
 import type { Tools } from "./tools.ts";
-import { acquireCommand, doing, type AcquireRequest } from "./acquire-request.ts";
+import { acquireCommand, type AcquireRequest } from "./acquire-request.ts";
 import { LinkedAbort, manyMayListen, signalByClock, unlessAborted } from "./clock.ts";
 import { releaseHold } from "./reentrant-holds.ts";
-import { RefusedError, RevokedError, UnavailableError, type LockLostError } from "./errors.ts";
+import {
+  quoted,
+  RefusedError,
+  RevokedError,
+  UnavailableError,
+  type LockLostError,
+} from "./errors.ts";
 import type { Hold } from "./hold-ledger.ts";
 import { HoldWatch } from "./hold-watch.ts";
 import { Lease, type LeaseSpan } from "./lease.ts";
@@ -91,7 +97,7 @@ export class Holding {
         renews: settings.renew && (settings.ttlMs > 0 || granted.remainingMs !== Infinity),
         driftRatio: tools.settings.driftRatio,
         stopMs: settings.stopMs,
-        renew: async (ttlMs, withinMs) => this.#renewAt({ ttlMs, withinMs }),
+        renew: async (ttlMs, withinMs) => this.#renewAt(ttlMs, withinMs),
         longest: async (withinMs) => longestLease(tools, keys, withinMs),
         lost: (error) => {
           this.#lost(error);
@@ -290,9 +296,7 @@ export class Holding {
   }
 
   async #send(args: readonly string[]): Promise<Answer> {
-    const { requester, settings } = this.#tools;
-    const asked = { doing: doing(this.#request), keys: this.keys };
-    return requester.send(args, { ...asked, timeoutMs: settings.requestTimeoutMs });
+    return this.#tools.requester.send("acquiring", args);
   }
 
   async #giveBack(tokens: readonly bigint[]): Promise<void> {
@@ -302,17 +306,14 @@ export class Holding {
 
   // --- renewal ------------------------------------------------------------------------------------
 
-  async #renewAt(times: {
-    readonly ttlMs: number;
-    readonly withinMs: number;
-  }): Promise<LeaseSpan | null> {
+  async #renewAt(ttlMs: number, withinMs: number): Promise<LeaseSpan | null> {
     const { keys, owner } = this;
     const tokens = this.#isChanging ? null : this.#tokens;
-    const span = await renewAll(this.#tools, { keys, tokens, owner, ...times });
+    const span = await renewAll(this.#tools, { keys, tokens, owner, ttlMs }, withinMs);
     const isKnown = tokens === null || (!this.#isChanging && tokens === this.#tokens);
     if (span !== null || isKnown) return span;
     // The token has changed since it was sent.
-    return renewAll(this.#tools, { keys, tokens: null, owner, ...times });
+    return renewAll(this.#tools, { keys, tokens: null, owner, ttlMs }, withinMs);
   }
 
   // --- the end ------------------------------------------------------------------------------------
@@ -346,8 +347,9 @@ export class Holding {
       );
       return answers.every(Boolean);
     } catch (thrown) {
-      if (thrown instanceof UnavailableError) throw unreleased(this.keys, thrown);
-      throw thrown;
+      if (!(thrown instanceof UnavailableError)) throw thrown;
+      const said = "it is free at the latest when its lease ends";
+      throw new UnavailableError(`releasing ${quoted(this.keys)}`, { said, cause: thrown });
     } finally {
       answered();
       this.#keepNoMore();
@@ -355,11 +357,11 @@ export class Holding {
     }
   }
 
-  async #releaseKey(key: string, withinMs: number): Promise<boolean> {
+  async #releaseKey(key: string, timeoutMs: number): Promise<boolean> {
     const { owner } = this;
     const { reentrant } = this.#request.settings;
-    const hold = { owner, key, token: this.#token(key), reentrant, withinMs };
-    const { released, doubt } = await releaseHold(this.#tools, hold);
+    const hold = { owner, key, token: this.#token(key), reentrant };
+    const { released, doubt } = await releaseHold(this.#tools, hold, { timeoutMs });
     // The first of two attempts may have been the one that released it.
     return released || (doubt && !this.#abort.signal.aborted);
   }
@@ -394,12 +396,4 @@ export class Holding {
     if (this.#abort.signal.aborted) line.drop("has lost what it held");
     this.#tools.lines.give(line);
   }
-}
-
-function unreleased(keys: readonly string[], cause: UnavailableError): UnavailableError {
-  const what = `releasing ${keys.map((key) => JSON.stringify(key)).join(", ")}`;
-  return new UnavailableError(what, {
-    said: "it is free at the latest when its lease ends",
-    cause,
-  });
 }

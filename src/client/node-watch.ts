@@ -59,8 +59,8 @@ export class NodeWatch {
       if (stop.signal.aborted) return;
       const [first] = watchers;
       const [pulse, read] = await Promise.allSettled([
-        this.#requester.probe(endpoint, ["PING"], attemptTimeoutMs),
-        this.#requester.probe(endpoint, ["LOCK.TOKEN", first?.key ?? ""], attemptTimeoutMs),
+        this.#requester.probe(endpoint, ["PING"]),
+        this.#requester.probe(endpoint, ["LOCK.TOKEN", first?.key ?? ""]),
       ]);
       cutOff = read.status === "fulfilled" ? 0 : cutOff + 1;
       if (pulse.status === "rejected") this.#away(endpoint, `does not answer`);

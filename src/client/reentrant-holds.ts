@@ -2,17 +2,17 @@
  * Holds that are counted, of owners that are `reentrant`: a request must neither be counted twice nor
  * take what another has added, whichever answers are lost.
  */
-import { pause, type Clock } from "./clock.ts";
-import type { HoldLedger } from "./hold-ledger.ts";
-import type { ClientSettings } from "./options.ts";
-import { readInfo, readNumber, type LockHolder } from "./replies.ts";
-import type { Requester } from "./requester.ts";
+import { pause } from "./clock.ts";
+import { readNumber, type LockHolder } from "./replies.ts";
+import type { RequestOptions } from "./requester.ts";
+import type { Tools } from "./tools.ts";
 
-interface Tools {
-  readonly settings: ClientSettings;
-  readonly clock: Clock;
-  readonly requester: Requester;
-  readonly ledger: HoldLedger;
+/** One hold that is to be released. */
+interface Released {
+  readonly owner: string;
+  readonly key: string;
+  readonly token: bigint;
+  readonly reentrant: boolean;
 }
 
 /** How long others that are on their way are left alone before looking again, in ms. */
@@ -22,42 +22,26 @@ const PAUSE_MS = 20;
  * The grant of an owner that holds a key once more than this client knows of: a request without an
  * answer was counted. Null when it was not, or when others of that owner were on their way all the
  * time: a hold too many ends with its lease, one too few would be somebody's lock. The caller must have
- * called `ledger.ask` first.
+ * called `ledger.ask` first. `options` are for each time that the cluster is asked.
  */
 export async function unknownHold(
   { clock, ledger, requester, settings }: Tools,
-  {
-    owner,
-    key,
-    withinMs,
-    signal,
-  }: {
-    readonly owner: string;
-    readonly key: string;
-    /** How long the cluster is asked each time, in ms. */
-    readonly withinMs: number;
-    /** Ends the looking, by rejecting with its reason. */
-    readonly signal?: AbortSignal;
-  },
+  { owner, key }: Pick<Released, "owner" | "key">,
+  options: RequestOptions,
 ): Promise<LockHolder | null> {
   const endMs = clock.nowMs() + settings.requestTimeoutMs;
   const doubt = ledger.doubt(owner, key);
   try {
     while (clock.nowMs() < endMs) {
       doubt.look();
-      const { reply } = await requester.send(["LOCK.INFO", key], {
-        doing: `looking at ${JSON.stringify(key)}`,
-        keys: [key],
-        timeoutMs: withinMs,
-        signal,
-      });
-      const holder = readInfo("LOCK.INFO", reply)?.holders.find((each) => each.owner === owner);
+      const info = await requester.info(key, options);
+      const holder = info?.holders.find((each) => each.owner === owner);
       if (holder === undefined) return null;
       if (doubt.isClear()) {
         return holder.holds > ledger.count(owner, key, holder.token) ? holder : null;
       }
       // The owner has the key, so they are answered at once.
-      await pause(PAUSE_MS, signal);
+      await pause(PAUSE_MS, options.signal);
     }
     return null;
   } finally {
@@ -72,39 +56,16 @@ export async function unknownHold(
  */
 export async function releaseHold(
   tools: Tools,
-  {
-    owner,
-    key,
-    token,
-    reentrant,
-    withinMs,
-    signal,
-  }: {
-    readonly owner: string;
-    readonly key: string;
-    readonly token: bigint;
-    readonly reentrant: boolean;
-    readonly withinMs: number;
-    /** Ends the trying, by rejecting with its reason. */
-    readonly signal?: AbortSignal;
-  },
+  { owner, key, token, reentrant }: Released,
+  options: RequestOptions,
 ): Promise<{ readonly released: boolean; readonly doubt: boolean }> {
   const { clock, requester, settings } = tools;
-  const beforeRepeat = async () => {
-    const named = { owner, key, withinMs: settings.requestTimeoutMs };
-    const left = await unknownHold(tools, named);
-    if (left?.token === token) return null;
-    return { reply: 1, sentMs: clock.nowMs(), doubt: true };
+  const isReleased = async () => {
+    const left = await unknownHold(tools, { owner, key }, { timeoutMs: settings.requestTimeoutMs });
+    return left?.token === token ? null : { reply: 1, sentMs: clock.nowMs(), doubt: true };
   };
-  const { reply, doubt } = await requester.send(
-    ["LOCK.RELEASE", key, owner, "TOKEN", String(token)],
-    {
-      doing: `releasing ${JSON.stringify(key)}`,
-      keys: [key],
-      timeoutMs: withinMs,
-      signal,
-      ...(reentrant ? { beforeRepeat } : {}),
-    },
-  );
+  const args = ["LOCK.RELEASE", key, owner, "TOKEN", String(token)];
+  const beforeRepeat = reentrant ? isReleased : undefined;
+  const { reply, doubt } = await requester.send("releasing", args, { ...options, beforeRepeat });
   return { released: readNumber("LOCK.RELEASE", reply) > 0, doubt };
 }

@@ -1,22 +1,31 @@
-/** Error answers of the server as the client's own errors. */
-import type { ServerError } from "./connection.ts";
+/** Failed requests: which may be tried again, and the client's own errors for the others. */
+import { NoAnswer, ServerError } from "./connection.ts";
 import {
   DeadlockError,
   LimitDiffersError,
   QueueFullError,
   RefusedError,
   WrongModeError,
-  type PaxlockError,
 } from "./errors.ts";
 
-/** The refused request, as the text of the error names it. */
-export interface Asked {
-  readonly doing: string;
-  readonly keys: readonly string[];
+/** Answers after which the same request may succeed, here or at another node. */
+const PASSING = new Set(["TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MISCONF", "LOADING"]);
+
+/** True when there was no answer, or the cluster only cannot do it now. */
+export function canPass(thrown: unknown): thrown is ServerError | NoAnswer {
+  if (!(thrown instanceof ServerError)) return thrown instanceof NoAnswer;
+  return PASSING.has(thrown.code) || /max number of clients/i.test(thrown.message);
 }
 
-/** The error that a user gets for an answer that trying again would not change. */
-export function refusal({ doing, keys }: Asked, { code, message }: ServerError): PaxlockError {
+/** True when the request may have had its effect although it failed. */
+export function mayHaveHappened(thrown: ServerError | NoAnswer): boolean {
+  return thrown instanceof NoAnswer ? thrown.sent : thrown.code === "UNKNOWN";
+}
+
+/** The error that a user gets for a failure that trying again would not change. */
+export function refusal(thrown: unknown, doing: string, keys: readonly string[]): unknown {
+  if (!(thrown instanceof ServerError)) return thrown;
+  const { code, message } = thrown;
   switch (code) {
     case "DEADLOCK":
       return new DeadlockError(keys, message.slice("DEADLOCK ".length).split(" -> "));

@@ -6,10 +6,11 @@
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
 import type { Dialer } from "./dialer.ts";
 import { pause, whenAborted, within, type Clock } from "./clock.ts";
-import { NoAnswer, ServerError, type Connection, type Late, type RawReply } from "./connection.ts";
-import { ClientClosedError, UnavailableError } from "./errors.ts";
+import { NoAnswer, type Connection, type Late, type RawReply } from "./connection.ts";
+import { ClientClosedError, quoted, UnavailableError } from "./errors.ts";
 import type { ClientSettings } from "./options.ts";
-import { refusal } from "./refusals.ts";
+import { canPass, mayHaveHappened, refusal } from "./refusals.ts";
+import { readInfo, type LockInfo } from "./replies.ts";
 
 /** A reply, and what is known about when the request took effect. */
 export interface Answer {
@@ -21,13 +22,11 @@ export interface Answer {
 }
 
 export interface RequestOptions {
-  /** The request as errors name it, such as `renewing "a"`. */
-  readonly doing: string;
-  /** The keys that errors name. */
-  readonly keys: readonly string[];
-  /** How long to try at all. */
-  readonly timeoutMs: number;
-  /** How long to wait for one node. */
+  /** The keys that errors name. @default the command's first argument */
+  readonly keys?: readonly string[];
+  /** How long to try at all. @default `requestTimeoutMs` */
+  readonly timeoutMs?: number;
+  /** How long to wait for one node. @default `attemptTimeoutMs` */
   readonly attemptMs?: number;
   /** No attempt is made once it is aborted, with its reason; one that is on its way is waited for. */
   readonly signal?: AbortSignal | undefined;
@@ -35,7 +34,7 @@ export interface RequestOptions {
    * A check before the request is sent again although it may have taken effect. If it returns an answer, that ends
    * the request; null lets it be sent again. @default send it again
    */
-  readonly beforeRepeat?: () => Promise<Answer | null>;
+  readonly beforeRepeat?: (() => Promise<Answer | null>) | undefined;
   /** Gets what a node may still answer of which the answer was not waited for. @default ignored */
   readonly late?: Late | undefined;
 }
@@ -56,62 +55,55 @@ export class Requester {
 
   /**
    * The answer of the first node that gives one. Rejects with an error of {@link refusal} when the
-   * cluster refuses, with `UnavailableError` when the time is over.
+   * cluster refuses, with `UnavailableError` when the time is over. Errors name the request by
+   * `verb`, such as `renewing`, and its keys.
    */
-  async send(args: readonly string[], options: RequestOptions): Promise<Answer> {
-    const endMs = this.#clock.nowMs() + options.timeoutMs;
-    const attemptMs = options.attemptMs ?? this.#settings.attemptTimeoutMs;
+  async send(verb: string, args: readonly string[], options: RequestOptions = {}): Promise<Answer> {
+    const { attemptTimeoutMs, requestTimeoutMs } = this.#settings;
+    const { keys = args.slice(1, 2), attemptMs = attemptTimeoutMs, signal, late } = options;
+    const endMs = this.#clock.nowMs() + (options.timeoutMs ?? requestTimeoutMs);
     let doubt = false;
     let said = "none was asked";
     for (let attempt = 0; ; attempt += 1) {
       if (this.#dialer.closed.aborted) throw new ClientClosedError();
       const leftMs = endMs - this.#clock.nowMs();
-      if (leftMs <= 0) throw new UnavailableError(options.doing, { said });
+      if (leftMs <= 0) throw new UnavailableError(`${verb} ${quoted(keys)}`, { said });
       if (doubt) {
         const found = (await options.beforeRepeat?.()) ?? null;
         if (found !== null) return { ...found, doubt };
       }
-      options.signal?.throwIfAborted();
+      signal?.throwIfAborted();
+      const endpoint = this.#dialer.choose();
       try {
-        const timeoutMs = Math.min(attemptMs, leftMs);
-        return { ...(await this.#attempt(args, timeoutMs, options.late)), doubt };
+        return { ...(await this.#ask(endpoint, args, Math.min(attemptMs, leftMs), late)), doubt };
       } catch (thrown) {
-        if (thrown instanceof ServerError && !canPass(thrown)) throw refusal(options, thrown);
-        if (!(thrown instanceof ServerError || thrown instanceof NoAnswer)) throw thrown;
+        if (!canPass(thrown)) throw refusal(thrown, `${verb} ${quoted(keys)}`, keys);
+        this.#dialer.failed(endpoint);
         doubt ||= mayHaveHappened(thrown);
         said = thrown.message;
       }
-      const patienceMs = this.#dialer.pauseMs(attempt);
-      const restMs = endMs - this.#clock.nowMs();
-      await pause(Math.min(patienceMs, Math.max(0, restMs)), options.signal);
-      options.signal?.throwIfAborted();
+      await pause(Math.min(this.#dialer.pauseMs(attempt), endMs - this.#clock.nowMs()), signal);
+      signal?.throwIfAborted();
     }
   }
 
-  /** True when one node answers at all within a time; for those who wait there. */
-  async probe(endpoint: Endpoint, args: readonly string[], timeoutMs: number): Promise<void> {
-    await this.#ask(endpoint, args, { timeoutMs });
+  /** The state of a lock; null when nobody holds it or waits for it. */
+  async info(key: string, options?: RequestOptions): Promise<LockInfo | null> {
+    const { reply } = await this.send("looking at", ["LOCK.INFO", key], options);
+    return readInfo("LOCK.INFO", reply);
   }
 
-  async #attempt(
-    args: readonly string[],
-    timeoutMs: number,
-    late: Late | undefined,
-  ): Promise<{ readonly reply: RawReply; readonly sentMs: number }> {
-    const endpoint = this.#dialer.choose();
-    try {
-      return await this.#ask(endpoint, args, { timeoutMs, late });
-    } catch (thrown) {
-      if (!(thrown instanceof ServerError) || canPass(thrown)) this.#dialer.failed(endpoint);
-      throw thrown;
-    }
+  /** Asks one node, for the time of one attempt; for those who wait there. */
+  async probe(endpoint: Endpoint, args: readonly string[]): Promise<unknown> {
+    return this.#ask(endpoint, args, this.#settings.attemptTimeoutMs);
   }
 
   async #ask(
     endpoint: Endpoint,
     args: readonly string[],
-    { timeoutMs, late }: { readonly timeoutMs: number; readonly late?: Late | undefined },
-  ): Promise<{ readonly reply: RawReply; readonly sentMs: number }> {
+    timeoutMs: number,
+    late?: Late,
+  ): Promise<Omit<Answer, "doubt">> {
     const startMs = this.#clock.nowMs();
     const connection = await within(this.#open(endpoint), timeoutMs, () => {
       const text = `${formatEndpoint(endpoint)}: no connection within ${Math.round(timeoutMs)} ms`;
@@ -150,17 +142,4 @@ export class Requester {
     opening.then((connection) => whenAborted(connection.ended, forget), forget);
     return opening;
   }
-}
-
-/** Answers after which the same request may succeed, here or at another node. */
-const PASSING = new Set(["TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MISCONF", "LOADING"]);
-
-/** True when the cluster only cannot do it now. */
-export function canPass({ code, message }: ServerError): boolean {
-  return PASSING.has(code) || /max number of clients/i.test(message);
-}
-
-/** True when the request may have had its effect although it failed. */
-export function mayHaveHappened(thrown: ServerError | NoAnswer): boolean {
-  return thrown instanceof NoAnswer ? thrown.sent : thrown.code === "UNKNOWN";
 }

@@ -11,10 +11,9 @@
 import type { Endpoint } from "../base/address.ts";
 import type { Tools } from "./tools.ts";
 import { Alarm, LinkedAbort, pause, whenAborted } from "./clock.ts";
-import { NoAnswer, ServerError } from "./connection.ts";
 import type { LossReason } from "./errors.ts";
 import { countedEndMs } from "./lease.ts";
-import { canPass } from "./requester.ts";
+import { canPass } from "./refusals.ts";
 import type { WaitLine } from "./wait-line.ts";
 
 interface Kept {
@@ -116,27 +115,21 @@ export class SessionKeeper {
       if (!this.#stop.signal.aborted) this.#end.set(this.#endMs);
       return true;
     } catch (thrown) {
-      if (thrown instanceof ServerError && !canPass(thrown)) this.#lose("session-over");
-      else if (!(thrown instanceof NoAnswer || thrown instanceof ServerError)) {
-        this.#lose("session-over");
-      }
+      if (!canPass(thrown)) this.#lose("session-over");
       return false;
     }
   }
 
   /** Asks the node for what it cannot know alone, on another connection: the answer may take long. */
   async #reach(): Promise<void> {
-    const { clock, requester, settings } = this.#tools;
+    const { clock, requester } = this.#tools;
     const { line, held } = this.#kept;
     const { endpoint } = line;
     if (endpoint === null || endpoint === this.#asked) return;
     this.#asked = endpoint;
     const sentMs = clock.nowMs();
-    const timeoutMs = settings.attemptTimeoutMs;
     try {
-      await Promise.all(
-        held.map(async ({ key }) => requester.probe(endpoint, ["LOCK.TOKEN", key], timeoutMs)),
-      );
+      await Promise.all(held.map(({ key }) => requester.probe(endpoint, ["LOCK.TOKEN", key])));
       if (endpoint === line.endpoint) this.#reachedMs = Math.max(this.#reachedMs, sentMs);
     } catch {
       // The time since it last did decides.

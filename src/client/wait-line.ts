@@ -6,10 +6,10 @@
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
 import type { Dialer } from "./dialer.ts";
 import { whenAborted } from "./clock.ts";
-import { NoAnswer, ServerError, type Connection, type Late, type RawReply } from "./connection.ts";
+import { NoAnswer, type Connection, type Late, type RawReply } from "./connection.ts";
 import { ClientClosedError, TooManyWaitsError } from "./errors.ts";
 import type { ClientSettings } from "./options.ts";
-import { canPass } from "./requester.ts";
+import { canPass } from "./refusals.ts";
 
 /** Idle connections that are kept for the next waits. */
 const IDLE_MAX = 8;
@@ -64,9 +64,7 @@ export class WaitLine {
     } catch (thrown) {
       connection?.close("it has no session");
       if (this.#hasEnded()) throw new ClientClosedError();
-      if (thrown instanceof NoAnswer || (thrown instanceof ServerError && canPass(thrown))) {
-        this.#dialer.failed(endpoint);
-      }
+      if (canPass(thrown)) this.#dialer.failed(endpoint);
       // The unanswered request was about the session: the caller's own request has not been sent.
       throw thrown instanceof NoAnswer ? new NoAnswer(thrown.message, false) : thrown;
     } finally {
@@ -151,7 +149,7 @@ async function resumed(
   try {
     return await connection.call(["LOCK.SESSION", "RESUME", session], timeoutMs);
   } catch (thrown) {
-    if (!(thrown instanceof ServerError) || canPass(thrown)) throw thrown;
+    if (canPass(thrown)) throw thrown;
     return null;
   }
 }

@@ -1,11 +1,10 @@
 /** Following a lock: each of its states that differs from the one before, as far as one looks often enough. */
 import type { Tools } from "./tools.ts";
 import { manyMayListen, pause, unlessAborted } from "./clock.ts";
-import { NoAnswer, ServerError, type RawReply } from "./connection.ts";
+import { NoAnswer, type RawReply } from "./connection.ts";
 import { ClientClosedError, UnavailableError } from "./errors.ts";
-import { refusal } from "./refusals.ts";
+import { canPass, refusal } from "./refusals.ts";
 import { readWatch, type LockInfo } from "./replies.ts";
-import { canPass } from "./requester.ts";
 import type { WaitLine } from "./wait-line.ts";
 
 /** A state of a lock. */
@@ -69,11 +68,8 @@ async function ask(tools: Tools, line: WaitLine, looked: Looked): Promise<RawRep
       heardMs = clock.nowMs();
       return await unlessAborted(wait(tools, line, looked), looked.signal);
     } catch (thrown) {
-      if (!(thrown instanceof ServerError || thrown instanceof NoAnswer)) throw thrown;
+      if (!canPass(thrown)) throw refusal(thrown, doing, [looked.key]);
       if (dialer.closed.aborted) throw new ClientClosedError();
-      if (thrown instanceof ServerError && !canPass(thrown)) {
-        throw refusal({ doing, keys: [looked.key] }, thrown);
-      }
       if (thrown instanceof NoAnswer && thrown.sent) heardMs = clock.nowMs();
       if (clock.nowMs() - heardMs >= settings.requestTimeoutMs) {
         throw new UnavailableError(doing, { said: thrown.message });

@@ -8,7 +8,6 @@ import { LinkedAbort, unlessAborted, whenAborted } from "./clock.ts";
 import type { Late, RawReply } from "./connection.ts";
 import { releaseHold, unknownHold } from "./reentrant-holds.ts";
 import { ClientClosedError, UnavailableError } from "./errors.ts";
-import { readInfo } from "./replies.ts";
 import type { Answer } from "./requester.ts";
 import type { Tools } from "./tools.ts";
 import { acquireCommand, doing, readReply, type AcquireRequest } from "./acquire-request.ts";
@@ -17,10 +16,11 @@ import { acquireCommand, doing, readReply, type AcquireRequest } from "./acquire
 export async function counted(
   tools: Tools,
   { keys, settings }: AcquireRequest,
-  within: { readonly withinMs: number; readonly signal?: AbortSignal },
+  signal: AbortSignal,
 ): Promise<Answer | null> {
   const [key = ""] = keys;
-  const found = await unknownHold(tools, { owner: settings.owner, key, ...within });
+  const timeoutMs = tools.settings.requestTimeoutMs;
+  const found = await unknownHold(tools, { owner: settings.owner, key }, { timeoutMs, signal });
   if (found === null) return null;
   const { token, remainingMs, holds } = found;
   // The cluster does not know that anybody was told, and may take it back: it is to be renewed first.
@@ -127,8 +127,7 @@ async function askAgain(
   signal: AbortSignal,
 ): Promise<RawReply> {
   const once = { ...request, settings: { ...request.settings, reentrant: false } };
-  const { reply } = await tools.requester.send(acquireCommand(once, 1), {
-    doing: doing(request),
+  const { reply } = await tools.requester.send("acquiring", acquireCommand(once, 1), {
     keys: request.keys,
     ...leisure(tools, signal),
     late: lateGrant(tools, request, { tokens: [] }),
@@ -177,19 +176,16 @@ async function giveBack(
   const grant = told === undefined ? null : readReply(request, told);
   const tokenOf = async (key: string, index: number): Promise<bigint | undefined> => {
     if (told !== undefined) return grant?.tokens[index];
-    const asked = { doing: `looking at ${JSON.stringify(key)}`, keys: [key] };
-    const times = leisure(tools, signal);
-    const { reply } = await requester.send(["LOCK.INFO", key], { ...asked, ...times });
-    const { holders = [] } = readInfo("LOCK.INFO", reply) ?? {};
-    return holders.find((holder) => holder.owner === owner)?.token;
+    const info = await requester.info(key, leisure(tools, signal));
+    return info?.holders.find((holder) => holder.owner === owner)?.token;
   };
-  const withinMs = settings.requestTimeoutMs;
+  const timeoutMs = settings.requestTimeoutMs;
   await Promise.all(
     request.keys.map(async (key, index) => {
       if (ledger.count(owner, key) > 0) return;
       const token = await tokenOf(key, index);
       if (token === undefined || token === not?.[index]) return;
-      await releaseHold(tools, { owner, key, token, reentrant, withinMs, signal });
+      await releaseHold(tools, { owner, key, token, reentrant }, { timeoutMs, signal });
     }),
   );
 }
@@ -205,10 +201,9 @@ async function takeBack(
 ): Promise<void> {
   const { owner, reentrant } = request.settings;
   const [key = ""] = request.keys;
-  const withinMs = tools.settings.requestTimeoutMs;
-  const known =
-    told === undefined ? await counted(tools, request, { withinMs, signal }) : { reply: told };
+  const timeoutMs = tools.settings.requestTimeoutMs;
+  const known = told === undefined ? await counted(tools, request, signal) : { reply: told };
   const token = known === null ? undefined : readReply(request, known.reply)?.tokens[0];
   if (token === undefined) return;
-  await releaseHold(tools, { owner, key, token, reentrant, withinMs, signal });
+  await releaseHold(tools, { owner, key, token, reentrant }, { timeoutMs, signal });
 }
