@@ -32,7 +32,6 @@ import { counted, lateGrant, turn, withdraw, type Outcome } from "./withdrawal.t
 export interface Granted extends LeaseSpan {
   /** In the order of the keys. */
   readonly tokens: readonly bigint[];
-  readonly holds: number;
   /** The line whose session holds a bound lock; null for others. */
   readonly line: WaitLine | null;
 }
@@ -59,7 +58,7 @@ export async function acquire(tools: Tools, request: AcquireRequest): Promise<Gr
   if (waitMs === 0 && !bind) return askOnce(tools, request);
   const startMs = tools.clock.nowMs();
   const found = tools.lines.free() ?? (await lineOrGrant(tools, request, startMs));
-  return "tokens" in found ? found : new Wait(tools, request, { line: found, startMs }).run();
+  return "tokens" in found ? found : new Wait(tools, request, found, startMs).run();
 }
 
 /**
@@ -129,9 +128,7 @@ async function askOnce(tools: Tools, request: AcquireRequest): Promise<Granted> 
   const { signal } = stop;
   const outcome: Outcome = { tokens: [] };
   let asked: Promise<Answer> | null = null;
-  let granted: Granted | null;
   let isTold = false;
-  let doubt = false;
   try {
     await turn(tools, request, signal);
     asked = requester.send("acquiring", acquireCommand(request, 0), {
@@ -143,8 +140,11 @@ async function askOnce(tools: Tools, request: AcquireRequest): Promise<Granted> 
     });
     const answer = await unlessAborted(asked, signal);
     isTold = true;
-    ({ doubt } = answer);
-    granted = await confirmed(tools, request, { ...answer, line: null });
+    const granted = await confirmed(tools, request, { ...answer, line: null });
+    outcome.tokens = granted?.tokens ?? [];
+    if (granted !== null) return granted;
+    // An earlier attempt may still be on its way.
+    if (answer.doubt) tools.background(withdraw(tools, request, {}));
   } catch (thrown) {
     if (asked !== null && (signal.aborted || isTold || !isAnswer(thrown))) {
       const reply = asked.then((answer) => answer.reply).catch(() => undefined);
@@ -154,12 +154,6 @@ async function askOnce(tools: Tools, request: AcquireRequest): Promise<Granted> 
   } finally {
     stop.unlink();
   }
-  if (granted !== null) {
-    outcome.tokens = granted.tokens;
-    return granted;
-  }
-  // An earlier attempt may still be on its way.
-  if (doubt) tools.background(withdraw(tools, request, { reply: Promise.resolve(undefined) }));
   throw new NotAcquiredError(request.keys, clock.nowMs() - startMs);
 }
 
@@ -181,11 +175,7 @@ class Wait {
   #pending: Promise<RawReply> | null = null;
 
   /** `startMs` is since when the caller waits. */
-  constructor(
-    tools: Tools,
-    request: AcquireRequest,
-    { line, startMs }: { readonly line: WaitLine; readonly startMs: number },
-  ) {
+  constructor(tools: Tools, request: AcquireRequest, line: WaitLine, startMs: number) {
     this.#tools = tools;
     this.#request = request;
     this.#line = line;
@@ -198,7 +188,9 @@ class Wait {
   /** Ends with the line given back, unless its session holds what was granted. */
   async run(): Promise<Granted> {
     try {
-      const granted = await this.#untilGranted();
+      await turn(this.#tools, this.#request, this.#stop.signal);
+      let granted: Granted | null = null;
+      while (granted === null) granted = await this.#ask();
       this.#outcome.tokens = granted.tokens;
       if (granted.line === null) this.#tools.lines.give(this.#line);
       return granted;
@@ -211,27 +203,18 @@ class Wait {
     }
   }
 
-  async #untilGranted(): Promise<Granted> {
-    await turn(this.#tools, this.#request, this.#stop.signal);
-    for (;;) {
-      this.#stop.signal.throwIfAborted();
-      const granted = await this.#ask();
-      if (granted !== null) return granted;
-    }
-  }
-
   /** One attempt; null when there is to be another. */
   async #ask(): Promise<Granted | null> {
     const { clock } = this.#tools;
     const { bind, reentrant } = this.#request.settings;
+    const { signal } = this.#stop;
+    signal.throwIfAborted();
     try {
-      await unlessAborted(this.#line.connect(), this.#stop.signal);
+      await unlessAborted(this.#line.connect(), signal);
       this.#heardMs = clock.nowMs();
       const askMs = Math.min(WAIT_MS_MAX, Math.max(0, Math.ceil(this.#endMs - clock.nowMs())));
       const again =
-        this.#doubt && reentrant
-          ? await counted(this.#tools, this.#request, this.#stop.signal)
-          : null;
+        this.#doubt && reentrant ? await counted(this.#tools, this.#request, signal) : null;
       const sentMs = clock.nowMs();
       const answer = again ?? { sentMs, reply: await this.#call(askMs) };
       this.#heardMs = clock.nowMs();
@@ -258,20 +241,10 @@ class Wait {
   async #call(askMs: number): Promise<RawReply> {
     const { nodes, settings } = this.#tools;
     const [key = ""] = this.#request.keys;
-    const { endpoint } = this.#line;
-    const away = (why: string): void => {
-      this.#line.drop(why);
-    };
-    const stop = endpoint === null ? null : nodes.watch(endpoint, { key, away });
     // Group time may stand still in a failover, so the answer may come later than it was asked for.
     const patienceMs = askMs + settings.requestTimeoutMs;
-    try {
-      const args = acquireCommand(this.#request, askMs);
-      this.#pending = this.#line.call(args, patienceMs, this.#late());
-      return await unlessAborted(this.#pending, this.#stop.signal);
-    } finally {
-      stop?.();
-    }
+    this.#pending = this.#line.call(acquireCommand(this.#request, askMs), patienceMs, this.#late());
+    return nodes.during(this.#line, key, unlessAborted(this.#pending, this.#stop.signal));
   }
 
   /** A node that was left may go on, and let the request wait that it had got: it is ended there, too. */
@@ -376,24 +349,22 @@ async function confirmed(
   const grant = readReply(request, answer.reply);
   if (grant === null) return null;
   const { sentMs, line } = answer;
-  const { tokens, remainingMs, holds } = grant;
+  const { tokens, remainingMs } = grant;
   const elapsedMs = tools.clock.nowMs() - sentMs;
-  if (elapsedMs <= remainingMs / 3) return { tokens, remainingMs, holds, sentMs, line };
+  if (elapsedMs <= remainingMs / 3) return { tokens, remainingMs, sentMs, line };
   const { keys } = request;
   const { owner, ttlMs } = request.settings;
   const withinMs = Math.min(tools.settings.requestTimeoutMs, ttlMs || remainingMs);
-  const named = { keys, tokens, owner };
-  let span: LeaseSpan | null;
-  try {
-    span = await renewAll(tools, { ...named, ttlMs }, withinMs);
-  } catch (thrown) {
+  const renew = async (leaseMs: number) =>
+    renewAll(tools, { keys, tokens, owner, ttlMs: leaseMs }, withinMs);
+  const span = await renew(ttlMs).catch(async (thrown: unknown) => {
     const longestMs =
       thrown instanceof RefusedError ? await longestLease(tools, keys, withinMs) : Infinity;
     // It was granted when leases had become shorter than this one.
     if (longestMs === Infinity) throw thrown;
-    span = await renewAll(tools, { ...named, ttlMs: longestMs }, withinMs);
-  }
-  return span === null ? null : { tokens, holds, line, ...span };
+    return renew(longestMs);
+  });
+  return span === null ? null : { tokens, line, ...span };
 }
 
 /** True when the cluster has said that nothing was granted. */

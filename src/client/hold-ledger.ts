@@ -18,14 +18,6 @@ export interface Hold {
   lostToken: bigint | null;
 }
 
-/** See {@link HoldLedger.doubt}. */
-export interface Doubt {
-  /** True when no other request was on its way since `look`. */
-  readonly isClear: () => boolean;
-  readonly look: () => void;
-  readonly end: () => void;
-}
-
 interface Account {
   readonly holds: Set<Hold>;
   /** Requests that may change how often the cluster counts it, until their effect is noted here. */
@@ -77,20 +69,17 @@ export class HoldLedger {
     };
   }
 
-  /** A request that has begun by {@link ask} is without an answer, and looks for what it has come to. */
-  doubt(owner: string, key: string): Doubt {
-    const account = this.#change(owner, key, { doubtful: 1 });
-    let { changes } = account;
-    return {
-      isClear: () =>
-        account.asking - account.held === account.doubtful && account.changes === changes,
-      look: () => {
-        ({ changes } = account);
-      },
-      end: () => {
-        this.#change(owner, key, { doubtful: -1 });
-      },
-    };
+  /** A request that has begun by {@link ask} is without an answer, until what this returns is called. */
+  doubt(owner: string, key: string): () => void {
+    this.#change(owner, key, { doubtful: 1 });
+    return () => this.#change(owner, key, { doubtful: -1 });
+  }
+
+  /** For a request in {@link doubt}: the function is true when no other request was on its way since now. */
+  look(owner: string, key: string): () => boolean {
+    const account = this.#account(owner, key);
+    const { changes } = account;
+    return () => account.asking - account.held === account.doubtful && account.changes === changes;
   }
 
   /**
@@ -124,22 +113,12 @@ export class HoldLedger {
    */
   async pass(owner: string, keys: readonly string[], signal: AbortSignal): Promise<void> {
     const accounts = keys.map((key) => this.#account(owner, key));
-    const hold = (change: number): void => {
-      for (const account of accounts) account.held += change;
-    };
-    let held = 1;
-    hold(held);
-    const goOn = (): boolean => {
-      if (this.isTaken(owner, keys)) return false;
-      hold(-held);
-      held = 0;
+    for (const account of accounts) account.held += 1;
+    const leave = (): true => {
+      for (const account of accounts.splice(0)) account.held -= 1;
       return true;
     };
-    try {
-      await this.#turn(goOn, signal);
-    } finally {
-      hold(-held);
-    }
+    await this.#turn(() => !this.isTaken(owner, keys) && leave(), signal).finally(leave);
   }
 
   /** Settles when `take` has said yes: it is asked at each change, and takes its turn in that step. */
@@ -154,25 +133,20 @@ export class HoldLedger {
       };
       this.#waiting.add(look);
     });
-    try {
-      await unlessAborted(taken, signal);
-    } finally {
-      this.#waiting.delete(look);
-    }
+    await unlessAborted(taken, signal).finally(() => this.#waiting.delete(look));
   }
 
   #goOn(): void {
     for (const look of [...this.#waiting]) look();
   }
 
-  #change(owner: string, key: string, { asking = 0, doubtful = 0 }): Account {
+  #change(owner: string, key: string, { asking = 0, doubtful = 0 }): void {
     const account = this.#account(owner, key);
     account.asking += asking;
     account.doubtful += doubtful;
     account.changes += 1;
     this.#tidy(owner, key);
     if (asking < 0) this.#goOn();
-    return account;
   }
 
   #account(owner: string, key: string): Account {

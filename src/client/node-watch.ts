@@ -7,17 +7,11 @@ import type { Endpoint } from "../base/address.ts";
 import { pause } from "./clock.ts";
 import type { ClientSettings } from "./options.ts";
 import type { Requester } from "./requester.ts";
-
-/** Somebody waits at a node. */
-interface Watcher {
-  /** A key that it waits for: reading it takes a majority. */
-  readonly key: string;
-  /** Told once that the node is frozen, gone or cut off. */
-  readonly away: (why: string) => void;
-}
+import type { WaitLine } from "./wait-line.ts";
 
 interface Watched {
-  readonly watchers: Set<Watcher>;
+  /** The lines that wait at the node, each with a key that it waits for: reading it takes a majority. */
+  readonly keys: Map<WaitLine, string>;
   readonly stop: AbortController;
 }
 
@@ -34,46 +28,47 @@ export class NodeWatch {
     this.#requester = requester;
   }
 
-  /** Watches a node until the function that it returns is called. */
-  watch(endpoint: Endpoint, watcher: Watcher): () => void {
+  /** The answer that `line` waits for; the line is dropped when its node is frozen, gone or cut off. */
+  async during<T>(line: WaitLine, key: string, answer: Promise<T>): Promise<T> {
+    const { endpoint } = line;
+    if (endpoint === null) return answer;
     let watched = this.#nodes.get(endpoint);
     if (watched === undefined) {
-      watched = { watchers: new Set(), stop: new AbortController() };
+      watched = { keys: new Map(), stop: new AbortController() };
       this.#nodes.set(endpoint, watched);
       void this.#run(endpoint, watched);
     }
-    const { watchers, stop } = watched;
-    watchers.add(watcher);
-    return () => {
-      if (!watchers.delete(watcher) || watchers.size > 0) return;
-      stop.abort();
-      if (this.#nodes.get(endpoint)?.watchers === watchers) this.#nodes.delete(endpoint);
-    };
+    const { keys } = watched;
+    keys.set(line, key);
+    return answer.finally(() => {
+      if (keys.delete(line) && keys.size === 0) this.#leave(endpoint, "");
+    });
   }
 
-  async #run(endpoint: Endpoint, { watchers, stop }: Watched): Promise<void> {
+  async #run(endpoint: Endpoint, { keys, stop }: Watched): Promise<void> {
     const { attemptTimeoutMs } = this.#settings;
     let cutOff = 0;
     for (;;) {
       await pause(attemptTimeoutMs / 2, stop.signal);
       if (stop.signal.aborted) return;
-      const [first] = watchers;
+      const [key = ""] = keys.values();
       const [pulse, read] = await Promise.allSettled([
         this.#requester.probe(endpoint, ["PING"]),
-        this.#requester.probe(endpoint, ["LOCK.TOKEN", first?.key ?? ""]),
+        this.#requester.probe(endpoint, ["LOCK.TOKEN", key]),
       ]);
       cutOff = read.status === "fulfilled" ? 0 : cutOff + 1;
-      if (pulse.status === "rejected") this.#away(endpoint, `does not answer`);
-      else if (cutOff >= CUT_OFF_AFTER) this.#away(endpoint, `is cut off from the others`);
+      if (pulse.status === "rejected") this.#leave(endpoint, "does not answer");
+      else if (cutOff >= CUT_OFF_AFTER) this.#leave(endpoint, "is cut off from the others");
     }
   }
 
-  #away(endpoint: Endpoint, why: string): void {
+  /** Watches the node no more, and drops the lines that still wait there. */
+  #leave(endpoint: Endpoint, why: string): void {
     const watched = this.#nodes.get(endpoint);
     if (watched === undefined) return;
     this.#nodes.delete(endpoint);
     watched.stop.abort();
-    for (const { away } of watched.watchers) away(why);
-    watched.watchers.clear();
+    for (const line of watched.keys.keys()) line.drop(why);
+    watched.keys.clear();
   }
 }

@@ -30,22 +30,20 @@ export async function unknownHold(
   options: RequestOptions,
 ): Promise<LockHolder | null> {
   const endMs = clock.nowMs() + settings.requestTimeoutMs;
-  const doubt = ledger.doubt(owner, key);
+  const known = ledger.doubt(owner, key);
   try {
     while (clock.nowMs() < endMs) {
-      doubt.look();
+      const isClear = ledger.look(owner, key);
       const info = await requester.info(key, options);
       const holder = info?.holders.find((each) => each.owner === owner);
       if (holder === undefined) return null;
-      if (doubt.isClear()) {
-        return holder.holds > ledger.count(owner, key, holder.token) ? holder : null;
-      }
+      if (isClear()) return holder.holds > ledger.count(owner, key, holder.token) ? holder : null;
       // The owner has the key, so they are answered at once.
       await pause(PAUSE_MS, options.signal);
     }
     return null;
   } finally {
-    doubt.end();
+    known();
   }
 }
 

@@ -94,8 +94,6 @@ export interface GrantReply {
   readonly tokens: readonly bigint[];
   /** `Infinity` for a lease without end. */
   readonly remainingMs: number;
-  /** How often the owner holds it. */
-  readonly holds: number;
 }
 
 /** An answer that is not one of this version's. */
@@ -114,7 +112,7 @@ export function readGrant(command: string, reply: RawReply): GrantReply | null {
   if (!isToken(token) || typeof remaining !== "number" || typeof holds !== "number") {
     throw new UnreadableReply(command);
   }
-  return { tokens: [BigInt(token)], remainingMs: leaseMs(remaining), holds };
+  return { tokens: [BigInt(token)], remainingMs: leaseMs(remaining) };
 }
 
 /** `[[[key, token]…], remaining-ms]` of LOCK.ACQUIREALL, or nil. */
@@ -134,7 +132,7 @@ export function readGrants(reply: RawReply, keys: readonly string[]): GrantReply
     return token;
   });
   if (typeof remaining !== "number") throw new UnreadableReply(command);
-  return { tokens, remainingMs: leaseMs(remaining), holds: 1 };
+  return { tokens, remainingMs: leaseMs(remaining) };
 }
 
 /** The map of LOCK.INFO, or nil. */

@@ -124,33 +124,20 @@ export class WaitLine {
   }
 
   async #enterSession(connection: Connection): Promise<"resumed" | "new"> {
-    const { attemptTimeoutMs } = this.#settings;
+    const call = async (...args: string[]) =>
+      connection.call(args, this.#settings.attemptTimeoutMs);
+    // A refusal says that nothing of the session is left to go on with.
+    const gone = async (thrown: unknown) => (canPass(thrown) ? Promise.reject(thrown) : null);
     const before = this.#session;
     const [id, went] = await Promise.all([
-      connection.call(["CLIENT", "ID"], attemptTimeoutMs),
-      before === null
-        ? connection.call(["LOCK.SESSION"], attemptTimeoutMs)
-        : resumed(connection, before, attemptTimeoutMs),
+      call("CLIENT", "ID"),
+      before === null ? call("LOCK.SESSION") : call("LOCK.SESSION", "RESUME", before).catch(gone),
     ]);
     this.#clientId = typeof id === "number" ? String(id) : "";
-    const session = went ?? (await connection.call(["LOCK.SESSION"], attemptTimeoutMs));
+    const session = went ?? (await call("LOCK.SESSION"));
     if (typeof session !== "string") throw new NoAnswer("LOCK.SESSION gave no session", false);
     this.#session = session;
     return went !== null && session === before ? "resumed" : "new";
-  }
-}
-
-/** The session, or null when nothing of it is left, so that there is nothing to go on with. */
-async function resumed(
-  connection: Connection,
-  session: string,
-  timeoutMs: number,
-): Promise<RawReply> {
-  try {
-    return await connection.call(["LOCK.SESSION", "RESUME", session], timeoutMs);
-  } catch (thrown) {
-    if (canPass(thrown)) throw thrown;
-    return null;
   }
 }
 
@@ -195,9 +182,7 @@ export class WaitLines {
     signal?.throwIfAborted();
     const line = this.free();
     if (line !== null) return line;
-    if (this.#waiting.size >= this.#settings.maxQueuedWaits) {
-      throw new TooManyWaitsError(this.#waiting.size);
-    }
+    if (this.waiting >= this.#settings.maxQueuedWaits) throw new TooManyWaitsError(this.waiting);
     let unlisten: (() => void) | undefined;
     return new Promise<WaitLine>((resolve, reject) => {
       const waiting: Waiting = { resolve, reject };

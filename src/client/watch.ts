@@ -5,7 +5,6 @@ import { NoAnswer, type RawReply } from "./connection.ts";
 import { ClientClosedError, UnavailableError } from "./errors.ts";
 import { canPass, refusal } from "./refusals.ts";
 import { readWatch, type LockInfo } from "./replies.ts";
-import type { WaitLine } from "./wait-line.ts";
 
 /** A state of a lock. */
 export interface LockState {
@@ -31,13 +30,37 @@ export async function* watch(
   key: string,
   { signal, after = "0" }: WatchOptions,
 ): AsyncGenerator<LockState, never> {
-  const line = await tools.lines.take(manyMayListen(signal));
+  const { clock, dialer, lines, nodes, settings } = tools;
+  const line = await lines.take(manyMayListen(signal));
+  const doing = `watching ${JSON.stringify(key)}`;
+  /** One answer, from whatever node gives it. */
+  const ask = async (version: string): Promise<RawReply> => {
+    const args = ["LOCK.WATCH", key, version, "WAIT", String(ROUND_MS)];
+    let heardMs = clock.nowMs();
+    for (let attempt = 0; ; attempt += 1) {
+      signal?.throwIfAborted();
+      try {
+        await unlessAborted(line.connect(), signal);
+        heardMs = clock.nowMs();
+        const answer = line.call(args, ROUND_MS + settings.requestTimeoutMs);
+        return await nodes.during(line, key, unlessAborted(answer, signal));
+      } catch (thrown) {
+        if (!canPass(thrown)) throw refusal(thrown, doing, [key]);
+        if (dialer.closed.aborted) throw new ClientClosedError();
+        if (thrown instanceof NoAnswer && thrown.sent) heardMs = clock.nowMs();
+        if (clock.nowMs() - heardMs >= settings.requestTimeoutMs) {
+          throw new UnavailableError(doing, { said: thrown.message });
+        }
+      }
+      await pause(dialer.pauseMs(attempt), signal);
+    }
+  };
   let version = after;
   let isIdle = true;
   try {
     for (;;) {
       isIdle = false;
-      const state = readWatch(await ask(tools, line, { key, version, signal }));
+      const state = readWatch(await ask(version));
       isIdle = true;
       if (state === null) continue;
       ({ version } = state);
@@ -46,49 +69,6 @@ export async function* watch(
   } finally {
     // A request that still waits would block whatever is sent behind it.
     if (!isIdle) line.drop("is not watched at any more");
-    tools.lines.give(line);
-  }
-}
-
-interface Looked {
-  readonly key: string;
-  readonly version: string;
-  readonly signal: AbortSignal | undefined;
-}
-
-/** One answer, from whatever node gives it. */
-async function ask(tools: Tools, line: WaitLine, looked: Looked): Promise<RawReply> {
-  const { dialer, clock, settings } = tools;
-  const doing = `watching ${JSON.stringify(looked.key)}`;
-  let heardMs = clock.nowMs();
-  for (let attempt = 0; ; attempt += 1) {
-    looked.signal?.throwIfAborted();
-    try {
-      await unlessAborted(line.connect(), looked.signal);
-      heardMs = clock.nowMs();
-      return await unlessAborted(wait(tools, line, looked), looked.signal);
-    } catch (thrown) {
-      if (!canPass(thrown)) throw refusal(thrown, doing, [looked.key]);
-      if (dialer.closed.aborted) throw new ClientClosedError();
-      if (thrown instanceof NoAnswer && thrown.sent) heardMs = clock.nowMs();
-      if (clock.nowMs() - heardMs >= settings.requestTimeoutMs) {
-        throw new UnavailableError(doing, { said: thrown.message });
-      }
-    }
-    await pause(dialer.pauseMs(attempt), looked.signal);
-  }
-}
-
-async function wait(tools: Tools, line: WaitLine, { key, version }: Looked): Promise<RawReply> {
-  const { endpoint } = line;
-  const away = (why: string): void => {
-    line.drop(why);
-  };
-  const stop = endpoint === null ? null : tools.nodes.watch(endpoint, { key, away });
-  try {
-    const args = ["LOCK.WATCH", key, version, "WAIT", String(ROUND_MS)];
-    return await line.call(args, ROUND_MS + tools.settings.requestTimeoutMs);
-  } finally {
-    stop?.();
+    lines.give(line);
   }
 }

@@ -22,9 +22,8 @@ export async function counted(
   const timeoutMs = tools.settings.requestTimeoutMs;
   const found = await unknownHold(tools, { owner: settings.owner, key }, { timeoutMs, signal });
   if (found === null) return null;
-  const { token, remainingMs, holds } = found;
   // The cluster does not know that anybody was told, and may take it back: it is to be renewed first.
-  return { reply: [String(token), remainingMs, holds], sentMs: -Infinity, doubt: true };
+  return { reply: [String(found.token), found.remainingMs], sentMs: -Infinity, doubt: true };
 }
 
 /**
@@ -59,7 +58,7 @@ export interface Outcome {
 /** The state of a request that was given up. */
 interface GivenUp {
   /** Its answer, which may be still to come; undefined where there is none. */
-  readonly reply: Promise<RawReply | undefined>;
+  readonly reply?: Promise<RawReply | undefined>;
   /** True when it may stand in a queue. @default false */
   readonly waits?: boolean;
   /** Set for an answer that may be long in coming, from a node that is frozen. */
@@ -91,8 +90,8 @@ export async function withdraw(
       reentrant && given.late === undefined ? ledger.ask(owner, keys) : () => undefined;
     let told: RawReply | undefined;
     try {
-      told = await unlessAborted(given.reply, signal);
-      if (reentrant && told !== undefined) await takeBack(tools, request, { told, signal });
+      told = await unlessAborted(Promise.resolve(given.reply), signal);
+      if (reentrant && told !== undefined) await giveBack(tools, request, { told, signal });
     } finally {
       answered();
     }
@@ -105,8 +104,8 @@ export async function withdraw(
       if (told === undefined && given.waits === true && !isHeld) {
         told = await askAgain(tools, request, signal);
       }
-      if (reentrant) await takeBack(tools, request, { told: undefined, signal });
-      else if (!isHeld) await giveBack(tools, request, { told, signal, not: given.late?.tokens });
+      if (reentrant) await giveBack(tools, request, { told: undefined, signal });
+      else await giveBack(tools, request, { told, signal, not: given.late?.tokens });
     } finally {
       asked();
       done();
@@ -165,7 +164,10 @@ interface Told {
   readonly not?: readonly bigint[] | undefined;
 }
 
-/** Releases what the owner has of the keys, except for what it has by another request of this client. */
+/**
+ * Releases what the request was granted, and nothing that the owner has by another request of this client: of a
+ * reentrant one the one hold that it may have added. The caller must have called `ledger.ask` first.
+ */
 async function giveBack(
   tools: Tools,
   request: AcquireRequest,
@@ -173,37 +175,20 @@ async function giveBack(
 ): Promise<void> {
   const { ledger, requester, settings } = tools;
   const { owner, reentrant } = request.settings;
+  const options = { timeoutMs: settings.requestTimeoutMs, signal };
   const grant = told === undefined ? null : readReply(request, told);
   const tokenOf = async (key: string, index: number): Promise<bigint | undefined> => {
     if (told !== undefined) return grant?.tokens[index];
+    if (reentrant) return (await unknownHold(tools, { owner, key }, options))?.token;
     const info = await requester.info(key, leisure(tools, signal));
     return info?.holders.find((holder) => holder.owner === owner)?.token;
   };
-  const timeoutMs = settings.requestTimeoutMs;
   await Promise.all(
     request.keys.map(async (key, index) => {
-      if (ledger.count(owner, key) > 0) return;
+      if (!reentrant && ledger.count(owner, key) > 0) return;
       const token = await tokenOf(key, index);
       if (token === undefined || token === not?.[index]) return;
-      await releaseHold(tools, { owner, key, token, reentrant }, { timeoutMs, signal });
+      await releaseHold(tools, { owner, key, token, reentrant }, options);
     }),
   );
-}
-
-/**
- * Releases the one hold that a reentrant request may have added, and none of the owner's others. The caller must have
- * called `ledger.ask` first.
- */
-async function takeBack(
-  tools: Tools,
-  request: AcquireRequest,
-  { told, signal }: Told,
-): Promise<void> {
-  const { owner, reentrant } = request.settings;
-  const [key = ""] = request.keys;
-  const timeoutMs = tools.settings.requestTimeoutMs;
-  const known = told === undefined ? await counted(tools, request, signal) : { reply: told };
-  const token = known === null ? undefined : readReply(request, known.reply)?.tokens[0];
-  if (token === undefined) return;
-  await releaseHold(tools, { owner, key, token, reentrant }, { timeoutMs, signal });
 }
