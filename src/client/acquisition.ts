@@ -83,7 +83,7 @@ async function lineOrGrant(
       // A bound lock belongs to the session of its line.
       const granted = settings.bind ? null : await askInLine(tools, request, endMs);
       if (granted !== null) return granted;
-      if (tools.isHolder(settings.owner)) return lines.extra();
+      if ([...tools.holdings].some(({ owner }) => owner === settings.owner)) return lines.extra();
       const leftMs = endMs - clock.nowMs();
       if (leftMs <= 0) {
         if (settings.bind) throw new TooManyWaitsError(lines.used);

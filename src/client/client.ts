@@ -8,7 +8,6 @@
 import { setMaxListeners } from "node:events";
 import { acquire } from "./acquisition.ts";
 import type { Tools } from "./tools.ts";
-import type { AcquireRequest } from "./acquire-request.ts";
 import { Dialer } from "./dialer.ts";
 import { BOOTTIME, type Clock } from "./clock.ts";
 import { Election, type ElectionOptions } from "./election.ts";
@@ -38,7 +37,7 @@ import {
 } from "./replies.ts";
 import { Requester, type RequestOptions } from "./requester.ts";
 import { Semaphore } from "./semaphore.ts";
-import { runWhileHeld, type Kept } from "./run-while-held.ts";
+import { runWhileHeld } from "./run-while-held.ts";
 import { WaitLines } from "./wait-line.ts";
 import { watch, type LockState, type WatchOptions } from "./watch.ts";
 
@@ -60,7 +59,6 @@ const QUEUE_COUNT = 100;
 /** Made by `createClient`. */
 export class Client implements AsyncDisposable {
   readonly #tools: Tools;
-  readonly #holdings = new Set<Holding>();
   readonly #background = new Set<Promise<unknown>>();
   readonly #abort = new AbortController();
   #closing: Promise<void> | null = null;
@@ -81,11 +79,9 @@ export class Client implements AsyncDisposable {
       nodes: new NodeWatch(settings, requester),
       events: new EventSubscription(settings, clock, dialer),
       ledger: new HoldLedger(),
-      isHolder: (owner) => [...this.#holdings].some((holding) => holding.owner === owner),
+      holdings: new Set(),
       closing: this.#abort.signal,
-      background: (work) => {
-        this.#inBackground(work);
-      },
+      background: (work) => this.#inBackground(work),
     };
   }
 
@@ -99,7 +95,7 @@ export class Client implements AsyncDisposable {
    * held, and nothing waits.
    */
   async acquire(key: string, options: AcquireOptions = {}): Promise<Lock> {
-    return new HeldLock(await this.#hold([key], { options, together: false }));
+    return new HeldLock(await this.#hold([key], options));
   }
 
   /** As {@link acquire} with mode `shared`: held together with other readers, never with a writer. */
@@ -116,9 +112,7 @@ export class Client implements AsyncDisposable {
     keys: readonly string[],
     options: Omit<AcquireOptions, "reentrant"> = {},
   ): Promise<LockSet> {
-    if (keys.length === 0) throw new TypeError("acquireAll needs at least one key");
-    const distinct = [...new Set(keys)];
-    return new HeldLockSet(await this.#hold(distinct, { options, together: true }));
+    return new HeldLockSet(await this.#hold([...new Set(keys)], options, { together: true }));
   }
 
   /**
@@ -134,9 +128,9 @@ export class Client implements AsyncDisposable {
     options: AcquireOptions,
     work: (lock: Lock, signal: LossSignal) => Promise<T>,
   ): Promise<T> {
-    const lock = await this.acquire(key, options);
-    const { reentrant = false } = options;
-    return runWhileHeld(kept([key], lock, reentrant), async () => work(lock, lock.signal));
+    const holding = await this.#hold([key], options);
+    const lock = new HeldLock(holding);
+    return runWhileHeld(holding, async () => work(lock, lock.signal));
   }
 
   /** As {@link withLock} under all of the keys. */
@@ -145,8 +139,9 @@ export class Client implements AsyncDisposable {
     options: Omit<AcquireOptions, "reentrant">,
     work: (locks: LockSet, signal: LossSignal) => Promise<T>,
   ): Promise<T> {
-    const locks = await this.acquireAll(keys, options);
-    return runWhileHeld(kept(locks.keys, locks, true), async () => work(locks, locks.signal));
+    const holding = await this.#hold([...new Set(keys)], options, { together: true });
+    const locks = new HeldLockSet(holding);
+    return runWhileHeld(holding, async () => work(locks, locks.signal));
   }
 
   /** A lock that up to `limit` may hold at once; all its users give the same limit. */
@@ -156,12 +151,7 @@ export class Client implements AsyncDisposable {
 
   /** An election over `key`, to stand for and to look at. */
   elect(key: string, options: ElectionOptions): Election {
-    return new Election(this.#tools, {
-      key,
-      options,
-      hold: async (name, acquireOptions) =>
-        this.#hold([name], { options: acquireOptions, together: false }),
-    });
+    return new Election(this.#tools, key, options, async (terms) => this.#hold([key], terms));
   }
 
   // --- looking ------------------------------------------------------------------------------------
@@ -261,9 +251,9 @@ export class Client implements AsyncDisposable {
   }
 
   async #closeAll(): Promise<void> {
-    const { lines, dialer } = this.#tools;
+    const { holdings, lines, dialer } = this.#tools;
     this.#abort.abort(new ClientClosedError());
-    await Promise.allSettled([...this.#holdings].map(async (holding) => holding.closeDown()));
+    await Promise.allSettled([...holdings].map(async (holding) => holding.closeDown()));
     // Withdrawals begin when the waits have heard of it.
     await new Promise((resolve) => setImmediate(resolve));
     while (this.#background.size > 0) await Promise.allSettled(this.#background);
@@ -273,11 +263,20 @@ export class Client implements AsyncDisposable {
 
   async #hold(
     keys: readonly string[],
-    { options, together }: { readonly options: AcquireOptions; readonly together: boolean },
+    options: AcquireOptions,
+    { together = false } = {},
   ): Promise<Holding> {
+    if (keys.length === 0) throw new TypeError("acquireAll needs at least one key");
     this.#checkOpen();
     const request = { keys, together, settings: acquireSettings(options) };
-    const holding = await this.#granted(request);
+    const answered = this.#tools.ledger.ask(request.settings.owner, keys);
+    let holding: Holding;
+    try {
+      holding = new Holding(this.#tools, request, await acquire(this.#tools, request));
+    } finally {
+      // The ledger counts it in the same step in which the request ends.
+      answered();
+    }
     try {
       this.#checkOpen();
       await holding.proven();
@@ -286,25 +285,6 @@ export class Client implements AsyncDisposable {
     } catch (thrown) {
       this.#inBackground(holding.release());
       throw thrown;
-    }
-  }
-
-  /** The ledger counts it in the same step in which the request ends. */
-  async #granted(request: AcquireRequest): Promise<Holding> {
-    const answered = this.#tools.ledger.ask(request.settings.owner, request.keys);
-    try {
-      const granted = await acquire(this.#tools, request);
-      const holding = new Holding(this.#tools, {
-        request,
-        granted,
-        ended: (each) => {
-          this.#holdings.delete(each);
-        },
-      });
-      this.#holdings.add(holding);
-      return holding;
-    } finally {
-      answered();
     }
   }
 
@@ -322,16 +302,4 @@ export class Client implements AsyncDisposable {
   #checkOpen(): void {
     if (this.#closing !== null) throw new ClientClosedError();
   }
-}
-
-/** The held locks, as {@link runWhileHeld} needs them. */
-function kept(keys: readonly string[], held: Lock | LockSet, isLeftAfterLoss: boolean): Kept {
-  return {
-    keys,
-    isLeftAfterLoss,
-    throwIfLost: () => {
-      held.throwIfLost();
-    },
-    release: async () => held.release(),
-  };
 }

@@ -88,18 +88,24 @@ export class Alarm {
 
   #wait(ms: number): void {
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(
-      () => {
-        this.look();
-      },
-      Math.min(Math.max(0, Math.ceil(ms)), TIMEOUT_MS_MAX),
-    );
+    const waitMs = Math.min(Math.max(0, Math.ceil(ms)), TIMEOUT_MS_MAX);
+    this.#timer = setTimeout(() => this.look(), waitMs);
   }
 }
 
 /** Settles after `ms`, at once when `signal` aborts; never rejects. */
 export async function pause(ms: number, signal?: AbortSignal): Promise<void> {
   if (ms > 0) await sleep(Math.min(ms, TIMEOUT_MS_MAX), null, { signal }).catch(() => undefined);
+}
+
+/** A queue of work: each piece begins when the one before has ended, in whatever way. */
+export function oneAtATime(): (work: () => Promise<void>) => Promise<void> {
+  let last = Promise.resolve();
+  return async (work) => {
+    const turn = last.then(work);
+    last = turn.catch(() => undefined);
+    return turn;
+  };
 }
 
 /** Calls `listener` when `signal` is aborted, at once if it is already; returns how to stop listening. */

@@ -104,9 +104,10 @@ export class Connection {
     });
     const connection = new Connection(endpoint, redis, closed);
     // ioredis bounds the connecting, not the greeting behind it: a frozen node takes connections.
-    const timer = setTimeout(() => {
-      connection.close(`no greeting within ${connectTimeoutMs} ms`);
-    }, connectTimeoutMs);
+    const timer = setTimeout(
+      () => connection.close(`no greeting within ${connectTimeoutMs} ms`),
+      connectTimeoutMs,
+    );
     const unlisten = whenAborted(giveUp, () => connection.close(CLOSED));
     try {
       await redis.connect();

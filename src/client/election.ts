@@ -7,8 +7,7 @@ import { signalByClock, whenAborted } from "./clock.ts";
 import { LockLostError } from "./errors.ts";
 import type { Holding } from "./holding.ts";
 import type { LossSignal, RevokeSignal } from "./lock.ts";
-import { whole, type AcquireOptions } from "./options.ts";
-import { randomOwner } from "./options.ts";
+import { checkLease, randomOwner, whole, type AcquireOptions } from "./options.ts";
 import type { LockInfo } from "./replies.ts";
 import { runWhileHeld } from "./run-while-held.ts";
 import { watch } from "./watch.ts";
@@ -61,8 +60,8 @@ export interface CampaignOptions {
   readonly signal?: AbortSignal;
 }
 
-/** Acquires a key and keeps it. */
-export type Hold = (key: string, options: AcquireOptions) => Promise<Holding>;
+/** Acquires the key of the election and keeps it. */
+type Hold = (options: AcquireOptions) => Promise<Holding>;
 
 /** Between the candidate and what makes it unique in the owner of the lock. */
 const OWNER_TAIL = /:[0-9a-f]{32}$/;
@@ -75,28 +74,19 @@ export class Election {
   readonly #tools: Tools;
   readonly #hold: Hold;
   readonly #options: ElectionOptions;
-  readonly #ttlMs: number;
-  readonly #stopMs: number;
+  readonly #lease: { readonly ttlMs: number; readonly stopMs: number };
   readonly #led = new Set<Leadership>();
 
-  constructor(
-    tools: Tools,
-    {
-      key,
-      options,
-      hold,
-    }: { readonly key: string; readonly options: ElectionOptions; readonly hold: Hold },
-  ) {
+  constructor(tools: Tools, key: string, options: ElectionOptions, hold: Hold) {
     this.key = key;
     this.candidate = options.candidate;
     this.#tools = tools;
     this.#hold = hold;
     this.#options = options;
-    this.#ttlMs = whole("ttlMs", options.ttlMs ?? TTL_MS, { min: 30 });
-    this.#stopMs = whole("stopMs", options.stopMs ?? Math.floor(this.#ttlMs / 10), {
-      min: 0,
-      max: Math.floor(this.#ttlMs / 3),
-    });
+    const ttlMs = whole("ttlMs", options.ttlMs ?? TTL_MS, { min: 30 });
+    const stopMs = options.stopMs ?? Math.floor(ttlMs / 10);
+    checkLease(ttlMs, false, stopMs);
+    this.#lease = { ttlMs, stopMs };
   }
 
   /**
@@ -112,13 +102,9 @@ export class Election {
     const { candidate, data = "", priority = 0 } = this.#options;
     // Two processes of one name are two candidates; an owner would be one.
     const owner = `${candidate}:${randomOwner()}`;
-    const { key } = this;
-    const [ttlMs, stopMs] = [this.#ttlMs, this.#stopMs];
-    const options = { ttlMs, stopMs, waitMs, owner, data, priority };
-    const holding = await this.#hold(key, signal === undefined ? options : { ...options, signal });
-    const leadership = new HeldLeadership(candidate, holding, () => this.#led.delete(leadership));
-    this.#led.add(leadership);
-    return leadership;
+    const options = { ...this.#lease, waitMs, owner, data, priority };
+    const holding = await this.#hold(signal === undefined ? options : { ...options, signal });
+    return new HeldLeadership(candidate, holding, this.#led);
   }
 
   /**
@@ -135,9 +121,7 @@ export class Election {
     const kept = {
       keys: [this.key],
       isLeftAfterLoss: false,
-      throwIfLost: () => {
-        leadership.throwIfLost();
-      },
+      throwIfLost: () => leadership.throwIfLost(),
       release: async () => leadership.stepDown(),
     };
     return runWhileHeld(kept, async () => work(leadership, leadership.signal));
@@ -175,18 +159,20 @@ class HeldLeadership implements Leadership {
   readonly #holding: Holding;
   readonly #abort = new AbortController();
   readonly signal: LossSignal;
-  readonly #ended: () => void;
+  readonly #stop: (reason: unknown) => void;
 
-  constructor(candidate: string, holding: Holding, ended: () => void) {
+  /** It is in `led` until it leads no more. */
+  constructor(candidate: string, holding: Holding, led: Set<Leadership>) {
     this.candidate = candidate;
     this.epoch = holding.tokens[0] ?? 0n;
     this.#holding = holding;
-    this.#ended = ended;
     this.signal = signalByClock(this.#abort, () => holding.check());
-    whenAborted(holding.signal, () => {
-      this.#abort.abort(holding.signal.reason);
-      ended();
-    });
+    led.add(this);
+    this.#stop = (reason) => {
+      led.delete(this);
+      this.#abort.abort(reason);
+    };
+    whenAborted(holding.signal, () => this.#stop(holding.signal.reason));
   }
 
   get revoked(): RevokeSignal {
@@ -208,8 +194,7 @@ class HeldLeadership implements Leadership {
 
   /** As {@link resign}; false when it led no more. */
   async stepDown(): Promise<boolean> {
-    this.#ended();
-    this.#abort.abort(new LockLostError(this.#holding.keys, "resigned"));
+    this.#stop(new LockLostError(this.#holding.keys, "resigned"));
     return this.#holding.release();
   }
 
@@ -219,7 +204,7 @@ class HeldLeadership implements Leadership {
 }
 
 /** The holder of the key as a leader; null for nobody. */
-export function leaderOf(info: LockInfo | null): Leader | null {
+function leaderOf(info: LockInfo | null): Leader | null {
   const holder = info?.holders[0];
   if (holder === undefined) return null;
   return {

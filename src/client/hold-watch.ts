@@ -13,6 +13,14 @@ import { readNumber, type LockMessage } from "./replies.ts";
 /** How long a lock is held before its messages are listened to, in ms. */
 const LISTEN_AFTER_MS = 50;
 
+/** The events that end a grant. Acquired, queued and renewed are no news, and nor is what later versions may tell. */
+const LOSSES = new Map<string, LossReason>([
+  ["broken", "broken"],
+  ["expired", "lease-over"],
+  ["lost", "session-over"],
+  ["released", "not-holder"],
+]);
+
 export interface Watched {
   readonly keys: readonly string[];
   /** The token of a key, as far as it is known. */
@@ -38,9 +46,7 @@ export class HoldWatch {
     this.#tools = tools;
     this.#watched = watched;
     this.#startMs = tools.clock.nowMs();
-    this.#begin = new Alarm(tools.clock, () => {
-      this.listen();
-    });
+    this.#begin = new Alarm(tools.clock, () => this.listen());
     this.#begin.set(this.#startMs + LISTEN_AFTER_MS);
   }
 
@@ -50,17 +56,9 @@ export class HoldWatch {
     this.#state = "listening";
     this.#begin.clear();
     for (const key of this.#watched.keys) {
-      this.#ends.push(
-        this.#tools.events.follow({
-          key,
-          listening: () => {
-            this.#lookAt(key);
-          },
-          heard: (message) => {
-            this.#heard(key, message);
-          },
-        }),
-      );
+      const listening = (): void => this.#lookAt(key);
+      const heard = (message: LockMessage): void => this.#heard(key, message);
+      this.#ends.push(this.#tools.events.follow({ key, listening, heard }));
     }
   }
 
@@ -78,26 +76,9 @@ export class HoldWatch {
   #heard(key: string, { event, token, reason }: LockMessage): void {
     const { lost, revoked } = this.#watched;
     if (token !== this.#watched.token(key)) return;
-    switch (event) {
-      case "broken":
-        lost("broken", reason);
-        return;
-      case "expired":
-        lost("lease-over", "");
-        return;
-      case "lost":
-        lost("session-over", "");
-        return;
-      case "released":
-        lost("not-holder", "");
-        return;
-      case "revoked":
-        revoked(key, reason);
-        return;
-      default:
-        // Acquired, queued and renewed are no news, and nor is what later versions may tell.
-        return;
-    }
+    const loss = LOSSES.get(event);
+    if (loss !== undefined) lost(loss, loss === "broken" ? reason : "");
+    else if (event === "revoked") revoked(key, reason);
   }
 
   #lookAt(key: string): void {

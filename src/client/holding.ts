@@ -7,7 +7,7 @@ import { acquire, type Granted } from "./acquisition.ts";
 import { longestLease, renewAll } from "./renewal.ts";
 import type { Tools } from "./tools.ts";
 import { acquireCommand, type AcquireRequest } from "./acquire-request.ts";
-import { LinkedAbort, manyMayListen, signalByClock, unlessAborted } from "./clock.ts";
+import { LinkedAbort, manyMayListen, oneAtATime, signalByClock, unlessAborted } from "./clock.ts";
 import { releaseHold } from "./reentrant-holds.ts";
 import {
   quoted,
@@ -22,6 +22,7 @@ import { Lease, type LeaseSpan } from "./lease.ts";
 import { checkLease, whole, type LockMode } from "./options.ts";
 import { readGrant } from "./replies.ts";
 import type { Answer } from "./requester.ts";
+import type { Kept } from "./run-while-held.ts";
 import { SessionKeeper } from "./session-keeper.ts";
 
 /** The longest that a release is tried for, in ms; after it the lease ends by itself. */
@@ -35,9 +36,10 @@ export interface UpgradeOptions {
   readonly signal?: AbortSignal;
 }
 
-export class Holding {
+export class Holding implements Kept {
   readonly keys: readonly string[];
   readonly owner: string;
+  readonly isLeftAfterLoss: boolean;
   readonly #tools: Tools;
   readonly #request: AcquireRequest;
   readonly #granted: Granted;
@@ -51,29 +53,16 @@ export class Holding {
   readonly #keeper: SessionKeeper | null;
   readonly #watch: HoldWatch;
   readonly #holds: readonly Hold[];
-  readonly #ended: () => void;
   #tokens: readonly bigint[];
   #mode: LockMode;
   /** Changes of the mode one after the other, with all that they leave to be done. */
-  #changes: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = oneAtATime();
   /** True when the owner may have another token than is known here. */
   #isChanging = false;
   #release: Promise<boolean> | null = null;
   #isKept = true;
 
-  /** `ended` is called when there is nothing left to release. */
-  constructor(
-    tools: Tools,
-    {
-      request,
-      granted,
-      ended,
-    }: {
-      readonly request: AcquireRequest;
-      readonly granted: Granted;
-      readonly ended: (holding: Holding) => void;
-    },
-  ) {
+  constructor(tools: Tools, request: AcquireRequest, granted: Granted) {
     const { keys, settings } = request;
     this.keys = keys;
     this.owner = settings.owner;
@@ -82,9 +71,8 @@ export class Holding {
     this.#granted = granted;
     this.#tokens = granted.tokens;
     this.#mode = settings.mode;
-    this.#ended = () => {
-      ended(this);
-    };
+    this.isLeftAfterLoss = settings.reentrant || request.together;
+    tools.holdings.add(this);
     // However many things are done under the lock.
     setMaxListeners(0, this.#abort.signal, this.#revoked.signal);
     this.#holds = keys.map((key) => tools.ledger.add(this.owner, key));
@@ -99,9 +87,7 @@ export class Holding {
         stopMs: settings.stopMs,
         renew: async (ttlMs, withinMs) => this.#renewAt(ttlMs, withinMs),
         longest: async (withinMs) => longestLease(tools, keys, withinMs),
-        lost: (error) => {
-          this.#lost(error);
-        },
+        lost: (error) => this.#lost(error),
       },
       granted,
     );
@@ -111,25 +97,17 @@ export class Holding {
         : new SessionKeeper(tools, {
             line: granted.line,
             held: keys.map((key) => ({ key, token: this.#token(key) })),
-            lost: (reason) => {
-              this.#lease.lose(reason);
-            },
+            lost: (reason) => this.#lease.lose(reason),
           });
     this.#watch = new HoldWatch(tools, {
       keys,
       token: (key) => this.#token(key),
       isChanging: () => this.#isChanging,
       isAlone: () => this.#mode === "exclusive",
-      lost: (reason, said) => {
-        this.#lease.lose(reason, said);
-      },
-      revoked: (key, said) => {
-        this.#revoked.abort(new RevokedError(key, said));
-      },
+      lost: (reason, said) => this.#lease.lose(reason, said),
+      revoked: (key, said) => this.#revoked.abort(new RevokedError(key, said)),
     });
-    this.signal = signalByClock(this.#abort, () => {
-      this.check();
-    });
+    this.signal = signalByClock(this.#abort, () => this.check());
   }
 
   /** In the order of the keys. */
@@ -169,7 +147,7 @@ export class Holding {
 
   async renew(ttlMs?: number): Promise<void> {
     const { bind, stopMs } = this.#request.settings;
-    if (ttlMs !== undefined) checkLease({ ttlMs, bind, stopMs });
+    if (ttlMs !== undefined) checkLease(ttlMs, bind, stopMs);
     this.throwIfLost();
     await this.#lease.renew(ttlMs);
   }
@@ -232,7 +210,7 @@ export class Holding {
    */
   async #settle(request: AcquireRequest): Promise<void> {
     try {
-      const grant = readGrant("LOCK.ACQUIRE", (await this.#send(acquireCommand(request, 1))).reply);
+      const grant = readGrant("LOCK.ACQUIRE", (await this.#ask(request, 1)).reply);
       if (grant === null) return;
       const lost: unknown = this.#abort.signal.reason;
       if (lost === undefined) {
@@ -255,7 +233,7 @@ export class Holding {
     const settings = this.#settingsOf("shared");
     const request = { keys: this.keys, together: false, settings };
     try {
-      const { reply, sentMs } = await this.#send(acquireCommand(request, 0));
+      const { reply, sentMs } = await this.#ask(request, 0);
       const grant = readGrant("LOCK.ACQUIRE", reply);
       if (grant?.tokens[0] === this.#tokens[0] && grant !== null) {
         this.#lease.replace({ sentMs, remainingMs: grant.remainingMs });
@@ -289,19 +267,13 @@ export class Holding {
     }
   }
 
-  async #inTurn(change: () => Promise<void>): Promise<void> {
-    const turn = this.#changes.then(change);
-    this.#changes = turn.catch(() => undefined);
-    await turn;
+  async #ask(request: AcquireRequest, waitMs: number): Promise<Answer> {
+    return this.#tools.requester.send("acquiring", acquireCommand(request, waitMs));
   }
 
-  async #send(args: readonly string[]): Promise<Answer> {
-    return this.#tools.requester.send("acquiring", args);
-  }
-
-  async #giveBack(tokens: readonly bigint[]): Promise<void> {
+  async #giveBack([token = 0n]: readonly bigint[]): Promise<void> {
     const [key = ""] = this.keys;
-    await this.#send(["LOCK.RELEASE", key, this.owner, "TOKEN", String(tokens[0] ?? "")]);
+    await releaseHold(this.#tools, { owner: this.owner, key, token, reentrant: false }, {});
   }
 
   // --- renewal ------------------------------------------------------------------------------------
@@ -333,7 +305,7 @@ export class Holding {
   async #releaseOnce(): Promise<boolean> {
     if (this.#isChanging) {
       this.#leaving.abort(new TypeError("the lock was released while its mode was being changed"));
-      await this.#changes;
+      await this.#inTurn(async () => undefined);
     }
     // Without a lease there is nothing that would have to be waited for.
     const leftMs = Math.max(this.#lease.remainingMs(), this.#tools.settings.attemptTimeoutMs);
@@ -353,7 +325,7 @@ export class Holding {
     } finally {
       answered();
       this.#keepNoMore();
-      this.#ended();
+      this.#tools.holdings.delete(this);
     }
   }
 
@@ -382,7 +354,7 @@ export class Holding {
     this.#abort.abort(error);
     this.#keepNoMore();
     // Of several keys all but one may still be held.
-    if (!reentrant && this.keys.length === 1) this.#ended();
+    if (!reentrant && this.keys.length === 1) this.#tools.holdings.delete(this);
   }
 
   #keepNoMore(): void {

@@ -8,7 +8,7 @@
  * Renewal begins after a third of what was left and is tried until the counted end. Then the lock is
  * lost, before the cluster could give it to anybody else.
  */
-import { Alarm, pause, type Clock } from "./clock.ts";
+import { Alarm, oneAtATime, pause, type Clock } from "./clock.ts";
 import { LockLostError, RefusedError, type LossReason } from "./errors.ts";
 
 /** Beside the drift, which grows with the lease: what timers and rounding may take. */
@@ -56,23 +56,18 @@ export class Lease {
   readonly #renewal: Alarm;
   readonly #end: Alarm;
   #ttlMs: number;
-  #endMs: number;
+  #endMs = -Infinity;
   #state: "held" | "stopped" | LockLostError = "held";
   /** Renewals one after the other, so that an earlier one never undoes a later one. */
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = oneAtATime();
 
   constructor(clock: Clock, options: LeaseOptions, granted: LeaseSpan) {
     this.#clock = clock;
     this.#options = options;
     this.#ttlMs = options.ttlMs;
-    this.#renewal = new Alarm(clock, () => {
-      this.#renewByItself();
-    });
-    this.#end = new Alarm(clock, () => {
-      this.lose("lease-over");
-    });
-    this.#endMs = this.#countedEnd(granted);
-    this.#arm(granted);
+    this.#renewal = new Alarm(clock, () => this.#renewByItself());
+    this.#end = new Alarm(clock, () => this.lose("lease-over"));
+    this.replace(granted);
   }
 
   /** The time for which the lock is surely held from now on, in ms; 0 once it is lost or released. */
@@ -84,11 +79,6 @@ export class Lease {
   /** The lease that a renewal asks for, in ms. */
   get ttlMs(): number {
     return this.#ttlMs;
-  }
-
-  /** When it ends by this process's clock. */
-  get endMs(): number {
-    return this.#endMs;
   }
 
   /**
@@ -130,11 +120,11 @@ export class Lease {
     this.#end.clear();
   }
 
-  /** The lease of a new grant replaces the present one. */
+  /** The lease of a new grant or a renewal replaces the present one. */
   replace(granted: LeaseSpan): void {
     if (this.#state !== "held") return;
-    this.#endMs = this.#countedEnd(granted);
-    this.#arm(granted);
+    this.#endAt(this.#countedEnd(granted));
+    if (this.#options.renews) this.#renewal.set(granted.sentMs + granted.remainingMs / 3);
   }
 
   /** It is lost, whoever found out, for what somebody `said`. */
@@ -192,8 +182,7 @@ export class Lease {
       return;
     }
     this.throwIfLost();
-    this.#endMs = this.#countedEnd(span);
-    this.#arm(span);
+    this.replace(span);
   }
 
   /**
@@ -221,18 +210,7 @@ export class Lease {
     this.#end.set(endMs);
   }
 
-  #arm({ sentMs, remainingMs }: LeaseSpan): void {
-    this.#end.set(this.#endMs);
-    if (this.#options.renews) this.#renewal.set(sentMs + remainingMs / 3);
-  }
-
   #countedEnd(span: LeaseSpan): number {
     return countedEndMs(span, this.#options.driftRatio) - this.#options.stopMs;
-  }
-
-  async #inTurn(work: () => Promise<void>): Promise<void> {
-    const turn = this.#queue.then(work);
-    this.#queue = turn.catch(() => undefined);
-    await turn;
   }
 }

@@ -3,8 +3,7 @@ import { randomBytes } from "node:crypto";
 import type { ConnectionOptions } from "node:tls";
 import type { Endpoint } from "../base/address.ts";
 import { manyMayListen } from "./clock.ts";
-import type { Credentials } from "./node-address.ts";
-import { parseNodeAddress } from "./node-address.ts";
+import { parseNodeAddress, type Credentials } from "./node-address.ts";
 
 /** Where the cluster is and how patient the client is with it. */
 export interface ClientOptions {
@@ -118,35 +117,21 @@ export interface AcquireOptions {
 }
 
 /** The options of a client, all of them there. */
-export interface ClientSettings {
+export interface ClientSettings
+  extends Required<Omit<ClientOptions, "addresses" | keyof Greeting>>, Greeting {
   readonly endpoints: readonly Endpoint[];
+}
+
+/** The options that have no default. */
+interface Greeting {
   readonly username: string | undefined;
   readonly password: string | undefined;
   readonly tls: ConnectionOptions | undefined;
-  readonly db: number;
   readonly name: string | undefined;
-  readonly requestTimeoutMs: number;
-  readonly attemptTimeoutMs: number;
-  readonly connectTimeoutMs: number;
-  readonly maxWaitConnections: number;
-  readonly maxQueuedWaits: number;
-  readonly sessionGraceMs: number;
-  readonly driftRatio: number;
 }
 
 /** The options of an acquisition, all of them there. */
-export interface AcquireSettings {
-  readonly ttlMs: number;
-  readonly waitMs: number;
-  readonly owner: string;
-  readonly mode: LockMode;
-  readonly priority: number;
-  readonly reentrant: boolean;
-  readonly bind: boolean;
-  readonly delayMs: number;
-  readonly data: string;
-  readonly renew: boolean;
-  readonly stopMs: number;
+export interface AcquireSettings extends Required<Omit<AcquireOptions, "signal">> {
   readonly signal: AbortSignal | undefined;
 }
 
@@ -194,7 +179,7 @@ export function acquireSettings(options: AcquireOptions): AcquireSettings {
   }
   const ttlMs = options.ttlMs ?? 10_000;
   const stopMs = options.stopMs ?? 0;
-  checkLease({ ttlMs, bind, stopMs });
+  checkLease(ttlMs, bind, stopMs);
   const waitMs = options.waitMs ?? 0;
   if (waitMs !== Infinity) whole("waitMs", waitMs, { min: 0 });
   return {
@@ -214,11 +199,7 @@ export function acquireSettings(options: AcquireOptions): AcquireSettings {
 }
 
 /** Checks a lease, at first and when it is to be another one. */
-export function checkLease({
-  ttlMs,
-  bind,
-  stopMs,
-}: Pick<AcquireSettings, "ttlMs" | "bind" | "stopMs">): void {
+export function checkLease(ttlMs: number, bind: boolean, stopMs: number): void {
   if (!(bind && ttlMs === 0)) whole("ttlMs", ttlMs, { min: TTL_MS_MIN });
   whole("stopMs", stopMs, { min: 0, max: Math.floor(ttlMs / 3) });
 }

@@ -97,7 +97,7 @@ export interface GrantReply {
 }
 
 /** An answer that is not one of this version's. */
-export class UnreadableReply extends Error {
+class UnreadableReply extends Error {
   override readonly name = "UnreadableReply";
 
   constructor(command: string) {
@@ -108,11 +108,8 @@ export class UnreadableReply extends Error {
 /** `[token, remaining-ms, holds]` of LOCK.ACQUIRE, `[token, remaining-ms]` of LOCK.RENEW, or nil. */
 export function readGrant(command: string, reply: RawReply): GrantReply | null {
   if (reply === null) return null;
-  const [token, remaining, holds = 1] = list(reply) ?? [];
-  if (!isToken(token) || typeof remaining !== "number" || typeof holds !== "number") {
-    throw new UnreadableReply(command);
-  }
-  return { tokens: [BigInt(token)], remainingMs: leaseMs(remaining) };
+  const [token, remaining] = list(reply) ?? [];
+  return { tokens: [readToken(command, token)], remainingMs: leaseMs(command, remaining) };
 }
 
 /** `[[[key, token]…], remaining-ms]` of LOCK.ACQUIREALL, or nil. */
@@ -120,19 +117,12 @@ export function readGrants(reply: RawReply, keys: readonly string[]): GrantReply
   if (reply === null) return null;
   const command = "LOCK.ACQUIREALL";
   const [pairs, remaining] = list(reply) ?? [];
-  const found = new Map<string, bigint>();
-  for (const pair of list(pairs) ?? []) {
-    const [key, token] = list(pair) ?? [];
-    if (typeof key !== "string" || !isToken(token)) throw new UnreadableReply(command);
-    found.set(key, BigInt(token));
-  }
-  const tokens = keys.map((key) => {
-    const token = found.get(key);
-    if (token === undefined) throw new UnreadableReply(command);
-    return token;
-  });
-  if (typeof remaining !== "number") throw new UnreadableReply(command);
-  return { tokens, remainingMs: leaseMs(remaining) };
+  const found = map(
+    command,
+    (list(pairs) ?? []).flatMap((pair) => list(pair)?.slice(0, 2) ?? []),
+  );
+  const tokens = keys.map((key) => readToken(command, found.get(key)));
+  return { tokens, remainingMs: leaseMs(command, remaining) };
 }
 
 /** The map of LOCK.INFO, or nil. */
@@ -191,11 +181,8 @@ export function readList(reply: RawReply): {
 } {
   const command = "LOCK.LIST";
   const [cursor, locks] = list(reply) ?? [];
-  if (cursor === undefined || cursor === null || list(cursor) !== null) {
-    throw new UnreadableReply(command);
-  }
   return {
-    cursor: text(cursor),
+    cursor: mark(command, cursor),
     locks: (list(locks) ?? []).flatMap((lock) => {
       const info = readInfo(command, lock);
       return info === null ? [] : [{ key: text(map(command, lock).get("key")), ...info }];
@@ -209,10 +196,7 @@ export function readWatch(
 ): { readonly version: string; readonly info: LockInfo | null } | null {
   if (reply === null) return null;
   const [version, info] = list(reply) ?? [];
-  if (version === undefined || version === null || list(version) !== null) {
-    throw new UnreadableReply("LOCK.WATCH");
-  }
-  return { version: text(version), info: readInfo("LOCK.WATCH", info ?? null) };
+  return { version: mark("LOCK.WATCH", version), info: readInfo("LOCK.WATCH", info ?? null) };
 }
 
 /** Something that happened to a lock, as its channel tells it. */
@@ -245,13 +229,13 @@ export function readMessage(text: string): LockMessage | null {
 }
 
 /** A number where there must be one. */
-export function readNumber(command: string, reply: RawReply): number {
+export function readNumber(command: string, reply: RawReply | undefined): number {
   if (typeof reply === "number") return reply;
   throw new UnreadableReply(command);
 }
 
 /** A map by its names: RESP2 has it as a list of names and values. */
-export function map(command: string, reply: RawReply): ReadonlyMap<string, RawReply> {
+function map(command: string, reply: RawReply): ReadonlyMap<string, RawReply> {
   const parts = list(reply);
   if (parts === null || parts.length % 2 !== 0) throw new UnreadableReply(command);
   const fields = new Map<string, RawReply>();
@@ -263,11 +247,9 @@ export function map(command: string, reply: RawReply): ReadonlyMap<string, RawRe
 
 function readHolder(command: string, reply: RawReply): LockHolder {
   const fields = map(command, reply);
-  const token = fields.get("token");
-  if (!isToken(token)) throw new UnreadableReply(command);
   return {
     owner: text(fields.get("owner")),
-    token: BigInt(token),
+    token: readToken(command, fields.get("token")),
     holds: number(fields.get("holds"), 1),
     permits: number(fields.get("permits"), 1),
     remainingMs: number(fields.get("remaining-ms")),
@@ -296,8 +278,20 @@ function isToken(reply: RawReply | undefined): reply is string {
   return typeof reply === "string" && /^[0-9]{1,20}$/.test(reply);
 }
 
-function leaseMs(remaining: number): number {
-  return remaining < 0 ? Infinity : remaining;
+function readToken(command: string, reply: RawReply | undefined): bigint {
+  if (isToken(reply)) return BigInt(reply);
+  throw new UnreadableReply(command);
+}
+
+/** A cursor or a version where there must be one. */
+function mark(command: string, reply: RawReply | undefined): string {
+  if (typeof reply === "string" || typeof reply === "number") return String(reply);
+  throw new UnreadableReply(command);
+}
+
+function leaseMs(command: string, reply: RawReply | undefined): number {
+  const remainingMs = readNumber(command, reply);
+  return remainingMs < 0 ? Infinity : remainingMs;
 }
 
 function text(reply: RawReply | undefined): string {

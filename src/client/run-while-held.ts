@@ -8,9 +8,9 @@ export interface Kept {
   /** True when something of it may still be held after a loss: another hold of its owner, another key. */
   readonly isLeftAfterLoss: boolean;
   /** Throws a `LockLostError` if it is lost. */
-  readonly throwIfLost: () => void;
+  throwIfLost(): void;
   /** False when it was held no more. */
-  readonly release: () => Promise<boolean>;
+  release(): Promise<boolean>;
 }
 
 /**
@@ -41,6 +41,6 @@ export async function runWhileHeld<T>(kept: Kept, work: () => Promise<T>): Promi
  * True when it was held until now. That it could not be released is no harm to work that is done, and says
  * less than the error of work that failed: it ends with its lease.
  */
-async function released({ release }: Kept): Promise<boolean> {
-  return release().catch(() => true);
+async function released(kept: Kept): Promise<boolean> {
+  return kept.release().catch(() => true);
 }

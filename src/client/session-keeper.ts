@@ -38,9 +38,7 @@ export class SessionKeeper {
   constructor(tools: Tools, kept: Kept) {
     this.#tools = tools;
     this.#kept = kept;
-    this.#end = new Alarm(tools.clock, () => {
-      this.#lose("session-over");
-    });
+    this.#end = new Alarm(tools.clock, () => this.#lose("session-over"));
     this.#reachedMs = tools.clock.nowMs();
     this.#endMs = this.#reachedMs + tools.settings.sessionGraceMs;
     this.#end.set(this.#endMs);

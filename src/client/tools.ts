@@ -17,8 +17,8 @@ export interface Tools {
   readonly nodes: NodeWatch;
   readonly events: EventSubscription;
   readonly ledger: HoldLedger;
-  /** True when an owner holds anything of this client's. */
-  readonly isHolder: (owner: string) => boolean;
+  /** The holdings of which something may be left to release. */
+  readonly holdings: Set<{ readonly owner: string; closeDown(): Promise<void> }>;
   /** Aborted when the client is closed. */
   readonly closing: AbortSignal;
   /** Work that nobody waits for and that `close()` lets end. */

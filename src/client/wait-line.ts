@@ -109,11 +109,6 @@ export class WaitLine {
     return this.#isConnecting;
   }
 
-  /** The session's locks are no longer needed: the next connection gets a new session. */
-  forgetSession(): void {
-    if (this.endpoint === null) this.#session = null;
-  }
-
   close(): void {
     this.#end.abort();
     this.drop("the client is closed");
@@ -168,8 +163,9 @@ export class WaitLines {
   /** A line of one's own, however many are in use. */
   extra(): WaitLine {
     if (this.#isClosed) throw new ClientClosedError();
-    const line = this.#idle.pop() ?? new WaitLine(this.#settings, this.#dialer);
-    line.forgetSession();
+    const idle = this.#idle.pop();
+    // One that has lost its connection would come back with a session that nobody needs.
+    const line = idle?.endpoint ? idle : new WaitLine(this.#settings, this.#dialer);
     this.#used.add(line);
     return line;
   }
