@@ -64,20 +64,13 @@ export interface OpenedStorage {
   readonly stored: StoredState;
 }
 
-/** Figures for INFO and metrics. Times in microseconds. */
+/** Figures for INFO and metrics. */
 export interface StorageStatistics {
   readonly commits: number;
-  readonly failedCommits: number;
-  /** From the call of `commit` to `done`. */
-  readonly lastCommitUs: number;
+  /** Microseconds from the calls of `commit` to their `done`. */
   readonly totalCommitUs: number;
-  readonly checkpoints: number;
-  /** From the call of `checkpoint` to `done`. */
-  readonly lastCheckpointUs: number;
   /** Segments that hold the log. */
   readonly segments: number;
-  /** By group id: bytes of log that the group has not cut. */
-  readonly logBytes: readonly number[];
 }
 
 /**
@@ -198,11 +191,7 @@ export class FolderStorage implements Storage {
   #committing = false;
   #checkpointing = false;
   #commits = 0;
-  #failedCommits = 0;
-  #lastCommitUs = 0;
   #totalCommitUs = 0;
-  #checkpoints = 0;
-  #lastCheckpointUs = 0;
   /** A shorter head of the log is on its way to the disk. */
   #trimming = false;
 
@@ -235,10 +224,7 @@ export class FolderStorage implements Storage {
       this.#committing = false;
       if (failure === null) {
         this.#commits += 1;
-        this.#lastCommitUs = (performance.now() - startedMs) * 1000;
-        this.#totalCommitUs += this.#lastCommitUs;
-      } else {
-        this.#failedCommits += 1;
+        this.#totalCommitUs += (performance.now() - startedMs) * 1000;
       }
       done(failure);
     });
@@ -251,7 +237,6 @@ export class FolderStorage implements Storage {
     assert(cutThrough <= appliedSlot, "a cut is at most applied");
     assert(this.#closing === null, "the storage is open");
     this.#checkpointing = true;
-    const startedMs = performance.now();
     this.#state.run(
       (writer) => {
         const side = this.#sides[group] ?? 0;
@@ -261,11 +246,7 @@ export class FolderStorage implements Storage {
       },
       (failure) => {
         this.#checkpointing = false;
-        if (failure === null) {
-          this.#checkpoints += 1;
-          this.#lastCheckpointUs = (performance.now() - startedMs) * 1000;
-          this.#cut(group, cutThrough);
-        }
+        if (failure === null) this.#cut(group, cutThrough);
         done(failure);
       },
     );
@@ -321,13 +302,8 @@ export class FolderStorage implements Storage {
   statistics(): StorageStatistics {
     return {
       commits: this.#commits,
-      failedCommits: this.#failedCommits,
-      lastCommitUs: this.#lastCommitUs,
       totalCommitUs: this.#totalCommitUs,
-      checkpoints: this.#checkpoints,
-      lastCheckpointUs: this.#lastCheckpointUs,
       segments: this.#log.segments,
-      logBytes: Array.from({ length: this.#index.groups }, (_, group) => this.#index.bytes(group)),
     };
   }
 

@@ -118,7 +118,7 @@ export function scan(folder: OpenFolder): Scan {
   );
   checkpoints.length = Math.max(meta.groups, checkpoints.findLastIndex((one) => one !== null) + 1);
   const groups = checkpoints.map(emptyGroup);
-  const index = new LogIndex(groups.length);
+  const index = new LogIndex();
   groups.forEach(({ checkpoint }, group) => {
     if (checkpoint !== null) index.cut(group, checkpoint.head.cutThrough);
   });

@@ -178,13 +178,13 @@ suite(
             });
             returned = true;
           });
+          const firstUs = storage.statistics().totalCommitUs;
           await commit(storage, { log: [accepted(0, 2)] });
 
           assert.is(calls, 1);
           const figures = storage.statistics();
           assert.is(figures.commits, 2);
-          assert.is(figures.failedCommits, 0);
-          assert.ok(figures.lastCommitUs > 0 && figures.totalCommitUs > figures.lastCommitUs);
+          assert.ok(firstUs > 0 && figures.totalCommitUs > firstUs);
         }),
       ));
 

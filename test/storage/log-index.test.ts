@@ -26,7 +26,7 @@ suite("storage/log-index", (test) => {
     );
     fc.assert(
       fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
-        const index = new LogIndex(GROUPS);
+        const index = new LogIndex();
         const twin = Array.from({ length: GROUPS }, (): Needed[] => []);
         const lastSlot = new Array<number>(GROUPS).fill(0);
         const cut = new Array<number>(GROUPS).fill(0);
@@ -84,7 +84,7 @@ suite("storage/log-index", (test) => {
   });
 
   test("a slot accepted out of order keeps what lies behind it until the cut passes it", () => {
-    const index = new LogIndex(1);
+    const index = new LogIndex();
     index.add(1, [accepted(0, 9), accepted(0, 2)]);
     index.add(2, [accepted(0, 3)]);
 
@@ -97,7 +97,7 @@ suite("storage/log-index", (test) => {
   });
 
   test("a record that comes after its slot was cut is not needed", () => {
-    const index = new LogIndex(1);
+    const index = new LogIndex();
     index.cut(0, 5);
     index.add(1, [accepted(0, 5)]);
 
@@ -106,7 +106,7 @@ suite("storage/log-index", (test) => {
   });
 
   test("bytes grow with records and fall to zero when all are cut", () => {
-    const index = new LogIndex(2);
+    const index = new LogIndex();
     for (let slot = 1; slot <= 1_000; slot++) index.add(slot, [accepted(1, slot, 100)]);
     const full = index.bytes(1);
     index.cut(1, 500);
