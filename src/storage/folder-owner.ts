@@ -57,7 +57,7 @@ const SOCKET_PATH_BYTES = 100;
 export async function ownFolder(directory: string): Promise<() => void> {
   await refuseLiveOwner(directory, newestRecord(directory));
   const socket = `owner-${randomBytes(6).toString("hex")}.sock`;
-  const server = await listen(directory, socket);
+  const server = await withShortPath(directory, socket, listen);
   const draft = join(directory, `${socket}.new`);
   let record: string | null = null;
   const release = (): void => {
@@ -136,7 +136,7 @@ function takeNext(directory: string, draft: string, before: string): string | nu
 function removeOlder(directory: string, record: string): void {
   for (const name of readdirSync(directory)) {
     if (name === record || (name !== OWNER_FILE && !RECORD_NAME.test(name))) continue;
-    const { socket } = parseOwner(readText(join(directory, name)) ?? "") ?? {};
+    const { socket } = readOwner(join(directory, name)) ?? {};
     if (socket) rmSync(join(directory, socket), { force: true });
     rmSync(join(directory, name));
   }
@@ -150,9 +150,9 @@ function readText(file: string): string | null {
   }
 }
 
-function parseOwner(text: string): OwnerRecord | null {
+function readOwner(file: string): OwnerRecord | null {
   try {
-    const { pid, socket } = JSON.parse(text) as Partial<OwnerRecord>;
+    const { pid, socket } = JSON.parse(readFileSync(file, "utf8")) as Partial<OwnerRecord>;
     if (typeof pid !== "number") return null;
     // Nothing but a name as written here may be connected to, or removed.
     const named = typeof socket === "string" && /^owner-[0-9a-f]{12}\.sock$/.test(socket);
@@ -163,8 +163,7 @@ function parseOwner(text: string): OwnerRecord | null {
 }
 
 async function refuseLiveOwner(directory: string, record: string): Promise<void> {
-  const text = readText(join(directory, record));
-  const owner = text === null ? null : parseOwner(text);
+  const owner = readOwner(join(directory, record));
   if (owner === null || !(await lives(directory, owner))) return;
   throw new StorageOpenError(
     "locked",
@@ -175,7 +174,7 @@ async function refuseLiveOwner(directory: string, record: string): Promise<void>
 
 async function lives(directory: string, owner: OwnerRecord): Promise<boolean> {
   if (owner.socket !== null) {
-    const answer = await knock(directory, owner.socket);
+    const answer = await withShortPath(directory, owner.socket, knock);
     // Without the socket's file nothing can be told from it; any other trouble counts as life.
     if (answer !== "ENOENT") return answer !== "ECONNREFUSED";
     // Archives leave sockets out, and where one is unpacked any process may have that id. Linux lists a socket
@@ -193,43 +192,33 @@ async function lives(directory: string, owner: OwnerRecord): Promise<boolean> {
 }
 
 /** Connects and hangs up; the error code of a failure, else null. */
-function knock(directory: string, socket: string): Promise<string | null> {
-  return withShortPath(
-    directory,
-    socket,
-    (path) =>
-      new Promise((resolve) => {
-        const connection = connect(path);
-        connection.once("connect", () => {
-          connection.destroy();
-          resolve(null);
-        });
-        connection.once("error", (error: NodeJS.ErrnoException) => {
-          resolve(error.code ?? "unknown");
-        });
-      }),
-  );
+function knock(path: string): Promise<string | null> {
+  return new Promise((resolve) => {
+    const connection = connect(path);
+    connection.once("connect", () => {
+      connection.destroy();
+      resolve(null);
+    });
+    connection.once("error", (error: NodeJS.ErrnoException) => {
+      resolve(error.code ?? "unknown");
+    });
+  });
 }
 
 /** A server on a socket in the folder, or null where the file system has none. */
-function listen(directory: string, socket: string): Promise<Server | null> {
-  return withShortPath(
-    directory,
-    socket,
-    (path) =>
-      new Promise((resolve) => {
-        const server = createServer((connection) => {
-          connection.destroy();
-        });
-        server.once("error", () => {
-          resolve(null);
-        });
-        server.listen(path, () => {
-          server.unref();
-          resolve(server);
-        });
-      }),
-  );
+function listen(path: string): Promise<Server | null> {
+  return new Promise((resolve) => {
+    const server = createServer((connection) => {
+      connection.destroy();
+    });
+    server.once("error", () => {
+      resolve(null);
+    });
+    server.listen(path, () => {
+      server.unref();
+      resolve(server);
+    });
+  });
 }
 
 /** Calls `use` with a path to the socket that fits into an address, by a short link if need be. */

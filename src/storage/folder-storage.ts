@@ -39,8 +39,7 @@ import {
   type Side,
 } from "./format.ts";
 import type { LogIndex } from "./log-index.ts";
-import { frameSeed, SEGMENT_HEAD_BYTES } from "./log-segment.ts";
-import { LogWriter, type LogWriterOptions } from "./log-writer.ts";
+import { LogWriter } from "./log-writer.ts";
 import { scan, type FolderRecovery, type Scan } from "./recovery.ts";
 import { SegmentFiles } from "./segment-files.ts";
 import { rewriteLogEnd } from "./rewrite.ts";
@@ -80,33 +79,19 @@ export interface StorageStatistics {
  * it. `close` must be called at the end; a process that dies without it loses nothing acknowledged.
  */
 export async function openStorage(options: StorageOptions): Promise<OpenedStorage> {
+  const { segmentBytes = LOG_SEGMENT_BYTES } = options;
   const folder = await openFolder(options);
   const { directory, meta } = folder;
   try {
     const read = scan(folder);
     const stored = storedState(folder, read);
     const boot = takeOver(folder, read);
-    const onDeath = (error: Error): void => options.onFatal?.(error);
-    const onKill = (reason: string): void => options.onKill?.(reason);
-    const thread = (name: ThreadName): WorkThread =>
-      new WorkThread(name, { directory, groups: meta.groups }, { onDeath, onKill });
-    const threads = { log: thread("log-thread"), state: thread("state-thread") };
-    const segmentBytes = options.segmentBytes ?? LOG_SEGMENT_BYTES;
-    const files = await prepareLog(directory, segmentBytes, read);
-    const position = files.isReady(read.logEnd.segment)
-      ? Math.max(read.logEnd.position, SEGMENT_HEAD_BYTES)
-      : read.logEnd.position;
-    const log = {
-      thread: threads.log,
-      files,
-      index: read.index,
-      seed: frameSeed(meta.incarnation),
-      segmentBytes,
-      firstSegment: read.logHead.firstSegment,
-      end: { ...read.logEnd, position },
-      promises: read.promises,
-    };
-    const storage = new FolderStorage({ folder, read, files, log, threads });
+    const files = new SegmentFiles(directory, segmentBytes, read.logEnd);
+    files.deleteBelow(read.logHead.firstSegment);
+    files.prepareNext();
+    // A new log waits for its first segment, so that already the first commits are fast.
+    if (read.logEnd.position === 0) await files.settled();
+    const storage = new FolderStorage(folder, read, files, options);
     return { storage, recovery: read.recovery, meta, boot, stored };
   } catch (thrown) {
     folder.close();
@@ -143,32 +128,8 @@ function takeOver(folder: OpenFolder, read: Scan): number {
   return boot;
 }
 
-/** A new log waits for its first segment, so that already the first commits are fast. */
-async function prepareLog(
-  directory: string,
-  segmentBytes: number,
-  { logEnd }: Scan,
-): Promise<SegmentFiles> {
-  const { segment, position, preparedThrough, leftovers } = logEnd;
-  const used = position === 0 ? segment - 1 : segment;
-  const ready = position === 0 ? used : preparedThrough;
-  const files = new SegmentFiles(directory, segmentBytes, { used, ready });
-  files.deleteLeftovers(leftovers);
-  files.prepare(used + 1);
-  if (position === 0) await files.settled();
-  return files;
-}
-
 function otherSide(side: Side): Side {
   return side === 0 ? 1 : 0;
-}
-
-interface Parts {
-  readonly folder: OpenFolder;
-  readonly read: Scan;
-  readonly files: SegmentFiles;
-  readonly log: Omit<LogWriterOptions, "onBegun">;
-  readonly threads: { readonly log: WorkThread; readonly state: WorkThread };
 }
 
 function nothing(): void {
@@ -195,23 +156,29 @@ export class FolderStorage implements Storage {
   /** A shorter head of the log is on its way to the disk. */
   #trimming = false;
 
-  constructor(parts: Parts) {
-    const { folder, read } = parts;
+  constructor(folder: OpenFolder, read: Scan, files: SegmentFiles, options: StorageOptions) {
+    const { directory, meta } = folder;
+    const onDeath = (error: Error): void => options.onFatal?.(error);
+    const onKill = (reason: string): void => options.onKill?.(reason);
+    const thread = (name: ThreadName): WorkThread =>
+      new WorkThread(name, { directory, groups: meta.groups }, { onDeath, onKill });
+    const threads = { log: thread("log-thread"), state: thread("state-thread") };
     this.#folder = folder;
     this.#recovery = read.recovery;
     this.#index = read.index;
-    this.#files = parts.files;
-    this.#log = new LogWriter({
-      ...parts.log,
+    this.#files = files;
+    this.#log = new LogWriter(read, {
+      thread: threads.log,
+      files,
       // A segment that goes missing is missed from then on, also before the next checkpoint.
       onBegun: () => {
         this.#listLogHead(nothing);
       },
     });
-    this.#threads = [parts.threads.log, parts.threads.state];
+    this.#threads = [threads.log, threads.state];
     this.#sides = [...read.sides];
     this.#peers = new Map(read.peers);
-    this.#state = new StateWriteQueue(parts.threads.state, folder.state.sequence);
+    this.#state = new StateWriteQueue(threads.state, folder.state.sequence);
   }
 
   commit(commit: Commit, done: Stored): void {
@@ -325,7 +292,7 @@ export class FolderStorage implements Storage {
   }
 
   #cut(group: GroupId, through: number): void {
-    this.#log.cut(group, through);
+    this.#index.cut(group, through);
     this.#trim();
   }
 

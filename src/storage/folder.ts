@@ -201,7 +201,8 @@ function restrict(directory: string): void {
 }
 
 /** The identity of the folder. */
-function check(bytes: Uint8Array | undefined, { directory, expect }: StorageOptions): FolderMeta {
+function check(bytes: Uint8Array | undefined, options: StorageOptions): FolderMeta {
+  const { directory } = options;
   if (bytes === undefined) {
     throw notOurs(
       directory,
@@ -224,15 +225,11 @@ function check(bytes: Uint8Array | undefined, { directory, expect }: StorageOpti
         "start with a new or an empty folder, or use the version that wrote it",
     );
   }
-  checkExpected(decoded.meta, directory, expect ?? {});
+  checkExpected(decoded.meta, options);
   return decoded.meta;
 }
 
-function checkExpected(
-  meta: FolderMeta,
-  directory: string,
-  expect: NonNullable<StorageOptions["expect"]>,
-): void {
+function checkExpected(meta: FolderMeta, { directory, expect = {} }: StorageOptions): void {
   const { clusterId = meta.clusterId, nodeId = meta.nodeId, groups = meta.groups } = expect;
   if (clusterId !== meta.clusterId) {
     throw new StorageOpenError(

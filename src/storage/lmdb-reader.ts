@@ -14,7 +14,8 @@
  * The one of pages 0 and 1 with the later transaction counts; the pad of its first table is the page size,
  * its second one is the table of all tables. Keys and values have to be checked by who gets them.
  */
-import { closeSync, openSync, readSync } from "node:fs";
+import { readSync } from "node:fs";
+import { withFile } from "./rewrite.ts";
 import { readWhole, StateDamage } from "./state-rows.ts";
 
 const MAGIC = 0xbeefc0de;
@@ -39,17 +40,14 @@ export type LmdbVisitor = (table: string, key: Buffer, value: Buffer) => void;
 
 /** True when a file begins as LMDB's do. */
 export function isLmdb(path: string): boolean {
-  const file = openSync(path, "r");
   const magic = Buffer.alloc(4);
-  readSync(file, magic, { position: PAGE_HEAD_BYTES });
-  closeSync(file);
+  withFile(path, "r", (file) => readSync(file, magic, { position: PAGE_HEAD_BYTES }));
   return magic.readUInt32LE() === MAGIC;
 }
 
 /** Visits all tables of a file that no process writes to. Throws {@link StateDamage}. */
 export function readLmdb(path: string, visit: LmdbVisitor): void {
-  const file = openSync(path, "r");
-  try {
+  withFile(path, "r", (file) => {
     const first = read(file, 0, META_BYTES);
     const pageBytes = first.readUInt32LE(PAGE_SIZE_PLACE);
     if (!PAGE_BYTES.has(pageBytes)) throw damaged(0);
@@ -65,9 +63,7 @@ export function readLmdb(path: string, visit: LmdbVisitor): void {
     // Transactions take the two in turn.
     if (Math.abs(ahead) > 1) throw damaged(0);
     readTable({ file, pageBytes, visit }, "", (ahead > 0 ? first : second).subarray(TABLES_PLACE));
-  } finally {
-    closeSync(file);
-  }
+  });
 }
 
 interface Source {

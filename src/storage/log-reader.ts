@@ -2,16 +2,10 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { LogHead } from "./format.ts";
-import {
-  readSegment,
-  segmentName,
-  segmentNumber,
-  type FrameContent,
-  type Remainder,
-} from "./log-segment.ts";
+import { readSegment, segmentName, segmentNumber, type FrameContent } from "./log-segment.ts";
 import { corrupt } from "./open-error.ts";
 
-/** Where the log goes on, and what is left to tidy up. */
+/** Where the log goes on. */
 export interface LogEnd {
   /** Of the last turn, or 0. */
   readonly lastSequence: number;
@@ -25,8 +19,6 @@ export interface LogEnd {
   readonly preparedThrough: number;
   /** The first sequence of each segment that has turns, oldest first. */
   readonly firstSequences: ReadonlyMap<number, number>;
-  /** Names of files that an interrupted deletion or preparation has left. */
-  readonly leftovers: readonly string[];
 }
 
 export interface LogSource {
@@ -44,22 +36,17 @@ export function readLog(
   visit: (segment: number, frame: FrameContent) => void,
 ): LogEnd {
   const { directory, head } = source;
-  const { numbers, leftovers } = listSegments(source);
   const firstSequences = new Map<number, number>();
   let nextSequence = head.firstSequence;
   let end = { segment: head.firstSegment, position: 0, lastWrite: new Uint8Array(0) };
   let preparedThrough = head.firstSegment;
-  /** A rest that is no frame: only zeros may come after it. */
-  let stopped: {
-    readonly segment: number;
-    readonly from: number;
-    readonly rest: Remainder;
-  } | null = null;
-  for (const segment of numbers) {
+  /** An unfinished frame was found: it is damage if anything but zeros comes after it. */
+  let damage: Error | null = null;
+  for (const segment of listSegments(source)) {
     const bytes = readFileSync(join(directory, segmentName(segment)));
     const sequence = nextSequence;
     const read = readSegment({ bytes, seed: source.seed, segment, sequence }, (frame) => {
-      if (stopped !== null) throw damage(directory, stopped);
+      if (damage !== null) throw damage;
       if (!firstSequences.has(segment)) firstSequences.set(segment, frame.sequence);
       visit(segment, frame);
     });
@@ -67,9 +54,9 @@ export function readLog(
     const { rest } = read;
     const hasTurns = firstSequences.has(segment);
     if (rest.kind !== "zeros") {
-      if (stopped !== null) throw damage(directory, stopped);
-      stopped = { segment, from: read.position, rest };
-      if (rest.kind === "damaged") throw damage(directory, stopped);
+      if (damage !== null) throw damage;
+      damage = corrupt(directory, `${segmentName(segment)}, byte ${read.position}`, rest.reason);
+      if (rest.kind === "damaged") throw damage;
     }
     if (hasTurns || segment === head.firstSegment || rest.kind !== "zeros") {
       const position = hasTurns ? read.position : 0;
@@ -93,30 +80,15 @@ export function readLog(
       `the log ends with turn ${lastSequence}, turn ${head.lastSequence} was written`,
     );
   }
-  return { ...end, preparedThrough, lastSequence, firstSequences, leftovers };
+  return { ...end, preparedThrough, lastSequence, firstSequences };
 }
 
-function damage(
-  directory: string,
-  stopped: { readonly segment: number; readonly from: number; readonly rest: Remainder },
-): Error {
-  const place = `${segmentName(stopped.segment)}, byte ${stopped.from}`;
-  return corrupt(directory, place, stopped.rest.reason);
-}
-
-/** The segments from the first that is needed, without a gap, and the files to delete. */
-function listSegments({ directory, head }: LogSource): {
-  readonly numbers: readonly number[];
-  readonly leftovers: readonly string[];
-} {
-  const numbers: number[] = [];
-  const leftovers: string[] = [];
-  for (const name of readdirSync(directory)) {
-    const number = segmentNumber(name);
-    if (number !== null && number >= head.firstSegment) numbers.push(number);
-    else if (number !== null || isPreparation(name)) leftovers.push(name);
-  }
-  numbers.sort((a, b) => a - b);
+/** The segments from the first that is needed, without a gap. */
+function listSegments({ directory, head }: LogSource): readonly number[] {
+  const numbers = readdirSync(directory)
+    .flatMap((name) => segmentNumber(name) ?? [])
+    .filter((number) => number >= head.firstSegment)
+    .sort((a, b) => a - b);
   numbers.forEach((number, place) => {
     const expected = head.firstSegment + place;
     if (number !== expected) throw corrupt(directory, segmentName(expected), "it is missing");
@@ -124,14 +96,5 @@ function listSegments({ directory, head }: LogSource): {
   if (numbers.length === 0 && head.lastSequence > 0) {
     throw corrupt(directory, segmentName(head.firstSegment), "it is missing");
   }
-  return { numbers, leftovers };
-}
-
-/** Name of a segment that is being prepared. */
-export function preparationName(number: number): string {
-  return `${segmentName(number)}.new`;
-}
-
-function isPreparation(name: string): boolean {
-  return name.endsWith(".new") && segmentNumber(name.slice(0, -".new".length)) !== null;
+  return numbers;
 }

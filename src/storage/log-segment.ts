@@ -134,10 +134,8 @@ export interface ReadSegment {
 }
 
 /** Bytes where the next frame would begin that are neither zeros nor a frame. */
-export interface Remainder {
+interface Remainder {
   readonly kind: "unfinished" | "damaged";
-  /** Behind the last byte that is not zero. */
-  readonly end: number;
   readonly reason: string;
 }
 
@@ -174,8 +172,7 @@ export function readSegment(
     }
     if (frame.sequence !== nextSequence) {
       reason = `turn ${nextSequence} is missing, turn ${frame.sequence} is there instead`;
-      const end = position + FRAME_HEAD_BYTES + length + FRAME_END_BYTES;
-      return { position, lastWrite, nextSequence, rest: { kind: "damaged", end, reason } };
+      return { position, lastWrite, nextSequence, rest: { kind: "damaged", reason } };
     }
     visit(frame);
     nextSequence = frame.sequence + 1;
@@ -190,7 +187,7 @@ export function readSegment(
     return length === null ? null : at + FRAME_HEAD_BYTES + length + FRAME_END_BYTES;
   };
   const kind = isUnfinished(bytes, { position, headEnd, frameEnd }, end) ? "unfinished" : "damaged";
-  return { position, lastWrite, nextSequence, rest: { kind, end, reason } };
+  return { position, lastWrite, nextSequence, rest: { kind, reason } };
 }
 
 function hasSegmentHead(bytes: Uint8Array, segment: number): boolean {

@@ -6,13 +6,13 @@
  * may have left there: so no sequence is ever in the log twice.
  */
 import { assert } from "../base/assert.ts";
-import type { Ballot, GroupId, Slot } from "../base/ids.ts";
+import type { Ballot } from "../base/ids.ts";
 import { LOG_CARRIED_BYTES_MAX } from "../base/limits.ts";
 import type { Commit, PromiseRecord, Stored } from "../base/ports.ts";
 import type { LogHead } from "./format.ts";
 import type { LogIndex } from "./log-index.ts";
-import type { LogEnd } from "./log-reader.ts";
 import { SEGMENT_HEAD_BYTES, writeFrame, writeSegmentHead } from "./log-segment.ts";
+import type { Scan } from "./recovery.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 import type { WorkThread } from "./work-thread.ts";
 
@@ -29,13 +29,6 @@ const CHEAP_PART = 16;
 export interface LogWriterOptions {
   readonly thread: WorkThread;
   readonly files: SegmentFiles;
-  readonly index: LogIndex;
-  readonly seed: number;
-  readonly segmentBytes: number;
-  readonly firstSegment: number;
-  readonly end: LogEnd;
-  /** By group; 0 where there is none. */
-  readonly promises: readonly Ballot[];
   /** Called when a segment has got its first turn. */
   readonly onBegun: () => void;
 }
@@ -45,7 +38,7 @@ export class LogWriter {
   readonly #files: SegmentFiles;
   readonly #index: LogIndex;
   readonly #seed: number;
-  readonly #segmentBytes: number;
+  /** By group; 0 where there is none. */
   readonly #promises: Ballot[];
   readonly #onBegun: () => void;
   /** The first sequence of each segment that has turns, oldest first. */
@@ -59,20 +52,19 @@ export class LogWriter {
   /** Bytes of failed commits may lie in the segment before this position. */
   #failedThrough = 0;
 
-  constructor(options: LogWriterOptions) {
-    const { end } = options;
+  /** Goes on with the log that a start has read. */
+  constructor({ index, seed, promises, logHead, logEnd }: Scan, options: LogWriterOptions) {
     this.#thread = options.thread;
     this.#files = options.files;
-    this.#index = options.index;
-    this.#seed = options.seed;
-    this.#segmentBytes = options.segmentBytes;
-    this.#promises = [...options.promises];
     this.#onBegun = options.onBegun;
-    this.#firstSequences = new Map(end.firstSequences);
-    this.#firstSegment = options.firstSegment;
-    this.#segment = end.segment;
-    this.#position = end.position;
-    this.#sequence = end.lastSequence;
+    this.#index = index;
+    this.#seed = seed;
+    this.#promises = [...promises];
+    this.#firstSequences = new Map(logEnd.firstSequences);
+    this.#firstSegment = logHead.firstSegment;
+    this.#segment = logEnd.segment;
+    this.#position = logEnd.position > 0 ? logEnd.position : this.#startOf(logEnd.segment);
+    this.#sequence = logEnd.lastSequence;
   }
 
   /** How many segments hold the log. */
@@ -105,27 +97,27 @@ export class LogWriter {
     this.#files.deleteBelow(firstSegment);
   }
 
-  /** The group needs no record at or below `through` any more. */
-  cut(group: GroupId, through: Slot): void {
-    this.#index.cut(group, through);
-  }
-
   /** Makes a commit durable. One is in flight at a time. */
   write(commit: Commit, done: Stored): void {
     const { bytes } = this.#thread;
     this.#list(this.#segment, this.#position, commit);
-    const fits = this.#position + bytes.length <= this.#segmentBytes;
+    const fits = this.#position + bytes.length <= this.#files.segmentBytes;
     const fresh = this.#position <= SEGMENT_HEAD_BYTES;
     if (fits || fresh || this.#failedThrough > this.#position) {
       this.#write(this.#segment, this.#position, { commit, carriedFrom: null }, done);
       return;
     }
     const segment = this.#segment + 1;
-    const position = this.#files.isReady(segment) ? SEGMENT_HEAD_BYTES : 0;
+    const position = this.#startOf(segment);
     const carriedFrom = this.#worthCarrying();
     const carried = carriedFrom === null ? [] : this.#index.oldestRecords();
     this.#list(segment, position, { ...commit, log: [...carried, ...commit.log] });
     this.#write(segment, position, { commit, carriedFrom }, done);
+  }
+
+  /** Where the first write to a segment begins: one that nobody prepared lacks its head. */
+  #startOf(segment: number): number {
+    return this.#files.isReady(segment) ? SEGMENT_HEAD_BYTES : 0;
   }
 
   #list(segment: number, position: number, commit: Commit): void {
@@ -162,7 +154,7 @@ export class LogWriter {
         this.#sequence += 1;
         if (!this.#firstSequences.has(segment)) {
           this.#firstSequences.set(segment, this.#sequence);
-          this.#files.prepare(segment + 1);
+          this.#files.prepareNext();
           this.#onBegun();
         }
         for (const { group, ballot } of commit.promises) this.#promises[group] = ballot;
@@ -193,9 +185,10 @@ export class LogWriter {
   #worthCarrying(): number | null {
     const oldest = this.#index.oldestSegment;
     if (oldest === null || oldest === this.#segment) return null;
-    const slack = SLACK_FACTOR * this.#index.totalBytes + SLACK_SEGMENTS * this.#segmentBytes;
-    const tooLong = this.segments * this.#segmentBytes > slack;
-    const cheapBytes = Math.min(LOG_CARRIED_BYTES_MAX, this.#segmentBytes / CHEAP_PART);
+    const { segmentBytes } = this.#files;
+    const slack = SLACK_FACTOR * this.#index.totalBytes + SLACK_SEGMENTS * segmentBytes;
+    const tooLong = this.segments * segmentBytes > slack;
+    const cheapBytes = Math.min(LOG_CARRIED_BYTES_MAX, segmentBytes / CHEAP_PART);
     const cheap = this.#index.segmentBytes(oldest) <= cheapBytes;
     return tooLong || cheap ? oldest : null;
   }

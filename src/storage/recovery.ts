@@ -99,6 +99,8 @@ export class FolderRecovery implements Recovery {
 export interface Scan {
   readonly recovery: FolderRecovery;
   readonly index: LogIndex;
+  /** Of the checks of frames. */
+  readonly seed: number;
   readonly logHead: LogHead;
   readonly logEnd: LogEnd;
   /** Of the start before. */
@@ -122,7 +124,8 @@ export function scan(folder: OpenFolder): Scan {
   groups.forEach(({ checkpoint }, group) => {
     if (checkpoint !== null) index.cut(group, checkpoint.head.cutThrough);
   });
-  const source = { directory, seed: frameSeed(meta.incarnation), head: logHead };
+  const seed = frameSeed(meta.incarnation);
+  const source = { directory, seed, head: logHead };
   const logEnd = readLog(source, (segment, { sequence, records, promises }) => {
     const of = (group: GroupId): RecoveredGroup => {
       while (groups.length <= group && group < GROUPS_MAX) groups.push(emptyGroup(null));
@@ -147,6 +150,7 @@ export function scan(folder: OpenFolder): Scan {
   return {
     recovery: new FolderRecovery(groups, state, directory),
     index,
+    seed,
     logHead,
     logEnd,
     boot,

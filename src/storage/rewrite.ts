@@ -27,9 +27,11 @@ export function rewriteLogEnd(
   if (position === 0) {
     rmSync(path, { force: true });
   } else {
-    rewrite(path, (file) => {
-      writeAll(file, lastWrite, position - lastWrite.length);
-      writeZeros(file, position, fstatSync(file).size);
+    withFile(path, "r+", (file) => {
+      writeThrough(file, () => {
+        writeAll(file, lastWrite, position - lastWrite.length);
+        writeZeros(file, position, fstatSync(file).size);
+      });
     });
   }
   syncFolder(directory);
@@ -37,11 +39,16 @@ export function rewriteLogEnd(
 
 /** Makes the names in a folder durable. */
 export function syncFolder(directory: string): void {
-  const folder = openSync(directory, "r");
+  withFile(directory, "r", fsyncSync);
+}
+
+/** Opens a file for the time of `use`. */
+export function withFile<T>(path: string, flags: string, use: (file: number) => T): T {
+  const file = openSync(path, flags);
   try {
-    fsyncSync(folder);
+    return use(file);
   } finally {
-    closeSync(folder);
+    closeSync(file);
   }
 }
 
@@ -63,15 +70,6 @@ export function writeZeros(file: number, start: number, end: number): void {
 export function isFull(thrown: unknown): boolean {
   const { code } = thrown instanceof Error ? (thrown as NodeJS.ErrnoException) : {};
   return code === "ENOSPC" || code === "EDQUOT";
-}
-
-function rewrite(path: string, write: (file: number) => void): void {
-  const file = openSync(path, "r+");
-  try {
-    writeThrough(file, write);
-  } finally {
-    closeSync(file);
-  }
 }
 
 /** Writes and flushes. Of a flush that failed when its process was dead, the next one is told, whatever it flushes. */

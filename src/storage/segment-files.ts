@@ -6,7 +6,7 @@ import { renameSync } from "node:fs";
 import { open, readdir, rm, type FileHandle } from "node:fs/promises";
 import { join } from "node:path";
 import { ByteWriter } from "../base/bytes.ts";
-import { preparationName } from "./log-reader.ts";
+import type { LogEnd } from "./log-reader.ts";
 import { segmentName, segmentNumber, writeSegmentHead } from "./log-segment.ts";
 
 /** Zeros written and flushed at a time, so that commits do not queue behind all of a segment. */
@@ -18,9 +18,12 @@ const STEP_BYTES = 1024 * 1024;
  */
 const CALL_BYTES = 128 * 1024;
 
+/** End of the name of a segment that is being prepared. */
+const PREPARATION = ".new";
+
 export class SegmentFiles {
+  readonly segmentBytes: number;
   readonly #directory: string;
-  readonly #segmentBytes: number;
   /** The newest segment that is ready for use. */
   #ready: number;
   /** The highest segment in use: not to be prepared any more. */
@@ -28,15 +31,12 @@ export class SegmentFiles {
   #work: Promise<void> = Promise.resolve();
   #closed = false;
 
-  constructor(
-    directory: string,
-    segmentBytes: number,
-    present: { readonly used: number; readonly ready: number },
-  ) {
+  /** A segment without a turn at the end of the log is not there: `rewriteLogEnd` has deleted it. */
+  constructor(directory: string, segmentBytes: number, end: LogEnd) {
     this.#directory = directory;
-    this.#segmentBytes = segmentBytes;
-    this.#used = present.used;
-    this.#ready = present.ready;
+    this.segmentBytes = segmentBytes;
+    this.#used = end.position === 0 ? end.segment - 1 : end.segment;
+    this.#ready = end.position === 0 ? this.#used : end.preparedThrough;
   }
 
   /** True when a segment is there, full of zeros behind its head. */
@@ -49,61 +49,43 @@ export class SegmentFiles {
     this.#used = Math.max(this.#used, segment);
   }
 
-  /** Begins to prepare a segment. Where that fails it is made when it is used, growing as it is written. */
-  prepare(segment: number): void {
+  /** Begins to prepare the segment after the one in use. Where that fails it is made when it is used, growing as it is written. */
+  prepareNext(): void {
+    const segment = this.#used + 1;
     this.#then(() => this.#prepare(segment));
   }
 
-  /** Begins to delete all segments below one. What cannot be deleted is left to the next start. */
+  /**
+   * Begins to delete all segments below one, and what an interrupted preparation has left. What cannot be deleted
+   * is left to the next start.
+   */
   deleteBelow(segment: number): void {
     this.#then(async () => {
-      for (const name of await readdir(this.#directory)) {
-        const number = segmentNumber(name);
-        if (number !== null && number < segment) await rm(join(this.#directory, name));
-      }
-      await this.#syncFolder();
-    });
-  }
-
-  /** Begins to delete files that an earlier process has left. */
-  deleteLeftovers(names: readonly string[]): void {
-    if (names.length === 0) return;
-    this.#then(async () => {
+      const names = (await readdir(this.#directory)).filter((name) => isLeftover(name, segment));
       for (const name of names) await rm(join(this.#directory, name), { force: true });
-      await this.#syncFolder();
+      if (names.length > 0) await this.#syncFolder();
     });
   }
 
-  /** Resolves when everything that was begun is over. */
-  async settled(): Promise<void> {
-    let seen: Promise<void>;
-    do {
-      seen = this.#work;
-      await seen;
-    } while (seen !== this.#work);
+  /** Resolves when everything that was begun so far is over. */
+  settled(): Promise<void> {
+    return this.#work;
   }
 
   /** Stops what is under way. */
-  async close(): Promise<void> {
+  close(): Promise<void> {
     this.#closed = true;
-    await this.settled();
+    return this.#work;
   }
 
   /** One thing after the other. A failure costs speed or space, never safety, so it is not reported. */
   #then(task: () => Promise<void>): void {
-    this.#work = this.#work.then(async () => {
-      if (this.#closed) return;
-      try {
-        await task();
-      } catch {
-        // See above.
-      }
-    });
+    this.#work = this.#work.then(() => (this.#closed ? undefined : task())).catch(() => undefined);
   }
 
   async #prepare(segment: number): Promise<void> {
     if (!this.#wanted(segment)) return;
-    const path = join(this.#directory, preparationName(segment));
+    const path = join(this.#directory, segmentName(segment) + PREPARATION);
     try {
       const file = await open(path, "w", 0o600);
       try {
@@ -129,9 +111,9 @@ export class SegmentFiles {
     writeSegmentHead(head, segment);
     const bytes = new Uint8Array(CALL_BYTES);
     bytes.set(head.written());
-    for (let position = 0; position < this.#segmentBytes;) {
+    for (let position = 0; position < this.segmentBytes;) {
       if (!this.#wanted(segment)) return;
-      const length = Math.min(CALL_BYTES, this.#segmentBytes - position);
+      const length = Math.min(CALL_BYTES, this.segmentBytes - position);
       await file.write(bytes, 0, length, position);
       if (position === 0) bytes.fill(0);
       position += length;
@@ -152,4 +134,9 @@ export class SegmentFiles {
       await folder.close();
     }
   }
+}
+
+function isLeftover(name: string, firstSegment: number): boolean {
+  if (name.endsWith(PREPARATION)) return segmentNumber(name.slice(0, -PREPARATION.length)) !== null;
+  return (segmentNumber(name) ?? Infinity) < firstSegment;
 }
