@@ -158,14 +158,15 @@ export function readSegment(
   let position = hasSegmentHead(bytes, segment) ? SEGMENT_HEAD_BYTES : 0;
   let lastWrite = position;
   let reason = "the head of the segment is damaged";
+  const frameEnd = (at: number): number | null =>
+    frameEndAt(bytes, { seed, segment, position: at });
   while (position > 0) {
-    const place = { seed, segment, position };
-    const length = frameLength(bytes, place);
-    if (length === null) {
+    const next = frameEnd(position);
+    if (next === null) {
       reason = "the head of a turn is damaged";
       break;
     }
-    const frame = decodeFrame(bytes, position, length);
+    const frame = decodeFrame(bytes, position, next);
     if (typeof frame === "string") {
       reason = frame;
       break;
@@ -177,15 +178,11 @@ export function readSegment(
     visit(frame);
     nextSequence = frame.sequence + 1;
     lastWrite = position === SEGMENT_HEAD_BYTES ? 0 : position;
-    position += FRAME_HEAD_BYTES + length + FRAME_END_BYTES;
+    position = next;
   }
   const end = endOfBytes(bytes);
   if (end <= position) return { position, lastWrite, nextSequence, rest: { kind: "zeros" } };
   const headEnd = position + (position === 0 ? SEGMENT_HEAD_BYTES : FRAME_HEAD_BYTES);
-  const frameEnd = (at: number): number | null => {
-    const length = frameLength(bytes, { seed, segment, position: at });
-    return length === null ? null : at + FRAME_HEAD_BYTES + length + FRAME_END_BYTES;
-  };
   const kind = isUnfinished(bytes, { position, headEnd, frameEnd }, end) ? "unfinished" : "damaged";
   return { position, lastWrite, nextSequence, rest: { kind, reason } };
 }
@@ -197,21 +194,21 @@ function hasSegmentHead(bytes: Uint8Array, segment: number): boolean {
   return expected.written().every((byte, at) => bytes[at] === byte);
 }
 
-/** The length in the head of the frame at a place, or null when there is no head. */
-function frameLength(bytes: Uint8Array, place: Place): number | null {
+/** Behind the frame at a place, by its head; null when there is no head. */
+function frameEndAt(bytes: Uint8Array, place: Place): number | null {
   const { position } = place;
   if (bytes[position] !== BEGIN_MARK) return null;
   const reader = new ByteReader(bytes.subarray(position + 1, position + FRAME_HEAD_BYTES));
   const length = reader.u32();
   const check = reader.u32();
-  return reader.finished() && check === headCheck(place, length) ? length : null;
+  if (!reader.finished() || check !== headCheck(place, length)) return null;
+  return position + FRAME_HEAD_BYTES + length + FRAME_END_BYTES;
 }
 
-function decodeFrame(bytes: Uint8Array, position: number, length: number): FrameContent | string {
-  const start = position + FRAME_HEAD_BYTES;
-  if (start + length + FRAME_END_BYTES > bytes.length) return "a turn is cut off";
-  if (bytes[start + length] !== END_MARK) return "the end of a turn is damaged";
-  const reader = new ByteReader(bytes.subarray(start, start + length));
+function decodeFrame(bytes: Uint8Array, position: number, end: number): FrameContent | string {
+  if (end > bytes.length) return "a turn is cut off";
+  if (bytes[end - FRAME_END_BYTES] !== END_MARK) return "the end of a turn is damaged";
+  const reader = new ByteReader(bytes.subarray(position + FRAME_HEAD_BYTES, end - FRAME_END_BYTES));
   const turn = decodeTurn(reader.bytes(reader.u32()));
   if (typeof turn === "string") return turn;
   const promises: PromiseRecord[] = [];
