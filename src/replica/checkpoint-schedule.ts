@@ -66,9 +66,8 @@ export class CheckpointSchedule {
     this.#writing = null;
   }
 
-  /** Hands over the next checkpoint that is due, if none is in flight; false when there is none. */
+  /** Hands over the next checkpoint that is due; false when there is none. Only while none is in flight. */
   start(): boolean {
-    if (this.#disk.checkpointing || this.#disk.gaveUp) return true;
     for (const group of this.#changed) {
       if (this.#blocked.has(group.id)) continue;
       this.#changed.delete(group);

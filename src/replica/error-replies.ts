@@ -97,24 +97,6 @@ export const WAIT_DOUBTFUL = errorReply(
     "now; it is given back, ask again",
 );
 
-/** LOCK.ACQUIREALL over several groups: all have granted, but one has not told that it took over. */
-export const ALL_UNKNOWN = errorReply(
-  "UNKNOWN all of the locks were granted, but it is not known how those go on that the owner held " +
-    "before; look at them, or let go of all",
-);
-
-/** LOCK.ACQUIREALL over several groups: one that the owner held before was lost as the last step began. */
-export const ALL_PARTLY = errorReply(
-  "UNKNOWN some of the locks were lost again before all were confirmed; what was granted anew was " +
-    "given back, look at those that the owner held before",
-);
-
-/** LOCK.ACQUIREALL over several groups: not all of what was granted was there to be confirmed, or still is. */
-export const ALL_LOST = errorReply(
-  "TRYAGAIN some of the locks were lost again before all were confirmed; " +
-    "all were given back, ask again",
-);
-
 /** The node stops while a client waits. */
 export const WAIT_STOPPED = errorReply(
   "TRYAGAIN the node is stopping; ask another node, where a session that is resumed in time keeps its place",

@@ -55,11 +55,11 @@ export class KeyFeed implements KeyListener {
   operationBegins(index: number): void {
     this.#hasFlushed = false;
     this.#witness =
-      this.#batch === null ? this.#forwarded(index) : witnessIn(this.#batch.sinks, index);
+      this.#batch === null ? this.#forwarded(index) : (this.#batch.sinks[index]?.witness ?? null);
   }
 
   readBegins(index: number): void {
-    if (this.#batch !== null) this.#witness = witnessIn(this.#batch.readSinks, index);
+    if (this.#batch !== null) this.#witness = this.#batch.readSinks[index]?.witness ?? null;
   }
 
   commandEnds(): void {
@@ -93,11 +93,4 @@ export class KeyFeed implements KeyListener {
     const isOwn = node === this.#self.node && boot === this.#self.boot;
     return isOwn ? this.#forwards.witnessOf(sequence) : null;
   }
-}
-
-function witnessIn(
-  sinks: readonly { readonly witness?: KeyWitness | null }[],
-  index: number,
-): KeyWitness | null {
-  return sinks[index]?.witness ?? null;
 }
