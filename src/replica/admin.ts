@@ -6,6 +6,7 @@
  * the change is in force. The node that was asked passes on the answer. Should that leader die before it
  * answers, the next one is asked, which may find that the change was made already.
  */
+import { present } from "../base/assert.ts";
 import { errorReply, isError, OK } from "../base/reply.ts";
 import type { Reply } from "../base/reply.ts";
 import type { NodeId } from "../base/ids.ts";
@@ -19,14 +20,15 @@ import * as errors from "./error-replies.ts";
 import type { GroupReplica } from "./group-replica.ts";
 import type { LeadershipPolicy } from "./leadership-policy.ts";
 
-/** A step of a command gives its answer, names another node to ask, or has to wait. */
-type Step =
-  | { readonly kind: "answer"; readonly reply: Reply }
-  | { readonly kind: "ask"; readonly node: NodeId }
-  | { readonly kind: "wait" };
+const WAIT = Symbol("wait");
+
+/** A step of a command gives its answer, or has to wait. */
+type Step = Reply | typeof WAIT;
 
 interface Task {
   readonly id: number;
+  /** In lower case. */
+  readonly name: string;
   readonly args: readonly string[];
   readonly sink: ReplySink;
   readonly sinceTick: number;
@@ -40,10 +42,8 @@ interface Task {
   readonly local: boolean;
 }
 
-const WAIT: Step = { kind: "wait" };
-
 function refuse(text: string): Step {
-  return { kind: "answer", reply: errorReply(`ERR ${text}`) };
+  return errorReply(`ERR ${text}`);
 }
 
 function noMember(node: NodeId): string {
@@ -55,26 +55,42 @@ export class Admin {
   readonly #groups: readonly GroupReplica[];
   readonly #leadership: LeadershipPolicy;
   readonly #status: () => NodeStatus;
-  #tasks: Task[] = [];
+  readonly #tasks = new Map<number, Task>();
   #nextId = 1;
 
   constructor(
     context: ReplicaContext,
-    parts: {
-      readonly groups: readonly GroupReplica[];
-      readonly leadership: LeadershipPolicy;
-      readonly status: () => NodeStatus;
-    },
+    groups: readonly GroupReplica[],
+    leadership: LeadershipPolicy,
+    status: () => NodeStatus,
   ) {
     this.#context = context;
-    this.#groups = parts.groups;
-    this.#leadership = parts.leadership;
-    this.#status = parts.status;
+    this.#groups = groups;
+    this.#leadership = leadership;
+    this.#status = status;
   }
 
-  /** Carries out a command of a client of this node; `args[0]` is its name. */
-  request(args: readonly string[], sink: ReplySink): void {
-    this.#begin(args, sink, false);
+  /** Carries out a command; `args[0]` is its name. It is `local` when it comes from another node. */
+  request(args: readonly string[], sink: ReplySink, local = false): void {
+    if (this.#tasks.size >= ADMIN_REQUESTS_MAX) {
+      sink.resolve(errors.TOO_MANY_ADMIN_REQUESTS);
+      return;
+    }
+    const task: Task = {
+      id: this.#nextId,
+      name: (args[0] ?? "").toLowerCase(),
+      args,
+      sink,
+      sinceTick: this.#context.tick,
+      begun: false,
+      asked: 0,
+      doubtful: false,
+      local,
+    };
+    this.#nextId += 1;
+    this.#tasks.set(task.id, task);
+    this.#step(task);
+    this.#context.wake();
   }
 
   /** Another node asks for what this one can do. */
@@ -84,12 +100,12 @@ export class Admin {
         this.#context.outbound.add(from, { kind: "admin-reply", id, reply });
       },
     };
-    this.#begin(args, sink, true);
+    this.request(args, sink, true);
   }
 
   replied(from: NodeId, { id, reply }: AdminReplyMessage): void {
-    const task = this.#tasks.find((other) => other.id === id && other.asked === from);
-    if (task === undefined) return;
+    const task = this.#tasks.get(id);
+    if (task?.asked !== from) return;
     // Asked again at the next tick, by when this node may have heard who leads.
     if (isError(reply) && reply.text === errors.ASK_ANOTHER.text) task.asked = 0;
     else this.#end(task, wasDone(task, reply) ? OK : reply);
@@ -97,8 +113,8 @@ export class Admin {
 
   /** A change that `peer` has not answered is sent to the next leader at the next tick; a status request fails. */
   disconnected(peer: NodeId): void {
-    for (const task of this.#tasks.filter(({ asked }) => asked === peer)) {
-      if (isStatus(task.args)) {
+    for (const task of [...this.#tasks.values()].filter(({ asked }) => asked === peer)) {
+      if (task.name === "paxos.status") {
         this.#end(task, errors.linkBroke(peer));
       } else {
         task.asked = 0;
@@ -110,71 +126,27 @@ export class Admin {
   /** Goes on with what waits; called once a tick. */
   tick(): void {
     const { tick, timings } = this.#context;
-    for (const task of [...this.#tasks]) {
+    for (const task of [...this.#tasks.values()]) {
       if (task.asked === 0) this.#step(task);
       if ((tick - task.sinceTick) * timings.tickMs < timings.adminTimeoutMs) continue;
-      if (this.#tasks.includes(task)) this.#end(task, this.#late(task));
+      if (this.#tasks.has(task.id)) this.#end(task, lateReply(task));
     }
-  }
-
-  #begin(args: readonly string[], sink: ReplySink, local: boolean): void {
-    if (this.#tasks.length >= ADMIN_REQUESTS_MAX) {
-      sink.resolve(errors.TOO_MANY_ADMIN_REQUESTS);
-      return;
-    }
-    const sinceTick = this.#context.tick;
-    const task: Task = {
-      id: this.#nextId,
-      args,
-      sink,
-      sinceTick,
-      begun: false,
-      asked: 0,
-      doubtful: false,
-      local,
-    };
-    this.#nextId += 1;
-    this.#tasks.push(task);
-    this.#step(task);
-    this.#context.wake();
   }
 
   #end(task: Task, reply: Reply): void {
-    this.#tasks = this.#tasks.filter((other) => other !== task);
+    this.#tasks.delete(task.id);
     task.sink.resolve(reply);
     this.#context.wake();
   }
 
-  #late({ begun, asked, doubtful, args }: Task): Reply {
-    if (begun || asked !== 0 || doubtful) {
-      return isStatus(args) ? errors.noAnswerInTime(asked) : errors.CHANGE_UNFINISHED;
-    }
-    return errors.NO_LEADER_FOR_CHANGE;
-  }
-
   #step(task: Task): void {
     const step = this.#attempt(task);
-    switch (step.kind) {
-      case "answer":
-        this.#end(task, step.reply);
-        return;
-      case "ask":
-        if (task.local) {
-          this.#end(task, errors.ASK_ANOTHER);
-          return;
-        }
-        if (!this.#context.outbound.isConnected(step.node)) return;
-        task.asked = step.node;
-        this.#context.outbound.add(step.node, { kind: "admin", id: task.id, args: task.args });
-        return;
-      case "wait":
-        return;
-    }
+    if (step !== WAIT) this.#end(task, step);
   }
 
   #attempt(task: Task): Step {
     const [name = "", first = "", second = ""] = task.args;
-    switch (name.toLowerCase()) {
+    switch (task.name) {
       case "paxos.status":
         return this.#statusOf(first === "" ? this.#context.self : Number(first), task);
       case "paxos.handover":
@@ -188,12 +160,10 @@ export class Admin {
     }
   }
 
-  #statusOf(node: NodeId, { local }: Task): Step {
-    if (node === this.#context.self || local) {
-      return { kind: "answer", reply: statusReply(this.#status()) };
-    }
+  #statusOf(node: NodeId, task: Task): Step {
+    if (node === this.#context.self || task.local) return statusReply(this.#status());
     if (!this.#isMember(node)) return refuse(noMember(node));
-    if (this.#context.outbound.isConnected(node)) return { kind: "ask", node };
+    if (this.#context.outbound.isConnected(node)) return this.#ask(task, node);
     return refuse(`node ${node} cannot be reached from node ${this.#context.self}`);
   }
 
@@ -205,9 +175,9 @@ export class Admin {
     if (!member.voter) {
       return refuse(`node ${node} still learns group ${groupId}; it may lead once it votes`);
     }
-    if (group.leader === node) return { kind: "answer", reply: OK };
+    if (group.leader === node) return OK;
     if (task.begun) return WAIT;
-    if (!group.isLeader) return this.#leaderOf(group);
+    if (!group.isLeader) return this.#askLeader(task, group);
     if (this.#leadership.mayHaveJustStarted(node, group)) return WAIT;
     if (!group.handOver(node)) {
       return refuse(
@@ -219,10 +189,10 @@ export class Admin {
   }
 
   #addNode(task: Task, node: NodeId, address: string): Step {
-    const group = this.#groups[0];
-    if (!this.#isMember(this.#context.self)) return { kind: "answer", reply: errors.NO_MEMBER };
+    const group = present(this.#groups[0], "there is a first group");
+    if (!this.#isMember(this.#context.self)) return errors.NO_MEMBER;
     if (task.begun) return this.#isMember(node) ? inForce([group]) : WAIT;
-    if (group === undefined || !group.isLeader) return this.#leaderOf(group);
+    if (!group.isLeader) return this.#askLeader(task, group);
     if (!group.leads) return WAIT;
     // A repeated request succeeds: its client may not know that the node was added.
     const known = group.members.find(({ id }) => id === node);
@@ -232,14 +202,14 @@ export class Admin {
   }
 
   #removeNode(task: Task, node: NodeId): Step {
-    const group = this.#groups[0];
+    const group = present(this.#groups[0], "there is a first group");
     if (task.begun) {
       // Before every group has let go of it, its disk may still be needed for a majority.
       const isGone = this.#groups.every(({ members }) => members.every(({ id }) => id !== node));
       return isGone ? inForce(this.#groups) : WAIT;
     }
-    if (!this.#isMember(this.#context.self)) return { kind: "answer", reply: errors.NO_MEMBER };
-    if (group === undefined || !group.isLeader) return this.#leaderOf(group);
+    if (!this.#isMember(this.#context.self)) return errors.NO_MEMBER;
+    if (!group.isLeader) return this.#askLeader(task, group);
     if (!group.leads) return WAIT;
     if (!this.#isMember(node)) {
       const isLeaving = this.#groups.some(({ members }) => members.some(({ id }) => id === node));
@@ -300,29 +270,37 @@ export class Admin {
     return WAIT;
   }
 
-  #leaderOf(group: GroupReplica | undefined): Step {
-    const leader = group?.leader ?? 0;
-    return leader === 0 || leader === this.#context.self ? WAIT : { kind: "ask", node: leader };
+  #askLeader(task: Task, { leader }: GroupReplica): Step {
+    return leader === 0 || leader === this.#context.self ? WAIT : this.#ask(task, leader);
+  }
+
+  #ask(task: Task, node: NodeId): Step {
+    const { outbound } = this.#context;
+    if (task.local) return errors.ASK_ANOTHER;
+    if (outbound.isConnected(node)) {
+      task.asked = node;
+      outbound.add(node, { kind: "admin", id: task.id, args: task.args });
+    }
+    return WAIT;
   }
 
   #isMember(node: NodeId): boolean {
-    return this.#groups[0]?.members.some(({ id }) => id === node) ?? false;
+    return this.#context.members.some(({ id }) => id === node);
   }
 }
 
 /** A change is reported once a restart finds it: this node may be the only one left that knows it. */
-function inForce(groups: readonly (GroupReplica | undefined)[]): Step {
-  const isDurable = groups.every((group) => group?.membersAreDurable === true);
-  return isDurable ? { kind: "answer", reply: OK } : WAIT;
+function inForce(groups: readonly GroupReplica[]): Step {
+  return groups.every((group) => group.membersAreDurable) ? OK : WAIT;
 }
 
 /** True when a removal that was asked for twice was carried out the first time. */
-function wasDone({ args, doubtful }: Task, reply: Reply): boolean {
-  const [name = "", node = ""] = args;
-  if (!doubtful || name.toLowerCase() !== "paxos.removenode") return false;
-  return isError(reply) && reply.text === `ERR ${noMember(Number(node))}`;
+function wasDone({ name, args, doubtful }: Task, reply: Reply): boolean {
+  if (!doubtful || name !== "paxos.removenode") return false;
+  return isError(reply) && reply.text === `ERR ${noMember(Number(args[1] ?? ""))}`;
 }
 
-function isStatus(args: readonly string[]): boolean {
-  return (args[0] ?? "").toLowerCase() === "paxos.status";
+function lateReply({ name, begun, asked, doubtful }: Task): Reply {
+  if (!begun && asked === 0 && !doubtful) return errors.NO_LEADER_FOR_CHANGE;
+  return name === "paxos.status" ? errors.noAnswerInTime(asked) : errors.CHANGE_UNFINISHED;
 }

@@ -4,7 +4,6 @@
  * As in Redis, a message that meets a broken link is lost there. Messages share the links with the
  * consensus of the groups, so a node takes no more of them than leaves room for that.
  */
-import type { NodeId } from "../base/ids.ts";
 import { PUBLISHED_BYTES_PER_TICK_MAX } from "../base/limits.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { bareName, nameIn, ownerOf } from "../machine/namespace.ts";
@@ -14,29 +13,22 @@ import type {
   TenantPublishMessage,
 } from "../wire/peer-messages.ts";
 import type { ReplicaContext } from "./context.ts";
+import type { OnPublished } from "./options.ts";
 
 /** Bytes that a message counts in addition to its channel and text. */
 const OVERHEAD_BYTES = 64;
 
 export class Broadcast {
   readonly #context: ReplicaContext;
-  readonly #members: () => readonly { readonly id: NodeId }[];
-  readonly #onPublished: (channel: string, message: string, sharded: boolean) => void;
+  readonly #onPublished: OnPublished;
   #tick = 0;
   /** Sent in this tick, to all nodes. */
   #bytes = 0;
 
-  constructor(
-    context: ReplicaContext,
-    parts: {
-      readonly members: () => readonly { readonly id: NodeId }[];
-      /** Another node's client has published something. */
-      readonly onPublished: (channel: string, message: string, sharded: boolean) => void;
-    },
-  ) {
+  /** `onPublished` is told what clients of other nodes have published. */
+  constructor(context: ReplicaContext, onPublished: OnPublished) {
     this.#context = context;
-    this.#members = parts.members;
-    this.#onPublished = parts.onPublished;
+    this.#onPublished = onPublished;
   }
 
   /**
@@ -44,7 +36,7 @@ export class Broadcast {
    * been too many in this tick.
    */
   publish(channel: string, message: string, sharded = false): boolean {
-    const { self, tick, outbound } = this.#context;
+    const { self, members, tick, outbound } = this.#context;
     if (tick !== this.#tick) {
       this.#tick = tick;
       this.#bytes = 0;
@@ -53,7 +45,7 @@ export class Broadcast {
     const published = messageOf(channel, message, sharded);
     // Nobody hears a shard channel, or a tenant's, at a node that does not know them.
     const level = published.kind === "publish" ? 0 : FEATURES.shardChannels;
-    for (const { id } of this.#members()) {
+    for (const { id } of members) {
       if (id === self || !outbound.isConnected(id)) continue;
       if (level > 0 && outbound.featureLevelOf(id) < level) continue;
       outbound.add(id, published);

@@ -15,7 +15,7 @@ import type { GroupReplica } from "./group-replica.ts";
  * A node that lacks no more slots than this is caught up. A busy group decides hundreds between two
  * heartbeats, and only those tell how far a node has come.
  */
-export const CAUGHT_UP_SLOTS = 1_024;
+const CAUGHT_UP_SLOTS = 1_024;
 
 const HANDBACK_WAIT_MS_MAX = 60_000;
 
@@ -27,10 +27,21 @@ interface Handback {
   readonly waitMs: number;
 }
 
-/** The node that should lead a group: voters take turns. 0 in a group without voters. */
+/** The voters of a group, its preferred leader first: they take turns from group to group. */
+function votersInTurn(group: GroupReplica): readonly NodeId[] {
+  const voters = group.members.filter(({ voter }) => voter).map(({ id }) => id);
+  const first = group.id % Math.max(1, voters.length);
+  return [...voters.slice(first), ...voters.slice(0, first)];
+}
+
+/** The node that should lead a group; 0 in a group without voters. */
 export function preferredLeader(group: GroupReplica): NodeId {
-  const voters = group.members.filter(({ voter }) => voter);
-  return voters[group.id % Math.max(1, voters.length)]?.id ?? 0;
+  return votersInTurn(group)[0] ?? 0;
+}
+
+/** True when a node is caught up with a group that this one leads. */
+export function lacksLittle({ paxos }: GroupReplica, node: NodeId): boolean {
+  return paxos.chosenSlot - paxos.chosenAt(node) <= CAUGHT_UP_SLOTS;
 }
 
 export class LeadershipPolicy {
@@ -95,12 +106,6 @@ export class LeadershipPolicy {
     }
   }
 
-  /** The disk of this node works. */
-  #diskWorks(): void {
-    this.#sickSince = null;
-    this.#proofs.clear();
-  }
-
   /** Hands over whatever it can; to be called again while {@link leadsOthers}. */
   giveUpAll(): void {
     for (const group of this.#groups) {
@@ -119,10 +124,11 @@ export class LeadershipPolicy {
     return false;
   }
 
-  /** Gives one group back to its preferred node, if its time has come. */
+  /** Gives one group back to its preferred node, if its time has come. Only while the disk works. */
   giveBack(): void {
     const { handbackIntervalMs } = this.#context.timings;
-    this.#diskWorks();
+    this.#sickSince = null;
+    this.#proofs.clear();
     this.#noteLed();
     if (this.#msSince(this.#lastHandbackTick) < handbackIntervalMs) return;
     for (const group of this.#groups) {
@@ -152,8 +158,7 @@ export class LeadershipPolicy {
     if (since === undefined || this.#msSince(since) < steadyMs) return false;
     const last = this.#handbacks.get(group.id);
     if (last !== undefined && this.#msSince(last.tick) < last.waitMs) return false;
-    const lag = group.paxos.chosenSlot - group.paxos.chosenAt(preferred);
-    return lag <= CAUGHT_UP_SLOTS;
+    return lacksLittle(group, preferred);
   }
 
   #noteHandback(group: GroupId): void {
@@ -168,17 +173,13 @@ export class LeadershipPolicy {
   /** Voters that could take a group over: those that lack little first, and taking turns by group. */
   #successors(group: GroupReplica): readonly NodeId[] {
     const { self } = this.#context;
-    const voters = group.members.filter(({ voter }) => voter).map(({ id }) => id);
-    const first = group.id % Math.max(1, voters.length);
-    const inTurn = [...voters.slice(first), ...voters.slice(0, first)];
     const near: NodeId[] = [];
     const far: NodeId[] = [];
-    for (const node of inTurn) {
+    for (const node of votersInTurn(group)) {
       if (node === self || !this.#connectedSince.has(node)) continue;
       if (this.mayHaveJustStarted(node, group)) continue;
       if (this.#context.reports.diskFailureOf(node) !== "") continue;
-      const lag = group.paxos.chosenSlot - group.paxos.chosenAt(node);
-      (lag <= CAUGHT_UP_SLOTS ? near : far).push(node);
+      (lacksLittle(group, node) ? near : far).push(node);
     }
     far.sort((one, other) => group.paxos.chosenAt(other) - group.paxos.chosenAt(one));
     return [...near, ...far];

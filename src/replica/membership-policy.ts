@@ -3,62 +3,39 @@
  * follows what group 0 says, one step at a time, so that a change that was interrupted finishes by
  * itself.
  */
+import type { NodeId } from "../base/ids.ts";
+import type { Member, MemberChange } from "../paxos/members.ts";
 import type { GroupReplica } from "./group-replica.ts";
-import type { LeadershipPolicy } from "./leadership-policy.ts";
-import { CAUGHT_UP_SLOTS } from "./leadership-policy.ts";
+import { lacksLittle, type LeadershipPolicy } from "./leadership-policy.ts";
 import type { ReplicaContext } from "./context.ts";
 
-export class MembershipPolicy {
-  readonly #context: ReplicaContext;
-  readonly #groups: readonly GroupReplica[];
-  readonly #leadership: LeadershipPolicy;
-
-  constructor(
-    context: ReplicaContext,
-    groups: readonly GroupReplica[],
-    leadership: LeadershipPolicy,
-  ) {
-    this.#context = context;
-    this.#groups = groups;
-    this.#leadership = leadership;
+/** Takes the next step in each group that this node leads. */
+export function advanceMemberships(
+  context: ReplicaContext,
+  groups: readonly GroupReplica[],
+  leadership: LeadershipPolicy,
+): void {
+  for (const group of groups) {
+    const change = group.leads ? nextChange(group, context.members) : null;
+    if (change === null) continue;
+    // A leader does not remove itself: the next one does.
+    if (change.kind === "remove" && change.id === context.self) leadership.giveUp(group);
+    else if (group.changeMembers(change) === null) context.wake(group.id);
   }
+}
 
-  /** The next step of each group that this node leads. */
-  run(): void {
-    const authority = this.#groups[0];
-    if (authority === undefined) return;
-    for (const group of this.#groups) {
-      if (!group.leads) continue;
-      if (this.#step(group, authority)) this.#context.wake(group.id);
-    }
-  }
+/** The change that brings a group nearer to `wanted`, the members of group 0, and lets all vote. */
+function nextChange(group: GroupReplica, wanted: readonly Member[]): MemberChange | null {
+  const { members } = group;
+  const missing = wanted.find(({ id }) => !members.some((member) => member.id === id));
+  if (missing !== undefined) return { kind: "add", id: missing.id, address: missing.address };
+  const ready = members.find(({ id, voter }) => !voter && hasCaughtUp(group, id));
+  if (ready !== undefined) return { kind: "promote", id: ready.id };
+  const extra = members.find(({ id }) => !wanted.some((member) => member.id === id));
+  return extra === undefined ? null : { kind: "remove", id: extra.id };
+}
 
-  #step(group: GroupReplica, authority: GroupReplica): boolean {
-    if (group !== authority) {
-      const missing = authority.members.find(
-        ({ id }) => !group.members.some((member) => member.id === id),
-      );
-      if (missing !== undefined) {
-        const { id, address } = missing;
-        return group.changeMembers({ kind: "add", id, address }) === null;
-      }
-    }
-    const ready = group.members.find(({ id, voter }) => !voter && this.#hasCaughtUp(group, id));
-    if (ready !== undefined) {
-      return group.changeMembers({ kind: "promote", id: ready.id }) === null;
-    }
-    if (group === authority) return false;
-    const extra = group.members.find(
-      ({ id }) => !authority.members.some((member) => member.id === id),
-    );
-    if (extra === undefined) return false;
-    if (extra.id === this.#context.self) return this.#leadership.giveUp(group);
-    return group.changeMembers({ kind: "remove", id: extra.id }) === null;
-  }
-
-  #hasCaughtUp({ paxos }: GroupReplica, node: number): boolean {
-    const chosen = paxos.chosenAt(node);
-    // A node that has said nothing yet knows of nothing.
-    return chosen > 0 && paxos.chosenSlot - chosen <= CAUGHT_UP_SLOTS;
-  }
+function hasCaughtUp(group: GroupReplica, node: NodeId): boolean {
+  // A node that has said nothing yet knows of nothing.
+  return group.paxos.chosenAt(node) > 0 && lacksLittle(group, node);
 }

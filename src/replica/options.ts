@@ -19,53 +19,41 @@ export interface RecoveredGroup {
   readonly machine: Machine;
 }
 
-export interface ReplicaTimings {
-  /** The tick of all groups, of deadlines and of policies. Default 50. */
-  readonly tickMs?: Millis;
-  /** How long a request may take before its client is told that it was not decided. Default 5000. */
-  readonly requestTimeoutMs?: Millis;
-  /** A forwarded operation without any answer goes again after this. Default 2000. */
-  readonly forwardRetryMs?: Millis;
-  /** How long a failed disk write waits before it is tried again. */
-  readonly storageRetryMs?: Millis;
-  /** How long a write waits for a failing disk before its client is told that nobody knows. */
-  readonly storagePatienceMs?: Millis;
-  /** A commit that takes longer is a sick disk: others should lead. Default 2000. */
-  readonly diskPatienceMs?: Millis;
-  /** How often leadership and membership are looked at. Default 200. */
-  readonly policyMs?: Millis;
-  /** How long a node must be connected and caught up before a group is given back to it. Default 5000. */
-  readonly steadyMs?: Millis;
-  /** The least time between two groups that are given back. Default 500. */
-  readonly handbackIntervalMs?: Millis;
-  /** How long a stopping node tries to hand its groups over. Default 3000. */
-  readonly stopHandoverMs?: Millis;
-  /** A snapshot transfer without progress is given up after this. Default 5000. */
-  readonly snapshotPatienceMs?: Millis;
-  /** How long the session of a closed connection lives on. Default 1000. */
-  readonly sessionGraceMs?: Millis;
-  /** Silence of a node after which the sessions of its clients end. Default 5000. */
-  readonly sessionTimeoutMs?: Millis;
-  /** How long a PAXOS command waits for the nodes it needs. Default 5000. */
-  readonly adminTimeoutMs?: Millis;
-}
-
-export const DEFAULT_TIMINGS: Required<ReplicaTimings> = {
+export const DEFAULT_TIMINGS = {
+  /** The tick of all groups, of deadlines and of policies. */
   tickMs: 50,
+  /** How long a request may take before its client is told that it was not decided. */
   requestTimeoutMs: 5_000,
+  /** A forwarded operation without any answer goes again after this. */
   forwardRetryMs: 2_000,
+  /** How long a failed disk write waits before it is tried again. */
   storageRetryMs: STORAGE_RETRY_MS,
+  /** How long a write waits for a failing disk before its client is told that nobody knows. */
   storagePatienceMs: STORAGE_PATIENCE_MS,
+  /** A commit that takes longer is a sick disk: others should lead. */
   diskPatienceMs: 2_000,
+  /** How often leadership and membership are looked at. */
   policyMs: 200,
+  /** How long a node must be connected and caught up before a group is given back to it. */
   steadyMs: 5_000,
+  /** The least time between two groups that are given back. */
   handbackIntervalMs: 500,
+  /** How long a stopping node tries to hand its groups over. */
   stopHandoverMs: 3_000,
+  /** A snapshot transfer without progress is given up after this. */
   snapshotPatienceMs: 5_000,
+  /** How long the session of a closed connection lives on. */
   sessionGraceMs: 1_000,
+  /** Silence of a node after which the sessions of its clients end. */
   sessionTimeoutMs: 5_000,
+  /** How long a PAXOS command waits for the nodes it needs. */
   adminTimeoutMs: 5_000,
-};
+} as const;
+
+export type ReplicaTimings = { readonly [Name in keyof typeof DEFAULT_TIMINGS]?: Millis };
+
+/** Takes a message for the subscribers of this node. */
+export type OnPublished = (channel: string, message: string, sharded: boolean) => void;
 
 export interface ReplicaOptions {
   readonly self: NodeId;
@@ -104,7 +92,7 @@ export interface ReplicaOptions {
   /** Told what a person who follows the log should know. */
   readonly onEvent?: (event: ReplicaEvent) => void;
   /** Told what a client of another node has published, and what scripts have, for this node's subscribers. */
-  readonly onPublished?: (channel: string, message: string, sharded: boolean) => void;
+  readonly onPublished?: OnPublished;
   /** Answers what another node, or this one, asks of this node's subscribers for PUBSUB. */
   readonly onSubscriptionsAsked?: (question: readonly string[]) => Reply;
   /** The tenants' demand on this node, which it reports to the other nodes. */

@@ -26,12 +26,12 @@ import {
   NODE_STATE_BYTES_MAX,
   OPERATIONS_IN_FLIGHT_MAX,
 } from "../base/limits.ts";
-import type { Clock, PeerAddress, StateWrite, Storage, Transport } from "../base/ports.ts";
+import type { Clock, PeerAddress, StateWrite, Storage } from "../base/ports.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { NodeStatus } from "../commands/paxos-status.ts";
-import { FEATURES } from "../machine/feature-level.ts";
 import type { Operation } from "../machine/operation.ts";
 import { groupStateBytesMax, movedGroupBytesMax } from "../machine/state-bytes.ts";
+import type { Member } from "../paxos/members.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
 import { Admin } from "./admin.ts";
 import type { ReplySink } from "./batch.ts";
@@ -48,9 +48,10 @@ import type { KeyFeedListener } from "./key-feed.ts";
 import { LeadershipPolicy } from "./leadership-policy.ts";
 import { InFlightLimit } from "./in-flight-limit.ts";
 import { LockService } from "./lock-service.ts";
-import { MembershipPolicy } from "./membership-policy.ts";
+import { advanceMemberships } from "./membership-policy.ts";
 import type {
   Ended,
+  OnPublished,
   RecoveredGroup,
   ReplicaEvent,
   ReplicaOptions,
@@ -66,29 +67,45 @@ import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
 import { nodeStatus } from "./status.ts";
 import { SubscriptionQueries } from "./subscription-queries.ts";
-import { Ticker } from "./ticker.ts";
+import { startTicker } from "./ticker.ts";
 import { ReplicaLoop } from "./replica-loop.ts";
 
 /** A node that is well reports with each fifth look at its policies, about once a second. */
 const REPORT_POLICIES = 5;
 
-const NO_CLIENTS = { host: "", ports: new Map<string, number>() } as const;
+/** How often a node looks whether all is quiet. */
+const QUIET_LOOK_MS = 1_000;
 
-export class Replica {
-  readonly #options: ReplicaOptions;
-  readonly #storage: Storage;
-  readonly #clock: Clock;
-  readonly #transport: Transport | null;
-  readonly #timings: Required<ReplicaTimings>;
-  readonly #onEvent: (event: ReplicaEvent) => void;
-  readonly #onPublished: NonNullable<ReplicaOptions["onPublished"]>;
-  readonly #groups: GroupReplica[] = [];
-  readonly #context: ReplicaContext;
-  readonly #outbound: Outbound;
-  readonly #load = new InFlightLimit({
+/** The parts of a replica see it as their {@link ReplicaContext}, where what they may use is described. */
+export class Replica implements ReplicaContext {
+  readonly self: NodeId;
+  readonly boot: number;
+  readonly clock: Clock;
+  readonly storage: Storage;
+  readonly timings: Required<ReplicaTimings>;
+  readonly requestTicks: number;
+  readonly checkpointBytes: number;
+  readonly keptSlots: number;
+  readonly traces: boolean;
+  readonly onEvent: (event: ReplicaEvent) => void;
+  readonly reports = new PeerReports();
+  readonly outbound: Outbound;
+  readonly load = new InFlightLimit({
     operations: OPERATIONS_IN_FLIGHT_MAX,
     bytes: BYTES_IN_FLIGHT_MAX,
   });
+  tick = 0;
+  /** Lock requests of this node's clients, and their answers. */
+  readonly locks: LockService;
+  /** Brings requests to the groups of their keys, and moves those. */
+  readonly routing: Routing;
+  readonly scripts: Scripts;
+  readonly admin: Admin;
+  readonly broadcast: Broadcast;
+  readonly subscriptions: SubscriptionQueries;
+  readonly #options: ReplicaOptions;
+  readonly #onPublished: OnPublished;
+  readonly #groups: GroupReplica[] = [];
   readonly #forwardLoad = new InFlightLimit({
     operations: FORWARDED_NODE_OPERATIONS_MAX,
     bytes: FORWARDED_BYTES_MAX,
@@ -96,24 +113,17 @@ export class Replica {
   readonly #disk: DiskQueue;
   readonly #checkpoints: CheckpointSchedule;
   readonly #expiry: ExpiryTimer;
-  readonly #scripts: Scripts;
   readonly #leadership: LeadershipPolicy;
-  readonly #membership: MembershipPolicy;
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
-  readonly #admin: Admin;
-  /** Lock requests of this node's clients, and their answers. */
-  readonly locks: LockService;
-  /** Brings requests to the groups of their keys, and moves those. */
-  readonly routing: Routing;
   readonly #founder: GroupFounder;
   #keyListener: KeyFeedListener | null = null;
-  readonly #broadcast: Broadcast;
-  readonly #subscriptions: SubscriptionQueries;
   readonly #redlock = new RedlockWatch();
   readonly #inbox: Inbox;
   readonly #loop: ReplicaLoop;
-  readonly #ticker: Ticker;
+  #stopTicks: (() => void) | null = null;
+  #stopLooks: (() => void) | null = null;
+  #proposals = 0;
   readonly #startedAtMs: number;
   /** Entries of all groups that were applied when it was last looked at, to know a quiet moment. */
   #appliedBefore = 0;
@@ -131,28 +141,23 @@ export class Replica {
 
   constructor(options: ReplicaOptions) {
     const { storage, clock, scheduler, transport } = options;
-    const ports = { storage, clock, scheduler };
     this.#options = options;
-    this.#storage = storage;
-    this.#clock = clock;
-    this.#transport = transport;
-    this.#timings = { ...DEFAULT_TIMINGS, ...options.timings };
-    this.#onEvent = options.onEvent ?? (() => undefined);
+    this.self = options.self;
+    this.boot = options.boot;
+    this.storage = storage;
+    this.clock = clock;
+    this.timings = { ...DEFAULT_TIMINGS, ...options.timings };
+    this.requestTicks = Math.max(1, Math.ceil(this.timings.requestTimeoutMs / this.timings.tickMs));
+    this.checkpointBytes = options.checkpointBytes ?? CHECKPOINT_LOG_BYTES;
+    this.keptSlots = options.keptSlots ?? CATCH_UP_SLOTS_MAX;
+    this.traces = options.traces ?? false;
+    this.onEvent = options.onEvent ?? (() => undefined);
     this.#onPublished = options.onPublished ?? (() => undefined);
-    this.#outbound = new Outbound(transport, (to, messages) => {
+    this.outbound = new Outbound(transport, (to, messages) => {
       this.#dropped(to, messages);
     });
     this.#loop = new ReplicaLoop(scheduler);
-    this.#ticker = new Ticker(ports, this.#timings.tickMs, {
-      ticked: (now) => {
-        this.#ticked(now);
-      },
-      looked: () => {
-        this.#looked();
-      },
-    });
-    this.#context = this.#makeContext();
-    this.#disk = new DiskQueue(ports, this.#timings, {
+    this.#disk = new DiskQueue(options, this.timings, {
       stored: (marks) => {
         this.#loop.stored(marks);
         if (this.#onReady !== null || this.#stopping) this.#loop.schedule();
@@ -173,48 +178,29 @@ export class Replica {
       },
     });
     this.#checkpoints = new CheckpointSchedule(this.#disk, this.#groups);
-    this.#expiry = new ExpiryTimer(ports, this.#groups, (group) => {
+    this.#expiry = new ExpiryTimer(options, this.#groups, (group) => {
       this.#loop.list(group);
     });
-    this.#scripts = new Scripts(this.#groups, options.compiles);
-    this.#leadership = new LeadershipPolicy(this.#context, this.#groups);
-    this.#membership = new MembershipPolicy(this.#context, this.#groups, this.#leadership);
-    this.#sender = new SnapshotSender(this.#context, {
-      storage,
-      wantCheckpoint: (group) => {
-        this.#checkpoints.want(this.#group(group));
-        this.#loop.schedule();
-      },
-      onEvent: this.#onEvent,
-    });
-    this.#receiver = new SnapshotReceiver(this.#context, {
-      storage,
-      checkpoints: this.#checkpoints,
-      newMachine: options.newMachine,
-      onEvent: this.#onEvent,
-    });
-    this.#admin = new Admin(this.#context, {
-      groups: this.#groups,
-      leadership: this.#leadership,
-      status: () => this.status(),
-    });
-    const members = () => this.#groups[0]?.members ?? [];
-    this.#broadcast = new Broadcast(this.#context, { members, onPublished: this.#onPublished });
-    this.#subscriptions = new SubscriptionQueries(this.#context, {
-      members,
-      answer: options.onSubscriptionsAsked ?? (() => null),
-    });
-    this.routing = new Routing(this.#context, this, options.ties ?? true);
+    this.scripts = new Scripts(this.#groups, options.compiles);
+    this.#leadership = new LeadershipPolicy(this, this.#groups);
+    this.#sender = new SnapshotSender(this);
+    this.#receiver = new SnapshotReceiver(this, this.#checkpoints, options.newMachine);
+    this.admin = new Admin(this, this.#groups, this.#leadership, () => this.status());
+    this.broadcast = new Broadcast(this, this.#onPublished);
+    this.subscriptions = new SubscriptionQueries(
+      this,
+      options.onSubscriptionsAsked ?? (() => null),
+    );
+    this.routing = new Routing(this, this, options.ties ?? true);
     this.#founder = new GroupFounder(this.#groups, {
       wantCheckpoint: (first) => {
-        this.#checkpoints.want(first);
-        this.#loop.schedule();
+        this.wantCheckpoint(first.id);
       },
       found: (id, founders) => {
         this.#found(options.newGroup(id, founders));
       },
     });
-    this.locks = new LockService(this.#context, {
+    this.locks = new LockService(this, {
       groups: this.#groups,
       routing: this.routing,
       write: (group, operation, sink) => {
@@ -224,21 +210,21 @@ export class Replica {
         this.read(group, operation, sink);
       },
       newSessionId: options.newSessionId,
-      sessionGraceMs: this.#timings.sessionGraceMs,
-      sessionTimeoutMs: this.#timings.sessionTimeoutMs,
+      sessionGraceMs: this.timings.sessionGraceMs,
+      sessionTimeoutMs: this.timings.sessionTimeoutMs,
     });
     const shared = {
       disk: this.#disk,
       receiver: this.#receiver,
       isStopping: () => this.#stopping,
-      onEvent: this.#onEvent,
+      onEvent: this.onEvent,
     };
-    this.#inbox = new Inbox(this.#context, {
+    this.#inbox = new Inbox(this, {
       ...shared,
       groups: this.#groups,
       sender: this.#sender,
-      admin: this.#admin,
-      broadcast: this.#broadcast,
+      admin: this.admin,
+      broadcast: this.broadcast,
       onHeard: (from) => {
         this.locks.heard(from);
       },
@@ -248,11 +234,11 @@ export class Replica {
       onReport: () => {
         this.#judgeDisks();
       },
-      subscriptions: this.#subscriptions,
+      subscriptions: this.subscriptions,
     });
     this.#loop.connect({
       ...shared,
-      outbound: this.#outbound,
+      outbound: this.outbound,
       expiry: this.#expiry,
       onApplied: (group) => {
         this.#checkpoints.changed(group);
@@ -271,7 +257,7 @@ export class Replica {
   addGroup(recovered: RecoveredGroup): void {
     assert(recovered.id === this.#groups.length, "groups are added in order of their ids");
     const group = new GroupReplica(recovered, {
-      context: this.#context,
+      context: this,
       forwardLoad: this.#forwardLoad,
       onPublished: (messages) => {
         for (const { channel, message, sharded = false } of messages) {
@@ -279,13 +265,13 @@ export class Replica {
         }
       },
       onAnswer: (operation, node, reply) => {
-        if (this.#redlock.sees(operation, node, reply)) this.#onEvent({ kind: "redlock" });
+        if (this.#redlock.sees(operation, node, reply)) this.onEvent({ kind: "redlock" });
       },
       locks: this.locks,
     });
     this.#groups.push(group);
-    if (group.id === 0) this.#isMember = this.#knowsItself(group);
-    this.routing.routes.refresh();
+    if (group.id === 0) this.#isMember = this.#knowsItself;
+    this.refreshRoutes();
   }
 
   /** Adds a group to a replica that runs. */
@@ -302,8 +288,13 @@ export class Replica {
 
   // ── what it is ────────────────────────────────────────────────────────────────────────────────
 
-  get self(): NodeId {
-    return this.#context.self;
+  get members(): readonly Member[] {
+    return this.#groups[0]?.members ?? [];
+  }
+
+  get standing(): Standing {
+    if (this.#isMember) return "member";
+    return this.#group(0).paxos.hearsLeader ? "joining" : "stranger";
   }
 
   get groups(): readonly GroupReplica[] {
@@ -323,7 +314,7 @@ export class Replica {
   /** The limit of {@link stateBytes}: every node of the cluster has room for as much. */
   get stateBytesMax(): number {
     const { stateBytesMax: own = NODE_STATE_BYTES_MAX } = this.#options;
-    return Math.min(own, this.#context.reports.stateBytesMax(this.#groups[0]?.members ?? []));
+    return Math.min(own, this.reports.stateBytesMax(this.members));
   }
 
   /** Wall time of the last checkpoint that reached the disk, or of the start. */
@@ -331,20 +322,13 @@ export class Replica {
     return this.#lastCheckpointWallMs;
   }
 
-  /** Why the disk of this node takes no writes; empty while it does. */
   get diskFailure(): string {
     return this.#disk.complaint;
   }
 
   /** The state of the cluster, as far as this node knows it. */
   status(): NodeStatus {
-    return nodeStatus(this.#context, this.#groups, {
-      cluster: this.#options.cluster ?? "",
-      version: this.#options.version ?? "",
-      clients: this.#options.clients ?? NO_CLIENTS,
-      startedAtMs: this.#startedAtMs,
-      logBytes: (group) => this.#storage.logBytes(group),
-    });
+    return nodeStatus(this, this.#groups, this.#options, this.#startedAtMs);
   }
 
   // ── start and stop ────────────────────────────────────────────────────────────────────────────
@@ -362,7 +346,13 @@ export class Replica {
       this.#loop.list(group);
     }
     this.#loop.schedule();
-    this.#ticker.start();
+    const { scheduler } = this.#options;
+    this.#stopTicks = startTicker(scheduler, this.timings.tickMs, () => {
+      this.#ticked();
+    });
+    this.#stopLooks = startTicker(scheduler, QUIET_LOOK_MS, () => {
+      this.#looked();
+    });
   }
 
   /**
@@ -372,10 +362,10 @@ export class Replica {
    */
   stop(done: Ended): void {
     this.#stopping = true;
-    this.#stopTick = this.#ticker.tick;
+    this.#stopTick = this.tick;
     this.#onStopped = done;
     this.routing.stop();
-    this.#ticker.stopLooking();
+    this.#stopLooks?.();
     this.#expiry.stop();
     this.#expiry.proposeTimeAdvance();
     this.#checkpoints.stopping();
@@ -394,9 +384,9 @@ export class Replica {
 
   /** The tenants' demand on each of the other nodes, see `PeerReports.tenantDemandAt`. */
   demandsElsewhere(): readonly { readonly text: string; readonly ageMs: Millis }[] {
-    const nowMs = this.#clock.monotonicMs();
-    const others = (this.#groups[0]?.members ?? []).filter(({ id }) => id !== this.self);
-    return others.map(({ id }) => this.#context.reports.tenantDemandAt(id, nowMs));
+    const nowMs = this.clock.monotonicMs();
+    const others = this.members.filter(({ id }) => id !== this.self);
+    return others.map(({ id }) => this.reports.tenantDemandAt(id, nowMs));
   }
 
   /** Tells `listener` of keys as the entries of all groups are applied; null tells nobody. */
@@ -423,7 +413,7 @@ export class Replica {
       sink.resolve(refusal);
       return;
     }
-    group.write(operation, this.#scripts.track(group, operation, sink));
+    group.write(operation, this.scripts.track(groupId, operation, sink));
     this.#loop.list(group);
   }
 
@@ -465,27 +455,6 @@ export class Replica {
     this.#loop.list(group);
   }
 
-  /** Carries out a PAXOS command; `args[0]` is its name. */
-  admin(args: readonly string[], sink: ReplySink): void {
-    this.#admin.request(args, sink);
-  }
-
-  /** How many different scripts are cached. */
-  get scriptCount(): number {
-    return this.#scripts.count;
-  }
-
-  /** True when the group has applied the script and nothing on its way takes it away. */
-  groupHasScript(groupId: GroupId, sha: string): boolean {
-    return this.#scripts.groupHas(this.#group(groupId), sha);
-  }
-
-  /** True when EVALSHA may go to another node without the body: NOSCRIPT from there is right, and final. */
-  leaderHasScript(groupId: GroupId, sha: string): boolean {
-    const { isLeader, machine } = this.#group(groupId);
-    return !isLeader && machine.level >= FEATURES.keptNoScript && this.groupHasScript(groupId, sha);
-  }
-
   /** True when too few disks take the writes of a group, as far as this node knows. */
   refusesWrites(groupId: GroupId): boolean {
     return this.#group(groupId).diskRefusal !== null;
@@ -493,17 +462,7 @@ export class Replica {
 
   /** The body of a script, as far as this node knows it. */
   scriptBody(sha: string): string | null {
-    return this.#scripts.body(sha);
-  }
-
-  /** Sends what a client has published to the other nodes; false where that is too much now. */
-  publish(channel: string, message: string, sharded: boolean): boolean {
-    return this.#broadcast.publish(channel, message, sharded);
-  }
-
-  /** Asks all nodes about their subscribers; the answer is an array of theirs, or an error. */
-  askSubscriptions(question: readonly string[], sink: ReplySink): void {
-    this.#subscriptions.ask(question, sink);
+    return this.scripts.body(sha);
   }
 
   // ── other nodes ───────────────────────────────────────────────────────────────────────────────
@@ -530,11 +489,11 @@ export class Replica {
   /** A link is gone. */
   disconnected(peer: NodeId): void {
     this.#leadership.disconnected(peer);
-    this.#context.reports.disconnected(peer);
+    this.reports.disconnected(peer);
     this.#sender.disconnected(peer);
     this.#receiver.disconnected(peer);
-    this.#admin.disconnected(peer);
-    this.#subscriptions.disconnected(peer);
+    this.admin.disconnected(peer);
+    this.subscriptions.disconnected(peer);
     for (const group of this.#groups) {
       if (group.forwards.target === peer) group.forwards.sendAgain();
       group.paxos.suspect(peer);
@@ -551,67 +510,25 @@ export class Replica {
     }
   }
 
-  // ── inside ────────────────────────────────────────────────────────────────────────────────────
+  // ── for its parts ─────────────────────────────────────────────────────────────────────────────
 
-  #makeContext(): ReplicaContext {
-    const { self, boot } = this.#options;
-    const { checkpointBytes = CHECKPOINT_LOG_BYTES, keptSlots = CATCH_UP_SLOTS_MAX } =
-      this.#options;
-    const ticker = this.#ticker;
-    const disk = (): DiskQueue => this.#disk;
-    const standing = (): Standing => {
-      if (this.#isMember) return "member";
-      return this.#group(0).paxos.hearsLeader ? "joining" : "stranger";
-    };
-    let proposals = 0;
-    return {
-      self,
-      boot,
-      clock: this.#clock,
-      timings: this.#timings,
-      get tick() {
-        return ticker.tick;
-      },
-      get standing() {
-        return standing();
-      },
-      get diskFailure() {
-        return disk().complaint;
-      },
-      groupStateBytesMax: (group) => this.#groupStateBytesMax(group),
-      refreshRoutes: () => {
-        this.routing.routes.refresh();
-      },
-      documentsChanged: (group) => {
-        this.#documentsChanged(this.#group(group));
-      },
-      reports: new PeerReports(),
-      requestTicks: Math.max(1, Math.ceil(this.#timings.requestTimeoutMs / this.#timings.tickMs)),
-      checkpointBytes,
-      keptSlots,
-      outbound: this.#outbound,
-      load: this.#load,
-      traces: this.#options.traces ?? false,
-      nextProposal: () => {
-        proposals += 1;
-        return proposals;
-      },
-      membersChanged: (group) => {
-        this.#membersChanged(this.#group(group));
-      },
-      wake: (group) => {
-        const woken = group === undefined ? undefined : this.#groups[group];
-        if (woken === undefined) this.#loop.schedule();
-        else this.#loop.list(woken);
-      },
-    };
+  nextProposal(): number {
+    this.#proposals += 1;
+    return this.#proposals;
   }
 
-  #group(id: GroupId): GroupReplica {
-    return present(this.#groups[id], "the routing names an existing group");
+  wake(group?: GroupId): void {
+    const woken = group === undefined ? undefined : this.#groups[group];
+    if (woken === undefined) this.#loop.schedule();
+    else this.#loop.list(woken);
   }
 
-  #groupStateBytesMax(group: GroupId): number {
+  wantCheckpoint(group: GroupId): void {
+    this.#checkpoints.want(this.#group(group));
+    this.#loop.schedule();
+  }
+
+  groupStateBytesMax(group: GroupId): number {
     const { routes } = this.routing;
     if (!routes.hasMoved) return groupStateBytesMax(routes.foundingGroups, this.stateBytesMax);
     const node = {
@@ -622,10 +539,21 @@ export class Replica {
     return movedGroupBytesMax(this.#group(group).machine.stateBytes, node);
   }
 
-  #documentsChanged(group: GroupReplica): void {
+  refreshRoutes(): void {
+    this.routing.routes.refresh();
+  }
+
+  documentsChanged(id: GroupId): void {
+    const group = this.#group(id);
     this.locks.slotsChanged(group);
     this.routing.changed(group);
     this.#foundGroups(group);
+  }
+
+  // ── inside ────────────────────────────────────────────────────────────────────────────────────
+
+  #group(id: GroupId): GroupReplica {
+    return present(this.#groups[id], "the routing names an existing group");
   }
 
   #foundGroups(first: GroupReplica): void {
@@ -634,7 +562,7 @@ export class Replica {
 
   #refusal(group: GroupReplica): Reply {
     if (this.#stopping) return errors.STOPPING;
-    if (this.#load.full || group.forwards.full) return errors.TOO_MANY_IN_FLIGHT;
+    if (this.load.full || group.forwards.full) return errors.TOO_MANY_IN_FLIGHT;
     return group.isLeader ? group.diskRefusal : null;
   }
 
@@ -646,7 +574,9 @@ export class Replica {
 
   // ── time ──────────────────────────────────────────────────────────────────────────────────────
 
-  #ticked(now: Millis): void {
+  #ticked(): void {
+    this.tick += 1;
+    const now = this.clock.monotonicMs();
     for (const group of this.#groups) {
       if (!group.alone) group.paxos.tick(now);
       group.expire();
@@ -655,30 +585,30 @@ export class Replica {
     }
     this.#receiver.expire();
     this.#sender.expire();
-    this.#admin.tick();
-    this.#subscriptions.expire();
+    this.admin.tick();
+    this.subscriptions.expire();
     this.routing.tick();
     this.locks.tick();
     if (this.#stopping) this.#goOnStopping();
-    else if (this.#ticker.tick % this.#policyTicks === 0) this.#runPolicies();
+    else if (this.tick % this.#policyTicks === 0) this.#runPolicies();
     this.#options.onAnswered();
   }
 
   get #policyTicks(): number {
-    return Math.max(1, Math.round(this.#timings.policyMs / this.#timings.tickMs));
+    return Math.max(1, Math.round(this.timings.policyMs / this.timings.tickMs));
   }
 
   #runPolicies(): void {
     this.#judgeDisks();
     // A report may be lost.
-    if (this.#disk.sick || this.#ticker.tick % (REPORT_POLICIES * this.#policyTicks) === 0) {
+    if (this.#disk.sick || this.tick % (REPORT_POLICIES * this.#policyTicks) === 0) {
       this.#report();
     }
     if (this.#disk.sick) {
       this.#leadership.giveUpForDisk();
       return;
     }
-    this.#membership.run();
+    advanceMemberships(this, this.#groups, this.#leadership);
     this.#leadership.giveBack();
   }
 
@@ -686,8 +616,8 @@ export class Replica {
   #goOnStopping(): void {
     if (this.#handedOver) return;
     this.#leadership.giveUpAll();
-    const waitedMs = (this.#ticker.tick - this.#stopTick) * this.#timings.tickMs;
-    if (this.#leadership.leadsOthers && waitedMs < this.#timings.stopHandoverMs) return;
+    const waitedMs = (this.tick - this.#stopTick) * this.timings.tickMs;
+    if (this.#leadership.leadsOthers && waitedMs < this.timings.stopHandoverMs) return;
     this.#handedOver = true;
     this.#loop.schedule();
   }
@@ -726,7 +656,7 @@ export class Replica {
   }
 
   #checkpointed({ group: id, appliedSlot, cutThrough }: StateWrite): void {
-    this.#lastCheckpointWallMs = this.#clock.wallMs();
+    this.#lastCheckpointWallMs = this.clock.wallMs();
     const group = this.#group(id);
     this.#checkpoints.written();
     group.checkpointed(appliedSlot);
@@ -745,27 +675,24 @@ export class Replica {
     const tenantDemand = this.#options.tenantDemand?.() ?? "";
     const diskFailure = this.#disk.complaint;
     const message = reportMessage({ diskFailure, stateBytesMax, tenantDemand });
-    for (const { id } of this.#groups[0]?.members ?? []) {
-      if (id !== this.self && this.#outbound.isConnected(id)) this.#outbound.add(id, message);
+    for (const { id } of this.members) {
+      if (id !== this.self && this.outbound.isConnected(id)) this.outbound.add(id, message);
     }
   }
 
   /** Finds out in which groups that this node leads no majority can store anything, and refuses writes. */
   #judgeDisks(): void {
     for (const group of this.#groups) {
-      const refusal = group.alone ? this.#ownDiskRefusal() : this.#disksRefusal(group);
+      const refusal = this.#diskRefusal(group);
       group.diskRefusal = refusal;
       if (refusal !== null && group.isLeader) group.refuseWaiting(refusal);
     }
   }
 
-  #ownDiskRefusal(): ErrorReply | null {
+  #diskRefusal({ alone, members }: GroupReplica): ErrorReply | null {
     const { failure } = this.#disk;
-    return failure === null ? null : errors.diskRefusal(failure.message);
-  }
-
-  #disksRefusal({ members }: GroupReplica): ErrorReply | null {
-    const missed = disksMissed(this.#context, members);
+    if (alone) return failure === null ? null : errors.diskRefusal(failure.message);
+    const missed = disksMissed(this, members);
     return missed === null ? null : errors.disksRefusal(missed.nodes, missed.reason);
   }
 
@@ -817,7 +744,8 @@ export class Replica {
   }
 
   #endTimers(): void {
-    this.#ticker.stop();
+    this.#stopTicks?.();
+    this.#stopLooks?.();
     this.#expiry.stop();
   }
 
@@ -831,12 +759,13 @@ export class Replica {
 
   // ── members ───────────────────────────────────────────────────────────────────────────────────
 
-  #membersChanged(group: GroupReplica): void {
-    if (group.id === 0) this.#isMember = this.#knowsItself(group);
+  membersChanged(groupId: GroupId): void {
+    const group = this.#group(groupId);
+    if (group.id === 0) this.#isMember = this.#knowsItself;
     const members = group.members
       .map(({ id, voter }) => (voter ? `${id}` : `(${id} learns)`))
       .join(" ");
-    this.#onEvent({ kind: "members", group: group.id, members });
+    this.onEvent({ kind: "members", group: group.id, members });
     // A node that restarts goes by the members of its last checkpoint until it hears more. If those
     // who were removed are gone for good, and enough others restart at once, nobody would know of those
     // who were added: no majority could be found.
@@ -844,8 +773,8 @@ export class Replica {
     this.#announceMembers();
   }
 
-  #knowsItself(authority: GroupReplica): boolean {
-    return authority.members.some(({ id }) => id === this.self);
+  get #knowsItself(): boolean {
+    return this.members.some(({ id }) => id === this.self);
   }
 
   /**
@@ -857,6 +786,6 @@ export class Replica {
     for (const { members } of this.#groups) {
       for (const { id, address } of members) if (!peers.has(id)) peers.set(id, { id, address });
     }
-    if (peers.size > 0) this.#transport?.setPeers([...peers.values()]);
+    if (peers.size > 0) this.#options.transport?.setPeers([...peers.values()]);
   }
 }

@@ -1,13 +1,30 @@
-/** Which scripts this node can tell the body of: those its groups have, and those on their way. */
+/**
+ * Which scripts this node can tell the body of: those its groups have, and those on their way.
+ *
+ * A pipeline may say SCRIPT FLUSH, SCRIPT LOAD, EVALSHA in one breath. What EVALSHA finds must follow
+ * the order of the pipeline, although none of the three has passed through the log.
+ */
+import { present } from "../base/assert.ts";
+import type { GroupId } from "../base/ids.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink } from "./batch.ts";
 import type { GroupReplica } from "./group-replica.ts";
-import { ScriptsInFlight } from "./scripts-in-flight.ts";
+
+/** A script whose loading is on its way. */
+interface LoadingScript {
+  readonly body: string;
+  /** Writes that carry it and are not applied. */
+  writes: number;
+}
 
 export class Scripts {
   readonly #groups: readonly GroupReplica[];
   readonly #compiles: (sha: string, body: string) => boolean;
-  readonly #inFlight = new ScriptsInFlight();
+  /** By hash: those that were dispatched after the last flush. */
+  readonly #loading = new Map<string, LoadingScript>();
+  /** While flushes are on their way, what groups have applied says nothing about what comes behind them. */
+  #flushes = 0;
 
   /** `compiles` tells whether a script is Lua: one that is not will never be known. */
   constructor(groups: readonly GroupReplica[], compiles: (sha: string, body: string) => boolean) {
@@ -23,8 +40,14 @@ export class Scripts {
   }
 
   /** True when the group has applied the script and nothing on its way takes it away. */
-  groupHas(group: GroupReplica, sha: string): boolean {
-    return !this.#inFlight.flushing && group.machine.hasScript(sha);
+  groupHas(group: GroupId, sha: string): boolean {
+    return this.#flushes === 0 && this.#group(group).machine.hasScript(sha);
+  }
+
+  /** True when EVALSHA may go to another node without the body: NOSCRIPT from there is right, and final. */
+  leaderHas(group: GroupId, sha: string): boolean {
+    const { isLeader, machine } = this.#group(group);
+    return !isLeader && machine.level >= FEATURES.keptNoScript && this.groupHas(group, sha);
   }
 
   /**
@@ -32,8 +55,8 @@ export class Scripts {
    * a SCRIPT FLUSH is on its way, only what was dispatched behind it is known.
    */
   body(sha: string): string | null {
-    const loading = this.#inFlight.body(sha);
-    if (loading !== null || this.#inFlight.flushing) return loading;
+    const loading = this.#loading.get(sha)?.body ?? null;
+    if (loading !== null || this.#flushes > 0) return loading;
     for (const group of this.#groups) {
       const body = group.machine.scriptBody(sha);
       if (body !== null) return body;
@@ -42,13 +65,15 @@ export class Scripts {
   }
 
   /** Wraps the sinks of the rare operations that change which scripts are known. */
-  track(group: GroupReplica, operation: Operation, sink: ReplySink): ReplySink {
+  track(group: GroupId, operation: Operation, sink: ReplySink): ReplySink {
     if (operation.kind === "script-flush") {
-      this.#inFlight.flushDispatched();
+      this.#flushes += 1;
+      this.#loading.clear();
       return {
         witness: sink.witness ?? null,
         resolve: (reply) => {
-          this.#inFlight.flushApplied();
+          this.#flushes -= 1;
+          for (const sha of this.#loading.keys()) this.#forgetIfApplied(sha);
           sink.resolve(reply);
         },
       };
@@ -57,16 +82,28 @@ export class Scripts {
     const { sha, body } = operation;
     if (body === null || this.groupHas(group, sha)) return sink;
     if (!this.#compiles(sha, body)) return sink;
-    const loading = this.#inFlight.loadDispatched(sha, body);
+    const loading = this.#loading.get(sha) ?? { body, writes: 0 };
+    loading.writes += 1;
+    this.#loading.set(sha, loading);
     return {
       witness: sink.witness ?? null,
       get isAbandoned() {
         return sink.isAbandoned === true;
       },
       resolve: (reply) => {
-        this.#inFlight.loadApplied(loading);
+        loading.writes -= 1;
+        this.#forgetIfApplied(sha);
         sink.resolve(reply);
       },
     };
+  }
+
+  /** While other groups are still to be flushed, what was loaded behind the flush stays known here. */
+  #forgetIfApplied(sha: string): void {
+    if (this.#flushes === 0 && this.#loading.get(sha)?.writes === 0) this.#loading.delete(sha);
+  }
+
+  #group(id: GroupId): GroupReplica {
+    return present(this.#groups[id], "the routing names an existing group");
   }
 }

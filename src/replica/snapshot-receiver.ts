@@ -10,7 +10,7 @@
  */
 import type { GroupId, NodeId, Slot } from "../base/ids.ts";
 import { SNAPSHOTS_RECEIVED_MAX } from "../base/limits.ts";
-import type { SnapshotInstall, Storage } from "../base/ports.ts";
+import type { SnapshotInstall } from "../base/ports.ts";
 import { levelRefusal } from "../machine/feature-level.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { Member } from "../paxos/members.ts";
@@ -21,29 +21,34 @@ import type { ReplicaContext } from "./context.ts";
 import type { GroupReplica } from "./group-replica.ts";
 import type { ReplicaEvent } from "./options.ts";
 
+/** A snapshot as its first chunk describes it, and the machine that its rows go into. */
+interface Snapshot extends Pick<SnapshotChunkMessage, "transfer" | "appliedSlot" | "meta"> {
+  readonly members: readonly Member[];
+  readonly machine: Machine;
+}
+
 interface Intake {
   readonly group: GroupReplica;
   readonly from: NodeId;
-  state: "asked" | "receiving" | "swapping";
   progressTick: number;
-  transfer: number;
   /** Chunks that came and wait for the disk, in order; never more than the sender may have out. */
   readonly chunks: SnapshotChunkMessage[];
   nextIndex: number;
-  appliedSlot: Slot;
-  meta: Uint8Array;
-  members: readonly Member[];
-  machine: Machine | null;
+  /** Null while it is only asked for. */
+  snapshot: Snapshot | null;
   install: SnapshotInstall | null;
-  writing: boolean;
+  /** The write that is on its way to the disk. */
+  writing: "rows" | "swap" | null;
 }
+
+const NOT_NEEDED = "it is not needed any more";
+
+type IntakeState = Extract<ReplicaEvent, { kind: "snapshot" }>["state"];
 
 export class SnapshotReceiver {
   readonly #context: ReplicaContext;
-  readonly #storage: Storage;
   readonly #checkpoints: CheckpointSchedule;
   readonly #newMachine: (group: GroupId) => Machine;
-  readonly #onEvent: (event: ReplicaEvent) => void;
   readonly #intakes = new Map<GroupId, Intake>();
   /** Groups whose intake was given up while a write of it was on its way. */
   readonly #ending = new Set<GroupId>();
@@ -51,53 +56,44 @@ export class SnapshotReceiver {
 
   constructor(
     context: ReplicaContext,
-    parts: {
-      readonly storage: Storage;
-      readonly checkpoints: CheckpointSchedule;
-      readonly newMachine: (group: GroupId) => Machine;
-      readonly onEvent: (event: ReplicaEvent) => void;
-    },
+    checkpoints: CheckpointSchedule,
+    newMachine: (group: GroupId) => Machine,
   ) {
     this.#context = context;
-    this.#storage = parts.storage;
-    this.#checkpoints = parts.checkpoints;
-    this.#newMachine = parts.newMachine;
-    this.#onEvent = parts.onEvent;
+    this.#checkpoints = checkpoints;
+    this.#newMachine = newMachine;
   }
 
   /** A group lacks what only a snapshot has; `from` has one of at least `slot`. */
   needed(group: GroupReplica, from: NodeId, slot: Slot): void {
     if (this.#closed || this.#intakes.has(group.id) || this.#ending.has(group.id)) return;
     if (this.#intakes.size >= SNAPSHOTS_RECEIVED_MAX) return;
-    this.#intakes.set(group.id, {
+    const intake: Intake = {
       group,
       from,
-      state: "asked",
       progressTick: this.#context.tick,
-      transfer: 0,
       chunks: [],
       nextIndex: 0,
-      appliedSlot: 0,
-      meta: new Uint8Array(0),
-      members: [],
-      machine: null,
+      snapshot: null,
       install: null,
-      writing: false,
-    });
+      writing: null,
+    };
+    this.#intakes.set(group.id, intake);
     this.#context.outbound.add(from, { kind: "snapshot-request", group: group.id, slot });
-    this.#tell(group.id, from, "begun", `from slot ${group.machine.appliedSlot}`);
+    this.#tell(intake, "begun", `from slot ${group.machine.appliedSlot}`);
   }
 
   received(from: NodeId, chunk: SnapshotChunkMessage): void {
     const intake = this.#intakes.get(chunk.group);
-    if (intake?.from !== from || intake.state === "swapping") return;
-    if (intake.state === "asked") {
-      if (chunk.index !== 0 || !this.#begin(intake, chunk)) return;
-    } else if (chunk.transfer !== intake.transfer) {
+    if (intake?.from !== from || intake.writing === "swap") return;
+    if (chunk.index !== intake.nextIndex + intake.chunks.length) return;
+    const snapshot = intake.snapshot ?? this.#begin(intake.group, chunk);
+    if (typeof snapshot === "string") {
+      this.#giveUp(intake, snapshot);
       return;
     }
-    if (chunk.index !== intake.nextIndex + intake.chunks.length) return;
-    if (chunk.appliedSlot !== intake.appliedSlot) return;
+    if (chunk.transfer !== snapshot.transfer || chunk.appliedSlot !== snapshot.appliedSlot) return;
+    intake.snapshot = snapshot;
     intake.progressTick = this.#context.tick;
     intake.chunks.push(chunk);
     this.#write(intake);
@@ -106,7 +102,7 @@ export class SnapshotReceiver {
   /** A checkpoint of `group` is durable, behind which an intake may have waited. */
   checkpointed(group: GroupId): void {
     const intake = this.#intakes.get(group);
-    if (intake?.state === "receiving") this.#write(intake);
+    if (intake !== undefined) this.#write(intake);
   }
 
   disconnected(peer: NodeId): void {
@@ -121,7 +117,8 @@ export class SnapshotReceiver {
     const late = tick - timings.snapshotPatienceMs / timings.tickMs;
     for (const intake of [...this.#intakes.values()]) {
       // A disk that takes its time is no silence.
-      if (intake.progressTick < late && !intake.writing) this.#giveUp(intake, "nothing came");
+      if (intake.progressTick < late && intake.writing === null)
+        this.#giveUp(intake, "nothing came");
     }
   }
 
@@ -131,55 +128,42 @@ export class SnapshotReceiver {
     for (const intake of [...this.#intakes.values()]) this.#giveUp(intake, "the node stops");
   }
 
-  #begin(intake: Intake, chunk: SnapshotChunkMessage): boolean {
-    const { group } = intake;
-    const meta = decodeGroupMeta(chunk.meta);
-    if (meta === null || meta.members.length === 0) {
-      this.#giveUp(intake, "its head is not whole");
-      return false;
-    }
-    const { level } = meta.machine;
+  /** The snapshot that a first chunk begins, or why it is of no use. */
+  #begin(group: GroupReplica, chunk: SnapshotChunkMessage): Snapshot | string {
+    const { transfer, appliedSlot, meta } = chunk;
+    const head = decodeGroupMeta(meta);
+    if (head === null || head.members.length === 0) return "its head is not whole";
+    const { level } = head.machine;
     const { featureLevel } = group.machine;
-    if (level > featureLevel) {
-      this.#giveUp(intake, levelRefusal("the state", level, featureLevel));
-      return false;
-    }
-    if (chunk.appliedSlot <= group.machine.appliedSlot) {
-      this.#giveUp(intake, "it is not needed any more");
-      return false;
-    }
-    intake.state = "receiving";
-    intake.transfer = chunk.transfer;
-    intake.appliedSlot = chunk.appliedSlot;
-    intake.meta = chunk.meta;
-    intake.members = meta.members;
-    intake.machine = this.#newMachine(group.id);
-    intake.machine.restoreMeta(meta.machine);
+    if (level > featureLevel) return levelRefusal("the state", level, featureLevel);
+    if (appliedSlot <= group.machine.appliedSlot) return NOT_NEEDED;
+    const machine = this.#newMachine(group.id);
+    machine.restoreMeta(head.machine);
     this.#checkpoints.block(group.id);
-    return true;
+    return { transfer, appliedSlot, meta, members: head.members, machine };
   }
 
   #write(intake: Intake): void {
     const chunk = intake.chunks[0];
-    const { machine, group } = intake;
-    if (intake.writing || chunk === undefined || machine === null) return;
+    const { snapshot, group } = intake;
+    if (intake.writing !== null || chunk === undefined || snapshot === null) return;
     // One that was handed over before this began comes to its end first.
     if (this.#checkpoints.isWriting(group.id)) return;
     for (const { row, bytes } of chunk.rows) {
       const stateRow = decodeStateRow(bytes);
-      if (stateRow === null || stateRow.row !== row || !machine.restoreRow(stateRow)) {
+      if (stateRow === null || stateRow.row !== row || !snapshot.machine.restoreRow(stateRow)) {
         this.#giveUp(intake, `row ${row} is not whole`);
         return;
       }
     }
-    intake.install ??= this.#storage.install(group.id);
+    intake.install ??= this.#context.storage.install(group.id);
     if (chunk.rows.length === 0) {
       this.#written(intake, chunk);
       return;
     }
-    intake.writing = true;
+    intake.writing = "rows";
     intake.install.rows(chunk.rows, (failure) => {
-      intake.writing = false;
+      intake.writing = null;
       if (this.#ending.delete(group.id)) {
         this.#abort(intake);
         this.#context.wake(group.id);
@@ -201,45 +185,40 @@ export class SnapshotReceiver {
   }
 
   #finish(intake: Intake): void {
-    const { group, machine, install, appliedSlot, meta } = intake;
-    if (machine === null || install === null) return;
-    const fault = machine.finishRestore(appliedSlot);
+    const { group, snapshot, install } = intake;
+    if (snapshot === null || install === null) return;
+    const { machine, appliedSlot, meta } = snapshot;
+    const isBehind = group.machine.appliedSlot < appliedSlot;
+    const fault = machine.finishRestore(appliedSlot) ?? (isBehind ? null : NOT_NEEDED);
     if (fault !== null) {
       this.#giveUp(intake, fault);
       return;
     }
-    if (group.machine.appliedSlot >= appliedSlot) {
-      this.#giveUp(intake, "it is not needed any more");
-      return;
-    }
-    intake.state = "swapping";
-    intake.writing = true;
+    intake.writing = "swap";
     group.holdBack();
     install.finish({ appliedSlot, meta, cutThrough: appliedSlot }, (failure) => {
-      intake.writing = false;
-      if (failure === null) this.#installed(intake, machine);
-      else this.#giveUp(intake, failure.message);
+      this.#intakes.delete(group.id);
+      if (failure === null) {
+        this.#checkpoints.unblock(group.id);
+        group.install(machine, snapshot.members);
+        this.#tell(intake, "installed", `slot ${appliedSlot}`);
+      } else {
+        this.#abort(intake);
+        group.goOn();
+        this.#tell(intake, "given up", failure.message);
+      }
+      this.#context.wake(group.id);
     });
   }
 
-  /** The new state is the valid one on the disk. */
-  #installed({ group, from, members, appliedSlot }: Intake, machine: Machine): void {
-    this.#intakes.delete(group.id);
-    this.#checkpoints.unblock(group.id);
-    group.install(machine, members);
-    this.#tell(group.id, from, "installed", `slot ${appliedSlot}`);
-    this.#context.wake(group.id);
-  }
-
   #giveUp(intake: Intake, reason: string): void {
-    const { group, from, state } = intake;
-    // A write on its way to the disk is aborted when it has arrived; a swap cannot be called back.
-    if (state === "swapping" && intake.writing) return;
+    const { group, writing } = intake;
+    // Rows on their way to the disk are aborted when they have arrived; a swap cannot be called back.
+    if (writing === "swap") return;
     this.#intakes.delete(group.id);
-    if (intake.writing) this.#ending.add(group.id);
+    if (writing === "rows") this.#ending.add(group.id);
     else this.#abort(intake);
-    if (state === "swapping") group.goOn();
-    this.#tell(group.id, from, "given up", reason);
+    this.#tell(intake, "given up", reason);
     this.#context.wake(group.id);
   }
 
@@ -249,12 +228,7 @@ export class SnapshotReceiver {
     this.#checkpoints.unblock(group.id);
   }
 
-  #tell(
-    group: GroupId,
-    from: NodeId,
-    state: Extract<ReplicaEvent, { kind: "snapshot" }>["state"],
-    detail: string,
-  ): void {
-    this.#onEvent({ kind: "snapshot", group, from, state, detail });
+  #tell({ group, from }: Intake, state: IntakeState, detail: string): void {
+    this.#context.onEvent({ kind: "snapshot", group: group.id, from, state, detail });
   }
 }

@@ -3,22 +3,25 @@
  * durable checkpoint, a few on their way at a time, read from a view that stays as it is while serving
  * goes on.
  */
+import { present } from "../base/assert.ts";
 import type { GroupId, NodeId, Slot } from "../base/ids.ts";
 import {
   SNAPSHOT_CHUNK_BYTES,
   SNAPSHOT_CHUNKS_IN_FLIGHT,
   SNAPSHOTS_SENT_MAX,
 } from "../base/limits.ts";
-import { ReadFailure, type SnapshotView, type Storage, type StoredRow } from "../base/ports.ts";
+import { ReadFailure, type SnapshotView, type StoredRow } from "../base/ports.ts";
 import type { SnapshotAckMessage, SnapshotRequestMessage } from "../wire/peer-messages.ts";
 import type { ReplicaContext } from "./context.ts";
-import type { ReplicaEvent } from "./options.ts";
 
 interface Transfer {
-  readonly number: number;
   readonly group: GroupId;
   readonly to: NodeId;
-  readonly view: SnapshotView;
+  /** The least slot that the snapshot must have. */
+  readonly slot: Slot;
+  /** Null, and the number 0, while it waits for a checkpoint that is new enough. */
+  view: SnapshotView | null;
+  number: number;
   nextIndex: number;
   acknowledged: number;
   /** The rows of the next chunk; empty at the end. */
@@ -27,50 +30,36 @@ interface Transfer {
   progressTick: number;
 }
 
-/** A request that waits for a checkpoint that is new enough. */
-interface Waiting {
-  readonly group: GroupId;
-  readonly to: NodeId;
-  readonly slot: Slot;
-  readonly sinceTick: number;
-}
-
 const NO_META = new Uint8Array(0);
 
 export class SnapshotSender {
   readonly #context: ReplicaContext;
-  readonly #storage: Storage;
-  readonly #wantCheckpoint: (group: GroupId) => void;
-  readonly #onEvent: (event: ReplicaEvent) => void;
   #transfers: Transfer[] = [];
-  #waiting: Waiting[] = [];
   #nextNumber = 1;
 
-  /** `wantCheckpoint` sees to it that a group is checkpointed soon. */
-  constructor(
-    context: ReplicaContext,
-    parts: {
-      readonly storage: Storage;
-      readonly wantCheckpoint: (group: GroupId) => void;
-      readonly onEvent: (event: ReplicaEvent) => void;
-    },
-  ) {
+  constructor(context: ReplicaContext) {
     this.#context = context;
-    this.#storage = parts.storage;
-    this.#wantCheckpoint = parts.wantCheckpoint;
-    this.#onEvent = parts.onEvent;
   }
 
   /** Begins a transfer, or begins it anew if that node asks again. */
   requested(from: NodeId, { group, slot }: SnapshotRequestMessage): void {
     this.#drop((transfer) => transfer.to === from && transfer.group === group);
-    this.#waiting = this.#waiting.filter(({ to, group: other }) => to !== from || other !== group);
-    if (this.#transfers.length + this.#waiting.length >= SNAPSHOTS_SENT_MAX) return;
-    const waiting = { group, to: from, slot, sinceTick: this.#context.tick };
-    this.#reading(waiting, () => {
-      if (this.#begin(waiting)) return;
-      this.#waiting.push(waiting);
-      this.#wantCheckpoint(group);
+    if (this.#transfers.length >= SNAPSHOTS_SENT_MAX) return;
+    const transfer: Transfer = {
+      group,
+      to: from,
+      slot,
+      view: null,
+      number: 0,
+      nextIndex: 0,
+      acknowledged: 0,
+      ahead: [],
+      done: false,
+      progressTick: this.#context.tick,
+    };
+    this.#transfers.push(transfer);
+    this.#reading(transfer, () => {
+      if (!this.#begin(transfer)) this.#context.wantCheckpoint(group);
     });
   }
 
@@ -93,16 +82,17 @@ export class SnapshotSender {
 
   /** A checkpoint of `group` is durable. */
   checkpointed(group: GroupId): void {
-    const waiting = this.#waiting.filter((request) => request.group === group);
-    if (waiting.length === 0) return;
-    this.#waiting = this.#waiting.filter((request) => request.group !== group);
-    // One that is too old even so asks again.
-    for (const request of waiting) this.#reading(request, () => this.#begin(request));
+    for (const transfer of this.#transfers) {
+      if (transfer.group !== group || transfer.view !== null) continue;
+      this.#reading(transfer, () => {
+        // One that is too old even so asks again.
+        if (!this.#begin(transfer)) this.#drop((other) => other === transfer);
+      });
+    }
   }
 
   disconnected(peer: NodeId): void {
     this.#drop(({ to }) => to === peer);
-    this.#waiting = this.#waiting.filter(({ to }) => to !== peer);
   }
 
   /** Gives up transfers that do not get on. */
@@ -110,53 +100,42 @@ export class SnapshotSender {
     const { tick, timings } = this.#context;
     const late = tick - timings.snapshotPatienceMs / timings.tickMs;
     this.#drop(({ progressTick }) => progressTick < late);
-    this.#waiting = this.#waiting.filter(({ sinceTick }) => sinceTick >= late);
   }
 
   /** Closes every view. */
   close(): void {
     this.#drop(() => true);
-    this.#waiting = [];
   }
 
   /** Runs what reads the disk. Where that fails the transfer is given up: the other node asks again. */
-  #reading({ group, to }: Pick<Transfer, "group" | "to">, read: () => void): void {
+  #reading({ group, to }: Transfer, read: () => void): void {
     try {
       read();
     } catch (thrown) {
       if (!(thrown instanceof ReadFailure)) throw thrown;
       this.#drop((transfer) => transfer.to === to && transfer.group === group);
-      this.#onEvent({ kind: "unread-snapshot", group, to, reason: thrown.message });
+      this.#context.onEvent({ kind: "unread-snapshot", group, to, reason: thrown.message });
     }
   }
 
-  #begin({ group, to, slot }: Waiting): boolean {
-    const view = this.#storage.openSnapshot(group);
-    if (view === null) return false;
-    if (view.appliedSlot < slot) {
-      view.close();
+  #begin(transfer: Transfer): boolean {
+    const view = this.#context.storage.openSnapshot(transfer.group);
+    if (view === null || view.appliedSlot < transfer.slot) {
+      view?.close();
       return false;
     }
-    const transfer: Transfer = {
-      number: this.#nextNumber,
-      group,
-      to,
-      view,
-      nextIndex: 0,
-      acknowledged: 0,
-      ahead: [],
-      done: false,
-      progressTick: this.#context.tick,
-    };
+    transfer.view = view;
+    transfer.number = this.#nextNumber;
+    transfer.progressTick = this.#context.tick;
     this.#nextNumber += 1;
-    this.#transfers.push(transfer);
     transfer.ahead = view.next(SNAPSHOT_CHUNK_BYTES);
     this.#sendMore(transfer);
     return true;
   }
 
   #sendMore(transfer: Transfer): void {
-    const { group, to, view, number } = transfer;
+    const { group, to, number } = transfer;
+    const view = present(transfer.view, "the transfer has begun");
     while (
       !transfer.done &&
       transfer.nextIndex - transfer.acknowledged < SNAPSHOT_CHUNKS_IN_FLIGHT
@@ -182,7 +161,7 @@ export class SnapshotSender {
   #drop(matches: (transfer: Transfer) => boolean): void {
     this.#transfers = this.#transfers.filter((transfer) => {
       if (!matches(transfer)) return true;
-      transfer.view.close();
+      transfer.view?.close();
       return false;
     });
   }

@@ -1,26 +1,19 @@
 /** The state of the cluster as far as this node knows it, for PAXOS.STATUS. */
-import type { ClientPorts, GroupStatus, MemberNode, NodeStatus } from "../commands/paxos-status.ts";
+import type { GroupStatus, MemberNode, NodeStatus } from "../commands/paxos-status.ts";
 import { describeBallot } from "../paxos/ballot.ts";
 import type { ReplicaContext } from "./context.ts";
 import type { GroupReplica } from "./group-replica.ts";
-
-/** Facts that the groups do not know. */
-export interface NodeFacts {
-  readonly cluster: string;
-  readonly version: string;
-  readonly clients: ClientPorts;
-  readonly startedAtMs: number;
-  readonly logBytes: (group: number) => number;
-}
+import type { ReplicaOptions } from "./options.ts";
 
 /** The status of this node. */
 export function nodeStatus(
   context: ReplicaContext,
   groups: readonly GroupReplica[],
-  facts: NodeFacts,
+  { cluster = "", version = "", clients = { host: "", ports: new Map() } }: ReplicaOptions,
+  startedAtMs: number,
 ): NodeStatus {
-  const { self, outbound, clock } = context;
-  const nodes = (groups[0]?.members ?? []).map(({ id, address, voter }): MemberNode => ({
+  const { self, members, outbound, clock } = context;
+  const nodes = members.map(({ id, address, voter }): MemberNode => ({
     node: id,
     address,
     connected: id === self || outbound.isConnected(id),
@@ -28,19 +21,19 @@ export function nodeStatus(
   }));
   return {
     node: self,
-    cluster: facts.cluster,
-    version: facts.version,
-    clients: facts.clients,
-    uptimeMs: clock.monotonicMs() - facts.startedAtMs,
+    cluster,
+    version,
+    clients,
+    uptimeMs: clock.monotonicMs() - startedAtMs,
     diskFailure: context.diskFailure,
     nodes,
-    groups: groups.map((group) => groupStatus(context, group, facts)),
+    groups: groups.map((group) => groupStatus(context, group)),
   };
 }
 
-function groupStatus(context: ReplicaContext, group: GroupReplica, facts: NodeFacts): GroupStatus {
+function groupStatus(context: ReplicaContext, group: GroupReplica): GroupStatus {
   const { paxos, machine, members } = group;
-  const { self, clock } = context;
+  const { self, clock, storage } = context;
   const leaseMs = paxos.leaseValidUntil - clock.monotonicMs();
   return {
     group: group.id,
@@ -51,7 +44,7 @@ function groupStatus(context: ReplicaContext, group: GroupReplica, facts: NodeFa
     appliedSlot: machine.appliedSlot,
     // The lease of a node on its own has no end.
     leaseMs: Number.isFinite(leaseMs) ? leaseMs : 0,
-    logBytes: facts.logBytes(group.id),
+    logBytes: storage.logBytes(group.id),
     refusesWrites: group.diskRefusal !== null,
     members: members.map(({ id, voter }) => ({
       node: id,

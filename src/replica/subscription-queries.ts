@@ -32,7 +32,6 @@ interface Query {
 
 export class SubscriptionQueries {
   readonly #context: ReplicaContext;
-  readonly #members: () => readonly { readonly id: NodeId }[];
   readonly #answer: (question: readonly string[]) => Reply;
   readonly #load = new InFlightLimit({
     operations: SUBSCRIPTION_QUERIES_MAX,
@@ -42,23 +41,16 @@ export class SubscriptionQueries {
   readonly #queries = new Map<number, Query>();
   #nextId = 1;
 
-  constructor(
-    context: ReplicaContext,
-    parts: {
-      readonly members: () => readonly { readonly id: NodeId }[];
-      /** The answer for the subscribers of this node. */
-      readonly answer: (question: readonly string[]) => Reply;
-    },
-  ) {
+  /** `answer` speaks for the subscribers of this node. */
+  constructor(context: ReplicaContext, answer: (question: readonly string[]) => Reply) {
     this.#context = context;
-    this.#members = parts.members;
-    this.#answer = parts.answer;
+    this.#answer = answer;
   }
 
   /** Asks all nodes; the sink gets an array with the answer of each, or one error. */
   ask(question: readonly string[], sink: ReplySink): void {
-    const { self, standing, outbound, tick } = this.#context;
-    const nodes = this.#members().map(({ id }) => id);
+    const { self, members, standing, outbound, tick } = this.#context;
+    const nodes = members.map(({ id }) => id);
     const others = nodes.filter((id) => id !== self);
     const unreachable = others.find((id) => !outbound.isConnected(id));
     if (standing !== "member") {
@@ -83,7 +75,7 @@ export class SubscriptionQueries {
 
   /** Another node asks. */
   asked(from: NodeId, { id, nodes, question }: SubscriptionsMessage): void {
-    const isWhole = this.#members().every((member) => nodes.includes(member.id));
+    const isWhole = this.#context.members.every((member) => nodes.includes(member.id));
     const answer = isWhole ? this.#answer(question) : errors.MEMBERS_DIFFER;
     const isLong = replyBytes(answer, PEER_REPLY_BYTES_MAX) > PEER_REPLY_BYTES_MAX;
     const reply = isLong ? errors.REPLY_TOO_LONG : answer;

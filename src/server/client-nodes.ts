@@ -94,7 +94,7 @@ export class ClientNodes {
     }
     cancel = this.#scheduler.after(ANSWER_MS, done);
     for (const { node } of others) {
-      this.#replica.admin(["paxos.status", String(node)], {
+      this.#replica.admin.request(["paxos.status", String(node)], {
         resolve: (reply) => {
           if (missing <= 0) return;
           const status = readStatus(reply);

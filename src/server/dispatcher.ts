@@ -161,7 +161,7 @@ export class Dispatcher {
       }
       case "subscriptions": {
         const finish = (reply: Reply): Reply => (Array.isArray(reply) ? plan.merge(reply) : reply);
-        this.#replica.askSubscriptions(plan.question, connection.defer(args, finish, true));
+        this.#replica.subscriptions.ask(plan.question, connection.defer(args, finish, true));
         return;
       }
       case "nodes": {
@@ -172,7 +172,7 @@ export class Dispatcher {
         return;
       }
       case "paxos":
-        this.#replica.admin(plan.args, connection.defer(args, undefined, true));
+        this.#replica.admin.request(plan.args, connection.defer(args, undefined, true));
         return;
       case "lock-wait":
       case "element-wait":
@@ -330,7 +330,7 @@ export class Dispatcher {
     const reads =
       plan.readOnly &&
       isKnown &&
-      (this.#replica.groupHasScript(group, plan.sha) || this.#replica.refusesWrites(group));
+      (this.#replica.scripts.groupHas(group, plan.sha) || this.#replica.refusesWrites(group));
     // With other nodes, a script may be loaded that this one has not heard of yet: the group knows.
     if (body === null && (this.#replica.alone || reads)) {
       connection.reply(errors.NO_SCRIPT, args);
@@ -340,7 +340,8 @@ export class Dispatcher {
       db: connection.session.db,
       sha: plan.sha,
       // The replica leaves it out of the log where the group has it already.
-      body: !reads && isKnown && this.#replica.leaderHasScript(group, plan.sha) ? plan.body : body,
+      body:
+        !reads && isKnown && this.#replica.scripts.leaderHas(group, plan.sha) ? plan.body : body,
       keys: plan.keys,
       args: plan.args,
       readOnly: plan.readOnly,

@@ -85,7 +85,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
       patternCount: () => server.pubsub.patternCount,
       shardChannelCount: () => server.pubsub.shardChannelCount,
       publish: (channel, message, sharded) => {
-        if (!replica.publish(channel, message, sharded)) return null;
+        if (!replica.broadcast.publish(channel, message, sharded)) return null;
         return server.pubsub.deliver(channel, message, sharded);
       },
       leaveAll: ({ id }) => {
@@ -122,7 +122,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
         expiredKeys: totals.expiredKeys - baseline.expiredKeys,
         keyspaceHits: totals.keyspaceHits - baseline.keyspaceHits,
         keyspaceMisses: totals.keyspaceMisses - baseline.keyspaceMisses,
-        scriptsCached: replica.scriptCount,
+        scriptsCached: replica.scripts.count,
         commits: storage.commits,
         commitMicroseconds: Math.floor(storage.totalCommitUs),
         diskWorks: replica.diskFailure === "",

@@ -26,6 +26,7 @@ function stage(): Stage {
   const linked = new Set([1, 2, 3]);
   const context = {
     self: 2,
+    members: [{ id: 1 }, { id: 2 }, { id: 3 }],
     get tick() {
       return made.tick;
     },
@@ -40,12 +41,12 @@ function stage(): Stage {
       made.wakes += 1;
     },
   };
-  const broadcast = new Broadcast(context as unknown as ReplicaContext, {
-    members: () => [{ id: 1 }, { id: 2 }, { id: 3 }],
-    onPublished: (channel, message, sharded) => {
+  const broadcast = new Broadcast(
+    context as unknown as ReplicaContext,
+    (channel, message, sharded) => {
       heard.push([sharded ? `shard ${channel}` : channel, message]);
     },
-  });
+  );
   const made: Stage = { broadcast, sent, heard, levels, linked, tick: 1, wakes: 0 };
   return made;
 }

@@ -423,13 +423,13 @@ export class TestNode {
 
   askSubscriptions(): Answer {
     const answer = new Answer();
-    this.replica.askSubscriptions(["subscribers", "c"], answer);
+    this.replica.subscriptions.ask(["subscribers", "c"], answer);
     return answer;
   }
 
   admin(...args: readonly string[]): Answer {
     const answer = new Answer();
-    this.replica.admin(args, answer);
+    this.replica.admin.request(args, answer);
     return answer;
   }
 }

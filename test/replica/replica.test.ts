@@ -590,8 +590,8 @@ suite("replica/scripts", (test) => {
     assert.is(world.replica.scriptBody(SHA), "body");
     world.finishDisk();
     assert.is(world.replica.scriptBody(SHA), "body");
-    assert.is(world.replica.groupHasScript(0, SHA), true);
-    assert.is(world.replica.groupHasScript(1, SHA), false);
+    assert.is(world.replica.scripts.groupHas(0, SHA), true);
+    assert.is(world.replica.scripts.groupHas(1, SHA), false);
   });
 
   test("an EVALSHA behind a flush and a load finds what was loaded", () => {
@@ -671,7 +671,7 @@ suite("replica/scripts", (test) => {
     assert.is(world.replica.scriptBody(SHA), null);
     world.finishDisk();
     assert.is(world.replica.scriptBody(SHA), null);
-    assert.is(world.replica.scriptCount, 0);
+    assert.is(world.replica.scripts.count, 0);
   });
 
   test("an EVALSHA does not run behind the later command that brings its script", () => {

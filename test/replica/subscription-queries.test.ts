@@ -102,7 +102,7 @@ suite("replica/subscription-queries", (test) => {
     world.node(3).freeze();
     const ask = (name: string): Answer => {
       const answer = new Answer();
-      replica.askSubscriptions(["subscribers", name], answer);
+      replica.subscriptions.ask(["subscribers", name], answer);
       return answer;
     };
     const large = ask("x".repeat(SUBSCRIPTION_QUERIES_BYTES_MAX));

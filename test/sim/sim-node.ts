@@ -231,7 +231,7 @@ export class SimNode {
   /** Runs an admin command, as a client of this node would. */
   admin(args: readonly string[], sink: ReplySink): void {
     const replica = this.#replica;
-    this.#process?.post(0, () => replica?.admin(args, sink));
+    this.#process?.post(0, () => replica?.admin.request(args, sink));
   }
 
   view(): NodeView {
