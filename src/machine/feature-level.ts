@@ -73,6 +73,8 @@ export const FEATURES = {
   moves: 3,
   /** Leaders answer SCRIPT EXISTS; before, each node did by what it had applied. */
   leaderKnowsScripts: 3,
+  /** A request for several locks that its owner came to share while its session was away is granted as that returns. */
+  sharedWhileAway: 3,
 } as const;
 
 /** The highest level that this build knows. */

@@ -111,7 +111,7 @@ export class Lock extends LockRecord implements ItemLock {
   queue: SortedWaiters<Waiter> | null = null;
   /** The waiter that is next in line behind some of several holders, if that is known: see `nextInLine`. */
   next: Waiter | null | undefined = undefined;
-  /** Owners that came to be among several holders while others wait, since it was last looked at. */
+  /** Owners that came to be among several holders while others wait, or came back, since it was last looked at. */
   joined: string[] | null = null;
   /** Bytes that count for the bound of the state, while it has a row. */
   bytes = 0;

@@ -74,6 +74,10 @@ function takeUp(keyspace: Keyspace, session: Session, { node, boot }: Home): voi
   for (let waiter = session.waiters; waiter !== null; waiter = waiter.next) {
     for (const lock of locksOf(waiter)) {
       (lock instanceof ElementQueue ? keyspace.locks.elements : keyspace.locks).touch(lock);
+      // A waiter that holds all of its locks by now is next in line at none of them.
+      if (lock.sharedHolders !== null && keyspace.level >= FEATURES.sharedWhileAway) {
+        (lock.joined ??= []).push(waiter.owner);
+      }
     }
   }
 }

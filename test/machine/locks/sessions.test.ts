@@ -1,6 +1,7 @@
 /** Sessions: what is bound to them, their end, the grace, and lost nodes. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../../src/base/reply.ts";
+import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { suite } from "../../support/suite.ts";
 import { expire, set } from "../machine-fixture.ts";
 import {
@@ -170,6 +171,24 @@ suite("machine/locks/sessions", (test) => {
     assert.is(rig.apply(ending("s", 0, 2)), 1);
     assert.equal([rig.who("resumed"), rig.machine.sessionCount], [" < ", 0]);
   });
+
+  for (const [level, who, answers] of [
+    [FEATURES.sharedWhileAway, "a < ", ["s: granted"]],
+    [FEATURES.sharedWhileAway - 1, "a < a", []],
+  ] as const) {
+    test(`level ${level}: an owner that came to share all its locks while away returns to '${who}'`, () => {
+      const rig = new LockRig({ level });
+      rig.acquire("k", "x");
+      rig.acquire("k", "a", { ...WAIT, ...SHARED });
+      rig.apply(askingAll(["k"], "a", { ...WAIT, ...SHARED, session: "s" }), ending("s", 100));
+      rig.release("k", "x");
+      assert.equal(rig.answers(), ["of a: granted"]);
+
+      rig.apply({ kind: "lock-session-attach", session: "s", node: 1, boot: 1 });
+
+      assert.equal([rig.who("k"), rig.answers()], [who, answers]);
+    });
+  }
 
   test("of several sessions that are away the lock goes with the one that may come back for longest", () => {
     const rig = new LockRig();

@@ -153,4 +153,8 @@ suite("machine/moves: twin", (test) => {
 
     assert.ok(waitersMoved > RUNS, `${waitersMoved} waiters have moved`);
   });
+
+  test("a request whose owner came to share its lock while its session was away is granted as in the twin", () => {
+    new Run(1458).go();
+  });
 });
