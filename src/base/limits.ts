@@ -604,6 +604,12 @@ export const LOCK_EDGES_LOOKED_MAX = 20_000;
  */
 export const DEADLOCK_ANSWER_MS = 500;
 
+/**
+ * Time that a node may spend on looks for deadlocks as requests are queued, beside the periodic ones. It earns as much
+ * again in half a second: programs that nest locks all the time cost a fiftieth of the processor at most.
+ */
+export const DEADLOCK_EARLY_CREDIT_MS = 10;
+
 /** Edges that LOCK.DEADLOCKS answers of one group: more would tell nobody anything. */
 export const LOCK_EDGES_SHOWN_MAX = 1_000;
 

@@ -231,6 +231,11 @@ export class Machine {
     return this.#keyspace.locks.deadlockLook;
   }
 
+  /** True when a request that was queued since the last call may have closed a wait-for cycle within this group. */
+  takeMayHaveClosedCycle(): boolean {
+    return this.#keyspace.locks.waiters.takeMayHaveClosedCycle();
+  }
+
   /** Owners in front at the locks that others wait for, see `wait-parties.ts`. */
   visitFronts(visit: OwnerVisitor): void {
     visitFronts(this.#keyspace.locks, visit);

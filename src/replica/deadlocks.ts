@@ -2,7 +2,7 @@
  * Finds owners that wait for one another for ever, over all groups, and refuses one waiter of each such
  * cycle.
  *
- *     leader of group 0, every 250 ms while somebody waits
+ *     leader of group 0, every 250 ms; early, the leader of any group that has queued what may close a cycle there
  *        0. owners who may be in a cycle, see `wait-suspects.ts`: mostly there are none
  *        1. the edges of all groups, as this node has applied them: cycles, perhaps long gone
  *        2. lock-look, with a number that no other look has, through the log of each group in them
@@ -26,9 +26,17 @@
  * its answers is given up, what comes for it later is passed over, and the next one begins at once, first
  * with the cycles of groups that did answer. Verdicts are waited for: the next look would find the same
  * cycles, and make them void.
+ *
+ * An early look is the same look, over all groups, so the one that makes another void breaks its cycles, too.
+ * Early looks are paid for with a credit of time. A node whose look or verdict came to nothing loses its
+ * credit for a period: two that look again at once could void each other's verdicts for ever.
  */
 import type { GroupId, Millis } from "../base/ids.ts";
-import { DEADLOCK_ANSWER_MS, LOCK_EDGES_LOOKED_MAX } from "../base/limits.ts";
+import {
+  DEADLOCK_ANSWER_MS,
+  DEADLOCK_EARLY_CREDIT_MS,
+  LOCK_EDGES_LOOKED_MAX,
+} from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { edgesOf } from "../commands/lock-deadlocks.ts";
 import type { LockEdge } from "../machine/locks/lock-event.ts";
@@ -44,6 +52,9 @@ import { maybeInCircle } from "./wait-suspects.ts";
 
 /** How often a leader looks: four looks within the second in which a deadlock is to be found. */
 export const DEADLOCK_LOOK_MS: Millis = 250;
+
+/** The credit for early looks that each millisecond earns. */
+const CREDIT_PER_MS = DEADLOCK_EARLY_CREDIT_MS / 500;
 
 /** Cycles that one look breaks; the others are found by the next. */
 const CYCLES_MAX = 100;
@@ -78,6 +89,10 @@ export class Deadlocks {
   /** Verdicts on their way. */
   #verdicts = 0;
   #victims = 0;
+  /** A request that may close a cycle was queued since the last look began. */
+  #isWanted = false;
+  /** Time left for early looks. One look may overdraw it: with 100,000 waiters the next has to wait for long. */
+  #creditMs: Millis = DEADLOCK_EARLY_CREDIT_MS;
 
   constructor(
     context: ReplicaContext,
@@ -98,18 +113,35 @@ export class Deadlocks {
     return this.#victims;
   }
 
-  /** Called each tick. */
+  /** An entry of the group was applied. */
+  applied(group: GroupReplica): void {
+    if (group.machine.takeMayHaveClosedCycle() && group.leads) this.#isWanted = true;
+    if (this.#isWanted) this.#lookIfDue();
+  }
+
   tick(): void {
-    const { tick, timings } = this.#context;
-    if (this.#groups[0]?.leads !== true) {
-      this.#look = null;
-      return;
-    }
+    const earnedMs = this.#context.timings.tickMs * CREDIT_PER_MS;
+    this.#creditMs = Math.min(this.#creditMs + earnedMs, DEADLOCK_EARLY_CREDIT_MS);
+    this.#lookIfDue();
+  }
+
+  #lookIfDue(): void {
     if (this.#verdicts > 0) return;
+    const { tick, timings, clock } = this.#context;
     const passedMs = (tick - this.#lookedTick) * timings.tickMs;
-    if (passedMs < (this.#look === null ? DEADLOCK_LOOK_MS : this.#patienceMs)) return;
+    if (this.#look !== null && passedMs < this.#patienceMs) return;
+    if (passedMs >= DEADLOCK_LOOK_MS && this.#groups[0]?.leads === true) this.#begin();
+    else if (this.#isWanted && this.#creditMs > 0) {
+      const beganMs = clock.monotonicMs();
+      this.#begin();
+      this.#creditMs -= clock.monotonicMs() - beganMs;
+    } else this.#look = null;
+  }
+
+  #begin(): void {
     this.#giveUp(this.#look);
-    this.#lookedTick = tick;
+    this.#lookedTick = this.#context.tick;
+    this.#isWanted = false;
     if (!maybeInCircle(this.#groups.map(({ machine }) => machine))) return;
     const edges: GroupEdge[] = [];
     for (const { id, machine } of this.#groups) {
@@ -152,8 +184,7 @@ export class Deadlocks {
         resolve: (reply) => {
           if (this.#look !== look) return;
           if (reply === 1) this.#readAgain(look, group, edges);
-          // Somebody else looks: this comes to nothing.
-          else if (reply === 0) this.#look = null;
+          else if (reply === 0) this.#giveWay();
         },
       });
     }
@@ -196,6 +227,12 @@ export class Deadlocks {
       look === null ? DEADLOCK_ANSWER_MS : Math.min(2 * this.#patienceMs, timings.requestTimeoutMs);
   }
 
+  /** Somebody else may be looking: this look comes to nothing, and no early one follows it for a period. */
+  #giveWay(): void {
+    this.#look = null;
+    this.#creditMs = Math.min(this.#creditMs, -DEADLOCK_LOOK_MS * CREDIT_PER_MS);
+  }
+
   #refuse({ number, confirmed }: Look): void {
     for (const cycle of findCycles(confirmed, CYCLES_MAX)) {
       const { group, waiter } = cycle.victim;
@@ -210,6 +247,7 @@ export class Deadlocks {
         resolve: (reply) => {
           this.#verdicts -= 1;
           if (reply === 1) this.#victims += 1;
+          else this.#giveWay();
         },
       });
     }

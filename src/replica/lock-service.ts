@@ -3,7 +3,7 @@
  * sessions of its clients, news for those who watch, and what it owes to others.
  *
  *     clients ──▶ ask, open, resume, close, watch
- *     groups  ──▶ applied, installed ─▶ LockRequestTable (answers) · LockFeed · LockChanges
+ *     groups  ──▶ applied, installed ─▶ LockRequestTable (answers) · LockFeed · LockChanges · Deadlocks
  *     time    ──▶ tick ─▶ LockRequestTable · LockCleanups · LostNodes · Deadlocks
  */
 import { present } from "../base/assert.ts";
@@ -209,6 +209,7 @@ export class LockService {
   applied(group: GroupReplica, outcomes: readonly LockOutcome[]): void {
     this.#changes[group.id]?.applied(group.machine);
     this.feed.applied(group.machine);
+    this.#deadlocks.applied(group);
     if (outcomes.length === 0) return;
     const { ageMs } = group;
     for (const outcome of outcomes) {

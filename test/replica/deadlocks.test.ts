@@ -1,12 +1,15 @@
 /** Deadlocks over several groups and nodes: found, confirmed, one victim each. */
 import * as assert from "uvu/assert";
 import type { GroupId } from "../../src/base/ids.ts";
+import { DEADLOCK_EARLY_CREDIT_MS } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
+import type { LockAcquireOperation } from "../../src/machine/locks/lock-operation.ts";
+import type { ReplySink } from "../../src/replica/batch.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./cluster-world.ts";
 import { ClusterWorld } from "./cluster-world.ts";
 import type { LockAnswer } from "./lock-world.ts";
-import { acquire, acquireAll, holderOf, LockClient } from "./lock-world.ts";
+import { acquire, acquireAll, holderOf, LockClient, waitersOf } from "./lock-world.ts";
 
 /** Clients, each of which holds the key of its name, at nodes in turn. */
 function cycle(world: ClusterWorld, keys: readonly string[]): LockClient[] {
@@ -61,6 +64,33 @@ function holdEdges(
   return held;
 }
 
+/** Counts the looks of a node while somebody waits in a group; each takes `costMs` of its time. */
+function countLooks(world: ClusterWorld, group: GroupId, costMs = 0): { count: number } {
+  const { machine } = world.leader(group).group(group);
+  const visitFronts = machine.visitFronts.bind(machine);
+  const looks = { count: 0 };
+  machine.visitFronts = (visit) => {
+    looks.count += 1;
+    world.clock.monotonic += costMs;
+    visitFronts(visit);
+  };
+  return looks;
+}
+
+/** A world in which group 1 is led by a node that makes no periodic look. */
+function apart(): ClusterWorld {
+  const world = ClusterWorld.ready(STEADY);
+  world.pass(1_000);
+  const other = world.follower(0);
+  world.answered(world.leader(1).admin("PAXOS.HANDOVER", "1", String(other.id)));
+  world.until("another node leads it", () => other.group(1).leads);
+  world.pass(100);
+  return world;
+}
+
+/** A few round trips, and less than a tick. */
+const AT_ONCE_MS = 30;
+
 /** The leaders stay where they are. */
 const STEADY = { timings: { steadyMs: 60_000 } };
 
@@ -85,6 +115,118 @@ suite("replica/deadlocks", (test) => {
     world.until("the next", () => /^\d+$/.test(answers[1]?.told ?? ""));
     clients[1]?.release("1b", "o1b");
     world.until("the last", () => /^\d+$/.test(answers[0]?.told ?? ""));
+  });
+
+  for (const [where, groups, group] of [
+    ["the only group", 1, 0],
+    ["a group whose leader does not lead group 0", 3, 1],
+  ] as const) {
+    test(`a cycle within ${where} is broken as it is closed, whenever that is`, () => {
+      const world = groups === 1 ? ClusterWorld.ready({ groups }) : apart();
+      for (let round = 0; round < 12; round += 1) {
+        const keys = ["a", "b", "c"].slice(round % 2).map((key) => `${group}${key}${round}`);
+
+        const answers = closeCircle(world, cycle(world, keys), keys);
+        world.pass(AT_ONCE_MS - 20);
+
+        const waiting = keys.slice(1).map(() => "-");
+        assert.equal(
+          answers.map(({ told }) => told),
+          [...waiting, "DEADLOCK"],
+        );
+      }
+    });
+  }
+
+  test("a cycle through a shared lock, or a request for several, is broken as it is closed", () => {
+    const world = apart();
+    const ask = (operation: LockAcquireOperation) => new LockClient(world.leader(0)).ask(operation);
+    cycle(world, ["1a", "1c"]);
+    for (const owner of ["x", "y"]) world.answered(ask(acquire("1s", owner, { mode: "shared" })));
+    ask(acquire("1a", "y"));
+    world.pass(20);
+    const behindShared = ask(acquire("1s", "o1a"));
+    world.pass(AT_ONCE_MS);
+    assert.is(behindShared.told, "DEADLOCK");
+
+    new LockClient(world.leader(0)).askAll(acquireAll(["1c", "1free"], "all"));
+    world.pass(20);
+    const behindWaiter = ask(acquire("1free", "o1c"));
+    world.pass(AT_ONCE_MS);
+    assert.is(behindWaiter.told, "DEADLOCK");
+  });
+
+  test("a cycle that is closed while a look is on its way is broken right after it", () => {
+    const world = apart();
+    const clients = cycle(world, ["1a", "1b", "1c", "1d"]);
+    clients[0]?.ask(acquire("1b", "o1a"));
+    clients[2]?.ask(acquire("1d", "o1c"));
+    world.pass(20);
+    const first = new LockClient(world.leader(1)).ask(acquire("1a", "o1b"));
+    world.until("it looks", () => world.leader(1).group(1).machine.deadlockLook > 0);
+
+    const second = new LockClient(world.leader(1)).ask(acquire("1c", "o1d"));
+    world.pass(AT_ONCE_MS);
+
+    assert.equal([first.told, second.told], ["DEADLOCK", "DEADLOCK"]);
+  });
+
+  test("hand-offs among owners that hold nothing else start no look", () => {
+    const world = apart();
+    const looks = countLooks(world, 1);
+    const client = new LockClient(world.leader(0));
+    for (const owner of [0, 1, 2]) client.ask(acquire("1a", `o${owner}`));
+    for (let turn = 0; turn < 30; turn += 1) {
+      world.answered(client.release("1a", `o${turn % 3}`));
+      client.ask(acquire("1a", `o${turn % 3}`));
+    }
+    world.pass(20);
+
+    assert.equal([waitersOf(world, 1), looks.count], [2, 0]);
+  });
+
+  test("early looks take no more time than their credit, and the periodic look finds what they leave", () => {
+    const world = apart();
+    const clients = cycle(world, ["1a", "1b"]);
+    clients[0]?.ask(acquire("1b", "o1a"));
+    world.pass(20);
+    const looks = countLooks(world, 1, 4 * DEADLOCK_EARLY_CREDIT_MS);
+    const nest = (owner: string): void => {
+      new LockClient(world.leader(0)).ask(acquire("1a", owner));
+      world.pass(10);
+    };
+    for (let owner = 0; owner < 20; owner += 1) nest(`x${owner}`);
+
+    const answer = clients[1]?.ask(acquire("1a", "o1b"));
+    world.pass(700);
+
+    assert.equal([looks.count, answer?.told], [1, "DEADLOCK"]);
+    world.pass(5_000);
+    const before = looks.count;
+    nest("later");
+    assert.is(looks.count, before + 1, "the credit is earned again");
+  });
+
+  test("a node whose look another one has made void leaves the next to the periodic look", () => {
+    const world = apart();
+    const { replica } = world.leader(1);
+    const write = replica.write.bind(replica);
+    const verdicts: ReplySink[] = [];
+    replica.write = (group, operation, sink) => {
+      if (operation.kind === "lock-victim") verdicts.push(sink);
+      else write(group, operation, sink);
+    };
+    const keys = ["1a", "1b"];
+    const answers = closeCircle(world, cycle(world, keys), keys);
+    world.until("a verdict", () => verdicts.length === 1);
+    const looks = countLooks(world, 1);
+
+    verdicts[0]?.resolve(0);
+    new LockClient(world.leader(0)).ask(acquire("1a", "x"));
+    world.pass(200);
+
+    assert.is(looks.count, 0);
+    world.until("a victim", () => victims(answers) === 1, 500);
   });
 
   test("two deadlocks need two victims, and a queue behind a deadlock none", () => {

@@ -417,6 +417,13 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "replica/deadlocks.test.ts", title: "no look begins while a verdict" },
   },
   {
+    title: "a node whose verdict was void looks again at once",
+    file: "replica/deadlocks.ts",
+    find: "          else this.#giveWay();\n",
+    replace: "",
+    scenario: { file: "replica/deadlocks.test.ts", title: "another one has made void" },
+  },
+  {
     title: "a verdict on a cycle is carried out though somebody has looked again since",
     file: "machine/locks/deadlock-victim.ts",
     find: "  if (look !== locks.deadlockLook) return 0;\n",

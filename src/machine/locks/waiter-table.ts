@@ -8,6 +8,7 @@ import {
   LOCK_WAITER_OVERHEAD_BYTES,
   STATE_DATABASES,
 } from "../../base/limits.ts";
+import { KeyMap } from "../keyspace/key-map.ts";
 import { RowList } from "../keyspace/row-list.ts";
 import { BucketIndex } from "../moves/bucket-index.ts";
 import { bytesOf } from "../state-bytes.ts";
@@ -25,6 +26,9 @@ import { SharedTerms } from "./wait-terms.ts";
 /** Terms of who may have a ticket. */
 type Queueing = Terms & { readonly async?: boolean };
 
+/** Up to so many holders of a lock are looked up among those who wait; of more, one is taken to wait. */
+const HOLDERS_LOOKED_UP_MAX = 16;
+
 export class WaiterTable {
   readonly #host: KeyspacePort;
   readonly #ledger: LockLedger;
@@ -39,6 +43,10 @@ export class WaiterTable {
   readonly #terms = new SharedTerms();
   /** By database. */
   readonly #counts = new Uint32Array(STATE_DATABASES);
+  /** By owner, of whichever database: how many places in queues it has. */
+  readonly #placesOf = new KeyMap<number>();
+  #places = 0;
+  #mayHaveClosedCycle = false;
 
   constructor(
     host: KeyspacePort,
@@ -68,8 +76,33 @@ export class WaiterTable {
     return all;
   }
 
-  #count(db: number, more: number): void {
+  #count({ db, owner, others }: Waiter, more: 1 | -1): void {
     this.#counts[db] = this.countIn(db) + more;
+    const before = this.#placesOf.get(owner) ?? 0;
+    const places = more * (1 + (others?.length ?? 0));
+    if (before > 0) this.#placesOf.remove(owner);
+    if (before + places > 0) this.#placesOf.add(owner, before + places);
+    this.#places += places;
+  }
+
+  /** True when a request was queued since the last call that may close a wait-for cycle; not part of the state. */
+  takeMayHaveClosedCycle(): boolean {
+    const may = this.#mayHaveClosedCycle;
+    this.#mayHaveClosedCycle = false;
+    return may;
+  }
+
+  /**
+   * False where no chain of waits leads on from a lock in this group: none of its holders waits, and no owner has two
+   * places, so that its waiters wait for nothing else.
+   */
+  #mayLeadOn({ item, sharedHolders }: Lock): boolean {
+    const placesOf = this.#placesOf;
+    if (this.#places > placesOf.size) return true;
+    if (sharedHolders === null) return item !== null && placesOf.get(item.value) !== undefined;
+    if (sharedHolders.size > HOLDERS_LOOKED_UP_MAX) return true;
+    for (const owner of sharedHolders.keys()) if (placesOf.get(owner) !== undefined) return true;
+    return false;
   }
 
   /**
@@ -114,6 +147,7 @@ export class WaiterTable {
     this.rows.append(waiter);
     if (!waiter.async || waiter.bind) this.#sessions.follow(waiter);
     this.#line(waiter);
+    this.#mayHaveClosedCycle ||= this.#mayLeadOn(waiter.lock);
     this.#ledger.markDirty(waiter);
     if (this.#notifier.onChanged !== null)
       for (const { db, key } of locks) this.#notifier.onChanged(db, key);
@@ -149,7 +183,7 @@ export class WaiterTable {
       this.reserve(lock);
       this.#touch(lock);
     }
-    this.#count(waiter.lock.db, 1);
+    this.#count(waiter, 1);
     this.bySlot.add(waiter);
     this.#ledger.heap.push(waiter);
     this.#ledger.addBytes(this.#bytesOfWaiter(waiter));
@@ -166,7 +200,7 @@ export class WaiterTable {
       this.#touch(lock);
       if (this.#notifier.onChanged !== null) this.#notifier.onChanged(lock.db, lock.key);
     }
-    this.#count(waiter.lock.db, -1);
+    this.#count(waiter, -1);
     this.bySlot.remove(waiter);
     this.#ledger.heap.remove(waiter);
     this.rows.remove(waiter);
