@@ -8,19 +8,20 @@ import { NO_KEYS } from "./spec.ts";
 
 /**
  * The edges in a group's answer to `lock-edges`: an array each, of db, key, waiter, arrival, owner,
- * holder and token.
+ * holder, token and time waited.
  */
 export function edgesOf(reply: Reply): LockEdge[] {
   const edges: LockEdge[] = [];
   if (!Array.isArray(reply)) return edges;
   for (const fields of reply as readonly Reply[]) {
     if (!Array.isArray(fields)) continue;
-    const [db, key, waiter, arrivedMs, owner, holder, token] = fields as readonly Reply[];
+    const [db, key, waiter, arrivedMs, owner, holder, token, waited] = fields as readonly Reply[];
     if (typeof db !== "number" || typeof waiter !== "number") continue;
     if (typeof arrivedMs !== "number" || typeof key !== "string") continue;
     if (typeof owner !== "string" || typeof holder !== "string") continue;
     if (typeof token !== "string") continue;
-    edges.push({ db, key, waiter, arrivedMs, owner, holder, token });
+    const waitedMs = typeof waited === "number" ? waited : 0;
+    edges.push({ db, key, waiter, arrivedMs, owner, holder, token, waitedMs });
   }
   return edges;
 }

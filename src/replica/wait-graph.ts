@@ -6,14 +6,12 @@
  * waiter none needs another victim. The same edges give the same victims on every node.
  */
 import { present } from "../base/assert.ts";
-import type { GroupId, Millis } from "../base/ids.ts";
+import type { GroupId } from "../base/ids.ts";
 import type { LockEdge } from "../machine/locks/lock-event.ts";
 
 /** An edge and the group that it is in. */
 export interface GroupEdge extends LockEdge {
   readonly group: GroupId;
-  /** For how long it has waited; times of arrival mean nothing to other groups. */
-  readonly waitedMs: Millis;
 }
 
 /** Owners that wait in a cycle: the owner of each edge is the holder of the one before. */
@@ -29,10 +27,9 @@ export function findCycles(edges: readonly GroupEdge[], max: number): readonly W
   let left = edges.filter(({ owner, holder }) => owner !== holder);
   while (cycles.length < max) {
     left = withinCircles(left);
-    const first = left[0];
-    if (first === undefined) break;
+    if (left.length === 0) break;
     const cycle = cycleFrom(left);
-    const victim = youngest(cycle);
+    const victim = cycle.reduce((young, edge) => (isYounger(edge, young) ? edge : young));
     const at = cycle.indexOf(victim);
     cycles.push({ edges: [...cycle.slice(at), ...cycle.slice(0, at)], victim });
     left = left.filter(({ group, waiter }) => group !== victim.group || waiter !== victim.waiter);
@@ -119,49 +116,28 @@ function byWaiter(edges: readonly GroupEdge[]): ReadonlyMap<string, readonly Gro
   return from;
 }
 
-/** A shortest cycle through the first owner in order, where every edge is in some cycle. */
+/** A shortest cycle through the first owner in order, where every edge is in some cycle: breadth first. */
 function cycleFrom(edges: readonly GroupEdge[]): readonly GroupEdge[] {
   const from = byWaiter([...edges].sort(before));
-  const [start] = [...from.keys()].sort();
-  return pathBack(from, present(start, "there are edges"));
-}
-
-/** Breadth first from `start` until an edge leads back to it. */
-function pathBack(
-  from: ReadonlyMap<string, readonly GroupEdge[]>,
-  start: string,
-): readonly GroupEdge[] {
+  const start = present([...from.keys()].sort()[0], "there are edges");
   const cameBy = new Map<string, GroupEdge>();
   const queue = [start];
-  for (let index = 0; index < queue.length; index += 1) {
-    const node = present(queue[index], "within bounds");
+  for (const node of queue) {
     for (const edge of from.get(node) ?? []) {
       const next = holds(edge);
-      if (next === start) return [...pathTo(cameBy, node, start), edge];
       if (cameBy.has(next)) continue;
       cameBy.set(next, edge);
       queue.push(next);
     }
+    if (cameBy.has(start)) break;
   }
-  return present<readonly GroupEdge[]>(undefined, "every edge is in a cycle");
-}
-
-function pathTo(
-  cameBy: ReadonlyMap<string, GroupEdge>,
-  node: string,
-  start: string,
-): readonly GroupEdge[] {
-  const path: GroupEdge[] = [];
-  for (let at = node; at !== start;) {
-    const edge = present(cameBy.get(at), "the search came this way");
-    path.unshift(edge);
+  const cycle: GroupEdge[] = [];
+  for (let at = start; at !== start || cycle.length === 0;) {
+    const edge = present(cameBy.get(at), "every edge is in a cycle");
+    cycle.push(edge);
     at = waits(edge);
   }
-  return path;
-}
-
-function youngest(cycle: readonly GroupEdge[]): GroupEdge {
-  return cycle.reduce((young, edge) => (isYounger(edge, young) ? edge : young));
+  return cycle.reverse();
 }
 
 function isYounger(edge: GroupEdge, than: GroupEdge): boolean {

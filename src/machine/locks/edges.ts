@@ -7,9 +7,8 @@ import { map } from "./lock-view.ts";
 import { BlockerSearch } from "./wait-edges.ts";
 
 /**
- * The edges of this group, of at most `count`: an array each, in the order of `LockEdge`, and last for
- * how many milliseconds the waiter has waited. Requests that stand in one place are one waiter, the oldest
- * of them: they are refused together.
+ * The edges of this group, of at most `count`: an array each, in the order of `LockEdge`. Requests that
+ * stand in one place are one waiter, the oldest of them: they are refused together.
  */
 export function lockEdges(keyspace: Keyspace, operation: LockEdgesOperation): Reply {
   const { count, waiters } = operation;

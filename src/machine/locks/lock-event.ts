@@ -46,7 +46,7 @@ export interface LockEvent {
   /** LOCK.REVOKE and LOCK.BREAK; empty for none. */
   readonly reason: string;
   /** Group time in the queue; only of a grant to a request that waited. */
-  readonly waitedMs?: Millis;
+  waitedMs?: Millis;
 }
 
 /** One owner waits for another. */
@@ -60,6 +60,8 @@ export interface LockEdge {
   readonly holder: string;
   /** The token of the holder; empty where it is itself a waiter in front. */
   readonly token: string;
+  /** For how long it has waited; times of arrival mean nothing to other groups. */
+  readonly waitedMs: Millis;
 }
 
 /** A session as a node sees it that looks for those of a lost node. */
