@@ -203,7 +203,7 @@ function grantOrEnqueue(keyspace: Keyspace, asked: Asked, keys: readonly string[
   const isAsync = asked.kind === "lock-acquire" && asked.async;
   const [first = ""] = keys;
   const upgrade = asked.kind === "lock-acquire" && mode === "exclusive" && reads(keyspace, asked);
-  const same = earlier(locks.find(db, first), asked, keys);
+  const same = locks.waiters.isWaiting(owner) ? earlier(locks.find(db, first), asked, keys) : [];
   const surplus = same.length - LOCK_TOGETHER_MAX;
   const old = same.filter(
     (one, index) => upgrade || index <= surplus || !standTogether(keyspace, one, asked),

@@ -76,6 +76,7 @@ function lookAtHolders(keyspace: Keyspace, lock: Lock): void {
   const item = keyspace.lookup(lock.db, lock.key);
   if (item === null) return;
   for (const owner of lock.mode === "exclusive" ? [item.value] : (joined ?? [])) {
+    if (!keyspace.locks.waiters.isWaiting(owner)) continue;
     for (const waiter of queue.of(owner)) if (hasAlready(lock, waiter)) lookLast(keyspace, waiter);
   }
 }

@@ -28,7 +28,7 @@ export class LockNotifier {
   noteWait(count: number, waitedMs: Millis): void {
     for (let index = count; index < this.#events.length; index += 1) {
       const event = this.#events[index];
-      if (event?.kind === "acquired") this.#events[index] = { ...event, waitedMs };
+      if (event?.kind === "acquired") event.waitedMs = waitedMs;
     }
   }
 

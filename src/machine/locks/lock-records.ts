@@ -270,7 +270,7 @@ export class Waiter extends LockRecord {
   constructor(row: number, locks: readonly Lock[], terms: SharedWaitTerms, place: WaitPlace) {
     super(row);
     this.terms = terms;
-    this.place = place.place;
+    this.place = place.place === 0 ? row : place.place;
     this.arrivedMs = place.arrivedMs;
     this.deadlineMs = place.deadlineMs;
     this.lock = locks[0] as Lock;

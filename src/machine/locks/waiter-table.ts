@@ -70,6 +70,11 @@ export class WaiterTable {
     return this.#counts[db] ?? 0;
   }
 
+  /** False when an owner is in no queue: asked first, since few are that hold a lock or ask for one. */
+  isWaiting(owner: string): boolean {
+    return this.#placesOf.get(owner) !== undefined;
+  }
+
   #all(): Waiter[] {
     const all: Waiter[] = [];
     this.rows.visitAfter(0, (waiter) => all.push(waiter) > 0);
@@ -97,11 +102,10 @@ export class WaiterTable {
    * places, so that its waiters wait for nothing else.
    */
   #mayLeadOn({ item, sharedHolders }: Lock): boolean {
-    const placesOf = this.#placesOf;
-    if (this.#places > placesOf.size) return true;
-    if (sharedHolders === null) return item !== null && placesOf.get(item.value) !== undefined;
+    if (this.#places > this.#placesOf.size) return true;
+    if (sharedHolders === null) return item !== null && this.isWaiting(item.value);
     if (sharedHolders.size > HOLDERS_LOOKED_UP_MAX) return true;
-    for (const owner of sharedHolders.keys()) if (placesOf.get(owner) !== undefined) return true;
+    for (const owner of sharedHolders.keys()) if (this.isWaiting(owner)) return true;
     return false;
   }
 
@@ -142,8 +146,7 @@ export class WaiterTable {
   /** Puts a waiter into the queues of its locks; a place of 0 is behind all others. */
   enqueue(locks: readonly Lock[], asked: WaitTerms, place: WaitPlace): Waiter {
     const row = this.#ledger.takeNumber();
-    const at = place.place === 0 ? { ...place, place: row } : place;
-    const waiter = new Waiter(row, locks, this.#terms.of(asked, place.upgrade), at);
+    const waiter = new Waiter(row, locks, this.#terms.of(asked, place.upgrade), place);
     this.rows.append(waiter);
     if (!waiter.async || waiter.bind) this.#sessions.follow(waiter);
     this.#line(waiter);
