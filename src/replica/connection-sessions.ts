@@ -14,7 +14,7 @@
  * The end goes through the same queue of each group as what was asked before, and is sent again until
  * it is carried out. Should the session be resumed at this node meanwhile, it is not sent any more.
  */
-import type { GroupId, Millis } from "../base/ids.ts";
+import type { GroupId } from "../base/ids.ts";
 import { LOCK_REQUESTS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
@@ -23,42 +23,29 @@ import { isMoved } from "../machine/moves/guard.ts";
 import type { ReplySink } from "./batch.ts";
 import type { ReplicaContext } from "./context.ts";
 import * as errors from "./error-replies.ts";
-import type { LockCleanup, LockCleanups, WriteOperation } from "./lock-cleanups.ts";
+import type { CleanupOptions, LockCleanups } from "./lock-cleanups.ts";
+import type { LockParts } from "./lock-parts.ts";
 import { LockSession } from "./lock-session.ts";
-import type { EveryGroup } from "./routing/every-group.ts";
 
 export class LockSessions {
   readonly #context: ReplicaContext;
+  readonly #parts: LockParts;
   readonly #cleanups: LockCleanups;
-  readonly #write: WriteOperation;
   readonly #newId: () => string;
-  readonly #groupCount: () => number;
-  readonly #everyGroup: EveryGroup;
-  readonly #graceMs: Millis;
-  /** By group and id: ends of sessions that have moved to a group without this node's doing. */
-  readonly #lateEnds = new Map<string, LockCleanup>();
   /** By id: the connections of this node that have the session. */
   readonly #open = new Map<string, readonly LockSession[]>();
 
+  /** `newId` gives 128 random bits as 32 hexadecimal digits. */
   constructor(
     context: ReplicaContext,
-    parts: {
-      readonly cleanups: LockCleanups;
-      readonly write: WriteOperation;
-      /** A new id: 128 random bits as 32 hexadecimal digits. */
-      readonly newId: () => string;
-      readonly groupCount: () => number;
-      readonly everyGroup: EveryGroup;
-      readonly graceMs: Millis;
-    },
+    parts: LockParts,
+    cleanups: LockCleanups,
+    newId: () => string,
   ) {
     this.#context = context;
-    this.#cleanups = parts.cleanups;
-    this.#write = parts.write;
-    this.#newId = parts.newId;
-    this.#groupCount = parts.groupCount;
-    this.#everyGroup = parts.everyGroup;
-    this.#graceMs = parts.graceMs;
+    this.#parts = parts;
+    this.#cleanups = cleanups;
+    this.#newId = newId;
   }
 
   /** How many sessions the connections of this node have. */
@@ -89,7 +76,6 @@ export class LockSessions {
    * long knows that it has lost what it held; else an error, and RESUME may be tried again.
    */
   resume(id: string, address: string, sink: ReplySink): LockSession {
-    this.#cleanups.cancelEndsOf(id);
     const others = this.#open.get(id) ?? [];
     const session = new LockSession(id, address, others[0]);
     session.keep();
@@ -100,22 +86,21 @@ export class LockSessions {
       sink.resolve(replies.find(isError) ?? (replies.includes(1) ? id : null));
     };
     const replies: Reply[] = [];
-    const groups = this.#groupCount();
-    for (let group = 0; group < groups; group += 1) {
+    const { groups, routing, write } = this.#parts;
+    const { length } = groups;
+    for (let group = 0; group < length; group += 1) {
       session.touched.add(group);
       const resolve = (reply: Reply): void => {
-        if (replies.push(reply) === groups) {
+        if (replies.push(reply) === length) {
           // Some of what belongs to it may have been in a packet, which would bring the end of its grace along.
-          if (replies.some(isMoved)) this.#everyGroup.send(attach, { resolve: tell });
+          if (replies.some(isMoved)) routing.everyGroup.send(attach, { resolve: tell });
           else tell(replies);
         }
         session.replied(group);
       };
       // The next end of the session goes behind this, as this goes behind the last one.
       session.asked(group);
-      this.#cleanups.behindEndsOf(id, group, () => {
-        this.#write(group, attach, { resolve });
-      });
+      this.#cleanups.cancelEndsOf(id, group, () => write(group, attach, { resolve }));
     }
     return session;
   }
@@ -123,15 +108,11 @@ export class LockSessions {
   /** Sessions come to a group with moving slots: it has to hear of their end, which may have passed it by. */
   findMoved(group: GroupId, views: Iterable<SessionView>): void {
     const { self, boot } = this.#context;
-    for (const [name, end] of this.#lateEnds) {
-      if (!this.#cleanups.isOpen(end)) this.#lateEnds.delete(name);
-    }
     for (const { session: id, node, boot: itsBoot, endsMs } of views) {
       if (node !== self || itsBoot !== boot || endsMs !== 0) continue;
       const [open] = this.#open.get(id) ?? [];
-      const name = `${group} ${id}`;
       if (open !== undefined) open.touched.add(group);
-      else if (!this.#lateEnds.has(name)) this.#lateEnds.set(name, this.#endIn(group, id, null));
+      else this.#endIn(group, id, { name: `moved ${group} ${id}` });
     }
   }
 
@@ -146,7 +127,7 @@ export class LockSessions {
   close(session: LockSession): void {
     if (session.closed) return;
     for (const request of [...session.requests]) {
-      if (session.resumable) request.orphan();
+      if (session.resumable) request.gone();
       else request.abandon();
     }
     this.#end(session);
@@ -171,12 +152,12 @@ export class LockSessions {
       return;
     }
     this.#open.delete(session.id);
-    for (const group of session.touched) this.#endIn(group, session.id, session);
+    for (const group of session.touched) this.#endIn(group, session.id, { behind: session });
   }
 
-  #endIn(group: GroupId, session: string, behind: LockSession | null): LockCleanup {
-    const { self: node, boot } = this.#context;
-    const end = { kind: "lock-session-end", session, node, boot, graceMs: this.#graceMs } as const;
-    return this.#cleanups.do(group, end, { done: null, behind });
+  #endIn(group: GroupId, session: string, options: CleanupOptions): void {
+    const { self: node, boot, timings } = this.#context;
+    const graceMs = timings.sessionGraceMs;
+    this.#cleanups.do(group, { kind: "lock-session-end", session, node, boot, graceMs }, options);
   }
 }

@@ -43,9 +43,8 @@ import type { LockEdge } from "../machine/locks/lock-event.ts";
 import type { Operation } from "../machine/operation.ts";
 import { ballotAbove } from "../paxos/ballot.ts";
 import type { ReplicaContext } from "./context.ts";
-import type { Send } from "./staleness-guard.ts";
 import type { GroupReplica } from "./group-replica.ts";
-import type { WriteOperation } from "./lock-cleanups.ts";
+import type { LockParts } from "./lock-parts.ts";
 import type { GroupEdge, WaitCycle } from "./wait-graph.ts";
 import { findCycles, ownersOf } from "./wait-graph.ts";
 import { maybeInCircle } from "./wait-suspects.ts";
@@ -75,8 +74,7 @@ const NO_GROUPS: ReadonlySet<GroupId> = new Set();
 export class Deadlocks {
   readonly #context: ReplicaContext;
   readonly #groups: readonly GroupReplica[];
-  readonly #write: WriteOperation;
-  readonly #read: Send;
+  readonly #parts: LockParts;
   #lookedTick = 0;
   /** The number of the last look. */
   #number = 0;
@@ -94,18 +92,10 @@ export class Deadlocks {
   /** Time left for early looks. One look may overdraw it: with 100,000 waiters the next has to wait for long. */
   #creditMs: Millis = DEADLOCK_EARLY_CREDIT_MS;
 
-  constructor(
-    context: ReplicaContext,
-    parts: {
-      readonly groups: readonly GroupReplica[];
-      readonly write: WriteOperation;
-      readonly read: Send;
-    },
-  ) {
+  constructor(context: ReplicaContext, parts: LockParts) {
     this.#context = context;
     this.#groups = parts.groups;
-    this.#write = parts.write;
-    this.#read = parts.read;
+    this.#parts = parts;
   }
 
   /** How many deadlocks this node has broken: one waiter of each was refused. */
@@ -180,7 +170,7 @@ export class Deadlocks {
     this.#look = look;
     for (const [group, edges] of byGroup) {
       const operation = { kind: "lock-look", look: look.number } as const;
-      this.#write(group, operation, {
+      this.#parts.write(group, operation, {
         resolve: (reply) => {
           if (this.#look !== look) return;
           if (reply === 1) this.#readAgain(look, group, edges);
@@ -200,7 +190,7 @@ export class Deadlocks {
   #readAgain(look: Look, group: GroupId, edges: ReadonlySet<GroupEdge>): void {
     const waiters = [...new Set([...edges].map(({ waiter }) => waiter))];
     const operation = { kind: "lock-edges", count: LOCK_EDGES_LOOKED_MAX, waiters } as const;
-    this.#read(group, operation, {
+    this.#parts.read(group, operation, {
       resolve: (reply) => {
         if (this.#look !== look) return;
         const sinceMs = this.#context.clock.boottimeMs() - look.beganMs;
@@ -243,7 +233,7 @@ export class Deadlocks {
         waiter,
         cycle: ownersOf(cycle),
       } as const;
-      this.#write(group, operation, {
+      this.#parts.write(group, operation, {
         resolve: (reply) => {
           this.#verdicts -= 1;
           if (reply === 1) this.#victims += 1;
@@ -259,16 +249,20 @@ export class Deadlocks {
  * many milliseconds before the answer came: groups answer at different times.
  */
 function groupEdges(group: GroupId, reply: Reply, beforeMs: Millis): readonly GroupEdge[] {
-  const lists = Array.isArray(reply) ? (reply as readonly Reply[]) : [];
-  return edgesOf(reply).map((edge, at) => {
-    const fields = lists[at];
-    const waited: unknown = Array.isArray(fields) ? fields[WAITED_FIELD] : 0;
-    return { ...edge, group, waitedMs: (typeof waited === "number" ? waited : 0) - beforeMs };
+  return edgesOf(reply).map(({ db, key, waiter, arrivedMs, owner, holder, token, waitedMs }) => {
+    return {
+      group,
+      db,
+      key,
+      waiter,
+      arrivedMs,
+      owner,
+      holder,
+      token,
+      waitedMs: waitedMs - beforeMs,
+    };
   });
 }
-
-/** Behind those that `edgesOf` reads. */
-const WAITED_FIELD = 7;
 
 function isSame(edge: LockEdge, other: LockEdge): boolean {
   return (

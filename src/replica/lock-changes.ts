@@ -9,47 +9,32 @@
 import type { Slot } from "../base/ids.ts";
 import { LOCK_CHANGES_KEPT_MAX } from "../base/limits.ts";
 import type { Machine } from "../machine/machine.ts";
-
-/** Called when the lock has changed, or may have. */
-export type ChangeListener = () => void;
+import { Watchers } from "./lock-watchers.ts";
 
 export class LockChanges {
   /** Every change after this slot is known; null while nothing is kept. */
   #since: Slot | null = null;
   /** The slot of the newest change by key, least recent first. */
   readonly #changedAt = new Map<string, Slot>();
-  readonly #watchers = new Map<string, Set<ChangeListener>>();
+  readonly #watchers = new Watchers<string>();
   /** Keys that the entry in work has changed; a database's name alone stands for all its keys. */
   #touched: string[] = [];
-  #watcherCount = 0;
   #idleSinceTick = 0;
   /** That of the ownership which {@link #since} goes by. */
   #ownershipVersion = 0;
 
   get watcherCount(): number {
-    return this.#watcherCount;
+    return this.#watchers.size;
   }
 
-  /** Calls `listener` after each entry that changes the lock, from now on; the answer ends that. */
+  /** Calls `listener` after each entry that changes the lock, or may have, from now on; the answer ends that. */
   watch(
     machine: Machine,
     lock: { readonly db: number; readonly key: string },
-    listener: ChangeListener,
+    listener: () => void,
   ): () => void {
     if (this.#since === null) this.#begin(machine);
-    const name = nameOf(lock.db, lock.key);
-    const listeners = this.#watchers.get(name) ?? new Set<ChangeListener>();
-    this.#watchers.set(name, listeners);
-    const own: ChangeListener = () => {
-      listener();
-    };
-    listeners.add(own);
-    this.#watcherCount += 1;
-    return () => {
-      if (!listeners.delete(own)) return;
-      this.#watcherCount -= 1;
-      if (listeners.size === 0) this.#watchers.delete(name);
-    };
+    return this.#watchers.add(nameOf(lock.db, lock.key), listener);
   }
 
   /** True when the lock has changed after `version`; true as well where this node cannot tell. */
@@ -69,10 +54,7 @@ export class LockChanges {
       if (name.includes(":")) this.#changed(name, slot, called);
       else this.#allChanged(`${name}:`, slot, called);
     }
-    for (const name of called) {
-      // One that begins to watch meanwhile waits for the next entry.
-      for (const listener of [...(this.#watchers.get(name) ?? [])]) listener();
-    }
+    for (const name of called) this.#watchers.call(name);
   }
 
   /** Another state has taken the place of the group's: anything may have changed. */
@@ -80,9 +62,7 @@ export class LockChanges {
     this.#touched = [];
     if (this.#since === null) return;
     this.#begin(machine);
-    for (const listeners of [...this.#watchers.values()]) {
-      for (const listener of [...listeners]) listener();
-    }
+    for (const name of this.#watchers.names()) this.#watchers.call(name);
   }
 
   /** Of slots that have entered nothing is known from before; watchers of those that have left look again. */
@@ -90,17 +70,17 @@ export class LockChanges {
     if (this.#since === null || ownership.facts.version === this.#ownershipVersion) return;
     this.#ownershipVersion = ownership.facts.version;
     this.#since = lockVersion;
-    for (const [name, listeners] of [...this.#watchers]) {
+    for (const name of this.#watchers.names()) {
       const colon = name.indexOf(":");
       if (ownership.owns(Number(name.slice(0, colon)), name.slice(colon + 1))) continue;
-      for (const listener of [...listeners]) listener();
+      this.#watchers.call(name);
     }
   }
 
   /** Stops keeping changes when nobody has watched for `patienceTicks`. */
   tick(machine: Machine, tick: number, patienceTicks: number): void {
     if (this.#since === null) return;
-    if (this.#watcherCount > 0) this.#idleSinceTick = tick;
+    if (this.#watchers.size > 0) this.#idleSinceTick = tick;
     else if (tick - this.#idleSinceTick > patienceTicks) {
       this.#since = null;
       this.#changedAt.clear();
@@ -133,7 +113,7 @@ export class LockChanges {
   #allChanged(prefix: string, slot: Slot, called: Set<string>): void {
     // Which keys there were is not known: nobody can tell about any of them.
     this.#since = slot;
-    for (const name of this.#watchers.keys()) {
+    for (const name of this.#watchers.names()) {
       if (!name.startsWith(prefix)) continue;
       called.add(name);
       this.#changedAt.set(name, slot);

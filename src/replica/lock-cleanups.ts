@@ -9,78 +9,47 @@ import type { GroupId } from "../base/ids.ts";
 import { LOCK_CLEANUPS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
-import type { LockWrite } from "../machine/locks/lock-operation.ts";
-import type { CommandOperation } from "../machine/operation.ts";
+import type { Operation } from "../machine/operation.ts";
 import type { ReplicaContext } from "./context.ts";
+import type { LockParts } from "./lock-parts.ts";
 import type { LockSession } from "./lock-session.ts";
 import type { Anchor, RoutedSink } from "./routing/lane.ts";
 
-/** How a cleanup is done: whose operations it goes behind, when, and what is called with its answer. */
-export interface CleanupWay {
-  readonly done: ((reply: Reply) => void) | null;
-  readonly behind: Pick<LockSession, "behind"> | null;
-  /** It is owed at once and sent so many ticks later; without it, 0. The same for all that have one. */
+export interface CleanupOptions {
+  /** Called with the group's answer. */
+  readonly done?: ((reply: Reply) => void) | undefined;
+  /** It goes behind what this session has asked of the group before. */
+  readonly behind?: LockSession;
+  /** It is owed at once, and sent so many ticks later. */
   readonly delayTicks?: number;
-  /** The lock that it is about, if any: it goes to the group that has that by then. */
+  /** The lock that it is about: it goes to the group that has that by then. */
   readonly anchor?: Anchor;
+  /** Nothing is done while another one with this name is owed. */
+  readonly name?: string;
 }
 
-/** Puts an operation on its way to its group; where the sink has an anchor, to the one that has its lock. */
-export type WriteOperation = (
-  group: GroupId,
-  operation: LockWrite | CommandOperation,
-  sink: RoutedSink,
-) => void;
-
 /** An operation on its way, or due again. */
-export class LockCleanup implements RoutedSink {
+interface Cleanup extends RoutedSink {
   readonly group: GroupId;
-  readonly operation: LockWrite | CommandOperation;
-  readonly anchor: Anchor | undefined;
-  readonly #cleanups: LockCleanups;
-  readonly #done: ((reply: Reply) => void) | null;
+  readonly operation: Operation;
   /** It has lost its sense: whatever becomes of what is on its way, it is not sent again. */
-  cancelled = false;
+  cancelled: boolean;
   /** To be done when it is carried out or given up. */
-  readonly behind: (() => void)[] = [];
-
-  constructor(
-    cleanups: LockCleanups,
-    what: { readonly group: GroupId; readonly operation: LockWrite | CommandOperation },
-    { done, anchor }: CleanupWay,
-  ) {
-    this.anchor = anchor;
-    this.#cleanups = cleanups;
-    this.group = what.group;
-    this.operation = what.operation;
-    this.#done = done;
-  }
-
-  resolve(reply: Reply): void {
-    if (!mayHaveFailed(reply)) {
-      this.#cleanups.left(this);
-      if (this.#done !== null) this.#done(reply);
-    } else if (this.cancelled) {
-      this.#cleanups.left(this);
-    } else {
-      this.#cleanups.again(this);
-    }
-  }
+  readonly after: (() => void)[];
 }
 
 export class LockCleanups {
   readonly #context: ReplicaContext;
-  readonly #write: WriteOperation;
-  readonly #open = new Set<LockCleanup>();
-  /** In the order in which they come due. */
-  readonly #waiting: DueCleanup[] = [];
-  /** Not sent yet; in the order in which they come due. */
-  readonly #delayed: (DueCleanup & Pick<CleanupWay, "behind">)[] = [];
+  readonly #parts: LockParts;
+  /** By name; one without is its own. */
+  readonly #open = new Map<string | Cleanup, Cleanup>();
+  /** Sendings by the tick in which they are due. */
+  readonly #due = new Map<number, (() => void)[]>();
   #whenDone: (() => void) | null = null;
 
-  constructor(context: ReplicaContext, write: WriteOperation) {
+  constructor(context: ReplicaContext, parts: LockParts) {
     this.#context = context;
-    this.#write = write;
+    this.#parts = parts;
   }
 
   /** How many are not carried out yet. */
@@ -88,99 +57,77 @@ export class LockCleanups {
     return this.#open.size;
   }
 
-  isOpen(cleanup: LockCleanup): boolean {
-    return this.#open.has(cleanup);
-  }
-
   /** True when the queue is full: new lock requests are refused. */
   get full(): boolean {
     return this.#open.size >= LOCK_CLEANUPS_MAX;
   }
 
-  /**
-   * Sees to it that the group carries out `operation`; `done` is told its answer. It goes behind what
-   * the session `behind` has asked there before.
-   */
-  do(
-    group: GroupId,
-    operation: LockWrite | CommandOperation,
-    how: ((reply: Reply) => void) | null | CleanupWay = null,
-  ): LockCleanup {
-    const way: CleanupWay =
-      typeof how === "object" && how !== null ? how : { done: how, behind: null };
-    const { behind, delayTicks = 0 } = way;
-    const cleanup = new LockCleanup(this, { group, operation }, way);
-    this.#open.add(cleanup);
-    if (delayTicks === 0) this.#send(cleanup, behind);
-    else this.#delayed.push({ cleanup, dueTick: this.#context.tick + delayTicks, behind });
-    return cleanup;
+  /** Sees to it that the group carries out `operation`. */
+  do(group: GroupId, operation: Operation, options: CleanupOptions): void {
+    const { done, behind, delayTicks = 0, anchor, name } = options;
+    if (name !== undefined && this.#open.has(name)) return;
+    const end = (): void => {
+      this.#open.delete(name ?? cleanup);
+      for (const task of cleanup.after) task();
+      this.#tellIfDone();
+    };
+    const send = (): void => {
+      if (cleanup.cancelled) end();
+      else this.#parts.write(group, operation, cleanup);
+    };
+    const resolve = (reply: Reply): void => {
+      if (!mayHaveFailed(reply)) {
+        end();
+        done?.(reply);
+      } else if (cleanup.cancelled) end();
+      else this.#later(Math.ceil(this.#context.requestTicks / 10), send);
+    };
+    const cleanup: Cleanup = { group, operation, anchor, resolve, cancelled: false, after: [] };
+    this.#open.set(name ?? cleanup, cleanup);
+    const begin = behind === undefined ? send : () => behind.behind(group, send);
+    if (delayTicks === 0) begin();
+    else this.#later(delayTicks, begin);
   }
 
-  #send(cleanup: LockCleanup, behind: CleanupWay["behind"]): void {
-    if (behind === null) this.#write(cleanup.group, cleanup.operation, cleanup);
-    else
-      behind.behind(cleanup.group, () => {
-        if (cleanup.cancelled) this.left(cleanup);
-        else this.#write(cleanup.group, cleanup.operation, cleanup);
-      });
-  }
-
   /**
-   * Does `task` when the ends of the session that are on their way to the group are carried out or given
-   * up. Those that begin later go behind the task, so it does not wait for them.
+   * A session goes on, here: its ends in the group are not sent any more, and `task` is done when those that are on
+   * their way are carried out or given up. Those that begin later go behind the task, so it does not wait for them.
    */
-  behindEndsOf(session: string, group: GroupId, task: () => void): void {
+  cancelEndsOf(session: string, group: GroupId, task: () => void): void {
     let left = 0;
     const oneLess = (): void => {
       left -= 1;
       if (left === 0) task();
     };
-    for (const cleanup of this.#open) {
+    for (const cleanup of this.#open.values()) {
       const { operation } = cleanup;
       if (cleanup.group !== group || operation.kind !== "lock-session-end") continue;
       if (operation.session !== session) continue;
       left += 1;
-      cleanup.behind.push(oneLess);
+      cleanup.cancelled = true;
+      cleanup.after.push(oneLess);
     }
     if (left === 0) task();
   }
 
-  /** Gives up what was not carried out for a session: it goes on, here. */
-  cancelEndsOf(session: string): void {
-    for (const cleanup of this.#open) {
-      const { operation } = cleanup;
-      if (operation.kind === "lock-session-end" && operation.session === session) {
-        cleanup.cancelled = true;
-      }
-    }
-  }
-
-  /** Sends what is due, for the first time or again. */
+  /** Sends what is due, for the first time or again; to be called in every tick. */
   tick(): void {
     const { tick } = this.#context;
-    for (const { cleanup, behind } of takeDue(this.#delayed, tick)) this.#send(cleanup, behind);
-    for (const { cleanup } of takeDue(this.#waiting, tick)) {
-      if (cleanup.cancelled) this.left(cleanup);
-      else this.#write(cleanup.group, cleanup.operation, cleanup);
-    }
-  }
-
-  /** The cleanup could not be carried out, or nobody knows whether it was. */
-  again(cleanup: LockCleanup): void {
-    const dueTick = this.#context.tick + Math.max(1, Math.ceil(this.#context.requestTicks / 10));
-    this.#waiting.push({ cleanup, dueTick });
-  }
-
-  left(cleanup: LockCleanup): void {
-    this.#open.delete(cleanup);
-    for (const task of cleanup.behind) task();
-    this.#tellIfDone();
+    for (const send of this.#due.get(tick) ?? []) send();
+    this.#due.delete(tick);
   }
 
   /** Calls `task` once, when nothing is owed any more; at once where that is so. */
   whenDone(task: () => void): void {
     this.#whenDone = task;
     this.#tellIfDone();
+  }
+
+  #later(ticks: number, send: () => void): void {
+    const tick = this.#context.tick + ticks;
+    const due = this.#due.get(tick);
+    if (due === undefined) this.#due.set(tick, [send]);
+    else due.push(send);
   }
 
   #tellIfDone(): void {
@@ -191,24 +138,10 @@ export class LockCleanups {
   }
 }
 
-interface DueCleanup {
-  readonly cleanup: LockCleanup;
-  readonly dueTick: number;
-}
-
-const NONE: readonly never[] = [];
-
-/** Takes those out that are due, of a list in the order in which they come due. */
-function takeDue<T extends DueCleanup>(list: T[], tick: number): readonly T[] {
-  let due = 0;
-  while (due < list.length && (list[due]?.dueTick ?? Infinity) <= tick) due += 1;
-  return due === 0 ? NONE : list.splice(0, due);
-}
-
 const AGAIN = ["UNKNOWN", "TRYAGAIN", "CLUSTERDOWN", "MISCONF"];
 
 /** True when an answer does not tell that the operation was executed. */
-export function mayHaveFailed(reply: Reply): boolean {
+function mayHaveFailed(reply: Reply): boolean {
   if (!isError(reply)) return false;
   const [code = ""] = reply.text.split(" ", 1);
   return AGAIN.includes(code);

@@ -17,6 +17,7 @@
  * Group time stands still while a group has no leader, but a client's patience does not: a request is
  * answered by this node's own clock when its wait and the time of a request are over.
  */
+import { present } from "../base/assert.ts";
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import { Heap } from "../base/heap.ts";
 import { keySlot } from "../base/key-slots.ts";
@@ -28,36 +29,28 @@ import {
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
-import type { ElementRequest } from "../machine/locks/elements.ts";
 import { elementOperation, putBackOperation } from "../machine/locks/elements.ts";
 import type { RequestState, WaitEnd } from "../machine/locks/find-request.ts";
 import { lookUpOperation, requestStates } from "../machine/locks/find-request.ts";
-import type {
-  Asker,
-  LockAcquireAllOperation,
-  LockAcquireOperation,
-  LockWithdrawOperation,
-  LockWrite,
-} from "../machine/locks/lock-operation.ts";
+import type { LockOutcome } from "../machine/locks/lock-event.ts";
+import type { Asker, LockWithdrawOperation } from "../machine/locks/lock-operation.ts";
 import { acquireAllOperation, acquireOperation } from "../machine/locks/lock-operation.ts";
 import { giveUpOperation } from "../machine/locks/release.ts";
 import { ticketId } from "../machine/locks/ticket-id.ts";
-import type { CommandOperation } from "../machine/operation.ts";
+import type { Operation } from "../machine/operation.ts";
 import type { WaitAnswerMessage } from "../wire/peer-messages.ts";
+import type { LockSessions } from "./connection-sessions.ts";
 import type { ReplicaContext } from "./context.ts";
 import * as errors from "./error-replies.ts";
-import { LockRequest } from "./lock-request.ts";
-import type { LockCleanups, WriteOperation } from "./lock-cleanups.ts";
+import type { GroupReplica } from "./group-replica.ts";
+import type { LockCleanups } from "./lock-cleanups.ts";
 import { isUnknown } from "./lock-cleanups.ts";
+import type { LockParts } from "./lock-parts.ts";
+import type { LockRequestOperation } from "./lock-request.ts";
+import { isWait, LockRequest } from "./lock-request.ts";
 import type { LockSession } from "./lock-session.ts";
-import type { EveryGroup } from "./routing/every-group.ts";
 import type { RoutedSink } from "./routing/lane.ts";
-import type { Routes } from "./routing/routes.ts";
 import { NO_GROUP } from "./routing/routes.ts";
-import type { Send } from "./staleness-guard.ts";
-
-/** Operations that may put a client into a queue. */
-export type LockRequestOperation = LockAcquireOperation | LockAcquireAllOperation | ElementRequest;
 
 /** The time since which news of a group's leader may be old. */
 interface Lateness {
@@ -69,17 +62,9 @@ interface Lateness {
 
 export class LockRequestTable {
   readonly #context: ReplicaContext;
+  readonly #parts: LockParts;
   readonly #cleanups: LockCleanups;
-  readonly #write: WriteOperation;
-  readonly #read: Send;
-  readonly #routes: Routes;
-  readonly #leaderOf: (group: GroupId) => NodeId;
-  readonly #levelOf: (group: GroupId) => number;
-  readonly #nowOf: (group: GroupId) => Millis;
-  readonly #everyGroup: EveryGroup;
-  readonly #isOpen: (session: string) => boolean;
-  readonly #graceMs: Millis;
-  readonly #sessionTimeoutMs: Millis;
+  readonly #sessions: LockSessions;
   /**
    * Requests that wait, by number; first the one about which the group was not asked for longest. One for an element
    * whose client has gone stays until the group has told what it was given.
@@ -95,35 +80,14 @@ export class LockRequestTable {
 
   constructor(
     context: ReplicaContext,
-    parts: {
-      readonly cleanups: LockCleanups;
-      readonly write: WriteOperation;
-      readonly graceMs: Millis;
-      readonly timeoutMs: Millis;
-      readonly read: Send;
-      readonly routes: Routes;
-      readonly leaderOf: (group: GroupId) => NodeId;
-      /** The feature level of a group, as far as it is applied here. */
-      readonly levelOf: (group: GroupId) => number;
-      /** Its time, likewise. */
-      readonly nowOf: (group: GroupId) => Millis;
-      readonly everyGroup: EveryGroup;
-      /** True when a connection of this node has the session. */
-      readonly isOpen: (session: string) => boolean;
-    },
+    parts: LockParts,
+    cleanups: LockCleanups,
+    sessions: LockSessions,
   ) {
     this.#context = context;
-    this.#cleanups = parts.cleanups;
-    this.#read = parts.read;
-    this.#routes = parts.routes;
-    this.#leaderOf = parts.leaderOf;
-    this.#levelOf = parts.levelOf;
-    this.#nowOf = parts.nowOf;
-    this.#everyGroup = parts.everyGroup;
-    this.#isOpen = parts.isOpen;
-    this.#write = parts.write;
-    this.#graceMs = parts.graceMs;
-    this.#sessionTimeoutMs = parts.timeoutMs;
+    this.#parts = parts;
+    this.#cleanups = cleanups;
+    this.#sessions = sessions;
   }
 
   /** How many clients wait for their turn. */
@@ -140,48 +104,22 @@ export class LockRequestTable {
     what: { readonly group: GroupId; readonly operation: LockRequestOperation },
     sink: RoutedSink,
   ): LockRequest | null {
-    const group = what.group === NO_GROUP ? 0 : what.group;
-    const waits = isWait(what.operation);
-    if (waits && (this.#isFull || session.requests.size >= LOCK_REQUESTS_CONNECTION_MAX)) {
+    const { operation } = what;
+    const isFull = this.#waiting.size >= LOCK_REQUESTS_MAX || this.#cleanups.full;
+    if (isWait(operation) && (isFull || session.requests.size >= LOCK_REQUESTS_CONNECTION_MAX)) {
       sink.resolve(errors.TOO_MANY_LOCK_REQUESTS);
       return null;
     }
-    this.#lastNumber += 1;
-    const number = this.#lastNumber;
-    const { self, boot, tick } = this.#context;
-    const endsTick = waits ? tick + this.#ticks(what.operation.waitMs) : 0;
-    const keys = what.operation.kind === "lock-acquire" ? 1 : what.operation.keys.length;
-    const element = what.operation.kind === "element" ? what.operation : null;
-    const bound = what.operation.kind !== "element" && what.operation.bind;
-    const { db } = what.operation;
-    const key =
-      what.operation.kind === "lock-acquire" ? what.operation.key : (what.operation.keys[0] ?? "");
-    const named = {
-      number,
-      group,
-      session,
-      endsTick,
-      askedTick: tick,
-      waits,
-      claims: false,
-      keys,
-      bound,
-      element,
-      db,
-      key,
-      ticket: 0,
-    };
-    const request = new LockRequest(this, named, sink);
-    session.requests.add(request);
-    if (waits) {
-      this.#waiting.set(number, request);
+    const request = this.#add(session, what.group === NO_GROUP ? 0 : what.group, operation, sink);
+    const { tick, timings, requestTicks } = this.#context;
+    request.askedTick = tick;
+    if (request.waits) {
+      request.endsTick = tick + Math.ceil(operation.waitMs / timings.tickMs) + requestTicks;
+      this.#waiting.set(request.number, request);
       this.#byEnd.push(request);
     }
-    const { id, address } = session;
-    const asker = { session: id, node: self, boot, request: number, address };
-    if (leavesSomething(what.operation, session.resumable)) session.touched.add(group);
-    session.asked(group);
-    this.#write(what.group, askedBy(what.operation, asker), request);
+    if (leavesSomething(operation, session.resumable)) session.touched.add(request.group);
+    this.#parts.write(what.group, askedBy(operation, this.#askerOf(request)), request);
     return request;
   }
 
@@ -195,20 +133,29 @@ export class LockRequestTable {
     { group: issuer, ticket }: { readonly group: GroupId; readonly ticket: number },
     sink: RoutedSink,
   ): LockRequest {
-    const group = this.#routes.knows(issuer) ? issuer : 0;
+    const group = this.#parts.routing.routes.knows(issuer) ? issuer : 0;
+    const request = this.#add(session, group, ticketId(issuer, ticket), sink);
+    const claimer = this.#askerOf(request);
+    this.#parts.write(issuer, { kind: "lock-ticket", ticket, claimer }, request);
+    return request;
+  }
+
+  #add(
+    session: LockSession,
+    group: GroupId,
+    what: LockRequestOperation | number,
+    sink: RoutedSink,
+  ): LockRequest {
     this.#lastNumber += 1;
-    const number = this.#lastNumber;
-    const kind = { waits: false, claims: true, keys: 1, bound: false, element: null };
-    const anchor = { db: 0, key: "", ticket: ticketId(issuer, ticket) };
-    const named = { number, group, session, endsTick: 0, askedTick: 0, ...kind, ...anchor };
-    const request = new LockRequest(this, named, sink);
+    const request = new LockRequest(this, { number: this.#lastNumber, group, session }, what, sink);
     session.requests.add(request);
     session.asked(group);
-    const { self, boot } = this.#context;
-    const asker = { session: session.id, node: self, boot, request: number };
-    const claimer = { ...asker, address: session.address };
-    this.#write(issuer, { kind: "lock-ticket", ticket, claimer }, request);
     return request;
+  }
+
+  #askerOf({ session, number }: LockRequest): Asker {
+    const { self, boot } = this.#context;
+    return { session: session.id, node: self, boot, request: number, address: session.address };
   }
 
   /** The group has answered the operation of a request. */
@@ -239,7 +186,7 @@ export class LockRequestTable {
   /** Nobody here knows of the command of a request; whoever leads may know that it waits, or has its lock. */
   #outcomeIsUnknown(request: LockRequest, reply: Reply): void {
     if (request.queued) return;
-    const canAsk = request.waits && this.#leaderOf(request.group) !== 0;
+    const canAsk = request.waits && this.#group(request.group).leader !== 0;
     if (canAsk && request.refusal === null) {
       request.refusal = reply;
       this.#askAbout([request]);
@@ -247,14 +194,12 @@ export class LockRequestTable {
   }
 
   /** The leader of a group tells what a wait has come to. */
-  told(from: NodeId, { group, boot, request: number, isCurrent, ...end }: WaitAnswerMessage): void {
-    // Requests of an earlier start of this node had the same numbers.
-    if (boot !== this.#context.boot) return;
-    const request = this.#find(group, number);
+  told(from: NodeId, end: WaitAnswerMessage): void {
+    const request = this.#find(end.group, end);
     if (request === null) return;
     request.queued = true;
     const late = this.#lateness(request);
-    const isOfLeader = from === this.#leaderOf(group) && isCurrent;
+    const isOfLeader = from === this.#group(end.group).leader && end.isCurrent;
     if (!isGrant(request, end) || (isOfLeader && late === undefined)) {
       this.#ended(request, end);
       return;
@@ -266,8 +211,8 @@ export class LockRequestTable {
   }
 
   /** This node has applied an entry of an older level that decided about a wait: no leader tells of it. */
-  found(group: GroupId, number: number, end: WaitEnd): void {
-    const request = this.#find(group, number);
+  found(group: GroupId, end: LockOutcome): void {
+    const request = end.node === this.#context.self ? this.#find(group, end) : null;
     if (request === null) return;
     if (isGrant(request, end) && this.#late.has(group)) this.#undo(request, errors.WAIT_DOUBTFUL);
     else this.#ended(request, end);
@@ -280,7 +225,12 @@ export class LockRequestTable {
   }
 
   /** The request that a group tells of, and so has had last. */
-  #find(group: GroupId, number: number): LockRequest | null {
+  #find(
+    group: GroupId,
+    { boot, request: number }: LockOutcome | WaitAnswerMessage,
+  ): LockRequest | null {
+    // Requests of an earlier start of this node had the same numbers.
+    if (boot !== this.#context.boot) return null;
     const request = this.#waiting.get(number) ?? null;
     if (request !== null) request.group = group;
     return request;
@@ -340,14 +290,13 @@ export class LockRequestTable {
       slot: keySlot(db, key),
     }));
     const wereQueued = requests.map(({ queued }) => queued);
-    this.#read(group, lookUpOperation({ node, boot }, names), {
+    this.#parts.read(group, lookUpOperation({ node, boot }, names), {
       resolve: (reply) => {
         const lateSince = this.#late.get(group);
         const isLate = lateSince !== undefined && lateSince !== late;
-        // While this node finds out by its log, that may come behind the answer.
-        const isByLog = this.#levelOf(group) < FEATURES.leaderAnswers;
-        // Without an answer, or where that may be late itself, it is asked again.
-        if (isError(reply) || isLate || isByLog) {
+        // Without an answer, or where that may be late itself, it is asked again; and while this node finds out by
+        // its log, which may come behind the answer.
+        if (isError(reply) || isLate || this.#isByLog(group)) {
           for (const request of requests) this.#refuse(request);
           return;
         }
@@ -375,7 +324,7 @@ export class LockRequestTable {
   #answered(request: LockRequest, state: RequestState): void {
     if (!this.#waiting.has(request.number)) return;
     if (state === "moved") {
-      const group = this.#routes.groupOf(request.db, request.key);
+      const group = this.#parts.routing.routes.groupOf(request.db, request.key);
       // This node has yet to learn where it is.
       if (group === NO_GROUP || group === request.group) this.askAboutAll();
       else request.group = group;
@@ -396,7 +345,7 @@ export class LockRequestTable {
     this.#refuse(request);
     if (!request.queued || !this.#waiting.has(request.number)) return;
     if (request.takes) {
-      if (this.#routes.hasMoved) this.#findElement(request);
+      if (this.#parts.routing.routes.hasMoved) this.#findElement(request);
       else this.#elementIsLost(request);
     } else if (request.endsTick - this.#context.requestTicks <= this.#context.tick) {
       this.#answerClient(request, null);
@@ -410,7 +359,7 @@ export class LockRequestTable {
   #findElement(request: LockRequest): void {
     const { self: node, boot } = this.#context;
     const name = { session: request.session.id, request: request.number };
-    this.#everyGroup.send(lookUpOperation({ node, boot }, [name]), {
+    this.#parts.routing.everyGroup.send(lookUpOperation({ node, boot }, [name]), {
       resolve: (replies) => {
         if (!this.#waiting.has(request.number) || replies.some(isError)) return;
         const states = replies.flatMap(requestStates);
@@ -448,12 +397,13 @@ export class LockRequestTable {
     if (doubtful === null) return null;
     const lateMs = Math.ceil(this.#context.clock.boottimeMs() - doubtful.sinceMs);
     // By then the others may have ended the sessions of this node, and what is bound to them.
-    if (bound && lateMs >= this.#sessionTimeoutMs) return null;
+    if (bound && lateMs >= this.#context.timings.sessionTimeoutMs) return null;
     return grantAfter(doubtful.reply, lateMs);
   }
 
-  /** A snapshot with an older level has taken the place of a group's state: nobody tells of what ended before it. */
+  /** A snapshot has taken the place of a group's state: with an older level, nobody tells of what ended before it. */
   installed(group: GroupId): void {
+    if (!this.#isByLog(group)) return;
     for (const request of [...this.#waiting.values()]) {
       if (request.group === group && request.queued) request.interrupt(errors.WAIT_LOST);
     }
@@ -470,8 +420,7 @@ export class LockRequestTable {
     }
     for (const [group, late] of this.#late) {
       // No answer to a question counts below that level.
-      const isByLog = this.#levelOf(group) < FEATURES.leaderAnswers;
-      if (isByLog && late.tick + requestTicks <= tick) this.#late.delete(group);
+      if (this.#isByLog(group) && late.tick + requestTicks <= tick) this.#late.delete(group);
     }
     this.#askAgain();
   }
@@ -502,7 +451,7 @@ export class LockRequestTable {
   withdraw(request: LockRequest, reply: Reply): void {
     this.#answerClient(request, reply);
     if (request.takes) this.#waiting.set(request.number, request);
-    this.#sendWithdrawal(request, (found) => {
+    this.#takeBack(request, this.#withdrawal(request), (found) => {
       if (found === 0) this.#askWhatItGot(request);
       else this.#forget(request);
     });
@@ -520,18 +469,18 @@ export class LockRequestTable {
    * request it is lost, as with a node that dies.
    */
   #putBack({ group, element, anchor }: LockRequest, reply: Reply, endsMs: Millis): void {
-    const timeOf = { group, nowMs: this.#nowOf(group) };
+    const timeOf = { group, nowMs: this.#group(group).machine.nowMs };
     const operation = element === null ? null : putBackOperation(element, reply, endsMs, timeOf);
-    if (operation !== null) this.#write(group, operation, { anchor, resolve: () => undefined });
+    if (operation !== null)
+      this.#parts.write(group, operation, { anchor, resolve: () => undefined });
   }
 
   /** Ends a wait; what the group says to that decides what the client is told. */
   interrupt(request: LockRequest): void {
     const withdrawal = this.#withdrawal(request);
-    const level = this.#levelOf(request.group);
+    const { level } = this.#group(request.group).machine;
     const isGivenUp = request.isGivenUp && level >= FEATURES.givenUpTogether;
-    const operation = isGivenUp ? giveUpOperation(withdrawal) : withdrawal;
-    const done = (found: Reply): void => {
+    this.#takeBack(request, isGivenUp ? giveUpOperation(withdrawal) : withdrawal, (found) => {
       if (request.takes && found === 0) {
         this.#askWhatItGot(request);
         return;
@@ -540,19 +489,10 @@ export class LockRequestTable {
       const reply = found === 0 ? this.#leftOf(request) : null;
       if (reply !== null) request.interruptedInVain();
       this.#answerClient(request, reply);
-    };
-    this.#cleanups.do(request.askedGroup, operation, {
-      done,
-      behind: request.session,
-      anchor: request,
     });
   }
 
-  get #isFull(): boolean {
-    return this.#waiting.size >= LOCK_REQUESTS_MAX || this.#cleanups.full;
-  }
-
-  /** True when a request waits, or will, or holds already: nobody here can tell. */
+  /** Takes back a request that may wait, or will, or holds already: nobody here can tell. */
   #undo(request: LockRequest, reply: Reply): void {
     if (!request.claims) {
       this.withdraw(request, reply);
@@ -583,7 +523,7 @@ export class LockRequestTable {
    * has come back over another connection, and is answered with it when it asks again.
    */
   #isKept({ claims, bound, elsewhere, session }: LockRequest): boolean {
-    return !claims && (bound || elsewhere || this.#isOpen(session.id));
+    return !claims && (bound || elsewhere || this.#sessions.isOpen(session.id));
   }
 
   #answerClient(request: LockRequest, reply: Reply): void {
@@ -596,20 +536,17 @@ export class LockRequestTable {
     if (this.#waiting.delete(request.number) && !request.answered) this.#byEnd.remove(request);
   }
 
-  #sendWithdrawal(request: LockRequest, done: ((reply: Reply) => void) | null): void {
-    const withdrawal = this.#withdrawal(request);
-    this.#cleanups.do(request.askedGroup, withdrawal, {
-      done,
-      behind: request.session,
-      anchor: request,
-    });
+  #withdrawAfterGrace(request: LockRequest): void {
+    const { askedGroup: group, session: behind } = request;
+    const { sessionGraceMs, tickMs } = this.#context.timings;
+    const delayTicks = Math.max(1, Math.ceil(sessionGraceMs / tickMs));
+    this.#cleanups.do(group, this.#withdrawal(request), { behind, delayTicks, anchor: request });
   }
 
-  #withdrawAfterGrace(request: LockRequest): void {
-    const { askedGroup: group, session } = request;
-    const delayTicks = Math.max(1, Math.ceil(this.#graceMs / this.#context.timings.tickMs));
-    const way = { done: null, behind: session, delayTicks, anchor: request };
-    this.#cleanups.do(group, this.#withdrawal(request), way);
+  /** Sends a withdrawal behind the request's own command, to the group that has its locks by then. */
+  #takeBack(request: LockRequest, operation: Operation, done: (found: Reply) => void): void {
+    const { askedGroup: group, session: behind } = request;
+    this.#cleanups.do(group, operation, { done, behind, anchor: request });
   }
 
   #withdrawal({ session, number }: LockRequest): LockWithdrawOperation {
@@ -617,9 +554,13 @@ export class LockRequestTable {
     return { kind: "lock-withdraw", session: session.id, node: self, boot, request: number };
   }
 
-  #ticks(waitMs: Millis): number {
-    const { timings, requestTicks } = this.#context;
-    return Math.ceil(waitMs / timings.tickMs) + requestTicks;
+  #group(id: GroupId): GroupReplica {
+    return present(this.#parts.groups[id], "the routing names an existing group");
+  }
+
+  /** True below the level from which leaders answer: each node finds out by its own copy of the log. */
+  #isByLog(group: GroupId): boolean {
+    return this.#group(group).machine.level < FEATURES.leaderAnswers;
   }
 }
 
@@ -631,13 +572,8 @@ export function grantAfter(reply: Reply, laterMs: Millis): Reply {
   return remainingMs <= laterMs ? null : [what, remainingMs - laterMs, ...holds];
 }
 
-/** True when the answer may take as long as the operation says. */
-export function isWait(operation: LockRequestOperation): boolean {
-  return operation.waitMs > 0 && !(operation.kind === "lock-acquire" && operation.async);
-}
-
 /** The operation of a request, as the log has it. */
-function askedBy(operation: LockRequestOperation, asker: Asker): LockWrite | CommandOperation {
+function askedBy(operation: LockRequestOperation, asker: Asker): Operation {
   if (operation.kind === "element") return elementOperation(operation, asker);
   return operation.kind === "lock-acquire"
     ? acquireOperation(operation, operation, asker)

@@ -5,9 +5,21 @@ import type { GroupId, Millis } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { ElementRequest } from "../machine/locks/elements.ts";
+import type {
+  LockAcquireAllOperation,
+  LockAcquireOperation,
+} from "../machine/locks/lock-operation.ts";
 import type { LockSession } from "./lock-session.ts";
 import type { RequestTrace } from "./request-trace.ts";
 import type { Anchor, Lane, RoutedSink } from "./routing/lane.ts";
+
+/** Operations that may put a client into a queue. */
+export type LockRequestOperation = LockAcquireOperation | LockAcquireAllOperation | ElementRequest;
+
+/** True when the answer may take as long as the operation says. */
+export function isWait(operation: LockRequestOperation): boolean {
+  return operation.waitMs > 0 && !(operation.kind === "lock-acquire" && operation.async);
+}
 
 /** All requests of this node, as one of them needs them. */
 interface RequestTable {
@@ -25,21 +37,21 @@ export class LockRequest implements RoutedSink, Anchor, HeapItem {
   /** The group under which its session counts it as asked. */
   readonly askedGroup: GroupId;
   /** The first of its keys; or, of a claim, its ticket. */
-  readonly db: number;
-  readonly key: string;
-  readonly ticket: number;
+  readonly db: number = 0;
+  readonly key: string = "";
+  readonly ticket: number = 0;
   readonly session: LockSession;
   /** The tick after which this node waits no longer. */
-  readonly endsTick: number;
-  readonly waits: boolean;
+  endsTick = 0;
+  readonly waits: boolean = false;
   /** It claims what a ticket was granted. */
-  readonly claims: boolean;
+  readonly claims: boolean = false;
   /** How many locks it asks for. */
-  readonly keys: number;
+  readonly keys: number = 1;
   /** The grant ends with its session. */
-  readonly bound: boolean;
+  readonly bound: boolean = false;
   /** The element that it asks for; null when it asks for locks. */
-  readonly element: ElementRequest | null;
+  readonly element: ElementRequest | null = null;
   /** The group has told that the request is in a queue. */
   queued = false;
   /** Nothing that comes is for the client any more. */
@@ -47,7 +59,7 @@ export class LockRequest implements RoutedSink, Anchor, HeapItem {
   /** As it was granted, its session lived at other nodes, too. */
   elsewhere = false;
   /** The tick in which the group was asked about it last, or it was made. */
-  askedTick: number;
+  askedTick = 0;
   /** The group did not know it then: its command was on its way, or had come to its end. */
   wasUnknown = false;
   /** The reply to its client if the group does not know the request: nobody knew of its command. */
@@ -62,42 +74,30 @@ export class LockRequest implements RoutedSink, Anchor, HeapItem {
   /** The reply to the client when its wait is interrupted; undefined while it is not. */
   #interruption: Reply | undefined = undefined;
 
+  /** `what` is the operation, or the id of the ticket that is claimed. */
   constructor(
     requests: RequestTable,
-    what: Pick<
-      LockRequest,
-      | "number"
-      | "group"
-      | "session"
-      | "endsTick"
-      | "waits"
-      | "claims"
-      | "keys"
-      | "bound"
-      | "element"
-      | "askedTick"
-      | "db"
-      | "key"
-      | "ticket"
-    >,
+    { number, group, session }: Pick<LockRequest, "number" | "group" | "session">,
+    what: LockRequestOperation | number,
     sink: RoutedSink,
   ) {
     this.#requests = requests;
-    this.number = what.number;
-    this.group = what.group;
-    this.askedGroup = what.group;
-    this.db = what.db;
-    this.key = what.key;
-    this.ticket = what.ticket;
-    this.session = what.session;
-    this.endsTick = what.endsTick;
-    this.waits = what.waits;
-    this.claims = what.claims;
-    this.keys = what.keys;
-    this.bound = what.bound;
-    this.element = what.element;
-    this.askedTick = what.askedTick;
     this.#sink = sink;
+    this.number = number;
+    this.group = group;
+    this.askedGroup = group;
+    this.session = session;
+    if (typeof what === "number") {
+      this.ticket = what;
+      this.claims = true;
+      return;
+    }
+    this.db = what.db;
+    this.key = what.kind === "lock-acquire" ? what.key : (what.keys[0] ?? "");
+    this.keys = what.kind === "lock-acquire" ? 1 : what.keys.length;
+    this.waits = isWait(what);
+    if (what.kind === "element") this.element = what;
+    else this.bound = what.bind;
   }
 
   get anchor(): Anchor {
@@ -128,18 +128,13 @@ export class LockRequest implements RoutedSink, Anchor, HeapItem {
     if (!this.answered && !this.claims) this.#requests.withdraw(this, null);
   }
 
-  /** The client is gone: the end of its session says what becomes of the request. */
-  gone(): void {
-    this.orphan();
-  }
-
   /** Its client may come back elsewhere: the session's end decides. An element would find nobody. */
-  orphan(): void {
+  gone(): void {
     if (this.takes) this.abandon();
     this.#sink = null;
   }
 
-  /** Its client goes on over another connection; this one is told so. */
+  /** Tells the client, and nothing after that; a request that has not ended may go on over another connection. */
   hand(reply: Reply): void {
     const sink = this.#sink;
     this.#sink = null;
@@ -171,10 +166,8 @@ export class LockRequest implements RoutedSink, Anchor, HeapItem {
   /** For the table: tells the client. */
   answer(reply: Reply): void {
     this.answered = true;
-    const sink = this.#sink;
-    this.#sink = null;
-    if (this.queued) sink?.trace?.reached("waited", { group: this.group });
-    if (sink !== null) sink.resolve(this.#interruption ?? reply);
+    if (this.queued) this.trace?.reached("waited", { group: this.group });
+    this.hand(this.#interruption ?? reply);
   }
 
   get trace(): RequestTrace | null {

@@ -9,7 +9,7 @@ export interface SessionRequest {
   /** Nobody waits for it any more: it ends, and what it got is given back. */
   abandon(): void;
   /** Its client may come back: the end of the session decides. */
-  orphan(): void;
+  gone(): void;
   /** Its client is told `reply`, and may go on with the request at another node. */
   hand(reply: Reply): void;
   /** Ends the wait with `reply`. */

@@ -210,8 +210,6 @@ export class Replica implements ReplicaContext {
         this.read(group, operation, sink);
       },
       newSessionId: options.newSessionId,
-      sessionGraceMs: this.timings.sessionGraceMs,
-      sessionTimeoutMs: this.timings.sessionTimeoutMs,
     });
     const shared = {
       disk: this.#disk,

@@ -13,8 +13,7 @@ import type { LockPlan, LockPort } from "../commands/contract.ts";
 import { elementOperation } from "../machine/locks/elements.ts";
 import { ticketId } from "../machine/locks/ticket-id.ts";
 import { aboutTicket } from "../replica/routing/lane.ts";
-import type { LockRequestOperation } from "../replica/lock-request-table.ts";
-import { isWait } from "../replica/lock-request-table.ts";
+import { isWait } from "../replica/lock-request.ts";
 import type { LockSession } from "../replica/lock-session.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Connection } from "./connection.ts";
@@ -23,11 +22,12 @@ import type { LockConnection } from "./lock-connection.ts";
 import type { LockLog } from "./lock-log.ts";
 import { LockPushes } from "./lock-pushes.ts";
 import { TicketWait } from "./lock-ticket.ts";
+import type { LockWaitParts } from "./lock-watch.ts";
 import { LockWatch } from "./lock-watch.ts";
 
 export class LockPlans {
   readonly #replica: Replica;
-  readonly #scheduler: Scheduler;
+  readonly #parts: LockWaitParts;
   readonly #pushes: LockPushes;
   readonly #log: LockLog | null;
 
@@ -39,7 +39,7 @@ export class LockPlans {
   }) {
     this.#log = options.log ?? null;
     this.#replica = options.replica;
-    this.#scheduler = options.scheduler;
+    this.#parts = options;
     this.#pushes = new LockPushes(options.replica.locks.feed);
   }
 
@@ -80,13 +80,6 @@ export class LockPlans {
     this.#replica.locks.sessions.close(lockSession);
   }
 
-  get #parts(): {
-    readonly replica: Replica;
-    readonly scheduler: Scheduler;
-  } {
-    return { replica: this.#replica, scheduler: this.#scheduler };
-  }
-
   #ask(
     plan: Extract<LockPlan, { kind: "lock-wait" | "element-wait" }>,
     args: readonly string[],
@@ -109,21 +102,14 @@ export class LockPlans {
     const session = this.#sessionOf(connection);
     this.#log?.asks(connection.session, operation);
     if (!isWait(operation)) {
-      locks.ask(session, { group, operation }, connection.defer(args, finish, true));
+      locks.requests.ask(session, { group, operation }, connection.defer(args, finish, true));
       return;
     }
-    const sink = connection.block(this.#timed(connection, operation, finish));
-    const request = locks.ask(session, { group, operation }, sink);
+    const sink = connection.block(
+      this.#log?.waits(connection.session, operation, finish) ?? finish,
+    );
+    const request = locks.requests.ask(session, { group, operation }, sink);
     if (request !== null) connection.blockedBy(request);
-  }
-
-  /** The log tells of a wait that is long. */
-  #timed(
-    { session }: LockConnection,
-    operation: LockRequestOperation,
-    finish: ((reply: Reply) => Reply) | undefined,
-  ): ((reply: Reply) => Reply) | undefined {
-    return this.#log === null ? finish : this.#log.waits(session, operation, finish);
   }
 
   #ticket(
@@ -145,7 +131,7 @@ export class LockPlans {
           "write",
           aboutTicket(ticketId(group, ticket), sink),
         );
-      else locks.claim(this.#sessionOf(connection), { group, ticket }, sink);
+      else locks.requests.claim(this.#sessionOf(connection), { group, ticket }, sink);
       return;
     }
     if (refusal !== null || !locks.mayWatch) {
@@ -153,7 +139,7 @@ export class LockPlans {
       return;
     }
     const session = this.#sessionOf(connection);
-    const parts = { ...this.#parts, session };
+    const parts = { replica: this.#replica, scheduler: this.#parts.scheduler, session };
     connection.blockedBy(new TicketWait(parts, plan, connection.block(undefined)));
   }
 
@@ -207,12 +193,11 @@ export class LockPlans {
 
   #sessionOf(connection: LockConnection): LockSession {
     const known = connection.session.lockSession;
-    const session =
-      known !== null && !known.closed
-        ? known
-        : this.#begin(connection, this.#replica.locks.sessions.open(connection.session.address));
-    this.#pushes.joined(connection, session);
-    return session;
+    if (known === null || known.closed) {
+      return this.#begin(connection, this.#replica.locks.sessions.open(connection.session.address));
+    }
+    this.#pushes.joined(connection, known);
+    return known;
   }
 
   #begin(connection: LockConnection, session: LockSession): LockSession {

@@ -102,7 +102,7 @@ export class TicketWait implements Blocker {
     this.#news = false;
     const { group, operation } = this.#plan;
     const { ticket } = operation;
-    this.#asking = this.#replica.locks.claim(
+    this.#asking = this.#replica.locks.requests.claim(
       this.#session,
       { group, ticket },
       {
@@ -119,7 +119,7 @@ export class TicketWait implements Blocker {
 
   /** Nobody is told any more what it claims, which is given back. */
   #giveUp(reply: Reply): void {
-    if (this.#isAsking) this.#asking?.orphan();
+    if (this.#isAsking) this.#asking?.gone();
     this.#end(reply);
   }
 

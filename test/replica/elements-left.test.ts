@@ -44,7 +44,11 @@ function list(world: ClusterWorld): string {
 function askAndGo(world: ClusterWorld, node: TestNode, afterMs: number): boolean {
   const client = new LockClient(node);
   const answer = new Answer();
-  const request = node.replica.locks.ask(client.session, { group: 0, operation: pop }, answer);
+  const request = node.replica.locks.requests.ask(
+    client.session,
+    { group: 0, operation: pop },
+    answer,
+  );
   world.pass(afterMs);
   const had = answer.replies.length > 0;
   request?.gone();
@@ -74,7 +78,11 @@ suite("replica/elements-left", (test) => {
       const node = world.follower(0);
       const first = new LockClient(node);
       const answer = new Answer();
-      const request = node.replica.locks.ask(first.session, { group: 0, operation: pop }, answer);
+      const request = node.replica.locks.requests.ask(
+        first.session,
+        { group: 0, operation: pop },
+        answer,
+      );
       world.pass(200);
       const push = world.leader(0).write(0, command("rpush", KEY, "a"));
       world.pass(afterMs);
@@ -86,7 +94,7 @@ suite("replica/elements-left", (test) => {
       const next = new Answer();
       const other = world
         .leader(0)
-        .replica.locks.ask(second.session, { group: 0, operation: pop }, next);
+        .replica.locks.requests.ask(second.session, { group: 0, operation: pop }, next);
       world.pass(2_000);
       assert.is(next.replies.length > 0, !had, `gone after ${afterMs} ms`);
       other?.gone();
@@ -101,7 +109,11 @@ suite("replica/elements-left", (test) => {
       const node = world.follower(0);
       const client = new LockClient(node);
       const answer = new Answer();
-      const request = node.replica.locks.ask(client.session, { group: 0, operation: pop }, answer);
+      const request = node.replica.locks.requests.ask(
+        client.session,
+        { group: 0, operation: pop },
+        answer,
+      );
       world.pass(200);
       world.leader(0).write(0, command("rpush", KEY, "a"));
       world.pass(afterMs);
@@ -121,7 +133,11 @@ suite("replica/elements-left", (test) => {
       const node = world.follower(0);
       const client = new LockClient(node);
       const answer = new Answer();
-      const request = node.replica.locks.ask(client.session, { group: 0, operation: pop }, answer);
+      const request = node.replica.locks.requests.ask(
+        client.session,
+        { group: 0, operation: pop },
+        answer,
+      );
       // Without the answer to its command, its client is told in its time that nobody knows.
       world.pass(end === "unknown" ? 3 : 200);
       world.cut(node.id);
@@ -146,7 +162,7 @@ suite("replica/elements-left", (test) => {
     const node = world.follower(0);
     for (let at = 0; at < 100; at += 1) {
       const { session } = new LockClient(node);
-      node.replica.locks.ask(session, { group: 0, operation: pop }, new Answer());
+      node.replica.locks.requests.ask(session, { group: 0, operation: pop }, new Answer());
     }
     world.pass(200);
     node.sent.length = 0;
@@ -164,7 +180,7 @@ suite("replica/elements-left", (test) => {
     const answers = Array.from({ length: 9 }, () => {
       const answer = new Answer();
       const { session } = new LockClient(node);
-      node.replica.locks.ask(session, { group: 0, operation: pop }, answer);
+      node.replica.locks.requests.ask(session, { group: 0, operation: pop }, answer);
       return answer;
     });
     world.pass(200);
@@ -187,7 +203,11 @@ suite("replica/elements-left", (test) => {
       const node = world.follower(0);
       const client = new LockClient(node);
       const answer = new Answer();
-      const request = node.replica.locks.ask(client.session, { group: 0, operation: pop }, answer);
+      const request = node.replica.locks.requests.ask(
+        client.session,
+        { group: 0, operation: pop },
+        answer,
+      );
       world.pass(200);
       leader.write(0, command("rpush", KEY, "a"));
       world.pass(afterMs);

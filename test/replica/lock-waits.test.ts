@@ -58,7 +58,7 @@ function atRest(world: ClusterWorld): void {
 /** LOCK.TICKET. */
 function claim(client: LockClient, ticket: number): Answer {
   const answer = new Answer();
-  client.node.replica.locks.claim(client.session, { group: 0, ticket }, answer);
+  client.node.replica.locks.requests.claim(client.session, { group: 0, ticket }, answer);
   return answer;
 }
 
@@ -550,7 +550,7 @@ suite("replica/lock-waits", (test) => {
     told(world, client.ask(acquire("0k", "waiter")));
     const answer = new LockAnswer();
     const what = { group: 0, operation: acquireAll(["0j", "0k"], "waiter") };
-    away.replica.locks.ask(client.session, what, answer);
+    away.replica.locks.requests.ask(client.session, what, answer);
     queued(world, "0k", 1);
     world.until("its reply", () => away.group(0).forwards.size === 0);
     world.cut(away.id);

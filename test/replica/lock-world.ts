@@ -103,7 +103,7 @@ export class LockClient {
   ask(operation: LockAcquireOperation): LockAnswer {
     const answer = new LockAnswer();
     const what = { group: groupOf(operation.key), operation };
-    answer.request = this.node.replica.locks.ask(this.session, what, answer);
+    answer.request = this.node.replica.locks.requests.ask(this.session, what, answer);
     return answer;
   }
 
@@ -111,7 +111,7 @@ export class LockClient {
   askAll(operation: LockAcquireAllOperation): LockAnswer {
     const answer = new LockAnswer();
     const what = { group: groupOf(operation.keys[0] ?? ""), operation };
-    answer.request = this.node.replica.locks.ask(this.session, what, answer);
+    answer.request = this.node.replica.locks.requests.ask(this.session, what, answer);
     return answer;
   }
 

@@ -38,7 +38,7 @@ function ask(client: LockClient, operation: LockAcquireOperation | LockAcquireAl
   const { locks, routing } = client.node.replica;
   const answer = new LockAnswer();
   const what = { group: routing.routes.groupOfOperation(operation), operation };
-  answer.request = locks.ask(client.session, what, answer);
+  answer.request = locks.requests.ask(client.session, what, answer);
   return answer;
 }
 
@@ -265,7 +265,7 @@ suite("replica/moves", (test) => {
     const client = new LockClient(world.node(1));
     const answer = new Answer();
 
-    client.node.replica.locks.claim(client.session, { group: 7, ticket: 1 }, answer);
+    client.node.replica.locks.requests.claim(client.session, { group: 7, ticket: 1 }, answer);
     client.id();
 
     assert.is(world.answered(answer), null);

@@ -383,8 +383,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "what undoes a request overtakes it",
     file: "replica/lock-cleanups.ts",
-    find: "if (behind === null) this.#write(cleanup.group, cleanup.operation, cleanup);",
-    replace: "if (cleanup.group >= 0) this.#write(cleanup.group, cleanup.operation, cleanup);",
+    find: "behind === undefined ? send :",
+    replace: "behind === undefined || group >= 0 ? send :",
     scenario: { file: "replica/lock-order.test.ts", title: "comes before the end that follows it" },
   },
   {
@@ -437,8 +437,8 @@ export const MUTANTS: readonly Mutant[] = [
     title: "what waits for a closed connection is left to the end of its session",
     seed: "a",
     file: "replica/connection-sessions.ts",
-    find: "      if (session.resumable) request.orphan();\n      else request.abandon();",
-    replace: "      request.orphan();",
+    find: "      if (session.resumable) request.gone();\n      else request.abandon();",
+    replace: "      request.gone();",
     flags: [...CIRCLES, "--groups=1", "--nodes=1", "--faults=none"],
   },
   {
@@ -494,8 +494,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "the sessions of a node that starts anew live on",
     file: "replica/lost-nodes.ts",
-    find: "if (node === self) this.#endEarlier(",
-    replace: "if (node === self && boot < 0) this.#endEarlier(",
+    find: "if (itsBoot < boot) lost.set(",
+    replace: "if (itsBoot < 0) lost.set(",
     flags: ["--lock-clients=12", "--faults=crash"],
   },
   {
@@ -530,9 +530,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a wait that others end goes on behind the answer",
     file: "replica/lock-request-table.ts",
-    find: "    this.#cleanups.do(request.askedGroup, operation, {",
-    replace:
-      "    this.#answerClient(request, null);\n    this.#cleanups.do(request.askedGroup, operation, {",
+    find: "    this.#takeBack(request, isGivenUp",
+    replace: "    this.#answerClient(request, null);\n    this.#takeBack(request, isGivenUp",
     flags: ["--lock-clients=12"],
   },
   {
