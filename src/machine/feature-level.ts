@@ -73,8 +73,10 @@ export const FEATURES = {
   moves: 3,
   /** Leaders answer SCRIPT EXISTS; before, each node did by what it had applied. */
   leaderKnowsScripts: 3,
+
+  // Level 4.
   /** A request for several locks that its owner came to share while its session was away is granted as that returns. */
-  sharedWhileAway: 3,
+  sharedWhileAway: 4,
 } as const;
 
 /** The highest level that this build knows. */
