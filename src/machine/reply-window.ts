@@ -25,6 +25,7 @@ import { assert } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
 import { FORWARDED_OPERATIONS_MAX, REPLY_WINDOW_BYTES_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
+import { SequenceMap } from "../base/sequence-map.ts";
 import type { Digest } from "./digest.ts";
 import type { OperationOrigin } from "./entry.ts";
 import { ANSWER_NOT_KEPT, STRAGGLER, TOO_FAR_AHEAD } from "./error-replies.ts";
@@ -52,7 +53,7 @@ export interface Window {
   /** Answers stored since the boot, dropped ones included: tells versions of the row apart. */
   executed: number;
   /** By sequence. `undefined` is an answer that was not kept. */
-  readonly replies: Map<number, Reply | undefined>;
+  replies: SequenceMap<Reply | undefined>;
   bytes: number;
   /** The mark of the stored version. */
   storedMark: number;
@@ -129,7 +130,7 @@ export class ReplyWindows {
     assert(window?.replies.has(sequence) === false, "an operation is executed once");
     const room = this.#bytesMax - window.bytes;
     const bytes = replyBytes(reply, room);
-    window.replies.set(sequence, bytes <= room ? reply : undefined);
+    window.replies.add(sequence, bytes <= room ? reply : undefined);
     if (bytes <= room) window.bytes += bytes;
     window.executed += 1;
     this.#dirty.add(window);
@@ -169,14 +170,15 @@ export class ReplyWindows {
     const storedMark = windowMark(stored);
     this.#rows.store(NOT_STORED, storedMark);
     if (this.#windows.has(node) || executed < stored.replies.length) return false;
-    const replies = new Map<number, Reply | undefined>();
+    const replies = new SequenceMap<Reply | undefined>();
     let bytes = 0;
     for (const { sequence, reply } of stored.replies) {
       if (sequence < floor || sequence - floor >= this.#operationsMax) return false;
+      if (replies.has(sequence)) return false;
       if (reply !== undefined) bytes += replyBytes(reply, this.#bytesMax);
-      replies.set(sequence, reply);
+      replies.add(sequence, reply);
     }
-    if (bytes > this.#bytesMax || replies.size < stored.replies.length) return false;
+    if (bytes > this.#bytesMax) return false;
     this.#windows.set(node, { row, node, boot, floor, executed, replies, bytes, storedMark });
     return true;
   }
@@ -202,7 +204,7 @@ export class ReplyWindows {
   #add(node: NodeId, boot: number, floor: number): Window {
     const row = this.#rows.take();
     const common = { row, node, boot, floor, executed: 0, bytes: 0 };
-    const window: Window = { ...common, replies: new Map(), storedMark: NOT_STORED };
+    const window: Window = { ...common, replies: new SequenceMap(), storedMark: NOT_STORED };
     this.#windows.set(node, window);
     this.#dirty.add(window);
     return window;
@@ -212,18 +214,17 @@ export class ReplyWindows {
     window.boot = boot;
     window.floor = floor;
     window.executed = 0;
-    window.replies.clear();
+    window.replies = new SequenceMap();
     window.bytes = 0;
     this.#dirty.add(window);
   }
 
-  /** Drops what is below the new floor, in steps by whichever is fewer: sequences or answers. */
+  /** Drops what is below the new floor. No answer lies further from the old one than the bound. */
   #raise(window: Window, floor: number): void {
     const { replies, floor: from } = window;
-    if (floor - from <= replies.size) {
-      for (let sequence = from; sequence < floor; sequence += 1) drop(window, sequence);
-    } else {
-      for (const sequence of replies.keys()) if (sequence < floor) drop(window, sequence);
+    const end = Math.min(floor, from + this.#operationsMax);
+    for (let sequence = from; sequence < end && replies.size > 0; sequence += 1) {
+      drop(window, sequence);
     }
     window.floor = floor;
     this.#dirty.add(window);
@@ -238,8 +239,7 @@ function drop(window: Window, sequence: number): void {
 
 /** In ascending order of sequence, in whatever order they came. */
 function sorted({ replies }: Window): StoredReply[] {
-  const stored: StoredReply[] = [];
-  for (const [sequence, reply] of replies) stored.push({ sequence, reply });
+  const stored = replies.keys().map((sequence) => ({ sequence, reply: replies.get(sequence) }));
   return stored.sort((left, right) => left.sequence - right.sequence);
 }
 

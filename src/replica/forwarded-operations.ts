@@ -8,6 +8,7 @@
 import type { GroupId, NodeId } from "../base/ids.ts";
 import { PEER_REPLY_BYTES_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
+import { SequenceMap } from "../base/sequence-map.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { ForwardMessage } from "../wire/peer-messages.ts";
 import type { OriginSink } from "./batch.ts";
@@ -17,7 +18,7 @@ import * as errors from "./error-replies.ts";
 /** One node that sends operations, as of one of its starts. */
 interface Origin {
   readonly boot: number;
-  readonly working: Map<number, Served>;
+  readonly working: SequenceMap<Served>;
   /** How many of those are writes. */
   writes: number;
 }
@@ -69,12 +70,12 @@ export class ForwardedOperations {
   begin(from: NodeId, message: ForwardMessage): Served | null {
     let origin = this.#origins.get(from);
     if (origin === undefined || origin.boot < message.boot) {
-      origin = { boot: message.boot, working: new Map(), writes: 0 };
+      origin = { boot: message.boot, working: new SequenceMap(), writes: 0 };
       this.#origins.set(from, origin);
     }
     if (origin.boot > message.boot || origin.working.has(message.sequence)) return null;
     const served = new Served(this, from, message);
-    origin.working.set(message.sequence, served);
+    origin.working.add(message.sequence, served);
     if (!message.read) origin.writes += 1;
     return served;
   }

@@ -22,6 +22,7 @@ import type { GroupId, NodeId } from "../base/ids.ts";
 import { FORWARDED_OPERATIONS_MAX, STRANGER_WAIT_MS } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
+import { SequenceMap } from "../base/sequence-map.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ForwardedMessage } from "../wire/peer-messages.ts";
 import type { OriginSink, ReplySink } from "./batch.ts";
@@ -31,7 +32,6 @@ import * as errors from "./error-replies.ts";
 import type { InFlightLimit } from "./in-flight-limit.ts";
 import type { KeyWitness } from "./key-witness.ts";
 import type { RequestTrace } from "./request-trace.ts";
-import { SequenceQueue } from "./sequence-queue.ts";
 
 /** A client's operation for the group, and where its answer goes. */
 export interface ForwardRequest {
@@ -142,8 +142,9 @@ export class ForwardQueue {
   readonly #group: GroupId;
   readonly #context: ReplicaContext;
   readonly #load: InFlightLimit;
-  /** By ascending sequence. */
-  readonly #sent = new SequenceQueue<PendingForward>();
+  readonly #sent = new SequenceMap<PendingForward>();
+  /** The lowest sequence that waits for its answer, or else the next one. */
+  #floor = 1;
   #unsent: PendingForward[] = [];
   /** Of those that were answered before this node has applied them, by sequence. */
   readonly #witnesses = new Map<number, KeyWitness>();
@@ -201,11 +202,6 @@ export class ForwardQueue {
     if (this.#sent.size > 0) this.#mustRepeat = true;
   }
 
-  /** A link is up or gone. */
-  linkChanged(peer: NodeId): void {
-    if (peer === this.#target) this.sendAgain();
-  }
-
   /** Sends what may be sent; called at the end of each turn that concerns the group. */
   flush(): void {
     const target = this.#target;
@@ -214,7 +210,7 @@ export class ForwardQueue {
       if (this.#context.tick < this.#repeatFromTick) return;
       this.#mustRepeat = false;
       this.#progressTick = this.#context.tick;
-      for (const item of this.#sent.values()) this.#send(target, item);
+      for (const item of this.#sentInOrder()) this.#send(target, item);
     }
     if (this.held || this.#unsent.length === 0) return;
     // A leader does not carry out operations of a node that is no member.
@@ -265,6 +261,7 @@ export class ForwardQueue {
   settle(item: PendingForward, reply: Reply): void {
     if (this.#sent.get(item.sequence) !== item) return;
     this.#sent.delete(item.sequence);
+    while (this.#floor < this.#nextSequence && !this.#sent.has(this.#floor)) this.#floor += 1;
     if (!item.read && item.witness !== null) this.#witnesses.set(item.sequence, item.witness);
     this.#load.remove(1, item.bytes);
     if (item === this.#noOp) this.#noOp = null;
@@ -281,8 +278,8 @@ export class ForwardQueue {
   }): void {
     this.#target = 0;
     this.#mustRepeat = false;
-    const floor = this.#floor();
-    for (const item of this.#sent.values()) {
+    const floor = this.#floor;
+    for (const item of this.#sentInOrder()) {
       // The log of this node is one more place where it may be.
       item.exposures += 1;
       visitor.sent(item, floor);
@@ -319,7 +316,7 @@ export class ForwardQueue {
   /** Answers those whose time is over, and sends again what nobody has answered for long. */
   expire(): void {
     const { tick, requestTicks, timings } = this.#context;
-    for (const item of this.#sent.values()) {
+    for (const item of this.#sentInOrder()) {
       if (tick - item.sinceTick < requestTicks) break;
       const undecided = !item.read && item.exposures > 0;
       this.settle(item, undecided ? this.#undecided : this.#noLeader);
@@ -342,7 +339,7 @@ export class ForwardQueue {
   #takeBack(): void {
     const target = this.#target;
     if (target === 0 || this.#mustRepeat || !this.#context.outbound.isConnected(target)) return;
-    for (const item of this.#sent.values()) if (item.takeBack()) this.#send(target, item);
+    for (const item of this.#sentInOrder()) if (item.takeBack()) this.#send(target, item);
   }
 
   /** Without a majority of disks nobody can be elected: who sees one fail here need not look further. */
@@ -397,7 +394,7 @@ export class ForwardQueue {
       boot,
       sequence,
       attempt: item.attempts,
-      floor: this.#floor(),
+      floor: this.#floor,
       read,
       deadlineMs,
       operation,
@@ -407,11 +404,15 @@ export class ForwardQueue {
 
   /** The group keeps answers for so many sequences from the floor on. */
   get #mayNumber(): boolean {
-    return this.#nextSequence - this.#floor() < FORWARDED_OPERATIONS_MAX;
+    return this.#nextSequence - this.#floor < FORWARDED_OPERATIONS_MAX;
   }
 
-  #floor(): number {
-    return this.#sent.lowest ?? this.#nextSequence;
+  /** They may be answered meanwhile. */
+  *#sentInOrder(): Generator<PendingForward> {
+    for (let sequence = this.#floor; sequence < this.#nextSequence; sequence += 1) {
+      const item = this.#sent.get(sequence);
+      if (item !== undefined) yield item;
+    }
   }
 
   #refused(from: NodeId, item: PendingForward, message: ForwardedMessage): void {

@@ -205,9 +205,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "what is sent again gets a new sequence",
     file: "replica/forwarding.ts",
-    find: "for (const item of this.#sent.values()) this.#send(target, item);",
+    find: "for (const item of this.#sentInOrder()) this.#send(target, item);",
     replace:
-      "for (const item of [...this.#sent.values()]) {\n        this.#sent.delete(item.sequence);\n        this.#number(item);\n        this.#send(target, item);\n      }",
+      "for (const item of [...this.#sentInOrder()]) {\n        this.#sent.delete(item.sequence);\n        this.#number(item);\n        this.#send(target, item);\n      }",
     known: "mutant-2",
   },
   {

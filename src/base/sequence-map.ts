@@ -1,0 +1,84 @@
+/**
+ * Things by sequence number, where those that are there at one time lie close together.
+ *
+ * A Map does the same at the price of much garbage: it makes a new table whenever about as many have
+ * come and gone as it holds, and V8 links each old table to its successor, for iterators. One table
+ * that has grown old, though nobody needs it, then keeps all later ones from the collection of the
+ * young, with what lay in them. A ring is made once for the most there ever were.
+ */
+
+/** A power of two. */
+const INITIAL_PLACES = 16;
+
+/** No sequence. */
+const FREE = -1;
+
+/** Sequences are whole numbers from 0 up. */
+export class SequenceMap<T> {
+  #sequences = new Array<number>(INITIAL_PLACES).fill(FREE);
+  #values = new Array<T | undefined>(INITIAL_PLACES).fill(undefined);
+  /** Those whose place in the ring was taken. */
+  readonly #spilled = new Map<number, T>();
+  #size = 0;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  has(sequence: number): boolean {
+    if (this.#sequences[this.#placeOf(sequence)] === sequence) return true;
+    return this.#spilled.size > 0 && this.#spilled.has(sequence);
+  }
+
+  get(sequence: number): T | undefined {
+    const place = this.#placeOf(sequence);
+    if (this.#sequences[place] === sequence) return this.#values[place];
+    return this.#spilled.size > 0 ? this.#spilled.get(sequence) : undefined;
+  }
+
+  /** Adds a sequence that is not in the map. */
+  add(sequence: number, value: T): void {
+    if (this.#size * 2 >= this.#sequences.length) this.#grow();
+    this.#size += 1;
+    this.#put(sequence, value);
+  }
+
+  delete(sequence: number): void {
+    const place = this.#placeOf(sequence);
+    if (this.#sequences[place] === sequence) {
+      this.#sequences[place] = FREE;
+      this.#values[place] = undefined;
+      this.#size -= 1;
+    } else if (this.#spilled.delete(sequence)) {
+      this.#size -= 1;
+    }
+  }
+
+  /** All sequences, in no order. */
+  keys(): number[] {
+    return [...this.#sequences.filter((sequence) => sequence !== FREE), ...this.#spilled.keys()];
+  }
+
+  #placeOf(sequence: number): number {
+    return sequence & (this.#sequences.length - 1);
+  }
+
+  #put(sequence: number, value: T): void {
+    const place = this.#placeOf(sequence);
+    if (this.#sequences[place] === FREE) {
+      this.#sequences[place] = sequence;
+      this.#values[place] = value;
+    } else {
+      this.#spilled.set(sequence, value);
+    }
+  }
+
+  #grow(): void {
+    const all = this.keys().map((sequence) => [sequence, this.get(sequence) as T] as const);
+    const places = this.#sequences.length * 2;
+    this.#sequences = new Array<number>(places).fill(FREE);
+    this.#values = new Array<T | undefined>(places).fill(undefined);
+    this.#spilled.clear();
+    for (const [sequence, value] of all) this.#put(sequence, value);
+  }
+}
