@@ -6,6 +6,7 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { present } from "../base/assert.ts";
 import { Prng } from "../base/prng.ts";
+import { seedKeyMaps } from "../machine/keyspace/key-map.ts";
 import { subscriptionsReply } from "../commands/pubsub.ts";
 import { REDIS_VERSION } from "../commands/redis-version.ts";
 import { machineCommands } from "../commands/machine-commands.ts";
@@ -86,6 +87,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     log.warn({ address }, text);
   };
   const memory = memoryLimits();
+  seedKeyMaps(randomBytes(4).readInt32LE());
   const server = new Server({
     clock: systemClock,
     scheduler: systemScheduler,

@@ -1,7 +1,7 @@
 /** The list of rows against a sorted array, and the key map against a Map. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
-import { KeyMap } from "../../src/machine/keyspace/key-map.ts";
+import { KeyMap, seedKeyMaps } from "../../src/machine/keyspace/key-map.ts";
 import { RowList } from "../../src/machine/keyspace/row-list.ts";
 import { suite } from "../support/suite.ts";
 
@@ -110,6 +110,22 @@ suite("machine/row-list", (test) => {
         }
       }),
     );
+  });
+
+  test("a key map keeps its keys as it grows, shrinks and gets another seed for the next one", () => {
+    const map = new KeyMap<number>();
+    const numbers = Array.from({ length: 40_000 }, (_, number) => number);
+    const isLeft = (number: number): boolean => number % 50 === 7;
+    for (const number of numbers) map.add(`lock:${number}`, number);
+    seedKeyMaps(0x5eed);
+    for (const number of numbers) if (!isLeft(number)) map.remove(`lock:${number}`);
+    for (const number of numbers.slice(0, 3_000)) map.add(`other:${number}`, -number);
+
+    assert.is(map.size, 3_800);
+    for (const number of numbers) {
+      assert.is(map.get(`lock:${number}`), isLeft(number) ? number : undefined);
+      assert.is(map.get(`other:${number}`), number < 3_000 ? -number : undefined);
+    }
   });
 });
 

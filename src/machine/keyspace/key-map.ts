@@ -1,23 +1,44 @@
 /**
- * A map from keys to items that never stops for long to grow.
+ * A map from keys to items that never stops for long to grow, and makes no garbage as keys come and go.
  *
- * A JavaScript Map rehashes as a whole: measured 74 ms when it grows past a million keys and 320 ms
- * when a million keys come and go, once every million deletions. Split by a hash of the key, each
- * part does that for itself, some hundred times faster each. Nothing reads the order of keys here.
+ * A JavaScript Map rehashes as a whole, 74 ms at a million keys, and does so again whenever as many keys have come
+ * and gone, see `base/sequence-map.ts`. A search in it reads each key that it passes, which is a cache miss each. Here
+ * the keys are split into parts that grow by themselves, each a table with linear probing:
+ *
+ *     table    hash entry │ 0 · │ hash entry │ …      numbers alone: small, and nothing for the collector
+ *     entries  key value │ key value │ …             in the order in which they came; gaps are filled first
+ *
+ * Nothing reads the order of keys here, so replicas may hash differently.
  */
 
-/** A power of two. A million keys give parts of 16,000, which rehash within a millisecond or two. */
-const PARTS = 64;
+/** A million keys give parts of 16,000, which grow within a millisecond or two. */
+const PART_BITS = 6;
+const PARTS = 1 << PART_BITS;
+
+/** The hash of a free place. */
+const FREE = 0;
+
+/** A power of two. */
+const PLACES_MIN = 8;
+
+/** The end of the list of gaps. */
+const NO_GAP = -1;
+
+let nextSeed = 0;
+
+/** Maps that are made from now on hash by `seed`: whoever does not know it cannot choose keys that collide. */
+export function seedKeyMaps(seed: number): void {
+  nextSeed = seed | 0;
+}
 
 export class KeyMap<V> {
+  readonly #seed = nextSeed;
   /** None until the first key comes: most databases of most groups stay empty. */
-  readonly #parts: Map<string, V>[] = [];
+  #parts: (Part<V> | undefined)[] = [];
   #size = 0;
-  /**
-   * The key that was asked for last, or came last. One operation asks for the same up to nine times, and
-   * with 100,000 keys each search is a cache miss or two: half the time of LOCK.ACQUIRE and LOCK.RELEASE.
-   */
+  /** The key that was asked for last, or came last: one operation asks for the same up to nine times. */
   #lastKey: string | null = null;
+  #lastHash = FREE;
   #lastValue: V | undefined = undefined;
 
   get size(): number {
@@ -25,37 +46,142 @@ export class KeyMap<V> {
   }
 
   get(key: string): V | undefined {
-    if (key === this.#lastKey) return this.#lastValue;
-    const value = this.#parts[partOf(key)]?.get(key);
-    this.#lastKey = key;
-    this.#lastValue = value;
-    return value;
+    if (this.#size === 0) return undefined;
+    if (key !== this.#lastKey) this.#lastValue = this.#partOf(key).get(this.#lastHash, key);
+    return this.#lastValue;
   }
 
   /** Adds a key that is not in the map. */
   add(key: string, value: V): void {
-    while (this.#parts.length < PARTS) this.#parts.push(new Map());
-    (this.#parts[partOf(key)] as Map<string, V>).set(key, value);
+    if (this.#parts.length === 0) this.#parts = new Array<undefined>(PARTS).fill(undefined);
+    this.#partOf(key).add(this.#lastHash, key, value);
     this.#size += 1;
-    this.#lastKey = key;
     this.#lastValue = value;
   }
 
   /** Removes a key that is in the map. */
   remove(key: string): void {
-    (this.#parts[partOf(key)] as Map<string, V>).delete(key);
+    this.#partOf(key).remove(this.#lastHash, key);
     this.#size -= 1;
-    if (key === this.#lastKey) this.#lastValue = undefined;
+    this.#lastValue = undefined;
+  }
+
+  /** Makes `key` the last one. */
+  #partOf(key: string): Part<V> {
+    if (key !== this.#lastKey) {
+      this.#lastKey = key;
+      this.#lastHash = hashOf(key, this.#seed);
+    }
+    return (this.#parts[this.#lastHash & (PARTS - 1)] ??= new Part());
   }
 }
 
-/** The part of a key, from at most 32 bytes spread over all of it: names differ at any place. */
-function partOf(key: string): number {
-  const length = key.length;
-  const step = (length >> 5) + 1;
-  let hash = length;
-  for (let index = 0; index < length; index += step) {
-    hash = (Math.imul(hash, 31) + key.charCodeAt(index)) | 0;
+class Part<V> {
+  #table = new Int32Array(PLACES_MIN * 2);
+  #mask = PLACES_MIN - 1;
+  /** In place of its key a gap names the next one. */
+  #entries: unknown[] = [];
+  #firstGap = NO_GAP;
+  #size = 0;
+
+  get(hash: number, key: string): V | undefined {
+    const at = this.#find(hash, key) * 2;
+    const table = this.#table;
+    return table[at] === FREE ? undefined : (this.#entries[(table[at + 1] as number) + 1] as V);
   }
-  return (hash ^ (hash >>> 11) ^ (hash >>> 22)) & (PARTS - 1);
+
+  add(hash: number, key: string, value: V): void {
+    this.#size += 1;
+    if (this.#size * 4 > (this.#mask + 1) * 3) this.#resize((this.#mask + 1) * 2);
+    const entries = this.#entries;
+    const entry = this.#firstGap === NO_GAP ? entries.length : this.#firstGap;
+    if (entry === entries.length) {
+      entries.push(key, value);
+    } else {
+      this.#firstGap = entries[entry] as number;
+      entries[entry] = key;
+      entries[entry + 1] = value;
+    }
+    this.#place(hash, entry);
+  }
+
+  /** Leaves no mark in the table: keys that were pushed past the place move up. */
+  remove(hash: number, key: string): void {
+    const table = this.#table;
+    const mask = this.#mask;
+    let free = this.#find(hash, key);
+    const entry = table[free * 2 + 1] as number;
+    this.#entries[entry] = this.#firstGap;
+    this.#entries[entry + 1] = undefined;
+    this.#firstGap = entry;
+    for (let place = (free + 1) & mask; table[place * 2] !== FREE; place = (place + 1) & mask) {
+      const other = table[place * 2] as number;
+      if (((place - (other >> PART_BITS)) & mask) < ((place - free) & mask)) continue;
+      table[free * 2] = other;
+      table[free * 2 + 1] = table[place * 2 + 1] as number;
+      free = place;
+    }
+    table[free * 2] = FREE;
+    this.#size -= 1;
+    if (mask > 16 * PLACES_MIN && this.#size * 8 <= mask) this.#shrink();
+  }
+
+  /** The place of a key, or a free one. */
+  #find(hash: number, key: string): number {
+    const table = this.#table;
+    const mask = this.#mask;
+    for (let place = (hash >> PART_BITS) & mask; ; place = (place + 1) & mask) {
+      const there = table[place * 2];
+      if (there === FREE) return place;
+      if (there === hash && this.#entries[table[place * 2 + 1] as number] === key) return place;
+    }
+  }
+
+  #place(hash: number, entry: number): void {
+    const table = this.#table;
+    let place = (hash >> PART_BITS) & this.#mask;
+    while (table[place * 2] !== FREE) place = (place + 1) & this.#mask;
+    table[place * 2] = hash;
+    table[place * 2 + 1] = entry;
+  }
+
+  #resize(places: number): void {
+    const old = this.#table;
+    this.#table = new Int32Array(places * 2);
+    this.#mask = places - 1;
+    for (let at = 0; at < old.length; at += 2) {
+      if (old[at] !== FREE) this.#place(old[at] as number, old[at + 1] as number);
+    }
+  }
+
+  #shrink(): void {
+    this.#resize((this.#mask + 1) / 2);
+    const table = this.#table;
+    const old = this.#entries;
+    this.#entries = [];
+    this.#firstGap = NO_GAP;
+    for (let at = 0; at < table.length; at += 2) {
+      if (table[at] === FREE) continue;
+      const entry = table[at + 1] as number;
+      table[at + 1] = this.#entries.length;
+      this.#entries.push(old[entry], old[entry + 1]);
+    }
+  }
+}
+
+/** 30 bits, which V8 keeps without an object, and never {@link FREE}. */
+function hashOf(key: string, seed: number): number {
+  const length = key.length;
+  let hash = seed ^ length;
+  let index = 0;
+  for (; index + 1 < length; index += 2) {
+    hash = mix(hash ^ key.charCodeAt(index) ^ (key.charCodeAt(index + 1) << 8));
+  }
+  if (index < length) hash = mix(hash ^ key.charCodeAt(index));
+  return mix(hash) >>> 2 || 1;
+}
+
+function mix(value: number): number {
+  const product = Math.imul(value, 0x85ebca6b);
+  return product ^ (product >>> 15);
 }

@@ -39,6 +39,8 @@ export class RowList<T extends Row> {
       if (last.length === 0) this.#firsts[this.#firsts.length - 1] = item.row;
       else assert((last[last.length - 1] as T).row < item.row, "row ids ascend");
       last.push(item);
+      // Where keys come and go the last chunk would grow old, and V8 notes each young item that moves in an old array.
+      if (item.row % CHUNK === 0) this.#chunks[this.#chunks.length - 1] = last.slice();
     } else {
       assert(last === undefined || (last[CHUNK - 1] as T).row < item.row, "row ids ascend");
       this.#chunks.push([item]);
