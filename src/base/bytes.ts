@@ -65,8 +65,11 @@ export class ByteWriter {
    * {@link written} returned before.
    */
   reserve(count: number): void {
-    const needed = this.#length + count;
-    if (needed <= this.#bytes.length) return;
+    // Short, so that V8 puts it into each of its callers.
+    if (this.#length + count > this.#bytes.length) this.#grow(this.#length + count);
+  }
+
+  #grow(needed: number): void {
     const grown = this.#allocate(Math.max(needed, this.#bytes.length * 2));
     grown.set(this.#bytes.subarray(0, this.#length));
     this.#bytes = grown;
@@ -100,7 +103,8 @@ export class ByteWriter {
 
   /** A whole number from 0 to 2^53 - 1. Answers it, as {@link number} and {@link text} do: see `wire/row-bytes.ts`. */
   varint(value: number): number {
-    assert(Number.isSafeInteger(value) && value >= 0, "varint takes a whole number");
+    const isSmall = (value & 0x3fffffff) === value;
+    assert(isSmall || (Number.isSafeInteger(value) && value >= 0), "varint takes a whole number");
     this.reserve(8);
     const bytes = this.#bytes;
     let position = this.#length;
@@ -177,6 +181,12 @@ export class ByteWriter {
     this.#length = position;
   }
 
+  /** Forgets what was written from `length` on. */
+  cut(length: number): void {
+    assert(length <= this.#length, "cut stays within what was written");
+    this.#length = length;
+  }
+
   /** Overwrites four bytes at `position`, for a checksum that is known only afterwards. */
   putU32(position: number, value: number): void {
     assert(position + 4 <= this.#length, "putU32 stays within what was written");
@@ -205,13 +215,16 @@ function plainBytes(bytes: number): Uint8Array {
 
 /** Reads what a {@link ByteWriter} wrote. Check {@link failed} (or {@link finished}) at the end. */
 export class ByteReader {
+  readonly #latin1: typeof latin1;
   #bytes: Uint8Array;
   #view: DataView;
   #position = 0;
   #end: number;
   #failed = false;
 
-  constructor(bytes: Uint8Array) {
+  /** `toText` may be a faster way to do what {@link latin1} does. */
+  constructor(bytes: Uint8Array, toText: typeof latin1 = latin1) {
+    this.#latin1 = toText;
     this.#bytes = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     this.#end = bytes.length;
@@ -275,6 +288,13 @@ export class ByteReader {
 
   /** A whole number up to 2^53 - 1 in its shortest form; anything else fails. */
   varint(): number {
+    const byte = this.#position < this.#end ? (this.#bytes[this.#position] as number) : 0x80;
+    if (byte >= 0x80) return this.#longVarint();
+    this.#position += 1;
+    return byte;
+  }
+
+  #longVarint(): number {
     let value = 0;
     let scale = 1;
     for (let count = 0; count < 8; count++) {
@@ -315,7 +335,7 @@ export class ByteReader {
     if (!this.#has(length)) return "";
     const start = this.#position;
     this.#position = start + length;
-    return latin1(this.#bytes, start, start + length);
+    return this.#latin1(this.#bytes, start, start + length);
   }
 
   /** The next `length` bytes as a view into the input, without a copy. */

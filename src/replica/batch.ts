@@ -45,6 +45,13 @@ export type OriginName = Omit<OperationOrigin, "index">;
 
 /** An estimate of an operation's bytes in the log, for bounding an entry; exact sizes do not matter. */
 export function sizeOf(operation: Operation): number {
+  // The search for fields below takes longer than to encode these.
+  if (operation.kind === "set") return 32 + operation.key.length + operation.value.length;
+  if (operation.kind === "eval") {
+    return (
+      32 + textBytes(operation.keys) + textBytes(operation.args) + (operation.body?.length ?? 0)
+    );
+  }
   if (operation.kind === "transaction") {
     const watched = operation.watched.reduce((sum, { key }) => sum + key.length + 32, 32);
     return operation.operations.reduce((sum, part) => sum + sizeOf(part), watched);
@@ -54,11 +61,17 @@ export function sizeOf(operation: Operation): number {
   if ("owner" in operation) size += operation.owner?.length ?? 0;
   if ("data" in operation) size += operation.data.length;
   if ("value" in operation) size += operation.value.length;
-  if ("keys" in operation) for (const key of operation.keys) size += key.length + 8;
-  if ("values" in operation) for (const value of operation.values) size += value.length + 8;
-  if ("args" in operation) for (const arg of operation.args) size += arg.length + 8;
-  if ("body" in operation && operation.body !== null) size += operation.body.length;
+  if ("keys" in operation) size += textBytes(operation.keys);
+  if ("values" in operation) size += textBytes(operation.values);
+  if ("args" in operation) size += textBytes(operation.args);
+  if ("body" in operation) size += operation.body.length;
   return size;
+}
+
+function textBytes(texts: readonly string[]): number {
+  let bytes = 0;
+  for (const text of texts) bytes += text.length + 8;
+  return bytes;
 }
 
 /** Takes the operations and reads of a batch back, in the order in which they came. */

@@ -35,10 +35,13 @@ interface Delayed {
 /** A body never takes more messages, whatever their size. */
 const MESSAGES_MAX = PEER_BODY_MESSAGES_MAX / 4;
 
+const BODIES_BYTES = 64 * 1024;
+
 export class Outbound {
   readonly #transport: Transport | null;
   readonly #onDropped: Dropped;
-  readonly #writer = new ByteWriter();
+  /** Bodies lie one behind the other and are never overwritten: a buffer for each costs more than to encode it. */
+  #writer = new ByteWriter(BODIES_BYTES);
   readonly #outboxes = new Map<NodeId, Outbox>();
   /** By group: consensus messages that wait for the disk, by rising mark. */
   readonly #delayed = new Map<GroupId, Delayed[]>();
@@ -113,9 +116,12 @@ export class Outbound {
     const { messages } = outbox;
     outbox.messages = [];
     outbox.bytes = 0;
-    this.#writer.reset();
-    encodePeerBody(this.#writer, messages);
-    const taken = this.#transport?.send(to, this.#writer.take()) ?? false;
+    const writer = this.#writer;
+    const start = writer.length;
+    encodePeerBody(writer, messages);
+    if (writer.length > BODIES_BYTES / 2) this.#writer = new ByteWriter(BODIES_BYTES);
+    const body = writer.buffer().subarray(start, writer.length);
+    const taken = this.#transport?.send(to, body) ?? false;
     if (!taken) this.#onDropped(to, messages);
   }
 }

@@ -3,9 +3,22 @@
  * by the name of the encoding, at a cost per call that shows in the decoder and the encoder; the
  * direct ones have been there since Node 6, but the type declarations leave them out.
  */
+import { latin1 } from "../base/bytes.ts";
+
 export interface LatinBuffer extends Buffer {
   /** The bytes `[start, end)` as a string of one character per byte. */
   latin1Slice(start: number, end: number): string;
   /** Writes the low byte of each character and returns the number of bytes written. */
   latin1Write(text: string, offset: number, length: number): number;
+}
+
+const { latin1Slice } = Buffer.prototype as LatinBuffer;
+
+/** Up to here a loop over the characters is faster than the call into `latin1Slice`. */
+const LOOP_BYTES_MAX = 10;
+
+/** As {@link latin1}, in half the time for names and owners of locks. */
+export function nativeLatin1(bytes: Uint8Array, start: number, end: number): string {
+  if (end - start <= LOOP_BYTES_MAX) return latin1(bytes, start, end);
+  return latin1Slice.call(bytes, start, end);
 }

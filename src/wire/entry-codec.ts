@@ -22,6 +22,7 @@ import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import type { Entry, OperationOrigin, Proposal } from "../machine/entry.ts";
 import { NO_ORIGINS } from "../machine/entry.ts";
 import type { Operation } from "../machine/operation.ts";
+import { nativeLatin1 } from "../resp/latin-buffer.ts";
 import { readNode, writeNode } from "./fields.ts";
 import { readOperation, writeOperation } from "./operation-codec.ts";
 
@@ -87,7 +88,7 @@ export function featureLevelOf(value: Uint8Array): number {
 }
 
 function decode(bytes: Uint8Array): Entry | string {
-  const reader = new ByteReader(bytes);
+  const reader = new ByteReader(bytes, nativeLatin1);
   const version = reader.u8();
   if (reader.failed()) return "the entry is empty";
   if (version < LONE_VERSION || version > ENTRY_VERSION) {

@@ -45,6 +45,7 @@ import {
 } from "../base/limits.ts";
 import type { GroupId } from "../base/ids.ts";
 import { isWrite } from "../machine/operation.ts";
+import { nativeLatin1 } from "../resp/latin-buffer.ts";
 import { readPaxosMessage, writePaxosMessage } from "./consensus-codec.ts";
 import {
   readFlag,
@@ -325,7 +326,7 @@ export function encodePeerBody(writer: ByteWriter, messages: readonly PeerMessag
  * a group's log keeps the whole body in memory until its slot is cut.
  */
 export function decodePeerBody(bytes: Uint8Array): readonly PeerMessage[] | string {
-  const reader = new ByteReader(bytes);
+  const reader = new ByteReader(bytes, nativeLatin1);
   const version = reader.u8();
   if (reader.failed()) return "the body is empty";
   if (version !== PEER_VERSION) {
