@@ -28,7 +28,7 @@ import type { PaxosGroup } from "../paxos/group.ts";
 import type { Member, MemberChange } from "../paxos/members.ts";
 import { changed } from "../paxos/members.ts";
 import { decodeEntry, entryFault } from "../wire/entry-codec.ts";
-import { encodeGroupMeta, EncodedRows } from "../wire/state-codec.ts";
+import { encodeGroupMeta, encodeRows } from "../wire/state-codec.ts";
 import type { Batch, BatchVisitor, OriginName, OriginSink, ReplySink } from "./batch.ts";
 import { isOriginSink } from "./batch.ts";
 import { CatchUpWindow } from "./catch-up-window.ts";
@@ -489,7 +489,7 @@ export class GroupReplica {
   /** The changes since the last checkpoint, as bytes. At most `keepBytes` of the log are kept. */
   takeCheckpoint(keepBytes: number): StateWrite {
     const checkpoint = this.#machine.takeCheckpoint();
-    const rows = new EncodedRows(checkpoint.changed, checkpoint.removed);
+    const rows = encodeRows(checkpoint.changed, checkpoint.removed);
     const appliedSlot = this.#machine.appliedSlot;
     this.#checkpointedSlot = appliedSlot;
     this.#bytesSinceCheckpoint = 0;

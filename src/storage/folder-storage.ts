@@ -157,11 +157,11 @@ export class FolderStorage implements Storage {
   #trimming = false;
 
   constructor(folder: OpenFolder, read: Scan, files: SegmentFiles, options: StorageOptions) {
-    const { directory, meta } = folder;
+    const { directory } = folder;
     const onDeath = (error: Error): void => options.onFatal?.(error);
     const onKill = (reason: string): void => options.onKill?.(reason);
     const thread = (name: ThreadName): WorkThread =>
-      new WorkThread(name, { directory, groups: meta.groups }, { onDeath, onKill });
+      new WorkThread(name, { directory }, { onDeath, onKill });
     const threads = { log: thread("log-thread"), state: thread("state-thread") };
     this.#folder = folder;
     this.#recovery = read.recovery;
@@ -207,8 +207,8 @@ export class FolderStorage implements Storage {
     this.#state.run(
       (writer) => {
         const side = this.#sides[group] ?? 0;
-        listCheckpoint(writer, { group, appliedSlot, cutThrough, side }, meta);
         listLogHead(writer, this.#log.head);
+        listCheckpoint(writer, { group, appliedSlot, cutThrough, side }, meta);
         listRows(writer, { group, side }, rows);
       },
       (failure) => {

@@ -4,7 +4,7 @@
  * ```
  * frame     = 0xd7:u8  length:ordered  sequence:ordered  check:u32  body (length bytes)
  * body      = block …  catalogue  size:u32 (of the catalogue)  check:u32 (of the catalogue)  0xa5:u8
- * block     = (row - the one before:varint  size:varint  bytes) …              size 0: the row is removed
+ * block     = see `wire/row-blocks.ts`
  * catalogue = (table:varint  first:varint  last - first:varint  rows:varint  bytes:varint  check:u32) …
  * ```
  * A catalogue names the blocks in their order; one without rows stands for the removal of all older rows of
@@ -13,6 +13,7 @@
 import { readSync } from "node:fs";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
+import { BLOCK_BYTES, type RowBlock } from "../wire/row-blocks.ts";
 import { FOLDER_TABLE } from "./format.ts";
 import { writeAll } from "./rewrite.ts";
 import { readWhole, type Block, type RowPlace } from "./state-rows.ts";
@@ -22,9 +23,6 @@ export const FRAME_HEAD_BYTES = 21;
 const END_MARK = 0xa5;
 const FRAME_END_BYTES = 9;
 const CHECK_BYTES = 4;
-
-/** Rows that are checked and read at once. */
-const BLOCK_BYTES = 16 * 1024;
 
 /** Bytes written by one call. */
 const WRITE_BYTES = 1024 * 1024;
@@ -67,10 +65,17 @@ export class Transaction {
     return this.#position;
   }
 
-  /** Removes all rows that a table had before this transaction. */
+  /** Removes all rows that a table has so far. */
   clear(table: number): void {
-    this.#endBlock();
-    this.#table = table;
+    this.block(table, { first: 0, last: 0, rows: 0, bytes: new Uint8Array(0) });
+  }
+
+  /** Puts or removes the rows of a block. */
+  block(table: number, { first, last, rows, bytes }: RowBlock): void {
+    this.#beginBlock(table, first);
+    this.#bytes.bytes(bytes);
+    this.#last = last;
+    this.#rows = rows;
     this.#addBlock();
   }
 
@@ -82,14 +87,7 @@ export class Transaction {
   /** Puts or removes a row. Those of a table come one after the other, by ascending id. */
   row(table: number, { row, bytes, start, end }: RowPlace): void {
     const isFull = this.#bytes.length - this.#start >= BLOCK_BYTES;
-    if (this.#rows === 0 || this.#table !== table || isFull) {
-      this.#endBlock();
-      if (this.#bytes.length >= WRITE_BYTES) this.#write();
-      this.#start = this.#bytes.length;
-      this.#table = table;
-      this.#first = row;
-      this.#last = row;
-    }
+    if (this.#rows === 0 || this.#table !== table || isFull) this.#beginBlock(table, row);
     this.#bytes.varint(row - this.#last);
     this.#bytes.varint(end - start);
     this.#bytes.range(bytes, start, end);
@@ -99,7 +97,7 @@ export class Transaction {
 
   /** Writes what is left, and the head last. */
   finish(sequence: number): Frame {
-    this.#endBlock();
+    if (this.#rows > 0) this.#addBlock();
     const bytes = this.#bytes;
     const catalogue = bytes.length;
     for (const { table, first, last, rows, bytes: length, check } of this.#blocks) {
@@ -122,10 +120,13 @@ export class Transaction {
     return { sequence, blocks: this.#blocks, end };
   }
 
-  #endBlock(): void {
+  #beginBlock(table: number, first: number): void {
     if (this.#rows > 0) this.#addBlock();
+    if (this.#bytes.length >= WRITE_BYTES) this.#write();
     this.#start = this.#bytes.length;
-    this.#rows = 0;
+    this.#table = table;
+    this.#first = first;
+    this.#last = first;
   }
 
   #addBlock(): void {
@@ -136,6 +137,7 @@ export class Transaction {
       ...{ position: this.#position + start, bytes },
       check: crc32c(this.#bytes.buffer(), start, this.#bytes.length),
     });
+    this.#rows = 0;
   }
 
   #write(): void {

@@ -25,7 +25,6 @@ export const CLOSE = 2;
 /** Data that every thread gets at its start. */
 export interface ThreadData {
   readonly directory: string;
-  readonly groups: number;
   readonly control: Int32Array;
   /** Where a new shared buffer comes in, before the request that uses it. */
   readonly buffers: MessagePort;

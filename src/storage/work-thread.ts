@@ -28,7 +28,6 @@ export type ThreadName = "log-thread" | "state-thread";
 
 export interface ThreadFolder {
   readonly directory: string;
-  readonly groups: number;
 }
 
 /**

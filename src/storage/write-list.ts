@@ -2,14 +2,15 @@
  * One transaction of the state as bytes: what the storage hands to the thread of the state.
  *
  * ```
- * list = sequence:ordered  (table:u32  row:ordered  size:u32  bytes) …
+ * list = sequence:ordered  (table:varint  first:varint  last:varint  rows:varint  size:varint  block) …
  * ```
- * Size 0 removes a row; the row {@link ALL_ROWS} stands for all that the table had before. It never reaches
+ * Blocks are those of `wire/row-blocks.ts`; one without rows removes all that its table had. The list never reaches
  * the disk, so it may change at any time.
  */
-import { assert, present } from "../base/assert.ts";
-import { ByteReader, type ByteWriter } from "../base/bytes.ts";
+import { assert } from "../base/assert.ts";
+import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import type { RowWrite } from "../base/ports.ts";
+import { RowBlocks, type RowBlock } from "../wire/row-blocks.ts";
 import {
   checkpointRow,
   encodeLogHead,
@@ -26,45 +27,45 @@ import {
 } from "./format.ts";
 import type { StateFile } from "./state-file.ts";
 
-const ALL_ROWS = Number.MAX_SAFE_INTEGER;
-const SEQUENCE_BYTES = 8;
-const ROW_HEAD_BYTES = 16;
+const scratch = new ByteWriter();
 
 /** Appends what the log must hold. */
 export function listLogHead(writer: ByteWriter, head: LogHead): void {
-  listRow(writer, FOLDER_TABLE, { row: LOG_ROW, bytes: encodeLogHead(head) });
+  listTable(writer, FOLDER_TABLE, [{ row: LOG_ROW, bytes: encodeLogHead(head) }]);
 }
 
 /** Appends what is known of another node. */
 export function listPeer(writer: ByteWriter, peer: Peer): void {
-  listRow(writer, FOLDER_TABLE, { row: peerRow(peer.node), bytes: encodePeer(peer) });
+  listTable(writer, FOLDER_TABLE, [{ row: peerRow(peer.node), bytes: encodePeer(peer) }]);
 }
 
 /** Appends a checkpoint without its rows: its head and the meta. */
 export function listCheckpoint(writer: ByteWriter, head: CheckpointHead, meta: Uint8Array): void {
-  listRow(writer, FOLDER_TABLE, { row: checkpointRow(head.group), bytes: null });
-  const start = writer.length;
-  writeCheckpointHead(writer, head);
-  writer.bytes(meta);
-  writer.putU32(start - 4, writer.length - start);
+  scratch.reset();
+  writeCheckpointHead(scratch, head);
+  scratch.bytes(meta);
+  listTable(writer, FOLDER_TABLE, [{ row: checkpointRow(head.group), bytes: scratch.take() }]);
 }
 
 /** Appends rows that are put or removed. */
 export function listRows(writer: ByteWriter, place: RowsPlace, rows: Iterable<RowWrite>): void {
-  const table = rowsTable(place);
-  for (const row of rows) listRow(writer, table, row);
+  listTable(writer, rowsTable(place), rows);
 }
 
 /** Appends the removal of all rows of a place. */
 export function listClear(writer: ByteWriter, place: RowsPlace): void {
-  listRow(writer, rowsTable(place), { row: ALL_ROWS, bytes: null });
+  listBlock(writer, rowsTable(place), { first: 0, last: 0, rows: 0, bytes: new Uint8Array(0) });
 }
 
-function listRow(writer: ByteWriter, table: number, { row, bytes }: RowWrite): void {
-  writer.u32(table);
-  writer.ordered(row);
-  writer.u32(bytes === null ? 0 : bytes.length);
-  if (bytes !== null) writer.bytes(bytes);
+function listTable(writer: ByteWriter, table: number, rows: Iterable<RowWrite>): void {
+  const blocks = rows instanceof RowBlocks ? rows : RowBlocks.of(rows, scratch);
+  for (const block of blocks.finish()) listBlock(writer, table, block);
+}
+
+function listBlock(writer: ByteWriter, table: number, block: RowBlock): void {
+  const { first, last, rows, bytes } = block;
+  for (const number of [table, first, last, rows, bytes.length]) writer.varint(number);
+  writer.bytes(bytes);
 }
 
 /** The sequence that the transaction is to have. */
@@ -74,25 +75,13 @@ export function sequenceOf(list: Uint8Array): number {
 
 /** Appends what a list says to the file, as one transaction, and returns when it is durable. */
 export function runWriteList(state: StateFile, list: Uint8Array): void {
-  assert(sequenceOf(list) === state.sequence + 1, "transactions come one after the other");
-  const view = new DataView(list.buffer, list.byteOffset, list.length);
-  const sizeAt = (at: number): number => view.getUint32(at + 12, true);
+  const reader = new ByteReader(list);
+  assert(reader.ordered() === state.sequence + 1, "transactions come one after the other");
   state.append((transaction) => {
-    const tables = new Map<number, Map<number, number>>();
-    for (let at = SEQUENCE_BYTES; at < list.length; at += ROW_HEAD_BYTES + sizeAt(at)) {
-      const table = view.getUint32(at, true);
-      const row = view.getUint32(at + 4) * 2 ** 32 + view.getUint32(at + 8);
-      const places = tables.get(table);
-      if (row === ALL_ROWS) transaction.clear(table);
-      else if (places === undefined) tables.set(table, new Map([[row, at]]));
-      else places.set(row, at);
-    }
-    for (const [table, places] of tables) {
-      for (const row of Float64Array.from(places.keys()).sort()) {
-        const at = present(places.get(row), "it was listed");
-        const start = at + ROW_HEAD_BYTES;
-        transaction.row(table, { row, bytes: list, start, end: start + sizeAt(at) });
-      }
+    while (reader.remaining > 0) {
+      const table = reader.varint();
+      const place = { first: reader.varint(), last: reader.varint(), rows: reader.varint() };
+      transaction.block(table, { ...place, bytes: reader.bytes(reader.varint()) });
     }
   });
 }

@@ -21,11 +21,10 @@
  * is that of a node alone; it has no members, and nobody's proposals have names. Version 2 knows no
  * deadlocks. Version 3 has level 0 and version 4 level 1, which they are still written for.
  */
-import { assert, present } from "../base/assert.ts";
+import { assert } from "../base/assert.ts";
 import type { ByteWriter } from "../base/bytes.ts";
 import { ByteReader } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
-import type { RowWrite } from "../base/ports.ts";
 import type { ProposalName } from "../machine/entry.ts";
 import type { DeadlockRecord } from "../machine/locks/lock-records.ts";
 import type { RowFields, RowFormat } from "../machine/row-fields.ts";
@@ -34,6 +33,7 @@ import { ROW_FORMATS } from "../machine/state.ts";
 import type { Member } from "../paxos/membership.ts";
 import { MEMBERS_MAX } from "../paxos/membership.ts";
 import { readFlag, readNode, writeFlag, writeNode } from "./fields.ts";
+import { RowBlocks } from "./row-blocks.ts";
 import { RowReader, RowWriter } from "./row-bytes.ts";
 
 /** The newest format of the group-wide part. */
@@ -90,59 +90,24 @@ function appendStateRow(row: StateRow): void {
   scratch.u32(crc32c(scratch.buffer(), start, scratch.length));
 }
 
-/** Rows are gathered in buffers of at least this size, and the rest. */
-const SHARED_BUFFER_BYTES = 256 * 1024;
-
-interface SharedBuffer {
-  readonly bytes: Uint8Array;
-  /** By row in the buffer: its id, and where its bytes end. */
-  readonly rows: readonly number[];
-  readonly ends: readonly number[];
-}
-
-/**
- * The rows of a checkpoint as bytes: the changed ones in the order given, then the removed ones. May be
- * walked through again and again; the bytes are views, which are made on the way.
- *
- * A buffer for each row cost more memory than the locks: a row of 90 bytes took four pieces of native
- * memory, which outlived the checkpoint until the next full garbage collection, and lay between larger
- * ones, so that little of those was ever given back. A million locks taken at once left 90 MB of
- * holes and 50 MB of such pieces. Objects for each row, kept until the checkpoint is durable, grow old
- * meanwhile, and are garbage that only a full collection finds.
- */
-export class EncodedRows implements Iterable<RowWrite> {
-  readonly #buffers: SharedBuffer[] = [];
-  readonly #removed: readonly number[];
-
-  constructor(changed: readonly StateRow[], removed: readonly number[]) {
-    this.#removed = removed;
-    let rows: number[] = [];
-    let ends: number[] = [];
-    scratch.reset();
-    for (const row of changed) {
-      appendStateRow(row);
-      rows.push(row.row);
-      ends.push(scratch.length);
-      if (scratch.length < SHARED_BUFFER_BYTES) continue;
-      this.#buffers.push({ bytes: scratch.take(), rows, ends });
-      rows = [];
-      ends = [];
-      scratch.reset();
+/** The rows of a checkpoint as bytes. Both lists ascend by id, and so does the result. */
+export function encodeRows(changed: readonly StateRow[], removed: readonly number[]): RowBlocks {
+  const blocks = new RowBlocks(scratch);
+  let next = 0;
+  const removeBelow = (end: number): void => {
+    for (; next < removed.length && (removed[next] as number) < end; next += 1) {
+      blocks.beginRow(removed[next] as number);
     }
-    if (rows.length > 0) this.#buffers.push({ bytes: scratch.take(), rows, ends });
+  };
+  for (const row of changed) {
+    removeBelow(row.row);
+    blocks.beginRow(row.row);
+    appendStateRow(row);
+    blocks.endRow();
   }
-
-  *[Symbol.iterator](): Generator<RowWrite> {
-    for (const { bytes, rows, ends } of this.#buffers) {
-      let start = 0;
-      for (let index = 0; index < rows.length; index++) {
-        const end = present(ends[index], "each row has an end");
-        yield { row: present(rows[index], "within bounds"), bytes: bytes.subarray(start, end) };
-        start = end;
-      }
-    }
-    for (const row of this.#removed) yield { row, bytes: null };
-  }
+  removeBelow(Infinity);
+  blocks.finish();
+  return blocks;
 }
 
 /** The row of the bytes, or null when they are damaged or of an unknown kind. */

@@ -27,10 +27,9 @@ state.close();
 const onDeath = (error: Error): never => {
   throw error;
 };
-const { groups } = META;
 const thread = new WorkThread(
   "state-thread",
-  { directory, groups },
+  { directory },
   { onDeath, onKill: console.error, exitWaitMs: EXIT_WAIT_MS },
 );
 const list = (number: number, rows: number): void => {

@@ -10,7 +10,7 @@ import {
   decodeStateRow,
   encodeGroupMeta,
   encodeMachineMeta,
-  EncodedRows,
+  encodeRows,
   encodeStateRow,
 } from "../../src/wire/state-codec.ts";
 import { crc32c } from "../../src/base/crc32c.ts";
@@ -49,21 +49,24 @@ suite("wire/state-codec", (test) => {
       value: "v".repeat(length),
     });
     const rows = [
-      ...Array.from({ length: 4_000 }, (_, id) => row(id + 1, 60)),
+      ...Array.from({ length: 4_000 }, (_, id) => row(id + 1, id % 100 === 0 ? 120 : 60)),
       ...[row(4_001, 1024 * 1024), row(4_002, 5), row(4_003, 300_000), row(4_004, 0)],
     ];
 
-    const encoded = new EncodedRows(rows, [7, 9]);
+    const removed = [1, 7, 9, 5_000];
+    const changed = rows.filter((one) => !removed.includes(one.row));
+
+    const encoded = encodeRows(changed, removed);
 
     const expected = [
-      ...rows.map((one) => ({ row: one.row, bytes: encodeStateRow(one) })),
-      ...[7, 9].map((one) => ({ row: one, bytes: null })),
-    ];
+      ...changed.map((one) => ({ row: one.row, bytes: encodeStateRow(one) })),
+      ...removed.map((one) => ({ row: one, bytes: null })),
+    ].sort((one, other) => one.row - other.row);
     assert.equal([...encoded], expected);
     assert.equal([...encoded], expected, "again, after others were encoded");
     const buffers = new Set([...encoded].flatMap(({ bytes }) => bytes?.buffer ?? []));
     assert.ok(buffers.size <= 4, `${buffers.size} buffers`);
-    assert.equal([...new EncodedRows([], [])], []);
+    assert.equal([...encodeRows([], [])], []);
   });
 
   test("the group-wide state comes back as it was", () => {

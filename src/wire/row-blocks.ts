@@ -1,0 +1,121 @@
+/**
+ * Rows in blocks, as the file of the state has them: what a checkpoint has encoded is copied as a whole from then on.
+ *
+ * ```
+ * block = (row - the one before:varint  size:varint  bytes) …       by ascending id; size 0: the row is removed
+ * ```
+ * A buffer or an object for each row would cost more memory than the locks: kept until the checkpoint is durable, they
+ * grow old, and are garbage that only a full collection finds.
+ */
+import type { ByteWriter } from "../base/bytes.ts";
+import { ByteReader } from "../base/bytes.ts";
+import type { RowWrite } from "../base/ports.ts";
+
+/** Rows that are checked and read at once. */
+export const BLOCK_BYTES = 16 * 1024;
+
+/** Blocks share buffers of at least this size, and the rest. */
+const BUFFER_BYTES = 256 * 1024;
+
+/** A size below this takes one byte. */
+const SHORT_ROW_BYTES = 128;
+
+export interface RowBlock {
+  readonly first: number;
+  readonly last: number;
+  /** How many there are, removed ones included. */
+  readonly rows: number;
+  readonly bytes: Uint8Array;
+}
+
+/** Takes rows in any order; of two with the same id the later one counts. May be walked through again and again. */
+export class RowBlocks implements Iterable<RowWrite> {
+  readonly #scratch: ByteWriter;
+  readonly #blocks: RowBlock[] = [];
+  /** Those that are in the scratch still, each with its end there. */
+  #unbuffered: (Omit<RowBlock, "bytes"> & { readonly end: number })[] = [];
+  #first = 0;
+  #last = 0;
+  #rows = 0;
+  /** Where the bytes of the open row begin. */
+  #start = 0;
+
+  /** `scratch` is in use until {@link finish}. */
+  constructor(scratch: ByteWriter) {
+    this.#scratch = scratch;
+    scratch.reset();
+  }
+
+  static of(rows: Iterable<RowWrite>, scratch: ByteWriter): RowBlocks {
+    const blocks = new RowBlocks(scratch);
+    for (const { row, bytes } of rows) {
+      blocks.beginRow(row);
+      if (bytes !== null) scratch.bytes(bytes);
+      blocks.endRow();
+    }
+    return blocks;
+  }
+
+  /** Begins a row: its bytes are what is written to the scratch until {@link endRow}. */
+  beginRow(row: number): void {
+    const blockBytes = this.#scratch.length - (this.#unbuffered.at(-1)?.end ?? 0);
+    if (this.#scratch.length >= BUFFER_BYTES) this.finish();
+    else if (row <= this.#last || blockBytes >= BLOCK_BYTES) this.#endBlock();
+    if (this.#rows === 0) this.#first = this.#last = row;
+    this.#scratch.varint(row - this.#last);
+    this.#scratch.u8(0);
+    this.#start = this.#scratch.length;
+    this.#last = row;
+    this.#rows += 1;
+  }
+
+  endRow(): void {
+    const scratch = this.#scratch;
+    const size = scratch.length - this.#start;
+    if (size < SHORT_ROW_BYTES) {
+      scratch.buffer()[this.#start - 1] = size;
+      return;
+    }
+    // The size is written behind the row, and the two change places.
+    const end = scratch.length;
+    scratch.varint(size);
+    const sizeBytes = scratch.buffer().slice(end, scratch.length);
+    scratch.buffer().copyWithin(this.#start - 1 + sizeBytes.length, this.#start, end);
+    scratch.buffer().set(sizeBytes, this.#start - 1);
+    scratch.cut(scratch.length - 1);
+  }
+
+  /** Ends the open block, and gives all. */
+  finish(): readonly RowBlock[] {
+    this.#endBlock();
+    if (this.#unbuffered.length === 0) return this.#blocks;
+    const bytes = this.#scratch.take();
+    let start = 0;
+    for (const { first, last, rows, end } of this.#unbuffered) {
+      this.#blocks.push({ first, last, rows, bytes: bytes.subarray(start, end) });
+      start = end;
+    }
+    this.#unbuffered = [];
+    this.#scratch.reset();
+    return this.#blocks;
+  }
+
+  #endBlock(): void {
+    if (this.#rows === 0) return;
+    const end = this.#scratch.length;
+    this.#unbuffered.push({ first: this.#first, last: this.#last, rows: this.#rows, end });
+    this.#rows = 0;
+  }
+
+  /** The bytes are views. */
+  *[Symbol.iterator](): Generator<RowWrite> {
+    for (const { first, bytes } of this.finish()) {
+      const reader = new ByteReader(bytes);
+      for (let row = first; reader.remaining > 0;) {
+        row += reader.varint();
+        const size = reader.varint();
+        yield { row, bytes: size === 0 ? null : reader.bytes(size) };
+      }
+    }
+  }
+}
