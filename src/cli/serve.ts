@@ -11,6 +11,7 @@ import type { Logger } from "pino";
 import { BugError } from "../base/assert.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { LogSink } from "../node/log.ts";
+import { slackenSmallHeap } from "../node/memory.ts";
 import { createLog, isPretty, streamSink } from "../node/log.ts";
 import type { RunningNode } from "../node/node.ts";
 import { StartError } from "../node/start-error.ts";
@@ -63,6 +64,7 @@ export async function serve(argv: readonly string[]): Promise<void> {
 
 async function run(configuration: Configuration, log: Logger, sink: LogSink): Promise<number> {
   const asked = stopSignal();
+  slackenSmallHeap();
   let node: RunningNode;
   // Loaded only now, so that a wrong option is told at once.
   const { startNode } = await import("../node/node.ts");
