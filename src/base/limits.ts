@@ -22,6 +22,21 @@ export const ENTRY_OPERATIONS_MAX = 4096;
 export const WINDOW_SLOTS = 8;
 
 /**
+ * How often a leader sends entries to the followers that it does not need for a majority. So long they lag behind,
+ * and once or twice as long requests wait when a follower that is needed stalls.
+ */
+export const RELAY_INTERVAL_MS = 4;
+
+/**
+ * Fewer operations wait while a slot is open that is not overdue: an entry costs a cluster as much processor time as
+ * some forty operations in it.
+ */
+export const GATHERED_OPERATIONS = 64;
+
+/** Records of chosen entries, for which nobody waits, go to the disk with the next tick or when they are so many. */
+export const UNHURRIED_LOG_BYTES_MAX = 256 * 1024;
+
+/**
  * Open slots of a group of one node. The disk takes one commit at a time; a second slot gathers while
  * the first is being written, and more would only make smaller batches.
  */

@@ -97,7 +97,7 @@ function newPaxos(
   stored: ConstructorParameters<typeof PaxosGroup>[1],
 ): PaxosGroup {
   const own = { self, members, random: random.split(`group ${id}`) };
-  return new PaxosGroup({ window: WINDOW_SLOTS, ...paxos, ...own }, stored);
+  return new PaxosGroup({ window: WINDOW_SLOTS, thrifty: true, ...paxos, ...own }, stored);
 }
 
 /**

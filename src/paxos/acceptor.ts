@@ -79,6 +79,8 @@ export class Acceptor {
       this.#promise(ballot);
       this.#log.accept(slot, ballot, value);
     }
+    // Nobody counts votes for what is chosen.
+    if (slot <= message.chosen) return true;
     this.#outbox.send(from, { kind: "accepted", ballot, slot }, this.#outbox.barrier);
     return true;
   }

@@ -214,6 +214,26 @@ export class PaxosGroup {
     return this.#state.kind === "leader" ? this.#state.leadership.chosenAt(member) : 0;
   }
 
+  /** True when a vote or a promise waits for the disk; other records are of chosen values, and in no hurry. */
+  get awaitsDisk(): boolean {
+    return this.#outbox.awaitsDisk;
+  }
+
+  /** True when this node leads and has entries to {@link relay}. */
+  get mustRelay(): boolean {
+    return this.#state.kind === "leader" && this.#state.leadership.mustRelay;
+  }
+
+  /** True when this node leads thriftily and a slot is about to be chosen, or to be overdue: what waits may gather. */
+  get expectsDecision(): boolean {
+    return this.#state.kind === "leader" && this.#state.leadership.expectsDecision;
+  }
+
+  /** True when this node leads and `member` hears of new proposals only later, see the option `thrifty`. */
+  spares(member: NodeId): boolean {
+    return this.#state.kind === "leader" && this.#state.leadership.spares(member);
+  }
+
   /** One line for logs and scripts: `n1 leader 2.1 of n1 chosen 5 applied 5 next 6 promised 2.1`. */
   describe(): string {
     const { self } = this.#settings;
@@ -294,6 +314,11 @@ export class PaxosGroup {
     assert(this.#state.kind === "leader", "only a leader proposes");
     assert(value.length > 0, "an empty value is a no-op, which only recovery proposes");
     return this.#state.leadership.propose(value);
+  }
+
+  /** A leader sends the members that it spares what is chosen, and what was open at the last call already. */
+  relay(): void {
+    if (this.#state.kind === "leader") this.#state.leadership.relay();
   }
 
   /** Everything persisted up to `mark` is durable. */

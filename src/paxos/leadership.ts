@@ -5,6 +5,9 @@
  *        chosen                next
  *   ───────┤ ▫ ▪ ▫ ▫ ▪ ▫ ▫ ▫ ▫ ├───        ▫ proposed  ▪ chosen, waits for the ones before
  *            └──── window ────┘
+ *
+ * A thrifty leader asks only the majority that answered first last time. The others are *spared*: they get
+ * entries in bundles, when those are chosen or *overdue*, see {@link Leadership.relay}.
  */
 import { assert } from "../base/assert.ts";
 import type { Ballot, Millis, NodeId, Slot } from "../base/ids.ts";
@@ -13,7 +16,7 @@ import type { Candidacy } from "./candidacy.ts";
 import { leaderLeaseMs, LeaseRounds } from "./lease.ts";
 import type { Log, LogEntry } from "./log.ts";
 import { encodeMembers, isMembersValue } from "./members.ts";
-import type { Member, Membership } from "./membership.ts";
+import type { Member, Membership, VoterSet } from "./membership.ts";
 import type { AcceptMessage, HeartbeatAckMessage, HeartbeatMessage } from "./messages.ts";
 import type { GroupSettings } from "./options.ts";
 import type { Outbox } from "./outbox.ts";
@@ -53,6 +56,11 @@ export class Leadership {
   readonly #lease: LeaseRounds;
   /** How far each member knows the log to be chosen. */
   readonly #chosenAt = new Map<NodeId, Slot>();
+  /** Spared members, each with the last slot that was sent to it. */
+  readonly #spared = new Map<NodeId, Slot>();
+  /** The last slot that was proposed before the last {@link relay}, and the last that this has sent to all. */
+  #seenSlot: Slot = 0;
+  #relayedSlot: Slot = 0;
   #nextSlot: Slot;
   #tick: number;
   #round = 0;
@@ -114,6 +122,23 @@ export class Leadership {
     return this.#change === null ? 0 : this.#change.slot;
   }
 
+  /** True when `member` hears of new proposals only later. */
+  spares(member: NodeId): boolean {
+    return this.#spared.has(member);
+  }
+
+  /** True when something was proposed since {@link relay} has sent all. */
+  get mustRelay(): boolean {
+    return this.#isThrifty && this.#relayedSlot < this.#nextSlot - 1;
+  }
+
+  /** Sends the spared members what is chosen, and what is overdue: open since before the last call. */
+  relay(): void {
+    this.#relayedSlot = Math.max(this.#log.chosen, this.#seenSlot);
+    this.#seenSlot = this.#nextSlot - 1;
+    for (const member of this.#spared.keys()) this.#sendThrough(member, this.#relayedSlot);
+  }
+
   /** Those voters of `membership` that answered within an election timeout, this node among them. */
   aliveOf(membership: Membership): readonly NodeId[] {
     const since = this.#tick - this.#settings.electionTicksMax;
@@ -142,6 +167,12 @@ export class Leadership {
     return open < this.#settings.window;
   }
 
+  /** True when a thrifty leader has a slot open, and none that is overdue. */
+  get expectsDecision(): boolean {
+    const { chosen } = this.#log;
+    return this.#isThrifty && chosen < this.#nextSlot - 1 && chosen >= this.#relayedSlot;
+  }
+
   /** Proposes `value` for the next slot. */
   propose(value: Uint8Array): Slot {
     assert(this.canPropose(), "the window has room for a proposal");
@@ -154,6 +185,7 @@ export class Leadership {
     assert(this.#change === null, "[P10] there is one change of membership at a time");
     assert(this.#handover === null, "a leader that hands over changes no membership");
     this.#change = { members, slot: 0 };
+    this.#spareNobody();
     this.#proposeChange();
   }
 
@@ -184,6 +216,7 @@ export class Leadership {
     entry.votes |= this.#membership.only(voter);
     if (!this.#membership.isQuorum(entry.votes)) return;
     entry.chosen = true;
+    this.#spareAllBut(entry.votes);
     if (slot === this.#log.chosen + 1) this.#log.advanceCommitIndex();
     this.#proposeChange();
   }
@@ -197,7 +230,10 @@ export class Leadership {
   /** Sends a heartbeat to everybody, and returns its round. */
   sendHeartbeat(nowMs: Millis): number {
     const message = this.#nextHeartbeat(nowMs);
-    for (const { id } of this.#membership.members) this.#outbox.send(id, message, 0);
+    for (const { id } of this.#membership.members) {
+      this.#sendThrough(id, message.chosen);
+      this.#outbox.send(id, message, 0);
+    }
     return message.round;
   }
 
@@ -216,6 +252,7 @@ export class Leadership {
       sentMs: this.#roundMs,
       chosen,
     };
+    this.#sendThrough(member, chosen);
     this.#outbox.send(member, message, 0);
   }
 
@@ -246,6 +283,7 @@ export class Leadership {
   /** Begins to hand over: takes no more proposals and waits for the open ones to be chosen. */
   handOver(to: NodeId): void {
     this.#handover = { to, sinceTick: this.#tick };
+    this.#spareNobody();
   }
 
   /** True when nothing is open any more and the next leader may start. */
@@ -285,10 +323,48 @@ export class Leadership {
     const taken = this.#acceptor.accept(self, message);
     assert(taken, "[P1] a leader's acceptor takes part in its ballot");
     for (const { id } of this.#membership.members) {
-      if (id !== self) this.#outbox.send(id, message, 0);
+      if (id !== self && !this.#spared.has(id)) this.#outbox.send(id, message, 0);
     }
     const entry = this.#log.get(slot);
     if (entry !== undefined) entry.sentTick = this.#tick;
+  }
+
+  get #isThrifty(): boolean {
+    return this.#settings.thrifty && this.#membership.quorum > 1;
+  }
+
+  /** While members change or the group is handed over, everybody is kept up to date. */
+  #spareAllBut(votes: VoterSet): void {
+    const { self } = this.#settings;
+    if (!this.#isThrifty || this.#change !== null || this.#handover !== null) return;
+    for (const { id, voter } of this.#membership.members) {
+      if (id === self) continue;
+      if (voter && (votes & this.#membership.only(id)) !== 0) this.#spareNoMore(id);
+      else if (!this.#spared.has(id)) this.#spared.set(id, this.#nextSlot - 1);
+    }
+  }
+
+  #spareNobody(): void {
+    for (const member of this.#spared.keys()) this.#spareNoMore(member);
+  }
+
+  #spareNoMore(member: NodeId): void {
+    this.#sendThrough(member, this.#nextSlot - 1);
+    this.#spared.delete(member);
+  }
+
+  /** Sends a member what it was spared, up to a slot. What is cut by now it asks for, like anything it misses. */
+  #sendThrough(member: NodeId, through: Slot): void {
+    const sent = this.#spared.get(member);
+    if (sent === undefined || sent >= through) return;
+    this.#spared.set(member, through);
+    const { ballot } = this;
+    const chosen = this.#log.chosen;
+    for (let slot = sent + 1; slot <= through; slot += 1) {
+      const value = this.#log.get(slot)?.value;
+      if (value === undefined) continue;
+      this.#outbox.send(member, { kind: "accept", ballot, slot, value, chosen }, 0);
+    }
   }
 
   #repeat(): void {

@@ -20,6 +20,11 @@ export interface GroupOptions {
   readonly members: readonly Member[];
   /** Most slots proposed and not yet chosen, at least 1. More hides latency and lengthens recovery. */
   readonly window: number;
+  /**
+   * True asks no more members than a majority needs, until a slot is overdue. The owner
+   * must then call `relay` every few milliseconds while `mustRelay`: a slot is overdue after two calls. Default false.
+   */
+  readonly thrifty?: boolean;
   /** Ticks between heartbeats. Default 2. */
   readonly heartbeatTicks?: number;
   /**
@@ -61,6 +66,7 @@ export function settle(options: GroupOptions): GroupSettings {
   const settings: GroupSettings = {
     self: options.self,
     window: options.window,
+    thrifty: options.thrifty ?? false,
     heartbeatTicks: options.heartbeatTicks ?? 2,
     electionTicksMin: options.electionTicksMin ?? 12,
     electionTicksMax: options.electionTicksMax ?? 20,

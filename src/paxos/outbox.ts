@@ -20,6 +20,8 @@ export class Outbox {
   #open: PaxosRecord[] | null = null;
   #lastMark = 0;
   #storedMark = 0;
+  /** The highest mark that a message has waited for. */
+  #awaitedMark = 0;
   /** Messages to this node itself, by rising mark; from `#head` on. */
   #ownMessages: PaxosMessage[] = [];
   #ownMarks: number[] = [];
@@ -39,6 +41,11 @@ export class Outbox {
     return this.#lastMark > this.#storedMark ? this.#lastMark : 0;
   }
 
+  /** True when a message waits for a record that is not durable yet. */
+  get awaitsDisk(): boolean {
+    return this.#awaitedMark > this.#storedMark;
+  }
+
   /** Adds a record to the open mark. All records of one turn share it. */
   record(record: PaxosRecord): void {
     if (this.#open === null) {
@@ -51,6 +58,7 @@ export class Outbox {
 
   /** Sends a message, to this node itself by way of {@link takeOwn}. */
   send(to: NodeId, message: PaxosMessage, after: number): void {
+    if (after > this.#awaitedMark) this.#awaitedMark = after;
     if (to !== this.#self) {
       this.#effects.push({ kind: "send", to, message, after });
     } else if (after <= this.#storedMark) {

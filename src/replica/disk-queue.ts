@@ -6,7 +6,11 @@
  * acknowledged, and nothing after it may overtake it.
  */
 import type { Millis } from "../base/ids.ts";
-import { DISK_BACKLOG_BYTES_MAX, LOG_SEGMENT_BYTES } from "../base/limits.ts";
+import {
+  DISK_BACKLOG_BYTES_MAX,
+  LOG_SEGMENT_BYTES,
+  UNHURRIED_LOG_BYTES_MAX,
+} from "../base/limits.ts";
 import type { Clock, Commit, Scheduler, StateWrite, Storage } from "../base/ports.ts";
 import type { PersistEffect } from "../paxos/effects.ts";
 import type { GroupReplica } from "./group-replica.ts";
@@ -127,9 +131,10 @@ export class DiskQueue {
     gathering.marks.set(group, effect.mark);
   }
 
-  /** Hands over what has gathered, unless a commit is in flight. */
-  commitIfIdle(): void {
+  /** Hands over what has gathered, unless a commit is in flight or, but for `atOnce`, nobody waits for it. */
+  commitIfIdle(atOnce: boolean): void {
     if (this.#committing || this.#gaveUp || this.#gathering.marks.size === 0) return;
+    if (!atOnce && !this.#isDue()) return;
     const commit = this.#gathering;
     this.#gathering = new PendingCommit();
     this.#committing = true;
@@ -146,6 +151,14 @@ export class DiskQueue {
   /** From now on nothing is handed over, and nothing that failed is tried again. */
   giveUp(): void {
     this.#gaveUp = true;
+  }
+
+  /** Each tick brings a turn, so the last commit is soon long enough ago. */
+  #isDue(): boolean {
+    const { marks, bytes } = this.#gathering;
+    for (const group of marks.keys()) if (group.paxos.awaitsDisk) return true;
+    const sinceMs = this.#clock.monotonicMs() - this.#committingSinceMs;
+    return bytes > UNHURRIED_LOG_BYTES_MAX || sinceMs >= this.#timings.tickMs / 2;
   }
 
   #handCommit(commit: PendingCommit): void {

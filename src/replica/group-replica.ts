@@ -364,7 +364,8 @@ export class GroupReplica {
 
   #mayPropose(): boolean {
     if (!this.leads || !this.paxos.canPropose()) return false;
-    return !this.#alone || this.#proposals.inFlight < LONE_WINDOW_SLOTS;
+    if (this.#alone) return this.#proposals.inFlight < LONE_WINDOW_SLOTS;
+    return !this.paxos.expectsDecision || this.#proposals.hasGathered;
   }
 
   /** Begins a round of heartbeats for the reads that wait for one, and answers those whose is over. */
@@ -556,8 +557,9 @@ export class GroupReplica {
    */
   notifyCommitIndex(): void {
     const leaves = this.#proposals.hasWaiting && this.#mayPropose();
-    if (this.paxos.isLeader && !leaves) {
-      for (const node of this.#awaitedBy) this.paxos.tell(node);
+    if (this.paxos.isLeader) {
+      for (const node of this.#awaitedBy)
+        if (!leaves || this.paxos.spares(node)) this.paxos.tell(node);
     }
     this.#awaitedBy.clear();
   }

@@ -12,7 +12,6 @@ import type { DiskQueue } from "./disk-queue.ts";
 import * as errors from "./error-replies.ts";
 import { isTakenBack } from "./forwarding.ts";
 import type { GroupReplica } from "./group-replica.ts";
-import type { ReplicaEvent } from "./options.ts";
 import type { SnapshotReceiver } from "./snapshot-receiver.ts";
 import type { SnapshotSender } from "./snapshot-sender.ts";
 import type { SubscriptionQueries } from "./subscription-queries.ts";
@@ -27,7 +26,6 @@ export interface InboxParts {
   readonly broadcast: Broadcast;
   readonly subscriptions: SubscriptionQueries;
   readonly isStopping: () => boolean;
-  readonly onEvent: (event: ReplicaEvent) => void;
   /** Called before anything that another node says of a group is taken in. */
   readonly onHeard: (from: NodeId) => void;
   /** Called when a leader has told what a wait of a client of this node has come to. */
@@ -49,7 +47,7 @@ export class Inbox {
   received(from: NodeId, body: Uint8Array): void {
     const messages = decodePeerBody(body);
     if (typeof messages === "string") {
-      this.#parts.onEvent({ kind: "bad-body", from, reason: messages });
+      this.#context.onEvent({ kind: "bad-body", from, reason: messages });
       return;
     }
     // A node's report on itself, as it comes with a new link, does not tell how old its news of groups is.

@@ -14,7 +14,7 @@
  */
 import { present } from "../base/assert.ts";
 import type { Millis, Slot, WallMillis } from "../base/ids.ts";
-import { ENTRY_BYTES_MAX, ENTRY_OPERATIONS_MAX } from "../base/limits.ts";
+import { ENTRY_BYTES_MAX, ENTRY_OPERATIONS_MAX, GATHERED_OPERATIONS } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Entry, Proposal } from "../machine/entry.ts";
 import { NO_ORIGINS } from "../machine/entry.ts";
@@ -32,6 +32,7 @@ import { tellTraces } from "./request-trace.ts";
 
 /** A proposed batch, kept as objects so that the proposer need not decode its own entry. */
 export interface InFlight {
+  readonly slot: Slot;
   readonly batch: Batch;
   readonly entry: Entry;
   readonly bytes: Uint8Array;
@@ -50,7 +51,8 @@ export class Proposals {
   readonly #context: ReplicaContext;
   /** Oldest first; the last one takes new operations. */
   readonly #waiting: Batch[] = [];
-  readonly #inFlight = new Map<Slot, InFlight>();
+  /** Oldest first. In a Map all that passes through would grow old, see `base/sequence-map.ts`. */
+  readonly #inFlight: InFlight[] = [];
   /** Oldest first. */
   #lost: Batch[] = [];
   /** The youngest batch in flight. */
@@ -68,16 +70,22 @@ export class Proposals {
   }
 
   get isEmpty(): boolean {
-    return this.#waiting.length + this.#inFlight.size + this.#lost.length === 0;
+    return this.#waiting.length + this.#inFlight.length + this.#lost.length === 0;
   }
 
   get hasWaiting(): boolean {
     return this.#waiting.length > 0;
   }
 
+  /** True when so much waits that more company would save nothing. */
+  get hasGathered(): boolean {
+    const operations = this.#waiting[0]?.operations.length ?? 0;
+    return this.#waiting.length > 1 || operations >= GATHERED_OPERATIONS;
+  }
+
   /** How many slots were proposed here and are not decided. */
   get inFlight(): number {
-    return this.#inFlight.size;
+    return this.#inFlight.length;
   }
 
   get hasLost(): boolean {
@@ -86,7 +94,7 @@ export class Proposals {
 
   /** True when a client of this node waits for a slot that is not decided yet. */
   get hasUndecided(): boolean {
-    for (const { batch } of this.#inFlight.values()) if (batch.hasLocal) return true;
+    for (const { batch } of this.#inFlight) if (batch.hasLocal) return true;
     return false;
   }
 
@@ -157,16 +165,14 @@ export class Proposals {
     };
     const bytes = encodeEntry(entry);
     const slot = paxos.propose(bytes);
-    this.#inFlight.set(slot, { batch, entry, bytes });
+    this.#inFlight.push({ slot, batch, entry, bytes });
     if (this.#context.traces) tellTraces(batch.sinks, "proposed", { slot });
   }
 
   /** A slot is decided: takes out what was proposed for it here, or gives undefined. */
   decided(slot: Slot): InFlight | undefined {
-    const flight = this.#inFlight.get(slot);
-    if (flight === undefined) return undefined;
-    this.#inFlight.delete(slot);
-    this.#left(flight);
+    const flight = this.#inFlight.find((open) => open.slot === slot);
+    if (flight !== undefined) this.#left(flight);
     return flight;
   }
 
@@ -174,11 +180,10 @@ export class Proposals {
   lose(flight: InFlight): void {
     this.#lost.push(flight.batch);
     let lost = flight.entry.proposal?.number ?? 0;
-    for (const [slot, next] of this.#inFlight) {
+    for (const next of [...this.#inFlight]) {
       const { proposal } = next.entry;
       if (proposal === null || proposal.after === 0 || proposal.after !== lost) return;
       lost = proposal.number;
-      this.#inFlight.delete(slot);
       this.#left(next);
       this.#lost.push(next.batch);
     }
@@ -186,14 +191,9 @@ export class Proposals {
 
   /** A snapshot has replaced the entries up to `slot`: hands over the batches whose outcome is thus unknown. */
   takeThrough(slot: Slot): readonly Batch[] {
-    const taken: Batch[] = [];
-    for (const [open, flight] of this.#inFlight) {
-      if (open > slot) continue;
-      this.#inFlight.delete(open);
-      this.#left(flight);
-      taken.push(flight.batch);
-    }
-    return taken;
+    const taken = this.#inFlight.filter((open) => open.slot <= slot);
+    for (const flight of taken) this.#left(flight);
+    return taken.map(({ batch }) => batch);
   }
 
   /** This node does not lead any more: hands over what was not proposed. */
@@ -227,7 +227,7 @@ export class Proposals {
 
   /** Tells the clients of what has been proposed and not applied that nobody knows. */
   abandonInFlight(reply: Reply): void {
-    for (const { batch } of this.#inFlight.values()) batch.abandon(reply);
+    for (const { batch } of this.#inFlight) batch.abandon(reply);
   }
 
   /** Ends what began to wait at or before `lateTick`. */
@@ -237,7 +237,7 @@ export class Proposals {
       this.#waiting.shift();
       this.#refuse(batch, told.waiting);
     }
-    for (const { batch } of this.#inFlight.values()) {
+    for (const { batch } of this.#inFlight) {
       if (batch.sinceTick <= lateTick) batch.abandon(told.inFlight);
     }
     for (const batch of this.#lost) {
@@ -260,7 +260,9 @@ export class Proposals {
   }
 
   /** The batch is no longer in flight. */
-  #left({ batch, entry }: InFlight): void {
+  #left(flight: InFlight): void {
+    const { batch, entry } = flight;
+    this.#inFlight.splice(this.#inFlight.indexOf(flight), 1);
     if (this.#lastProposed === batch) this.#lastProposed = null;
     if (entry.proposal?.number === this.#openNumber) this.#openNumber = 0;
     if (batch.changesScripts) this.#scriptChangesInFlight -= 1;

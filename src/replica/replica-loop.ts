@@ -7,6 +7,7 @@
  *                                          └─▶ commits ─▶ apply ─▶ answers
  */
 import { present, unreachable } from "../base/assert.ts";
+import { RELAY_INTERVAL_MS } from "../base/limits.ts";
 import type { Scheduler } from "../base/ports.ts";
 import type { DiskQueue, Marks } from "./disk-queue.ts";
 import type { ExpiryTimer } from "./expiry-timer.ts";
@@ -41,6 +42,8 @@ export class ReplicaLoop {
   readonly #chosen: Chosen[] = [];
   /** Groups whose newest entries clients of other nodes wait for. */
   readonly #awaited = new Set<GroupReplica>();
+  /** Groups with entries that some followers have not been sent; a timer runs while there are any. */
+  readonly #relaying = new Set<GroupReplica>();
   #scheduled = false;
 
   constructor(scheduler: Scheduler) {
@@ -97,7 +100,7 @@ export class ReplicaLoop {
     const { disk, outbound } = parts;
     if (disk.gaveUp) return;
     this.#proposeAndCollect(parts);
-    disk.commitIfIdle();
+    disk.commitIfIdle(parts.isStopping());
     this.#applyChosen(parts);
     outbound.flush();
     parts.onTurn();
@@ -112,7 +115,21 @@ export class ReplicaLoop {
       group.serveReads();
       this.#collect(group, parts);
       group.forwards.flush();
+      if (group.paxos.mustRelay) this.#relayLater(group);
     }
+  }
+
+  #relayLater(group: GroupReplica): void {
+    const isFirst = this.#relaying.size === 0;
+    this.#relaying.add(group);
+    if (!isFirst) return;
+    this.#scheduler.after(RELAY_INTERVAL_MS, () => {
+      for (const each of this.#relaying) {
+        each.paxos.relay();
+        this.list(each);
+      }
+      this.#relaying.clear();
+    });
   }
 
   #collect(group: GroupReplica, parts: TurnParts): void {

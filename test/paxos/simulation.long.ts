@@ -34,7 +34,7 @@ const OF_CHANGES: readonly (keyof Tally)[] = [
 ];
 
 function run(setting: Setting, seed: number): { tally: Tally; history: string } {
-  const world = new World(seed, setting);
+  const world = new World(seed, { ...setting, thrifty: seed % 2 === 0 });
   try {
     const tally = world.run();
     return { tally, history: JSON.stringify([tally, world.witness.history]) };

@@ -160,11 +160,14 @@ export interface Setting {
    * with the membership of old.
    */
   readonly growing?: boolean;
+  /** Leaders ask a bare majority, and relay to the others. */
+  readonly thrifty?: boolean;
 }
 
 export class World {
   readonly tally: Tally = emptyTally();
   readonly witness: Witness;
+  readonly #thrifty: boolean;
   readonly #network: Prng;
   readonly #disk: Prng;
   readonly #faults: Prng;
@@ -188,6 +191,7 @@ export class World {
 
   constructor(seed: number, setting: Setting, tamper: Tamper = {}) {
     const { nodes, growing = false, changing = growing } = setting;
+    this.#thrifty = setting.thrifty ?? false;
     const kind = growing ? " growing" : changing ? " changing" : "";
     const root = new Prng(`${nodes}${kind} nodes, seed ${seed}`);
     this.#seed = root;
@@ -347,6 +351,7 @@ export class World {
         self: node.id,
         members: node.checkpointMembers,
         window: 4,
+        thrifty: this.#thrifty,
         leaseMs: this.#swarm.nervous ? 5 : LEASE_MS,
         clockDriftPpm: DRIFT_PPM,
         heartbeatTicks: this.#swarm.nervous ? 1 : 2,
@@ -366,6 +371,7 @@ export class World {
       const shift = isFirst ? (this.#tamper.firstTickMs ?? 0) : 0;
       isFirst = false;
       living.tick(this.localMs(node.id) + shift);
+      if (living.mustRelay) living.relay();
       // Even in true time, so that a node with a slow clock leads as often as any other.
       this.#scheduleOn(node, TICK_MS, tick);
     };

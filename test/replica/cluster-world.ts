@@ -143,6 +143,8 @@ export class TestDisk implements Storage {
   openViews = 0;
   /** Writes it was handed. */
   writes = 0;
+  /** Those of them that it has refused. */
+  failures = 0;
 
   constructor(groups: number) {
     this.#group(groups - 1);
@@ -248,6 +250,7 @@ export class TestDisk implements Storage {
     const run = (): void => {
       const why = this.failing ?? full;
       if (why !== null) {
+        this.failures += 1;
         done(new Error(why));
         return;
       }

@@ -516,6 +516,7 @@ suite("replica/deadlocks", (test) => {
       world.until("every group is led", () => world.allLed());
       world.until("a victim", () => victims(answers) > 0, 8_000);
       world.pass(5_000);
+      world.until("no group is being handed back", () => world.allLed());
 
       assert.is(victims(answers), 1, `killed after ${ms} ms`);
       assert.equal(

@@ -37,7 +37,7 @@ function fill(nodes: readonly TestNode[]): void {
 }
 
 /** For ten seconds every node answers reads, refuses writes with the reason of the disk, and says so. */
-function readsOnly(world: ClusterWorld): void {
+function readsOnly(world: ClusterWorld, unaware: readonly TestNode[] = []): void {
   for (let second = 0; second < 10; second += 1) {
     for (const node of world.up) {
       const told = textOf(world.answered(node.write(0, setNx(`k${second}`, "me")), 1_000));
@@ -50,7 +50,7 @@ function readsOnly(world: ClusterWorld): void {
       assert.is(groups[0]?.refusesWrites, true, `node ${node.id}, second ${second}`);
       assert.is(
         diskFailure,
-        node.disk.failing ?? node.disk.full ?? "",
+        unaware.includes(node) ? "" : (node.disk.failing ?? node.disk.full ?? ""),
         `node ${node.id}, second ${second}`,
       );
     }
@@ -102,7 +102,10 @@ suite("replica/full-disks", (test) => {
       leader.write(0, setNx("last", "me"));
       world.pass(3_000);
 
-      readsOnly(world);
+      // Followers write an entry at different times: one may have had nothing to write since.
+      const unaware = others.filter(({ disk }) => disk.failures === 0);
+      assert.ok(unaware.length <= 1);
+      readsOnly(world, unaware);
       goesOn(world);
     }
   });

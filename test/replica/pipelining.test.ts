@@ -1,14 +1,19 @@
 /** Several open slots of one group: how many, and what becomes of those whose predecessor was lost. */
 import * as assert from "uvu/assert";
-import { WINDOW_SLOTS } from "../../src/base/limits.ts";
+import { present } from "../../src/base/assert.ts";
+import { GATHERED_OPERATIONS, RELAY_INTERVAL_MS, WINDOW_SLOTS } from "../../src/base/limits.ts";
 import type { Proposal } from "../../src/machine/entry.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import { DEFAULT_TIMINGS } from "../../src/replica/options.ts";
 import { decodeEntry } from "../../src/wire/entry-codec.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./cluster-world.ts";
 import { ClusterWorld } from "./cluster-world.ts";
 import type { Answer } from "./world.ts";
 import { get } from "./world.ts";
+
+/** After this an open slot is overdue, and others are opened behind it. */
+const OVERDUE_MS = 2 * RELAY_INTERVAL_MS + 1;
 
 function append(value: string): Operation {
   return { kind: "append", db: 0, key: "k", value };
@@ -25,6 +30,7 @@ function tornPipeline(
   const first = write(leader, append("1"));
   world.scheduler.settle();
   world.cut(leader.id);
+  world.pass(OVERDUE_MS);
   world.heal();
   world.scheduler.settle();
   const second = write(leader, append("2"));
@@ -76,6 +82,62 @@ suite("replica/pipelining", (test) => {
     assert.is(world.answered(leader.read(0, get("k"))), "x".repeat(WINDOW_SLOTS + 3));
   });
 
+  test("few operations gather behind an open slot, many do not wait", () => {
+    const world = ClusterWorld.ready();
+    world.pass(1_000);
+    const leader = world.leader(0);
+    const { paxos } = leader.group(0);
+    const openAfter = (count: number): number => {
+      for (let done = 0; done < count; done += 1) leader.write(0, append("x"));
+      world.scheduler.settle();
+      return paxos.nextSlot - 1 - paxos.chosenSlot;
+    };
+
+    assert.equal([1, 1, GATHERED_OPERATIONS - 2, 1].map(openAfter), [1, 1, 1, 2]);
+  });
+
+  for (const fault of ["dies", "has a disk that hangs"]) {
+    test(`whichever follower ${fault}, one write waits until it is overdue and the next not at all`, () => {
+      const waits = [0, 1].map((which) => {
+        const world = ClusterWorld.ready({ groups: 1 });
+        const leader = world.leader(0);
+        const timed = (): number => {
+          const sinceMs = world.clock.monotonicMs();
+          world.answered(leader.write(0, append("x")));
+          return world.clock.monotonicMs() - sinceMs;
+        };
+        const usualMs = timed();
+        world.pass(100);
+        const node = present(world.nodes.filter((one) => one !== leader)[which], "there are two");
+        if (fault === "dies") node.kill();
+        else node.disk.stuck = true;
+        const firstMs = timed() - usualMs;
+        assert.is(timed(), usualMs);
+        return firstMs;
+      });
+
+      assert.equal(waits.sort(), [0, 2 * RELAY_INTERVAL_MS]);
+    });
+  }
+
+  test("the follower that was not asked has a write on its disk with the next tick", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    const leader = world.leader(0);
+    world.answered(leader.write(0, append("x")));
+    for (let round = 0; round < 30; round += 1) {
+      for (let count = 0; count < 3; count += 1) world.answered(leader.write(0, append("x")));
+      const { chosenSlot } = leader.group(0).paxos;
+      const stored = (): number =>
+        world.nodes.filter(({ disk }) => {
+          const { log = [], checkpoint = null } = disk.groups[0] ?? {};
+          return Math.max(log.at(-1)?.slot ?? 0, checkpoint?.appliedSlot ?? 0) >= chosenSlot;
+        }).length;
+
+      assert.is(stored(), 2);
+      world.until("all have it", () => stored() === 3, 1.5 * DEFAULT_TIMINGS.tickMs);
+    }
+  });
+
   test("an entry builds on the open one before it, and on nothing where nothing is open", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);
@@ -105,7 +167,7 @@ suite("replica/pipelining", (test) => {
     world.cut(leader.id);
     const answers = ["1", "2", "3"].map((value) => {
       const answer = leader.write(0, append(value));
-      world.pass(3);
+      world.pass(OVERDUE_MS);
       return answer;
     });
     world.until("another leads", () => world.ledByAnother(0, leader), 20_000);
@@ -176,10 +238,13 @@ suite("replica/pipelining", (test) => {
       () => leader.group(0).paxos.nextSlot > 1 && !leader.group(0).idle,
     );
     world.cut(leader.id);
+    world.pass(OVERDUE_MS);
     world.heal();
     world.scheduler.settle();
     const second = origin.write(0, append("2"));
     world.pass(3);
+    const { paxos } = leader.group(0);
+    assert.is(paxos.nextSlot - 1 - paxos.chosenSlot, 2, "two slots are open");
     leader.kill();
 
     world.answered(second);

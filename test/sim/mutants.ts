@@ -203,6 +203,13 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "this.#baseMs = Math.max(lastAppliedMs, Math.floor(this.#clock.monotonicMs()));",
   },
   {
+    title: "an overdue entry is relayed as chosen",
+    file: "paxos/leadership.ts",
+    find: 'this.#outbox.send(member, { kind: "accept", ballot, slot, value, chosen }, 0);',
+    replace:
+      'this.#outbox.send(member, { kind: "accept", ballot, slot, value, chosen: Math.max(chosen, slot) }, 0);',
+  },
+  {
     title: "what is sent again gets a new sequence",
     file: "replica/forwarding.ts",
     find: "for (const item of this.#sentInOrder()) this.#send(target, item);",

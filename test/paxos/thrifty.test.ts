@@ -1,0 +1,138 @@
+/** A thrifty leader: whom it asks, and when the others hear of it. */
+import * as assert from "uvu/assert";
+import { ballotOf } from "../../src/paxos/ballot.ts";
+import type { PaxosGroup } from "../../src/paxos/group.ts";
+import { suite } from "../support/suite.ts";
+import { AWAKE_MS, follower, leader, sends, settle, tick, value } from "./builders.ts";
+
+/** The accepts that leave, as `slot→node`; with a `!` where the slot is chosen already. */
+function accepts(node: PaxosGroup): string[] {
+  return sends(settle(node)).flatMap(({ to, message }) =>
+    message.kind === "accept"
+      ? [`${message.slot}→${to}${message.slot <= message.chosen ? "!" : ""}`]
+      : [],
+  );
+}
+
+function votes(node: PaxosGroup, voter: number, slot: number): void {
+  node.step(voter, { kind: "accepted", ballot: node.ballot, slot }, AWAKE_MS);
+}
+
+/** A leader of three whose first slot node 2 was the first to accept. */
+function sparing3(): PaxosGroup {
+  const node = leader({ options: { thrifty: true } });
+  node.propose(value("a"));
+  assert.equal(accepts(node), ["1→2", "1→3"]);
+  votes(node, 2, 1);
+  node.relay();
+  return node;
+}
+
+suite("paxos/thrifty", (test) => {
+  test("asks who answered first, and relays what is chosen to the other", () => {
+    const node = sparing3();
+    assert.not.ok(node.mustRelay);
+    for (const slot of [2, 3]) {
+      node.propose(value("b"));
+      assert.equal(accepts(node), [`${slot}→2`]);
+      assert.ok(node.expectsDecision);
+      votes(node, 2, slot);
+    }
+    assert.equal([node.mustRelay, node.expectsDecision], [true, false]);
+
+    node.relay();
+
+    assert.equal(accepts(node), ["2→3!", "3→3!"]);
+    assert.not.ok(node.mustRelay);
+  });
+
+  test("a slot that is overdue goes to all, and who decides it is asked from then on", () => {
+    const node = sparing3();
+    node.propose(value("b"));
+    node.relay();
+    assert.equal(accepts(node), ["2→2"]);
+
+    node.relay();
+    assert.equal(accepts(node), ["2→3"]);
+    assert.not.ok(node.expectsDecision);
+    node.propose(value("c"));
+    votes(node, 3, 2);
+    node.propose(value("d"));
+
+    assert.equal(accepts(node), ["3→2", "3→3", "4→3"]);
+  });
+
+  test("both others are asked while the leader's own disk is the slowest", () => {
+    const node = sparing3();
+    node.propose(value("b"));
+    node.relay();
+    node.relay();
+    votes(node, 2, 2);
+    votes(node, 3, 2);
+    node.takeEffects();
+
+    node.propose(value("c"));
+
+    assert.equal(accepts(node), ["3→2", "3→3"]);
+  });
+
+  const occasions: [string, (node: PaxosGroup) => unknown][] = [
+    ["a heartbeat", (node) => node.sendHeartbeat(AWAKE_MS)],
+    ["being told", (node) => node.tell(3)],
+    ["a change of members", (node) => node.changeMembers({ kind: "add", id: 4, address: "d" })],
+    ["a handover", (node) => node.handOver(3)],
+  ];
+  for (const [occasion, come] of occasions) {
+    test(`who is spared gets what is chosen before ${occasion}`, () => {
+      const node = sparing3();
+      node.propose(value("b"));
+      settle(node);
+      votes(node, 2, 2);
+      const { ballot } = node;
+      node.step(3, { kind: "heartbeat-ack", ballot, round: 1, sentMs: 0, chosen: 1 }, AWAKE_MS);
+
+      come(node);
+
+      const [first] = sends(settle(node)).filter(({ to }) => to === 3);
+      assert.equal(first?.message, {
+        kind: "accept",
+        ballot,
+        slot: 2,
+        value: value("b"),
+        chosen: 2,
+      });
+    });
+  }
+
+  test("of five, two others are asked; without a relay the rest is asked by a repeat", () => {
+    const node = leader({ members: [1, 2, 3, 4, 5], options: { thrifty: true } });
+    node.propose(value("a"));
+    settle(node);
+    for (const voter of [5, 3]) votes(node, voter, 1);
+
+    node.propose(value("b"));
+    assert.equal(accepts(node), ["2→3", "2→5"]);
+    votes(node, 3, 2);
+    tick(node, 3);
+
+    assert.equal(accepts(node), ["2→2", "2→4", "2→5"]);
+  });
+
+  test("a follower records what comes as chosen, without a vote and without a hurry", () => {
+    const node = follower({ self: 3 });
+    const accept = { kind: "accept", ballot: ballotOf(1, 1), value: value("a") } as const;
+
+    node.step(1, { ...accept, slot: 1, chosen: 1 }, AWAKE_MS);
+    const kinds = node.takeEffects().map(({ kind }) => kind);
+    assert.equal(kinds.sort(), ["commit", "persist", "role"]);
+    assert.not.ok(node.awaitsDisk);
+
+    node.step(1, { ...accept, slot: 2, chosen: 1 }, AWAKE_MS);
+    assert.ok(node.awaitsDisk);
+    assert.equal(
+      sends(settle(node)).map(({ message }) => message.kind),
+      ["accepted"],
+    );
+    assert.not.ok(node.awaitsDisk);
+  });
+});
