@@ -113,15 +113,19 @@ function workloads(short: boolean): [name: string, measure: Workload][] {
   const queues = { kind: "contended", workers: 150, locks: 15, holdMs: 0, ...times } as const;
   const further: [string, Workload][] = [
     ["pairs, SET NX PX, 500 workers", pairs("redis-script", 500)],
+    ["pairs, SET NX PX, 2,000 workers", pairs("redis-script", 2_000)],
+    ["pairs, SET NX PX, 10 workers", pairs("redis-script", 10)],
     ["pairs, SET NX PX, 1 worker", pairs("redis-script", 1)],
     ["pairs, LOCK.ACQUIRE, 100 workers", pairs("lock-commands", 100)],
     ["hand-offs, 150 clients, 15 locks", byClient("lock-commands", queues)],
+    ["the same, kept 50 ms", byClient("lock-commands", { ...queues, holdMs: 50 })],
   ];
   return [
     ["pairs, SET NX PX, 100 workers", pairs("redis-script", 100)],
     ...(short ? [] : further),
-    // Last, for it leaves its locks behind.
-    ["SET NX PX, 50 clients × pipeline 16", pipelined(short ? 1_600 : 100_000)],
+    // Last, for they leave their locks behind.
+    ["SET NX PX, 50 clients × pipeline 16", taking(short ? 1_600 : 100_000, 16)],
+    ...(short ? [] : [["SET NX PX, 50 clients", taking(20_000, 1)] as [string, Workload]]),
   ];
 }
 
@@ -142,12 +146,12 @@ function byClient(client: ClientKind, step: Step): Workload {
   };
 }
 
-function pipelined(requests: number): Workload {
+function taking(requests: number, pipeline: number): Workload {
   return async ({ cluster, ports: [port = NaN], login }) => {
     const used = (): number => usageOf(cluster.pids(), null).processorSeconds;
     const before = used();
     const user = login === undefined ? [] : ["--user", login.username, "-a", login.password];
-    const shape = { clients: 50, pipeline: 16, keyspace: 100_000_000 };
+    const shape = { clients: 50, pipeline, keyspace: 100_000_000 };
     const load = await runLoad({ port, requests, ...shape, command: [...user, ...ACQUIRE] });
     return { perSecond: load.requestsPerSecond, micros: ((used() - before) * 1e6) / requests };
   };
