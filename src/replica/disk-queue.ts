@@ -36,6 +36,7 @@ class PendingCommit {
   readonly promises: Commit["promises"][number][] = [];
   readonly marks = new Map<GroupReplica, number>();
   bytes = 0;
+  isHurried = false;
 }
 
 /** Bytes that a record counts in addition to its value. */
@@ -142,6 +143,12 @@ export class DiskQueue {
     this.#handCommit(commit);
   }
 
+  /** The records that have gathered go to the disk as soon as it is free. */
+  hurry(): void {
+    this.#gathering.isHurried = this.#gathering.marks.size > 0;
+    this.commitIfIdle(false);
+  }
+
   /** Hands over a checkpoint; only while none is in flight. */
   checkpoint(write: StateWrite): void {
     this.#checkpointing = true;
@@ -155,8 +162,12 @@ export class DiskQueue {
 
   /** Each tick brings a turn, so the last commit is soon long enough ago. */
   #isDue(): boolean {
-    const { marks, bytes } = this.#gathering;
-    for (const group of marks.keys()) if (group.paxos.awaitsDisk) return true;
+    const { marks, bytes, isHurried } = this.#gathering;
+    if (isHurried) return true;
+    for (const { paxos, machine } of marks.keys()) {
+      // Events of entries that the log lacks would be told again after a crash.
+      if (paxos.awaitsDisk || machine.wantsEvents) return true;
+    }
     const sinceMs = this.#clock.monotonicMs() - this.#committingSinceMs;
     return bytes > UNHURRIED_LOG_BYTES_MAX || sinceMs >= this.#timings.tickMs / 2;
   }

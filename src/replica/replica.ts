@@ -2,8 +2,8 @@
  * The replica of one node: runs the effects of all its groups in their durability order.
  *
  * A turn proposes what has gathered, moves `persist` effects into the next disk commit and hands
- * that over if the disk is free: one commit for all groups. While the disk works, the next one
- * gathers. When a commit is durable, the next is handed over *first* and then the slots that became
+ * that over if it is due and the disk is free: one commit for all groups. While the disk works, the next
+ * one gathers. When a commit is durable, the next is handed over *first* and then the slots that became
  * chosen are applied and answered, so that disk and processor work at the same time. What is for other
  * nodes leaves as one body for each.
  *
@@ -258,6 +258,8 @@ export class Replica implements ReplicaContext {
       context: this,
       forwardLoad: this.#forwardLoad,
       onPublished: (messages) => {
+        // Messages of entries that the log lacks would be told again after a crash.
+        this.#disk.hurry();
         for (const { channel, message, sharded = false } of messages) {
           this.#onPublished(channel, message, sharded);
         }

@@ -96,4 +96,22 @@ suite("replica/publications", (test) => {
     world.pass(1_000);
     assert.equal(heard(node), ["4"]);
   });
+
+  test("nor does the follower that the leader spares, killed right behind what it has told", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    const leader = world.leader(0);
+    const messages = ["1", "2", "3", "4", "5", "6"];
+    for (const message of messages) world.answered(leader.write(0, publish(message)));
+    const spared = world.nodes.filter(({ id }) => leader.group(0).paxos.spares(id));
+    assert.is(spared.length, 1);
+    world.pass(3);
+    for (const node of spared) {
+      assert.equal(heard(node), messages);
+      node.kill();
+      node.start();
+      world.answered(leader.write(0, publish("7")));
+      world.pass(1_000);
+      assert.equal(heard(node), ["7"]);
+    }
+  });
 });
