@@ -15,8 +15,8 @@ export const ENTRY_BYTES_MAX = 1024 * 1024;
 export const ENTRY_OPERATIONS_MAX = 4096;
 
 /**
- * Open slots of a group with several nodes: an entry need not wait until the one before it has been to
- * the others and back. Where a round trip takes 40 ms, half of 50 clients wait 41 ms at most; 78 with
+ * Open slots of a group with several nodes: on all but the fastest links an entry need not wait until the one before it has
+ * been to the others and back. Where a round trip takes 40 ms, half of 50 clients wait 41 ms at most; 78 with
  * one open slot, 46 with four, and sixteen bring nothing more.
  */
 export const WINDOW_SLOTS = 8;
@@ -32,6 +32,9 @@ export const RELAY_INTERVAL_MS = 4;
  * some forty operations in it.
  */
 export const GATHERED_OPERATIONS = 64;
+
+/** Operations gather only where a slot takes no longer at its best: that is what it may add to their time. */
+export const GATHERING_SLOT_MS_MAX = 1.5;
 
 /** Records of chosen entries, for which nobody waits, go to the disk with the next tick or when they are so many. */
 export const UNHURRIED_LOG_BYTES_MAX = 256 * 1024;

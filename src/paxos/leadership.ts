@@ -7,7 +7,8 @@
  *            └──── window ────┘
  *
  * A thrifty leader asks only the majority that answered first last time. The others are *spared*: they get
- * entries in bundles, when those are chosen or *overdue*, see {@link Leadership.relay}.
+ * entries in bundles, when those are chosen or *overdue*, see {@link Leadership.relay}. Now and then all are asked
+ * in a *race*: else a fast member that has stalled once would stay spared.
  */
 import { assert } from "../base/assert.ts";
 import type { Ballot, Millis, NodeId, Slot } from "../base/ids.ts";
@@ -44,6 +45,10 @@ interface Handover {
   readonly sinceTick: number;
 }
 
+/** Ticks between races, and their slots. The last one decides: before it, who was spared makes up for that. */
+const RACE_TICKS = 4;
+const RACE_SLOTS = 3;
+
 export class Leadership {
   readonly ballot: Ballot;
   /** The highest slot taken over from earlier ballots: applied state is current only from it on [P9]. */
@@ -61,6 +66,8 @@ export class Leadership {
   /** The last slot that was proposed before the last {@link relay}, and the last that this has sent to all. */
   #seenSlot: Slot = 0;
   #relayedSlot: Slot = 0;
+  /** Nobody is spared before this slot is chosen. */
+  #raceSlot: Slot = 0;
   #nextSlot: Slot;
   #tick: number;
   #round = 0;
@@ -216,7 +223,7 @@ export class Leadership {
     entry.votes |= this.#membership.only(voter);
     if (!this.#membership.isQuorum(entry.votes)) return;
     entry.chosen = true;
-    this.#spareAllBut(entry.votes);
+    if (slot >= this.#raceSlot) this.#spareAllBut(entry.votes);
     if (slot === this.#log.chosen + 1) this.#log.advanceCommitIndex();
     this.#proposeChange();
   }
@@ -261,6 +268,10 @@ export class Leadership {
     this.#tick = tick;
     if (tick - this.#lease.heardTick > this.#settings.electionTicksMax) return false;
     if (tick - this.#roundTick >= this.#settings.heartbeatTicks) this.sendHeartbeat(nowMs);
+    if (tick % RACE_TICKS === 0 && this.#spared.size > 0) {
+      this.#spareNobody();
+      this.#raceSlot = this.#nextSlot + RACE_SLOTS - 1;
+    }
     this.#repeat();
     this.#giveUpSlowHandover();
     return true;

@@ -365,7 +365,7 @@ export class GroupReplica {
   #mayPropose(): boolean {
     if (!this.leads || !this.paxos.canPropose()) return false;
     if (this.#alone) return this.#proposals.inFlight < LONE_WINDOW_SLOTS;
-    return !this.paxos.expectsDecision || this.#proposals.hasGathered;
+    return !this.paxos.expectsDecision || !this.#proposals.gathers;
   }
 
   /** Begins a round of heartbeats for the reads that wait for one, and answers those whose is over. */

@@ -14,7 +14,12 @@
  */
 import { present } from "../base/assert.ts";
 import type { Millis, Slot, WallMillis } from "../base/ids.ts";
-import { ENTRY_BYTES_MAX, ENTRY_OPERATIONS_MAX, GATHERED_OPERATIONS } from "../base/limits.ts";
+import {
+  ENTRY_BYTES_MAX,
+  ENTRY_OPERATIONS_MAX,
+  GATHERED_OPERATIONS,
+  GATHERING_SLOT_MS_MAX,
+} from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Entry, Proposal } from "../machine/entry.ts";
 import { NO_ORIGINS } from "../machine/entry.ts";
@@ -33,6 +38,8 @@ import { tellTraces } from "./request-trace.ts";
 /** A proposed batch, kept as objects so that the proposer need not decode its own entry. */
 export interface InFlight {
   readonly slot: Slot;
+  /** When it was proposed, by the monotonic clock. */
+  readonly sinceMs: Millis;
   readonly batch: Batch;
   readonly entry: Entry;
   readonly bytes: Uint8Array;
@@ -40,6 +47,9 @@ export interface InFlight {
 
 /** A batch takes no more requests after this part of their time, so that none waits much too short. */
 const BATCH_AGE_PARTS = 5;
+
+/** By so much the fastest slot counts as slower with each one behind it. */
+const FORGOTTEN_MS = 0.005;
 
 /** Field by field: copying by spread costs a microsecond. */
 function bodiless(operation: EvalOperation): EvalOperation {
@@ -64,6 +74,8 @@ export class Proposals {
   #openNumber = 0;
   /** Batches in flight that may change which scripts the group has. */
   #scriptChangesInFlight = 0;
+  /** The time of the fastest slot of late: that of links and disks, without waits for a processor. */
+  #fastestMs = Infinity;
 
   constructor(context: ReplicaContext) {
     this.#context = context;
@@ -77,10 +89,11 @@ export class Proposals {
     return this.#waiting.length > 0;
   }
 
-  /** True when so much waits that more company would save nothing. */
-  get hasGathered(): boolean {
+  /** True when what waits should wait on for an open slot: it is little, and a slot takes next to no time. */
+  get gathers(): boolean {
     const operations = this.#waiting[0]?.operations.length ?? 0;
-    return this.#waiting.length > 1 || operations >= GATHERED_OPERATIONS;
+    if (this.#waiting.length > 1 || operations >= GATHERED_OPERATIONS) return false;
+    return this.#fastestMs <= GATHERING_SLOT_MS_MAX;
   }
 
   /** How many slots were proposed here and are not decided. */
@@ -165,14 +178,17 @@ export class Proposals {
     };
     const bytes = encodeEntry(entry);
     const slot = paxos.propose(bytes);
-    this.#inFlight.push({ slot, batch, entry, bytes });
+    this.#inFlight.push({ slot, sinceMs: this.#context.clock.monotonicMs(), batch, entry, bytes });
     if (this.#context.traces) tellTraces(batch.sinks, "proposed", { slot });
   }
 
   /** A slot is decided: takes out what was proposed for it here, or gives undefined. */
   decided(slot: Slot): InFlight | undefined {
     const flight = this.#inFlight.find((open) => open.slot === slot);
-    if (flight !== undefined) this.#left(flight);
+    if (flight === undefined) return undefined;
+    const tookMs = this.#context.clock.monotonicMs() - flight.sinceMs;
+    this.#fastestMs = Math.min(tookMs, this.#fastestMs + FORGOTTEN_MS);
+    this.#left(flight);
     return flight;
   }
 

@@ -51,7 +51,7 @@ export const SOURCE_MUTANTS: readonly SourceMutant[] = [
     edits: [
       {
         file: "leadership.ts",
-        from: `import type { Member, Membership } from "./membership.ts";`,
+        from: `import type { Member, Membership, VoterSet } from "./membership.ts";`,
         to: `import type { Member } from "./membership.ts"; import { Membership } from "./membership.ts";`,
       },
       {

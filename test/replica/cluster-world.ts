@@ -137,6 +137,8 @@ export class TestDisk implements Storage {
   failing: string | null = null;
   /** Why every checkpoint fails while the log has room left, or null. */
   full: string | null = null;
+  /** How long a write takes. */
+  ms = DISK_MS;
   /** Whether writes take for ever. */
   stuck = false;
   readonly #stuckWrites: (() => void)[] = [];
@@ -257,7 +259,7 @@ export class TestDisk implements Storage {
       write();
       done(null);
     };
-    present(this.scheduler, "the node runs").after(DISK_MS, () => {
+    present(this.scheduler, "the node runs").after(this.ms, () => {
       if (this.stuck) this.#stuckWrites.push(run);
       else run();
     });
@@ -443,6 +445,8 @@ export class ClusterWorld {
   readonly options: ClusterOptions;
   readonly groupCount: number;
   readonly nodes: TestNode[] = [];
+  /** How long a body is on its way. */
+  linkMs = LINK_MS;
   /** Pairs that cannot talk, as `1-2`. */
   readonly #cut = new Set<string>();
   /** Pairs with a link, and which link it is. */
@@ -574,7 +578,7 @@ export class ClusterWorld {
         const messages = decodePeerBody(body);
         if (typeof messages === "string") throw new Error(messages);
         from.sent.push({ to, messages });
-        this.scheduler.after(LINK_MS, () => {
+        this.scheduler.after(this.linkMs, () => {
           if (this.#links.get(pair(from.id, to)) !== link) return;
           this.node(to).received(from.id, body);
         });

@@ -82,7 +82,7 @@ suite("replica/pipelining", (test) => {
     assert.is(world.answered(leader.read(0, get("k"))), "x".repeat(WINDOW_SLOTS + 3));
   });
 
-  test("few operations gather behind an open slot, many do not wait", () => {
+  test("few operations gather behind an open slot where slots are fast; many, or on slow links, do not", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);
     const leader = world.leader(0);
@@ -92,8 +92,15 @@ suite("replica/pipelining", (test) => {
       world.scheduler.settle();
       return paxos.nextSlot - 1 - paxos.chosenSlot;
     };
+    const openWith = (linkMs: number, slots: number): number[] => {
+      world.linkMs = linkMs;
+      for (let done = 0; done < slots; done += 1) world.answered(leader.write(0, append("x")));
+      return [1, 1, GATHERED_OPERATIONS - 2, 1].map(openAfter);
+    };
 
-    assert.equal([1, 1, GATHERED_OPERATIONS - 2, 1].map(openAfter), [1, 1, 1, 2]);
+    assert.equal(openWith(1, 1), [1, 2, 3, 4]);
+    assert.equal(openWith(0, 2), [1, 1, 1, 2]);
+    assert.equal(openWith(1, 150), [1, 2, 3, 4]);
   });
 
   for (const fault of ["dies", "has a disk that hangs"]) {
@@ -108,6 +115,8 @@ suite("replica/pipelining", (test) => {
         };
         const usualMs = timed();
         world.pass(100);
+        // Enough to end a race.
+        for (let count = 0; count < 3; count += 1) timed();
         const node = present(world.nodes.filter((one) => one !== leader)[which], "there are two");
         if (fault === "dies") node.kill();
         else node.disk.stuck = true;
@@ -116,7 +125,9 @@ suite("replica/pipelining", (test) => {
         return firstMs;
       });
 
-      assert.equal(waits.sort(), [0, 2 * RELAY_INTERVAL_MS]);
+      assert.is(Math.min(...waits), 0);
+      const longest = Math.max(...waits);
+      assert.ok(longest >= RELAY_INTERVAL_MS && longest <= 2 * RELAY_INTERVAL_MS, `${longest} ms`);
     });
   }
 
@@ -124,6 +135,7 @@ suite("replica/pipelining", (test) => {
     const world = ClusterWorld.ready({ groups: 1 });
     const leader = world.leader(0);
     world.answered(leader.write(0, append("x")));
+    let lagged = 0;
     for (let round = 0; round < 30; round += 1) {
       for (let count = 0; count < 3; count += 1) world.answered(leader.write(0, append("x")));
       const { chosenSlot } = leader.group(0).paxos;
@@ -133,9 +145,30 @@ suite("replica/pipelining", (test) => {
           return Math.max(log.at(-1)?.slot ?? 0, checkpoint?.appliedSlot ?? 0) >= chosenSlot;
         }).length;
 
-      assert.is(stored(), 2);
+      assert.ok(stored() >= 2);
+      if (stored() === 2) lagged += 1;
       world.until("all have it", () => stored() === 3, 1.5 * DEFAULT_TIMINGS.tickMs);
     }
+    assert.ok(lagged > 15, `${lagged} rounds were no race`);
+  });
+
+  test("the faster follower is asked again after it has stalled once", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    const leader = world.leader(0);
+    const fast = world.follower(0);
+    for (const node of world.nodes) if (node !== leader && node !== fast) node.disk.ms = 2;
+    const isSparedAfter = (writes: number): boolean => {
+      for (let count = 0; count < writes; count += 1) world.answered(leader.write(0, append("x")));
+      return leader.group(0).paxos.spares(fast.id);
+    };
+    assert.not.ok(isSparedAfter(10));
+
+    fast.disk.ms = 20;
+    assert.ok(isSparedAfter(1));
+    fast.disk.ms = 1;
+
+    assert.not.ok(isSparedAfter(60));
+    for (let count = 0; count < 100; count += 1) assert.not.ok(isSparedAfter(1));
   });
 
   test("an entry builds on the open one before it, and on nothing where nothing is open", () => {
