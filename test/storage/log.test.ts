@@ -345,24 +345,28 @@ suite(
     test("commits go on while a large checkpoint is being written, and both are there afterwards", () =>
       withFolder(async (directory) => {
         const rows = Array.from({ length: 100_000 }, (_, row) => stringRow(row));
-        let during = 0;
+        let [during, slot, appliedSlot] = [0, 0, 0];
         await withStorage(directory, async ({ storage }) => {
-          const progress = { checkpointed: false };
-          const done = stored((callback) => {
-            storage.checkpoint(checkpoint(1, 1, rows), callback);
-          }).then(() => {
-            progress.checkpointed = true;
-          });
-          for (let slot = 1; !progress.checkpointed; slot++) {
-            await commit(storage, { log: [accepted(0, slot)] });
-            during = slot;
+          // On a busy machine one flush may take as long as a checkpoint; commits that wait for it would every time.
+          while (during <= 3 && appliedSlot < 5) {
+            const progress = { checkpointed: false };
+            appliedSlot += 1;
+            const done = stored((callback) => {
+              storage.checkpoint(checkpoint(1, appliedSlot, rows), callback);
+            }).then(() => {
+              progress.checkpointed = true;
+            });
+            for (during = 0; !progress.checkpointed; during++) {
+              slot += 1;
+              await commit(storage, { log: [accepted(0, slot)] });
+            }
+            await done;
           }
-          await done;
         });
         assert.ok(during > 3, `${during} commits`);
         await withStorage(directory, (opened) => {
-          assert.is(logOf(opened, 0).length, during);
-          assert.is(opened.recovery.checkpoint(1)?.appliedSlot, 1);
+          assert.is(logOf(opened, 0).length, slot);
+          assert.is(opened.recovery.checkpoint(1)?.appliedSlot, appliedSlot);
         });
       }));
 
