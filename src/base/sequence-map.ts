@@ -17,7 +17,7 @@ const FREE = -1;
 export class SequenceMap<T> {
   #sequences = new Array<number>(INITIAL_PLACES).fill(FREE);
   #values = new Array<T | undefined>(INITIAL_PLACES).fill(undefined);
-  /** Those whose place in the ring was taken. */
+  /** Sequences whose place in the ring was taken. */
   readonly #spilled = new Map<number, T>();
   #size = 0;
 

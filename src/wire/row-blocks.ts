@@ -32,7 +32,7 @@ export interface RowBlock {
 export class RowBlocks implements Iterable<RowWrite> {
   readonly #scratch: ByteWriter;
   readonly #blocks: RowBlock[] = [];
-  /** Those that are in the scratch still, each with its end there. */
+  /** Blocks that lie in the scratch still, each with its end there. */
   #unbuffered: (Omit<RowBlock, "bytes"> & { readonly end: number })[] = [];
   #first = 0;
   #last = 0;

@@ -145,7 +145,7 @@ export class TestDisk implements Storage {
   openViews = 0;
   /** Writes it was handed. */
   writes = 0;
-  /** Those of them that it has refused. */
+  /** Writes that have failed. */
   failures = 0;
 
   constructor(groups: number) {
