@@ -12,9 +12,6 @@ import { ClusterWorld } from "./cluster-world.ts";
 import type { Answer } from "./world.ts";
 import { get } from "./world.ts";
 
-/** After this an open slot is overdue, and others are opened behind it. */
-const OVERDUE_MS = 2 * RELAY_INTERVAL_MS + 1;
-
 function append(value: string): Operation {
   return { kind: "append", db: 0, key: "k", value };
 }
@@ -30,7 +27,6 @@ function tornPipeline(
   const first = write(leader, append("1"));
   world.scheduler.settle();
   world.cut(leader.id);
-  world.pass(OVERDUE_MS);
   world.heal();
   world.scheduler.settle();
   const second = write(leader, append("2"));
@@ -200,7 +196,7 @@ suite("replica/pipelining", (test) => {
     world.cut(leader.id);
     const answers = ["1", "2", "3"].map((value) => {
       const answer = leader.write(0, append(value));
-      world.pass(OVERDUE_MS);
+      world.pass(3);
       return answer;
     });
     world.until("another leads", () => world.ledByAnother(0, leader), 20_000);
@@ -271,7 +267,6 @@ suite("replica/pipelining", (test) => {
       () => leader.group(0).paxos.nextSlot > 1 && !leader.group(0).idle,
     );
     world.cut(leader.id);
-    world.pass(OVERDUE_MS);
     world.heal();
     world.scheduler.settle();
     const second = origin.write(0, append("2"));

@@ -4,6 +4,7 @@ import type { EvalOperation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./cluster-world.ts";
 import { ClusterWorld } from "./cluster-world.ts";
+import { setNx } from "./world.ts";
 
 const SHA = "s".repeat(40);
 
@@ -112,6 +113,31 @@ suite("replica/publications", (test) => {
       world.answered(leader.write(0, publish("7")));
       world.pass(1_000);
       assert.equal(heard(node), ["7"]);
+    }
+  });
+
+  test("nor does it tell events of locks again", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    const leader = world.leader(0);
+    const listen = (node: TestNode): string[] => {
+      const keys: string[] = [];
+      node.replica.locks.feed.subscribe(({ key }) => keys.push(key));
+      return keys;
+    };
+    const told = new Map(world.nodes.map((node) => [node, listen(node)]));
+    const keys = ["a", "b", "c", "d", "e", "f"];
+    for (const key of keys) world.answered(leader.write(0, setNx(key, "me")));
+    const spared = world.nodes.filter(({ id }) => leader.group(0).paxos.spares(id));
+    assert.is(spared.length, 1);
+    for (const node of spared) {
+      world.until("it has told all", () => told.get(node)?.length === keys.length);
+      world.pass(2);
+      node.kill();
+      node.start();
+      const again = listen(node);
+      world.answered(leader.write(0, setNx("g", "me")));
+      world.pass(1_000);
+      assert.equal(again, ["g"]);
     }
   });
 });

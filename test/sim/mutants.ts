@@ -607,7 +607,7 @@ export const MUTANTS: readonly Mutant[] = [
       "    if (isMoved(reply)) return reply;\n    if (reply !== SCRIPT_BODY_NEEDED || this.level",
     runs: 1_000,
     flags: [...MOVES, "--faults=network", "--clients=8", "--element-clients=0"],
-    known: "mutant-37",
+    known: "mutant-842",
   },
   {
     title: "the end of a session is lost while its locks move",
