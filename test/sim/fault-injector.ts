@@ -163,6 +163,19 @@ export class FaultInjector {
     }
   }
 
+  /**
+   * A leader has proposed an entry behind an open one: what it sent before is lost, this entry leaves, and then
+   * the leader is cut off for long enough that the next one finds a hole.
+   */
+  makeHole(leader: SimNode): void {
+    const { network, events, swarm, tally } = this.#world;
+    tally.add("holes in a log");
+    network.loseDatagramsOf(leader.id);
+    events.in(swarm.turnUs + 1, () => {
+      if (!this.#healed) this.#cut({ forMs: 3 * swarm.leaseMs }, this.#pairs(leader, "both"));
+    });
+  }
+
   /** A process has died: somebody starts it again after a while. */
   crashed(node: SimNode): void {
     if (node.retired) return;
@@ -289,7 +302,7 @@ export class FaultInjector {
     });
   }
 
-  #cut(fault: Fault, pairs: readonly (readonly [NodeId, NodeId])[]): void {
+  #cut(fault: Pick<Fault, "forMs">, pairs: readonly (readonly [NodeId, NodeId])[]): void {
     const { network, events } = this.#world;
     this.#world.line("partition", NONE, NONE, pairs.length, fault.forMs);
     for (const [from, to] of pairs) network.cut(from, to);

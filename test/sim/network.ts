@@ -98,6 +98,8 @@ export class Network {
   readonly #endpoints = new Map<NodeId, Endpoint>();
   /** Directed pairs that are cut, with how many faults cut them. */
   readonly #cuts = new Map<number, number>();
+  /** By sender: how often its datagrams on the way were lost all at once. */
+  readonly #losses = new Map<NodeId, number>();
 
   constructor(
     events: EventQueue,
@@ -128,6 +130,11 @@ export class Network {
     const left = (this.#cuts.get(pair) ?? 0) - 1;
     if (left > 0) this.#cuts.set(pair, left);
     else this.#cuts.delete(pair);
+  }
+
+  /** The datagrams of a node that are on their way do not arrive; those that it sends from now on may. */
+  loseDatagramsOf(id: NodeId): void {
+    this.#losses.set(id, (this.#losses.get(id) ?? 0) + 1);
   }
 
   isCut(from: NodeId, to: NodeId): boolean {
@@ -344,9 +351,10 @@ export class Network {
       copies = 2;
       this.#tally.add("bodies doubled");
     }
+    const losses = this.#losses.get(from.id);
     for (let copy = 0; copy < copies; copy += 1) {
       this.#events.in(this.#delayUs(), () => {
-        if (link.broken) return;
+        if (link.broken || losses !== this.#losses.get(from.id)) return;
         far.process.post(0, () => {
           this.#deliver(link, from, body);
         });

@@ -84,6 +84,9 @@ const REST_EVERY_MS = 50;
 const FORGOTTEN_EVERY_MS = 100;
 /** Between an end and its being carried out on every node: ticks, disks, the network. */
 const SLACK_MS = 500;
+/** One entry in so many that are proposed behind an open one is left behind a hole; so often in a run. */
+const HOLE_ODDS = 20;
+const HOLES_MAX = 2;
 /** Without faults every group is led by then. */
 const CALM_FROM_MS = 1_500;
 /** What is promised: found within a second. */
@@ -112,6 +115,8 @@ export class Simulation implements World, FaultyWorld {
   readonly #soleClient: SoleClient;
   readonly #operator: Operator;
   readonly #aim: Prng;
+  readonly #aimHoles: Prng;
+  #holes = 0;
   /** How many groups the map has founded. */
   #groups: number;
   #mapText = "";
@@ -255,6 +260,7 @@ export class Simulation implements World, FaultyWorld {
       return [...inUse, ...Array.from({ length: 30 }, () => waitedFor).flat()];
     });
     this.#aim = this.#root.split("aim");
+    this.#aimHoles = this.#root.split("holes");
   }
 
   get nodes(): readonly SimNode[] {
@@ -415,6 +421,7 @@ export class Simulation implements World, FaultyWorld {
         this.#running = node();
         this.step({ kind: "proposed", node: id, group, slot, value, nowMs: this.events.nowMs });
         if (this.swarm.moves) this.#proposed(group, value);
+        this.#aimAtOpenSlot(node(), value);
       },
       effect: (group, effect) => {
         if (effect.kind === "commit") {
@@ -482,6 +489,15 @@ export class Simulation implements World, FaultyWorld {
       if (step.step === "leave") this.#operator.leaves(step.move);
       this.#aimAt(group);
     }
+  }
+
+  /** Chance alone hardly ever loses an open slot and keeps the one behind it. Streams never do. */
+  #aimAtOpenSlot(leader: SimNode, value: Uint8Array): void {
+    if (this.swarm.mode === "stream" || this.#healed || this.#holes === HOLES_MAX) return;
+    const after = decodeEntry(value)?.proposal?.after ?? 0;
+    if (after === 0 || !this.#aimHoles.chance(1, HOLE_ODDS)) return;
+    this.#holes += 1;
+    this.#injector.makeHole(leader);
   }
 
   #aimAt(group: GroupId): void {

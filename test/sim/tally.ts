@@ -8,6 +8,7 @@ const KINDS = [
   "timed out",
   "slots decided",
   "operations applied",
+  "holes in a log",
   "void entries",
   "entries of a newer release",
   "leader changes",
