@@ -22,6 +22,8 @@ export interface ReplySink {
   readonly trace?: RequestTrace | null;
   /** Its client has given up, and may have gone on at another node: what is not done yet must not be done. */
   readonly isAbandoned?: boolean;
+  /** True when a later write of the connection may change what this read shows: it must not be run again. */
+  readonly isOvertaken?: (() => boolean) | undefined;
 }
 
 /**

@@ -107,9 +107,10 @@ export const DISK_TOO_SLOW = errorReply(
   "TRYAGAIN the disk did not take the writes before this one in time; nothing was changed, retry",
 );
 
-/** A read whose place in a pipeline was lost with the leader. */
+/** A read whose place in a pipeline was lost with the leader, or with the link to it. */
 export const READ_LOST = errorReply(
-  "TRYAGAIN the leader of the group changed while this read waited; it had no effect, retry",
+  "TRYAGAIN the leader of the group changed, or its answer was lost, while this read waited; " +
+    "it had no effect, retry",
 );
 
 /** The reply to a write that never left this process. */

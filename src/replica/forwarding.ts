@@ -8,7 +8,7 @@
  *
  * One queue per group keeps the order of each connection's commands: nothing is sent before what came
  * earlier, and a repeat repeats everything. The group's state knows a repeat by its sequence, so each
- * write is executed once.
+ * write is executed once. A read is run each time, so it fails if it may have seen a later write of its connection.
  *
  * Of what is sent again, a client may have given up on some, and may have gone on at another node: in its place
  * goes an operation that does nothing, with the same sequence. The state executes one of the two, and once. A leader
@@ -60,7 +60,7 @@ export class PendingForward implements OriginSink {
   sequence = 0;
   /** How many copies of it may be with other nodes. */
   exposures = 0;
-  /** How often it was sent. */
+  /** How often it was sent, or taken into the log of this node. */
   attempts = 0;
   /** The newest attempt that was refused. */
   refusedAttempt = 0;
@@ -90,9 +90,10 @@ export class PendingForward implements OriginSink {
     return true;
   }
 
-  /** For an operation that this node, leading by now, has carried out itself. */
+  /** The leader has carried it out: another node, or this one by now. */
   resolve(reply: Reply): void {
-    this.#queue.settle(this, reply);
+    const isLost = this.read && this.attempts > 1 && this.#sink?.isOvertaken?.() === true;
+    this.#queue.settle(this, isLost ? errors.READ_LOST : reply);
   }
 
   /** This node led for a while and has not proposed it: it goes to the next leader. */
@@ -243,7 +244,7 @@ export class ForwardQueue {
     if (message.outcome === "reply") {
       const isTraced = this.#context.traces && !item.read;
       if (isTraced) item.trace?.reached("chosen", { group: this.#group });
-      this.settle(item, message.reply);
+      item.resolve(message.reply);
     } else this.#refused(from, item, message);
   }
 
@@ -282,6 +283,7 @@ export class ForwardQueue {
     for (const item of this.#sentInOrder()) {
       // The log of this node is one more place where it may be.
       item.exposures += 1;
+      item.attempts += 1;
       visitor.sent(item, floor);
     }
     const unsent = this.#unsent;

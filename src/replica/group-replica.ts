@@ -285,10 +285,12 @@ export class GroupReplica {
       else this.forwards.add(operation, true, sink);
       return;
     }
+    const sinceTick = this.#context.tick;
     const reply = this.tryRead(operation);
     if (reply !== undefined) sink.resolve(reply);
-    else if (this.leads && this.#hasReadDueKey) this.#proposals.building().addRead(operation, sink);
-    else this.#awaitRound({ operation, sink, sinceTick: this.#context.tick, reply: undefined });
+    else if (!this.leads || this.#hasReadDueKey)
+      this.#proposals.building().addRead(operation, sink);
+    else this.#awaitRound({ operation, sink, sinceTick, reply: this.#readState(operation) });
   }
 
   /** Reads after everything that has been handed to this group so far is applied. */
@@ -373,9 +375,7 @@ export class GroupReplica {
     if (this.#role !== "leader" || !this.paxos.isLeader || this.#reads.size === 0) return;
     this.#reads.begin(this.paxos, this.#context.clock.monotonicMs());
     if (!this.leads) return;
-    for (const { operation, sink, reply } of this.#reads.takeConfirmed(this.paxos)) {
-      sink.resolve(reply === undefined ? this.#readState(operation) : reply);
-    }
+    for (const { sink, reply } of this.#reads.takeConfirmed(this.paxos)) sink.resolve(reply);
   }
 
   /** Begins to change the membership by one step: null, or why not, in words for a person. */
@@ -704,9 +704,9 @@ export class GroupReplica {
     for (const batch of batches) {
       batch.takeBack(passing(earlier, batch.sinceTick));
     }
-    for (const { operation, sink, sinceTick, reply } of this.#reads.takeAll()) {
+    for (const { operation, sink, sinceTick } of this.#reads.takeAll()) {
       if (isOriginSink(sink)) sink.refused(errors.NOT_LEADING);
-      else if (reply !== undefined) sink.resolve(errors.READ_LOST);
+      else if (sink.isOvertaken?.() === true) sink.resolve(errors.READ_LOST);
       else earlier.push({ operation, read: true, sink, sinceTick });
     }
     this.forwards.addEarlier(earlier);

@@ -13,8 +13,8 @@ export interface PendingRead {
   readonly operation: Operation;
   readonly sink: ReplySink;
   readonly sinceTick: number;
-  /** The reply that was read already at its place between writes, and only has to be confirmed. */
-  readonly reply: Reply | undefined;
+  /** The reply is read at its place, before later writes are applied, and only has to be confirmed. */
+  readonly reply: Reply;
 }
 
 interface Round {
@@ -46,7 +46,7 @@ export class ReadIndexQueue {
     this.#gathering = [];
   }
 
-  /** The reads that may be carried out now. */
+  /** The reads that may be answered now. */
   takeConfirmed(paxos: PaxosGroup): readonly PendingRead[] {
     const ready: PendingRead[] = [];
     for (;;) {

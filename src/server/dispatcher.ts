@@ -273,6 +273,7 @@ export class Dispatcher {
       lane: sink.lane,
       witness: sink.witness ?? null,
       trace: sink.trace ?? null,
+      isOvertaken: sink.lane?.watchWrites(),
       get isAbandoned() {
         return sink.isAbandoned === true;
       },
@@ -295,6 +296,7 @@ export class Dispatcher {
   #sendToAll({ operation, merge }: EveryGroupPlan, sink: RoutedSink): void {
     this.#replica.routing.everyGroup.send(operation, {
       witness: sink.witness ?? null,
+      isOvertaken: sink.lane?.watchWrites(),
       resolve: (replies) => {
         sink.resolve(merge(replies));
       },

@@ -20,6 +20,7 @@ import type { Routes } from "./routes.ts";
 /** Gets the answers in order of group, once. */
 export interface GroupsSink {
   readonly witness?: KeyWitness | null;
+  readonly isOvertaken?: (() => boolean) | undefined;
   resolve(replies: readonly Reply[]): void;
 }
 
@@ -90,6 +91,7 @@ export class EveryGroup {
     for (const [group, own] of asked.entries()) {
       this.#port[way](group, own, {
         witness: sink.witness ?? null,
+        isOvertaken: sink.isOvertaken,
         resolve: (reply) => {
           replies[group] = reply;
           missing -= 1;

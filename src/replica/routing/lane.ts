@@ -42,6 +42,9 @@ export function aboutTicket(ticket: number, sink: RoutedSink): RoutedSink {
 /** As the methods of the replica with these names. */
 export type Way = "write" | "read" | "readBehindWrites";
 
+/** Stands for the slots of a write that names no key. */
+const ANY_SLOT = -1;
+
 export class Lane {
   /** Not sent yet, or to be sent again; the oldest first. */
   readonly waiting: RoutedRequest[] = [];
@@ -55,6 +58,34 @@ export class Lane {
   scripts = 0;
   sentBehindScripts: Map<KeySlot, number> | null = null;
   isAdvancing = false;
+  /** Reads in flight, and by slot the last write that was sent while there were any. */
+  #reads = 0;
+  #sentBehindReads: Map<KeySlot, number> | null = null;
+  #lastWrite = 0;
+
+  /** A request is sent. Slots are computed for writes behind reads alone. */
+  noteSent(request: RoutedRequest): void {
+    if (request.way !== "write") {
+      this.#reads += 1;
+      return;
+    }
+    this.#lastWrite = request.number;
+    if (this.#reads === 0) return;
+    for (const slot of request.slots.length === 0 ? [ANY_SLOT] : request.slots)
+      (this.#sentBehindReads ??= new Map()).set(slot, request.number);
+  }
+
+  /** True when a write was sent behind request `number` that may touch these slots; without slots, any write. */
+  hasWriteBehind(number: number, slots: readonly KeySlot[]): boolean {
+    if (slots.length === 0) return this.#lastWrite > number;
+    return [ANY_SLOT, ...slots].some((slot) => (this.#sentBehindReads?.get(slot) ?? 0) > number);
+  }
+
+  /** {@link ReplySink.isOvertaken} for a read of all keys, which is sent now and not by the router. */
+  watchWrites(): () => boolean {
+    const { lastNumber } = this;
+    return () => this.hasWriteBehind(lastNumber, []);
+  }
 
   /** A request is sent while there are several groups: later ones must not get ahead of it unnoticed. */
   noteSlots(request: RoutedRequest): void {
@@ -69,6 +100,8 @@ export class Lane {
 
   /** A request is in flight no more. */
   forgetSlots(request: RoutedRequest): void {
+    if (request.way !== "write") this.#reads -= 1;
+    if (this.#reads === 0) this.#sentBehindReads = null;
     if (request.mayNeedMore) this.scripts -= 1;
     if (this.scripts === 0) this.sentBehindScripts = null;
     if (this.inFlight === 0) this.linked = null;
@@ -133,6 +166,10 @@ export class RoutedRequest implements ReplySink {
 
   get isAbandoned(): boolean {
     return this.sink.isAbandoned === true;
+  }
+
+  isOvertaken(): boolean {
+    return this.lane.hasWriteBehind(this.number, this.slots);
   }
 
   resolve(reply: Reply): void {

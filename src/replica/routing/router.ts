@@ -134,6 +134,7 @@ export class Router {
     lane.inFlight += 1;
     lane.version = this.#routes.version;
     request.version = lane.version;
+    lane.noteSent(request);
     if (this.#port.groups.length > 1) lane.noteSlots(request);
     request.sink.sentTo?.(group);
     this.#port[request.way](group, this.#operationFor(request, group), request);

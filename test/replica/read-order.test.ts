@@ -1,0 +1,192 @@
+/** A read keeps its place before later writes of its connection, or fails: it never shows what they did. */
+import * as assert from "uvu/assert";
+import { OK } from "../../src/base/reply.ts";
+import { mergeSum } from "../../src/commands/plans.ts";
+import type { Operation } from "../../src/machine/operation.ts";
+import { evalOperation } from "../../src/machine/operation.ts";
+import { Lane } from "../../src/replica/routing/lane.ts";
+import { dispatch } from "../sim/dispatch.ts";
+import { suite } from "../support/suite.ts";
+import type { TestNode } from "./cluster-world.ts";
+import { ClusterWorld, textOf } from "./cluster-world.ts";
+import { Answer, get, setNx } from "./world.ts";
+
+const READ_LOST = /^TRYAGAIN .* while this read waited; it had no effect/;
+
+function set(key: string, value: string): Operation {
+  return { ...setNx(key, value), when: "always" };
+}
+
+/** A connection to the node; the function sends one command over it. */
+function connect(node: TestNode, lane = new Lane()): (operation: Operation) => Answer {
+  return (operation) => {
+    const answer = new Answer();
+    const sink = { lane, resolve: answer.resolve.bind(answer) };
+    dispatch(node.replica, { kind: "operation", operation }, sink, lane.inFlight === 0);
+    return answer;
+  };
+}
+
+/** A cluster in which `k` is "old". */
+function begin(): { world: ClusterWorld; leader: TestNode; follower: TestNode } {
+  const world = ClusterWorld.ready({ groups: 1 });
+  world.pass(1_000);
+  const leader = world.leader(0);
+  world.answered(leader.write(0, set("k", "old")));
+  return { world, leader, follower: world.follower(0) };
+}
+
+/** The leader carries out what the follower has just been asked, and no answer arrives. */
+function loseAnswers(world: ClusterWorld, follower: TestNode): void {
+  world.pass(1);
+  world.cut(follower.id, world.leader(0).id);
+  world.pass(50);
+}
+
+/** The leader has no lease, and its next round of heartbeats is confirmed only when the result is called. */
+function delayRound(leader: TestNode): () => void {
+  const { paxos } = leader.group(0);
+  paxos.canRead = () => false;
+  Object.defineProperty(paxos, "confirmedRound", { value: 0, configurable: true });
+  return () => Reflect.deleteProperty(paxos, "confirmedRound");
+}
+
+suite("replica/read-order", (test) => {
+  test("a read that is sent again over a new link does not show a later write", () => {
+    const { world, follower } = begin();
+    const send = connect(follower);
+    const [read, write] = [send(get("k")), send(set("k", "new"))];
+
+    loseAnswers(world, follower);
+    world.heal();
+
+    assert.match(textOf(world.answered(read)), READ_LOST);
+    assert.equal(world.answered(write), OK);
+    assert.is(world.answered(send(get("k"))), "new");
+  });
+
+  test("nor does one that goes to the next leader, be that its own node or another", () => {
+    for (const isOwn of [true, false]) {
+      const { world, leader, follower } = begin();
+      const next = world.nodes.find((node) => node !== leader && (node === follower) === isOwn);
+      const send = connect(follower);
+      const [read, write] = [send(get("k")), send({ kind: "delete", db: 0, keys: ["k"] })];
+
+      loseAnswers(world, follower);
+      // The old leader gets no second copy.
+      follower.group(0).forwards.leaderIs(0);
+      follower.group(0).forwards.leaderIs = () => undefined;
+      world.heal();
+      world.pass(200);
+      Reflect.deleteProperty(follower.group(0).forwards, "leaderIs");
+      assert.equal(world.answered(leader.admin("PAXOS.HANDOVER", "0", String(next?.id))), OK);
+
+      assert.match(textOf(world.answered(read)), READ_LOST);
+      assert.is(world.answered(write), 1);
+    }
+  });
+
+  test("a read of all keys is overtaken by any write, and any read by a write that names no key", () => {
+    const { world, follower } = begin();
+    const lane = new Lane();
+    const count = new Answer();
+    const operation = { kind: "dbsize", db: 0, pick: 0 } as const;
+    const plan = { kind: "every-group", operation, merge: mergeSum } as const;
+    dispatch(follower.replica, plan, { lane, resolve: count.resolve.bind(count) });
+    connect(follower, lane)(set("other", "new"));
+    const send = connect(follower);
+    const read = send(get("k"));
+    const script = { db: 0, sha: "a".repeat(40), body: "body", keys: [], readOnly: false };
+    send(evalOperation({ ...script, access: undefined, args: ["SET", "k", "new"] }));
+
+    loseAnswers(world, follower);
+    world.heal();
+
+    assert.match(textOf(world.answered(count)), READ_LOST);
+    assert.match(textOf(world.answered(read)), READ_LOST);
+  });
+
+  test("earlier writes, other keys and other connections cost a read that is sent again nothing", () => {
+    const { world, follower } = begin();
+    const [one, two, three] = [connect(follower), connect(follower), connect(follower)];
+    const answers = [
+      ...[one(get("other")), one(set("a", "1")), one(get("a")), one(set("b", "1"))],
+      ...[two(get("k")), three(set("k", "new"))],
+    ];
+
+    loseAnswers(world, follower);
+    world.heal();
+
+    assert.equal(
+      answers.map((answer) => world.answered(answer)),
+      [null, OK, "1", OK, "new", OK],
+    );
+  });
+
+  test("a read that waits for a round of heartbeats has its place, through any node", () => {
+    for (const through of ["leader", "follower"] as const) {
+      const cluster = begin();
+      const { world } = cluster;
+      const confirm = delayRound(cluster.leader);
+      const send = connect(cluster[through]);
+      const [read, write] = [send(get("k")), send(set("k", "new"))];
+
+      assert.equal(world.answered(write), OK);
+      confirm();
+
+      assert.is(world.answered(read), "old", through);
+    }
+  });
+
+  test("a leader that loses its role before that round passes the read on, unless it is overtaken", () => {
+    const { world, leader, follower } = begin();
+    delayRound(leader);
+    const send = connect(leader);
+    const [overtaken, other] = [send(get("k")), send(get("other"))];
+    world.answered(send(set("k", "new")));
+
+    leader.admin("PAXOS.HANDOVER", "0", String(follower.id));
+
+    assert.match(textOf(world.answered(overtaken)), READ_LOST);
+    assert.is(world.answered(other), null);
+  });
+
+  test("a read that comes to a leader before it has recovered has its place", () => {
+    const { world, leader, follower } = begin();
+    const confirm = delayRound(follower);
+    const group = follower.group(0);
+    // It finds an entry that it has to propose again.
+    leader.write(0, set("other", "1"));
+    leader.admin("PAXOS.HANDOVER", "0", String(follower.id));
+    group.holdBack();
+    world.until("it is elected", () => group.isLeader);
+    assert.is(group.leads, false);
+    const send = connect(follower);
+    const [read, write] = [send(get("k")), send(set("k", "new"))];
+    group.goOn();
+
+    assert.equal(world.answered(write), OK);
+    confirm();
+
+    assert.is(world.answered(read), "old");
+  });
+
+  test("reads in batches that are lost go to the next leader at their places", () => {
+    const { world, leader } = begin();
+    world.cut(leader.id);
+    const send = connect(leader);
+    const answers = ["a", "b", "c"].flatMap((value) => {
+      const pair = [send(set("k", value)), send(get("k"))];
+      world.pass(10);
+      return pair;
+    });
+    world.until("another leader", () => world.ledByAnother(0, leader));
+
+    world.heal();
+
+    assert.equal(
+      answers.map((answer) => world.answered(answer)),
+      [OK, "a", OK, "b", OK, "c"],
+    );
+  });
+});
