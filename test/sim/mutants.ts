@@ -218,6 +218,15 @@ export const MUTANTS: readonly Mutant[] = [
     known: "mutant-2",
   },
   {
+    title: "a read that is sent again shows a later write of its pipeline",
+    file: "replica/forwarding.ts",
+    find: "this.#queue.settle(this, isLost ? errors.READ_LOST : reply);",
+    replace: "this.#queue.settle(this, reply);",
+    runs: 400,
+    flags: ["--moves", "--faults=network", "--clients=1", "--element-clients=0"],
+    known: "mutant-72",
+  },
+  {
     title: "a forwarded operation is executed each time it comes",
     file: "machine/machine.ts",
     find: "if (known !== undefined) return known;\n    const reply = this.#executeIfOwned(operation);",

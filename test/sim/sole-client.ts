@@ -113,34 +113,23 @@ export class SoleClient {
         `${what}, answers ${JSON.stringify(answers[index])}, not ${JSON.stringify(expected)}`,
       );
     };
-    /** The values behind each command. */
-    const states: ReadonlyMap<string, string>[] = [];
     for (const [index, operation] of operations.entries()) {
       if (outcomes[index] === "unknown" && isWrite(operation)) {
         this.#db += 1;
         this.#values.clear();
         return;
       }
-      if (outcomes[index] === "answered" && keysRead(operation).length === 0) {
-        const expected = this.#expect(operation);
-        if (!sameReply(answers[index] ?? null, expected)) fail(index, expected);
-      }
-      states.push(new Map(this.#values));
-    }
-    // A read sees all writes before it. One that was sent to its leader again may see later ones of its pipeline, too.
-    for (const [index, operation] of operations.entries()) {
       if (outcomes[index] !== "answered") continue;
-      const values = [answers[index]].flat();
-      for (const [at, key] of keysRead(operation).entries()) {
-        const possible = states.slice(index).map((state) => state.get(key) ?? null);
-        if (!possible.some((value) => value === values[at])) fail(index, possible);
-      }
+      const expected = this.#expect(operation);
+      if (!sameReply(answers[index] ?? null, expected)) fail(index, expected);
     }
   }
 
   /** Does it to the values, and says the answer. */
   #expect(operation: Operation): Reply {
     const values = this.#values;
+    if (operation.kind === "get") return values.get(operation.key) ?? null;
+    if (operation.kind === "mget") return operation.keys.map((key) => values.get(key) ?? null);
     if (operation.kind === "append") {
       const value = (values.get(operation.key) ?? "") + operation.value;
       values.set(operation.key, value);
@@ -223,11 +212,6 @@ export class SoleClient {
   #fail(what: string): never {
     throw new Violation(NAME, `at node ${this.#node}: ${what}`);
   }
-}
-
-function keysRead(operation: Operation): readonly string[] {
-  if (operation.kind === "get") return [operation.key];
-  return operation.kind === "mget" ? operation.keys : [];
 }
 
 function askOf(operation: Operation): Ask {
