@@ -16,7 +16,6 @@ import { VERSION } from "../config/version.ts";
 import { FEATURE_LEVEL, FEATURES } from "../machine/feature-level.ts";
 import { createLuaEngine } from "../machine/script/engine.ts";
 import { missingHeapMb, nodeStateBytesMax } from "../machine/state-bytes.ts";
-import type { Send } from "../replica/staleness-guard.ts";
 import { askSlotOfNow, NOTHING } from "../replica/staleness-guard.ts";
 import { Replica } from "../replica/replica.ts";
 import { ClientNodes } from "../server/client-nodes.ts";
@@ -351,13 +350,7 @@ async function usersApplied(replica: Replica, changesUsers: boolean): Promise<vo
   if (changesUsers) await until(hasOwnLog);
   if (replica.alone || group.machine.userNames().length === 0) return;
   let isCurrent = (): boolean => false;
-  const write: Send = (...asked) => {
-    replica.write(...asked);
-  };
-  const read: Send = (...asked) => {
-    replica.read(...asked);
-  };
-  askSlotOfNow(group.id, { write, read }, (version) => {
+  askSlotOfNow(replica, group.id, (version) => {
     isCurrent = version === null ? hasOwnLog : () => group.machine.lockVersion >= version;
   });
   await until(() => isCurrent());

@@ -6,7 +6,6 @@
  * the change is in force. The node that was asked passes on the answer. Should that leader die before it
  * answers, the next one is asked, which may find that the change was made already.
  */
-import { present } from "../base/assert.ts";
 import { errorReply, isError, OK } from "../base/reply.ts";
 import type { Reply } from "../base/reply.ts";
 import type { NodeId } from "../base/ids.ts";
@@ -15,7 +14,7 @@ import type { NodeStatus } from "../commands/paxos-status.ts";
 import { statusReply } from "../commands/paxos-status.ts";
 import type { AdminMessage, AdminReplyMessage } from "../wire/peer-messages.ts";
 import type { ReplySink } from "./batch.ts";
-import type { ReplicaContext } from "./context.ts";
+import type { NodeContext } from "./node-context.ts";
 import * as errors from "./error-replies.ts";
 import type { GroupReplica } from "./group-replica.ts";
 import type { LeadershipPolicy } from "./leadership-policy.ts";
@@ -51,21 +50,14 @@ function noMember(node: NodeId): string {
 }
 
 export class Admin {
-  readonly #context: ReplicaContext;
-  readonly #groups: readonly GroupReplica[];
+  readonly #context: NodeContext;
   readonly #leadership: LeadershipPolicy;
   readonly #status: () => NodeStatus;
   readonly #tasks = new Map<number, Task>();
   #nextId = 1;
 
-  constructor(
-    context: ReplicaContext,
-    groups: readonly GroupReplica[],
-    leadership: LeadershipPolicy,
-    status: () => NodeStatus,
-  ) {
+  constructor(context: NodeContext, leadership: LeadershipPolicy, status: () => NodeStatus) {
     this.#context = context;
-    this.#groups = groups;
     this.#leadership = leadership;
     this.#status = status;
   }
@@ -168,7 +160,7 @@ export class Admin {
   }
 
   #handOver(task: Task, groupId: number, node: NodeId): Step {
-    const group = this.#groups[groupId];
+    const group = this.#context.groups[groupId];
     if (group === undefined) return refuse(`there is no group ${groupId}`);
     const member = group.members.find(({ id }) => id === node);
     if (member === undefined) return refuse(`node ${node} is no member of group ${groupId}`);
@@ -189,7 +181,7 @@ export class Admin {
   }
 
   #addNode(task: Task, node: NodeId, address: string): Step {
-    const group = present(this.#groups[0], "there is a first group");
+    const group = this.#context.group(0);
     if (!this.#isMember(this.#context.self)) return errors.NO_MEMBER;
     if (task.begun) return this.#isMember(node) ? inForce([group]) : WAIT;
     if (!group.isLeader) return this.#askLeader(task, group);
@@ -202,18 +194,16 @@ export class Admin {
   }
 
   #removeNode(task: Task, node: NodeId): Step {
-    const group = present(this.#groups[0], "there is a first group");
-    if (task.begun) {
-      // Before every group has let go of it, its disk may still be needed for a majority.
-      const isGone = this.#groups.every(({ members }) => members.every(({ id }) => id !== node));
-      return isGone ? inForce(this.#groups) : WAIT;
-    }
+    const { groups } = this.#context;
+    const group = this.#context.group(0);
+    const isInGroups = groups.some(({ members }) => members.some(({ id }) => id === node));
+    // Before every group has let go of it, its disk may still be needed for a majority.
+    if (task.begun) return isInGroups ? WAIT : inForce(groups);
     if (!this.#isMember(this.#context.self)) return errors.NO_MEMBER;
     if (!group.isLeader) return this.#askLeader(task, group);
     if (!group.leads) return WAIT;
     if (!this.#isMember(node)) {
-      const isLeaving = this.#groups.some(({ members }) => members.some(({ id }) => id === node));
-      return isLeaving || task.doubtful ? this.#begun(task, group) : refuse(noMember(node));
+      return isInGroups || task.doubtful ? this.#begun(task, group) : refuse(noMember(node));
     }
     const refusal = this.#unfinished(group, node) ?? this.#losesMajority(node);
     if (refusal !== null) return refuse(refusal);
@@ -236,7 +226,7 @@ export class Admin {
         .filter(({ id }) => id !== node)
         .map(({ id, voter }) => (voter ? `${id}` : `${id}?`))
         .join(" ");
-    const behind = this.#groups.filter((group) => rest(group) !== rest(authority));
+    const behind = this.#context.groups.filter((group) => rest(group) !== rest(authority));
     const learns = authority.members.find(({ id, voter }) => !voter && id !== node);
     if (behind.length === 0 && learns === undefined) return null;
     const groups = behind.length === 0 ? "0" : behind.map(({ id }) => id).join(", ");
@@ -249,7 +239,7 @@ export class Admin {
   /** Why a group could not go on without a node, or null. */
   #losesMajority(node: NodeId): string | null {
     const { self, outbound } = this.#context;
-    for (const group of this.#groups) {
+    for (const group of this.#context.groups) {
       if (!group.members.some(({ id, voter }) => id === node && voter)) continue;
       const voters = group.members.filter(({ id, voter }) => voter && id !== node);
       if (voters.length === 0)

@@ -21,31 +21,20 @@ import { isError } from "../base/reply.ts";
 import type { SessionView } from "../machine/locks/lock-event.ts";
 import { isMoved } from "../machine/moves/guard.ts";
 import type { ReplySink } from "./batch.ts";
-import type { ReplicaContext } from "./context.ts";
+import type { LockContext } from "./lock-context.ts";
 import * as errors from "./error-replies.ts";
 import type { CleanupOptions, LockCleanups } from "./lock-cleanups.ts";
-import type { LockParts } from "./lock-parts.ts";
 import { LockSession } from "./lock-session.ts";
 
 export class LockSessions {
-  readonly #context: ReplicaContext;
-  readonly #parts: LockParts;
+  readonly #context: LockContext;
   readonly #cleanups: LockCleanups;
-  readonly #newId: () => string;
   /** By id: the connections of this node that have the session. */
   readonly #open = new Map<string, readonly LockSession[]>();
 
-  /** `newId` gives 128 random bits as 32 hexadecimal digits. */
-  constructor(
-    context: ReplicaContext,
-    parts: LockParts,
-    cleanups: LockCleanups,
-    newId: () => string,
-  ) {
+  constructor(context: LockContext, cleanups: LockCleanups) {
     this.#context = context;
-    this.#parts = parts;
     this.#cleanups = cleanups;
-    this.#newId = newId;
   }
 
   /** How many sessions the connections of this node have. */
@@ -64,7 +53,7 @@ export class LockSessions {
 
   /** Begins a session for a client at `address`. */
   open(address: string): LockSession {
-    const session = new LockSession(this.#newId(), address);
+    const session = new LockSession(this.#context.options.newSessionId(), address);
     this.#open.set(session.id, [session]);
     return session;
   }
@@ -80,13 +69,12 @@ export class LockSessions {
     const session = new LockSession(id, address, others[0]);
     session.keep();
     this.#open.set(id, [...others, session]);
-    const { self, boot } = this.#context;
+    const { self, boot, groups, routing } = this.#context;
     const attach = { kind: "lock-session-attach", session: id, node: self, boot } as const;
     const tell = (replies: readonly Reply[]): void => {
       sink.resolve(replies.find(isError) ?? (replies.includes(1) ? id : null));
     };
     const replies: Reply[] = [];
-    const { groups, routing, write } = this.#parts;
     const { length } = groups;
     for (let group = 0; group < length; group += 1) {
       session.touched.add(group);
@@ -100,7 +88,7 @@ export class LockSessions {
       };
       // The next end of the session goes behind this, as this goes behind the last one.
       session.asked(group);
-      this.#cleanups.cancelEndsOf(id, group, () => write(group, attach, { resolve }));
+      this.#cleanups.cancelEndsOf(id, group, () => this.#context.write(group, attach, { resolve }));
     }
     return session;
   }

@@ -42,9 +42,8 @@ import { edgesOf } from "../commands/lock-deadlocks.ts";
 import type { LockEdge } from "../machine/locks/lock-event.ts";
 import type { Operation } from "../machine/operation.ts";
 import { ballotAbove } from "../paxos/ballot.ts";
-import type { ReplicaContext } from "./context.ts";
+import type { NodeContext } from "./node-context.ts";
 import type { GroupReplica } from "./group-replica.ts";
-import type { LockParts } from "./lock-parts.ts";
 import type { GroupEdge, WaitCycle } from "./wait-graph.ts";
 import { findCycles, ownersOf } from "./wait-graph.ts";
 import { maybeInCircle } from "./wait-suspects.ts";
@@ -72,9 +71,7 @@ interface Look {
 const NO_GROUPS: ReadonlySet<GroupId> = new Set();
 
 export class Deadlocks {
-  readonly #context: ReplicaContext;
-  readonly #groups: readonly GroupReplica[];
-  readonly #parts: LockParts;
+  readonly #context: NodeContext;
   #lookedTick = 0;
   /** The number of the last look. */
   #number = 0;
@@ -92,10 +89,8 @@ export class Deadlocks {
   /** Time left for early looks. One look may overdraw it: with 100,000 waiters the next has to wait for long. */
   #creditMs: Millis = DEADLOCK_EARLY_CREDIT_MS;
 
-  constructor(context: ReplicaContext, parts: LockParts) {
+  constructor(context: NodeContext) {
     this.#context = context;
-    this.#groups = parts.groups;
-    this.#parts = parts;
   }
 
   /** How many deadlocks this node has broken: one waiter of each was refused. */
@@ -117,10 +112,10 @@ export class Deadlocks {
 
   #lookIfDue(): void {
     if (this.#verdicts > 0) return;
-    const { tick, timings, clock } = this.#context;
+    const { tick, timings, clock, groups } = this.#context;
     const passedMs = (tick - this.#lookedTick) * timings.tickMs;
     if (this.#look !== null && passedMs < this.#patienceMs) return;
-    if (passedMs >= DEADLOCK_LOOK_MS && this.#groups[0]?.leads === true) this.#begin();
+    if (passedMs >= DEADLOCK_LOOK_MS && groups[0]?.leads === true) this.#begin();
     else if (this.#isWanted && this.#creditMs > 0) {
       const beganMs = clock.monotonicMs();
       this.#begin();
@@ -132,9 +127,9 @@ export class Deadlocks {
     this.#giveUp(this.#look);
     this.#lookedTick = this.#context.tick;
     this.#isWanted = false;
-    if (!maybeInCircle(this.#groups.map(({ machine }) => machine))) return;
+    if (!maybeInCircle(this.#context.groups.map(({ machine }) => machine))) return;
     const edges: GroupEdge[] = [];
-    for (const { id, machine } of this.#groups) {
+    for (const { id, machine } of this.#context.groups) {
       if (machine.waiterCount === 0) continue;
       const now = { nowMs: machine.nowMs, wallMs: 0 };
       for (const edge of groupEdges(id, machine.read(ALL_EDGES, now), 0)) edges.push(edge);
@@ -170,7 +165,7 @@ export class Deadlocks {
     this.#look = look;
     for (const [group, edges] of byGroup) {
       const operation = { kind: "lock-look", look: look.number } as const;
-      this.#parts.write(group, operation, {
+      this.#context.write(group, operation, {
         resolve: (reply) => {
           if (this.#look !== look) return;
           if (reply === 1) this.#readAgain(look, group, edges);
@@ -182,7 +177,7 @@ export class Deadlocks {
 
   /** Above all that this node has heard of. Numbers are like ballots: each belongs to one node. */
   #nextNumber(): number {
-    const heard = this.#groups.map(({ machine }) => machine.deadlockLook);
+    const heard = this.#context.groups.map(({ machine }) => machine.deadlockLook);
     this.#number = ballotAbove(Math.max(this.#number, ...heard), this.#context.self);
     return this.#number;
   }
@@ -190,7 +185,7 @@ export class Deadlocks {
   #readAgain(look: Look, group: GroupId, edges: ReadonlySet<GroupEdge>): void {
     const waiters = [...new Set([...edges].map(({ waiter }) => waiter))];
     const operation = { kind: "lock-edges", count: LOCK_EDGES_LOOKED_MAX, waiters } as const;
-    this.#parts.read(group, operation, {
+    this.#context.read(group, operation, {
       resolve: (reply) => {
         if (this.#look !== look) return;
         const sinceMs = this.#context.clock.boottimeMs() - look.beganMs;
@@ -233,7 +228,7 @@ export class Deadlocks {
         waiter,
         cycle: ownersOf(cycle),
       } as const;
-      this.#parts.write(group, operation, {
+      this.#context.write(group, operation, {
         resolve: (reply) => {
           this.#verdicts -= 1;
           if (reply === 1) this.#victims += 1;

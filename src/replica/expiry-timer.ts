@@ -2,32 +2,20 @@
  * Sees to it that time goes on in the logs of the groups this node leads: an entry when a deadline
  * comes due and nothing else carries the time, and now and then where there are leases at all.
  */
-import type { Millis } from "../base/ids.ts";
 import { EXPIRY_INTERVAL_MS, TIME_CARRIED_INTERVAL_MS } from "../base/limits.ts";
-import type { Clock, Scheduler } from "../base/ports.ts";
 import type { GroupReplica } from "./group-replica.ts";
+import type { NodeContext } from "./node-context.ts";
 
 export class ExpiryTimer {
-  readonly #clock: Clock;
-  readonly #scheduler: Scheduler;
-  readonly #groups: readonly GroupReplica[];
-  readonly #list: (group: GroupReplica) => void;
+  readonly #context: NodeContext;
   #atMs = Infinity;
   #cancel: () => void = () => undefined;
   #lastMs = -Infinity;
   #carriedAtMs = 0;
   #stopped = false;
 
-  /** `list` gives a group its part in the next turn. */
-  constructor(
-    ports: { readonly clock: Clock; readonly scheduler: Scheduler },
-    groups: readonly GroupReplica[],
-    list: (group: GroupReplica) => void,
-  ) {
-    this.#clock = ports.clock;
-    this.#scheduler = ports.scheduler;
-    this.#groups = groups;
-    this.#list = list;
+  constructor(context: NodeContext) {
+    this.#context = context;
   }
 
   /** The earliest deadline of `group` may have changed, or whether this node stamps its entries. */
@@ -35,7 +23,7 @@ export class ExpiryTimer {
     if (this.#stopped) return;
     const waitMs = group.msUntilDue();
     if (waitMs === null) return;
-    const now = this.#clock.monotonicMs();
+    const now = this.#context.clock.monotonicMs();
     // A flood of keys that are due is behind its time: its entries follow one another. One that nobody
     // else accepts is no reason for haste: when it is applied, this is asked again.
     const hurries = waitMs < -EXPIRY_INTERVAL_MS && !group.proposes;
@@ -44,7 +32,7 @@ export class ExpiryTimer {
     if (atMs >= this.#atMs) return;
     this.#atMs = atMs;
     this.#cancel();
-    this.#cancel = this.#scheduler.after(Math.max(0, Math.ceil(atMs - now)), () => {
+    this.#cancel = this.#context.options.scheduler.after(Math.max(0, Math.ceil(atMs - now)), () => {
       this.#expire();
     });
   }
@@ -54,17 +42,17 @@ export class ExpiryTimer {
    * to every lease once more. Groups with leases therefore stamp now and then, also without traffic.
    */
   proposeTimeAdvanceIfDue(): void {
-    if (this.#clock.monotonicMs() - this.#carriedAtMs >= TIME_CARRIED_INTERVAL_MS)
+    if (this.#context.clock.monotonicMs() - this.#carriedAtMs >= TIME_CARRIED_INTERVAL_MS)
       this.proposeTimeAdvance();
   }
 
   /** Stamps the time in every group with leases. */
   proposeTimeAdvance(): void {
-    this.#carriedAtMs = this.#clock.monotonicMs();
-    for (const group of this.#groups) {
+    this.#carriedAtMs = this.#context.clock.monotonicMs();
+    for (const group of this.#context.groups) {
       if (group.msUntilDue() === null) continue;
       group.proposeTimeAdvance();
-      this.#list(group);
+      this.#context.wake(group.id);
     }
   }
 
@@ -76,13 +64,13 @@ export class ExpiryTimer {
   /** Lets an entry carry the time forward in each group where something is due. */
   #expire(): void {
     this.#atMs = Infinity;
-    this.#lastMs = this.#clock.monotonicMs();
-    for (const group of this.#groups) {
-      const waitMs: Millis | null = group.msUntilDue();
+    this.#lastMs = this.#context.clock.monotonicMs();
+    for (const group of this.#context.groups) {
+      const waitMs = group.msUntilDue();
       if (waitMs === null) continue;
       if (waitMs <= 0) {
         group.proposeTimeAdvance();
-        this.#list(group);
+        this.#context.wake(group.id);
       }
       this.watch(group);
     }

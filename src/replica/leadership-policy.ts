@@ -8,7 +8,7 @@
  * the next try waits twice as long: a node that cannot keep a group must not make it change leaders for ever.
  */
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
-import type { ReplicaContext } from "./context.ts";
+import type { NodeContext } from "./node-context.ts";
 import type { GroupReplica } from "./group-replica.ts";
 
 /**
@@ -45,8 +45,7 @@ export function lacksLittle({ paxos }: GroupReplica, node: NodeId): boolean {
 }
 
 export class LeadershipPolicy {
-  readonly #context: ReplicaContext;
-  readonly #groups: readonly GroupReplica[];
+  readonly #context: NodeContext;
   /** Since when each peer has been connected, in ticks. */
   readonly #connectedSince = new Map<NodeId, number>();
   readonly #handbacks = new Map<GroupId, Handback>();
@@ -57,9 +56,8 @@ export class LeadershipPolicy {
   #sickSince: number | null = null;
   readonly #proofs = new Map<GroupId, Slot>();
 
-  constructor(context: ReplicaContext, groups: readonly GroupReplica[]) {
+  constructor(context: NodeContext) {
     this.#context = context;
-    this.#groups = groups;
   }
 
   connected(peer: NodeId): void {
@@ -83,7 +81,7 @@ export class LeadershipPolicy {
 
   /** True when this node leads a group that another one could lead. */
   get leadsOthers(): boolean {
-    return this.#groups.some((group) => group.isLeader && !group.alone);
+    return this.#context.groups.some((group) => group.isLeader && !group.alone);
   }
 
   /**
@@ -95,7 +93,7 @@ export class LeadershipPolicy {
     this.#sickSince ??= this.#context.tick;
     // Disks that are filled by the same entries fail within moments of one another.
     if (this.#msSince(this.#sickSince) < DISKS_FAIL_APART_MS) return;
-    for (const group of this.#groups) {
+    for (const group of this.#context.groups) {
       if (!group.isLeader || group.alone || group.diskRefusal !== null) continue;
       // Entries that were open as the disk failed may have taken the last room of the other disks, too: only
       // one that is chosen after them shows that a majority can still store.
@@ -108,7 +106,7 @@ export class LeadershipPolicy {
 
   /** Hands over whatever it can; to be called again while {@link leadsOthers}. */
   giveUpAll(): void {
-    for (const group of this.#groups) {
+    for (const group of this.#context.groups) {
       if (group.isLeader && !group.alone) this.giveUp(group);
     }
   }
@@ -131,7 +129,7 @@ export class LeadershipPolicy {
     this.#proofs.clear();
     this.#noteLed();
     if (this.#msSince(this.#lastHandbackTick) < handbackIntervalMs) return;
-    for (const group of this.#groups) {
+    for (const group of this.#context.groups) {
       if (!group.leads || group.alone || !this.#mayGiveBack(group)) continue;
       if (!group.handOver(preferredLeader(group))) continue;
       this.#noteHandback(group.id);
@@ -141,7 +139,7 @@ export class LeadershipPolicy {
   }
 
   #noteLed(): void {
-    for (const { id, leads } of this.#groups) {
+    for (const { id, leads } of this.#context.groups) {
       if (!leads) this.#ledSince.delete(id);
       else if (!this.#ledSince.has(id)) this.#ledSince.set(id, this.#context.tick);
     }

@@ -10,8 +10,7 @@ import { LOCK_CLEANUPS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { Operation } from "../machine/operation.ts";
-import type { ReplicaContext } from "./context.ts";
-import type { LockParts } from "./lock-parts.ts";
+import type { LockContext } from "./lock-context.ts";
 import type { LockSession } from "./lock-session.ts";
 import type { Anchor, RoutedSink } from "./routing/lane.ts";
 
@@ -39,17 +38,15 @@ interface Cleanup extends RoutedSink {
 }
 
 export class LockCleanups {
-  readonly #context: ReplicaContext;
-  readonly #parts: LockParts;
+  readonly #context: LockContext;
   /** By name; one without is its own. */
   readonly #open = new Map<string | Cleanup, Cleanup>();
   /** Sendings by the tick in which they are due. */
   readonly #due = new Map<number, (() => void)[]>();
   #whenDone: (() => void) | null = null;
 
-  constructor(context: ReplicaContext, parts: LockParts) {
+  constructor(context: LockContext) {
     this.#context = context;
-    this.#parts = parts;
   }
 
   /** How many are not carried out yet. */
@@ -73,7 +70,8 @@ export class LockCleanups {
     };
     const send = (): void => {
       if (cleanup.cancelled) end();
-      else this.#parts.write(group, operation, cleanup);
+      else if (anchor === undefined) this.#context.write(group, operation, cleanup);
+      else this.#context.routing.router.send(group, operation, "write", cleanup);
     };
     const resolve = (reply: Reply): void => {
       if (!mayHaveFailed(reply)) {

@@ -17,7 +17,6 @@
  * Group time stands still while a group has no leader, but a client's patience does not: a request is
  * answered by this node's own clock when its wait and the time of a request are over.
  */
-import { present } from "../base/assert.ts";
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import { Heap } from "../base/heap.ts";
 import { keySlot } from "../base/key-slots.ts";
@@ -40,12 +39,10 @@ import { ticketId } from "../machine/locks/ticket-id.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { WaitAnswerMessage } from "../wire/peer-messages.ts";
 import type { LockSessions } from "./connection-sessions.ts";
-import type { ReplicaContext } from "./context.ts";
+import type { LockContext } from "./lock-context.ts";
 import * as errors from "./error-replies.ts";
-import type { GroupReplica } from "./group-replica.ts";
 import type { LockCleanups } from "./lock-cleanups.ts";
 import { isUnknown } from "./lock-cleanups.ts";
-import type { LockParts } from "./lock-parts.ts";
 import type { LockRequestOperation } from "./lock-request.ts";
 import { isWait, LockRequest } from "./lock-request.ts";
 import type { LockSession } from "./lock-session.ts";
@@ -61,8 +58,7 @@ interface Lateness {
 }
 
 export class LockRequestTable {
-  readonly #context: ReplicaContext;
-  readonly #parts: LockParts;
+  readonly #context: LockContext;
   readonly #cleanups: LockCleanups;
   readonly #sessions: LockSessions;
   /**
@@ -78,14 +74,8 @@ export class LockRequestTable {
   /** Answers that came up to this tick, or should have, may have got lost. */
   #lostTick = -1;
 
-  constructor(
-    context: ReplicaContext,
-    parts: LockParts,
-    cleanups: LockCleanups,
-    sessions: LockSessions,
-  ) {
+  constructor(context: LockContext, cleanups: LockCleanups, sessions: LockSessions) {
     this.#context = context;
-    this.#parts = parts;
     this.#cleanups = cleanups;
     this.#sessions = sessions;
   }
@@ -119,7 +109,7 @@ export class LockRequestTable {
       this.#byEnd.push(request);
     }
     if (leavesSomething(operation, session.resumable)) session.touched.add(request.group);
-    this.#parts.write(what.group, askedBy(operation, this.#askerOf(request)), request);
+    this.#write(what.group, askedBy(operation, this.#askerOf(request)), request);
     return request;
   }
 
@@ -133,10 +123,10 @@ export class LockRequestTable {
     { group: issuer, ticket }: { readonly group: GroupId; readonly ticket: number },
     sink: RoutedSink,
   ): LockRequest {
-    const group = this.#parts.routing.routes.knows(issuer) ? issuer : 0;
+    const group = this.#context.routes.knows(issuer) ? issuer : 0;
     const request = this.#add(session, group, ticketId(issuer, ticket), sink);
     const claimer = this.#askerOf(request);
-    this.#parts.write(issuer, { kind: "lock-ticket", ticket, claimer }, request);
+    this.#write(issuer, { kind: "lock-ticket", ticket, claimer }, request);
     return request;
   }
 
@@ -151,6 +141,11 @@ export class LockRequestTable {
     session.requests.add(request);
     session.asked(group);
     return request;
+  }
+
+  /** Sends an operation to the group that has the lock which the sink is anchored at. */
+  #write(group: GroupId, operation: Operation, sink: RoutedSink): void {
+    this.#context.routing.router.send(group, operation, "write", sink);
   }
 
   #askerOf({ session, number }: LockRequest): Asker {
@@ -186,7 +181,7 @@ export class LockRequestTable {
   /** Nobody here knows of the command of a request; whoever leads may know that it waits, or has its lock. */
   #outcomeIsUnknown(request: LockRequest, reply: Reply): void {
     if (request.queued) return;
-    const canAsk = request.waits && this.#group(request.group).leader !== 0;
+    const canAsk = request.waits && this.#context.group(request.group).leader !== 0;
     if (canAsk && request.refusal === null) {
       request.refusal = reply;
       this.#askAbout([request]);
@@ -199,7 +194,7 @@ export class LockRequestTable {
     if (request === null) return;
     request.queued = true;
     const late = this.#lateness(request);
-    const isOfLeader = from === this.#group(end.group).leader && end.isCurrent;
+    const isOfLeader = from === this.#context.group(end.group).leader && end.isCurrent;
     if (!isGrant(request, end) || (isOfLeader && late === undefined)) {
       this.#ended(request, end);
       return;
@@ -290,7 +285,7 @@ export class LockRequestTable {
       slot: keySlot(db, key),
     }));
     const wereQueued = requests.map(({ queued }) => queued);
-    this.#parts.read(group, lookUpOperation({ node, boot }, names), {
+    this.#context.read(group, lookUpOperation({ node, boot }, names), {
       resolve: (reply) => {
         const lateSince = this.#late.get(group);
         const isLate = lateSince !== undefined && lateSince !== late;
@@ -324,7 +319,7 @@ export class LockRequestTable {
   #answered(request: LockRequest, state: RequestState): void {
     if (!this.#waiting.has(request.number)) return;
     if (state === "moved") {
-      const group = this.#parts.routing.routes.groupOf(request.db, request.key);
+      const group = this.#context.routes.groupOf(request.db, request.key);
       // This node has yet to learn where it is.
       if (group === NO_GROUP || group === request.group) this.askAboutAll();
       else request.group = group;
@@ -345,7 +340,7 @@ export class LockRequestTable {
     this.#refuse(request);
     if (!request.queued || !this.#waiting.has(request.number)) return;
     if (request.takes) {
-      if (this.#parts.routing.routes.hasMoved) this.#findElement(request);
+      if (this.#context.routes.hasMoved) this.#findElement(request);
       else this.#elementIsLost(request);
     } else if (request.endsTick - this.#context.requestTicks <= this.#context.tick) {
       this.#answerClient(request, null);
@@ -359,7 +354,7 @@ export class LockRequestTable {
   #findElement(request: LockRequest): void {
     const { self: node, boot } = this.#context;
     const name = { session: request.session.id, request: request.number };
-    this.#parts.routing.everyGroup.send(lookUpOperation({ node, boot }, [name]), {
+    this.#context.routing.everyGroup.send(lookUpOperation({ node, boot }, [name]), {
       resolve: (replies) => {
         if (!this.#waiting.has(request.number) || replies.some(isError)) return;
         const states = replies.flatMap(requestStates);
@@ -469,16 +464,15 @@ export class LockRequestTable {
    * request it is lost, as with a node that dies.
    */
   #putBack({ group, element, anchor }: LockRequest, reply: Reply, endsMs: Millis): void {
-    const timeOf = { group, nowMs: this.#group(group).machine.nowMs };
+    const timeOf = { group, nowMs: this.#context.group(group).machine.nowMs };
     const operation = element === null ? null : putBackOperation(element, reply, endsMs, timeOf);
-    if (operation !== null)
-      this.#parts.write(group, operation, { anchor, resolve: () => undefined });
+    if (operation !== null) this.#write(group, operation, { anchor, resolve: () => undefined });
   }
 
   /** Ends a wait; what the group says to that decides what the client is told. */
   interrupt(request: LockRequest): void {
     const withdrawal = this.#withdrawal(request);
-    const { level } = this.#group(request.group).machine;
+    const { level } = this.#context.group(request.group).machine;
     const isGivenUp = request.isGivenUp && level >= FEATURES.givenUpTogether;
     this.#takeBack(request, isGivenUp ? giveUpOperation(withdrawal) : withdrawal, (found) => {
       if (request.takes && found === 0) {
@@ -554,13 +548,9 @@ export class LockRequestTable {
     return { kind: "lock-withdraw", session: session.id, node: self, boot, request: number };
   }
 
-  #group(id: GroupId): GroupReplica {
-    return present(this.#parts.groups[id], "the routing names an existing group");
-  }
-
   /** True below the level from which leaders answer: each node finds out by its own copy of the log. */
   #isByLog(group: GroupId): boolean {
-    return this.#group(group).machine.level < FEATURES.leaderAnswers;
+    return this.#context.group(group).machine.level < FEATURES.leaderAnswers;
   }
 }
 

@@ -6,7 +6,6 @@
  *     groups  ──▶ applied, installed ─▶ LockRequestTable (answers) · LockFeed · LockChanges · Deadlocks
  *     time    ──▶ tick ─▶ LockRequestTable · LockCleanups · LostNodes · Deadlocks
  */
-import { present } from "../base/assert.ts";
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import { LOCK_WATCHERS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
@@ -15,14 +14,13 @@ import { FEATURES } from "../machine/feature-level.ts";
 import type { LockOutcome } from "../machine/locks/lock-event.ts";
 import { ticketId } from "../machine/locks/ticket-id.ts";
 import type { WaitAnswerMessage } from "../wire/peer-messages.ts";
-import type { ReplicaContext } from "./context.ts";
+import type { LockContext } from "./lock-context.ts";
 import { Deadlocks } from "./deadlocks.ts";
 import * as errors from "./error-replies.ts";
 import type { GroupReplica } from "./group-replica.ts";
 import { LockChanges } from "./lock-changes.ts";
 import { LockCleanups } from "./lock-cleanups.ts";
 import { LockFeed } from "./lock-feed.ts";
-import type { LockParts } from "./lock-parts.ts";
 import { grantAfter, LockRequestTable } from "./lock-request-table.ts";
 import type { LockSession } from "./lock-session.ts";
 import { Watchers } from "./lock-watchers.ts";
@@ -46,8 +44,7 @@ export class LockService {
   readonly feed: LockFeed;
   readonly sessions: LockSessions;
   readonly requests: LockRequestTable;
-  readonly #context: ReplicaContext;
-  readonly #groups: readonly GroupReplica[];
+  readonly #context: LockContext;
   readonly #cleanups: LockCleanups;
   readonly #lostNodes: LostNodes;
   readonly #staleness: StalenessGuard;
@@ -63,30 +60,22 @@ export class LockService {
     readonly sessions: readonly LockSession[];
   } | null = null;
 
-  /** `ways.write` goes to the group that it is told; the parts get one that follows anchors. */
-  constructor(context: ReplicaContext, ways: LockParts & { readonly newSessionId: () => string }) {
-    const { groups, routing, read } = ways;
-    const write: LockParts["write"] = (group, operation, sink) => {
-      if (sink.anchor === undefined) ways.write(group, operation, sink);
-      else routing.router.send(group, operation, "write", sink);
-    };
-    const parts = { groups, routing, read, write };
+  constructor(context: LockContext) {
     this.#context = context;
-    this.#groups = groups;
-    this.#cleanups = new LockCleanups(context, parts);
-    this.sessions = new LockSessions(context, parts, this.#cleanups, ways.newSessionId);
-    this.requests = new LockRequestTable(context, parts, this.#cleanups, this.sessions);
-    this.#staleness = new StalenessGuard(context, groups, (group, sinceMs) => {
+    this.#cleanups = new LockCleanups(context);
+    this.sessions = new LockSessions(context, this.#cleanups);
+    this.requests = new LockRequestTable(context, this.#cleanups, this.sessions);
+    this.#staleness = new StalenessGuard(context, (group, sinceMs) => {
       this.requests.heardLate(group, sinceMs);
     });
-    this.#lostNodes = new LostNodes(context, groups, this.#cleanups);
-    this.#deadlocks = new Deadlocks(context, parts);
-    this.feed = new LockFeed(() => groups.map(({ machine }) => machine));
+    this.#lostNodes = new LostNodes(context, this.#cleanups);
+    this.#deadlocks = new Deadlocks(context);
+    this.feed = new LockFeed(() => context.groups.map(({ machine }) => machine));
   }
 
   get statistics(): LockStatistics {
     let waiters = 0;
-    for (const { machine } of this.#groups) waiters += machine.waiterCount;
+    for (const { machine } of this.#context.groups) waiters += machine.waiterCount;
     let watchers = this.#tickets.size;
     for (const changes of this.#changes.values()) watchers += changes.watcherCount;
     return {
@@ -112,7 +101,7 @@ export class LockService {
     lock: { readonly db: number; readonly key: string },
     listener: () => void,
   ): () => void {
-    return this.#changesOf(group).watch(this.#group(group).machine, lock, listener);
+    return this.#changesOf(group).watch(this.#context.group(group).machine, lock, listener);
   }
 
   /** True when the lock has changed after `version`, as far as is applied here; true if nobody can tell. */
@@ -126,7 +115,7 @@ export class LockService {
 
   /** How far this node has applied the group's log, as a version of LOCK.WATCH. */
   appliedVersion(group: GroupId): number {
-    return this.#group(group).machine.lockVersion;
+    return this.#context.group(group).machine.lockVersion;
   }
 
   /** Calls `listener` when the ticket is granted or ends; the answer ends that. */
@@ -173,13 +162,8 @@ export class LockService {
       endsMs,
       isCurrent: reply !== null,
     };
-    if (node === self) this.told(self, message);
+    if (node === self) this.requests.told(self, message);
     else outbound.add(node, message);
-  }
-
-  /** See {@link LockRequestTable.told}. */
-  told(from: NodeId, message: WaitAnswerMessage): void {
-    this.requests.told(from, message);
   }
 
   /** Another node leads a group, or the link to the one that does is new: its answers may have got lost. */
@@ -218,7 +202,7 @@ export class LockService {
     const lookTicks = Math.max(1, Math.floor(timings.sessionTimeoutMs / 8 / timings.tickMs));
     if (tick % lookTicks === 0) {
       this.#lostNodes.run();
-      for (const { id, machine } of this.#groups) {
+      for (const { id, machine } of this.#context.groups) {
         if (machine.ownership.hasMoved) this.sessions.findMoved(id, machine.sessionViews());
         this.#changes.get(id)?.tick(machine, tick, WATCH_PATIENCE_MS / timings.tickMs);
       }
@@ -255,9 +239,5 @@ export class LockService {
     const changes = this.#changes.get(group) ?? new LockChanges();
     this.#changes.set(group, changes);
     return changes;
-  }
-
-  #group(group: GroupId): GroupReplica {
-    return present(this.#groups[group], "the routing names an existing group");
   }
 }

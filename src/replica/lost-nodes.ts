@@ -8,22 +8,19 @@
  * Time is counted in ticks: a node that was paused does not believe that all others fell silent.
  */
 import type { GroupId, NodeId } from "../base/ids.ts";
-import type { ReplicaContext } from "./context.ts";
-import type { GroupReplica } from "./group-replica.ts";
+import type { NodeContext } from "./node-context.ts";
 import type { LockCleanups } from "./lock-cleanups.ts";
 
 export class LostNodes {
-  readonly #context: ReplicaContext;
-  readonly #groups: readonly GroupReplica[];
+  readonly #context: NodeContext;
   readonly #cleanups: LockCleanups;
   /** The last tick in which each node was heard. */
   readonly #heardTick = new Map<NodeId, number>();
   /** Since when this node has led each group without a break. */
   readonly #ledSinceTick = new Map<GroupId, number>();
 
-  constructor(context: ReplicaContext, groups: readonly GroupReplica[], cleanups: LockCleanups) {
+  constructor(context: NodeContext, cleanups: LockCleanups) {
     this.#context = context;
-    this.#groups = groups;
     this.#cleanups = cleanups;
   }
 
@@ -34,8 +31,8 @@ export class LostNodes {
 
   /** Looks for lost nodes; called several times in a session timeout. */
   run(): void {
-    const { self, boot, tick } = this.#context;
-    for (const group of this.#groups) {
+    const { self, boot, tick, groups } = this.#context;
+    for (const group of groups) {
       if (!group.leads) this.#ledSinceTick.delete(group.id);
       else if (!this.#ledSinceTick.has(group.id)) this.#ledSinceTick.set(group.id, tick);
       const lost = new Map<NodeId, number>();

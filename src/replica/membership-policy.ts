@@ -7,15 +7,11 @@ import type { NodeId } from "../base/ids.ts";
 import type { Member, MemberChange } from "../paxos/members.ts";
 import type { GroupReplica } from "./group-replica.ts";
 import { lacksLittle, type LeadershipPolicy } from "./leadership-policy.ts";
-import type { ReplicaContext } from "./context.ts";
+import type { NodeContext } from "./node-context.ts";
 
 /** Takes the next step in each group that this node leads. */
-export function advanceMemberships(
-  context: ReplicaContext,
-  groups: readonly GroupReplica[],
-  leadership: LeadershipPolicy,
-): void {
-  for (const group of groups) {
+export function advanceMemberships(context: NodeContext, leadership: LeadershipPolicy): void {
+  for (const group of context.groups) {
     const change = group.leads ? nextChange(group, context.members) : null;
     if (change === null) continue;
     // A leader does not remove itself: the next one does.

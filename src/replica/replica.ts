@@ -37,7 +37,7 @@ import { Admin } from "./admin.ts";
 import type { ReplySink } from "./batch.ts";
 import { Broadcast } from "./broadcast.ts";
 import { CheckpointSchedule } from "./checkpoint-schedule.ts";
-import type { ReplicaContext, Standing } from "./context.ts";
+import type { Standing } from "./context.ts";
 import { DiskQueue } from "./disk-queue.ts";
 import * as errors from "./error-replies.ts";
 import { ExpiryTimer } from "./expiry-timer.ts";
@@ -47,6 +47,7 @@ import { Inbox } from "./inbox.ts";
 import type { KeyFeedListener } from "./key-feed.ts";
 import { LeadershipPolicy } from "./leadership-policy.ts";
 import { InFlightLimit } from "./in-flight-limit.ts";
+import type { LockContext } from "./lock-context.ts";
 import { LockService } from "./lock-service.ts";
 import { advanceMemberships } from "./membership-policy.ts";
 import type {
@@ -61,6 +62,7 @@ import { DEFAULT_TIMINGS } from "./options.ts";
 import { Outbound } from "./outbound.ts";
 import { disksMissed, PeerReports, reportMessage } from "./peer-reports.ts";
 import { RedlockWatch } from "./redlock-watch.ts";
+import { Routes } from "./routing/routes.ts";
 import { Routing } from "./routing/routing.ts";
 import { Scripts } from "./scripts.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
@@ -76,8 +78,9 @@ const REPORT_POLICIES = 5;
 /** How often a node looks whether all is quiet. */
 const QUIET_LOOK_MS = 1_000;
 
-/** The parts of a replica see it as their {@link ReplicaContext}, where what they may use is described. */
-export class Replica implements ReplicaContext {
+/** The parts of a replica see it as their context: `ReplicaContext` and `NodeContext` describe what they may use. */
+export class Replica implements LockContext {
+  readonly options: ReplicaOptions;
   readonly self: NodeId;
   readonly boot: number;
   readonly clock: Clock;
@@ -94,7 +97,11 @@ export class Replica implements ReplicaContext {
     operations: OPERATIONS_IN_FLIGHT_MAX,
     bytes: BYTES_IN_FLIGHT_MAX,
   });
+  readonly #groups: GroupReplica[] = [];
+  readonly groups: readonly GroupReplica[] = this.#groups;
+  readonly routes = new Routes(this.#groups);
   tick = 0;
+  isStopping = false;
   /** Lock requests of this node's clients, and their answers. */
   readonly locks: LockService;
   /** Brings requests to the groups of their keys, and moves those. */
@@ -103,9 +110,7 @@ export class Replica implements ReplicaContext {
   readonly admin: Admin;
   readonly broadcast: Broadcast;
   readonly subscriptions: SubscriptionQueries;
-  readonly #options: ReplicaOptions;
   readonly #onPublished: OnPublished;
-  readonly #groups: GroupReplica[] = [];
   readonly #forwardLoad = new InFlightLimit({
     operations: FORWARDED_NODE_OPERATIONS_MAX,
     bytes: FORWARDED_BYTES_MAX,
@@ -129,7 +134,6 @@ export class Replica implements ReplicaContext {
   #appliedBefore = 0;
   /** True when group 0 counts this node in; if not, what its clients want waits for that. */
   #isMember = true;
-  #stopping = false;
   #stopTick = 0;
   /** Nothing is left to be done with others: what they send would keep a busy node from ever ending. */
   #isLeaving = false;
@@ -141,7 +145,7 @@ export class Replica implements ReplicaContext {
 
   constructor(options: ReplicaOptions) {
     const { storage, clock, scheduler, transport } = options;
-    this.#options = options;
+    this.options = options;
     this.self = options.self;
     this.boot = options.boot;
     this.storage = storage;
@@ -160,7 +164,7 @@ export class Replica implements ReplicaContext {
     this.#disk = new DiskQueue(options, this.timings, {
       stored: (marks) => {
         this.#loop.stored(marks);
-        if (this.#onReady !== null || this.#stopping) this.#loop.schedule();
+        if (this.#onReady !== null || this.isStopping) this.#loop.schedule();
       },
       checkpointed: (write) => {
         this.#checkpointed(write);
@@ -178,43 +182,26 @@ export class Replica implements ReplicaContext {
       },
     });
     this.#checkpoints = new CheckpointSchedule(this.#disk, this.#groups);
-    this.#expiry = new ExpiryTimer(options, this.#groups, (group) => {
-      this.#loop.list(group);
-    });
-    this.scripts = new Scripts(this.#groups, options.compiles);
-    this.#leadership = new LeadershipPolicy(this, this.#groups);
+    this.#expiry = new ExpiryTimer(this);
+    this.scripts = new Scripts(this);
+    this.#leadership = new LeadershipPolicy(this);
     this.#sender = new SnapshotSender(this);
-    this.#receiver = new SnapshotReceiver(this, this.#checkpoints, options.newMachine);
-    this.admin = new Admin(this, this.#groups, this.#leadership, () => this.status());
+    this.#receiver = new SnapshotReceiver(this, this.#checkpoints);
+    this.admin = new Admin(this, this.#leadership, () => this.status());
     this.broadcast = new Broadcast(this, this.#onPublished);
     this.subscriptions = new SubscriptionQueries(
       this,
       options.onSubscriptionsAsked ?? (() => null),
     );
-    this.routing = new Routing(this, this, options.ties ?? true);
-    this.#founder = new GroupFounder(this.#groups, {
-      wantCheckpoint: (first) => {
-        this.wantCheckpoint(first.id);
-      },
-      found: (id, founders) => {
-        this.#found(options.newGroup(id, founders));
-      },
+    this.routing = new Routing(this);
+    this.#founder = new GroupFounder(this, (group) => {
+      this.#found(group);
     });
-    this.locks = new LockService(this, {
-      groups: this.#groups,
-      routing: this.routing,
-      write: (group, operation, sink) => {
-        this.write(group, operation, sink);
-      },
-      read: (group, operation, sink) => {
-        this.read(group, operation, sink);
-      },
-      newSessionId: options.newSessionId,
-    });
+    this.locks = new LockService(this);
     const shared = {
       disk: this.#disk,
       receiver: this.#receiver,
-      isStopping: () => this.#stopping,
+      isStopping: () => this.isStopping,
       onEvent: this.onEvent,
     };
     this.#inbox = new Inbox(this, {
@@ -227,7 +214,7 @@ export class Replica implements ReplicaContext {
         this.locks.heard(from);
       },
       onWaitAnswer: (from, message) => {
-        this.locks.told(from, message);
+        this.locks.requests.told(from, message);
       },
       onReport: () => {
         this.#judgeDisks();
@@ -277,9 +264,9 @@ export class Replica implements ReplicaContext {
   /** Adds a group to a replica that runs. */
   #found(recovered: RecoveredGroup): void {
     this.addGroup(recovered);
-    const group = this.#group(recovered.id);
+    const group = this.group(recovered.id);
     group.tellKeys(this.#keyListener);
-    group.tellKeyEvents(this.#group(0).machine.keyEvents);
+    group.tellKeyEvents(this.group(0).machine.keyEvents);
     this.locks.feed.installed(group.machine);
     this.#announceMembers();
     group.paxos.start();
@@ -294,11 +281,7 @@ export class Replica implements ReplicaContext {
 
   get standing(): Standing {
     if (this.#isMember) return "member";
-    return this.#group(0).paxos.hearsLeader ? "joining" : "stranger";
-  }
-
-  get groups(): readonly GroupReplica[] {
-    return this.#groups;
+    return this.group(0).paxos.hearsLeader ? "joining" : "stranger";
   }
 
   /** True when this node is the only one of its cluster. */
@@ -313,7 +296,7 @@ export class Replica implements ReplicaContext {
 
   /** The limit of {@link stateBytes}: every node of the cluster has room for as much. */
   get stateBytesMax(): number {
-    const { stateBytesMax: own = NODE_STATE_BYTES_MAX } = this.#options;
+    const { stateBytesMax: own = NODE_STATE_BYTES_MAX } = this.options;
     return Math.min(own, this.reports.stateBytesMax(this.members));
   }
 
@@ -328,7 +311,7 @@ export class Replica implements ReplicaContext {
 
   /** The state of the cluster, as far as this node knows it. */
   status(): NodeStatus {
-    return nodeStatus(this, this.#groups, this.#options, this.#startedAtMs);
+    return nodeStatus(this, this.#startedAtMs);
   }
 
   // ── start and stop ────────────────────────────────────────────────────────────────────────────
@@ -346,7 +329,7 @@ export class Replica implements ReplicaContext {
       this.#loop.list(group);
     }
     this.#loop.schedule();
-    const { scheduler } = this.#options;
+    const { scheduler } = this.options;
     this.#stopTicks = startTicker(scheduler, this.timings.tickMs, () => {
       this.#ticked();
     });
@@ -361,7 +344,7 @@ export class Replica implements ReplicaContext {
    * take it.
    */
   stop(done: Ended): void {
-    this.#stopping = true;
+    this.isStopping = true;
     this.#stopTick = this.tick;
     this.#onStopped = done;
     this.routing.stop();
@@ -407,7 +390,7 @@ export class Replica implements ReplicaContext {
    * it is applied or refused, at the latest when its time is over.
    */
   write(groupId: GroupId, operation: Operation, sink: ReplySink): void {
-    const group = this.#group(groupId);
+    const group = this.group(groupId);
     const refusal = this.#refusal(group);
     if (refusal !== null) {
       sink.resolve(refusal);
@@ -428,12 +411,12 @@ export class Replica implements ReplicaContext {
 
   /** Answers at once, from applied state, where that is current; else undefined, see {@link read}. */
   tryRead(groupId: GroupId, operation: Operation): Reply | undefined {
-    return this.#group(groupId).tryRead(operation);
+    return this.group(groupId).tryRead(operation);
   }
 
   /** Answers from state that includes everything acknowledged before now. */
   read(groupId: GroupId, operation: Operation, sink: ReplySink): void {
-    const group = this.#group(groupId);
+    const group = this.group(groupId);
     const refusal = this.#readRefusal(group);
     if (refusal !== null) {
       sink.resolve(refusal);
@@ -445,7 +428,7 @@ export class Replica implements ReplicaContext {
 
   /** Answers from the state that includes every write handed over so far. */
   readBehindWrites(groupId: GroupId, operation: Operation, sink: ReplySink): void {
-    const group = this.#group(groupId);
+    const group = this.group(groupId);
     const refusal = this.#readRefusal(group);
     if (refusal !== null) {
       sink.resolve(refusal);
@@ -457,7 +440,7 @@ export class Replica implements ReplicaContext {
 
   /** True when too few disks take the writes of a group, as far as this node knows. */
   refusesWrites(groupId: GroupId): boolean {
-    return this.#group(groupId).diskRefusal !== null;
+    return this.group(groupId).diskRefusal !== null;
   }
 
   /** The body of a script, as far as this node knows it. */
@@ -512,6 +495,10 @@ export class Replica implements ReplicaContext {
 
   // ── for its parts ─────────────────────────────────────────────────────────────────────────────
 
+  group(id: GroupId): GroupReplica {
+    return present(this.#groups[id], "the routing names an existing group");
+  }
+
   nextProposal(): number {
     this.#proposals += 1;
     return this.#proposals;
@@ -524,27 +511,27 @@ export class Replica implements ReplicaContext {
   }
 
   wantCheckpoint(group: GroupId): void {
-    this.#checkpoints.want(this.#group(group));
+    this.#checkpoints.want(this.group(group));
     this.#loop.schedule();
   }
 
   groupStateBytesMax(group: GroupId): number {
-    const { routes } = this.routing;
+    const { routes } = this;
     if (!routes.hasMoved) return groupStateBytesMax(routes.foundingGroups, this.stateBytesMax);
     const node = {
       bytes: this.stateBytes,
       bytesMax: this.stateBytesMax,
       groups: routes.map.openGroups,
     };
-    return movedGroupBytesMax(this.#group(group).machine.stateBytes, node);
+    return movedGroupBytesMax(this.group(group).machine.stateBytes, node);
   }
 
   refreshRoutes(): void {
-    this.routing.routes.refresh();
+    this.routes.refresh();
   }
 
   documentsChanged(id: GroupId): void {
-    const group = this.#group(id);
+    const group = this.group(id);
     this.locks.slotsChanged(group);
     this.routing.changed(group);
     this.#foundGroups(group);
@@ -552,23 +539,19 @@ export class Replica implements ReplicaContext {
 
   // ── inside ────────────────────────────────────────────────────────────────────────────────────
 
-  #group(id: GroupId): GroupReplica {
-    return present(this.#groups[id], "the routing names an existing group");
-  }
-
-  #foundGroups(first: GroupReplica): void {
-    if (first.id === 0 && !this.#stopping) this.#founder.look(first, this.routing.routes.map);
+  #foundGroups({ id }: GroupReplica): void {
+    if (id === 0 && !this.isStopping) this.#founder.look();
   }
 
   #refusal(group: GroupReplica): Reply {
-    if (this.#stopping) return errors.STOPPING;
+    if (this.isStopping) return errors.STOPPING;
     if (this.load.full || group.forwards.full) return errors.TOO_MANY_IN_FLIGHT;
     return group.isLeader ? group.diskRefusal : null;
   }
 
   #readRefusal(group: GroupReplica): Reply {
     if (group.isLeader) return null;
-    if (this.#stopping) return errors.STOPPING;
+    if (this.isStopping) return errors.STOPPING;
     return group.forwards.full ? errors.TOO_MANY_IN_FLIGHT : null;
   }
 
@@ -589,9 +572,9 @@ export class Replica implements ReplicaContext {
     this.subscriptions.expire();
     this.routing.tick();
     this.locks.tick();
-    if (this.#stopping) this.#goOnStopping();
+    if (this.isStopping) this.#goOnStopping();
     else if (this.tick % this.#policyTicks === 0) this.#runPolicies();
-    this.#options.onAnswered();
+    this.options.onAnswered();
   }
 
   get #policyTicks(): number {
@@ -608,7 +591,7 @@ export class Replica implements ReplicaContext {
       this.#leadership.giveUpForDisk();
       return;
     }
-    advanceMemberships(this, this.#groups, this.#leadership);
+    advanceMemberships(this, this.#leadership);
     this.#leadership.giveBack();
   }
 
@@ -657,7 +640,7 @@ export class Replica implements ReplicaContext {
 
   #checkpointed({ group: id, appliedSlot, cutThrough }: StateWrite): void {
     this.#lastCheckpointWallMs = this.clock.wallMs();
-    const group = this.#group(id);
+    const group = this.group(id);
     this.#checkpoints.written();
     group.checkpointed(appliedSlot);
     // A snapshot may have moved the cut further.
@@ -671,8 +654,8 @@ export class Replica implements ReplicaContext {
 
   /** Tells the others how this node is. */
   #report(): void {
-    const { stateBytesMax = NODE_STATE_BYTES_MAX } = this.#options;
-    const tenantDemand = this.#options.tenantDemand?.() ?? "";
+    const { stateBytesMax = NODE_STATE_BYTES_MAX } = this.options;
+    const tenantDemand = this.options.tenantDemand?.() ?? "";
     const diskFailure = this.#disk.complaint;
     const message = reportMessage({ diskFailure, stateBytesMax, tenantDemand });
     for (const { id } of this.members) {
@@ -701,9 +684,9 @@ export class Replica implements ReplicaContext {
    * answered at once that nothing happened; commands that other nodes can carry out go on to those.
    */
   #diskFailed(failure: Error, isNew: boolean): void {
-    if (isNew) this.#options.onStorage(failure);
+    if (isNew) this.options.onStorage(failure);
     this.#judgeDisks();
-    this.#options.onAnswered();
+    this.options.onAnswered();
     if (this.#onReady !== null) {
       const ready = this.#onReady;
       this.#onReady = null;
@@ -722,7 +705,7 @@ export class Replica implements ReplicaContext {
     for (const group of this.#groups) {
       if (group.isLeader && group.diskRefusal !== null) group.abandonInFlight(reply);
     }
-    this.#options.onAnswered();
+    this.options.onAnswered();
   }
 
   /** The last commits cannot be made: nothing in them was acknowledged, so stopping loses nothing. */
@@ -730,7 +713,7 @@ export class Replica implements ReplicaContext {
     this.#disk.giveUp();
     const reply = errors.diskUnknown(failure.message);
     for (const group of this.#groups) group.abandonInFlight(reply);
-    this.#options.onAnswered();
+    this.options.onAnswered();
     this.#finishStop(failure);
   }
 
@@ -760,7 +743,7 @@ export class Replica implements ReplicaContext {
   // ── members ───────────────────────────────────────────────────────────────────────────────────
 
   membersChanged(groupId: GroupId): void {
-    const group = this.#group(groupId);
+    const group = this.group(groupId);
     if (group.id === 0) this.#isMember = this.#knowsItself;
     const members = group.members
       .map(({ id, voter }) => (voter ? `${id}` : `(${id} learns)`))
@@ -786,6 +769,6 @@ export class Replica implements ReplicaContext {
     for (const { members } of this.#groups) {
       for (const { id, address } of members) if (!peers.has(id)) peers.set(id, { id, address });
     }
-    if (peers.size > 0) this.#options.transport?.setPeers([...peers.values()]);
+    if (peers.size > 0) this.options.transport?.setPeers([...peers.values()]);
   }
 }

@@ -4,12 +4,11 @@
  * A pipeline may say SCRIPT FLUSH, SCRIPT LOAD, EVALSHA in one breath. What EVALSHA finds must follow
  * the order of the pipeline, although none of the three has passed through the log.
  */
-import { present } from "../base/assert.ts";
 import type { GroupId } from "../base/ids.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink } from "./batch.ts";
-import type { GroupReplica } from "./group-replica.ts";
+import type { NodeContext } from "./node-context.ts";
 
 /** A script whose loading is on its way. */
 interface LoadingScript {
@@ -19,34 +18,29 @@ interface LoadingScript {
 }
 
 export class Scripts {
-  readonly #groups: readonly GroupReplica[];
-  readonly #compiles: (sha: string, body: string) => boolean;
+  readonly #context: NodeContext;
   /** By hash: those that were dispatched after the last flush. */
   readonly #loading = new Map<string, LoadingScript>();
   /** While flushes are on their way, what groups have applied says nothing about what comes behind them. */
   #flushes = 0;
 
-  /** `compiles` tells whether a script is Lua: one that is not will never be known. */
-  constructor(groups: readonly GroupReplica[], compiles: (sha: string, body: string) => boolean) {
-    this.#groups = groups;
-    this.#compiles = compiles;
+  constructor(context: NodeContext) {
+    this.#context = context;
   }
 
   /** How many different scripts are cached. */
   get count(): number {
-    const known = new Set<string>();
-    for (const group of this.#groups) for (const sha of group.machine.scriptShas()) known.add(sha);
-    return known.size;
+    return new Set(this.#context.groups.flatMap(({ machine }) => [...machine.scriptShas()])).size;
   }
 
   /** True when the group has applied the script and nothing on its way takes it away. */
   groupHas(group: GroupId, sha: string): boolean {
-    return this.#flushes === 0 && this.#group(group).machine.hasScript(sha);
+    return this.#flushes === 0 && this.#context.group(group).machine.hasScript(sha);
   }
 
   /** True when EVALSHA may go to another node without the body: NOSCRIPT from there is right, and final. */
   leaderHas(group: GroupId, sha: string): boolean {
-    const { isLeader, machine } = this.#group(group);
+    const { isLeader, machine } = this.#context.group(group);
     return !isLeader && machine.level >= FEATURES.keptNoScript && this.groupHas(group, sha);
   }
 
@@ -57,7 +51,7 @@ export class Scripts {
   body(sha: string): string | null {
     const loading = this.#loading.get(sha)?.body ?? null;
     if (loading !== null || this.#flushes > 0) return loading;
-    for (const group of this.#groups) {
+    for (const group of this.#context.groups) {
       const body = group.machine.scriptBody(sha);
       if (body !== null) return body;
     }
@@ -81,7 +75,7 @@ export class Scripts {
     if (operation.kind !== "script-load" && operation.kind !== "eval") return sink;
     const { sha, body } = operation;
     if (body === null || this.groupHas(group, sha)) return sink;
-    if (!this.#compiles(sha, body)) return sink;
+    if (!this.#context.options.compiles(sha, body)) return sink;
     const loading = this.#loading.get(sha) ?? { body, writes: 0 };
     loading.writes += 1;
     this.#loading.set(sha, loading);
@@ -101,9 +95,5 @@ export class Scripts {
   /** While other groups are still to be flushed, what was loaded behind the flush stays known here. */
   #forgetIfApplied(sha: string): void {
     if (this.#flushes === 0 && this.#loading.get(sha)?.writes === 0) this.#loading.delete(sha);
-  }
-
-  #group(id: GroupId): GroupReplica {
-    return present(this.#groups[id], "the routing names an existing group");
   }
 }

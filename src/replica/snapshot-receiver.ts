@@ -17,7 +17,7 @@ import type { Member } from "../paxos/members.ts";
 import type { SnapshotChunkMessage } from "../wire/peer-messages.ts";
 import { decodeGroupMeta, decodeStateRow } from "../wire/state-codec.ts";
 import type { CheckpointSchedule } from "./checkpoint-schedule.ts";
-import type { ReplicaContext } from "./context.ts";
+import type { NodeContext } from "./node-context.ts";
 import type { GroupReplica } from "./group-replica.ts";
 import type { ReplicaEvent } from "./options.ts";
 
@@ -46,27 +46,20 @@ const NOT_NEEDED = "it is not needed any more";
 type IntakeState = Extract<ReplicaEvent, { kind: "snapshot" }>["state"];
 
 export class SnapshotReceiver {
-  readonly #context: ReplicaContext;
+  readonly #context: NodeContext;
   readonly #checkpoints: CheckpointSchedule;
-  readonly #newMachine: (group: GroupId) => Machine;
   readonly #intakes = new Map<GroupId, Intake>();
   /** Groups whose intake was given up while a write of it was on its way. */
   readonly #ending = new Set<GroupId>();
-  #closed = false;
 
-  constructor(
-    context: ReplicaContext,
-    checkpoints: CheckpointSchedule,
-    newMachine: (group: GroupId) => Machine,
-  ) {
+  constructor(context: NodeContext, checkpoints: CheckpointSchedule) {
     this.#context = context;
     this.#checkpoints = checkpoints;
-    this.#newMachine = newMachine;
   }
 
   /** A group lacks what only a snapshot has; `from` has one of at least `slot`. */
   needed(group: GroupReplica, from: NodeId, slot: Slot): void {
-    if (this.#closed || this.#intakes.has(group.id) || this.#ending.has(group.id)) return;
+    if (this.#intakes.has(group.id) || this.#ending.has(group.id)) return;
     if (this.#intakes.size >= SNAPSHOTS_RECEIVED_MAX) return;
     const intake: Intake = {
       group,
@@ -122,9 +115,8 @@ export class SnapshotReceiver {
     }
   }
 
-  /** Takes in nothing more; what is half there is cleared away. */
+  /** Clears away what is half there; the caller reports no need from then on. */
   close(): void {
-    this.#closed = true;
     for (const intake of [...this.#intakes.values()]) this.#giveUp(intake, "the node stops");
   }
 
@@ -137,7 +129,7 @@ export class SnapshotReceiver {
     const { featureLevel } = group.machine;
     if (level > featureLevel) return levelRefusal("the state", level, featureLevel);
     if (appliedSlot <= group.machine.appliedSlot) return NOT_NEEDED;
-    const machine = this.#newMachine(group.id);
+    const machine = this.#context.options.newMachine(group.id);
     machine.restoreMeta(head.machine);
     this.#checkpoints.block(group.id);
     return { transfer, appliedSlot, meta, members: head.members, machine };

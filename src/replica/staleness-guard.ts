@@ -9,9 +9,7 @@ import { USERS_DATABASE } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { Operation } from "../machine/operation.ts";
-import type { ReplySink } from "./batch.ts";
-import type { ReplicaContext } from "./context.ts";
-import type { GroupReplica } from "./group-replica.ts";
+import type { NodeContext } from "./node-context.ts";
 
 /** Makes an entry and changes nothing. */
 export const NOTHING: Operation = { kind: "delete", db: 0, keys: [] };
@@ -19,23 +17,18 @@ export const NOTHING: Operation = { kind: "delete", db: 0, keys: [] };
 /** Answered with the slot of what it shows, see {@link slotOf}; by any group, since no record moves. */
 const ANY_STATE: Operation = { kind: "lock-state", db: USERS_DATABASE, key: "" };
 
-/** Puts an operation on its way to its group. */
-export type Send = (group: GroupId, operation: Operation, sink: ReplySink) => void;
-
 /** Told that what a group's leader says may be old, and since when. */
 type HeardLate = (group: GroupId, sinceMs: Millis) => void;
 
 export class StalenessGuard {
-  readonly #context: ReplicaContext;
-  readonly #groups: readonly GroupReplica[];
+  readonly #context: NodeContext;
   readonly #onLate: HeardLate;
   readonly #heardMs = new Map<NodeId, Millis>();
   /** When this process is known to have run. */
   #ranMs: Millis;
 
-  constructor(context: ReplicaContext, groups: readonly GroupReplica[], onLate: HeardLate) {
+  constructor(context: NodeContext, onLate: HeardLate) {
     this.#context = context;
-    this.#groups = groups;
     this.#onLate = onLate;
     this.#ranMs = context.clock.boottimeMs();
   }
@@ -46,7 +39,7 @@ export class StalenessGuard {
     const beforeMs = this.#heardMs.get(node) ?? this.#ranMs;
     this.#heardMs.set(node, this.#ranMs);
     if (this.#ranMs - beforeMs <= this.#silenceMs) return;
-    for (const { id, leader } of this.#groups) {
+    for (const { id, leader } of this.#context.groups) {
       // A leader may have been replaced after such a silence.
       if (leader === node || leader === 0) this.#onLate(id, beforeMs);
     }
@@ -57,25 +50,25 @@ export class StalenessGuard {
     const ranMs = this.#ranMs;
     this.#ranMs = nowMs;
     if (nowMs - ranMs <= this.#silenceMs) return;
-    for (const { id } of this.#groups) this.#onLate(id, ranMs);
+    for (const { id } of this.#context.groups) this.#onLate(id, ranMs);
   }
 
   /** A leader lets more than one heartbeat go out in this time. */
   get #silenceMs(): Millis {
-    return (this.#groups[0]?.paxos.leaseMs ?? 0) / 2;
+    return (this.#context.groups[0]?.paxos.leaseMs ?? 0) / 2;
   }
 }
 
 /** Tells the `lockVersion` with which the state of a group is of now, null where that cannot be known. */
 export function askSlotOfNow(
+  node: NodeContext,
   group: GroupId,
-  { write, read }: { readonly write: Send; readonly read: Send },
   tell: (slot: Slot | null) => void,
 ): void {
-  write(group, NOTHING, {
+  node.write(group, NOTHING, {
     resolve: (reply) => {
       if (isError(reply)) tell(null);
-      else read(group, ANY_STATE, { resolve: (state) => tell(slotOf(state)) });
+      else node.read(group, ANY_STATE, { resolve: (state) => tell(slotOf(state)) });
     },
   });
 }

@@ -1,18 +1,13 @@
 /** The state of the cluster as far as this node knows it, for PAXOS.STATUS. */
 import type { GroupStatus, MemberNode, NodeStatus } from "../commands/paxos-status.ts";
 import { describeBallot } from "../paxos/ballot.ts";
-import type { ReplicaContext } from "./context.ts";
+import type { NodeContext } from "./node-context.ts";
 import type { GroupReplica } from "./group-replica.ts";
-import type { ReplicaOptions } from "./options.ts";
 
 /** The status of this node. */
-export function nodeStatus(
-  context: ReplicaContext,
-  groups: readonly GroupReplica[],
-  { cluster = "", version = "", clients = { host: "", ports: new Map() } }: ReplicaOptions,
-  startedAtMs: number,
-): NodeStatus {
-  const { self, members, outbound, clock } = context;
+export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatus {
+  const { self, members, groups, outbound, clock, options } = context;
+  const { cluster = "", version = "", clients = { host: "", ports: new Map() } } = options;
   const nodes = members.map(({ id, address, voter }): MemberNode => ({
     node: id,
     address,
@@ -31,7 +26,7 @@ export function nodeStatus(
   };
 }
 
-function groupStatus(context: ReplicaContext, group: GroupReplica): GroupStatus {
+function groupStatus(context: NodeContext, group: GroupReplica): GroupStatus {
   const { paxos, machine, members } = group;
   const { self, clock, storage } = context;
   const leaseMs = paxos.leaseValidUntil - clock.monotonicMs();

@@ -461,7 +461,7 @@ export const MUTANTS: readonly Mutant[] = [
     title: "nobody looks for deadlocks of several groups",
     file: "replica/deadlocks.ts",
     find: "if (this.#verdicts > 0) return;",
-    replace: "if (this.#verdicts > 0 || this.#groups.length > 1) return;",
+    replace: "if (this.#verdicts > 0 || this.#context.groups.length > 1) return;",
     flags: ["--lock-clients=12", "--groups=2", "--faults=none", "--ticks=1000"],
   },
   {

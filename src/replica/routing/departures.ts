@@ -4,10 +4,8 @@ import type { KeySlots } from "../../base/key-slots.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { Departure } from "../../machine/moves/move-steps.ts";
 import { departureOf, moveOperation } from "../../machine/moves/move-steps.ts";
-import type { ReplicaContext } from "../context.ts";
+import type { NodeContext } from "../node-context.ts";
 import { NOTHING } from "../staleness-guard.ts";
-import type { GroupPort } from "./ports.ts";
-import type { Routes } from "./routes.ts";
 
 export interface Journey {
   readonly from: GroupId;
@@ -20,34 +18,30 @@ export interface Journey {
 }
 
 export class Departures {
-  readonly #context: ReplicaContext;
-  readonly #port: GroupPort;
-  readonly #routes: Routes;
+  readonly #context: NodeContext;
   /** Groups that were asked and have not answered. */
   readonly #asked = new Set<GroupId>();
   /** The tick in which a group has last answered without letting anything leave. */
   readonly #inVainTick = new Map<GroupId, number>();
 
-  constructor(context: ReplicaContext, port: GroupPort, routes: Routes) {
+  constructor(context: NodeContext) {
     this.#context = context;
-    this.#port = port;
-    this.#routes = routes;
   }
 
   /** Does nothing where this is not the moment: the caller asks again when routes change, or time passes. */
   ask({ from, to, slots, move, tiedFor }: Journey, told: (departure: Departure) => void): void {
-    const source = this.#port.groups[from];
-    const target = this.#port.groups[to];
+    const source = this.#context.groups[from];
+    const target = this.#context.groups[to];
     // Slots that leave for a group without a leader would serve nobody meanwhile.
     if (source === undefined || target === undefined || target.leader === 0) return;
     if (target.leaderless || source.machine.ownership.facts.outgoing !== null) return;
-    if (!this.#mayAsk(from)) return;
+    if (this.#asked.has(from) || this.#inVainTick.get(from) === this.#context.tick) return;
     const behind = [source, target].find(({ machine }) => machine.level < FEATURES.moves);
-    const groups = this.#routes.map.openGroups;
+    const groups = this.#context.routes.map.openGroups;
     const leave = moveOperation({ step: "leave", slots: slots.bounds, to, move, groups, tiedFor });
     this.#asked.add(from);
     // Any entry raises the feature level of a group, if all its members know of moves.
-    this.#port.write(behind?.id ?? from, behind === undefined ? leave : NOTHING, {
+    this.#context.write(behind?.id ?? from, behind === undefined ? leave : NOTHING, {
       resolve: (reply) => {
         this.#asked.delete(from);
         const departure = behind === undefined ? departureOf(reply) : null;
@@ -59,14 +53,10 @@ export class Departures {
 
   /** True while a node that this one hears is of a release without moves. */
   get hasOlderMember(): boolean {
-    const { self, outbound } = this.#context;
-    return (this.#port.groups[0]?.members ?? []).some(
+    const { self, members, outbound } = this.#context;
+    return members.some(
       ({ id }) =>
         id !== self && outbound.isConnected(id) && outbound.featureLevelOf(id) < FEATURES.moves,
     );
-  }
-
-  #mayAsk(group: GroupId): boolean {
-    return !this.#asked.has(group) && this.#inVainTick.get(group) !== this.#context.tick;
   }
 }

@@ -11,11 +11,8 @@ import { guarded, isMoved, needsGuard } from "../../machine/moves/guard.ts";
 import { moveOperation } from "../../machine/moves/move-steps.ts";
 import type { Operation } from "../../machine/operation.ts";
 import { isWrite } from "../../machine/operation.ts";
-import type { ReplicaContext } from "../context.ts";
+import type { NodeContext } from "../node-context.ts";
 import type { KeyWitness } from "../key-witness.ts";
-import type { GroupPort } from "./ports.ts";
-import { UNHEARD } from "./ports.ts";
-import type { Routes } from "./routes.ts";
 
 /** Gets the answers in order of group, once. */
 export interface GroupsSink {
@@ -36,16 +33,12 @@ interface Job {
 const PAUSE = moveOperation({ step: "pause" });
 
 export class EveryGroup {
-  readonly #context: ReplicaContext;
-  readonly #port: GroupPort;
-  readonly #routes: Routes;
-  #waiting: Job[] = [];
+  readonly #context: NodeContext;
+  readonly #waiting: Job[] = [];
   #pausedTick = -1;
 
-  constructor(context: ReplicaContext, port: GroupPort, routes: Routes) {
+  constructor(context: NodeContext) {
     this.#context = context;
-    this.#port = port;
-    this.#routes = routes;
   }
 
   send(operation: Operation, sink: GroupsSink): void {
@@ -55,32 +48,26 @@ export class EveryGroup {
 
   /** The routes have changed, or time has passed. */
   goOn(): void {
-    for (const job of this.#take()) {
+    for (const job of this.#waiting.splice(0)) {
       if (this.#context.tick - job.sinceTick < this.#context.requestTicks) this.#attempt(job);
       else job.sink.resolve(job.replies);
     }
   }
 
   stop(): void {
-    for (const { sink, replies } of this.#take()) sink.resolve(replies);
-  }
-
-  #take(): readonly Job[] {
-    const taken = this.#waiting;
-    if (taken.length > 0) this.#waiting = [];
-    return taken;
+    for (const { sink, replies } of this.#waiting.splice(0)) sink.resolve(replies);
   }
 
   #attempt(job: Job): void {
     const { operation, sink } = job;
-    const routes = this.#routes;
+    const { routes } = this.#context;
     const meetsSlots = needsGuard(operation) || operation.kind === "lock-session-attach";
     if (meetsSlots && (job.version === routes.version || (routes.hasMoved && !routes.isWhole))) {
       this.#wait(job);
       return;
     }
     job.version = routes.version;
-    const groups = [...this.#port.groups];
+    const groups = [...this.#context.groups];
     const replies = groups.map((): Reply => null);
     const way = isWrite(operation) ? "write" : "readBehindWrites";
     let missing = groups.length;
@@ -89,7 +76,7 @@ export class EveryGroup {
       return meetsSlots && version !== 0 ? guarded(operation, { version }) : operation;
     });
     for (const [group, own] of asked.entries()) {
-      this.#port[way](group, own, {
+      this.#context[way](group, own, {
         witness: sink.witness ?? null,
         isOvertaken: sink.isOvertaken,
         resolve: (reply) => {
@@ -110,8 +97,9 @@ export class EveryGroup {
     this.#waiting.push(job);
     if (this.#pausedTick === this.#context.tick) return;
     this.#pausedTick = this.#context.tick;
-    for (const { id, machine } of this.#port.groups) {
-      if (machine.level >= FEATURES.moves) this.#port.write(id, PAUSE, UNHEARD);
+    for (const { id, machine } of this.#context.groups) {
+      if (machine.level >= FEATURES.moves)
+        this.#context.write(id, PAUSE, { resolve: () => undefined });
     }
   }
 }

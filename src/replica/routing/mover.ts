@@ -10,11 +10,9 @@ import { destinationOf, foundedGroups, leftFor, openMoves } from "../../cluster/
 import { changeMapOperation } from "../../commands/map-operations.ts";
 import { moveOperation, REFUSED, TAKEN } from "../../machine/moves/move-steps.ts";
 import type { Outgoing } from "../../machine/moves/ownership.ts";
-import type { ReplicaContext } from "../context.ts";
+import type { NodeContext } from "../node-context.ts";
 import type { GroupReplica } from "../group-replica.ts";
 import type { Departures, Journey } from "./departures.ts";
-import type { GroupPort } from "./ports.ts";
-import type { Routes } from "./routes.ts";
 
 /** Rows that a node indexes by hash slot in a tick, which takes some 10 ms. */
 const INDEXED_PER_TICK = 20_000;
@@ -23,9 +21,7 @@ const INDEXED_PER_TICK = 20_000;
 const REST_MS = 2_000;
 
 export class Mover {
-  readonly #context: ReplicaContext;
-  readonly #port: GroupPort;
-  readonly #routes: Routes;
+  readonly #context: NodeContext;
   readonly #departures: Departures;
   /** Groups whose packet is being delivered by this node, with the tick from which it may try again after a failure. */
   readonly #delivering = new Map<GroupId, number>();
@@ -36,19 +32,14 @@ export class Mover {
   readonly #tooLarge = new Map<GroupId, KeySlots>();
   #changesOnTheirWay = 0;
 
-  constructor(
-    context: ReplicaContext,
-    parts: { readonly port: GroupPort; readonly routes: Routes; readonly departures: Departures },
-  ) {
+  constructor(context: NodeContext, departures: Departures) {
     this.#context = context;
-    this.#port = parts.port;
-    this.#routes = parts.routes;
-    this.#departures = parts.departures;
+    this.#departures = departures;
   }
 
   /** A group begins a packet of a move once a tick at most: clients and their ties have the time between. */
   tick(): void {
-    const { groups } = this.#port;
+    const { groups } = this.#context;
     if (groups[0]?.leads === true && this.#changesOnTheirWay === 0) this.#keepMap(groups[0]);
     if (groups.length === 1) return;
     let room = INDEXED_PER_TICK;
@@ -62,7 +53,7 @@ export class Mover {
   /** Brings the packet of a group to its end, if it has one and this node leads it. */
   deliver({ id: from, leads, machine }: GroupReplica): void {
     const { outgoing } = machine.ownership.facts;
-    if (outgoing === null || !leads || outgoing.to >= this.#port.groups.length) return;
+    if (outgoing === null || !leads || outgoing.to >= this.#context.groups.length) return;
     if ((this.#delivering.get(from) ?? 0) > this.#context.tick) return;
     this.#delivering.set(from, Infinity);
     const { number, to } = outgoing;
@@ -72,7 +63,7 @@ export class Mover {
     const operation = isCancelled
       ? moveOperation({ step: "refuse", from, number })
       : moveOperation({ step: "enter", from, number }, machine.document("packet"));
-    this.#port.write(to, operation, {
+    this.#context.write(to, operation, {
       resolve: (verdict) => {
         if (verdict !== TAKEN && verdict !== REFUSED) {
           this.#delivering.set(from, this.#context.tick + 1);
@@ -82,7 +73,7 @@ export class Mover {
           this.#noteArrival(outgoing, Math.ceil(clock.monotonicMs() - beganMs));
         else if (!isCancelled) this.#noteFull(from, outgoing);
         const step = verdict === TAKEN ? "forget" : "return";
-        this.#port.write(from, moveOperation({ step, number }), {
+        this.#context.write(from, moveOperation({ step, number }), {
           resolve: (reply) => {
             this.#delivering.set(from, typeof reply === "number" ? 0 : this.#context.tick + 1);
           },
@@ -92,7 +83,7 @@ export class Mover {
   }
 
   #moveOf({ move }: Pick<Outgoing, "move">): Move | undefined {
-    return this.#routes.map.moves.find(({ id }) => id === move);
+    return this.#context.routes.map.moves.find(({ id }) => id === move);
   }
 
   /** A tie may take the slots back before the leader of group 0 has seen them: they have arrived all the same. */
@@ -147,10 +138,11 @@ export class Mover {
 
   /** The oldest move that wants slots of the group elsewhere; then, of a closed group, all that it has. */
   #nextJourney(from: GroupId): Journey | null {
-    const { map } = this.#routes;
+    const { routes } = this.#context;
+    const { map } = routes;
     const moves = openMoves(map);
     if (moves.length === 0 && from < map.openGroups) return null;
-    const owned = this.#routes.ownedBy(from).without(this.#tooLarge.get(from) ?? KeySlots.NONE);
+    const owned = routes.ownedBy(from).without(this.#tooLarge.get(from) ?? KeySlots.NONE);
     for (const move of moves) {
       const misplaced = owned.intersection(new KeySlots(move.left)).without(leftFor(move, from));
       const [first] = misplaced.bounds;
@@ -173,7 +165,7 @@ export class Mover {
 
   /** The leader of group 0 founds the groups that are wanted, and notes slots that were in their place already. */
   #keepMap({ members }: GroupReplica): void {
-    const routes = this.#routes;
+    const { groups, routes } = this.#context;
     const { map } = routes;
     if (map.openGroups > foundedGroups(map)) {
       // A learner is added later, as to any group: in a log without an entry it would never count as caught up.
@@ -181,7 +173,7 @@ export class Mover {
       this.#changeMap({ kind: "found", groups: map.openGroups, members: voters });
     }
     for (const move of openMoves(map)) {
-      const arrived = this.#port.groups
+      const arrived = groups
         .reduce(
           (all, { id }) => all.union(leftFor(move, id).intersection(routes.ownedBy(id))),
           KeySlots.NONE,
@@ -194,7 +186,7 @@ export class Mover {
 
   #changeMap(change: MapChange): void {
     this.#changesOnTheirWay += 1;
-    this.#port.write(0, changeMapOperation(change), {
+    this.#context.write(0, changeMapOperation(change), {
       resolve: () => {
         this.#changesOnTheirWay -= 1;
       },

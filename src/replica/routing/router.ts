@@ -25,15 +25,13 @@ import { guarded, isMoved, neededSlot, needsGuard } from "../../machine/moves/gu
 import { databaseOf } from "../../machine/moves/operation-slots.ts";
 import type { Operation } from "../../machine/operation.ts";
 import { sizeOf } from "../batch.ts";
-import type { ReplicaContext } from "../context.ts";
+import type { NodeContext } from "../node-context.ts";
 import * as errors from "../error-replies.ts";
 import { InFlightLimit } from "../in-flight-limit.ts";
 import type { Departures } from "./departures.ts";
 import type { EveryGroup } from "./every-group.ts";
 import type { Lane, RoutedSink, Way } from "./lane.ts";
 import { RoutedRequest } from "./lane.ts";
-import type { GroupPort } from "./ports.ts";
-import type { Routes } from "./routes.ts";
 import { NO_GROUP } from "./routes.ts";
 import { isSplittable, split } from "./split.ts";
 import { Ties } from "./ties.ts";
@@ -42,9 +40,7 @@ import { Ties } from "./ties.ts";
 const TIED_AHEAD = 256;
 
 export class Router {
-  readonly #context: ReplicaContext;
-  readonly #port: GroupPort;
-  readonly #routes: Routes;
+  readonly #context: NodeContext;
   readonly #everyGroup: EveryGroup;
   readonly #departures: Departures;
   /** Null where ties are switched off. */
@@ -55,27 +51,15 @@ export class Router {
     operations: FORWARDED_NODE_OPERATIONS_MAX,
     bytes: FORWARDED_BYTES_MAX,
   });
-  #isStopped = false;
 
-  constructor(
-    context: ReplicaContext,
-    parts: {
-      readonly port: GroupPort;
-      readonly routes: Routes;
-      readonly everyGroup: EveryGroup;
-      readonly departures: Departures;
-      readonly ties: boolean;
-    },
-  ) {
+  constructor(context: NodeContext, everyGroup: EveryGroup, departures: Departures) {
     this.#context = context;
-    this.#port = parts.port;
-    this.#routes = parts.routes;
-    this.#everyGroup = parts.everyGroup;
-    this.#departures = parts.departures;
+    this.#everyGroup = everyGroup;
+    this.#departures = departures;
     const onRefused = (slots: KeySlots, reply: Reply): void => {
       this.#refuse((request) => this.#needsTie(request, slots), reply);
     };
-    this.#ties = parts.ties ? new Ties(parts, onRefused) : null;
+    this.#ties = context.options.ties === false ? null : new Ties(context, departures, onRefused);
   }
 
   /**
@@ -85,12 +69,13 @@ export class Router {
   send(group: GroupId, operation: Operation, way: Way, sink: RoutedSink): void {
     const request = new RoutedRequest(operation, way, sink, this.#answered);
     const { lane } = request;
+    const { tick, routes } = this.#context;
     lane.lastNumber += 1;
     request.number = lane.lastNumber;
-    request.sinceTick = this.#context.tick;
+    request.sinceTick = tick;
     request.group = group;
     // A ticket may be of a group that this node has not heard of yet.
-    const isKnown = this.#routes.knows(group) && !(this.#routes.hasMoved && needsGuard(operation));
+    const isKnown = routes.knows(group) && !(routes.hasMoved && needsGuard(operation));
     if (isKnown && lane.waiting.length === 0 && this.#isItsTurn(request)) {
       this.#dispatch(request, group);
     } else if (this.#load.full) {
@@ -117,14 +102,13 @@ export class Router {
   }
 
   stop(): void {
-    this.#isStopped = true;
     this.#refuse(() => true, errors.STOPPING);
   }
 
   #isItsTurn(request: RoutedRequest): boolean {
     const { inFlight, version, linked } = request.lane;
     if (inFlight === 0) return true;
-    if (version !== this.#routes.version) return false;
+    if (version !== this.#context.routes.version) return false;
     // A request with several slots comes back when one of them has moved: none with another may run before it.
     return linked === null || !request.slots.some((slot) => linked.has(slot));
   }
@@ -132,22 +116,22 @@ export class Router {
   #dispatch(request: RoutedRequest, group: GroupId): void {
     const { lane } = request;
     lane.inFlight += 1;
-    lane.version = this.#routes.version;
+    lane.version = this.#context.routes.version;
     request.version = lane.version;
     lane.noteSent(request);
-    if (this.#port.groups.length > 1) lane.noteSlots(request);
+    if (this.#context.groups.length > 1) lane.noteSlots(request);
     request.sink.sentTo?.(group);
-    this.#port[request.way](group, this.#operationFor(request, group), request);
+    this.#context[request.way](group, this.#operationFor(request, group), request);
   }
 
   #operationFor(request: RoutedRequest, group: GroupId): Operation {
     const { operation } = request;
     if (operation.kind === "eval" && operation.body === null && group !== request.group) {
       // The body was left out for another group.
-      return { ...operation, body: this.#port.scriptBody(operation.sha) };
+      return { ...operation, body: this.#context.scriptBody(operation.sha) };
     }
-    if (!this.#routes.hasMoved || !needsGuard(operation)) return operation;
-    if (this.#port.groups[group]?.machine.ownership.hasMoved !== true) return operation;
+    if (!this.#context.routes.hasMoved || !needsGuard(operation)) return operation;
+    if (this.#context.groups[group]?.machine.ownership.hasMoved !== true) return operation;
     const slot = present(request.slots[0], "an operation without keys has an anchor");
     const ticket = request.sink.anchor?.ticket ?? 0;
     return guarded("ticket" in operation ? { ...operation, ticket } : operation, { slot });
@@ -201,7 +185,7 @@ export class Router {
   }
 
   #park(request: RoutedRequest, index: number): void {
-    if (this.#isStopped) {
+    if (this.#context.isStopping) {
       request.sink.resolve(errors.STOPPING);
       return;
     }
@@ -235,7 +219,7 @@ export class Router {
   /** Does the next thing for the first request of a lane; false where it has to wait. */
   #step(request: RoutedRequest): boolean {
     const { lane, operation, sink } = request;
-    const routes = this.#routes;
+    const { routes } = this.#context;
     if (request.way === "write" && request.isAbandoned) {
       this.#takeFirst(lane).sink.resolve(errors.GIVEN_UP);
       return true;
@@ -277,7 +261,7 @@ export class Router {
   /** True when the slot of the ticket is known. One that this node has not applied yet is asked for. */
   #findTicket(request: RoutedRequest, ticket: number): boolean {
     if (request.isSearching) return false;
-    for (const { machine } of this.#port.groups) {
+    for (const { machine } of this.#context.groups) {
       const slot = machine.slotOfTicket(ticket);
       if (slot === null) continue;
       request.slots.push(slot);
@@ -298,7 +282,7 @@ export class Router {
 
   #needsTie({ slots, operation }: RoutedRequest, of: KeySlots): boolean {
     if (isSplittable(operation) || !slots.some((slot) => of.has(slot))) return false;
-    return slots.length > 1 && this.#routes.groupOfSlots(slots, 0) === NO_GROUP;
+    return slots.length > 1 && this.#context.routes.groupOfSlots(slots, 0) === NO_GROUP;
   }
 
   #refuse(isRefused: (request: RoutedRequest) => boolean, reply: Reply): void {

@@ -8,14 +8,12 @@ import type { KeySlot } from "../../base/key-slots.ts";
 import { KeySlots, namespaceOf } from "../../base/key-slots.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import * as errors from "../error-replies.ts";
+import type { NodeContext } from "../node-context.ts";
 import type { Departures } from "./departures.ts";
-import type { GroupPort } from "./ports.ts";
-import type { Routes } from "./routes.ts";
 import { NO_GROUP } from "./routes.ts";
 
 export class Ties {
-  readonly #port: GroupPort;
-  readonly #routes: Routes;
+  readonly #context: NodeContext;
   readonly #departures: Departures;
   readonly #onRefused: (slots: KeySlots, reply: ErrorReply) => void;
   /** By the group that has them: slots for the first destination and namespace that were asked for. */
@@ -28,18 +26,18 @@ export class Ties {
 
   /** `onRefused` is told of slots that cannot be tied. */
   constructor(
-    parts: { readonly port: GroupPort; readonly routes: Routes; readonly departures: Departures },
+    context: NodeContext,
+    departures: Departures,
     onRefused: (slots: KeySlots, reply: ErrorReply) => void,
   ) {
-    this.#port = parts.port;
-    this.#routes = parts.routes;
-    this.#departures = parts.departures;
+    this.#context = context;
+    this.#departures = departures;
     this.#onRefused = onRefused;
   }
 
   /** Notes that a request in a database needs these slots in one group. */
   want(slots: readonly KeySlot[], db: number): void {
-    const groups = slots.map((slot) => this.#routes.groupOfSlot(slot));
+    const groups = slots.map((slot) => this.#context.routes.groupOfSlot(slot));
     if (groups.includes(NO_GROUP)) return;
     const to = groups.reduce((lowest, group) => Math.min(lowest, group), Infinity);
     for (const [index, from] of groups.entries()) {
@@ -67,7 +65,7 @@ export class Ties {
   /** Looks for packets that have come back: their new group had no room. */
   findRefused(): void {
     for (const [from, { number, slots }] of this.#packets) {
-      const facts = this.#port.groups[from]?.machine.ownership.facts;
+      const facts = this.#context.groups[from]?.machine.ownership.facts;
       if (facts === undefined || facts.sent < number || facts.outgoing?.number === number) continue;
       this.#packets.delete(from);
       if (facts.returned === number) this.#onRefused(slots, errors.NO_ROOM_TO_TIE);

@@ -1,0 +1,23 @@
+/** The context of those parts of a replica that stand above its groups: they see all of them, and send to them. */
+import type { GroupId } from "../base/ids.ts";
+import type { Operation } from "../machine/operation.ts";
+import type { ReplySink } from "./batch.ts";
+import type { ReplicaContext } from "./context.ts";
+import type { GroupReplica } from "./group-replica.ts";
+import type { ReplicaOptions } from "./options.ts";
+import type { Routes } from "./routing/routes.ts";
+
+export interface NodeContext extends ReplicaContext {
+  readonly options: ReplicaOptions;
+  /** By id; more come when they are founded. */
+  readonly groups: readonly GroupReplica[];
+  readonly routes: Routes;
+  readonly isStopping: boolean;
+  /** A group that the caller knows to be there. */
+  group(id: GroupId): GroupReplica;
+  /** These four are described at `Replica`. */
+  write(group: GroupId, operation: Operation, sink: ReplySink): void;
+  read(group: GroupId, operation: Operation, sink: ReplySink): void;
+  readBehindWrites(group: GroupId, operation: Operation, sink: ReplySink): void;
+  scriptBody(sha: string): string | null;
+}
