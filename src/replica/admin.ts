@@ -10,7 +10,6 @@ import { errorReply, isError, OK } from "../base/reply.ts";
 import type { Reply } from "../base/reply.ts";
 import type { NodeId } from "../base/ids.ts";
 import { ADMIN_REQUESTS_MAX } from "../base/limits.ts";
-import type { NodeStatus } from "../commands/paxos-status.ts";
 import { statusReply } from "../commands/paxos-status.ts";
 import type { AdminMessage, AdminReplyMessage } from "../wire/peer-messages.ts";
 import type { ReplySink } from "./batch.ts";
@@ -52,14 +51,12 @@ function noMember(node: NodeId): string {
 export class Admin {
   readonly #context: NodeContext;
   readonly #leadership: LeadershipPolicy;
-  readonly #status: () => NodeStatus;
   readonly #tasks = new Map<number, Task>();
   #nextId = 1;
 
-  constructor(context: NodeContext, leadership: LeadershipPolicy, status: () => NodeStatus) {
+  constructor(context: NodeContext, leadership: LeadershipPolicy) {
     this.#context = context;
     this.#leadership = leadership;
-    this.#status = status;
   }
 
   /** Carries out a command; `args[0]` is its name. It is `local` when it comes from another node. */
@@ -153,7 +150,7 @@ export class Admin {
   }
 
   #statusOf(node: NodeId, task: Task): Step {
-    if (node === this.#context.self || task.local) return statusReply(this.#status());
+    if (node === this.#context.self || task.local) return statusReply(this.#context.status());
     if (!this.#isMember(node)) return refuse(noMember(node));
     if (this.#context.outbound.isConnected(node)) return this.#ask(task, node);
     return refuse(`node ${node} cannot be reached from node ${this.#context.self}`);

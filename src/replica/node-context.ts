@@ -1,5 +1,6 @@
 /** The context of those parts of a replica that stand above its groups: they see all of them, and send to them. */
 import type { GroupId } from "../base/ids.ts";
+import type { NodeStatus } from "../commands/paxos-status.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink } from "./batch.ts";
 import type { ReplicaContext } from "./context.ts";
@@ -15,9 +16,10 @@ export interface NodeContext extends ReplicaContext {
   readonly isStopping: boolean;
   /** A group that the caller knows to be there. */
   group(id: GroupId): GroupReplica;
-  /** These four are described at `Replica`. */
+  /** These five are described at `Replica`. */
   write(group: GroupId, operation: Operation, sink: ReplySink): void;
   read(group: GroupId, operation: Operation, sink: ReplySink): void;
   readBehindWrites(group: GroupId, operation: Operation, sink: ReplySink): void;
   scriptBody(sha: string): string | null;
+  status(): NodeStatus;
 }

@@ -62,6 +62,7 @@ import { DEFAULT_TIMINGS } from "./options.ts";
 import { Outbound } from "./outbound.ts";
 import { disksMissed, PeerReports, reportMessage } from "./peer-reports.ts";
 import { RedlockWatch } from "./redlock-watch.ts";
+import type { Way } from "./routing/lane.ts";
 import { Routes } from "./routing/routes.ts";
 import { Routing } from "./routing/routing.ts";
 import { Scripts } from "./scripts.ts";
@@ -132,8 +133,6 @@ export class Replica implements LockContext {
   readonly #startedAtMs: number;
   /** Entries of all groups that were applied when it was last looked at, to know a quiet moment. */
   #appliedBefore = 0;
-  /** True when group 0 counts this node in; if not, what its clients want waits for that. */
-  #isMember = true;
   #stopTick = 0;
   /** Nothing is left to be done with others: what they send would keep a busy node from ever ending. */
   #isLeaving = false;
@@ -187,7 +186,7 @@ export class Replica implements LockContext {
     this.#leadership = new LeadershipPolicy(this);
     this.#sender = new SnapshotSender(this);
     this.#receiver = new SnapshotReceiver(this, this.#checkpoints);
-    this.admin = new Admin(this, this.#leadership, () => this.status());
+    this.admin = new Admin(this, this.#leadership);
     this.broadcast = new Broadcast(this, this.#onPublished);
     this.subscriptions = new SubscriptionQueries(
       this,
@@ -257,7 +256,6 @@ export class Replica implements LockContext {
       locks: this.locks,
     });
     this.#groups.push(group);
-    if (group.id === 0) this.#isMember = this.#knowsItself;
     this.refreshRoutes();
   }
 
@@ -280,7 +278,7 @@ export class Replica implements LockContext {
   }
 
   get standing(): Standing {
-    if (this.#isMember) return "member";
+    if (this.members.some(({ id }) => id === this.self)) return "member";
     return this.group(0).paxos.hearsLeader ? "joining" : "stranger";
   }
 
@@ -416,26 +414,12 @@ export class Replica implements LockContext {
 
   /** Answers from state that includes everything acknowledged before now. */
   read(groupId: GroupId, operation: Operation, sink: ReplySink): void {
-    const group = this.group(groupId);
-    const refusal = this.#readRefusal(group);
-    if (refusal !== null) {
-      sink.resolve(refusal);
-      return;
-    }
-    group.read(operation, sink);
-    this.#loop.list(group);
+    this.#read("read", this.group(groupId), operation, sink);
   }
 
   /** Answers from the state that includes every write handed over so far. */
   readBehindWrites(groupId: GroupId, operation: Operation, sink: ReplySink): void {
-    const group = this.group(groupId);
-    const refusal = this.#readRefusal(group);
-    if (refusal !== null) {
-      sink.resolve(refusal);
-      return;
-    }
-    group.readBehindWrites(operation, sink);
-    this.#loop.list(group);
+    this.#read("readBehindWrites", this.group(groupId), operation, sink);
   }
 
   /** True when too few disks take the writes of a group, as far as this node knows. */
@@ -549,10 +533,18 @@ export class Replica implements LockContext {
     return group.isLeader ? group.diskRefusal : null;
   }
 
-  #readRefusal(group: GroupReplica): Reply {
-    if (group.isLeader) return null;
-    if (this.isStopping) return errors.STOPPING;
-    return group.forwards.full ? errors.TOO_MANY_IN_FLIGHT : null;
+  #read(
+    way: Exclude<Way, "write">,
+    group: GroupReplica,
+    operation: Operation,
+    sink: ReplySink,
+  ): void {
+    if (!group.isLeader && (this.isStopping || group.forwards.full)) {
+      sink.resolve(this.isStopping ? errors.STOPPING : errors.TOO_MANY_IN_FLIGHT);
+      return;
+    }
+    group[way](operation, sink);
+    this.#loop.list(group);
   }
 
   // ── time ──────────────────────────────────────────────────────────────────────────────────────
@@ -744,7 +736,6 @@ export class Replica implements LockContext {
 
   membersChanged(groupId: GroupId): void {
     const group = this.group(groupId);
-    if (group.id === 0) this.#isMember = this.#knowsItself;
     const members = group.members
       .map(({ id, voter }) => (voter ? `${id}` : `(${id} learns)`))
       .join(" ");
@@ -754,10 +745,6 @@ export class Replica implements LockContext {
     // who were added: no majority could be found.
     this.#checkpoints.want(group);
     this.#announceMembers();
-  }
-
-  get #knowsItself(): boolean {
-    return this.members.some(({ id }) => id === this.self);
   }
 
   /**

@@ -19,7 +19,6 @@ export const NO_GROUP = -1;
 
 export class Routes {
   readonly #groups: readonly GroupReplica[];
-  #hasMoved = false;
   #foundingGroups = 1;
   #version = 0;
   /** By namespace, made when it is asked for. */
@@ -33,7 +32,7 @@ export class Routes {
 
   /** True once any slot is known to have left the group that it was in at first. */
   get hasMoved(): boolean {
-    return this.#hasMoved;
+    return this.#version !== 0;
   }
 
   get foundingGroups(): number {
@@ -69,7 +68,6 @@ export class Routes {
     this.#foundingGroups = this.#first.ownership.foundingGroups;
     if (version === this.#version) return;
     this.#version = version;
-    this.#hasMoved = true;
     this.#owners.clear();
     this.#claims = null;
   }
@@ -80,19 +78,19 @@ export class Routes {
   }
 
   groupOf(db: number, key: string): GroupId {
-    if (this.#hasMoved) return this.groupOfSlot(keySlot(db, key));
+    if (this.hasMoved) return this.groupOfSlot(keySlot(db, key));
     return groupOfKey(key, this.#foundingGroups);
   }
 
   groupOfSlot(slot: KeySlot): GroupId {
-    if (!this.#hasMoved) return groupOfHashSlot(slot % HASH_SLOTS, this.#foundingGroups);
+    if (!this.hasMoved) return groupOfHashSlot(slot % HASH_SLOTS, this.#foundingGroups);
     const namespace = Math.floor(slot / HASH_SLOTS);
     const owners = this.#owners.get(namespace) ?? this.#findOwners(namespace);
     return owners[slot % HASH_SLOTS] ?? NO_GROUP;
   }
 
   groupOfKeys(db: number, keys: readonly string[]): GroupId {
-    if (!this.#hasMoved && this.#foundingGroups === 1) return 0;
+    if (!this.hasMoved && this.#foundingGroups === 1) return 0;
     return this.groupOfSlots(
       keys.map((key) => keySlot(db, key)),
       db,
@@ -100,7 +98,7 @@ export class Routes {
   }
 
   groupOfOperation(operation: Operation): GroupId {
-    if (!this.#hasMoved && this.#foundingGroups === 1) return 0;
+    if (!this.hasMoved && this.#foundingGroups === 1) return 0;
     return this.groupOfSlots(slotsOf(operation), databaseOf(operation));
   }
 
