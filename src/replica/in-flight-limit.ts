@@ -6,29 +6,17 @@ export interface Weight {
   readonly bytes: number;
 }
 
-export const NO_WEIGHT: Weight = { operations: 0, bytes: 0 };
-
 export class InFlightLimit {
-  readonly #operationsMax: number;
-  readonly #bytesMax: number;
+  readonly #max: Weight;
   #operations = 0;
   #bytes = 0;
 
   constructor(max: Weight) {
-    this.#operationsMax = max.operations;
-    this.#bytesMax = max.bytes;
-  }
-
-  get operations(): number {
-    return this.#operations;
-  }
-
-  get bytes(): number {
-    return this.#bytes;
+    this.#max = max;
   }
 
   get full(): boolean {
-    return this.#operations >= this.#operationsMax || this.#bytes >= this.#bytesMax;
+    return this.#operations >= this.#max.operations || this.#bytes >= this.#max.bytes;
   }
 
   add(operations: number, bytes: number): void {

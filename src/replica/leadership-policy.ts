@@ -111,15 +111,9 @@ export class LeadershipPolicy {
     }
   }
 
-  /** Hands a group over to the node that fits best; false when none can take it now. */
-  giveUp(group: GroupReplica): boolean {
-    for (const node of this.#successors(group)) {
-      if (group.handOver(node)) {
-        this.#context.wake(group.id);
-        return true;
-      }
-    }
-    return false;
+  /** Hands a group over to the node that fits best, if any can take it now. */
+  giveUp(group: GroupReplica): void {
+    if (this.#successors(group).some((node) => group.handOver(node))) this.#context.wake(group.id);
   }
 
   /** Gives one group back to its preferred node, if its time has come. Only while the disk works. */

@@ -107,10 +107,7 @@ export function disksMissed(
 /** The message that tells others of this node. */
 export function reportMessage(report: NodeReport): AdminMessage {
   const { diskFailure, stateBytesMax, tenantDemand } = report;
-  const fields = {
-    "disk-failure": diskFailure,
-    "state-bytes-max": String(stateBytesMax),
-    ...(tenantDemand === "" ? {} : { "tenant-demand": tenantDemand }),
-  };
-  return { kind: "admin", id: NO_TASK, args: [REPORT, ...Object.entries(fields).flat()] };
+  const args = [REPORT, "disk-failure", diskFailure, "state-bytes-max", String(stateBytesMax)];
+  if (tenantDemand !== "") args.push("tenant-demand", tenantDemand);
+  return { kind: "admin", id: NO_TASK, args };
 }
