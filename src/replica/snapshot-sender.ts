@@ -3,7 +3,6 @@
  * durable checkpoint, a few on their way at a time, read from a view that stays as it is while serving
  * goes on.
  */
-import { present } from "../base/assert.ts";
 import type { GroupId, NodeId, Slot } from "../base/ids.ts";
 import {
   SNAPSHOT_CHUNK_BYTES,
@@ -58,9 +57,7 @@ export class SnapshotSender {
       progressTick: this.#context.tick,
     };
     this.#transfers.push(transfer);
-    this.#reading(transfer, () => {
-      if (!this.#begin(transfer)) this.#context.wantCheckpoint(group);
-    });
+    if (!this.#goOn(transfer)) this.#context.wantCheckpoint(group);
   }
 
   acknowledged(from: NodeId, { group, transfer: number, index }: SnapshotAckMessage): void {
@@ -74,9 +71,7 @@ export class SnapshotSender {
     if (transfer.done && transfer.acknowledged === transfer.nextIndex) {
       this.#drop((other) => other === transfer);
     } else {
-      this.#reading(transfer, () => {
-        this.#sendMore(transfer);
-      });
+      this.#goOn(transfer);
     }
   }
 
@@ -84,10 +79,8 @@ export class SnapshotSender {
   checkpointed(group: GroupId): void {
     for (const transfer of this.#transfers) {
       if (transfer.group !== group || transfer.view !== null) continue;
-      this.#reading(transfer, () => {
-        // One that is too old even so asks again.
-        if (!this.#begin(transfer)) this.#drop((other) => other === transfer);
-      });
+      // One that is too old even so asks again.
+      if (!this.#goOn(transfer)) this.#drop((other) => other === transfer);
     }
   }
 
@@ -107,35 +100,40 @@ export class SnapshotSender {
     this.#drop(() => true);
   }
 
-  /** Runs what reads the disk. Where that fails the transfer is given up: the other node asks again. */
-  #reading({ group, to }: Transfer, read: () => void): void {
+  /**
+   * Sends what it may; false without a checkpoint that is new enough. Where the disk cannot be read the transfer is
+   * given up: the other node asks again.
+   */
+  #goOn(transfer: Transfer): boolean {
+    const { group, to } = transfer;
     try {
-      read();
+      const view = transfer.view ?? this.#begin(transfer);
+      if (view === null) return false;
+      this.#sendMore(transfer, view);
     } catch (thrown) {
       if (!(thrown instanceof ReadFailure)) throw thrown;
-      this.#drop((transfer) => transfer.to === to && transfer.group === group);
+      this.#drop((other) => other === transfer);
       this.#context.onEvent({ kind: "unread-snapshot", group, to, reason: thrown.message });
     }
+    return true;
   }
 
-  #begin(transfer: Transfer): boolean {
+  #begin(transfer: Transfer): SnapshotView | null {
     const view = this.#context.storage.openSnapshot(transfer.group);
     if (view === null || view.appliedSlot < transfer.slot) {
       view?.close();
-      return false;
+      return null;
     }
     transfer.view = view;
     transfer.number = this.#nextNumber;
     transfer.progressTick = this.#context.tick;
     this.#nextNumber += 1;
     transfer.ahead = view.next(SNAPSHOT_CHUNK_BYTES);
-    this.#sendMore(transfer);
-    return true;
+    return view;
   }
 
-  #sendMore(transfer: Transfer): void {
+  #sendMore(transfer: Transfer, view: SnapshotView): void {
     const { group, to, number } = transfer;
-    const view = present(transfer.view, "the transfer has begun");
     while (
       !transfer.done &&
       transfer.nextIndex - transfer.acknowledged < SNAPSHOT_CHUNKS_IN_FLIGHT
