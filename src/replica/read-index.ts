@@ -17,21 +17,21 @@ export interface PendingRead {
   readonly reply: Reply;
 }
 
-interface Round {
+/** A read whose round has begun. */
+interface BegunRead {
+  readonly read: PendingRead;
   readonly round: number;
   /** Everything chosen when the round began is below or at this. */
   readonly slot: Slot;
-  reads: PendingRead[];
 }
 
 export class ReadIndexQueue {
   #gathering: PendingRead[] = [];
-  #rounds: Round[] = [];
+  /** The oldest round first. */
+  #begun: BegunRead[] = [];
 
   get size(): number {
-    let size = this.#gathering.length;
-    for (const { reads } of this.#rounds) size += reads.length;
-    return size;
+    return this.#gathering.length + this.#begun.length;
   }
 
   add(read: PendingRead): void {
@@ -42,40 +42,29 @@ export class ReadIndexQueue {
   begin(paxos: PaxosGroup, nowMs: number): void {
     if (this.#gathering.length === 0) return;
     const slot = Math.max(paxos.chosenSlot, paxos.recoveredSlot);
-    this.#rounds.push({ round: paxos.sendHeartbeat(nowMs), slot, reads: this.#gathering });
+    const round = paxos.sendHeartbeat(nowMs);
+    for (const read of this.#gathering) this.#begun.push({ read, round, slot });
     this.#gathering = [];
   }
 
   /** The reads that may be answered now. */
-  takeConfirmed(paxos: PaxosGroup): readonly PendingRead[] {
-    const ready: PendingRead[] = [];
-    for (;;) {
-      const first = this.#rounds[0];
-      if (first === undefined) return ready;
-      if (first.round > paxos.confirmedRound || first.slot > paxos.appliedSlot) return ready;
-      this.#rounds.shift();
-      for (const read of first.reads) ready.push(read);
-    }
+  takeConfirmed({ confirmedRound, appliedSlot }: PaxosGroup): readonly PendingRead[] {
+    const begun = this.#begun;
+    const end = begun.findIndex(({ round, slot }) => round > confirmedRound || slot > appliedSlot);
+    return begun.splice(0, end === -1 ? begun.length : end).map(({ read }) => read);
   }
 
   /** Hands over all reads: this node does not lead any more, or in another ballot. */
   takeAll(): readonly PendingRead[] {
-    const all = [...this.#rounds.flatMap(({ reads }) => reads), ...this.#gathering];
-    this.#rounds = [];
-    this.#gathering = [];
-    return all;
+    return [...this.#begun.splice(0).map(({ read }) => read), ...this.#gathering.splice(0)];
   }
 
   /** Takes out the reads that came in at or before a tick. */
   takeLate(tick: number): readonly PendingRead[] {
-    const late: PendingRead[] = [];
-    const keep = (reads: readonly PendingRead[]): PendingRead[] =>
-      reads.filter((read) => {
-        if (read.sinceTick <= tick) late.push(read);
-        return read.sinceTick > tick;
-      });
-    this.#gathering = keep(this.#gathering);
-    for (const round of this.#rounds) round.reads = keep(round.reads);
+    const isLate = ({ sinceTick }: PendingRead): boolean => sinceTick <= tick;
+    const late = [...this.#gathering, ...this.#begun.map(({ read }) => read)].filter(isLate);
+    this.#gathering = this.#gathering.filter((read) => !isLate(read));
+    this.#begun = this.#begun.filter(({ read }) => !isLate(read));
     return late;
   }
 }
