@@ -43,6 +43,7 @@ import type { LockEdge } from "../machine/locks/lock-event.ts";
 import type { Operation } from "../machine/operation.ts";
 import { ballotAbove } from "../paxos/ballot.ts";
 import type { NodeContext } from "./node-context.ts";
+import { groupBy } from "./group-by.ts";
 import type { GroupReplica } from "./group-replica.ts";
 import type { GroupEdge, WaitCycle } from "./wait-graph.ts";
 import { findCycles, ownersOf } from "./wait-graph.ts";
@@ -151,11 +152,8 @@ export class Deadlocks {
 
   /** Looks at the edges of the cycles again, each at the leader of its group. */
   #confirm(cycles: readonly WaitCycle[]): void {
-    const byGroup = new Map<GroupId, Set<GroupEdge>>();
-    for (const edge of cycles.flatMap(({ edges }) => edges)) {
-      const edges = byGroup.get(edge.group) ?? new Set<GroupEdge>();
-      byGroup.set(edge.group, edges.add(edge));
-    }
+    const all = cycles.flatMap(({ edges }) => edges);
+    const byGroup = groupBy(all, ({ group }) => group);
     const look: Look = {
       number: this.#nextNumber(),
       beganMs: this.#context.clock.boottimeMs(),
@@ -182,15 +180,15 @@ export class Deadlocks {
     return this.#number;
   }
 
-  #readAgain(look: Look, group: GroupId, edges: ReadonlySet<GroupEdge>): void {
-    const waiters = [...new Set([...edges].map(({ waiter }) => waiter))];
+  #readAgain(look: Look, group: GroupId, edges: readonly GroupEdge[]): void {
+    const waiters = [...new Set(edges.map(({ waiter }) => waiter))];
     const operation = { kind: "lock-edges", count: LOCK_EDGES_LOOKED_MAX, waiters } as const;
     this.#context.read(group, operation, {
       resolve: (reply) => {
         if (this.#look !== look) return;
         const sinceMs = this.#context.clock.boottimeMs() - look.beganMs;
         for (const seen of groupEdges(group, reply, sinceMs)) {
-          if ([...edges].some((edge) => isSame(edge, seen))) look.confirmed.push(seen);
+          if (edges.some((edge) => isSame(edge, seen))) look.confirmed.push(seen);
         }
         look.unanswered.delete(group);
         if (look.unanswered.size > 0) return;

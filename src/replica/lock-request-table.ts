@@ -41,6 +41,7 @@ import type { WaitAnswerMessage } from "../wire/peer-messages.ts";
 import type { LockSessions } from "./connection-sessions.ts";
 import type { LockContext } from "./lock-context.ts";
 import * as errors from "./error-replies.ts";
+import { groupBy } from "./group-by.ts";
 import type { LockCleanups } from "./lock-cleanups.ts";
 import { isUnknown } from "./lock-cleanups.ts";
 import type { LockRequestOperation } from "./lock-request.ts";
@@ -433,13 +434,7 @@ export class LockRequestTable {
   }
 
   #askByGroup(all: readonly LockRequest[]): void {
-    const byGroup = new Map<GroupId, LockRequest[]>();
-    for (const request of all) {
-      const requests = byGroup.get(request.group);
-      if (requests === undefined) byGroup.set(request.group, [request]);
-      else requests.push(request);
-    }
-    for (const requests of byGroup.values()) this.#askAbout(requests);
+    for (const requests of groupBy(all, ({ group }) => group).values()) this.#askAbout(requests);
   }
 
   /** Answers a request and takes it, and what it was or will be granted, back. */

@@ -8,6 +8,7 @@
 import { present } from "../base/assert.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { LockEdge } from "../machine/locks/lock-event.ts";
+import { groupBy } from "./group-by.ts";
 
 /** An edge and the group that it is in. */
 export interface GroupEdge extends LockEdge {
@@ -64,7 +65,7 @@ interface Visit {
 
 /** Tarjan's strongly connected components, without recursion: a chain of waiters may be long. */
 function components(edges: readonly GroupEdge[]): ReadonlyMap<string, number> {
-  const from = byWaiter(edges);
+  const from = groupBy(edges, waits);
   const order = new Map<string, number>();
   const low = new Map<string, number>();
   const component = new Map<string, number>();
@@ -106,19 +107,9 @@ function components(edges: readonly GroupEdge[]): ReadonlyMap<string, number> {
   return component;
 }
 
-function byWaiter(edges: readonly GroupEdge[]): ReadonlyMap<string, readonly GroupEdge[]> {
-  const from = new Map<string, GroupEdge[]>();
-  for (const edge of edges) {
-    const list = from.get(waits(edge));
-    if (list === undefined) from.set(waits(edge), [edge]);
-    else list.push(edge);
-  }
-  return from;
-}
-
 /** A shortest cycle through the first owner in order, where every edge is in some cycle: breadth first. */
 function cycleFrom(edges: readonly GroupEdge[]): readonly GroupEdge[] {
-  const from = byWaiter([...edges].sort(before));
+  const from = groupBy([...edges].sort(before), waits);
   const start = present([...from.keys()].sort()[0], "there are edges");
   const cameBy = new Map<string, GroupEdge>();
   const queue = [start];

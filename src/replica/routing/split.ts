@@ -4,6 +4,7 @@ import type { Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
 import { firstError, mergeOk, mergeSum } from "../../commands/plans.ts";
 import type { KeysOperation, Operation } from "../../machine/operation.ts";
+import { groupBy } from "../group-by.ts";
 import type { RoutedSink } from "./lane.ts";
 
 export function isSplittable(operation: Operation): operation is KeysOperation {
@@ -17,13 +18,7 @@ export function split(
   sink: RoutedSink,
   groupOf: (key: string) => GroupId,
 ): readonly { readonly operation: KeysOperation; readonly sink: RoutedSink }[] {
-  const byGroup = new Map<GroupId, number[]>();
-  for (const [index, key] of operation.keys.entries()) {
-    const group = groupOf(key);
-    const indexes = byGroup.get(group);
-    if (indexes === undefined) byGroup.set(group, [index]);
-    else indexes.push(index);
-  }
+  const byGroup = groupBy(operation.keys.keys(), (index) => groupOf(operation.keys[index] ?? ""));
   const replies: Reply[] = [];
   const values = operation.keys.map((): Reply => null);
   const merged = (): Reply => {
