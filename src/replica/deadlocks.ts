@@ -181,6 +181,7 @@ export class Deadlocks {
   }
 
   #readAgain(look: Look, group: GroupId, edges: readonly GroupEdge[]): void {
+    const known = new Set(edges.map(identity));
     const waiters = [...new Set(edges.map(({ waiter }) => waiter))];
     const operation = { kind: "lock-edges", count: LOCK_EDGES_LOOKED_MAX, waiters } as const;
     this.#context.read(group, operation, {
@@ -188,7 +189,7 @@ export class Deadlocks {
         if (this.#look !== look) return;
         const sinceMs = this.#context.clock.boottimeMs() - look.beganMs;
         for (const seen of groupEdges(group, reply, sinceMs)) {
-          if (edges.some((edge) => isSame(edge, seen))) look.confirmed.push(seen);
+          if (known.has(identity(seen))) look.confirmed.push(seen);
         }
         look.unanswered.delete(group);
         if (look.unanswered.size > 0) return;
@@ -242,28 +243,12 @@ export class Deadlocks {
  * many milliseconds before the answer came: groups answer at different times.
  */
 function groupEdges(group: GroupId, reply: Reply, beforeMs: Millis): readonly GroupEdge[] {
-  return edgesOf(reply).map(({ db, key, waiter, arrivedMs, owner, holder, token, waitedMs }) => {
-    return {
-      group,
-      db,
-      key,
-      waiter,
-      arrivedMs,
-      owner,
-      holder,
-      token,
-      waitedMs: waitedMs - beforeMs,
-    };
-  });
+  return edgesOf(reply).map((edge) =>
+    Object.assign(edge, { group, waitedMs: edge.waitedMs - beforeMs }),
+  );
 }
 
-function isSame(edge: LockEdge, other: LockEdge): boolean {
-  return (
-    edge.waiter === other.waiter &&
-    edge.token === other.token &&
-    edge.holder === other.holder &&
-    edge.owner === other.owner &&
-    edge.key === other.key &&
-    edge.db === other.db
-  );
+/** The same for two looks at one waiter behind one grant. */
+function identity({ db, key, waiter, owner, holder, token }: LockEdge): string {
+  return JSON.stringify([db, key, waiter, owner, holder, token]);
 }

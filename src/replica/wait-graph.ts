@@ -57,51 +57,42 @@ function withinCircles(edges: readonly GroupEdge[]): GroupEdge[] {
   return edges.filter((edge) => component.get(waits(edge)) === component.get(holds(edge)));
 }
 
-interface Visit {
-  readonly node: string;
-  readonly edges: readonly GroupEdge[];
-  next: number;
-}
-
-/** Tarjan's strongly connected components, without recursion: a chain of waiters may be long. */
-function components(edges: readonly GroupEdge[]): ReadonlyMap<string, number> {
+/**
+ * The strongly connected component of each node, named by one of its nodes: Gabow's path-based search, without
+ * recursion, since a chain of waiters may be long.
+ */
+function components(edges: readonly GroupEdge[]): ReadonlyMap<string, string> {
   const from = groupBy(edges, waits);
-  const order = new Map<string, number>();
-  const low = new Map<string, number>();
-  const component = new Map<string, number>();
+  const component = new Map<string, string>();
+  /** Nodes without a component yet, the place that each has had there, and the places at which one may begin. */
   const open: string[] = [];
-  const path: Visit[] = [];
-  const enter = (node: string): void => {
-    order.set(node, order.size);
-    low.set(node, order.size - 1);
-    open.push(node);
-    path.push({ node, edges: from.get(node) ?? [], next: 0 });
-  };
-  const lower = (node: string, to: number): void => {
-    if (to < present(low.get(node), "it was entered")) low.set(node, to);
+  const places = new Map<string, number>();
+  const roots: number[] = [];
+  const path: { readonly node: string; readonly place: number; readonly targets: string[] }[] = [];
+  const reach = (node: string): void => {
+    const place = places.get(node);
+    if (place === undefined) {
+      places.set(node, open.length);
+      roots.push(open.length);
+      path.push({ node, place: open.length, targets: (from.get(node) ?? []).map(holds) });
+      open.push(node);
+    } else if (!component.has(node)) {
+      // A cycle is closed: all that was opened since this node belongs with it.
+      while (place < (roots.at(-1) ?? 0)) roots.pop();
+    }
   };
   for (const start of from.keys()) {
-    if (order.has(start)) continue;
-    enter(start);
+    reach(start);
     for (let visit = path.at(-1); visit !== undefined; visit = path.at(-1)) {
-      const edge = visit.edges[visit.next];
-      visit.next += 1;
-      if (edge !== undefined) {
-        const next = holds(edge);
-        const at = order.get(next);
-        if (at === undefined) enter(next);
-        else if (!component.has(next)) lower(visit.node, at);
+      const target = visit.targets.pop();
+      if (target !== undefined) {
+        reach(target);
         continue;
       }
       path.pop();
-      const lowest = present(low.get(visit.node), "it was entered");
-      const parent = path.at(-1);
-      if (parent !== undefined) lower(parent.node, lowest);
-      if (lowest !== order.get(visit.node)) continue;
-      for (let member = open.pop(); member !== undefined; member = open.pop()) {
-        component.set(member, lowest);
-        if (member === visit.node) break;
-      }
+      if (roots.at(-1) !== visit.place) continue;
+      roots.pop();
+      for (const node of open.splice(visit.place)) component.set(node, visit.node);
     }
   }
   return component;
