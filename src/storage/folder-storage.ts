@@ -14,6 +14,7 @@
  * A write that failed may be tried again, the same or another.
  */
 import { assert } from "../base/assert.ts";
+import type { ByteWriter } from "../base/bytes.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
 import { LOG_SEGMENT_BYTES } from "../base/limits.ts";
 import type {
@@ -43,7 +44,7 @@ import { LogWriter } from "./log-writer.ts";
 import { scan, type FolderRecovery, type Scan } from "./recovery.ts";
 import { SegmentFiles } from "./segment-files.ts";
 import { rewriteLogEnd } from "./rewrite.ts";
-import { Install, openView } from "./snapshots.ts";
+import { openView } from "./snapshots.ts";
 import { StateWriteQueue } from "./state-write-queue.ts";
 import { WorkThread, type ThreadName } from "./work-thread.ts";
 import { listCheckpoint, listClear, listLogHead, listPeer, listRows } from "./write-list.ts";
@@ -233,22 +234,54 @@ export class FolderStorage implements Storage {
     assert(!this.#installing.has(group), "a group gets one new state at a time");
     this.#installing.add(group);
     const old = this.#sides[group] ?? 0;
-    const side = otherSide(old);
-    return new Install({
-      group,
-      side,
-      writer: this.#state,
-      onFinished: (appliedSlot) => {
-        this.#installing.delete(group);
-        this.#sides[group] = side;
-        this.#clear(group, old);
-        this.#cut(group, appliedSlot);
+    // The new rows are gathered where those of the checkpoint are not.
+    const place = { group, side: otherSide(old) };
+    let isCleared = false;
+    let isInFlight = false;
+    let hasEnded = false;
+    const run = (list: (writer: ByteWriter) => void, done: Stored): void => {
+      assert(!hasEnded, "the install goes on");
+      assert(!isInFlight, "one call of an install is in flight at a time");
+      isInFlight = true;
+      this.#state.run(
+        (writer) => {
+          if (!isCleared) listClear(writer, place);
+          list(writer);
+        },
+        (failure) => {
+          isInFlight = false;
+          if (failure === null) isCleared = true;
+          done(failure);
+        },
+      );
+    };
+    const end = (unused: Side): void => {
+      hasEnded = true;
+      this.#installing.delete(group);
+      this.#clear(group, unused);
+    };
+    return {
+      rows: (rows, done) => run((writer) => listRows(writer, place, rows), done),
+      finish: ({ appliedSlot, meta, cutThrough }, done) => {
+        assert(cutThrough <= appliedSlot, "a cut is at most applied");
+        // Log entries up to here were accepted but perhaps not chosen, and must not come back.
+        const head = { ...place, appliedSlot, cutThrough: appliedSlot };
+        run(
+          (writer) => listCheckpoint(writer, head, meta),
+          (failure) => {
+            if (failure === null) {
+              this.#sides[group] = place.side;
+              end(old);
+              this.#cut(group, appliedSlot);
+            }
+            done(failure);
+          },
+        );
       },
-      onAborted: () => {
-        this.#installing.delete(group);
-        this.#clear(group, side);
+      abort: () => {
+        if (!hasEnded) end(place.side);
       },
-    });
+    };
   }
 
   /** By node: the start of its folder that was last remembered. */
