@@ -46,7 +46,7 @@ import { SegmentFiles } from "./segment-files.ts";
 import { rewriteLogEnd } from "./rewrite.ts";
 import { openView } from "./snapshots.ts";
 import { StateWriteQueue } from "./state-write-queue.ts";
-import { WorkThread, type ThreadName } from "./work-thread.ts";
+import { WorkThread } from "./work-thread.ts";
 import { listCheckpoint, listClear, listLogHead, listPeer, listRows } from "./write-list.ts";
 
 export type { StorageOptions } from "./folder.ts";
@@ -158,12 +158,10 @@ export class FolderStorage implements Storage {
   #trimming = false;
 
   constructor(folder: OpenFolder, read: Scan, files: SegmentFiles, options: StorageOptions) {
-    const { directory } = folder;
-    const onDeath = (error: Error): void => options.onFatal?.(error);
-    const onKill = (reason: string): void => options.onKill?.(reason);
-    const thread = (name: ThreadName): WorkThread =>
-      new WorkThread(name, { directory }, { onDeath, onKill });
-    const threads = { log: thread("log-thread"), state: thread("state-thread") };
+    const threads = {
+      log: new WorkThread("log-thread", options),
+      state: new WorkThread("state-thread", options),
+    };
     this.#folder = folder;
     this.#recovery = read.recovery;
     this.#index = read.index;
@@ -311,11 +309,6 @@ export class FolderStorage implements Storage {
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
-  }
-
-  /** Ends a thread as a crash of it would. For tests of what happens then. */
-  async killThread(name: ThreadName): Promise<void> {
-    for (const thread of this.#threads) if (thread.name === name) await thread.kill();
   }
 
   #listLogHead(done: Stored): void {

@@ -24,10 +24,15 @@ const BUFFER_BYTES = 256 * 1024;
 const EXIT_WAIT_MS = 10_000;
 
 /** The threads there are, by the names of their modules. */
-export type ThreadName = "log-thread" | "state-thread";
+type ThreadName = "log-thread" | "state-thread";
 
-export interface ThreadFolder {
+export interface ThreadOptions {
   readonly directory: string;
+  /** Told when the thread cannot be started, or ends by itself. */
+  readonly onFatal?: (error: Error) => void;
+  /** Told right before the process is killed, since a write holds up its exit. */
+  readonly onKill?: (reason: string) => void;
+  readonly exitWaitMs?: number;
 }
 
 /**
@@ -37,14 +42,11 @@ export interface ThreadFolder {
 export class WorkThread {
   /** Bytes of the next write. They belong to the thread from {@link write} until its `done`. */
   readonly bytes = new ByteWriter(BUFFER_BYTES, sharedBytes);
-  readonly name: ThreadName;
-  readonly #folder: ThreadFolder;
+  readonly #name: ThreadName;
+  readonly #options: ThreadOptions;
   readonly #control = new Int32Array(
     new SharedArrayBuffer(CONTROL_WORDS * Int32Array.BYTES_PER_ELEMENT),
   );
-  readonly #onDeath: (error: Error) => void;
-  readonly #onKill: (reason: string) => void;
-  readonly #exitWaitMs: number;
   #started: { readonly worker: Worker; readonly buffers: MessagePort } | null = null;
   #sentBuffer: ArrayBufferLike | null = null;
   #done: Stored | null = null;
@@ -52,26 +54,9 @@ export class WorkThread {
   /** Why the thread is gone; every write fails with it. */
   #broken: Error | null = null;
 
-  constructor(
-    name: ThreadName,
-    folder: ThreadFolder,
-    {
-      onDeath,
-      onKill,
-      exitWaitMs = EXIT_WAIT_MS,
-    }: {
-      /** Told when the thread cannot be started, or ends by itself. */
-      readonly onDeath: (error: Error) => void;
-      /** Told right before the process is killed, since a write holds up its exit. */
-      readonly onKill: (reason: string) => void;
-      readonly exitWaitMs?: number;
-    },
-  ) {
-    this.name = name;
-    this.#folder = folder;
-    this.#onDeath = onDeath;
-    this.#onKill = onKill;
-    this.#exitWaitMs = exitWaitMs;
+  constructor(name: ThreadName, options: ThreadOptions) {
+    this.#name = name;
+    this.#options = options;
   }
 
   /** Makes {@link bytes} durable; `segment` and `position` are for the log. */
@@ -97,11 +82,6 @@ export class WorkThread {
     return this.#closing;
   }
 
-  /** Ends the thread as a crash of it would. */
-  async kill(): Promise<void> {
-    await this.#started?.worker.terminate();
-  }
-
   async #close(): Promise<void> {
     assert(this.#done === null, "no write is in flight");
     if (this.#started === null) return;
@@ -118,17 +98,18 @@ export class WorkThread {
   #start(): { readonly worker: Worker; readonly buffers: MessagePort } {
     process.once("exit", this.#onExit);
     const { port1, port2 } = new MessageChannel();
-    const data: ThreadData = { ...this.#folder, control: this.#control, buffers: port2 };
-    const worker = newWorker(this.name, { workerData: data, transferList: [port2] });
+    const { directory } = this.#options;
+    const data: ThreadData = { directory, control: this.#control, buffers: port2 };
+    const worker = newWorker(this.#name, { workerData: data, transferList: [port2] });
     port1.unref();
     worker.on("message", (message: ThreadMessage) => {
       this.#finish(message === null ? null : new Error(message));
     });
     worker.on("error", (error) => {
-      this.#die(new Error(`the ${this.name} of the storage has died: ${error.message}`));
+      this.#die(new Error(`the ${this.#name} of the storage has died: ${error.message}`));
     });
     worker.on("exit", () => {
-      this.#die(new Error(`the ${this.name} of the storage has ended`));
+      this.#die(new Error(`the ${this.#name} of the storage has ended`));
     });
     return { worker, buffers: port1 };
   }
@@ -153,10 +134,11 @@ export class WorkThread {
   readonly #onExit = (exitCode: number): void => {
     if (this.#broken !== null) return;
     const control = this.#control;
+    const { onKill, exitWaitMs = EXIT_WAIT_MS } = this.#options;
     Atomics.store(control, REQUEST_WORD, CLOSE);
     Atomics.notify(control, REQUEST_WORD);
-    if (Atomics.wait(control, BUSY_WORD, 1, this.#exitWaitMs) !== "timed-out") return;
-    this.#onKill(
+    if (Atomics.wait(control, BUSY_WORD, 1, exitWaitMs) !== "timed-out") return;
+    onKill?.(
       `the disk holds up the exit with code ${exitCode}: the process ends by SIGKILL; acknowledged locks are safe on disk`,
     );
     process.kill(process.pid, "SIGKILL");
@@ -172,7 +154,7 @@ export class WorkThread {
     if (this.#broken !== null || this.#closing !== null) return;
     this.#broken = reason;
     if (this.#done !== null) this.#finish(reason);
-    this.#onDeath(reason);
+    this.#options.onFatal?.(reason);
   }
 }
 

@@ -11,6 +11,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Worker } from "node:worker_threads";
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
 import type { FolderStorage, PeerStart } from "../../src/storage/folder-storage.ts";
@@ -398,9 +399,11 @@ suite(
         await withStorage(
           directory,
           async ({ storage }) => {
+            // The first commit starts the thread of the log, before that of the state.
+            const started = new Promise<Worker>((resolve) => process.once("worker", resolve));
             await commit(storage, { log: [accepted(0, 1)] });
 
-            await storage.killThread("log-thread");
+            await (await started).terminate();
 
             assert.is(deaths.length, 1);
             assert.match(deaths[0] ?? "", /the log-thread of the storage has ended/);

@@ -24,14 +24,15 @@ await storage.close();
 const state = StateFile.open(join(directory, DATA_FILE));
 const { sequence } = state;
 state.close();
-const onDeath = (error: Error): never => {
+const onFatal = (error: Error): never => {
   throw error;
 };
-const thread = new WorkThread(
-  "state-thread",
-  { directory },
-  { onDeath, onKill: console.error, exitWaitMs: EXIT_WAIT_MS },
-);
+const thread = new WorkThread("state-thread", {
+  directory,
+  onFatal,
+  onKill: console.error,
+  exitWaitMs: EXIT_WAIT_MS,
+});
 const list = (number: number, rows: number): void => {
   const bytes = new Uint8Array(8);
   thread.bytes.reset();
