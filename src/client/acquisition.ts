@@ -114,15 +114,16 @@ async function askInLine(
   const leftMs = Math.max(endMs - tools.clock.nowMs(), attemptTimeoutMs);
   const settings = { ...tools.settings, requestTimeoutMs: Math.min(leftMs, requestTimeoutMs) };
   try {
-    return await askOnce({ ...tools, settings }, request);
+    return await askOnce(tools, request, { ...tools, settings });
   } catch (thrown) {
     if (thrown instanceof NotAcquiredError) return null;
     throw thrown;
   }
 }
 
-async function askOnce(tools: Tools, request: AcquireRequest): Promise<Granted> {
-  const { clock, requester, settings } = tools;
+/** `hurried` has the caller's time, which may be short; a withdrawal has all the time of a request. */
+async function askOnce(tools: Tools, request: AcquireRequest, hurried = tools): Promise<Granted> {
+  const { clock, requester, settings } = hurried;
   const startMs = clock.nowMs();
   const stop = new LinkedAbort(request.settings.signal, tools.closing);
   const { signal } = stop;
@@ -130,17 +131,19 @@ async function askOnce(tools: Tools, request: AcquireRequest): Promise<Granted> 
   let asked: Promise<Answer> | null = null;
   let isTold = false;
   try {
-    await turn(tools, request, signal);
+    await turn(hurried, request, signal);
     asked = requester.send("acquiring", acquireCommand(request, 0), {
       keys: request.keys,
       timeoutMs: settings.requestTimeoutMs,
       signal,
       late: lateGrant(tools, request, outcome),
-      beforeRepeat: request.settings.reentrant ? () => counted(tools, request, signal) : undefined,
+      beforeRepeat: request.settings.reentrant
+        ? () => counted(hurried, request, signal)
+        : undefined,
     });
     const answer = await unlessAborted(asked, signal);
     isTold = true;
-    const granted = await confirmed(tools, request, { ...answer, line: null });
+    const granted = await confirmed(hurried, request, { ...answer, line: null });
     outcome.tokens = granted?.tokens ?? [];
     if (granted !== null) return granted;
     // An earlier attempt may still be on its way.

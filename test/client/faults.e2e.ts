@@ -993,6 +993,30 @@ suite("client/lock: giving up", (test) => {
     });
   });
 
+  test("in line for a connection, a short wait has its grant given back after a longer outage", async () => {
+    const options = { maxWaitConnections: 1, requestTimeoutMs: 5_000 };
+    await withClient(options, async ({ cluster, client }) => {
+      cluster.occupy("a");
+      const before = rejection(client.acquire("a", { waitMs: Infinity }));
+      await until("it waits", () => cluster.waiters("a") === 1);
+      cluster.fate = ({ args }) => {
+        if (args[1] !== "b") return "answered";
+        return cluster.owner("b") === null ? "reply-lost" : { error: "TRYAGAIN not now" };
+      };
+      const startMs = performance.now();
+      const thrown = await rejection(client.acquire("b", { ttlMs: 60_000, waitMs: 10 }));
+      assert.instance(thrown, UnavailableError);
+      assert.ok(performance.now() - startMs < 2_000, "the caller has only its own time");
+      await sleep(5 * PATIENCE.attemptTimeoutMs);
+      assert.is.not(cluster.owner("b"), null);
+      cluster.fate = () => "answered";
+
+      await until("what nobody wants is given back", () => cluster.owner("b") === null);
+      await client.close();
+      await before;
+    });
+  });
+
   test("close() tells holders, gives back what they held, ends waits and refuses what comes", async () => {
     await withClient({}, async ({ cluster, client }) => {
       cluster.occupy("b");
