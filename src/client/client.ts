@@ -69,15 +69,15 @@ export class Client implements AsyncDisposable {
     // As many listen as there are requests that wait.
     setMaxListeners(0, this.#abort.signal);
     const dialer = new Dialer(settings, clock);
-    const requester = new Requester(settings, clock, dialer);
+    const requester = new Requester(dialer);
     this.#tools = {
       settings,
       clock,
       dialer,
       requester,
-      lines: new WaitLines(settings, dialer),
+      lines: new WaitLines(dialer),
       nodes: new NodeWatch(settings, requester),
-      events: new EventSubscription(settings, clock, dialer),
+      events: new EventSubscription(dialer),
       ledger: new HoldLedger(),
       holdings: new Set(),
       closing: this.#abort.signal,

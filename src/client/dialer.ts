@@ -15,16 +15,17 @@ const AVOIDED_MS = 2_000;
 const PAUSE_MS = { first: 20, max: 500 } as const;
 
 export class Dialer {
-  readonly #settings: ClientSettings;
-  readonly #clock: Clock;
+  /** These two are also those of every part that connects through it. */
+  readonly settings: ClientSettings;
+  readonly clock: Clock;
   /** A ring that begins with the preferred node. */
   readonly #nodes: { readonly endpoint: Endpoint; avoidedUntilMs: number }[];
   readonly #end = new AbortController();
   readonly closed: AbortSignal = this.#end.signal;
 
   constructor(settings: ClientSettings, clock: Clock) {
-    this.#settings = settings;
-    this.#clock = clock;
+    this.settings = settings;
+    this.clock = clock;
     this.#nodes = settings.endpoints.map((endpoint) => ({ endpoint, avoidedUntilMs: -Infinity }));
     // Each connection listens.
     setMaxListeners(0, this.closed);
@@ -32,7 +33,7 @@ export class Dialer {
 
   /** The node to ask now. With all of them in doubt, the one that has been so for longest. */
   choose(): Endpoint {
-    const nowMs = this.#clock.nowMs();
+    const nowMs = this.clock.nowMs();
     const usable = this.#nodes.find((node) => node.avoidedUntilMs <= nowMs);
     if (usable === undefined) {
       return this.#nodes.reduce((a, b) => (b.avoidedUntilMs < a.avoidedUntilMs ? b : a)).endpoint;
@@ -44,7 +45,7 @@ export class Dialer {
   /** The node did not answer, or could not do what any node can. */
   failed(endpoint: Endpoint): void {
     const node = this.#nodes.find((each) => each.endpoint === endpoint);
-    if (node !== undefined) node.avoidedUntilMs = this.#clock.nowMs() + AVOIDED_MS;
+    if (node !== undefined) node.avoidedUntilMs = this.clock.nowMs() + AVOIDED_MS;
     if (node === this.#nodes[0]) this.#rotate(1);
   }
 
@@ -56,7 +57,7 @@ export class Dialer {
 
   /** As {@link Connection.open}. */
   async connect(endpoint: Endpoint, giveUp?: AbortSignal): Promise<Connection> {
-    return Connection.open(endpoint, this.#settings, { closed: this.closed, giveUp });
+    return Connection.open(endpoint, this.settings, { closed: this.closed, giveUp });
   }
 
   close(): void {

@@ -7,9 +7,8 @@
  * next renewal.
  */
 import type { Dialer } from "./dialer.ts";
-import { pause, type Clock } from "./clock.ts";
+import { pause } from "./clock.ts";
 import { NoAnswer, ServerError, type Connection } from "./connection.ts";
-import type { ClientSettings } from "./options.ts";
 import { readMessage, type LockMessage } from "./replies.ts";
 
 /** How long a connection is kept that nothing is followed on, for the next lock. */
@@ -29,8 +28,6 @@ interface Topic {
 }
 
 export class EventSubscription {
-  readonly #settings: ClientSettings;
-  readonly #clock: Clock;
   readonly #dialer: Dialer;
   /** By channel. */
   readonly #topics = new Map<string, Topic>();
@@ -40,15 +37,13 @@ export class EventSubscription {
   #wantedMs = -Infinity;
   #isRunning = false;
 
-  constructor(settings: ClientSettings, clock: Clock, dialer: Dialer) {
-    this.#settings = settings;
-    this.#clock = clock;
+  constructor(dialer: Dialer) {
     this.#dialer = dialer;
   }
 
   /** Follows a key until the function that it returns is called. */
   follow(follower: Follower): () => void {
-    const channel = `__lock@${this.#settings.db}__:${follower.key}`;
+    const channel = `__lock@${this.#dialer.settings.db}__:${follower.key}`;
     const known = this.#topics.get(channel);
     const topic = known ?? { followers: new Set(), isHeard: false };
     topic.followers.add(follower);
@@ -103,7 +98,7 @@ export class EventSubscription {
 
   /** Ends when the connection has, when another node is in use by now, or nothing is followed. */
   async #untilAway(connection: Connection): Promise<void> {
-    const { attemptTimeoutMs } = this.#settings;
+    const { attemptTimeoutMs } = this.#dialer.settings;
     // A node that is cut off from the others has no news and does not know it; requests find out.
     while (connection.isOpen && this.#isKept() && this.#dialer.choose() === connection.endpoint) {
       try {
@@ -120,14 +115,14 @@ export class EventSubscription {
   }
 
   #isKept(): boolean {
-    const nowMs = this.#clock.nowMs();
+    const nowMs = this.#dialer.clock.nowMs();
     if (this.#isWanted()) this.#wantedMs = nowMs;
     return nowMs - this.#wantedMs < IDLE_MS;
   }
 
   async #subscribe(connection: Connection, channel: string, topic: Topic): Promise<void> {
     try {
-      await connection.call(["subscribe", channel], this.#settings.attemptTimeoutMs);
+      await connection.call(["subscribe", channel], this.#dialer.settings.attemptTimeoutMs);
     } catch (thrown) {
       // Refused: renewals have to do. Silent: another connection may be better.
       if (!(thrown instanceof ServerError)) connection.close("it does not answer");
@@ -144,7 +139,7 @@ export class EventSubscription {
   }
 
   #unsubscribe(channel: string): void {
-    const left = this.#connection?.call(["unsubscribe", channel], this.#settings.attemptTimeoutMs);
-    left?.catch(() => undefined);
+    const { attemptTimeoutMs } = this.#dialer.settings;
+    this.#connection?.call(["unsubscribe", channel], attemptTimeoutMs).catch(() => undefined);
   }
 }

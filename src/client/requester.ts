@@ -5,10 +5,9 @@
  */
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
 import type { Dialer } from "./dialer.ts";
-import { pause, whenAborted, within, type Clock } from "./clock.ts";
+import { pause, whenAborted, within } from "./clock.ts";
 import { NoAnswer, type Connection, type Late, type RawReply } from "./connection.ts";
 import { ClientClosedError, quoted, UnavailableError } from "./errors.ts";
-import type { ClientSettings } from "./options.ts";
 import { canPass, mayHaveHappened, refusal } from "./refusals.ts";
 import { readInfo, type LockInfo } from "./replies.ts";
 
@@ -40,16 +39,12 @@ export interface RequestOptions {
 }
 
 export class Requester {
-  readonly #settings: ClientSettings;
-  readonly #clock: Clock;
   readonly #dialer: Dialer;
   readonly #connections = new Map<Endpoint, Promise<Connection>>();
   /** Since when a connection has answered nothing, of those that have missed an answer. */
   readonly #silentSinceMs = new Map<Connection, number>();
 
-  constructor(settings: ClientSettings, clock: Clock, dialer: Dialer) {
-    this.#settings = settings;
-    this.#clock = clock;
+  constructor(dialer: Dialer) {
     this.#dialer = dialer;
   }
 
@@ -59,14 +54,19 @@ export class Requester {
    * `verb`, such as `renewing`, and its keys.
    */
   async send(verb: string, args: readonly string[], options: RequestOptions = {}): Promise<Answer> {
-    const { attemptTimeoutMs, requestTimeoutMs } = this.#settings;
-    const { keys = args.slice(1, 2), attemptMs = attemptTimeoutMs, signal, late } = options;
-    const endMs = this.#clock.nowMs() + (options.timeoutMs ?? requestTimeoutMs);
+    const { clock, settings } = this.#dialer;
+    const {
+      keys = args.slice(1, 2),
+      attemptMs = settings.attemptTimeoutMs,
+      signal,
+      late,
+    } = options;
+    const endMs = clock.nowMs() + (options.timeoutMs ?? settings.requestTimeoutMs);
     let doubt = false;
     let said = "none was asked";
     for (let attempt = 0; ; attempt += 1) {
       if (this.#dialer.closed.aborted) throw new ClientClosedError();
-      const leftMs = endMs - this.#clock.nowMs();
+      const leftMs = endMs - clock.nowMs();
       if (leftMs <= 0) throw new UnavailableError(`${verb} ${quoted(keys)}`, { said });
       if (doubt) {
         const found = (await options.beforeRepeat?.()) ?? null;
@@ -82,7 +82,7 @@ export class Requester {
         doubt ||= mayHaveHappened(thrown);
         said = thrown.message;
       }
-      await pause(Math.min(this.#dialer.pauseMs(attempt), endMs - this.#clock.nowMs()), signal);
+      await pause(Math.min(this.#dialer.pauseMs(attempt), endMs - clock.nowMs()), signal);
       signal?.throwIfAborted();
     }
   }
@@ -95,7 +95,7 @@ export class Requester {
 
   /** Asks one node, for the time of one attempt; for those who wait there. */
   async probe(endpoint: Endpoint, args: readonly string[]): Promise<unknown> {
-    return this.#ask(endpoint, args, this.#settings.attemptTimeoutMs);
+    return this.#ask(endpoint, args, this.#dialer.settings.attemptTimeoutMs);
   }
 
   async #ask(
@@ -104,12 +104,12 @@ export class Requester {
     timeoutMs: number,
     late?: Late,
   ): Promise<Omit<Answer, "doubt">> {
-    const startMs = this.#clock.nowMs();
+    const startMs = this.#dialer.clock.nowMs();
     const connection = await within(this.#open(endpoint), timeoutMs, () => {
       const text = `${formatEndpoint(endpoint)}: no connection within ${Math.round(timeoutMs)} ms`;
       return new NoAnswer(text, false);
     });
-    const sentMs = this.#clock.nowMs();
+    const sentMs = this.#dialer.clock.nowMs();
     const leftMs = Math.max(1, timeoutMs - (sentMs - startMs));
     try {
       const reply = await connection.call(args, leftMs, late);
@@ -125,10 +125,10 @@ export class Requester {
   #silent(connection: Connection, sinceMs: number): void {
     const firstMs = this.#silentSinceMs.get(connection) ?? sinceMs;
     this.#silentSinceMs.set(connection, firstMs);
-    const { attemptTimeoutMs } = this.#settings;
-    if (connection.isOpen && this.#clock.nowMs() - firstMs < attemptTimeoutMs) return;
+    const { clock, settings } = this.#dialer;
+    if (connection.isOpen && clock.nowMs() - firstMs < settings.attemptTimeoutMs) return;
     this.#silentSinceMs.delete(connection);
-    connection.leave(`no answer within ${attemptTimeoutMs} ms`);
+    connection.leave(`no answer within ${settings.attemptTimeoutMs} ms`);
   }
 
   #open(endpoint: Endpoint): Promise<Connection> {

@@ -8,7 +8,6 @@ import type { Dialer } from "./dialer.ts";
 import { whenAborted } from "./clock.ts";
 import { NoAnswer, type Connection, type Late, type RawReply } from "./connection.ts";
 import { ClientClosedError, TooManyWaitsError } from "./errors.ts";
-import type { ClientSettings } from "./options.ts";
 import { canPass } from "./refusals.ts";
 
 /** Idle connections that are kept for the next waits. */
@@ -16,7 +15,6 @@ const IDLE_MAX = 8;
 
 /** A place to wait: a session, and the connection that it has at present. */
 export class WaitLine {
-  readonly #settings: ClientSettings;
   readonly #dialer: Dialer;
   #connection: Connection | null = null;
   #session: string | null = null;
@@ -25,8 +23,7 @@ export class WaitLine {
   #isConnecting = false;
   readonly #end = new AbortController();
 
-  constructor(settings: ClientSettings, dialer: Dialer) {
-    this.#settings = settings;
+  constructor(dialer: Dialer) {
     this.#dialer = dialer;
   }
 
@@ -120,7 +117,7 @@ export class WaitLine {
 
   async #enterSession(connection: Connection): Promise<"resumed" | "new"> {
     const call = async (...args: string[]) =>
-      connection.call(args, this.#settings.attemptTimeoutMs);
+      connection.call(args, this.#dialer.settings.attemptTimeoutMs);
     // A refusal says that nothing of the session is left to go on with.
     const gone = async (thrown: unknown) => (canPass(thrown) ? Promise.reject(thrown) : null);
     const before = this.#session;
@@ -143,21 +140,19 @@ interface Waiting {
 
 /** All lines of a client; who finds none free stands in line for one. */
 export class WaitLines {
-  readonly #settings: ClientSettings;
   readonly #dialer: Dialer;
   readonly #idle: WaitLine[] = [];
   readonly #used = new Set<WaitLine>();
   readonly #waiting = new Set<Waiting>();
   #isClosed = false;
 
-  constructor(settings: ClientSettings, dialer: Dialer) {
-    this.#settings = settings;
+  constructor(dialer: Dialer) {
     this.#dialer = dialer;
   }
 
   /** A line of one's own; null when as many are in use as there may be. */
   free(): WaitLine | null {
-    return this.#used.size < this.#settings.maxWaitConnections ? this.extra() : null;
+    return this.#used.size < this.#dialer.settings.maxWaitConnections ? this.extra() : null;
   }
 
   /** A line of one's own, however many are in use. */
@@ -165,7 +160,7 @@ export class WaitLines {
     if (this.#isClosed) throw new ClientClosedError();
     const idle = this.#idle.pop();
     // One that has lost its connection would come back with a session that nobody needs.
-    const line = idle?.endpoint ? idle : new WaitLine(this.#settings, this.#dialer);
+    const line = idle?.endpoint ? idle : new WaitLine(this.#dialer);
     this.#used.add(line);
     return line;
   }
@@ -178,7 +173,8 @@ export class WaitLines {
     signal?.throwIfAborted();
     const line = this.free();
     if (line !== null) return line;
-    if (this.waiting >= this.#settings.maxQueuedWaits) throw new TooManyWaitsError(this.waiting);
+    if (this.waiting >= this.#dialer.settings.maxQueuedWaits)
+      throw new TooManyWaitsError(this.waiting);
     let unlisten: (() => void) | undefined;
     return new Promise<WaitLine>((resolve, reject) => {
       const waiting: Waiting = { resolve, reject };
@@ -203,7 +199,7 @@ export class WaitLines {
   /** Takes a line back; the next in line gets it. */
   give(line: WaitLine): void {
     if (!this.#used.delete(line)) return;
-    const [next] = this.#used.size < this.#settings.maxWaitConnections ? this.#waiting : [];
+    const [next] = this.#used.size < this.#dialer.settings.maxWaitConnections ? this.#waiting : [];
     const isReady = line.endpoint !== null && !line.isConnecting;
     const isKept = !this.#isClosed && isReady && this.#idle.length < IDLE_MAX;
     if (isKept) this.#idle.push(line);
