@@ -277,26 +277,22 @@ class Wait {
   /** No answer, or one that will pass: waits a moment, or gives up. */
   async #failed(thrown: ServerError | NoAnswer): Promise<void> {
     const { clock, settings } = this.#tools;
+    const { waitMs } = this.#request.settings;
     const nowMs = clock.nowMs();
-    const silentMs = nowMs - this.#heardMs;
+    const isLost = thrown instanceof NoAnswer && thrown.sent;
     // A node that kept the request for long before it was lost was there until then.
-    if (thrown instanceof NoAnswer && thrown.sent) this.#heardMs = nowMs;
-    else if (silentMs >= settings.requestTimeoutMs || this.#isOvertime(nowMs)) {
+    if (isLost) this.#heardMs = nowMs;
+    // A request for a bound lock waits for an answer even with `waitMs: 0`, but for the time of a request in all.
+    const sinceMs = waitMs === 0 ? this.#startMs : this.#heardMs;
+    const isSilent = !isLost && nowMs - sinceMs >= settings.requestTimeoutMs;
+    const isOver = waitMs > 0 && nowMs >= this.#endMs;
+    // Without a node that has looked at it, nobody knows whether the lock is free.
+    const isLookedAt = isLost || (thrown instanceof ServerError && thrown.code === "TRYAGAIN");
+    if (isSilent || (isOver && !isLookedAt)) {
       throw new UnavailableError(doing(this.#request), { said: thrown.message });
     }
-    if (nowMs >= this.#endMs && this.#request.settings.waitMs > 0) {
-      // Without a node that has looked at it, nobody knows whether the lock is free.
-      const isLookedAt = thrown instanceof NoAnswer ? thrown.sent : thrown.code === "TRYAGAIN";
-      if (!isLookedAt) throw new UnavailableError(doing(this.#request), { said: thrown.message });
-      throw new NotAcquiredError(this.#request.keys, nowMs - this.#startMs);
-    }
+    if (isOver) throw new NotAcquiredError(this.#request.keys, nowMs - this.#startMs);
     await this.#pause();
-  }
-
-  /** A request for a bound lock waits for an answer even with `waitMs: 0`: true when that has taken too long. */
-  #isOvertime(nowMs: number): boolean {
-    const { requestTimeoutMs } = this.#tools.settings;
-    return this.#request.settings.waitMs === 0 && nowMs - this.#startMs >= requestTimeoutMs;
   }
 
   async #pause(): Promise<void> {

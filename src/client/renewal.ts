@@ -32,15 +32,12 @@ export async function renewAll(
   { keys, tokens, owner, ttlMs }: Renewal,
   withinMs: number,
 ): Promise<LeaseSpan | null> {
+  const times = hurried(tools, withinMs);
   const spans = await Promise.all(
     keys.map(async (key, index) => {
       const args = ["LOCK.RENEW", key, owner, String(ttlMs)];
       if (tokens !== null) args.push("TOKEN", String(tokens[index] ?? ""));
-      const { reply, sentMs } = await tools.requester.send(
-        "renewing",
-        args,
-        hurried(tools, withinMs),
-      );
+      const { reply, sentMs } = await tools.requester.send("renewing", args, times);
       const renewed = readGrant("LOCK.RENEW", reply);
       return renewed === null ? null : { sentMs, remainingMs: renewed.remainingMs };
     }),
