@@ -69,8 +69,6 @@ interface Look {
   readonly confirmed: GroupEdge[];
 }
 
-const NO_GROUPS: ReadonlySet<GroupId> = new Set();
-
 export class Deadlocks {
   readonly #context: NodeContext;
   #lookedTick = 0;
@@ -81,7 +79,7 @@ export class Deadlocks {
   /** For how long it may wait for them. */
   #patienceMs: Millis = DEADLOCK_ANSWER_MS;
   /** The groups that the look before it was given up for. */
-  #silent: ReadonlySet<GroupId> = NO_GROUPS;
+  #silent: ReadonlySet<GroupId> = new Set();
   /** Verdicts on their way. */
   #verdicts = 0;
   #victims = 0;
@@ -125,12 +123,18 @@ export class Deadlocks {
   }
 
   #begin(): void {
-    this.#giveUp(this.#look);
-    this.#lookedTick = this.#context.tick;
+    const { tick, timings, groups } = this.#context;
+    // Nothing comes of a look that is still open. A slow cluster gets more time for the next, as long as a
+    // read may take.
+    const longerMs = Math.min(2 * this.#patienceMs, timings.requestTimeoutMs);
+    this.#patienceMs = this.#look === null ? DEADLOCK_ANSWER_MS : longerMs;
+    this.#silent = this.#look?.unanswered ?? new Set();
+    this.#look = null;
+    this.#lookedTick = tick;
     this.#isWanted = false;
-    if (!maybeInCircle(this.#context.groups.map(({ machine }) => machine))) return;
+    if (!maybeInCircle(groups.map(({ machine }) => machine))) return;
     const edges: GroupEdge[] = [];
-    for (const { id, machine } of this.#context.groups) {
+    for (const { id, machine } of groups) {
       if (machine.waiterCount === 0) continue;
       const now = { nowMs: machine.nowMs, wallMs: 0 };
       for (const edge of groupEdges(id, machine.read(ALL_EDGES, now), 0)) edges.push(edge);
@@ -197,18 +201,6 @@ export class Deadlocks {
         this.#refuse(look);
       },
     });
-  }
-
-  /**
-   * Nothing comes of a look that is still open. A slow cluster gets more time for the next, as long as a
-   * read may take.
-   */
-  #giveUp(look: Look | null): void {
-    const { timings } = this.#context;
-    this.#look = null;
-    this.#silent = look === null ? NO_GROUPS : look.unanswered;
-    this.#patienceMs =
-      look === null ? DEADLOCK_ANSWER_MS : Math.min(2 * this.#patienceMs, timings.requestTimeoutMs);
   }
 
   /** Somebody else may be looking: this look comes to nothing, and no early one follows it for a period. */
