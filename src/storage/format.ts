@@ -111,18 +111,17 @@ export function rowsTable({ group, side }: RowsPlace): number {
 
 /** The stored identity of a folder. */
 export function encodeFolderMeta(meta: FolderMeta): Uint8Array {
-  const writer = new ByteWriter(128);
-  writer.varint(FOLDER_FORMAT);
-  writer.text(meta.clusterId);
-  writer.varint(meta.nodeId);
-  writer.varint(meta.groups);
-  writer.text(meta.createdBy);
-  writer.text(meta.incarnation);
-  writer.text(meta.initialMembers);
-  return checked(writer);
+  const { clusterId, nodeId, groups, createdBy, incarnation, initialMembers } = meta;
+  return checked(FOLDER_FORMAT, clusterId, nodeId, groups, createdBy, incarnation, initialMembers);
 }
 
-function checked(writer: ByteWriter): Uint8Array {
+/** Numbers as varints and strings as texts, with their check. */
+function checked(...fields: readonly (number | string)[]): Uint8Array {
+  const writer = new ByteWriter(128);
+  for (const field of fields) {
+    if (typeof field === "number") writer.varint(field);
+    else writer.text(field);
+  }
   writer.u32(crc32c(writer.buffer(), 0, writer.length));
   return writer.take();
 }
@@ -159,9 +158,7 @@ export function decodeFolderMeta(bytes: Uint8Array): DecodedFolderMeta | null {
 
 /** How often the folder was started, as stored. */
 export function encodeBoot(boot: number): Uint8Array {
-  const writer = new ByteWriter(16);
-  writer.varint(boot);
-  return checked(writer);
+  return checked(boot);
 }
 
 /** How often the folder was started; null when damaged. */
@@ -172,11 +169,7 @@ export function decodeBoot(bytes: Uint8Array): number | null {
 }
 
 export function encodeLogHead(head: LogHead): Uint8Array {
-  const writer = new ByteWriter(32);
-  writer.varint(head.firstSegment);
-  writer.varint(head.firstSequence);
-  writer.varint(head.lastSequence);
-  return checked(writer);
+  return checked(head.firstSegment, head.firstSequence, head.lastSequence);
 }
 
 /** The log's head; null when damaged. */
@@ -203,12 +196,7 @@ export interface PeerStart {
 }
 
 export function encodePeer(peer: Peer): Uint8Array {
-  const writer = new ByteWriter(64);
-  writer.varint(peer.node);
-  writer.text(peer.incarnation);
-  writer.varint(peer.boot);
-  writer.text(peer.session);
-  return checked(writer);
+  return checked(peer.node, peer.incarnation, peer.boot, peer.session);
 }
 
 /** The peer; null when damaged. */
@@ -227,13 +215,10 @@ export function decodePeer(bytes: Uint8Array): Peer | null {
 
 /** Appends a checkpoint's head; the machine's meta follows it in the same value. */
 export function writeCheckpointHead(writer: ByteWriter, head: CheckpointHead): void {
-  const start = writer.length;
-  writer.u8(CHECKPOINT_VERSION);
-  writer.varint(head.group);
-  writer.varint(head.appliedSlot);
-  writer.varint(head.cutThrough);
-  writer.varint(head.side);
-  writer.u32(crc32c(writer.buffer(), start, writer.length));
+  // The version is small enough to be the same byte as a varint.
+  writer.bytes(
+    checked(CHECKPOINT_VERSION, head.group, head.appliedSlot, head.cutThrough, head.side),
+  );
 }
 
 /** The head of a stored checkpoint and the machine's meta after it; null when damaged. */
