@@ -36,6 +36,7 @@ import {
   encodeBoot,
   rowsTable,
   type FolderMeta,
+  type LogHead,
   type PeerStart,
   type Side,
 } from "./format.ts";
@@ -311,9 +312,10 @@ export class FolderStorage implements Storage {
     return this.#closing;
   }
 
-  #listLogHead(done: Stored): void {
+  /** Without `head` it is that of the log when the write has its turn. */
+  #listLogHead(done: Stored, head?: LogHead): void {
     this.#state.run((writer) => {
-      listLogHead(writer, this.#log.head);
+      listLogHead(writer, head ?? this.#log.head);
     }, done);
   }
 
@@ -327,15 +329,10 @@ export class FolderStorage implements Storage {
     const head = this.#log.headWithoutOld;
     if (head === null || this.#trimming || this.#closing !== null) return;
     this.#trimming = true;
-    this.#state.run(
-      (writer) => {
-        listLogHead(writer, head);
-      },
-      (failure) => {
-        this.#trimming = false;
-        if (failure === null) this.#log.deleteBefore(head);
-      },
-    );
+    this.#listLogHead((failure) => {
+      this.#trimming = false;
+      if (failure === null) this.#log.deleteBefore(head);
+    }, head);
   }
 
   /** A failure leaves rows that nobody reads; they go at the next start or install. */

@@ -88,11 +88,7 @@ export class SegmentFiles {
     const path = join(this.#directory, segmentName(segment) + PREPARATION);
     try {
       const file = await open(path, "w", 0o600);
-      try {
-        await this.#fill(file, segment);
-      } finally {
-        await file.close();
-      }
+      await this.#fill(file, segment).finally(() => file.close());
       // Nothing can come in between: a segment in use must not be replaced.
       if (this.#wanted(segment)) {
         renameSync(path, join(this.#directory, segmentName(segment)));
@@ -128,11 +124,7 @@ export class SegmentFiles {
 
   async #syncFolder(): Promise<void> {
     const folder = await open(this.#directory, "r");
-    try {
-      await folder.sync();
-    } finally {
-      await folder.close();
-    }
+    await folder.sync().finally(() => folder.close());
   }
 }
 
