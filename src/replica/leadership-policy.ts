@@ -79,11 +79,6 @@ export class LeadershipPolicy {
     return this.#msSince(since) < paxos.leaseMs + 2 * this.#context.timings.tickMs;
   }
 
-  /** True when this node leads a group that another one could lead. */
-  get leadsOthers(): boolean {
-    return this.#context.groups.some((group) => group.isLeader && !group.alone);
-  }
-
   /**
    * Hands over what this node leads, since its disk is sick; to be called again while that is so. Others
    * first have to store an entry without this node: where no majority can, because all disks are full,
@@ -104,11 +99,11 @@ export class LeadershipPolicy {
     }
   }
 
-  /** Hands over whatever it can; to be called again while {@link leadsOthers}. */
-  giveUpAll(): void {
-    for (const group of this.#context.groups) {
-      if (group.isLeader && !group.alone) this.giveUp(group);
-    }
+  /** Hands over whatever it can; true, and to be called again, while it leads a group that another node could lead. */
+  giveUpAll(): boolean {
+    const led = this.#context.groups.filter((group) => group.isLeader && !group.alone);
+    for (const group of led) this.giveUp(group);
+    return led.length > 0;
   }
 
   /** Hands a group over to the node that fits best, if any can take it now. */

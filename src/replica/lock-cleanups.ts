@@ -39,14 +39,16 @@ interface Cleanup extends RoutedSink {
 
 export class LockCleanups {
   readonly #context: LockContext;
+  readonly #onDone: () => void;
   /** By name; one without is its own. */
   readonly #open = new Map<string | Cleanup, Cleanup>();
   /** Sendings by the tick in which they are due. */
   readonly #due = new Map<number, (() => void)[]>();
-  #whenDone: (() => void) | null = null;
 
-  constructor(context: LockContext) {
+  /** `onDone` is called whenever nothing is owed any more. */
+  constructor(context: LockContext, onDone: () => void) {
     this.#context = context;
+    this.#onDone = onDone;
   }
 
   /** How many are not carried out yet. */
@@ -66,7 +68,7 @@ export class LockCleanups {
     const end = (): void => {
       this.#open.delete(name ?? cleanup);
       for (const task of cleanup.after) task();
-      this.#tellIfDone();
+      if (this.#open.size === 0) this.#onDone();
     };
     const send = (): void => {
       if (cleanup.cancelled) end();
@@ -115,24 +117,11 @@ export class LockCleanups {
     this.#due.delete(tick);
   }
 
-  /** Calls `task` once, when nothing is owed any more; at once where that is so. */
-  whenDone(task: () => void): void {
-    this.#whenDone = task;
-    this.#tellIfDone();
-  }
-
   #later(ticks: number, send: () => void): void {
     const tick = this.#context.tick + ticks;
     const due = this.#due.get(tick);
     if (due === undefined) this.#due.set(tick, [send]);
     else due.push(send);
-  }
-
-  #tellIfDone(): void {
-    if (this.#open.size > 0 || this.#whenDone === null) return;
-    const task = this.#whenDone;
-    this.#whenDone = null;
-    task();
   }
 }
 

@@ -62,7 +62,7 @@ export class LockService {
 
   constructor(context: LockContext) {
     this.#context = context;
-    this.#cleanups = new LockCleanups(context);
+    this.#cleanups = new LockCleanups(context, () => this.#stopped());
     this.sessions = new LockSessions(context, this.#cleanups);
     this.requests = new LockRequestTable(context, this.#cleanups, this.sessions);
     this.#staleness = new StalenessGuard(context, (group, sinceMs) => {
@@ -217,12 +217,11 @@ export class LockService {
   stop(done: () => void): void {
     const { tick, timings } = this.#context;
     const sessions = this.sessions.all();
-    this.#stopping = { done, sessions, endsTick: tick + Math.ceil(STOP_MS / timings.tickMs) };
     for (const listener of [...this.#onStop]) listener(errors.WAIT_STOPPED);
     for (const session of sessions) this.sessions.stop(session, errors.WAIT_STOPPED);
-    this.#cleanups.whenDone(() => {
-      this.#stopped();
-    });
+    // Only now: between two sessions nothing may be owed, either.
+    this.#stopping = { done, sessions, endsTick: tick + Math.ceil(STOP_MS / timings.tickMs) };
+    if (this.#cleanups.size === 0) this.#stopped();
   }
 
   #stopped(): void {

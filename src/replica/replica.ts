@@ -590,9 +590,9 @@ export class Replica implements LockContext {
   /** Hands over what it leads, as long as there is time for that; then the rest may end. */
   #goOnStopping(): void {
     if (this.#handedOver) return;
-    this.#leadership.giveUpAll();
+    const leadsStill = this.#leadership.giveUpAll();
     const waitedMs = (this.tick - this.#stopTick) * this.timings.tickMs;
-    if (this.#leadership.leadsOthers && waitedMs < this.timings.stopHandoverMs) return;
+    if (leadsStill && waitedMs < this.timings.stopHandoverMs) return;
     this.#handedOver = true;
     this.#loop.schedule();
   }
