@@ -2,7 +2,7 @@
  * Begins this node's replicas of groups that the cluster map has founded [C3]. A replica makes promises, which a
  * restart has to find: so it begins when the map that names its members is in a checkpoint on this node's disk.
  */
-import type { Slot } from "../base/ids.ts";
+import type { GroupId, Slot } from "../base/ids.ts";
 import type { ClusterMap } from "../cluster/cluster-map.ts";
 import { foundedGroups, foundersOf } from "../cluster/cluster-map.ts";
 import type { NodeContext } from "./node-context.ts";
@@ -19,9 +19,10 @@ export class GroupFounder {
     this.#found = found;
   }
 
-  /** To be called when the map of group 0 may have changed, or a checkpoint of that group is on the disk. */
-  look(): void {
-    const { groups, routes, options } = this.#context;
+  /** To be called when the documents of a group may have changed, or a checkpoint of it is on the disk. */
+  look(group: GroupId): void {
+    const { groups, routes, options, isStopping } = this.#context;
+    if (group !== 0 || isStopping) return;
     const { map } = routes;
     if (foundedGroups(map) <= groups.length) return;
     const first = this.#context.group(0);
@@ -34,6 +35,6 @@ export class GroupFounder {
     for (let id = groups.length; id < foundedGroups(next.map); id += 1) {
       this.#found(options.newGroup(id, foundersOf(next.map, id)));
     }
-    this.look();
+    this.look(0);
   }
 }

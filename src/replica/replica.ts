@@ -103,6 +103,8 @@ export class Replica implements LockContext {
   readonly routes = new Routes(this.#groups);
   tick = 0;
   isStopping = false;
+  /** Wall time of the last checkpoint that reached the disk, or of the start. */
+  lastCheckpointWallMs: number;
   /** Lock requests of this node's clients, and their answers. */
   readonly locks: LockService;
   /** Brings requests to the groups of their keys, and moves those. */
@@ -140,7 +142,6 @@ export class Replica implements LockContext {
   #handedOver = false;
   #onReady: Ended | null = null;
   #onStopped: Ended | null = null;
-  #lastCheckpointWallMs: number;
 
   constructor(options: ReplicaOptions) {
     const { storage, clock, scheduler, transport } = options;
@@ -233,7 +234,7 @@ export class Replica implements LockContext {
         this.#announceReady();
       },
     });
-    this.#lastCheckpointWallMs = clock.wallMs();
+    this.lastCheckpointWallMs = clock.wallMs();
     this.#startedAtMs = clock.monotonicMs();
   }
 
@@ -296,11 +297,6 @@ export class Replica implements LockContext {
   get stateBytesMax(): number {
     const { stateBytesMax: own = NODE_STATE_BYTES_MAX } = this.options;
     return Math.min(own, this.reports.stateBytesMax(this.members));
-  }
-
-  /** Wall time of the last checkpoint that reached the disk, or of the start. */
-  get lastCheckpointWallMs(): number {
-    return this.#lastCheckpointWallMs;
   }
 
   get diskFailure(): string {
@@ -518,14 +514,10 @@ export class Replica implements LockContext {
     const group = this.group(id);
     this.locks.slotsChanged(group);
     this.routing.changed(group);
-    this.#foundGroups(group);
+    this.#founder.look(id);
   }
 
   // ── inside ────────────────────────────────────────────────────────────────────────────────────
-
-  #foundGroups({ id }: GroupReplica): void {
-    if (id === 0 && !this.isStopping) this.#founder.look();
-  }
 
   #refusal(group: GroupReplica): Reply {
     if (this.isStopping) return errors.STOPPING;
@@ -631,7 +623,7 @@ export class Replica implements LockContext {
   }
 
   #checkpointed({ group: id, appliedSlot, cutThrough }: StateWrite): void {
-    this.#lastCheckpointWallMs = this.clock.wallMs();
+    this.lastCheckpointWallMs = this.clock.wallMs();
     const group = this.group(id);
     this.#checkpoints.written();
     group.checkpointed(appliedSlot);
@@ -639,7 +631,7 @@ export class Replica implements LockContext {
     if (cutThrough > group.paxos.cutSlot) group.paxos.compact(cutThrough);
     this.#sender.checkpointed(id);
     this.#receiver.checkpointed(id);
-    this.#foundGroups(group);
+    this.#founder.look(id);
     this.#checkpointIfDue();
     this.#loop.schedule();
   }

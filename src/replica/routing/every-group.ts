@@ -60,22 +60,19 @@ export class EveryGroup {
 
   #attempt(job: Job): void {
     const { operation, sink } = job;
-    const { routes } = this.#context;
+    const { groups, routes } = this.#context;
     const meetsSlots = needsGuard(operation) || operation.kind === "lock-session-attach";
     if (meetsSlots && (job.version === routes.version || (routes.hasMoved && !routes.isWhole))) {
       this.#wait(job);
       return;
     }
     job.version = routes.version;
-    const groups = [...this.#context.groups];
     const replies = groups.map((): Reply => null);
     const way = isWrite(operation) ? "write" : "readBehindWrites";
     let missing = groups.length;
-    const asked = groups.map(({ machine }) => {
+    for (const { id: group, machine } of groups) {
       const { version } = machine.ownership.facts;
-      return meetsSlots && version !== 0 ? guarded(operation, { version }) : operation;
-    });
-    for (const [group, own] of asked.entries()) {
+      const own = meetsSlots && version !== 0 ? guarded(operation, { version }) : operation;
       this.#context[way](group, own, {
         witness: sink.witness ?? null,
         isOvertaken: sink.isOvertaken,

@@ -47,7 +47,7 @@ const ANY_SLOT = -1;
 
 export class Lane {
   /** Not sent yet, or to be sent again; the oldest first. */
-  readonly waiting: RoutedRequest[] = [];
+  waiting: RoutedRequest[] = [];
   inFlight = 0;
   /** That of the routes by which those in flight were sent; -1 when one of them has come back. */
   version = 0;

@@ -290,14 +290,9 @@ export class Router {
   }
 
   #refuseIn(lane: Lane, isRefused: (request: RoutedRequest) => boolean, reply: Reply): void {
-    const refused: RoutedRequest[] = [];
-    let kept = 0;
-    for (const request of lane.waiting) {
-      if (isRefused(request)) refused.push(request);
-      else lane.waiting[kept++] = request;
-    }
-    lane.waiting.length = kept;
-    if (kept === 0) this.#stalled.delete(lane);
+    const refused = lane.waiting.filter(isRefused);
+    if (refused.length > 0) lane.waiting = lane.waiting.filter((request) => !isRefused(request));
+    if (lane.waiting.length === 0) this.#stalled.delete(lane);
     for (const { operation, sink } of refused) {
       this.#load.remove(1, sizeOf(operation));
       sink.resolve(reply);
