@@ -62,9 +62,12 @@ import { DEFAULT_TIMINGS } from "./options.ts";
 import { Outbound } from "./outbound.ts";
 import { disksMissed, PeerReports, reportMessage } from "./peer-reports.ts";
 import { RedlockWatch } from "./redlock-watch.ts";
+import { Departures } from "./routing/departures.ts";
+import { EveryGroup } from "./routing/every-group.ts";
 import type { Way } from "./routing/lane.ts";
+import { Mover } from "./routing/mover.ts";
+import { Router } from "./routing/router.ts";
 import { Routes } from "./routing/routes.ts";
-import { Routing } from "./routing/routing.ts";
 import { Scripts } from "./scripts.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
@@ -107,8 +110,8 @@ export class Replica implements LockContext {
   lastCheckpointWallMs: number;
   /** Lock requests of this node's clients, and their answers. */
   readonly locks: LockService;
-  /** Brings requests to the groups of their keys, and moves those. */
-  readonly routing: Routing;
+  /** Brings requests to the groups of their keys, also while those move: see `cluster/README.md`. */
+  readonly routing: LockContext["routing"] & { readonly routes: Routes };
   readonly scripts: Scripts;
   readonly admin: Admin;
   readonly broadcast: Broadcast;
@@ -124,6 +127,7 @@ export class Replica implements LockContext {
   readonly #leadership: LeadershipPolicy;
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
+  readonly #mover: Mover;
   readonly #founder: GroupFounder;
   #keyListener: KeyFeedListener | null = null;
   readonly #redlock = new RedlockWatch();
@@ -193,7 +197,11 @@ export class Replica implements LockContext {
       this,
       options.onSubscriptionsAsked ?? (() => null),
     );
-    this.routing = new Routing(this);
+    const departures = new Departures(this);
+    const everyGroup = new EveryGroup(this);
+    const router = new Router(this, everyGroup, departures);
+    this.routing = { routes: this.routes, router, everyGroup };
+    this.#mover = new Mover(this, departures);
     this.#founder = new GroupFounder(this, (group) => {
       this.#found(group);
     });
@@ -341,7 +349,7 @@ export class Replica implements LockContext {
     this.isStopping = true;
     this.#stopTick = this.tick;
     this.#onStopped = done;
-    this.routing.stop();
+    this.routing.router.stop();
     this.#stopLooks?.();
     this.#expiry.stop();
     this.#expiry.proposeTimeAdvance();
@@ -513,7 +521,9 @@ export class Replica implements LockContext {
   documentsChanged(id: GroupId): void {
     const group = this.group(id);
     this.locks.slotsChanged(group);
-    this.routing.changed(group);
+    if (this.isStopping) return;
+    this.#mover.deliver(group);
+    this.routing.router.goOn();
     this.#founder.look(id);
   }
 
@@ -554,7 +564,8 @@ export class Replica implements LockContext {
     this.#sender.expire();
     this.admin.tick();
     this.subscriptions.expire();
-    this.routing.tick();
+    this.routing.router.tick();
+    if (!this.isStopping) this.#mover.tick();
     this.locks.tick();
     if (this.isStopping) this.#goOnStopping();
     else if (this.tick % this.#policyTicks === 0) this.#runPolicies();

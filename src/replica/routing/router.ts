@@ -87,22 +87,30 @@ export class Router {
     }
   }
 
-  /** Routes have changed, a group is ready for another packet, or time has passed. */
+  /** Routes have changed, or a group is ready for another packet. */
   goOn(): void {
+    this.#everyGroup.goOn();
+    this.#advanceAll();
+  }
+
+  tick(): void {
+    this.#everyGroup.goOn();
+    const lateTick = this.#context.tick - this.#context.requestTicks;
+    this.#refuse(({ sinceTick }) => sinceTick <= lateTick, errors.NOT_ARRIVED_IN_TIME);
+    this.#advanceAll();
+  }
+
+  /** Requests that wait for slots are told to try elsewhere. */
+  stop(): void {
+    this.#everyGroup.stop();
+    this.#refuse(() => true, errors.STOPPING);
+  }
+
+  #advanceAll(): void {
     this.#ties?.findRefused();
     if (this.#stalled.size === 0) return;
     for (const lane of [...this.#stalled]) this.#advance(lane);
     this.#ties?.ask();
-  }
-
-  tick(): void {
-    const lateTick = this.#context.tick - this.#context.requestTicks;
-    this.#refuse(({ sinceTick }) => sinceTick <= lateTick, errors.NOT_ARRIVED_IN_TIME);
-    this.goOn();
-  }
-
-  stop(): void {
-    this.#refuse(() => true, errors.STOPPING);
   }
 
   #isItsTurn(request: RoutedRequest): boolean {
