@@ -4,6 +4,7 @@ import { MessageChannel, Worker, type MessagePort, type WorkerOptions } from "no
 import { assert, present } from "../base/assert.ts";
 import { ByteWriter } from "../base/bytes.ts";
 import type { Stored } from "../base/ports.ts";
+import type { StorageOptions } from "./folder.ts";
 import {
   BUSY_WORD,
   CLOSE,
@@ -26,12 +27,7 @@ const EXIT_WAIT_MS = 10_000;
 /** The threads there are, by the names of their modules. */
 type ThreadName = "log-thread" | "state-thread";
 
-export interface ThreadOptions {
-  readonly directory: string;
-  /** Told when the thread cannot be started, or ends by itself. */
-  readonly onFatal?: (error: Error) => void;
-  /** Told right before the process is killed, since a write holds up its exit. */
-  readonly onKill?: (reason: string) => void;
+export interface ThreadOptions extends Pick<StorageOptions, "directory" | "onFatal" | "onKill"> {
   readonly exitWaitMs?: number;
 }
 
