@@ -159,17 +159,14 @@ export class LeadershipPolicy {
 
   /** Voters that could take a group over: those that lack little first, and taking turns by group. */
   #successors(group: GroupReplica): readonly NodeId[] {
-    const { self } = this.#context;
-    const near: NodeId[] = [];
-    const far: NodeId[] = [];
-    for (const node of votersInTurn(group)) {
-      if (node === self || !this.#connectedSince.has(node)) continue;
-      if (this.mayHaveJustStarted(node, group)) continue;
-      if (this.#context.reports.diskFailureOf(node) !== "") continue;
-      (lacksLittle(group, node) ? near : far).push(node);
-    }
-    far.sort((one, other) => group.paxos.chosenAt(other) - group.paxos.chosenAt(one));
-    return [...near, ...far];
+    const { self, reports } = this.#context;
+    const { paxos } = group;
+    const lag = (node: NodeId): number =>
+      lacksLittle(group, node) ? 0 : paxos.chosenSlot - paxos.chosenAt(node);
+    return votersInTurn(group)
+      .filter((node) => node !== self && this.#connectedSince.has(node))
+      .filter((node) => !this.mayHaveJustStarted(node, group) && reports.diskFailureOf(node) === "")
+      .sort((one, other) => lag(one) - lag(other));
   }
 
   #msSince(tick: number): number {
