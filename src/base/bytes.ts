@@ -15,6 +15,7 @@
  * {@link ByteReader.failed}, yields zeros from there on, and is asked about once at the end.
  */
 import { assert } from "./assert.ts";
+import { crc32cOfView } from "./crc32c.ts";
 
 const INITIAL_BYTES = 1024;
 
@@ -148,16 +149,25 @@ export class ByteWriter {
     const length = value.length;
     this.varint(length);
     this.reserve(length);
-    const bytes = this.#bytes;
-    let position = this.#length;
+    const view = this.#view;
+    const start = this.#length;
     let seen = 0;
-    for (let index = 0; index < length; index++) {
+    let index = 0;
+    for (; index + 3 < length; index += 4) {
+      const first = value.charCodeAt(index);
+      const second = value.charCodeAt(index + 1);
+      const third = value.charCodeAt(index + 2);
+      const fourth = value.charCodeAt(index + 3);
+      seen |= first | second | third | fourth;
+      view.setInt32(start + index, first | (second << 8) | (third << 16) | (fourth << 24), true);
+    }
+    for (; index < length; index++) {
       const code = value.charCodeAt(index);
       seen |= code;
-      bytes[position++] = code;
+      view.setUint8(start + index, code);
     }
     assert(seen <= 0xff, "text takes one character per byte");
-    this.#length = position;
+    this.#length = start + length;
     return value;
   }
 
@@ -179,6 +189,16 @@ export class ByteWriter {
     let position = this.#length;
     for (let at = start; at < end; at++) bytes[position++] = value[at] as number;
     this.#length = position;
+  }
+
+  /** The CRC-32C of what was written from `start` on. */
+  checksum(start: number): number {
+    return crc32cOfView(this.#view, start, this.#length);
+  }
+
+  /** Appends that, as a u32. */
+  check(start: number): void {
+    this.u32(this.checksum(start));
   }
 
   /** Forgets what was written from `length` on. */
@@ -332,7 +352,7 @@ export class ByteReader {
 
   text(): string {
     const length = this.varint();
-    if (!this.#has(length)) return "";
+    if (length === 0 || !this.#has(length)) return "";
     const start = this.#position;
     this.#position = start + length;
     return this.#latin1(this.#bytes, start, start + length);

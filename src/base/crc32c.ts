@@ -8,6 +8,9 @@
 
 const POLYNOMIAL = 0x82f63b78;
 
+/** Fewer bytes are not worth a view. */
+const SHORT_BYTES = 48;
+
 const TABLES = buildTables();
 
 /**
@@ -20,33 +23,39 @@ export function crc32c(
   end: number = bytes.length,
   seed: number = 0,
 ): number {
+  if (end - start < SHORT_BYTES) {
+    let crc = ~seed;
+    for (let at = start; at < end; at++) crc = step(crc, bytes[at] as number);
+    return ~crc >>> 0;
+  }
+  return crc32cOfView(new DataView(bytes.buffer, bytes.byteOffset, end), start, end, seed);
+}
+
+/** {@link crc32c} for who has a view already, which reads four bytes at a time. */
+export function crc32cOfView(view: DataView, start: number, end: number, seed = 0): number {
   // A bundle makes variables of constants, which the loop would fetch and check at each use.
   const tables = TABLES;
   let crc = ~seed;
   let position = start;
-  const wide = end - 7;
-  while (position < wide) {
-    crc ^=
-      (bytes[position] as number) |
-      ((bytes[position + 1] as number) << 8) |
-      ((bytes[position + 2] as number) << 16) |
-      ((bytes[position + 3] as number) << 24);
+  for (const wide = end - 7; position < wide; position += 8) {
+    const low = crc ^ view.getInt32(position, true);
+    const high = view.getInt32(position + 4, true);
     crc =
-      (tables[0x700 + (crc & 0xff)] as number) ^
-      (tables[0x600 + ((crc >>> 8) & 0xff)] as number) ^
-      (tables[0x500 + ((crc >>> 16) & 0xff)] as number) ^
-      (tables[0x400 + (crc >>> 24)] as number) ^
-      (tables[0x300 + (bytes[position + 4] as number)] as number) ^
-      (tables[0x200 + (bytes[position + 5] as number)] as number) ^
-      (tables[0x100 + (bytes[position + 6] as number)] as number) ^
-      (tables[bytes[position + 7] as number] as number);
-    position += 8;
+      (tables[0x300 + (high & 0xff)] as number) ^
+      (tables[0x200 + ((high >>> 8) & 0xff)] as number) ^
+      (tables[0x100 + ((high >>> 16) & 0xff)] as number) ^
+      (tables[high >>> 24] as number) ^
+      ((tables[0x700 + (low & 0xff)] as number) ^
+        (tables[0x600 + ((low >>> 8) & 0xff)] as number) ^
+        ((tables[0x500 + ((low >>> 16) & 0xff)] as number) ^
+          (tables[0x400 + (low >>> 24)] as number)));
   }
-  while (position < end) {
-    crc = (tables[(crc ^ (bytes[position] as number)) & 0xff] as number) ^ (crc >>> 8);
-    position += 1;
-  }
+  for (; position < end; position += 1) crc = step(crc, view.getUint8(position));
   return ~crc >>> 0;
+}
+
+function step(crc: number, byte: number): number {
+  return (TABLES[(crc ^ byte) & 0xff] as number) ^ (crc >>> 8);
 }
 
 function buildTables(): Int32Array {

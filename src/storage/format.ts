@@ -122,7 +122,7 @@ function checked(...fields: readonly (number | string)[]): Uint8Array {
     if (typeof field === "number") writer.varint(field);
     else writer.text(field);
   }
-  writer.u32(crc32c(writer.buffer(), 0, writer.length));
+  writer.check(0);
   return writer.take();
 }
 

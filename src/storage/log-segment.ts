@@ -65,7 +65,7 @@ export function writeSegmentHead(writer: ByteWriter, number: number): void {
   writer.bytes(MAGIC);
   writer.u32(SEGMENT_VERSION);
   writer.ordered(number);
-  writer.u32(crc32c(writer.buffer(), start, writer.length));
+  writer.check(start);
   while (writer.length < start + SEGMENT_HEAD_BYTES) writer.u8(0);
 }
 

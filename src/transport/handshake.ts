@@ -124,7 +124,7 @@ export function encodeHandshake(message: HandshakeMessage, from: NodeId, to: Nod
   writer.u8(to);
   writer.u32(body.length);
   for (const byte of body.take()) writer.u8(byte);
-  writer.u32(crc32c(writer.buffer(), 0, writer.length));
+  writer.check(0);
   return writer.take();
 }
 

@@ -45,7 +45,7 @@ export function writeTurn(
   writer.u8(LOG_VERSION);
   writer.varint(sequence);
   writer.varint(records.length);
-  writer.u32(crc32c(writer.buffer(), head, writer.length));
+  writer.check(head);
   for (const { group, slot, ballot, value } of records) {
     const start = writer.length;
     writer.u32(0);
@@ -54,7 +54,7 @@ export function writeTurn(
     writer.varint(ballot);
     writer.varint(value.length);
     writer.bytes(value);
-    writer.putU32(start, crc32c(writer.buffer(), start + CHECK_BYTES, writer.length));
+    writer.putU32(start, writer.checksum(start + CHECK_BYTES));
   }
 }
 
@@ -98,7 +98,7 @@ export function writePromise(writer: ByteWriter, promise: PromiseRecord): void {
   writer.u8(LOG_VERSION);
   writer.varint(promise.group);
   writer.varint(promise.ballot);
-  writer.u32(crc32c(writer.buffer(), start, writer.length));
+  writer.check(start);
 }
 
 /** The promise of the bytes, or the reason why they are none. */
