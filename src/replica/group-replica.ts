@@ -103,6 +103,8 @@ export class GroupReplica {
   #recoveredThrough: Slot = 0;
   #checkpointedSlot: Slot;
   #bytesSinceCheckpoint = 0;
+  /** No checkpoint has had this row or a higher one; 0 before the first. */
+  #firstNewRow = 0;
   /**
    * The last slot of the log as it was found on the disk. What scripts publish up to there, and what
    * happens to locks, may have been told before this start, and nobody who hears this node now was there
@@ -490,7 +492,8 @@ export class GroupReplica {
   /** The changes since the last checkpoint, as bytes. At most `keepBytes` of the log are kept. */
   takeCheckpoint(keepBytes: number): StateWrite {
     const checkpoint = this.#machine.takeCheckpoint();
-    const rows = encodeRows(checkpoint.changed, checkpoint.removed);
+    const rows = encodeRows(checkpoint.changed, checkpoint.removed, this.#firstNewRow);
+    this.#firstNewRow = checkpoint.meta.nextRow;
     const appliedSlot = this.#machine.appliedSlot;
     this.#checkpointedSlot = appliedSlot;
     this.#bytesSinceCheckpoint = 0;

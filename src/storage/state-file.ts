@@ -73,6 +73,7 @@ export class StateFile {
   /** By table: its runs, oldest first. */
   readonly #tables = new Map<number, Block[][]>();
   readonly #file: number;
+  readonly #scratch = new ByteWriter();
   #path: string;
   #seed = 0;
   /** Where the last frame begins, and where the next one will. */
@@ -175,7 +176,7 @@ export class StateFile {
       fdatasyncSync(file);
     }
     const { size } = fstatSync(file);
-    const transaction = new Transaction(this.#placeAt(this.#end));
+    const transaction = new Transaction(this.#placeAt(this.#end), this.#scratch);
     try {
       fill(transaction);
       const frame = transaction.finish(this.#sequence + 1);
@@ -224,7 +225,27 @@ export class StateFile {
     if ([...this.#tables.values()].some((runs) => runs.length > STATE_RUNS_MAX)) return true;
     const { rows, bytes } = this.#amount(1);
     if (this.#end < bytes + MERGE_BYTES) return false;
-    return this.#end > 2 * bytes || this.written.rows > 2 * rows;
+    if (this.#end <= 2 * bytes && this.written.rows <= 2 * rows) return false;
+    return this.#end > 2 * this.#liveBytesMin;
+  }
+
+  /**
+   * So much is live for certain, and a merge of a state that has only grown would gain nothing. A block above all
+   * before it has new rows alone; a row of any other block ends one row at most, which is no longer than its block.
+   */
+  get #liveBytesMin(): number {
+    let live = 0;
+    for (const runs of this.#tables.values()) {
+      let [last, added, ended, largest] = [-1, 0, 0, 0];
+      for (const block of runs.flat()) {
+        if (block.first > last) added += block.bytes;
+        else ended += block.rows;
+        last = Math.max(last, block.last);
+        largest = Math.max(largest, block.bytes);
+      }
+      live += Math.max(0, added - ended * largest);
+    }
+    return live;
   }
 
   /**
@@ -281,12 +302,14 @@ export class StateFile {
         table,
         runs: runs.map((r) => [...r]),
       }));
-      const transaction = new Transaction(next.#placeAt(FILE_HEAD_BYTES));
+      const transaction = new Transaction(next.#placeAt(FILE_HEAD_BYTES), next.#scratch);
       let flushed = 0;
       for (const { table, runs } of tables) {
         const rows = new RowReader(this.#file, runs);
         for (let row = rows.next(); row !== null; row = rows.next()) {
-          transaction.row(table, row);
+          const block = rows.takeBlock();
+          if (block === null) transaction.row(table, row);
+          else transaction.block(table, { ...block, bytes: row.bytes }, block.check);
           // Faster than what is appended meanwhile, which takes room and is copied in the end.
           const least = Math.max(flushed + STEP_BYTES, MERGE_PACE * (this.#end - copied));
           if (transaction.written < least) continue;
@@ -321,7 +344,7 @@ export class StateFile {
     head.bytes(MAGIC);
     head.u32(VERSION);
     head.u32(seed);
-    head.u32(crc32c(head.buffer(), 0, head.length));
+    head.check(0);
     writeAll(this.#file, head.written(), 0);
     this.#seed = seed;
   }

@@ -4,6 +4,7 @@
  */
 import { readSync } from "node:fs";
 import { crc32c } from "../base/crc32c.ts";
+import { BLOCK_BYTES } from "../wire/row-blocks.ts";
 
 /** Bytes of a file that are not what was written there. */
 export class StateDamage extends Error {}
@@ -54,6 +55,7 @@ class RunReader implements RowPlace {
   bytes: Uint8Array = new Uint8Array(0);
   start = 0;
   end = 0;
+  block: Block | null = null;
   readonly #file: number;
   readonly #blocks: Iterator<Block>;
   /** Its place among the runs: a higher one is newer. */
@@ -71,6 +73,7 @@ class RunReader implements RowPlace {
       const { value: block, done } = this.#blocks.next();
       if (done === true) return false;
       this.bytes = readBlock(this.#file, block);
+      this.block = block;
       this.end = 0;
       this.row = block.first;
     }
@@ -79,6 +82,15 @@ class RunReader implements RowPlace {
     this.start = this.end;
     this.end += length;
     return true;
+  }
+
+  /** Goes to the last row of the block, unless one up to there is removed. */
+  skipBlock(): boolean {
+    const { row, start, end } = this;
+    while (this.end < this.bytes.length && this.end > this.start) this.next();
+    if (this.end > this.start) return true;
+    [this.row, this.start, this.end] = [row, start, end];
+    return false;
   }
 
   isBefore(other: RunReader): boolean {
@@ -122,6 +134,21 @@ export class RowReader {
       const moved = first.next() ? first : this.#runs.pop();
       if (moved !== undefined && this.#runs.length > 0) this.#sink(moved);
     }
+  }
+
+  /**
+   * The block that begins with the last row, which is passed over; null where it is small, or where not all of
+   * its rows may count. Locks end much in the order in which they came, so most blocks are all live or all gone.
+   */
+  takeBlock(): Block | null {
+    const runs = this.#runs;
+    const [first, block] = [runs[0], runs[0]?.block];
+    if (first === undefined || block?.first !== first.row || block.bytes < BLOCK_BYTES / 2)
+      return null;
+    const other = Math.min(runs[1]?.row ?? Infinity, runs[2]?.row ?? Infinity);
+    if (other <= block.last || !first.skipBlock()) return null;
+    this.#last = first.row;
+    return block;
   }
 
   /** Puts a run in the place of the first, and those before it above it. */

@@ -11,7 +11,8 @@
  * its table. The check of a head goes on from the seed of the file.
  */
 import { readSync } from "node:fs";
-import { ByteReader, ByteWriter } from "../base/bytes.ts";
+import type { ByteWriter } from "../base/bytes.ts";
+import { ByteReader } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import { BLOCK_BYTES, type RowBlock } from "../wire/row-blocks.ts";
 import { FOLDER_TABLE } from "./format.ts";
@@ -44,7 +45,7 @@ export interface FramePlace {
 /** A transaction on its way into the file. */
 export class Transaction {
   readonly #place: FramePlace;
-  readonly #bytes = new ByteWriter(WRITE_BYTES / 4);
+  readonly #bytes: ByteWriter;
   readonly #blocks: Block[] = [];
   /** Where the buffer goes. */
   #position: number;
@@ -55,7 +56,10 @@ export class Transaction {
   #last = 0;
   #rows = 0;
 
-  constructor(place: FramePlace) {
+  /** `scratch` is in use until {@link finish}. */
+  constructor(place: FramePlace, scratch: ByteWriter) {
+    this.#bytes = scratch;
+    scratch.reset();
     this.#place = place;
     this.#position = place.start + FRAME_HEAD_BYTES;
   }
@@ -70,13 +74,13 @@ export class Transaction {
     this.block(table, { first: 0, last: 0, rows: 0, bytes: new Uint8Array(0) });
   }
 
-  /** Puts or removes the rows of a block. */
-  block(table: number, { first, last, rows, bytes }: RowBlock): void {
+  /** Puts or removes the rows of a block; `check` is that of its bytes, where it is known. */
+  block(table: number, { first, last, rows, bytes }: RowBlock, check?: number): void {
     this.#beginBlock(table, first);
     this.#bytes.bytes(bytes);
     this.#last = last;
     this.#rows = rows;
-    this.#addBlock();
+    this.#addBlock(check);
   }
 
   /** Puts a value of the folder, by ascending row. */
@@ -105,7 +109,7 @@ export class Transaction {
       bytes.u32(check);
     }
     const size = bytes.length - catalogue;
-    const check = crc32c(bytes.buffer(), catalogue, bytes.length);
+    const check = bytes.checksum(catalogue);
     bytes.u32(size);
     bytes.u32(check);
     bytes.u8(END_MARK);
@@ -129,14 +133,11 @@ export class Transaction {
     this.#last = first;
   }
 
-  #addBlock(): void {
-    const start = this.#start;
-    const bytes = this.#bytes.length - start;
-    this.#blocks.push({
-      ...{ table: this.#table, first: this.#first, last: this.#last, rows: this.#rows },
-      ...{ position: this.#position + start, bytes },
-      check: crc32c(this.#bytes.buffer(), start, this.#bytes.length),
-    });
+  #addBlock(check = this.#bytes.checksum(this.#start)): void {
+    const [table, first, last, rows] = [this.#table, this.#first, this.#last, this.#rows];
+    const position = this.#position + this.#start;
+    const bytes = this.#bytes.length - this.#start;
+    this.#blocks.push({ table, first, last, rows, position, bytes, check });
     this.#rows = 0;
   }
 

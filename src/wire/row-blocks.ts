@@ -60,7 +60,7 @@ export class RowBlocks implements Iterable<RowWrite> {
   beginRow(row: number): void {
     const blockBytes = this.#scratch.length - (this.#unbuffered.at(-1)?.end ?? 0);
     if (this.#scratch.length >= BUFFER_BYTES) this.finish();
-    else if (row <= this.#last || blockBytes >= BLOCK_BYTES) this.#endBlock();
+    else if (row <= this.#last || blockBytes >= BLOCK_BYTES) this.endBlock();
     if (this.#rows === 0) this.#first = this.#last = row;
     this.#scratch.varint(row - this.#last);
     this.#scratch.u8(0);
@@ -87,7 +87,7 @@ export class RowBlocks implements Iterable<RowWrite> {
 
   /** Ends the open block, and gives all. */
   finish(): readonly RowBlock[] {
-    this.#endBlock();
+    this.endBlock();
     if (this.#unbuffered.length === 0) return this.#blocks;
     const bytes = this.#scratch.take();
     let start = 0;
@@ -100,7 +100,8 @@ export class RowBlocks implements Iterable<RowWrite> {
     return this.#blocks;
   }
 
-  #endBlock(): void {
+  /** The next row begins a block. */
+  endBlock(): void {
     if (this.#rows === 0) return;
     const end = this.#scratch.length;
     this.#unbuffered.push({ first: this.#first, last: this.#last, rows: this.#rows, end });

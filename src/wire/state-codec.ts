@@ -87,11 +87,18 @@ function appendStateRow(row: StateRow): void {
   const start = scratch.length;
   scratch.u8(KINDS.indexOf(row.kind) + 1);
   scratch.write(FORMATS[row.kind], row);
-  scratch.u32(crc32c(scratch.buffer(), start, scratch.length));
+  scratch.check(start);
 }
 
-/** The rows of a checkpoint as bytes. Both lists ascend by id, and so does the result. */
-export function encodeRows(changed: readonly StateRow[], removed: readonly number[]): RowBlocks {
+/**
+ * The rows of a checkpoint as bytes. Both lists ascend by id, and so does the result. Rows from `firstNew` on get
+ * blocks of their own, by which the storage can tell that they replace nothing.
+ */
+export function encodeRows(
+  changed: readonly StateRow[],
+  removed: readonly number[],
+  firstNew = 0,
+): RowBlocks {
   const blocks = new RowBlocks(scratch);
   let next = 0;
   const removeBelow = (end: number): void => {
@@ -99,8 +106,11 @@ export function encodeRows(changed: readonly StateRow[], removed: readonly numbe
       blocks.beginRow(removed[next] as number);
     }
   };
+  let isOld = true;
   for (const row of changed) {
     removeBelow(row.row);
+    if (isOld && row.row >= firstNew) blocks.endBlock();
+    isOld = row.row < firstNew;
     blocks.beginRow(row.row);
     appendStateRow(row);
     blocks.endRow();
@@ -274,7 +284,7 @@ export function isIntact(bytes: Uint8Array): boolean {
 }
 
 function takeChecked(): Uint8Array {
-  scratch.u32(crc32c(scratch.buffer(), 0, scratch.length));
+  scratch.check(0);
   return scratch.take();
 }
 

@@ -16,6 +16,9 @@ import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 const SEED = 7;
 const TABLES = 3;
 
+/** So many rows of 1 KB fill a block. */
+const ROWS_OF_BLOCK = 16;
+
 /** What a file holds: rows of `table row`, in order. */
 type Contents = ReadonlyMap<string, string>;
 
@@ -145,6 +148,67 @@ suite(
         }
         state.close();
         assert.equal(readdirSync(join(path, "..")), ["state.plx"]);
+      }));
+
+    test("a merge that takes whole blocks over keeps no row that was replaced or removed", () =>
+      withFile((path) => {
+        const prng = new Prng("blocks");
+        const live = new Map<number, string>();
+        let state = StateFile.create(path, SEED, () => undefined);
+        for (let round = 0, next = 1; round < 60; round++) {
+          // Some old rows, the ends of blocks among them, then new ones of which one may never have been there.
+          const old = Array.from(
+            { length: prng.below(4) },
+            () => 1 + ROWS_OF_BLOCK * prng.below(Math.ceil(next / ROWS_OF_BLOCK)) - prng.below(2),
+          );
+          const added = Array.from({ length: ROWS_OF_BLOCK * prng.below(4) }, () => next++);
+          const changes = [...new Set([...old, ...added])].sort((a, b) => a - b);
+          state.append((transaction) => {
+            for (const row of changes) {
+              const isRemoved = prng.below(added.includes(row) ? 40 : 2) === 0;
+              const value = isRemoved ? "" : `${row} ${round}`.padEnd(1_024);
+              if (isRemoved) live.delete(row);
+              else live.set(row, value);
+              transaction.row(1, { row, bytes: Buffer.from(value), start: 0, end: value.length });
+            }
+          });
+          if (round % 6 !== 5) continue;
+          for (const merge = state.merge(); merge.next().done !== true;);
+          state.close();
+          state = StateFile.open(path);
+
+          const rows = [...live].sort(([a], [b]) => a - b);
+          assert.equal(
+            [...contentsOf(state)],
+            rows.map(([row, value]) => [`1 ${row}`, value]),
+          );
+          assert.is(state.written.rows, live.size);
+        }
+        state.close();
+      }));
+
+    test("a state that has only grown is not merged, and one whose few large rows are gone is", () =>
+      withFile((path) => {
+        const put = (rows: readonly number[], length: number) => (transaction: Transaction) => {
+          const bytes = new Uint8Array(length);
+          for (const row of rows) transaction.row(1, { row, bytes, start: 0, end: length });
+        };
+        const from = (first: number, length: number): number[] =>
+          Array.from({ length }, (_, index) => first + index);
+        const state = StateFile.create(path, SEED, put([1], 100));
+        for (let round = 1; round <= 20; round++) {
+          // As the kept answers of a node do, one old row changes with each checkpoint.
+          state.append(put([1], 100));
+          state.append(put(from(round * 4_000, 4_000), 100));
+          assert.not.ok(state.isMergeDue, `round ${round}`);
+        }
+
+        const large = from(100_000, 12);
+        state.append(put(large, 1_000_000));
+        state.append(put(large, 0));
+
+        assert.ok(state.isMergeDue);
+        state.close();
       }));
 
     test("a write that ends anywhere leaves all of it or nothing, and the next one is not disturbed", () =>

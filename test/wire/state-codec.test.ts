@@ -67,6 +67,13 @@ suite("wire/state-codec", (test) => {
     const buffers = new Set([...encoded].flatMap(({ bytes }) => bytes?.buffer ?? []));
     assert.ok(buffers.size <= 4, `${buffers.size} buffers`);
     assert.equal([...encodeRows([], [])], []);
+    const firstNew = changed[20]?.row;
+    const parted = encodeRows(changed, removed, firstNew);
+    assert.equal([...parted], expected);
+    assert.ok(
+      parted.finish().some(({ first }) => first === firstNew),
+      "new rows begin a block",
+    );
   });
 
   test("the group-wide state comes back as it was", () => {
