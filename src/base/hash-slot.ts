@@ -31,8 +31,19 @@ function crc16(text: string, from: number, to: number): number {
   return crc;
 }
 
+/** One operation asks for the same key up to five times. */
+const last = { key: "", slot: 0 };
+
 /** The hash slot of a key. */
 export function hashSlot(key: string): HashSlot {
+  if (key !== last.key) {
+    last.key = key;
+    last.slot = computeSlot(key);
+  }
+  return last.slot;
+}
+
+function computeSlot(key: string): HashSlot {
   const open = key.indexOf("{");
   if (open >= 0) {
     const close = key.indexOf("}", open + 1);
