@@ -234,6 +234,12 @@ export class PaxosGroup {
     return this.#state.kind === "leader" && this.#state.leadership.spares(member);
   }
 
+  /** Ends the option `thrifty` for good. */
+  spareNobody(): void {
+    this.#settings.thrifty = false;
+    if (this.#state.kind === "leader") this.#state.leadership.spareNobody();
+  }
+
   /** One line for logs and scripts: `n1 leader 2.1 of n1 chosen 5 applied 5 next 6 promised 2.1`. */
   describe(): string {
     const { self } = this.#settings;

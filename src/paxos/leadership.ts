@@ -146,6 +146,11 @@ export class Leadership {
     for (const member of this.#spared.keys()) this.#sendThrough(member, this.#relayedSlot);
   }
 
+  /** Sends everybody what it was spared. */
+  spareNobody(): void {
+    for (const member of this.#spared.keys()) this.#spareNoMore(member);
+  }
+
   /** Those voters of `membership` that answered within an election timeout, this node among them. */
   aliveOf(membership: Membership): readonly NodeId[] {
     const since = this.#tick - this.#settings.electionTicksMax;
@@ -192,7 +197,7 @@ export class Leadership {
     assert(this.#change === null, "[P10] there is one change of membership at a time");
     assert(this.#handover === null, "a leader that hands over changes no membership");
     this.#change = { members, slot: 0 };
-    this.#spareNobody();
+    this.spareNobody();
     this.#proposeChange();
   }
 
@@ -269,7 +274,7 @@ export class Leadership {
     if (tick - this.#lease.heardTick > this.#settings.electionTicksMax) return false;
     if (tick - this.#roundTick >= this.#settings.heartbeatTicks) this.sendHeartbeat(nowMs);
     if (tick % RACE_TICKS === 0 && this.#spared.size > 0) {
-      this.#spareNobody();
+      this.spareNobody();
       this.#raceSlot = this.#nextSlot + RACE_SLOTS - 1;
     }
     this.#repeat();
@@ -294,7 +299,7 @@ export class Leadership {
   /** Begins to hand over: takes no more proposals and waits for the open ones to be chosen. */
   handOver(to: NodeId): void {
     this.#handover = { to, sinceTick: this.#tick };
-    this.#spareNobody();
+    this.spareNobody();
   }
 
   /** True when nothing is open any more and the next leader may start. */
@@ -353,10 +358,6 @@ export class Leadership {
       if (voter && (votes & this.#membership.only(id)) !== 0) this.#spareNoMore(id);
       else if (!this.#spared.has(id)) this.#spared.set(id, this.#nextSlot - 1);
     }
-  }
-
-  #spareNobody(): void {
-    for (const member of this.#spared.keys()) this.#spareNoMore(member);
   }
 
   #spareNoMore(member: NodeId): void {

@@ -59,7 +59,9 @@ export interface GroupOptions {
 }
 
 /** Options with every default filled in. */
-export type GroupSettings = Required<Omit<GroupOptions, "members">>;
+export type GroupSettings = Required<Omit<GroupOptions, "members" | "thrifty">> & {
+  thrifty: boolean;
+};
 
 /** Fills in the defaults and checks the bounds. */
 export function settle(options: GroupOptions): GroupSettings {

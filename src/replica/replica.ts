@@ -265,6 +265,8 @@ export class Replica implements LockContext {
       locks: this.locks,
     });
     this.#groups.push(group);
+    // Several leaders would each spare another node: all would wake and flush as often, and relay on top of that.
+    if (group.id > 0) for (const { paxos } of this.#groups) paxos.spareNobody();
     this.refreshRoutes();
   }
 

@@ -62,6 +62,20 @@ suite("paxos/thrifty", (test) => {
     assert.equal(accepts(node), ["3→2", "3→3", "4→3"]);
   });
 
+  test("a leader that spares nobody any more sends what it has held back, and all from then on", () => {
+    const node = sparing3();
+    node.propose(value("b"));
+    assert.equal(accepts(node), ["2→2"]);
+
+    node.spareNobody();
+    assert.equal(accepts(node), ["2→3"]);
+    votes(node, 2, 2);
+    node.propose(value("c"));
+
+    assert.equal(accepts(node), ["3→2", "3→3"]);
+    assert.equal([node.mustRelay, node.expectsDecision], [false, false]);
+  });
+
   test("now and then all are asked again, and the third slot of that race decides", () => {
     const node = sparing3();
     tick(node, 4);

@@ -79,7 +79,7 @@ suite("replica/pipelining", (test) => {
   });
 
   test("few operations gather behind an open slot where slots are fast; many, or on slow links, do not", () => {
-    const world = ClusterWorld.ready();
+    const world = ClusterWorld.ready({ groups: 1 });
     world.pass(1_000);
     const leader = world.leader(0);
     const { paxos } = leader.group(0);
@@ -146,6 +146,16 @@ suite("replica/pipelining", (test) => {
       world.until("all have it", () => stored() === 3, 1.5 * DEFAULT_TIMINGS.tickMs);
     }
     assert.ok(lagged > 15, `${lagged} rounds were no race`);
+  });
+
+  test("with several groups all followers are asked at once", () => {
+    const world = ClusterWorld.ready({ groups: 2 });
+    for (let count = 0; count < 20; count += 1) {
+      const leader = world.leader(count % 2);
+      world.answered(leader.write(count % 2, append("x")));
+
+      assert.not.ok(world.nodes.some(({ id }) => leader.group(count % 2).paxos.spares(id)));
+    }
   });
 
   test("the faster follower is asked again after it has stalled once", () => {
