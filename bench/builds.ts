@@ -10,10 +10,11 @@ import { RespClient } from "../test/support/resp-client.ts";
 import type { ClientKind, Login } from "./peers/clients/contract.ts";
 import type { Step } from "./peers/order.ts";
 import { runSteps } from "./peers/run-client.ts";
+import { FULL_SCALE } from "./peers/scale.ts";
 import type { Cluster } from "./peers/servers/contract.ts";
 import { paxlockService } from "./peers/servers/paxlock.ts";
 import { usageOf } from "./peers/usage.ts";
-import { ACQUIRE } from "./redis/measurements.ts";
+import { acquireOwn, HELD_MS } from "./redis/measurements.ts";
 import { runLoad } from "./redis/redis-benchmark.ts";
 import type { LoadRow } from "./report.ts";
 import { median, ratios, summarize } from "./statistics.ts";
@@ -46,6 +47,9 @@ interface Turn {
 }
 
 type Workload = (running: Running) => Promise<Turn>;
+type NamedLoad = [name: string, measure: Workload];
+
+const TIMES = { warmUpMs: 700, measureMs: 1_500 };
 
 /** Rounds that do not count: on two cores, V8 compiles for the first ten seconds under load. */
 const FIRST_WARM_UPS = 6;
@@ -54,12 +58,24 @@ const OURS: Contestant = { name: "this build" };
 const TENANT: Contestant = { name: "a tenant", login: { username: "bench", password: "bench" } };
 
 export async function measureBuilds(run: BuildsRun): Promise<LoadRow[]> {
+  const rows = await measureClusters(run, [], workloads(run.short));
+  if (run.short) return rows;
+  const pairs = byClient("redis-script", { kind: "pairs", workers: 100, ...TIMES });
+  const name = "pairs, SET NX PX, 100 workers, 64 groups";
+  return [...rows, ...(await measureClusters(run, ["--groups", "64"], [[name, pairs]]))];
+}
+
+async function measureClusters(
+  run: BuildsRun,
+  flags: readonly string[],
+  loads: readonly NamedLoad[],
+): Promise<LoadRow[]> {
   const contestants = [OURS, TENANT, ...run.beside.map(otherBuild)];
   const all: Running[] = [];
   const rows: LoadRow[] = [];
   try {
-    for (const each of contestants) all.push(await start(each, run.directory));
-    for (const [name, measure] of workloads(run.short)) {
+    for (const each of contestants) all.push(await start(each, flags, run.directory));
+    for (const [name, measure] of loads) {
       const turns = all.map((): Turn[] => []);
       const warmUps = rows.length === 0 ? FIRST_WARM_UPS : 1;
       for (let round = run.short ? 0 : -warmUps; round < run.rounds; round += 1) {
@@ -86,9 +102,13 @@ function otherBuild(checkout: string): Contestant {
   return { name: basename(path), root: pathToFileURL(`${path}/`) };
 }
 
-async function start(contestant: Contestant, folder: string): Promise<Running> {
+async function start(
+  contestant: Contestant,
+  flags: readonly string[],
+  folder: string,
+): Promise<Running> {
   const { root, login } = contestant;
-  const cluster = await paxlockService([], randomUUID(), root).start(folder);
+  const cluster = await paxlockService(flags, randomUUID(), root).start(folder);
   if (login !== undefined) {
     const admin = await RespClient.connect({ port: cluster.ports[0] ?? NaN });
     // Limits that are checked, and never reached.
@@ -106,12 +126,12 @@ function rotated<T>(items: readonly T[], by: number): T[] {
   return [...items.slice(first), ...items.slice(0, first)];
 }
 
-function workloads(short: boolean): [name: string, measure: Workload][] {
-  const times = short ? { warmUpMs: 100, measureMs: 1_000 } : { warmUpMs: 700, measureMs: 1_500 };
+function workloads(short: boolean): NamedLoad[] {
+  const times = short ? { warmUpMs: 100, measureMs: 1_000 } : TIMES;
   const pairs = (client: ClientKind, workers: number): Workload =>
     byClient(client, { kind: "pairs", workers, ...times });
   const queues = { kind: "contended", workers: 150, locks: 15, holdMs: 0, ...times } as const;
-  const further: [string, Workload][] = [
+  const further: NamedLoad[] = [
     ["pairs, SET NX PX, 500 workers", pairs("redis-script", 500)],
     ["pairs, SET NX PX, 2,000 workers", pairs("redis-script", 2_000)],
     ["pairs, SET NX PX, 10 workers", pairs("redis-script", 10)],
@@ -119,13 +139,17 @@ function workloads(short: boolean): [name: string, measure: Workload][] {
     ["pairs, LOCK.ACQUIRE, 100 workers", pairs("lock-commands", 100)],
     ["hand-offs, 150 clients, 15 locks", byClient("lock-commands", queues)],
     ["the same, kept 50 ms", byClient("lock-commands", { ...queues, holdMs: 50 })],
+    ...FULL_SCALE.held.map((step): NamedLoad => [
+      "5,000 connections that hold locks",
+      byClient("lock-commands", step),
+    ]),
   ];
   return [
     ["pairs, SET NX PX, 100 workers", pairs("redis-script", 100)],
     ...(short ? [] : further),
     // Last, for they leave their locks behind.
     ["SET NX PX, 50 clients × pipeline 16", taking(short ? 1_600 : 100_000, 16)],
-    ...(short ? [] : [["SET NX PX, 50 clients", taking(20_000, 1)] as [string, Workload]]),
+    ...(short ? [] : [["SET NX PX, 50 clients", taking(20_000, 1)] as NamedLoad]),
   ];
 }
 
@@ -152,7 +176,9 @@ function taking(requests: number, pipeline: number): Workload {
     const before = used();
     const user = login === undefined ? [] : ["--user", login.username, "-a", login.password];
     const shape = { clients: 50, pipeline, keyspace: 100_000_000 };
-    const load = await runLoad({ port, requests, ...shape, command: [...user, ...ACQUIRE] });
+    // Locks that expired would do so in the turns of the others.
+    const command = [...user, ...acquireOwn(HELD_MS)];
+    const load = await runLoad({ port, requests, ...shape, command });
     return { perSecond: load.requestsPerSecond, micros: ((used() - before) * 1e6) / requests };
   };
 }

@@ -2,7 +2,7 @@
  * `redis-benchmark` with SET NX PX on three Paxlock nodes, on one Redis that syncs always, and on a bare
  * sketch of the data path: three processes that batch, sync and answer, without a protocol.
  */
-import { ACQUIRE } from "../redis/measurements.ts";
+import { acquireOwn } from "../redis/measurements.ts";
 import { runLoad } from "../redis/redis-benchmark.ts";
 import { summarize, type Summary } from "../statistics.ts";
 import type { PeersScale } from "./scale.ts";
@@ -112,7 +112,7 @@ async function figure(
     pipeline,
     requests: Math.max(clients, Math.round(load.requests * share)),
     keyspace: load.keyspace,
-    command: ACQUIRE,
+    command: acquireOwn(),
   });
   return unit === "ms" ? p50Ms : requestsPerSecond;
 }

@@ -88,7 +88,7 @@ const LEASE_MS = 30_000;
 /** Beyond this the first locks of a measurement may have expired, so they are not counted. */
 const COUNTED_WITHIN_MS = 25_000;
 /** Locks that are there to be freed must not expire in the slowest run. */
-const HELD_MS = 3_600_000;
+export const HELD_MS = 3_600_000;
 
 /** Takes a random lock. */
 export const ACQUIRE: readonly string[] = [
@@ -99,6 +99,19 @@ export const ACQUIRE: readonly string[] = [
   "PX",
   String(LEASE_MS),
 ];
+
+let ownRuns = 0;
+
+/**
+ * {@link ACQUIRE} with keys that no earlier run has had. `redis-benchmark` draws by time and process id: now and then
+ * a run repeats the keys of another, is granted nothing, and is twice as fast.
+ */
+export function acquireOwn(leaseMs = LEASE_MS): readonly string[] {
+  ownRuns += 1;
+  const key = `${String(ownRuns).padStart(4, "0")}:__rand_int__`;
+  return ["SET", key, OWNER, "NX", "PX", String(leaseMs)];
+}
+
 const FREE_SCRIPT =
   'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end';
 /** Frees a random lock. */
