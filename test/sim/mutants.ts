@@ -591,7 +591,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (last?.number === number && last.isTaken) return TAKEN;",
     runs: 1_000,
     flags: [...MOVES, "--faults=network,pause", "--element-clients=0"],
-    known: "mutant-59",
+    known: "mutant-352",
   },
   {
     title: "a packet is taken twice",
@@ -616,7 +616,7 @@ export const MUTANTS: readonly Mutant[] = [
       "    if (isMoved(reply)) return reply;\n    if (reply !== SCRIPT_BODY_NEEDED || this.level",
     runs: 1_000,
     flags: [...MOVES, "--faults=network", "--clients=8", "--element-clients=0"],
-    known: "mutant-842",
+    known: "mutant-497",
   },
   {
     title: "the end of a session is lost while its locks move",
