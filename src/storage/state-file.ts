@@ -286,7 +286,7 @@ export class StateFile {
    * that throws has changed nothing.
    */
   *merge(): Generator<void, void, void> {
-    if (this.#free < this.#amount(1).bytes + MERGE_BYTES) {
+    if (this.#free < Math.max(this.#amount(1).bytes, this.#liveBytesMin) + MERGE_BYTES) {
       const message = "ENOSPC: no space left on device for a merge of the state";
       throw Object.assign(new Error(message), { code: "ENOSPC" });
     }

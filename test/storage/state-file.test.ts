@@ -203,6 +203,20 @@ suite(
           assert.not.ok(state.isMergeDue, `round ${round}`);
         }
 
+        const { statfsSync } = fs;
+        Object.assign(fs, { statfsSync: () => ({ bavail: 6_000_000, bsize: 1 }) });
+        syncBuiltinESMExports();
+        try {
+          assert.throws(
+            () => state.merge().next(),
+            /ENOSPC/,
+            "a merge without room does not begin",
+          );
+        } finally {
+          Object.assign(fs, { statfsSync });
+          syncBuiltinESMExports();
+        }
+
         const large = from(100_000, 12);
         state.append(put(large, 1_000_000));
         state.append(put(large, 0));
