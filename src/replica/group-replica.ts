@@ -19,6 +19,7 @@ import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { Entry } from "../machine/entry.ts";
 import { NO_ORIGINS } from "../machine/entry.ts";
 import { FEATURES } from "../machine/feature-level.ts";
+import { isLookUp } from "../machine/locks/find-request.ts";
 import type { LockOutcome } from "../machine/locks/lock-event.ts";
 import type { DatabaseCounts, Machine } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
@@ -377,7 +378,8 @@ export class GroupReplica {
     if (this.#role !== "leader" || !this.paxos.isLeader || this.#reads.size === 0) return;
     this.#reads.begin(this.paxos, this.#context.clock.monotonicMs());
     if (!this.leads) return;
-    for (const { sink, reply } of this.#reads.takeConfirmed(this.paxos)) sink.resolve(reply);
+    for (const { operation, sink, reply } of this.#reads.takeConfirmed(this.paxos))
+      sink.resolve(this.#upToDate(operation, reply));
   }
 
   /** Begins to change the membership by one step: null, or why not, in words for a person. */
@@ -644,6 +646,11 @@ export class GroupReplica {
     return voters.length === 1 && voters[0]?.id === self && this.#members.length === 1;
   }
 
+  /** A waiter counts its lease from the answer, and has no place in a pipeline to keep: it is looked up anew. */
+  #upToDate(operation: Operation, reply: Reply): Reply {
+    return this.leads && isLookUp(operation) ? this.#readState(operation) : reply;
+  }
+
   #readState(operation: Operation): Reply {
     const nowMs = this.#time.nowMs();
     return this.#machine.read(operation, { nowMs, wallMs: this.#time.wallMs(nowMs) });
@@ -761,7 +768,7 @@ export class GroupReplica {
       const sink = present(readSinks[index], "each read has a sink");
       const isOrigin = isOriginSink(sink);
       if (abandoned && !isOrigin) continue;
-      if (current) sink.resolve(reply);
+      if (current) sink.resolve(this.#upToDate(operation, reply));
       else if (this.#role === "leader") this.#awaitRound({ operation, sink, sinceTick, reply });
       else if (isOrigin) sink.refused(errors.NOT_LEADING);
       else sink.resolve(errors.READ_LOST);

@@ -322,6 +322,34 @@ suite("replica/lock-waits", (test) => {
     }
   });
 
+  test("a grant that is asked for is told with what is left as the answer leaves, however long that took", () => {
+    for (const delay of ["a write before it", "a round of heartbeats"] as const) {
+      const world = ClusterWorld.ready({ groups: 1, nodes: 5 });
+      world.pass(2_000);
+      const [leader, one] = byRole(world, 0);
+      const others = world.nodes.filter((node) => node !== leader && node !== one);
+      const first = holder(world, leader, "0k");
+      const answer = new LockClient(one).ask(acquire("0k", "waiter", { ttlMs: 5_000 }));
+      queued(world, "0k", 1);
+      world.pass(20);
+      world.cut(leader.id, one.id);
+      world.answered(first.release("0k", "holder"));
+      const grantedMs = world.clock.monotonicMs();
+      world.pass(10);
+
+      for (const node of others) node.freeze();
+      if (delay === "a write before it") one.write(0, setNx("other", "1"));
+      else world.pass(620);
+      world.heal();
+      world.pass(310);
+      for (const node of others) node.thaw();
+
+      const [, leftMs] = world.answered(answer) as [string, number];
+      const overMs = leftMs - (5_000 - (world.clock.monotonicMs() - grantedMs));
+      assert.ok(overMs <= 5, `behind ${delay}: ${overMs} ms too many`);
+    }
+  });
+
   test("a lock that is granted at once is told with what is left of it, too, by a node that was frozen", () => {
     for (const [ttlMs, expected] of [
       [2_000, /^UNKNOWN$/],

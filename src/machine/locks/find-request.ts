@@ -7,7 +7,7 @@ import type { KeySlot } from "../../base/key-slots.ts";
 import { PEER_BODY_SPLIT_BYTES } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
-import type { CommandOperation } from "../operation.ts";
+import type { CommandOperation, Operation } from "../operation.ts";
 import { replyBytes } from "../reply-content.ts";
 import type { Grant } from "./grant.ts";
 import { grantOf, grantReply, grantsReply } from "./grant.ts";
@@ -109,4 +109,9 @@ function find(keyspace: Keyspace, asked: RequestName): Reply {
   const reply = isAll ? grantsReply(keyspace, grants) : grantReply(keyspace, first);
   const elsewhere = locks.sessions.find(session)?.isElsewhere({ node, boot }) === true;
   return [reply, elsewhere ? 1 : 0, 0, grants.length];
+}
+
+/** True for a {@link lookUpOperation}. Its answer has what is left of leases, so it is wrong by as long as it is kept. */
+export function isLookUp(operation: Operation): boolean {
+  return operation.kind === "command" && operation.args[0] === LOOK_UP;
 }
