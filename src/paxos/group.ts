@@ -336,6 +336,7 @@ export class PaxosGroup {
   /** The replica has applied every slot up to `slot`. */
   applied(slot: Slot): void {
     this.#log.apply(slot);
+    this.#finishHandover();
   }
 
   /** A durable checkpoint covers every slot up to `slot`: forget them. Whoever needs them later needs a snapshot. */
@@ -425,7 +426,7 @@ export class PaxosGroup {
 
   /**
    * Begins to hand leadership over to another member, which does not wait for the lease to end. No
-   * proposals are taken from now on; when the open ones are chosen this node ceases to lead. Given
+   * proposals are taken from now on; when the open ones are applied this node ceases to lead. Given
    * up when they are not within an election timeout. Returns false, and changes nothing, unless
    * {@link mayHandOver}.
    */
@@ -558,7 +559,6 @@ export class PaxosGroup {
     if (message.ballot !== this.#ballot || !this.#membership.has(from)) return;
     if (this.#state.kind === "leader") {
       this.#state.leadership.accepted(from, message.slot);
-      if (this.#state.leadership.readyToHandOver) this.#finishHandover();
     } else if (this.#state.kind === "candidate" && this.#state.restoring !== null) {
       this.#state.progressTick = this.#tick;
       this.#state.restoring.accepted(from, message.slot);

@@ -302,9 +302,9 @@ export class Leadership {
     this.spareNobody();
   }
 
-  /** True when nothing is open any more and the next leader may start. */
+  /** True when all is applied, with the reads between its writes answered under the lease: the next leader may start. */
   get readyToHandOver(): boolean {
-    return this.#handover !== null && this.#log.chosen === this.#nextSlot - 1;
+    return this.#handover !== null && this.#log.applied === this.#nextSlot - 1;
   }
 
   #nextHeartbeat(nowMs: Millis): HeartbeatMessage {

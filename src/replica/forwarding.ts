@@ -82,6 +82,11 @@ export class PendingForward implements OriginSink {
     return this.#operation;
   }
 
+  /** True for a write of which another copy than the newest was not refused. */
+  get isDoubtfulWrite(): boolean {
+    return !this.read && (this.exposures !== 1 || this.refusedAttempt !== this.attempts - 1);
+  }
+
   /** True once, when its client has given up. */
   takeBack(): boolean {
     if (this.read || this.#operation === NO_OP_COMMAND || this.#sink?.isAbandoned !== true)
@@ -91,8 +96,9 @@ export class PendingForward implements OriginSink {
   }
 
   /** The leader has carried it out: another node, or this one by now. */
-  resolve(reply: Reply): void {
-    const isLost = this.read && this.attempts > 1 && this.#sink?.isOvertaken?.() === true;
+  resolve(reply: Reply, attempt = this.attempts): void {
+    const isOvertaken = this.read && attempt > 1 && this.#sink?.isOvertaken?.() === true;
+    const isLost = isOvertaken && this.#queue.mayHaveWrittenBehind(this);
     this.#queue.settle(this, isLost ? errors.READ_LOST : reply);
   }
 
@@ -150,6 +156,9 @@ export class ForwardQueue {
   /** Of those that were answered before this node has applied them, by sequence. */
   readonly #witnesses = new Map<number, KeyWitness>();
   #nextSequence = 1;
+  /** The highest sequences of a write that is over, and of one that may have run before the last repeat. */
+  #settledWrite = 0;
+  #doubtfulWrite = 0;
   /** Whom to send to; 0 while nobody is known to lead, or this node does. */
   #target: NodeId = 0;
   #mustRepeat = false;
@@ -211,6 +220,7 @@ export class ForwardQueue {
       if (this.#context.tick < this.#repeatFromTick) return;
       this.#mustRepeat = false;
       this.#progressTick = this.#context.tick;
+      this.#doubt(this.#settledWrite);
       for (const item of this.#sentInOrder()) this.#send(target, item);
     }
     if (this.held || this.#unsent.length === 0) return;
@@ -233,6 +243,16 @@ export class ForwardQueue {
     item.exposures -= 1;
     this.#mustRepeat = true;
     this.#repeatFromTick = this.#context.tick + 1;
+    if (!item.read) this.#doubt(sequence);
+  }
+
+  /** False when each later write can only have run behind the newest copy of a read, as after a handover. */
+  mayHaveWrittenBehind({ sequence }: PendingForward): boolean {
+    if (this.#doubtfulWrite > sequence) return true;
+    for (let later = sequence + 1; later < this.#nextSequence; later += 1) {
+      if (this.#sent.get(later)?.isDoubtfulWrite === true) return true;
+    }
+    return false;
   }
 
   /** The answer of the leader, or of whoever was taken for it. */
@@ -244,7 +264,7 @@ export class ForwardQueue {
     if (message.outcome === "reply") {
       const isTraced = this.#context.traces && !item.read;
       if (isTraced) item.trace?.reached("chosen", { group: this.#group });
-      item.resolve(message.reply);
+      item.resolve(message.reply, message.attempt);
     } else this.#refused(from, item, message);
   }
 
@@ -263,6 +283,8 @@ export class ForwardQueue {
     if (this.#sent.get(item.sequence) !== item) return;
     this.#sent.delete(item.sequence);
     while (this.#floor < this.#nextSequence && !this.#sent.has(this.#floor)) this.#floor += 1;
+    if (!item.read) this.#settledWrite = Math.max(this.#settledWrite, item.sequence);
+    if (item.isDoubtfulWrite) this.#doubt(item.sequence);
     if (!item.read && item.witness !== null) this.#witnesses.set(item.sequence, item.witness);
     this.#load.remove(1, item.bytes);
     if (item === this.#noOp) this.#noOp = null;
@@ -279,6 +301,7 @@ export class ForwardQueue {
   }): void {
     this.#target = 0;
     this.#mustRepeat = false;
+    this.#doubt(this.#settledWrite);
     const floor = this.#floor;
     for (const item of this.#sentInOrder()) {
       // The log of this node is one more place where it may be.
@@ -376,6 +399,10 @@ export class ForwardQueue {
     const item = new PendingForward(this, request);
     this.#load.add(1, item.bytes);
     this.#unsent.push(item);
+  }
+
+  #doubt(write: number): void {
+    this.#doubtfulWrite = Math.max(this.#doubtfulWrite, write);
   }
 
   #number(item: PendingForward): void {

@@ -172,8 +172,8 @@ export class ReplicaLoop {
       const { group } = decided;
       group.apply(decided);
       if (group.isAwaited) this.#awaited.add(group);
-      // The window moved: what waits may be proposed, and new deadlines may have come.
-      if (!group.idle) this.list(group);
+      // The window moved: what waits may be proposed, and new deadlines may have come. Or a handover is over.
+      if (!group.idle || group.isLeader !== group.paxos.isLeader) this.list(group);
       expiry.watch(group);
       onApplied(group);
     }

@@ -492,7 +492,7 @@ suite("paxos/group: lease [P8]", (test) => {
 });
 
 suite("paxos/group: handover", (test) => {
-  test("waits for the open proposals, then ceases to lead, then says so", () => {
+  test("waits until the open proposals are applied, then ceases to lead, then says so", () => {
     const node = leader();
     node.propose(value("x"));
     settle(node);
@@ -500,11 +500,13 @@ suite("paxos/group: handover", (test) => {
     const began = node.handOver(2);
     const open = [node.isLeader, node.canPropose(), node.takeEffects().length];
     node.step(3, { kind: "accepted", ballot: B11, slot: 1 }, AWAKE_MS);
+    const chosen = [node.isLeader, node.takeEffects()];
+    node.applied(1);
 
     assert.is(began, true);
     assert.equal(open, [true, false, 0]);
+    assert.equal(chosen, [true, [{ kind: "commit", slot: 1, value: value("x"), members: null }]]);
     assert.equal(node.takeEffects(), [
-      { kind: "commit", slot: 1, value: value("x"), members: null },
       { kind: "role", role: "follower", ballot: B11, leader: null },
       { kind: "send", to: 2, message: { kind: "handover", ballot: B11 }, after: 0 },
     ]);

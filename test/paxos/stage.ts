@@ -141,7 +141,8 @@ export class Stage {
 
   #collect(id: number): void {
     const actor = this.#actor(id);
-    for (const effect of actor.group.takeEffects()) {
+    const effects = actor.group.takeEffects();
+    for (const effect of effects) {
       this.#say(`n${id}: ${describeEffect(effect)}`);
       if (effect.kind === "persist") actor.unsynced.push(effect);
       else if (effect.kind === "commit") actor.group.applied(effect.slot);
@@ -151,6 +152,8 @@ export class Stage {
         else actor.waiting.push(effect);
       }
     }
+    // What is applied may end a handover.
+    if (effects.some(({ kind }) => kind === "commit")) this.#collect(id);
   }
 
   #store(id: number): void {

@@ -1,5 +1,6 @@
 /** A read keeps its place before later writes of its connection, or fails: it never shows what they did. */
 import * as assert from "uvu/assert";
+import { present } from "../../src/base/assert.ts";
 import { OK } from "../../src/base/reply.ts";
 import { mergeSum } from "../../src/commands/plans.ts";
 import type { Operation } from "../../src/machine/operation.ts";
@@ -84,6 +85,38 @@ suite("replica/read-order", (test) => {
       assert.match(textOf(world.answered(read)), READ_LOST);
       assert.is(world.answered(write), 1);
     }
+  });
+
+  test("a handover costs no read an error, at any node, and each has its place", () => {
+    for (const place of [0, 1, 2]) {
+      const { world, leader, follower } = begin();
+      const send = connect(present(world.nodes[place], "there are three"));
+      const reads = Array.from({ length: 60 }, (_, count) => {
+        if (count === 10) leader.admin("PAXOS.HANDOVER", "0", String(follower.id));
+        const read = send(get("k"));
+        send(set("k", String(count)));
+        world.pass(1);
+        return read;
+      });
+
+      assert.equal(
+        reads.map((read) => world.answered(read)),
+        reads.map((_, count) => (count === 0 ? "old" : String(count - 1))),
+      );
+      assert.is(world.leader(0), follower);
+    }
+  });
+
+  test("the answer to the first copy of a read counts, though slow disks have led to a second", () => {
+    const { world, follower } = begin();
+    for (const node of world.nodes) node.disk.ms = 2_300;
+    const send = connect(follower);
+    const answers = [send(set("a", "1")), send(get("k")), send(set("k", "new"))];
+
+    assert.equal(
+      answers.map((answer) => world.answered(answer)),
+      [OK, "old", OK],
+    );
   });
 
   test("a read of all keys is overtaken by any write, and any read by a write that names no key", () => {
