@@ -28,6 +28,13 @@ suite(
       assert.ok(tally.of("waits interrupted") > 5, `${tally.of("waits interrupted")} interrupted`);
     });
 
+    // The model of a key took nil for "never held", and could not explain the LOCK.BREAK that had ended the grant.
+    test("a grant that is lost on its way, and broken before anybody asks, is told as nil", () => {
+      const tally = passed("thb-439", { short: true, moves: true });
+      assert.ok(tally.of("locks granted in turn") > 0, "nobody had its turn");
+      assert.ok(tally.of("waits that timed out") > 0, "nobody was told nil");
+    });
+
     // Group 0 changed hands in the middle of a look, and the next leader took another for the youngest.
     test("a cycle that two leaders of group 0 see is broken once", () => {
       const cycles = { lockClients: 12, clients: 1, cycles: true } as const;

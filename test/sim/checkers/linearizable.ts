@@ -208,9 +208,21 @@ export class Linearizable implements Checker {
     return verdict.kind === "linearizable" ? verdict : judge(key, calls, this.#tolerance);
   }
 
+  /**
+   * A waiter whose grant was lost on the way, and had ended when its node asked, is told nil: it has held the key for
+   * a while within its call. That it holds nothing from the answer on is for `lock-refused.ts` to check.
+   */
+  #asItWas(call: Call): Call {
+    const { action, outcome, reply } = call;
+    if (action.kind !== "lock" || action.waitMs === 0 || outcome !== "answered") return call;
+    return reply === null && this.#appliedMs(call) !== null
+      ? { ...call, outcome: "unknown" }
+      : call;
+  }
+
   #byKey(history: readonly Call[]): Map<string, Call[]> {
     const keys = new Map<string, Call[]>();
-    for (const call of history) {
+    for (const call of history.map((told) => this.#asItWas(told))) {
       if (call.outcome === "refused") continue;
       if (call.outcome !== "answered" && (onlyReads(call.action) || !this.#wasApplied(call))) {
         continue;
