@@ -35,6 +35,15 @@ suite(
       assert.ok(tally.of("waits that timed out") > 0, "nobody was told nil");
     });
 
+    // An MGET sent to the only group came back when there were more, behind the answer of a later write, and ran again.
+    test("a read whose slots have moved does not run again behind a later write of its pipeline", () => {
+      for (const seed of ["tho-38", "tht-313"]) {
+        const tally = passed(seed, { short: true, moves: true });
+        assert.ok(tally.of("groups founded") > 0, "there was one group to the end");
+        assert.ok(tally.of("pipelines") > 0, "nobody sent a pipeline");
+      }
+    });
+
     // Group 0 changed hands in the middle of a look, and the next leader took another for the youngest.
     test("a cycle that two leaders of group 0 see is broken once", () => {
       const cycles = { lockClients: 12, clients: 1, cycles: true } as const;

@@ -62,6 +62,8 @@ export class Lane {
   #reads = 0;
   #sentBehindReads: Map<KeySlot, number> | null = null;
   #lastWrite = 0;
+  /** The same for writes that are answered: a read may be answered later than writes behind it. */
+  #ranBehindReads: Map<KeySlot, number> | null = null;
 
   /** A request is sent. Slots are computed for writes behind reads alone. */
   noteSent(request: RoutedRequest): void {
@@ -79,6 +81,18 @@ export class Lane {
   hasWriteBehind(number: number, slots: readonly KeySlot[]): boolean {
     if (slots.length === 0) return this.#lastWrite > number;
     return [ANY_SLOT, ...slots].some((slot) => (this.#sentBehindReads?.get(slot) ?? 0) > number);
+  }
+
+  /** A request is answered, and has not come back. */
+  noteRan(request: RoutedRequest): void {
+    if (request.way !== "write" || this.#reads === 0) return;
+    for (const slot of request.slots)
+      (this.#ranBehindReads ??= new Map()).set(slot, request.number);
+  }
+
+  /** True for a read in flight, of whose slots a later write has had one already. */
+  hasRunBehind({ way, number, slots }: RoutedRequest): boolean {
+    return way !== "write" && slots.some((slot) => (this.#ranBehindReads?.get(slot) ?? 0) > number);
   }
 
   /** {@link ReplySink.isOvertaken} for a read of all keys, which is sent now and not by the router. */
@@ -101,7 +115,7 @@ export class Lane {
   /** A request is in flight no more. */
   forgetSlots(request: RoutedRequest): void {
     if (request.way !== "write") this.#reads -= 1;
-    if (this.#reads === 0) this.#sentBehindReads = null;
+    if (this.#reads === 0) this.#sentBehindReads = this.#ranBehindReads = null;
     if (request.mayNeedMore) this.scripts -= 1;
     if (this.scripts === 0) this.sentBehindScripts = null;
     if (this.inFlight === 0) this.linked = null;

@@ -149,10 +149,14 @@ export class Router {
     const { lane } = request;
     lane.inFlight -= 1;
     const { sentBehindScripts } = lane;
+    const isOvertaken = isMoved(reply) && lane.hasRunBehind(request);
     lane.forgetSlots(request);
-    if (isMoved(reply)) {
+    if (isOvertaken) {
+      request.sink.resolve(MOVED);
+    } else if (isMoved(reply)) {
       this.#cameBack(request, reply, sentBehindScripts);
     } else {
+      lane.noteRan(request);
       if (lane.waiting.length > 0) this.#refuseOvertaken(request);
       request.sink.resolve(reply);
     }
