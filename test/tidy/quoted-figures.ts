@@ -25,33 +25,33 @@ const OPERATIONS = "src/cli/README.md";
 export const QUOTED_FIGURES: readonly QuotedFigure[] = [
   {
     page: README,
-    quoted: "30,534 of a single Redis that syncs",
+    quoted: "33,272 of a single Redis that syncs",
     file: BENCH,
-    source: "¹ | 1,282 (1,274–1,399) | 7,970 (7,305–8,932) | 30,534 (",
+    source: "¹ | 1,656 (1,609–2,083) | 9,966 (8,446–10,241) | 33,272 (",
   },
   {
     page: README,
-    quoted: "8,586 locks taken",
+    quoted: "15,144 locks taken",
     file: BENCH,
-    source: "| Paxlock, SET NX PX | 243 (170–384) | 1,080 (943–1,875) | 8,586 (",
+    source: "| Paxlock, SET NX PX | 575 (501–615) | 2,916 (2,501–2,976) | 15,144 (",
   },
   {
     page: README,
-    quoted: "beside 788 of etcd",
+    quoted: "beside 1,224 of etcd",
     file: BENCH,
-    source: "| etcd, lease + transaction | 218 (90–243) | 457 (208–476) | 788 (",
+    source: "| etcd, lease + transaction | 261 (249–297) | 544 (502–618) | 1,224 (",
   },
   {
     page: README,
-    quoted: "886 of ZooKeeper",
+    quoted: "2,390 of ZooKeeper",
     file: BENCH,
-    source: "| ZooKeeper, recipe | 207 (170–361) | 725 (340–1,000) | 886 (",
+    source: "| ZooKeeper, recipe | 360 (227–481) | 1,057 (479–1,063) | 2,390 (",
   },
   {
     page: README,
-    quoted: "681 ms without one",
+    quoted: "714 ms without one",
     file: BENCH,
-    source: "| Paxlock | 681 (637–835) |",
+    source: "| Paxlock | 714 (579–764) |",
   },
   { page: README, quoted: "three million locks", file: LIMITS, source: "three million locks" },
   {
