@@ -152,7 +152,7 @@ export class Stage {
         else actor.waiting.push(effect);
       }
     }
-    // What is applied may end a handover.
+    // An applied entry may end a handover.
     if (effects.some(({ kind }) => kind === "commit")) this.#collect(id);
   }
 
