@@ -1,0 +1,14 @@
+/** What each package version stores and sends. A row never changes once its version is released. */
+
+export interface Release {
+  readonly version: string;
+  /** The highest feature level that a build with this version may support. */
+  readonly featureLevel: number;
+  readonly directoryFormat: number;
+}
+
+/** Oldest first. All builds up to commit 2a02a51 report 0.1.0, whatever their feature level. */
+export const RELEASES: readonly Release[] = [
+  { version: "0.1.0", featureLevel: 4, directoryFormat: 4 },
+  { version: "0.2.0", featureLevel: 5, directoryFormat: 4 },
+];
