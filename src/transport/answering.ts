@@ -3,6 +3,7 @@ import type { Socket } from "node:net";
 import type { Server as TlsServer, TLSSocket } from "node:tls";
 import { createServer } from "node:tls";
 import type { Millis, NodeId } from "../base/ids.ts";
+import { callerCertificateError, peerCertificateRemedy } from "./caller-certificate.ts";
 import type { Check } from "./dialing.ts";
 import type { HandshakeMessage, Identity, Refusal } from "./handshake.ts";
 import { dials, encodeHandshake, HandshakeReader, versionProblem } from "./handshake.ts";
@@ -113,10 +114,11 @@ export class Answer {
     }
     this.#socket = secured;
     secured.on("error", this.#gone).on("close", this.#gone).on("data", this.#take);
-    if (secured.authorized) return;
+    const error = callerCertificateError(secured);
+    if (error === null) return;
     this.#refuse(0, {
       code: "certificate",
-      reason: `node ${this.#options.self.node} does not accept the caller's certificate (${String(secured.authorizationError)}); have it signed by an authority in --peer-tls-ca there`,
+      reason: `node ${this.#options.self.node} does not accept the caller's certificate (${error}); ${peerCertificateRemedy(error)}`,
     });
   }
 

@@ -2,6 +2,7 @@
 import { X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { createSecureContext, type Server as TlsServer } from "node:tls";
+import { callerCertificateError, NO_CERTIFICATE } from "./caller-certificate.ts";
 
 /** Paths of PEM files. */
 export interface TlsFiles {
@@ -102,8 +103,8 @@ export function listenerOptions({ identity, authClients, warn }: ClientTls): Tls
 }
 
 /**
- * Has a listener show what is in use at the time of each connection. It destroys the socket of a client that shows
- * a bad certificate where none is needed, before others hear of that socket.
+ * Makes a listener present the current certificate on each connection and check client certificates, also on
+ * resumed sessions. A rejected socket is destroyed before other `secureConnection` listeners receive it.
  */
 export function secureListener(
   listener: TlsServer,
@@ -117,10 +118,11 @@ export function secureListener(
     shown = material;
     listener.setSecureContext(material);
   });
-  if (authClients !== "optional") return;
+  if (authClients === "no") return;
   listener.prependListener("secureConnection", (socket) => {
-    const showsOne = Object.keys(socket.getPeerCertificate()).length > 0;
-    if (showsOne && !socket.authorized) socket.destroy();
+    const error = callerCertificateError(socket);
+    if (error === null || (error === NO_CERTIFICATE && authClients === "optional")) return;
+    socket.destroy();
   });
 }
 
