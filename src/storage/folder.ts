@@ -39,7 +39,7 @@ import { isLmdb } from "./lmdb-reader.ts";
 import { frameSeed, segmentNumber } from "./log-segment.ts";
 import { migrate } from "./migration.ts";
 import { corrupt, StorageOpenError } from "./open-error.ts";
-import { isFull, syncFolder } from "./rewrite.ts";
+import { isFull, syncAncestors, syncFolder } from "./rewrite.ts";
 import { StateFile } from "./state-file.ts";
 import { StateDamage } from "./state-rows.ts";
 
@@ -173,6 +173,8 @@ function openState({ directory, create }: StorageOptions): StateFile {
       `its ${LMDB_FILE} is not a Paxlock data file, or its beginning is damaged: then restore it from a backup`,
     );
   }
+  // Also if the directory existed: an operator or an interrupted start may have just created it.
+  syncAncestors(directory);
   return StateFile.create(`${path}.new`, frameSeed(create.incarnation), (transaction) => {
     if (isOld) {
       migrate(old, transaction);

@@ -7,8 +7,8 @@
  * write to the log and the last one to the file of the state can be like that, with what an unfinished
  * one has left behind them.
  */
-import { closeSync, fstatSync, fsyncSync, openSync, rmSync, writeSync } from "node:fs";
-import { join } from "node:path";
+import { closeSync, fstatSync, fsyncSync, openSync, realpathSync, rmSync, statSync, writeSync } from "node:fs";
+import { dirname, join } from "node:path";
 import type { LogEnd } from "./log-reader.ts";
 import { segmentName } from "./log-segment.ts";
 
@@ -40,6 +40,26 @@ export function rewriteLogEnd(
 /** Makes the names in a folder durable. */
 export function syncFolder(directory: string): void {
   withFile(directory, "r", fsyncSync);
+}
+
+/** Errors of a directory that this user may not read, or whose file system has no fsync for directories. */
+const CANNOT_SYNC: ReadonlySet<unknown> = new Set(["EACCES", "EPERM", "EINVAL", "EROFS", "ENOTSUP"]);
+
+/**
+ * Makes the path to a directory durable, by an fsync of each ancestor on the same file system.
+ * Without it, a power loss can remove a new directory together with its fsynced files.
+ */
+export function syncAncestors(directory: string): void {
+  let path = realpathSync(directory);
+  const { dev } = statSync(path);
+  while (path !== dirname(path) && statSync(dirname(path)).dev === dev) {
+    path = dirname(path);
+    try {
+      syncFolder(path);
+    } catch (thrown) {
+      if (!CANNOT_SYNC.has((thrown as NodeJS.ErrnoException).code)) throw thrown;
+    }
+  }
 }
 
 /** Opens a file for the time of `use`. */
