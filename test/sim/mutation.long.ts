@@ -2,7 +2,7 @@
  * The simulator is worth something only if it catches the bugs we can name: it is built with each of
  * them, and must fail. Prints what caught each. A few come to light in one situation only, which runs
  * hardly ever reach: those must fail the test that makes it.
- * `MUTANT=regex` plants only those whose title matches, `MUTANTS_OF_TODAY=3` another third each day.
+ * `MUTANT=regex` plants only those whose title matches, `MUTANT_SHARES=3` the third that belongs to the commit.
  */
 import { execFile } from "node:child_process";
 import { symlinkSync } from "node:fs";
@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { bundle } from "../support/bundle.ts";
+import { checkoutNumber } from "../support/checkout.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import type { Mutant } from "./mutants.ts";
@@ -23,8 +24,8 @@ const FAILURES: readonly (number | null)[] = [10, 11, 12];
 /** Ends what hangs. Most take seconds, but at a low priority, beside whatever else is run. */
 const MUTANT_MS_MAX = 600_000;
 const wanted = new RegExp(process.env["MUTANT"] ?? "");
-const days = Number(process.env["MUTANTS_OF_TODAY"] ?? "1");
-const today = Math.floor(Date.now() / 86_400_000) % days;
+const shares = Number(process.env["MUTANT_SHARES"] ?? "1");
+const share = shares === 1 ? 0 : checkoutNumber(root) % shares;
 
 interface Caught {
   readonly caught: boolean;
@@ -142,7 +143,7 @@ suite(
   "sim/mutation",
   (test) => {
     const mutants = MUTANTS.filter(
-      ({ title }, index) => wanted.test(title) && index % days === today,
+      ({ title }, index) => wanted.test(title) && index % shares === share,
     );
     let results: ReadonlyMap<Mutant, Promise<Caught>> | null = null;
     for (const mutant of mutants) {
