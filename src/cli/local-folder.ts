@@ -87,7 +87,10 @@ export function openLocalFolder(directory: string, cluster: LocalCluster): void 
   }
   try {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
-    writeFileSync(join(directory, FILE), `${JSON.stringify(cluster)}\n`, { flag: "wx", flush: true });
+    writeFileSync(join(directory, FILE), `${JSON.stringify(cluster)}\n`, {
+      flag: "wx",
+      flush: true,
+    });
   } catch (thrown) {
     throw new LocalFolderError(`${directory} cannot be written to: ${messageOf(thrown)}`);
   }

@@ -15,10 +15,15 @@ export function statusText(view: ClusterView, layout: Layout | null = null): str
   return [
     `cluster ${view.cluster}, as seen from node ${view.asked}`,
     "",
-    ...table(["node", "peer address", "state", "votes", "leads", "version"], nodes),
+    ...table(
+      ["node", "peer address", "state", "votes", "leads", "version", "feature level"],
+      nodes,
+    ),
     "",
+    ...(view.featureLevel === null ? [] : [`  feature level in use: ${view.featureLevel}`, ""]),
     ...table(layout === null ? head : [...head, "state", "hash slots"], groups),
     "",
+    ...(view.mixed ? [mixedText(view.nodes)] : []),
     ...changes.map((text) => `~ under way: ${text}`),
     ...(view.problems.length === 0 ? ["All is well."] : view.problems.map((text) => `! ${text}`)),
     "",
@@ -65,7 +70,7 @@ function layoutChanges({ groups, moves }: Layout): string[] {
 }
 
 function nodeRow(
-  { node, address, state, voter, leads, version }: ViewNode,
+  { node, address, state, voter, leads, version, featureLevel }: ViewNode,
   asked: number,
 ): string[] {
   return [
@@ -75,7 +80,23 @@ function nodeRow(
     voter ? "yes" : "learns",
     leads.length === 0 ? "-" : ranges(leads),
     version ?? "-",
+    String(featureLevel ?? "-"),
   ];
+}
+
+/** Lists the nodes of each release. */
+function mixedText(nodes: readonly ViewNode[]): string {
+  const byRelease = new Map<string, number[]>();
+  for (const { node, version, featureLevel } of nodes) {
+    if (version === null && featureLevel === null) continue;
+    const level = featureLevel === null ? "" : ` (feature level ${featureLevel})`;
+    const release = `${version ?? "an unknown version"}${level}`;
+    byRelease.set(release, [...(byRelease.get(release) ?? []), node]);
+  }
+  const parts = [...byRelease].map(
+    ([release, ids]) => `${release} on ${ids.length === 1 ? "node" : "nodes"} ${ids.join(", ")}`,
+  );
+  return `~ mixed cluster: ${parts.join("; ")}. New features stay off until every node supports them.`;
 }
 
 function groupRow(group: ViewGroup): string[] {

@@ -13,6 +13,8 @@ export interface ViewNode {
   readonly voter: boolean;
   /** Null where it did not answer. */
   readonly version: string | null;
+  /** The highest feature level that it supports; null if no node reports it. */
+  readonly featureLevel: number | null;
   /** Why its disk takes no writes; empty while it does, null where it did not answer. */
   readonly diskFailure: string | null;
   readonly leads: readonly GroupId[];
@@ -50,6 +52,10 @@ export interface ClusterView {
   readonly asked: NodeId;
   readonly nodes: readonly ViewNode[];
   readonly groups: readonly ViewGroup[];
+  /** The feature level that all groups use; null if only nodes of version 0.1.0 answered. */
+  readonly featureLevel: number | null;
+  /** True when nodes differ in version or feature level. That is normal during a rolling upgrade. */
+  readonly mixed: boolean;
   /** Changes of members that are not through in every group, one sentence each. */
   readonly changes: readonly string[];
   /** One sentence for each problem; empty when all is well. */
@@ -71,6 +77,9 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       voter,
       state: status === undefined ? "down" : "up",
       version: status?.version ?? null,
+      featureLevel: highestLevel(
+        statuses.map((each) => each.nodes.find((one) => one.node === node)),
+      ),
       diskFailure: status?.diskFailure ?? null,
       leads: groups.filter(({ leader }) => leader === node).map(({ group }) => group),
     };
@@ -80,6 +89,9 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
     asked: asked.node,
     nodes,
     groups,
+    featureLevel: levelInUse(statuses, groups),
+    mixed:
+      differ(nodes.map((each) => each.version)) || differ(nodes.map((each) => each.featureLevel)),
     changes: memberChanges(asked.nodes, groups),
     problems: [
       ...nodeProblems(nodes),
@@ -88,6 +100,28 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       ...behindProblems(nodes, groups),
     ],
   };
+}
+
+/** Null if no report has a level. */
+function highestLevel(
+  reports: readonly ({ readonly featureLevel: number } | undefined)[],
+): number | null {
+  const level = Math.max(...reports.map((report) => report?.featureLevel ?? 0));
+  return level > 0 ? level : null;
+}
+
+/** A group's level never falls, so the highest report is the newest. */
+function levelInUse(statuses: readonly NodeStatus[], groups: readonly ViewGroup[]): number | null {
+  const levels = groups
+    .map(({ group }) =>
+      highestLevel(statuses.map((each) => each.groups.find((one) => one.group === group))),
+    )
+    .filter((level) => level !== null);
+  return levels.length === 0 ? null : Math.min(...levels);
+}
+
+function differ(values: readonly unknown[]): boolean {
+  return new Set(values.filter((value) => value !== null)).size > 1;
 }
 
 interface Said {

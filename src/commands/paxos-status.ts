@@ -44,6 +44,8 @@ export interface MemberNode {
   readonly connected: boolean;
   /** False while it still learns in group 0. */
   readonly voter: boolean;
+  /** The highest feature level that the member supports; 0 without a link, and in replies of version 0.1.0. */
+  readonly featureLevel: number;
 }
 
 /** One group as one node sees it. */
@@ -62,6 +64,8 @@ export interface GroupStatus {
   readonly logBytes: number;
   /** True when writes are refused, because too few disks of the members take them. */
   readonly refusesWrites: boolean;
+  /** The feature level in use, as far as the node has applied the log; 0 in replies of version 0.1.0. */
+  readonly featureLevel: number;
   /** By ascending node id. */
   readonly members: readonly GroupMember[];
 }
@@ -92,12 +96,13 @@ export function statusReply(status: NodeStatus): Reply {
   ]);
 }
 
-function nodeReply({ node, address, connected, voter }: MemberNode): Reply {
+function nodeReply({ node, address, connected, voter, featureLevel }: MemberNode): Reply {
   return map([
     ["node", node],
     ["address", address],
     ["connected", connected ? 1 : 0],
     ["voter", voter ? 1 : 0],
+    ["feature-level", featureLevel],
   ]);
 }
 
@@ -122,6 +127,7 @@ function groupReply(group: GroupStatus): Reply {
         ]),
       ),
     ],
+    ["feature-level", group.featureLevel],
   ]);
 }
 
@@ -171,6 +177,7 @@ function readNode(reply: unknown): MemberNode | null {
     address: text(fields.get("address")),
     connected: fields.get("connected") === 1,
     voter: fields.get("voter") === 1,
+    featureLevel: count(fields.get("feature-level")),
   };
 }
 
@@ -193,6 +200,7 @@ function readGroup(reply: unknown): GroupStatus | null {
     leaseMs: count(fields.get("lease-ms")),
     logBytes: count(fields.get("log-bytes")),
     refusesWrites: fields.get("refuses-writes") === 1,
+    featureLevel: count(fields.get("feature-level")),
     members,
   };
 }

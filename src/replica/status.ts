@@ -1,4 +1,5 @@
 /** The state of the cluster as far as this node knows it, for PAXOS.STATUS. */
+import type { NodeId } from "../base/ids.ts";
 import type { GroupStatus, MemberNode, NodeStatus } from "../commands/paxos-status.ts";
 import { describeBallot } from "../paxos/ballot.ts";
 import type { NodeContext } from "./node-context.ts";
@@ -13,6 +14,7 @@ export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatu
     address,
     connected: id === self || outbound.isConnected(id),
     voter,
+    featureLevel: supportedLevel(context, id),
   }));
   return {
     node: self,
@@ -24,6 +26,12 @@ export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatu
     nodes,
     groups: groups.map((group) => groupStatus(context, group)),
   };
+}
+
+/** Peers state their level in the handshake, so it is known for older releases too. */
+function supportedLevel({ self, groups, outbound }: NodeContext, node: NodeId): number {
+  if (node === self) return groups[0]?.machine.featureLevel ?? 0;
+  return outbound.isConnected(node) ? outbound.featureLevelOf(node) : 0;
 }
 
 function groupStatus(context: NodeContext, group: GroupReplica): GroupStatus {
@@ -41,6 +49,7 @@ function groupStatus(context: NodeContext, group: GroupReplica): GroupStatus {
     leaseMs: Number.isFinite(leaseMs) ? leaseMs : 0,
     logBytes: storage.logBytes(group.id),
     refusesWrites: group.diskRefusal !== null,
+    featureLevel: machine.level,
     members: members.map(({ id, voter }) => ({
       node: id,
       voter,

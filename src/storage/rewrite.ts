@@ -7,7 +7,16 @@
  * write to the log and the last one to the file of the state can be like that, with what an unfinished
  * one has left behind them.
  */
-import { closeSync, fstatSync, fsyncSync, openSync, realpathSync, rmSync, statSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  fstatSync,
+  fsyncSync,
+  openSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  writeSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
 import type { LogEnd } from "./log-reader.ts";
 import { segmentName } from "./log-segment.ts";
@@ -43,7 +52,13 @@ export function syncFolder(directory: string): void {
 }
 
 /** Errors of a directory that this user may not read, or whose file system has no fsync for directories. */
-const CANNOT_SYNC: ReadonlySet<unknown> = new Set(["EACCES", "EPERM", "EINVAL", "EROFS", "ENOTSUP"]);
+const CANNOT_SYNC: ReadonlySet<unknown> = new Set([
+  "EACCES",
+  "EPERM",
+  "EINVAL",
+  "EROFS",
+  "ENOTSUP",
+]);
 
 /**
  * Makes the path to a directory durable, by an fsync of each ancestor on the same file system.

@@ -22,6 +22,7 @@ function status(node: number, leads: readonly number[]): NodeStatus {
       appliedSlot: 1,
       leaseMs: 0,
       logBytes: 0,
+      featureLevel: 5,
       refusesWrites: false,
       members: [],
     };

@@ -18,7 +18,12 @@ function viewOf(groups: number): ClusterView {
     ...{ leaseMs: 0, refusesWrites: false, members: [] },
   });
   const rest = { cluster: "c", asked: 1, nodes: [], changes: [], problems: [] };
-  return { ...rest, groups: Array.from({ length: groups }, group) };
+  return {
+    ...rest,
+    featureLevel: null,
+    mixed: false,
+    groups: Array.from({ length: groups }, group),
+  };
 }
 
 function slotsOf(group: number, state: string, more: Partial<GroupSlots> = {}): GroupSlots {

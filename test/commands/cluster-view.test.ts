@@ -18,6 +18,7 @@ function group(node: number, changes: Partial<GroupStatus> = {}): GroupStatus {
     appliedSlot: leads ? 100 : 98,
     leaseMs: leads ? 550 : 0,
     logBytes: 4_000,
+    featureLevel: 5,
     refusesWrites: false,
     members: [1, 2, 3].map((member) => ({
       node: member,
@@ -41,6 +42,7 @@ function said(node: number, groups: readonly GroupStatus[] = [group(node)]): Nod
       address: `10.0.0.${member}:16379`,
       connected: true,
       voter: true,
+      featureLevel: 5,
     })),
     groups,
   };
@@ -163,12 +165,18 @@ suite("cli/cluster-view", (test) => {
 
     const members = [{ node: 1, voter: true, chosenSlot: 100 }];
     const alone = said(1, [group(1, { leaseMs: 0, members })]);
-    const nodes = [{ node: 1, address: "", connected: true, voter: true }];
+    const nodes = [{ node: 1, address: "", connected: true, voter: true, featureLevel: 5 }];
     assert.equal(viewCluster({ ...alone, nodes }, []).problems, []);
   });
 
   test("the tables show every figure, and a node that learns with how far it is", () => {
-    const learner = { node: 4, address: "10.0.0.4:16379", connected: true, voter: false };
+    const learner = {
+      node: 4,
+      address: "10.0.0.4:16379",
+      connected: true,
+      voter: false,
+      featureLevel: 5,
+    };
     const first = said(1, [
       group(1, {
         members: [
@@ -185,11 +193,13 @@ suite("cli/cluster-view", (test) => {
       [
         "cluster blue, as seen from node 1",
         "",
-        "  node  peer address    state      votes   leads  version",
-        "  1     10.0.0.1:16379  up, asked  yes     0      0.2.0",
-        "  2     10.0.0.2:16379  up         yes     -      0.2.0",
-        "  3     10.0.0.3:16379  down       yes     -      -",
-        "  4     10.0.0.4:16379  down       learns  -      -",
+        "  node  peer address    state      votes   leads  version  feature level",
+        "  1     10.0.0.1:16379  up, asked  yes     0      0.2.0    5",
+        "  2     10.0.0.2:16379  up         yes     -      0.2.0    5",
+        "  3     10.0.0.3:16379  down       yes     -      -        5",
+        "  4     10.0.0.4:16379  down       learns  -      -        5",
+        "",
+        "  feature level in use: 5",
         "",
         "  group  leader  ballot  chosen  applied  lease   behind",
         "  0      1       7.1     100     100      550 ms  n2 2, n3 ?, n4 learns, 25 of 100 (25 %)",
@@ -200,6 +210,30 @@ suite("cli/cluster-view", (test) => {
         "",
       ].join("\n"),
     );
+  });
+
+  test("a mixed cluster is reported, with the level of old nodes as a newer peer knows it", () => {
+    const withLevels = (status: NodeStatus, levels: readonly number[]): NodeStatus => ({
+      ...status,
+      nodes: status.nodes.map((each, index) => ({ ...each, featureLevel: levels[index] ?? 0 })),
+    });
+    const old = (node: number): NodeStatus =>
+      withLevels({ ...said(node, [group(node, { featureLevel: 0 })]), version: "0.1.0" }, []);
+    const upgraded = withLevels(said(2, [group(2, { featureLevel: 4 })]), [4, 5, 4]);
+
+    const view = viewCluster(old(1), [upgraded, old(3)]);
+
+    assert.equal([view.mixed, view.featureLevel, view.problems], [true, 4, []]);
+    assert.match(
+      statusText(view),
+      "\n~ mixed cluster: 0.1.0 (feature level 4) on nodes 1, 3; 0.2.0 (feature level 5) on node 2. ",
+    );
+    const before = viewCluster(old(1), [old(2), old(3)]);
+    assert.equal(
+      [before.mixed, before.featureLevel, before.nodes[0]?.featureLevel],
+      [false, null, null],
+    );
+    assert.is(viewCluster(said(1), [said(2)]).mixed, false, "a node that is down has no version");
   });
 
   test("changes of members are under way until every group has them", () => {

@@ -29,9 +29,9 @@ const STATUS: NodeStatus = {
   uptimeMs: 1_234,
   diskFailure: "no space left on device",
   nodes: [
-    { node: 1, address: "10.0.0.1:16379", connected: false, voter: true },
-    { node: 2, address: "10.0.0.2:16379", connected: true, voter: true },
-    { node: 4, address: "[fd00::4]:16379", connected: true, voter: false },
+    { node: 1, address: "10.0.0.1:16379", connected: false, voter: true, featureLevel: 5 },
+    { node: 2, address: "10.0.0.2:16379", connected: true, voter: true, featureLevel: 5 },
+    { node: 4, address: "[fd00::4]:16379", connected: true, voter: false, featureLevel: 5 },
   ],
   groups: [
     {
@@ -43,6 +43,7 @@ const STATUS: NodeStatus = {
       appliedSlot: 29,
       leaseMs: 700,
       logBytes: 1_000,
+      featureLevel: 5,
       refusesWrites: true,
       members: [
         { node: 1, voter: true, chosenSlot: -1 },
@@ -59,6 +60,7 @@ const STATUS: NodeStatus = {
       appliedSlot: 0,
       leaseMs: 0,
       logBytes: 0,
+      featureLevel: 5,
       refusesWrites: false,
       members: [],
     },
