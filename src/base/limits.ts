@@ -305,6 +305,15 @@ export const TENANT_NAME_BYTES_MAX = 64;
 /** The highest limit of a tenant: what is so much is without a limit, and sums of it stay exact. */
 export const TENANT_LIMIT_MAX = 1_000_000_000_000;
 
+/**
+ * Connections of a node that tenants cannot take, so that administrators and monitoring can always log in. A low
+ * `maxclients` reserves fewer, see {@link RESERVED_CLIENTS_PARTS}.
+ */
+export const RESERVED_CLIENTS_MAX = 64;
+
+/** At most one in this many connections is reserved, so that a small node still has room for its tenants. */
+export const RESERVED_CLIENTS_PARTS = 10;
+
 /** All databases of the state. */
 export const STATE_DATABASES = FIRST_TENANT_DATABASE + TENANTS_MAX;
 

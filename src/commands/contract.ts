@@ -524,6 +524,8 @@ export interface ServerPort {
   readonly locks: LockPort;
   readonly tracking: TrackingPort;
   readonly monitors: MonitorPort;
+  /** Counts a connection for the tenant that it logs in to (`db` 0 for none). False if the tenant has used up its share. */
+  admit(id: number, db: number): boolean;
   /** Closes a connection once its replies so far are written. */
   kill(id: number): void;
   statistics(): ServerStatistics;

@@ -219,6 +219,13 @@ export function notForTenants(command: string): ErrorReply {
   );
 }
 
+/** Begins like the error for `maxclients`, which client libraries recognise and retry. */
+export function tenantHasClients(name: string): ErrorReply {
+  return errorReply(
+    `ERR max number of clients reached for tenant ${name} on this node; close some connections, use another node, or raise maxclients`,
+  );
+}
+
 export function tenantAboveRate(name: string, rate: number, retryMs: number): ErrorReply {
   return errorReply(
     `QUOTA tenant ${name} sends more than ${rate} requests a second, its limit RATE; come back in ${retryMs} ms`,

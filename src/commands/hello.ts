@@ -34,7 +34,9 @@ function logIn(
   const tryAs = (user: User | null): Reply | null => {
     if (user === null || !user.accepts(password, server)) return null;
     if (isKeptOut(user, session)) return errors.TENANT_AT_REDLOCK_PORT;
-    enterDatabase(session, user.tenant?.db ?? 0, server);
+    const db = user.tenant?.db ?? 0;
+    if (!server.admit(session.id, db)) return errors.tenantHasClients(user.tenant?.name ?? "");
+    enterDatabase(session, db, server);
     session.user = name;
     session.authenticated = true;
     session.access = user.bounds;

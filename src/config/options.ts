@@ -701,7 +701,8 @@ export const OPTIONS = [
     default: 10_000,
     min: 1,
     max: 1_000_000,
-    meaning: "Clients connected at once; one more is told so and closed.",
+    meaning:
+      "Maximum number of client connections. A full node closes the oldest connection that has not logged in, or else rejects the new one. One tenant can use half of the connections that others leave free. A tenth, at most 64, is reserved for users without a tenant.",
     zero: null,
     danger:
       "Each client costs memory and a file descriptor: the limit of open files (ulimit -n) must be higher.",

@@ -105,6 +105,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
       statistics: () => server.tracking.statistics,
     },
     monitors: server.monitors,
+    admit: (id, db) => server.admit(id, db),
     kill: (id) => {
       server.connection(id)?.kill();
     },

@@ -21,6 +21,7 @@ import { isTenantDatabase } from "../machine/namespace.ts";
 import type { UserRecord } from "../machine/users.ts";
 import { defaultDecoderLimits, RequestDecoder } from "../resp/decoder.ts";
 import type { RequestTrace } from "../replica/request-trace.ts";
+import { ClientQuota } from "./client-quota.ts";
 import type { ConnectionHost, OutputLimits } from "./connection.ts";
 import { Connection } from "./connection.ts";
 import * as errors from "./error-replies.ts";
@@ -66,6 +67,8 @@ export class Server {
   readonly #scheduler: Scheduler;
   readonly #settings: Settings;
   readonly #connections = new Map<number, Connection>();
+  /** Counts network connections only. The HTTP port has its own limits for clients inside this process. */
+  readonly #quota = new ClientQuota();
   readonly #listeners: NetServer[] = [];
   readonly #dirty: Connection[] = [];
   readonly #host: ConnectionHost;
@@ -161,6 +164,7 @@ export class Server {
         this.pubsub.leaveAll(connection);
         this.tracking.turnOff(connection);
         this.monitors.stop(connection.session);
+        this.#quota.closed(connection.session.id);
         this.#connections.delete(connection.session.id);
       },
     };
@@ -250,6 +254,11 @@ export class Server {
     session.access = user.bounds;
   }
 
+  /** Counts a connection for the tenant that it logs in to (`db` 0 for none). False if the tenant has used up its share. */
+  admit(id: number, db: number): boolean {
+    return this.#quota.logIn(id, db, this.#settings.values.maxClients);
+  }
+
   get connectionCount(): number {
     return this.#connections.size;
   }
@@ -334,9 +343,7 @@ export class Server {
 
   #accept(socket: Socket, door: Door): void {
     this.counters.connectionsReceived += 1;
-    const settings = this.#settings.values;
-    const clients = this.#connections.size + this.#early.size;
-    if (this.#stopping || clients >= settings.maxClients) {
+    if (this.#stopping || !this.#makeRoom()) {
       this.counters.connectionsRejected += 1;
       refuse(socket, errors.TOO_MANY_CLIENTS);
       return;
@@ -349,6 +356,18 @@ export class Server {
     } else {
       this.#welcome(socket, door);
     }
+  }
+
+  /** True if there is room for another client. A full node closes a connection that has not logged in. */
+  #makeRoom(): boolean {
+    const excess = this.#quota.size + this.#early.size - this.#settings.values.maxClients;
+    if (excess < 0) return true;
+    // Once the password is removed, connections that never logged in are ordinary clients.
+    const evicted = this.#host.needsPassword() ? this.#quota.evictAnonymous() : null;
+    if (evicted === null) return false;
+    this.counters.connectionsRejected += 1;
+    this.#connections.get(evicted)?.destroy();
+    return excess === 0;
   }
 
   /** Closes the connection of a client from elsewhere where nobody has to log in; whether it did. */
@@ -386,13 +405,14 @@ export class Server {
     if (settings.tcpKeepaliveSeconds > 0) {
       socket.setKeepAlive(true, settings.tcpKeepaliveSeconds * 1000);
     }
-    this.#connect(socket, {
+    const { session } = this.#connect(socket, {
       address: printAddress(socket.remoteAddress, socket.remotePort),
       localAddress: printAddress(socket.localAddress, socket.localPort),
       door,
       db: door === "redlock" ? redlockDatabase(this.#nodeId) : 0,
       authenticated: !needsLogin({ authenticated: false }, this.#directory),
     });
+    this.#quota.opened(session.id, session.authenticated);
   }
 
   #connect(

@@ -124,6 +124,7 @@ export function fakeServer(
       stop: () => undefined,
       show: () => undefined,
     },
+    admit: () => true,
     kill: (id) => {
       killed.push(id);
     },

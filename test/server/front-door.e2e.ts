@@ -141,6 +141,31 @@ suite(
       });
     });
 
+    test("a tenant that opens all the connections it can locks out neither another tenant nor the administrator", async () => {
+      await withPaxlock({ args: ["--maxclients", "20"] }, async (paxlock) => {
+        const admin = await paxlock.client();
+        for (const name of ["loud", "quiet"]) {
+          await admin.call("TENANT", "SET", name);
+          await admin.call("ACL", "SETUSER", name, "on", ">x", "~*", "+@all", `tenant=${name}`);
+        }
+        await admin.call("CONFIG", "SET", "requirepass", "x");
+        const logIn = async (user: string): Promise<[RespClient, string]> => {
+          const client = await paxlock.client();
+          return [client, text(await client.call("AUTH", user, "x"))];
+        };
+        const logins: [RespClient, string][] = [];
+        while (logins.length < 30) logins.push(await logIn("loud"));
+        const admitted = logins.filter(([, reply]) => reply === "OK");
+        assert.is(admitted.length, 9);
+        assert.match(logins[9]?.[1] ?? "", /^ERR max number of clients reached for tenant loud /);
+        // The rejected connections stay open and fill the node. The oldest ones make room.
+        await logins[9]?.[0].untilClosed();
+        assert.is((await logIn("quiet"))[1], "OK");
+        assert.is((await logIn("default"))[1], "OK");
+        for (const [client] of admitted) assert.is(await client.call("PING"), "PONG");
+      });
+    });
+
     test("an idle client is closed after the timeout, one that talks is not", async () => {
       await withPaxlock({ args: ["--timeout", "1"] }, async (paxlock) => {
         const closed = await undisturbed(async () => {
