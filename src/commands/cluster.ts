@@ -91,12 +91,12 @@ const facts = (masters: readonly Master[], _self: number, state = "ok"): Reply =
     "",
   ].join("\r\n");
 
-const TOLD: Readonly<Record<string, (masters: readonly Master[], self: number) => Reply>> = {
-  slots,
-  shards,
-  nodes: lines,
-  info: facts,
-};
+const TOLD = new Map<string, (masters: readonly Master[], self: number) => Reply>([
+  ["slots", slots],
+  ["shards", shards],
+  ["nodes", lines],
+  ["info", facts],
+]);
 
 const HELP = [
   "INFO",
@@ -126,7 +126,7 @@ function planCluster(args: readonly string[], { door }: Session, server: ServerP
   if (isWord(sub, "help")) return help("CLUSTER", HELP);
   if (isWord(sub, "replicas") || isWord(sub, "slaves") || isWord(sub, "links")) return answer([]);
   if (isWord(sub, "myid")) return answer(idOf(server.nodeId));
-  const tell = TOLD[sub.toLowerCase()];
+  const tell = TOLD.get(sub.toLowerCase());
   if (tell === undefined) return answer(errors.unknownSubcommand("cluster", sub));
   return {
     kind: "nodes",

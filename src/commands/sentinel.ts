@@ -100,7 +100,8 @@ function planSentinel(args: readonly string[], { door }: Session, server: Server
   if (door !== "sentinel") return answer(errors.unknownCommand(args));
   const [, sub = "", name, surplus] = args;
   if (isWord(sub, "help")) return help("SENTINEL", HELP);
-  const told = TOLD[sub.toLowerCase()];
+  const word = sub.toLowerCase();
+  const told = Object.hasOwn(TOLD, word) ? TOLD[word] : undefined;
   if (told === undefined) return answer(errors.unknownSubcommand("sentinel", sub));
   if (told.needsName !== (name !== undefined) || surplus !== undefined) {
     return answer(errors.wrongSubcommandArity("sentinel", sub));

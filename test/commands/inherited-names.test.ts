@@ -1,0 +1,146 @@
+/** Names that every JavaScript object inherits are ordinary input: as commands, subcommands, options and settings. */
+import * as fc from "fast-check";
+import * as assert from "uvu/assert";
+import type { Reply } from "../../src/base/reply.ts";
+import { isError } from "../../src/base/reply.ts";
+import { sha1Hex } from "../../src/base/sha1.ts";
+import type { ArgumentSpec, ClientNode, Door, Plan } from "../../src/commands/contract.ts";
+import { machineCommands } from "../../src/commands/machine-commands.ts";
+import { ALL, planCommand } from "../../src/commands/table.ts";
+import type { LoadInput } from "../../src/config/load.ts";
+import { loadConfiguration } from "../../src/config/load.ts";
+import { Settings } from "../../src/config/settings.ts";
+import type { Operation } from "../../src/machine/operation.ts";
+import { evalOperation, isWrite } from "../../src/machine/operation.ts";
+import { encodeReply } from "../../src/resp/encoder.ts";
+import { Rig } from "../machine/machine-fixture.ts";
+import { newEngine } from "../script/script-fixture.ts";
+import { suite } from "../support/suite.ts";
+import { fakeServer, fakeSession } from "./fakes.ts";
+
+const INHERITED = Object.getOwnPropertyNames(Object.prototype);
+const DOORS: readonly Door[] = ["plain", "redlock", "sentinel", "cluster"];
+const SPECS = ALL.flatMap((spec) => [spec, ...(spec.subcommands ?? [])]);
+const NODE: ClientNode = { node: 1, host: "a", ports: new Map([["cluster", 1]]), leads: true };
+
+const SERVER = fakeServer({ groups: 1, sha1: sha1Hex });
+
+const engine = await newEngine();
+
+function newRig(): Rig {
+  return new Rig({ commands: machineCommands, scripts: engine });
+}
+
+/** Carries out a plan as far as one machine can. Other plans reply with their kind. */
+function carryOut(plan: Plan, rig: Rig): Reply {
+  const execute = (operation: Operation): Reply =>
+    isWrite(operation) ? rig.apply(operation) : rig.read(operation);
+  if (plan.kind === "reply") return plan.reply;
+  if (plan.kind === "alone") return carryOut(plan.plan(), rig);
+  if (plan.kind === "nodes") return plan.merge([NODE]);
+  if (plan.kind === "steps") return carryOut(plan.next(carryOut(plan.first, rig)), rig);
+  if (plan.kind === "script") return execute(evalOperation({ ...plan, db: 0 }));
+  if (plan.kind === "every-group") return plan.merge([execute(plan.operation)]);
+  if (plan.kind !== "operation" && plan.kind !== "group" && plan.kind !== "lock-wait") {
+    return plan.kind;
+  }
+  const reply = execute(plan.operation);
+  return plan.finish === undefined ? reply : plan.finish(reply);
+}
+
+/** The RESP type of the reply, or the error code. */
+function outcomeOf(args: readonly string[], door: Door, rig: Rig): string {
+  const reply = carryOut(planCommand(args, fakeSession({ door }), SERVER), rig);
+  if (isError(reply)) return reply.text.split(" ", 1).join();
+  return encodeReply(reply, 3).toString("latin1", 0, 1);
+}
+
+/** The same call with names that no object has. */
+function withOrdinaryNames(args: readonly string[]): string[] {
+  return args.map((word) => (INHERITED.includes(word) ? `${word}x` : word));
+}
+
+function assertOrdinary(args: readonly string[], door: Door, rigs: readonly [Rig, Rig]): void {
+  const expected = outcomeOf(withOrdinaryNames(args), door, rigs[0]);
+  assert.is(outcomeOf(args, door, rigs[1]), expected, `${args.join(" ")} on the ${door} port`);
+}
+
+function tokensOf(specs: readonly ArgumentSpec[] = []): string[] {
+  return specs.flatMap(({ token, arguments: inner }) => [
+    ...(token === undefined ? [] : [token]),
+    ...tokensOf(inner),
+  ]);
+}
+
+/** A command with a mix of inherited names, its own options, and values that pass as keys and numbers. */
+const calls = fc.constantFrom(...SPECS).chain((spec) => {
+  const word = fc.oneof(
+    fc.constantFrom(...INHERITED),
+    fc.constantFrom("0", "1", "1000", "key"),
+    fc.constantFrom("1", ...tokensOf(spec.arguments)),
+  );
+  const name = spec.name.split("|");
+  const minLength = Math.abs(spec.arity) - name.length;
+  const maxLength = spec.arity > 0 ? minLength : minLength + 5;
+  return fc.array(word, { minLength, maxLength }).map((rest) => [...name, ...rest]);
+});
+
+function load(input: Partial<LoadInput>): ReturnType<typeof loadConfiguration> {
+  const readFile = (): Uint8Array => new Uint8Array();
+  return loadConfiguration({ argv: [], env: {}, workingDirectory: "/srv", readFile, ...input });
+}
+
+suite("commands/inherited-names", (test) => {
+  test("an inherited name is an unknown command or subcommand on every port", () => {
+    const rigs = [newRig(), newRig()] as const;
+    for (const door of DOORS) {
+      for (const name of INHERITED) assertOrdinary([name], door, rigs);
+      for (const { name: command } of ALL) {
+        // These two survive the conversion to lower case.
+        for (const name of ["__proto__", "constructor"]) {
+          assertOrdinary([command, name], door, rigs);
+          assertOrdinary([command, name, name], door, rigs);
+        }
+      }
+    }
+  });
+
+  test("an inherited name is treated like any other word in the arguments of a command", () => {
+    const property = fc.property(calls, fc.constantFrom(...DOORS), (args, door) => {
+      assertOrdinary(args, door, [newRig(), newRig()]);
+    });
+    fc.assert(property, { numRuns: 1_000 });
+  });
+
+  test("an inherited name is treated like any other word in the calls of a script", () => {
+    const rigs = [newRig(), newRig()] as const;
+    const property = fc.property(calls, (args) => {
+      assertOrdinary(["EVAL", "return redis.pcall(unpack(ARGV))", "0", ...args], "plain", rigs);
+    });
+    fc.assert(property, { numRuns: 500 });
+  });
+
+  test("an inherited name is an ordinary field of a Lua table, JSON and MessagePack", () => {
+    const rig = newRig();
+    const body = `local t = cmsgpack.unpack(cmsgpack.pack(cjson.decode(cjson.encode({[ARGV[1]] = 7}))))
+      return {t[ARGV[1]], type(redis[ARGV[1]]), type(rawget(_G, ARGV[1]))}`;
+    for (const name of INHERITED) {
+      const plan = planCommand(["EVAL", body, "0", name], fakeSession(), SERVER);
+      assert.equal(carryOut(plan, rig), [7, "nil", "nil"], name);
+    }
+  });
+
+  test("an inherited name is an unknown flag, configuration directive and CONFIG parameter", () => {
+    const loaded = load({});
+    if (!loaded.ok) throw new Error(loaded.message);
+    const settings = new Settings(loaded.configuration);
+    for (const name of INHERITED) {
+      const readFile = (): Uint8Array => Buffer.from(`${name} 1\n`);
+      assert.not.ok(load({ argv: [`--${name}`, "1"] }).ok, name);
+      assert.not.ok(load({ argv: ["--log-level", name] }).ok, name);
+      assert.not.ok(load({ argv: ["--config", "paxlock.conf"], readFile }).ok, name);
+      assert.match(String(settings.set([[name, "1"]])), /^ERR Unknown option/);
+      assert.match(String(settings.set([["loglevel", name]])), /^ERR CONFIG SET failed/);
+    }
+  });
+});
