@@ -1,10 +1,19 @@
-/** TLS with other nodes and with clients: the files of the options, read, checked, and read again when changed. */
-import { X509Certificate } from "node:crypto";
-import { readFileSync, statSync } from "node:fs";
-import { createSecureContext, type Server as TlsServer } from "node:tls";
+/** The TLS identity of a node for peers and for clients: loaded at startup, and reloaded when its files change. */
+import { statSync } from "node:fs";
+import { createSecureContext, type Server as TlsServer, type TLSSocket } from "node:tls";
 import { callerCertificateError, NO_CERTIFICATE } from "./caller-certificate.ts";
+import type { OptionFile, Usage } from "./tls-files.ts";
+import {
+  certificateProblem,
+  readAuthorities,
+  readDhParameters,
+  readKeyPair,
+  TlsFileError,
+} from "./tls-files.ts";
+import type { PolicyOptions, TlsPolicy } from "./tls-policy.ts";
+import { DEFAULT_TLS_POLICY, policyOptions } from "./tls-policy.ts";
 
-/** Paths of PEM files. */
+/** Paths of certificate and key files. */
 export interface TlsFiles {
   readonly cert: string;
   readonly key: string;
@@ -14,65 +23,87 @@ export interface TlsFiles {
 
 /** The options that name the files, for messages. */
 const PEER_OPTIONS: TlsFiles = { cert: "peer-tls-cert", key: "peer-tls-key", ca: "peer-tls-ca" };
-const CLIENT_OPTIONS: TlsFiles = {
+export const CLIENT_OPTIONS: TlsFiles = {
   cert: "tls-cert-file",
   key: "tls-key-file",
   ca: "tls-ca-cert-file",
 };
+
+/** Everything that an identity is loaded from. */
+interface Source {
+  readonly files: TlsFiles;
+  readonly options: TlsFiles;
+  readonly policy: TlsPolicy;
+  /** The extended key usages that the certificate must allow. */
+  readonly usages: readonly Usage[];
+  readonly passphrase?: string;
+}
 
 export type LoadedTls =
   | { readonly ok: true; readonly tls: TlsIdentity }
   /** One line: what is wrong with the files, and what to do. */
   | { readonly ok: false; readonly message: string };
 
-/** Reads and checks the files of links to other nodes, for a start that must fail when they are wrong. */
-export function loadPeerTls(files: TlsFiles): LoadedTls {
-  return load(files, PEER_OPTIONS);
+/** Loads the identity for peer links. A node both accepts and opens links, so it needs both key usages. */
+export function loadPeerTls(files: TlsFiles, policy = DEFAULT_TLS_POLICY): LoadedTls {
+  return load({ files, options: PEER_OPTIONS, policy, usages: ["serverAuth", "clientAuth"] });
 }
 
-/** The same for what clients connect to. */
-export function loadClientTls(files: TlsFiles): LoadedTls {
-  return load(files, CLIENT_OPTIONS);
+/** Loads the identity for the client ports. */
+export function loadClientTls(
+  files: TlsFiles,
+  policy = DEFAULT_TLS_POLICY,
+  passphrase = "",
+): LoadedTls {
+  return load({ files, options: CLIENT_OPTIONS, policy, usages: [], passphrase });
 }
 
-function load(files: TlsFiles, options: TlsFiles): LoadedTls {
-  const read = readFiles(files, options);
-  return read.ok ? { ok: true, tls: new TlsIdentity({ files, options, read }) } : read;
+function load(source: Source): LoadedTls {
+  const read = readFiles(source);
+  return read.ok ? { ok: true, tls: new TlsIdentity(source, read) } : read;
 }
 
 /** Certificate and key that a node presents, and the authorities by which it checks others. */
 export class TlsIdentity {
-  readonly #files: TlsFiles;
-  readonly #options: TlsFiles;
+  readonly #source: Source;
   #read: ReadFiles;
-  /** Of the files that were looked at last, good or not. */
+  /** A renewed certificate that is not valid yet. */
+  #next: ReadFiles | null = null;
+  /** Of the files that were read last, valid or not. */
   #stamp: string;
 
-  constructor(from: {
-    readonly files: TlsFiles;
-    readonly options: TlsFiles;
-    readonly read: ReadFiles;
-  }) {
-    this.#files = from.files;
-    this.#options = from.options;
-    this.#read = from.read;
-    this.#stamp = from.read.stamp;
+  constructor(source: Source, read: ReadFiles) {
+    this.#source = source;
+    this.#read = read;
+    this.#stamp = read.stamp;
   }
 
   /**
-   * Certificate, key and authorities to use now, for both directions; the same object until files change.
-   * Changed files are read anew, so that certificates can be renewed while the node runs; `warn` is told
-   * when the new ones are no good, and the old ones stay.
+   * Returns the material to use now, for both directions; it is the same object until the files change. Changed files
+   * are reloaded, so that certificates can be renewed while the node runs. If they are invalid, `warn` is called and
+   * the previous material stays in use.
    */
   current(warn: (line: string) => void): TlsMaterial {
-    const stamp = stampOf(this.#files);
+    const stamp = stampOf(this.#source);
     if (stamp !== this.#stamp) {
       this.#stamp = stamp;
-      const read = readFiles(this.#files, this.#options);
-      if (read.ok) this.#read = read;
-      else warn(`${read.message}; the certificate read before stays in use`);
+      const read = readFiles(this.#source);
+      this.#next = read.ok ? read : null;
+      const problem = read.ok ? this.#notYetValid(read) : read.message;
+      if (problem !== null) warn(`${problem}; the certificate read before stays in use`);
+    }
+    if (this.#next !== null && this.#notYetValid(this.#next) === null) {
+      this.#read = this.#next;
+      this.#next = null;
     }
     return this.#read.material;
+  }
+
+  /** A renewal waits for its start date, unless the certificate in use is no better. */
+  #notYetValid({ validFromMs }: ReadFiles): string | null {
+    if (validFromMs <= Math.max(Date.now(), this.#read.validFromMs)) return null;
+    const { options, files } = this.#source;
+    return `--${options.cert} ${files.cert} is not valid before ${new Date(validFromMs).toISOString()}, and is used from then on`;
   }
 }
 
@@ -81,12 +112,15 @@ export interface ClientTls {
   readonly identity: TlsIdentity;
   /** `optional`: a client may show none, but not a bad one. */
   readonly authClients: "yes" | "no" | "optional";
-  /** Is told when a changed certificate is no good. */
+  /** Receives a line for an invalid renewal or a rejected client. */
   readonly warn: (line: string) => void;
 }
 
 /** Time for the handshake, which a client may begin and leave. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
+
+/** Rejected clients must not be able to fill the log. */
+const WARNING_INTERVAL_MS = 60_000;
 
 /** Options to make a listener with, for {@link secureListener}. */
 export function listenerOptions({ identity, authClients, warn }: ClientTls): TlsMaterial & {
@@ -118,96 +152,108 @@ export function secureListener(
     shown = material;
     listener.setSecureContext(material);
   });
+  let warnedAtMs = -Infinity;
+  const report = (code: string): void => {
+    if (performance.now() - warnedAtMs < WARNING_INTERVAL_MS) return;
+    warnedAtMs = performance.now();
+    warn(`rejected a TLS client (${code})${clientAdvice(code)}`);
+  };
+  listener.on("tlsClientError", (error: NodeJS.ErrnoException, socket: TLSSocket) => {
+    // Node closes the socket of a certificate that fails verification, and reports only the closing.
+    const code: unknown = socket.authorizationError;
+    if (typeof code === "string") report(code);
+    else if (error.code?.startsWith("ERR_SSL_") === true) report(error.code);
+  });
   if (authClients === "no") return;
   listener.prependListener("secureConnection", (socket) => {
     const error = callerCertificateError(socket);
     if (error === null || (error === NO_CERTIFICATE && authClients === "optional")) return;
+    report(error);
     socket.destroy();
   });
 }
 
-/** The contents of the files, as Node's TLS takes them. */
-export interface TlsMaterial {
+const CLIENT_ADVICE: readonly (readonly [RegExp, string])[] = [
+  [/^INVALID_PURPOSE/, "its certificate lacks the extended key usage clientAuth"],
+  [/^CERT_(HAS_EXPIRED|NOT_YET)/, "its certificate is not valid now"],
+  [/^(UNABLE_TO|SELF_SIGNED|DEPTH_ZERO)/, "its issuer is not in tls-ca-cert-file"],
+  [/DID_NOT_RETURN_A_CERT/, "it has presented no certificate"],
+  [/UNSUPPORTED_PROTOCOL/, "it offers no version that tls-protocols allows"],
+  [/NO_SHARED_CIPHER/, "it offers no cipher that tls-ciphers or tls-ciphersuites allows"],
+  [/WRONG_VERSION_NUMBER|HTTP_REQUEST/, "it does not speak TLS"],
+];
+
+function clientAdvice(code: string): string {
+  const advice = CLIENT_ADVICE.find(([pattern]) => pattern.test(code));
+  return advice === undefined ? "" : `: ${advice[1]}`;
+}
+
+/** The contents of the files and the policy, as Node's TLS takes them. */
+export interface TlsMaterial extends PolicyOptions {
   readonly cert: string;
   readonly key: string;
   /** Left out: the authorities that Node knows. */
   readonly ca?: string;
-  readonly minVersion: "TLSv1.2";
+  readonly dhparam?: string;
 }
 
 interface ReadFiles {
   readonly ok: true;
   readonly material: TlsMaterial;
+  readonly validFromMs: number;
   /** Changes when a file does. */
   readonly stamp: string;
 }
 
-function readFiles(
-  files: TlsFiles,
-  options: TlsFiles,
-): ReadFiles | { readonly ok: false; readonly message: string } {
-  const stamp = stampOf(files);
-  const contents: Record<string, string> = {};
-  for (const [name, path] of Object.entries(files) as [keyof TlsFiles, string][]) {
-    if (name === "ca" && path === "") continue;
-    try {
-      contents[name] = readFileSync(path, "latin1");
-    } catch (thrown) {
-      return bad(`--${options[name]} ${path} cannot be read (${messageOf(thrown)})`);
-    }
-  }
-  const { cert = "", key = "", ca = "" } = contents;
-  for (const [name, content] of [
-    ["cert", cert],
-    ["ca", ca],
-  ] as const) {
-    if (name === "ca" && files.ca === "") continue;
-    try {
-      new X509Certificate(content);
-    } catch {
-      return bad(`--${options[name]} ${files[name]} holds no PEM certificate; give one that does`);
-    }
-  }
-  const { validTo } = new X509Certificate(cert);
-  if (Date.parse(validTo) < Date.now()) {
-    return bad(`--${options.cert} ${files.cert} has expired (${validTo}); give a renewed one`);
-  }
+function readFiles(source: Source): ReadFiles | { readonly ok: false; readonly message: string } {
+  const stamp = stampOf(source);
+  const { files, options, policy, usages, passphrase } = source;
+  const file = (name: keyof TlsFiles): OptionFile => ({ option: options[name], path: files[name] });
   try {
-    const material: TlsMaterial = {
-      cert,
-      key,
-      ...(files.ca === "" ? {} : { ca }),
-      minVersion: "TLSv1.2",
-    };
-    createSecureContext(material);
-    return { ok: true, material, stamp };
+    const { cert, key, leaf } = readKeyPair(file("cert"), { ...file("key"), passphrase });
+    const problem = certificateProblem(leaf, usages);
+    if (problem !== null) throw new TlsFileError(file("cert"), problem);
+    const ca = files.ca === "" ? {} : { ca: readAuthorities(file("ca")) };
+    const base = { cert, key, ...ca, ...policyOptions(policy) };
+    checkContext(base, file("cert"));
+    const material = { ...base, ...dhParameters(policy) };
+    return { ok: true, material, validFromMs: Date.parse(leaf.validFrom), stamp };
   } catch (thrown) {
-    return bad(
-      `--${options.key} ${files.key} is no PEM private key without a passphrase that fits --${options.cert} ${files.cert} (${messageOf(thrown)}); give the key of that certificate`,
-    );
+    if (!(thrown instanceof TlsFileError)) throw thrown;
+    return { ok: false, message: thrown.message };
   }
 }
 
-/** Sizes and times of change of the files, those of their rights included; of one that cannot be looked at, why. */
-function stampOf(files: TlsFiles): string {
-  return Object.values(files)
-    .map((path: string) => {
+/** Node enables DHE ciphers only if it has parameters, so a cipher list that names them needs some. */
+function dhParameters({ dhParamsFile, ciphers }: TlsPolicy): { readonly dhparam?: string } {
+  if (dhParamsFile === "") return ciphers === "" ? {} : { dhparam: "auto" };
+  const file = { option: "tls-dh-params-file", path: dhParamsFile };
+  const parameters = { dhparam: readDhParameters(file) };
+  checkContext(parameters, file);
+  return parameters;
+}
+
+/** OpenSSL has requirements of its own, such as a minimum key size. */
+function checkContext(material: Partial<TlsMaterial>, blamed: OptionFile): void {
+  try {
+    createSecureContext(material);
+  } catch (thrown) {
+    const { reason, message } = thrown as Error & { readonly reason?: string };
+    throw new TlsFileError(blamed, `is rejected by OpenSSL (${reason ?? message})`);
+  }
+}
+
+/** Identifies the current version of the files, including their permissions. */
+function stampOf({ files, policy }: Source): string {
+  return [files.cert, files.key, files.ca, policy.dhParamsFile]
+    .filter((path) => path !== "")
+    .map((path) => {
       try {
         const { ctimeMs, mtimeMs, size, ino } = statSync(path);
         return `${ctimeMs} ${mtimeMs} ${size} ${ino}`;
       } catch (thrown) {
-        return messageOf(thrown);
+        return (thrown as NodeJS.ErrnoException).code;
       }
     })
     .join(",");
-}
-
-function bad(message: string): { readonly ok: false; readonly message: string } {
-  return { ok: false, message };
-}
-
-function messageOf(thrown: unknown): string {
-  if (typeof thrown !== "object" || thrown === null) return String(thrown);
-  if ("code" in thrown && typeof thrown.code === "string") return thrown.code;
-  return thrown instanceof Error ? thrown.message : "unknown error";
 }

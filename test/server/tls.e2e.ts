@@ -176,8 +176,8 @@ suite(
           await until(() => told().length >= 3);
           const warnings = told();
           assert.match(warnings[0]?.msg ?? "", /tls-cert-file .* has expired/);
-          assert.match(warnings[1]?.msg ?? "", /tls-key-file .* fits --tls-cert-file/);
-          assert.match(warnings[2]?.msg ?? "", /tls-cert-file .* holds no PEM certificate/);
+          assert.match(warnings[1]?.msg ?? "", /tls-key-file .* does not match --tls-cert-file/);
+          assert.match(warnings[2]?.msg ?? "", /tls-cert-file .* contains no certificate/);
           assert.is(warnings.length, 3);
         });
       });
@@ -199,7 +199,7 @@ suite(
         assert.match(await start(...port, ...files, one.key), "or tls-auth-clients no");
         const open = ["--tls-auth-clients", "no"];
         const wrong = await start(...port, ...open, ...files, other.key);
-        assert.match(wrong, /--tls-key-file .* fits --tls-cert-file/);
+        assert.match(wrong, /--tls-key-file .* does not match --tls-cert-file/);
         const old = await authority.sign("old", { days: -1 });
         const expired = ["--tls-cert-file", old.cert, "--tls-key-file", old.key];
         assert.match(await start(...port, ...open, ...expired), /--tls-cert-file .* has expired/);

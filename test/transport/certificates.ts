@@ -27,17 +27,19 @@ export class Authority {
     return authority;
   }
 
-  /** Signs a certificate for a host. `valid`: openssl's times from and to, to make an expired one. */
+  /** Signs a certificate for a host. Negative `days` give an expired one; `usage` is the extended key usage. */
   async sign(
     node: string,
-    { names = "IP:127.0.0.1", days = 2 }: { readonly names?: string; readonly days?: number } = {},
+    options: { readonly names?: string; readonly days?: number; readonly usage?: string } = {},
   ): Promise<TlsFiles> {
+    const { names = "IP:127.0.0.1", days = 2, usage } = options;
+    const extensions = `subjectAltName=${names}\n${usage === undefined ? "" : `extendedKeyUsage=${usage}\n`}`;
     const stem = `${this.#name}-${node}`;
     await this.#openssl(
       ...["req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"],
       ...["-keyout", `${stem}.key`, "-out", `${stem}.csr`, "-subj", `/CN=${node}`],
     );
-    await writeFile(join(this.#folder, `${stem}.ext`), `subjectAltName=${names}\n`);
+    await writeFile(join(this.#folder, `${stem}.ext`), extensions);
     await this.#openssl(
       ...["x509", "-req", "-in", `${stem}.csr`, "-out", `${stem}.pem`, "-CAcreateserial"],
       ...["-CA", `${this.#name}-ca.pem`, "-CAkey", `${this.#name}-ca.key`],

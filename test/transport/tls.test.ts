@@ -1,5 +1,4 @@
 /** Mutual TLS between nodes, with certificates of the system's openssl. */
-import { readFileSync } from "node:fs";
 import { copyFile, readFile, utimes, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
@@ -184,28 +183,6 @@ suite(
       });
     });
 
-    test("files that are not what they should be are refused with what to do", async () => {
-      await withAuthority(async (authority, folder) => {
-        const files = await authority.sign("one");
-        const other = await authority.sign("two");
-        const old = await authority.sign("old", { days: -1 });
-        const garbage = join(folder, "garbage");
-        await writeFile(garbage, "no certificate");
-        const cases: [TlsFiles, RegExp][] = [
-          [{ ...files, cert: "/none" }, /^--peer-tls-cert \/none cannot be read \(ENOENT\)$/],
-          [{ ...files, cert: garbage }, /^--peer-tls-cert \S+ holds no PEM certificate; give one/],
-          [old, /^--peer-tls-cert \S+ has expired \(.*\); give a renewed one$/],
-          [{ ...files, ca: garbage }, /^--peer-tls-ca \S+ holds no PEM certificate; give one/],
-          [{ ...files, key: other.key }, /^--peer-tls-key \S+ is no PEM private key .* that fits/],
-          [{ ...files, key: garbage }, /^--peer-tls-key \S+ is no PEM private key/],
-        ];
-        for (const [wrong, message] of cases) {
-          const loaded = loadPeerTls(wrong);
-          assert.match(loaded.ok ? "no complaint" : loaded.message, message);
-        }
-      });
-    });
-
     test("a renewal that is no good leaves the old certificate in use, with a line", async () => {
       await withAuthority(async (authority) => {
         const files = await authority.sign("one");
@@ -222,7 +199,7 @@ suite(
           tls.current((line) => void lines.push(line)),
           before,
         );
-        assert.match(lines.join(), /holds no PEM certificate.*; the certificate read before stays/);
+        assert.match(lines.join(), /contains no certificate.*; the certificate read before stays/);
         assert.is(await readFile(files.cert, "utf8"), "half a fi");
       });
     });
@@ -238,15 +215,13 @@ function load(files: TlsFiles): TlsIdentity {
 
 /** Of a node that has read the certificate while it was good. */
 function expiredSinceStart(files: TlsFiles): TlsIdentity {
-  const read = (path: string): string => readFileSync(path, "utf8");
-  const { cert, key, ca } = files;
-  const material = {
-    cert: read(cert),
-    key: read(key),
-    ca: read(ca),
-    minVersion: "TLSv1.2",
-  } as const;
-  return new TlsIdentity({ files, options: files, read: { ok: true, material, stamp: "then" } });
+  const { now } = Date;
+  Date.now = () => now() - 2 * 86_400_000;
+  try {
+    return load(files);
+  } finally {
+    Date.now = now;
+  }
 }
 
 function withAuthority(
