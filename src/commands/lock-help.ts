@@ -41,8 +41,8 @@ export const HELP_LINES: readonly string[] = [
   "    Set options of a lock; 0 takes one away.",
   "LOCK.TICKET <ticket> [WAIT <wait-ms>]",
   "    Show what has become of an asynchronous request, and claim what was granted.",
-  "LOCK.TOKEN <key>",
-  "    Show the newest fencing token of a lock.",
+  "LOCK.TOKEN <key> [OWNER <owner>]",
+  "    Return the fencing token of an owner, or nil unless it holds the lock. Without OWNER, the newest token.",
   "LOCK.WATCH <key> <version> [WAIT <wait-ms>]",
   "    Wait until a lock is newer than a version, 0 for none: version, state. Nil if it is not.",
 ];

@@ -1,10 +1,12 @@
 /** LOCK.INFO, LOCK.TOKEN, LOCK.CHECK, LOCK.QUEUE: what there is to know of one lock. */
 import { LOCK_QUEUE_COUNT_DEFAULT, LOCK_QUEUE_COUNT_MAX } from "../base/limits.ts";
 import type { ErrorReply, MapReply, Reply } from "../base/reply.ts";
+import { isError } from "../base/reply.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import type { LockQueueOperation } from "../machine/locks/lock-operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
 import type { CommandSpec, Parsed, Plan, ServerPort, Session } from "./contract.ts";
-import { parseBounded, readOptions, tokenError } from "./lock-arguments.ts";
+import { OWNER, parseBounded, readOptions, tokenError } from "./lock-arguments.ts";
 import { ticketText } from "./lock-ticket.ts";
 import { answer } from "./plans.ts";
 import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
@@ -30,12 +32,53 @@ export const lockInfoSpec = {
   parse: (args, db) => ({ kind: "lock-info", db, key: args[1] ?? "" }),
 } as const satisfies CommandSpec;
 
+/**
+ * With OWNER the token is taken from the reply of LOCK.INFO. That is one atomic read, and a leader of any release can
+ * serve it.
+ */
+function parseToken(
+  args: readonly string[],
+  db: number,
+): Extract<Plan, { kind: "operation" | "reply" }> {
+  const given = readOptions(args, 2, [["owner", 1]]);
+  if ("kind" in given) return { kind: "reply", reply: given };
+  const key = args[1] ?? "";
+  const owner = given.get("owner");
+  if (owner === undefined) return { kind: "operation", operation: { kind: "lock-token", db, key } };
+  return {
+    kind: "operation",
+    operation: { kind: "lock-info", db, key },
+    finish: (info) => tokenOfOwner(info, owner),
+  };
+}
+
+function tokenOfOwner(info: Reply, owner: string): Reply {
+  if (info === null || isError(info)) return info;
+  const holders = fieldOf(info as MapReply, "holders") as readonly MapReply[];
+  const holder = holders.find((each) => fieldOf(each, "owner") === owner);
+  return holder === undefined ? null : fieldOf(holder, "token");
+}
+
+function fieldOf({ entries }: MapReply, field: string): Reply {
+  return entries.find(([name]) => name === field)?.[1] ?? null;
+}
+
 export const lockTokenSpec = {
   ...shape,
   name: "lock.token",
-  summary: "Returns the newest fencing token of a lock as a decimal string",
+  arity: -2,
+  arityBelow: { level: FEATURES.tokenOfOwner, arity: 2 },
+  summary:
+    "Returns the fencing token of an owner, or nil unless that owner holds the lock; without OWNER, the newest token of any holder",
   since: "0.1.0",
-  parse: (args, db) => ({ kind: "lock-token", db, key: args[1] ?? "" }),
+  history: [["0.2.0", "Added the `OWNER` option."]],
+  complexity: "O(N) with N holders",
+  arguments: [KEY, { ...OWNER, token: "OWNER", optional: true }],
+  plan: (args, session) => parseToken(args, session.db),
+  script: (args, db) => {
+    const parsed = parseToken(args, db);
+    return parsed.kind === "reply" ? parsed : { ...parsed, write: false };
+  },
 } as const satisfies CommandSpec;
 
 function parseCheck(args: readonly string[], db: number): Parsed {
@@ -95,10 +138,10 @@ function queueInScript(args: readonly string[], db: number): ScriptCommand {
  */
 function withTickets(reply: Reply, nameOf: (waiter: number) => string | null): Reply {
   if (!Array.isArray(reply)) return reply;
-  let position: Reply | undefined;
+  let position: Reply = null;
   return (reply as readonly MapReply[]).flatMap((waiter) => {
     const before = position;
-    position = waiter.entries.find(([name]) => name === "position")?.[1];
+    position = fieldOf(waiter, "position");
     return position === before ? [] : [withTicket(waiter, nameOf)];
   });
 }

@@ -12,7 +12,7 @@ const OWN: ReadonlySet<string> = new Set([
   ...["wait", "waitaof"],
   ...["blmove", "blmpop", "blpop", "brpop", "brpoplpush", "bzmpop", "bzpopmax", "bzpopmin"],
   ...["lock.acquire", "lock.acquireall", "lock.break", "lock.cancel", "lock.help", "lock.list"],
-  ...["lock.queue", "lock.revoke", "lock.session", "lock.ticket", "lock.watch"],
+  ...["lock.queue", "lock.revoke", "lock.session", "lock.ticket", "lock.token", "lock.watch"],
   ...["eval", "evalsha", "eval_ro", "evalsha_ro", "script|load", "script|exists", "script|help"],
   ...["psubscribe", "publish", "punsubscribe", "subscribe", "unsubscribe"],
   ...["spublish", "ssubscribe", "sunsubscribe"],

@@ -77,6 +77,10 @@ export const FEATURES = {
   // Level 4.
   /** A request for several locks that its owner came to share while its session was away is granted as that returns. */
   sharedWhileAway: 4,
+
+  // Level 5.
+  /** Scripts may call LOCK.TOKEN with OWNER. */
+  tokenOfOwner: 5,
 } as const;
 
 /** The highest level that this build knows. */

@@ -218,7 +218,7 @@ export class InFlightLimit {
         let trouble = false;
         redlock.on("clientError", () => (trouble = true));
         const lock = await heldByAnother(redlock.acquire(key, leaseMs), () => trouble);
-        return lock && { lock, token: await redis.call("LOCK.TOKEN", key) };
+        return lock && { lock, token: await redis.call("LOCK.TOKEN", key, "OWNER", lock.value) };
       });
       if (outcome.kind !== "done" || outcome.value === null) continue;
       const { lock, token } = outcome.value;
@@ -247,7 +247,7 @@ export class InFlightLimit {
         let trouble = false;
         redlock.on("error", (error) => (trouble ||= !(error instanceof ResourceLockedError)));
         const lock = await heldByAnother(redlock.acquire([key], leaseMs), () => trouble);
-        return lock && { lock, token: await redis.call("LOCK.TOKEN", key) };
+        return lock && { lock, token: await redis.call("LOCK.TOKEN", key, "OWNER", lock.value) };
       });
       if (outcome.kind !== "done" || outcome.value === null) continue;
       let { lock } = outcome.value;

@@ -10,7 +10,9 @@ export class CommandRig extends Rig {
   run(...args: readonly string[]): Reply {
     const found = operationOf(args);
     if ("reply" in found) return found.reply;
-    return isWrite(found.operation) ? this.apply(found.operation) : this.read(found.operation);
+    const { operation, finish } = found;
+    const reply = isWrite(operation) ? this.apply(operation) : this.read(operation);
+    return finish === undefined ? reply : finish(reply);
   }
 
   /** Runs commands as one script, which then breaks a bound, so that nothing of them stays. */
@@ -33,7 +35,9 @@ function operationsOf(commands: readonly (readonly string[])[]): Operation[] {
 
 function operationOf(
   args: readonly string[],
-): { readonly operation: Operation } | { readonly reply: Reply } {
+):
+  | { readonly operation: Operation; readonly finish?: (reply: Reply) => Reply }
+  | { readonly reply: Reply } {
   const plan = planCommand(args, fakeSession(), fakeServer());
   if (plan.kind === "reply" || plan.kind === "operation") return plan;
   throw new Error(`${plan.kind} is no operation`);
