@@ -5,7 +5,7 @@ import type { RowLedger } from "./row-ledger.ts";
 import { markOf, NOT_STORED } from "./row-ledger.ts";
 
 /** Rows have the place of a name in this list: append only. */
-const NAMES = ["ownership", "packet", "cluster-map"] as const;
+const NAMES = ["ownership", "packet", "cluster-map", "vote-fence"] as const;
 
 export type DocumentName = (typeof NAMES)[number];
 

@@ -215,6 +215,11 @@ export const WRONG_TYPE = errorReply(
   "WRONGTYPE Operation against a key holding the wrong kind of value",
 );
 
+/** See `redlock-votes.ts`. */
+export const VOTE_FENCED = errorReply(
+  "TRYAGAIN the key is held at the Redlock ports of other nodes, which may include a removed node; it was not set",
+);
+
 /** The answer to SET NX GET where nil would say that the key was set. */
 export const KEPT_FOR_OTHERS = errorReply(
   "TRYAGAIN the key is free, but kept for those who wait for it, or by the DELAY of its lock; it was " +

@@ -81,6 +81,8 @@ export const FEATURES = {
   // Level 5.
   /** Scripts may call LOCK.TOKEN with OWNER. */
   tokenOfOwner: 5,
+  /** After a membership change, Redlock databases reject votes that could form a second majority. */
+  voteFence: 5,
 } as const;
 
 /** The highest level that this build knows. */

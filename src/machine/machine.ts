@@ -34,6 +34,7 @@ import { FEATURE_LEVEL, FEATURES, levelRefusal } from "./feature-level.ts";
 import { KeyEvents } from "./keyspace/key-events.ts";
 import type { KeyListener } from "./keyspace/key-listener.ts";
 import { Keyspace } from "./keyspace/keyspace.ts";
+import { fenceVotes } from "./keyspace/redlock-votes.ts";
 import { executeCommand, handOutElements } from "./locks/elements.ts";
 import { expireDue } from "./locks/expiry.ts";
 import type {
@@ -486,6 +487,14 @@ export class Machine {
   /** A node has joined the group, as of an entry of the log, perhaps again. */
   admitOrigin(node: NodeId): void {
     this.#replyWindows.admit(node);
+  }
+
+  /** Applies a membership change. Call it right after the log entry that made the change. */
+  changeMembers(before: readonly NodeId[], now: readonly NodeId[]): void {
+    for (const id of before) if (!now.includes(id)) this.retireOrigin(id);
+    for (const id of now) if (!before.includes(id)) this.admitOrigin(id);
+    // A change adds, removes or promotes one node, and a promotion changes no Redlock port.
+    if (now.length !== before.length) fenceVotes(this.#keyspace, before.length, now.length);
   }
 
   /** True when the group has the script, so that an EVAL need not carry its body. */

@@ -5,13 +5,18 @@
  *
  * A name gets the character where it comes from a client or from the state, and loses it where it goes to a client.
  */
-import { FIRST_TENANT_DATABASE } from "../base/limits.ts";
+import { DATABASES, FIRST_TENANT_DATABASE, REDLOCK_DATABASES } from "../base/limits.ts";
 import type { Operation } from "./operation.ts";
 import { operationKeys } from "./operation.ts";
 
 /** True when a database is that of a tenant. */
 export function isTenantDatabase(db: number): boolean {
   return db >= FIRST_TENANT_DATABASE;
+}
+
+/** True for the databases that Redlock ports show. */
+export function isRedlockDatabase(db: number): boolean {
+  return db >= DATABASES && db < DATABASES + REDLOCK_DATABASES;
 }
 
 /** True when both databases are of one tenant, or neither is of any. */

@@ -453,7 +453,10 @@ export class GroupReplica {
     this.#bytesSinceCheckpoint += value.length;
     if (members !== null) {
       this.#membersSlot = slot;
-      this.#followOrigins(members);
+      this.#machine.changeMembers(
+        this.#members.map(({ id }) => id),
+        members.map(({ id }) => id),
+      );
       this.#membersAre(members);
     }
     if (this.#role === "leader" && !this.leads && slot >= this.#recoveredThrough) this.#startTime();
@@ -617,14 +620,6 @@ export class GroupReplica {
       this.#onPublished(published);
     }
     return replies;
-  }
-
-  /** A removed node gets no answers any more, and its late operations are not executed. */
-  #followOrigins(members: readonly Member[]): void {
-    const before = this.#members.map(({ id }) => id);
-    const now = members.map(({ id }) => id);
-    for (const id of before) if (!now.includes(id)) this.#machine.retireOrigin(id);
-    for (const id of now) if (!before.includes(id)) this.#machine.admitOrigin(id);
   }
 
   #membersAre(members: readonly Member[]): void {

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { runPaxlock } from "../support/paxlock-process.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
+import { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 
@@ -34,6 +35,23 @@ async function checkLocks(cluster: PaxlockCluster, id: number): Promise<void> {
   const refused = await client.pipeline(names.map((name) => ["SET", name, "other", "NX"]));
   assert.ok(refused.every((reply) => reply === null));
   client.close();
+}
+
+/** How many of these Redlock ports grant the lock `job` to `owner`. */
+async function votes(
+  cluster: PaxlockCluster,
+  ids: readonly number[],
+  owner: string,
+): Promise<number> {
+  let granted = 0;
+  for (const id of ids) {
+    const client = await RespClient.connect({ port: cluster.doorPort(id, "redlock") });
+    const reply = await client.call("SET", "job", owner, "NX", "PX", 3_600_000);
+    client.close();
+    assert.ok(reply === "OK" || reply === null, `node ${id}: ${String(reply)}`);
+    if (reply === "OK") granted += 1;
+  }
+  return granted;
 }
 
 /** Sends a command until it is taken: while a leader is being elected it is not. */
@@ -69,54 +87,62 @@ suite(
   "cluster/replace-node",
   (test) => {
     test("a node that is lost with its disk is replaced by an empty one while the others serve", async () => {
-      await withPaxlockCluster({ args: ["--groups", String(GROUPS)] }, async (cluster) => {
-        await takeLocks(cluster);
-        await cluster.untilWell();
+      await withPaxlockCluster(
+        { args: ["--groups", String(GROUPS)], doors: ["redlock"] },
+        async (cluster) => {
+          await takeLocks(cluster);
+          assert.is(await votes(cluster, [1, 2], "alice"), 2);
+          await cluster.untilWell();
 
-        await cluster.node(2).kill();
-        rmSync(cluster.directory(2), { recursive: true });
-        await cluster.until("the others lead all groups", ({ groups }) =>
-          groups.every(({ leader }) => leader === 1 || leader === 3) ? null : "not yet",
-        );
-        await checkLocks(cluster, 1);
-
-        const node = await cluster.startJoining(4, [1, 2, 3]);
-        await admin(cluster, 3, "PAXOS.ADDNODE", "4", cluster.peerAddress(4));
-        await cluster.until("node 4 votes in every group", ({ groups }) => {
-          const missing = groups.find(
-            ({ members }) => !members.some(({ node: id, voter }) => id === 4 && voter),
+          await cluster.node(2).kill();
+          rmSync(cluster.directory(2), { recursive: true });
+          await cluster.until("the others lead all groups", ({ groups }) =>
+            groups.every(({ leader }) => leader === 1 || leader === 3) ? null : "not yet",
           );
-          return missing === undefined ? null : `not in group ${missing.group}`;
-        });
+          await checkLocks(cluster, 1);
 
-        await admin(cluster, 4, "PAXOS.REMOVENODE", "2");
-        const view = await cluster.until("node 2 is gone from every group", ({ nodes, groups }) => {
-          const left = groups.find(({ members }) => members.some(({ node: id }) => id === 2));
-          if (left !== undefined) return `it is in group ${left.group}`;
-          return nodes.some(({ node: id }) => id === 2) ? "it is a member" : null;
-        });
-        assert.equal(
-          view.nodes.map(({ node: id }) => id),
-          [1, 3, 4],
-        );
-        await cluster.untilWell();
-        const port = String(cluster.clientPort(4));
-        await untilStatus(port, 0);
-        await checkLocks(cluster, 4);
+          const node = await cluster.startJoining(4, [1, 2, 3]);
+          await admin(cluster, 3, "PAXOS.ADDNODE", "4", cluster.peerAddress(4));
+          await cluster.until("node 4 votes in every group", ({ groups }) => {
+            const missing = groups.find(
+              ({ members }) => !members.some(({ node: id, voter }) => id === 4 && voter),
+            );
+            return missing === undefined ? null : `not in group ${missing.group}`;
+          });
 
-        // The new one counts: with it and one other there is a majority.
-        await cluster.node(1).kill();
-        await cluster.until("two nodes lead all groups", ({ groups }) =>
-          groups.every(({ leader, leaseMs }) => (leader === 3 || leader === 4) && leaseMs !== 0)
-            ? null
-            : "not yet",
-        );
-        await checkLocks(cluster, 3);
-        const client = await node.client();
-        assert.is(await client.call("SET", "after", "me", "NX", "PX", 60_000), "OK");
-        const sick = await untilStatus(port, 1);
-        assert.match(sick, /! node 1 \([^)]+\) is down or cut off/);
-      });
+          await admin(cluster, 4, "PAXOS.REMOVENODE", "2");
+          const view = await cluster.until(
+            "node 2 is gone from every group",
+            ({ nodes, groups }) => {
+              const left = groups.find(({ members }) => members.some(({ node: id }) => id === 2));
+              if (left !== undefined) return `it is in group ${left.group}`;
+              return nodes.some(({ node: id }) => id === 2) ? "it is a member" : null;
+            },
+          );
+          assert.equal(
+            view.nodes.map(({ node: id }) => id),
+            [1, 3, 4],
+          );
+          await cluster.untilWell();
+          const port = String(cluster.clientPort(4));
+          await untilStatus(port, 0);
+          await checkLocks(cluster, 4);
+          assert.is(await votes(cluster, [1, 3, 4], "bob"), 0, "the vote of node 2 still counts");
+
+          // The new one counts: with it and one other there is a majority.
+          await cluster.node(1).kill();
+          await cluster.until("two nodes lead all groups", ({ groups }) =>
+            groups.every(({ leader, leaseMs }) => (leader === 3 || leader === 4) && leaseMs !== 0)
+              ? null
+              : "not yet",
+          );
+          await checkLocks(cluster, 3);
+          const client = await node.client();
+          assert.is(await client.call("SET", "after", "me", "NX", "PX", 60_000), "OK");
+          const sick = await untilStatus(port, 1);
+          assert.match(sick, /! node 1 \([^)]+\) is down or cut off/);
+        },
+      );
     });
 
     test("an empty node under the id of a lost one is refused, and the others go on", async () => {

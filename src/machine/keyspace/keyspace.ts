@@ -35,6 +35,7 @@ import {
   tenantLeaseTooLong,
   TOO_MANY_KEYS,
   VALUE_TOO_LONG,
+  VOTE_FENCED,
 } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
 import { Documents } from "../documents.ts";
@@ -64,12 +65,13 @@ import type { KeyListener } from "./key-listener.ts";
 import { Leftovers } from "./leftovers.ts";
 import { List } from "./list.ts";
 import { PerDatabase } from "./per-database.ts";
+import { isVoteFenced } from "./redlock-votes.ts";
 import type { TenantBounds } from "./tenant-bounds.ts";
 import { boundsByDatabase } from "./tenant-bounds.ts";
 import type { UndoJournal, UndoRecord } from "./undo-journal.ts";
 import { changeOf } from "./undo-journal.ts";
 
-/** Where the grant counter ends: it has 48 bits, 9,000 years at a thousand grants a millisecond. */
+/** Where the grant counter ends: its 48 bits last 8.9 years at a million grants per second. */
 const TOKEN_COUNTER_MAX = 2 ** 48 - 1;
 
 export class Keyspace implements KeyspacePort {
@@ -168,6 +170,11 @@ export class Keyspace implements KeyspacePort {
 
   get tokenCounter(): number {
     return this.#tokenCounter;
+  }
+
+  /** The id that the next new row gets. */
+  get nextRow(): number {
+    return this.#rows.next;
   }
 
   /** By database; those behind the first 16 up to the last that was flushed. */
@@ -287,6 +294,7 @@ export class Keyspace implements KeyspacePort {
     if (item === null) {
       if (this.database(db).size >= this.#databaseKeysMax) return TOO_MANY_KEYS;
       if (key.length > KEY_BYTES_MAX) return KEY_TOO_LONG;
+      if (isVoteFenced(this, db, key)) return VOTE_FENCED;
     }
     const growth = growthOf(key, item, valueBytes);
     const refusal = this.growthRefusal(growth, promised);

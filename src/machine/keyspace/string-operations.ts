@@ -5,6 +5,7 @@ import {
   INCREMENT_OVERFLOW,
   KEPT_FOR_OTHERS,
   NOT_AN_INTEGER,
+  VOTE_FENCED,
   WRONG_TYPE,
 } from "../error-replies.ts";
 import { isNoString } from "../locks/lock-facts.ts";
@@ -24,6 +25,7 @@ import { add, parseInteger } from "./integers.ts";
 import type { Item } from "./item.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { growthOf } from "./keyspace.ts";
+import { isVoteFenced } from "./redlock-votes.ts";
 
 /** SET, SETNX, SETEX, PSETEX, GETSET. */
 export function set(keyspace: Keyspace, operation: SetOperation): Reply {
@@ -32,12 +34,15 @@ export function set(keyspace: Keyspace, operation: SetOperation): Reply {
   const old = item === null ? null : item.value;
   const looks = answer === "old" || operation.when === "ifeq" || operation.when === "ifne";
   if (looks && isNoString(item)) return WRONG_TYPE;
-  // Waiters, or a delay, keep a newcomer out as the key would [L2].
-  const isKept = item === null && operation.when === "nx" && keyspace.locks.isReserved(db, key);
+  const isFenced = item === null && isVoteFenced(keyspace, db, key, value);
+  // Waiters, a delay [L2], or votes at other Redlock ports keep a newcomer out as the key would.
+  const isKept =
+    item === null && operation.when === "nx" && (isFenced || keyspace.locks.isReserved(db, key));
   if (isKept && answer === "old") return KEPT_FOR_OTHERS;
   if (isKept || !holds(operation.when, old, operation.compare)) {
     return answer === "old" ? old : answer === "integer" ? 0 : null;
   }
+  if (isFenced) return VOTE_FENCED;
   const refusal =
     keyspace.refusal(db, key, item, value.length) ?? leaseRefusal(keyspace, operation, item);
   if (refusal !== null) return refusal;

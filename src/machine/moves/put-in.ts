@@ -8,9 +8,11 @@ import { assert } from "../../base/assert.ts";
 import type { Millis } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
+import { fenceMovedVotes } from "../keyspace/redlock-votes.ts";
 import { LockRestore } from "../locks/lock-restore.ts";
 import { bindAllToLongest, mergeSession } from "../locks/sessions.ts";
 import { ticketNumber } from "../locks/ticket-id.ts";
+import { isRedlockDatabase } from "../namespace.ts";
 import { removeTenant, tenantNames, writeTenant } from "../tenants.ts";
 import type { Packet, PacketRow } from "./packet.ts";
 
@@ -37,6 +39,7 @@ export function putIn(keyspace: Keyspace, packet: Packet): void {
   }
   assert(restore.finish() === null, "the rows of a packet fit together");
   bindAllToLongest(keyspace, sessions);
+  if (rows.some((row) => "db" in row && isRedlockDatabase(row.db))) fenceMovedVotes(keyspace);
   const { version, versionBase } = ownership.facts;
   ownership.change({
     version: version + 1,

@@ -1,0 +1,84 @@
+/**
+ * Keeps Redlock votes exclusive across membership changes.
+ *
+ * The Redlock port of each node shows its own database, and a client holds a lock once a majority of those databases
+ * has its key. A *vote* is such a key with a lease. Two majorities overlap only while the set of databases is fixed: a
+ * new node has an empty database, and the database of a removed node is no longer asked. So after a membership change a
+ * Redlock database rejects a new key in three cases:
+ *
+ * [V1] Votes for the key that are older than the change may still be a majority of an earlier membership. That takes two
+ *      votes, or one that was cast in a single-node cluster. Their holder can still extend and release them.
+ * [V2] The key already has as many votes as the cluster has members, rounded down to an odd number. While a node is being
+ *      replaced, the old and the new node are both members, and clients reach one or the other at the same position of
+ *      their list. Two majorities of that list would need one vote more than this limit.
+ * [V3] SET would create the key while two votes agree on another value. This also protects clients whose lists of
+ *      addresses differ, as they do while a new list is rolled out. It cannot cover other types: Redisson, for example,
+ *      names itself differently at each server.
+ */
+import { DATABASES, REDLOCK_DATABASES } from "../../base/limits.ts";
+import { FEATURES } from "../feature-level.ts";
+import { isRedlockDatabase } from "../namespace.ts";
+import type { Item } from "./item.ts";
+import { isDue } from "./item.ts";
+import type { Keyspace } from "./keyspace.ts";
+
+/** Row ids are assigned in ascending order, so a row id marks a point in the history of the group. */
+interface VoteFence {
+  /** Votes with a lower row id are older than the latest membership change. */
+  readonly oldBelowRow: number;
+  /** Votes with a lower row id may have been cast in a single-node cluster. */
+  readonly soleBelowRow: number;
+  /** The limit of [V2]. */
+  readonly votesMax: number;
+}
+
+/** The stored form is the three numbers in this order, separated by spaces. It is empty until the first change. */
+function readFence({ documents }: Keyspace): VoteFence {
+  const text = documents.get("vote-fence");
+  const numbers = text === "" ? [] : text.split(" ").map(Number);
+  const [oldBelowRow = 0, soleBelowRow = 0, votesMax = REDLOCK_DATABASES] = numbers;
+  return { oldBelowRow, soleBelowRow, votesMax };
+}
+
+function updateFence(keyspace: Keyspace, change: Partial<VoteFence>): void {
+  if (keyspace.level < FEATURES.voteFence) return;
+  const { oldBelowRow, soleBelowRow, votesMax } = { ...readFence(keyspace), ...change };
+  keyspace.documents.set("vote-fence", `${oldBelowRow} ${soleBelowRow} ${votesMax}`);
+}
+
+/** Records that the number of members, learners included, has changed. */
+export function fenceVotes(keyspace: Keyspace, membersBefore: number, members: number): void {
+  const { nextRow } = keyspace;
+  // A majority of two is both nodes, so two members cannot be rounded down.
+  const votesMax = members % 2 === 0 && members > 2 ? members - 1 : members;
+  const sole = membersBefore === 1 ? { soleBelowRow: nextRow } : {};
+  updateFence(keyspace, { oldBelowRow: nextRow, votesMax, ...sole });
+}
+
+/** Votes that arrive from another group get new row ids, which hide their age. From here on they count as old. */
+export function fenceMovedVotes(keyspace: Keyspace): void {
+  updateFence(keyspace, { oldBelowRow: keyspace.nextRow });
+}
+
+/** True when `db` is a Redlock database that must not create `key`. Pass `value` for a string [V3]. */
+export function isVoteFenced(keyspace: Keyspace, db: number, key: string, value?: string): boolean {
+  if (!isRedlockDatabase(db) || keyspace.documents.get("vote-fence") === "") return false;
+  const { oldBelowRow, soleBelowRow, votesMax } = readFence(keyspace);
+  const votes = votesFor(keyspace, key);
+  if (votes.some(({ row }) => row < soleBelowRow)) return true;
+  if (votes.filter(({ row }) => row < oldBelowRow).length >= 2) return true;
+  if (votes.length >= votesMax) return true;
+  if (value === undefined) return false;
+  const rivals = votes.filter((vote) => vote.content === null && vote.value !== value);
+  return new Set(rivals.map((vote) => vote.value)).size < rivals.length;
+}
+
+function votesFor(keyspace: Keyspace, key: string): Item[] {
+  const votes: Item[] = [];
+  for (let db = DATABASES; isRedlockDatabase(db); db += 1) {
+    const item = keyspace.hasKeysIn(db) ? keyspace.database(db).get(key) : undefined;
+    if (item === undefined || item.deadlineMs === 0 || isDue(item, keyspace.nowMs)) continue;
+    votes.push(item);
+  }
+  return votes;
+}
