@@ -16,7 +16,7 @@ export interface ApplicationOptions {
   readonly patienceMs?: number;
 }
 
-/** Errors that promise that nothing was done, as the table of `src/commands/README.md` says. */
+/** Errors that promise that nothing was done, as `docs/reference/errors.md` says. */
 const WITHOUT_EFFECT: ReadonlySet<string> = new Set(["TRYAGAIN", "CLUSTERDOWN", "MISCONF", "OOM"]);
 
 /** A node that cannot be reached is given up on after this long. */

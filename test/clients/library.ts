@@ -1,7 +1,7 @@
 /**
  * Lock libraries as teams have them. A language has a file, `*.clients.ts`, which brings the libraries from
  * their registry into an ignored cache, and runs their own tests, or programs beside the file, on three
- * nodes: calm, and while leaders are killed. Each run is a test, and a row of the table in README.md here.
+ * nodes: calm, and while leaders are killed. Each run is a test, and a row in `docs/reference/libraries.md`.
  */
 import { mkdir } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";

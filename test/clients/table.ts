@@ -1,7 +1,7 @@
-/** The table of libraries in README.md, of which each run writes its row. */
+/** The table of libraries in `docs/reference/libraries.md`. Each run writes one row. */
 import { readFileSync, writeFileSync } from "node:fs";
 
-const page = new URL("README.md", import.meta.url);
+const page = new URL("../../docs/reference/libraries.md", import.meta.url);
 const HEAD = "| library | language | version | mode | what was run | result |";
 
 export interface Row {

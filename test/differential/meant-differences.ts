@@ -1,6 +1,6 @@
 /**
  * Where Paxlock is meant to answer other than Redis 7.0.15, the oracle of these tests. The only list
- * of it: the comparison reads it, and so does `src/commands/README.md`.
+ * of it: the comparison reads it, and so does `docs/reference/redis-differences.md`.
  */
 import { EXPIRE_MS_MAX, VALUE_BYTES_MAX } from "../../src/base/limits.ts";
 import type { Pair } from "./compare.ts";

@@ -1,6 +1,6 @@
 /**
  * How the commands stand beside Redis 7.2: what differs on purpose, in a few words for the table of
- * `src/commands/README.md`. A command that is not named here does what it does there.
+ * `docs/reference/commands.md`. A command that is not named here does what it does there.
  *
  * What the differential test allows stands in `test/differential/meant-differences.ts`; here is
  * what a reader who looks up one command should know.
@@ -61,8 +61,14 @@ export const COMMAND_NOTES: ReadonlyMap<string, string> = new Map([
     "4,096 commands, and answers of 8 MB; what waits is answered at once; what " +
       "cannot be part of it, `SUBSCRIBE` say, is an error in its place; `PUBLISH` answers 0",
   ],
-  ["acl", "[users](#users) of the whole cluster; no `LOAD` and `SAVE`, no selectors"],
-  ["tenant", "[tenants](#tenants) share the cluster, each with keys and limits of its own"],
+  [
+    "acl",
+    "[users](../../src/commands/README.md#users) of the whole cluster; no `LOAD` and `SAVE`, no selectors",
+  ],
+  [
+    "tenant",
+    "[tenants](../../src/commands/README.md#tenants) share the cluster, each with keys and limits of its own",
+  ],
   ["config", "parameters that Paxlock has; `REWRITE` is refused"],
   ["info", "fields with something to tell, and a section `Paxlock`"],
   ["lastsave", "the time of the last checkpoint"],

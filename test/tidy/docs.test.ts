@@ -3,7 +3,7 @@
  * here in a generated part is mended by `npm run docs`.
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join, posix } from "node:path";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { ERROR_CODES } from "../../src/commands/error-codes.ts";
@@ -13,7 +13,7 @@ import { suite } from "../support/suite.ts";
 import { COMMAND_GROUPS, COMMAND_NOTES } from "./command-notes.ts";
 import { commandSyntax } from "./command-syntax.ts";
 import { DEPENDENCY_REASONS, DEV_DEPENDENCY_REASONS } from "./dependency-reasons.ts";
-import { readMarkdown, readTables, sectionsOf } from "./markdown.ts";
+import { readMarkdown } from "./markdown.ts";
 import { README, readPages, type Pages } from "./pages.ts";
 import { QUOTED_FIGURES, unbroken } from "./quoted-figures.ts";
 import {
@@ -22,8 +22,6 @@ import {
   errorTable,
   librarySentence,
   limitValue,
-  lockCommandTable,
-  LOCKS,
   markdownTable,
   optionTables,
   SECTIONS,
@@ -32,6 +30,7 @@ import {
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const readText = (path: string): string => readFileSync(join(root, path), "utf8");
+const LOCKS = "src/machine/locks/README.md";
 const pages = readPages();
 const readme = pages.get(README) ?? "";
 /** All documents in one, for what is looked for in any of them. */
@@ -87,11 +86,18 @@ function deadReferences(path: string, text: string): string[] {
     return isThere ? [] : [`${path}:${line}: ${target}`];
   });
   const paths = codeSpans.flatMap(({ text: span, line }) =>
-    /^(?:src|test|bench|\.ci)\/[\w./-]+$/.test(span) && !there(span)
+    /^(?:src|test|bench|docs|docker|\.ci)\/[\w./-]+$/.test(span) && !there(span)
       ? [`${path}:${line}: ${span}`]
       : [],
   );
   return [...dead, ...paths];
+}
+
+/** The files that a page links, as paths from the root. */
+function linkedFiles(path: string): string[] {
+  return readMarkdown(pages.get(path) ?? "")
+    .links.filter(({ target }) => !/^(?:[a-z]+:|#)/.test(target))
+    .map(({ target }) => posix.join(posix.dirname(path), target.split("#")[0] ?? ""));
 }
 
 /** Codes with which `src` makes errors, by the text that follows. */
@@ -134,7 +140,7 @@ suite("tidy/docs: generated parts", (test) => {
   test("[planted] a part that is missing, twice there or unknown is found", () => {
     const mark = (name: string): string =>
       `<!-- generated: ${name} -->\n<!-- /generated: ${name} -->\n`;
-    const limitsPage = "src/base/README.md";
+    const limitsPage = "docs/reference/limits.md";
 
     assert.equal(sectionOffences(withPage(README, `${readme}\n${mark("errors")}`)).slice(0, 1), [
       "the part errors is there 2 times, not once",
@@ -167,22 +173,17 @@ suite("tidy/docs: generated parts", (test) => {
     for (const { name } of OPTIONS) assert.ok(options.includes(`| \`--${name}\` |`), name);
   });
 
-  test("every command of locks has its row on their page, and a transcript that is played", () => {
-    const locks = ALL.filter(({ group }) => group === "lock");
-    const rows = readTables(lockCommandTable(ALL, pages.get(LOCKS) ?? ""))[0]?.slice(1) ?? [];
+  test("every lock command appears in a transcript that tests execute", () => {
+    const executed = readMarkdown(pages.get(LOCKS) ?? "")
+      .blocks.filter(({ language, remarks }) => language === "console" && !remarks.has("not run"))
+      .flatMap(({ text }) => text.match(/^(?:\$|127\.0\.0\.1:6379>) .*/gm) ?? [])
+      .flatMap((line) => line.match(/\bLOCK\.[A-Z]+/g) ?? []);
+    const names = ALL.filter(({ group }) => group === "lock").map(({ name }) => name.toUpperCase());
 
-    assert.is(rows.length, locks.length);
+    assert.ok(names.length > 0);
     assert.equal(
-      rows.filter(([, , transcript = ""]) => !transcript.startsWith("[")),
+      names.filter((name) => !executed.includes(name)),
       [],
-    );
-    assert.match(
-      lockCommandTable(ALL, "# A\n```console\n$ redis-cli LOCK.TOKEN a\n```\n"),
-      /`LOCK\.TOKEN key` \| .* \| \[A\]\(#a\) \|/,
-    );
-    assert.not.match(
-      lockCommandTable(ALL, "# A\n```console\n$ redis-cli LOCK.ACQUIREALL 1 a me 9\n```\n"),
-      /`LOCK\.ACQUIRE key .*\(#a\)/,
     );
   });
 
@@ -193,7 +194,7 @@ suite("tidy/docs: generated parts", (test) => {
       "| a | Java | 1 | cluster | its own tests | fails |",
       "| b | C | 1 | cluster | its own tests | 2 passed |",
     ];
-    assert.match(librarySentence(rows.join("\n")), "2 libraries for C and Go");
+    assert.match(librarySentence(rows.join("\n")), "2 unmodified Redis libraries for C and Go");
   });
 
   test("notes are about commands that are there, and every group has a title", () => {
@@ -257,22 +258,33 @@ suite("tidy/docs: references", (test) => {
     );
   });
 
-  test("the README links every other document", () => {
-    const linked = readMarkdown(readme).links.map(({ target }) => target);
+  test("the README links every page of the manual, and every other page can be reached", () => {
+    const linked = linkedFiles(README);
+    const reached = new Set([README]);
+    for (const path of reached) for (const file of linkedFiles(path)) reached.add(file);
 
-    assert.ok(pages.has("src/paxos/README.md"));
+    assert.ok(pages.has("src/paxos/README.md") && pages.has("docs/reference/options.md"));
     assert.equal(
-      [...pages.keys()].filter((path) => path !== README && !linked.includes(path)),
+      [...pages.keys()].filter((path) =>
+        path.startsWith("docs/") ? !linked.includes(path) : !reached.has(path),
+      ),
       [],
     );
   });
 
-  test("the package has every document", () => {
-    const { files } = manifest;
+  test("the package has every page, and every file that the manual links or names", () => {
+    const manual = [...pages].filter(([path]) => path === README || path.startsWith("docs/"));
+    const named = manual.flatMap(([path, text]) => [
+      ...linkedFiles(path),
+      ...(text.match(/\bdocker\/[\w./-]*\w/g) ?? []),
+    ]);
+    const isPacked = (path: string): boolean =>
+      (/^src\/.*README\.md$/.test(path) && manifest.files.includes("src/**/README.md")) ||
+      manifest.files.some((entry) => path === entry || path.startsWith(`${entry}/`));
 
     assert.equal(
-      [...pages.keys()].filter(
-        (path) => !files.includes(path.startsWith("src/") ? "src/**/README.md" : path),
+      [...pages.keys(), ...named].filter(
+        (path) => !isPacked(path) || !existsSync(join(root, path)),
       ),
       [],
     );
@@ -296,26 +308,6 @@ suite("tidy/docs: references", (test) => {
       ),
       ["src/base/README.md:2: ../paxos/README.md#a", "src/base/README.md:2: src/base"],
     );
-  });
-
-  test("sections have their own blocks, and tables their cells", () => {
-    const text =
-      "# A\n\n## B `c`\n```sh\nls\n# no\n```\n| a | b\\|c |\n|---|---|\n| 1 | |\n\n| d |\n";
-
-    assert.equal(
-      sectionsOf(text).map(({ title, anchor, blocks }) => [title, anchor, blocks.length]),
-      [
-        ["A", "a", 0],
-        ["B `c`", "b-c", 1],
-      ],
-    );
-    assert.equal(readTables(text), [
-      [
-        ["a", "b|c"],
-        ["1", ""],
-      ],
-      [["d"]],
-    ]);
   });
 
   test("every script of npm and every variable that is named is there", () => {

@@ -42,13 +42,6 @@ export interface Document {
   readonly blocks: readonly Block[];
 }
 
-/** What stands below a heading, up to the next one of any level. */
-export interface Section {
-  readonly title: string;
-  readonly anchor: string;
-  readonly blocks: readonly Block[];
-}
-
 interface Line {
   readonly text: string;
   readonly number: number;
@@ -69,39 +62,6 @@ export function readMarkdown(text: string): Document {
     ),
     blocks,
   };
-}
-
-/** The sections of a Markdown text, in order. */
-export function sectionsOf(text: string): Section[] {
-  const { prose, blocks } = split(text);
-  const headings = prose.flatMap(({ text: line, number }) => {
-    const title = /^#{1,6}\s+(.*)$/.exec(line)?.[1];
-    return title === undefined ? [] : [{ title, number }];
-  });
-  const anchors = anchorsOf(headings.map(({ title }) => title));
-  return headings.map(({ title, number }, index) => {
-    const end = headings[index + 1]?.number ?? Infinity;
-    return {
-      title,
-      anchor: anchors[index] ?? "",
-      blocks: blocks.filter(({ line }) => line > number && line < end),
-    };
-  });
-}
-
-/** All tables: rows of cells, the head first. */
-export function readTables(text: string): string[][][] {
-  const tables: string[][][] = [];
-  let last = -1;
-  for (const { text: line, number } of split(text).prose) {
-    if (!line.startsWith("|")) continue;
-    if (number !== last + 1) tables.push([]);
-    last = number;
-    const cells = line.split(/(?<!\\)\|/).slice(1, -1);
-    if (cells.every((cell) => /^\s*:?-+:?\s*$/.test(cell))) continue;
-    tables.at(-1)?.push(cells.map((cell) => cell.trim().replaceAll("\\|", "|")));
-  }
-  return tables;
 }
 
 /** Lines outside of blocks, and the blocks. */

@@ -1,7 +1,4 @@
-/**
- * Our documents: the README, and the page of each folder that has one, its `README.md`. Whoever looks
- * for a page begins at the README, so that has to link them all.
- */
+/** Finds the Markdown pages: `README.md`, the manual under `docs/` and the contributor notes. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -30,6 +27,6 @@ function pathsBelow(folder: string): string[] {
   return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
     const path = folder === "" ? entry.name : `${folder}/${entry.name}`;
     if (entry.isDirectory()) return NOT_OURS.has(entry.name) ? [] : pathsBelow(path);
-    return entry.name === README ? [path] : [];
+    return entry.name === README || /^docs\/.*\.md$/.test(path) ? [path] : [];
   });
 }

@@ -132,7 +132,7 @@ export const QUOTED_FIGURES: readonly QuotedFigure[] = [
     source: "NODE_STATE_BYTES_MAX = 1024 * 1024 * 1024;",
   },
   {
-    page: "src/commands/README.md",
+    page: "docs/reference/commands.md",
     quoted: "at most 2^52 ms",
     file: LIMITS,
     source: "EXPIRE_MS_MAX = 2 ** 52;",

@@ -21,7 +21,6 @@ import { COMMAND_GROUPS, COMMAND_NOTES, OWN_GROUPS } from "./command-notes.ts";
 import { commandSyntax } from "./command-syntax.ts";
 import { DEPENDENCY_REASONS, DEV_DEPENDENCY_REASONS } from "./dependency-reasons.ts";
 import { layers, mermaid } from "./layers.cjs";
-import { sectionsOf } from "./markdown.ts";
 import { MISSING_COMMANDS } from "./missing-commands.ts";
 import type { Pages } from "./pages.ts";
 
@@ -29,7 +28,6 @@ const root = fileURLToPath(new URL("../../", import.meta.url));
 
 /** The generated parts by name, in Markdown; some are taken from what stands in the documents. */
 export const SECTIONS: ReadonlyMap<string, (pages: Pages) => string> = new Map([
-  ["lock-commands", (pages: Pages) => lockCommandTable(ALL, pages.get(LOCKS) ?? "")],
   ["commands", () => commandTables(ALL)],
   ["missing-commands", missingTable],
   ["differences", differenceTable],
@@ -42,11 +40,8 @@ export const SECTIONS: ReadonlyMap<string, (pages: Pages) => string> = new Map([
   ["libraries", (pages: Pages) => librarySentence(pages.get(LIBRARIES) ?? "")],
 ]);
 
-/** The page on locks, whose transcripts show each command at work. */
-export const LOCKS = "src/machine/locks/README.md";
-
 /** The page with a row for each run of a lock library, which `npm run test:clients` writes. */
-const LIBRARIES = "test/clients/README.md";
+const LIBRARIES = "docs/reference/libraries.md";
 
 /** The documents with all generated parts as they have to be; marks that do not fit are problems. */
 export function withSections(before: Pages): {
@@ -126,25 +121,6 @@ export function commandTables(specs: readonly CommandSpec[]): string {
     .join("\n");
 }
 
-/** The commands of locks, each with the section of their page that shows it at work. */
-export function lockCommandTable(specs: readonly CommandSpec[], page: string): string {
-  const rows = specs
-    .filter((spec) => spec.group === "lock")
-    .map((spec) => [`\`${commandSyntax(spec)}\``, spec.summary, shownIn(page, spec.name)]);
-  return markdownTable(["command", "what it does", "transcript"], rows);
-}
-
-/** A link to the first section with a transcript, of those that are played, that has the command. */
-function shownIn(page: string, name: string): string {
-  const called = new RegExp(`^(?:\\$|127\\.0\\.0\\.1:6379>) .*\\b${name}(?![\\w.])`, "im");
-  const found = sectionsOf(page).find(({ blocks }) =>
-    blocks.some(({ language, text, remarks }) => {
-      return language === "console" && !remarks.has("not run") && called.test(text);
-    }),
-  );
-  return found === undefined ? "" : `[${found.title}](#${found.anchor})`;
-}
-
 /** The sum of the table of libraries; those with a failure are left out. */
 export function librarySentence(page: string): string {
   const rows = [...page.matchAll(/^\| ([^|]+) \| ([^|]+) \|[^|]+\|[^|]+\|[^|]+\| ([^|]+) \|$/gm)]
@@ -155,7 +131,7 @@ export function librarySentence(page: string): string {
   const libraries = new Set(passed.map(keyOfLibrary)).size;
   const languages = [...new Set(passed.map(({ language }) => language))].sort();
   const last = languages.pop() ?? "";
-  return `**Tested unchanged:** ${libraries} libraries for ${languages.join(", ")} and ${last}, [each in the modes that it has](${LIBRARIES}).\n`;
+  return `Paxlock is tested with ${libraries} unmodified Redis libraries for ${languages.join(", ")} and ${last} ([list](${LIBRARIES})).\n`;
 }
 
 function keyOfLibrary(row: { readonly library: string; readonly language: string }): string {
