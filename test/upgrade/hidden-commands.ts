@@ -1,0 +1,293 @@
+/**
+ * Scenarios for the hidden commands: those that nodes write to the log or forward to a leader, and that clients
+ * cannot send. Most carry the JSON of internal objects, so a property name is part of the stored format.
+ *
+ * A released scenario never changes. For a new command, variant or field, add a scenario at the new feature level and
+ * record it with `REWRITE=1 node --import tsx test/upgrade/hidden-commands.test.ts`.
+ */
+import { present } from "../../src/base/assert.ts";
+import { KeySlots, keySlot } from "../../src/base/key-slots.ts";
+import type { Reply } from "../../src/base/reply.ts";
+import { changeMapOperation, READ_MAP } from "../../src/commands/map-operations.ts";
+import type { ElementRequest } from "../../src/machine/locks/elements.ts";
+import { elementOperation, putBackOperation } from "../../src/machine/locks/elements.ts";
+import { lookUpOperation } from "../../src/machine/locks/find-request.ts";
+import type { Asker, LockWithdrawOperation } from "../../src/machine/locks/lock-operation.ts";
+import { giveUpOperation } from "../../src/machine/locks/release.ts";
+import { findTicketOperation } from "../../src/machine/locks/tickets.ts";
+import { guarded } from "../../src/machine/moves/guard.ts";
+import { moveOperation } from "../../src/machine/moves/move-steps.ts";
+import type { Operation } from "../../src/machine/operation.ts";
+import { SCRIPTS_KNOWN } from "../../src/machine/script-cache.ts";
+import { plan } from "../commands/fakes.ts";
+import {
+  asking,
+  askingAll,
+  ending,
+  permits,
+  releasing,
+  SHARED,
+  WAIT,
+  withOptions,
+} from "../machine/locks/lock-rig.ts";
+import { bodyOf, database, scan } from "../machine/machine-fixture.ts";
+import type { Recorder } from "./transcript.ts";
+
+export interface Scenario {
+  /** The file in `test/golden/hidden-v1`, without `.json`. */
+  readonly name: string;
+  /** The feature level of its entries. Files of level 4 were recorded with the code of commit 2a02a51. */
+  readonly level: number;
+  readonly run: (log: Recorder) => void;
+}
+
+function asker(request: number): Asker {
+  return { session: `session-${request}`, node: 2, boot: 3, request, address: "10.0.0.1:4000" };
+}
+
+function withdrawal(number: number): LockWithdrawOperation {
+  const { session, node, boot, request } = asker(number);
+  return { kind: "lock-withdraw", session, node, boot, request };
+}
+
+function elementRequest(line: string): ElementRequest {
+  const planned = plan(line);
+  if (planned.kind !== "element-wait") throw new Error(`${line} does not wait`);
+  return planned.operation;
+}
+
+function command(write: boolean, ...args: readonly string[]): Operation {
+  return { kind: "command", db: 0, args, keys: [], write };
+}
+
+/** Moves hash slots from group 0 to group 1. */
+function move(log: Recorder, slots: KeySlots, tiedFor?: number): void {
+  log.run(
+    moveOperation({ step: "leave", slots: slots.bounds, to: 1, move: 7, groups: 2, tiedFor }),
+  );
+  const from = present(log.groups[0], "there is group 0");
+  const number = from.ownership.facts.sent;
+  log.run(moveOperation({ step: "enter", from: 0, number }, from.document("packet")), 1);
+  log.run(moveOperation({ step: "forget", number }));
+}
+
+function slotOf(key: string, db = 0): KeySlots {
+  return new KeySlots([keySlot(db, key), keySlot(db, key) + 1]);
+}
+
+function elementWaits(log: Recorder): void {
+  const waits = [
+    ...["blpop other list 5", "brpop list 0", "blmpop 5 2 other list right count 2"],
+    ...["blmove list target left right 5", "brpoplpush list target 5"],
+    ...["bzpopmin zset 5", "bzpopmax zset 5", "bzmpop 5 1 zset max count 2", "blpop empty 0.1"],
+  ];
+  for (const [index, line] of waits.entries()) {
+    log.run(elementOperation(elementRequest(line), asker(index + 1)));
+  }
+  log.nowMs += 200;
+  log.command("rpush list a b c d e f g h");
+  log.command("zadd zset 1 a 2.5 b 3 c inf d");
+  log.run(elementOperation(elementRequest("blpop list 5"), asker(20)));
+  log.run(elementOperation(elementRequest("bzpopmin list 5"), asker(21)));
+  log.run(elementOperation({ ...elementRequest("brpop list 5"), waitMs: 0 }, null));
+  log.command("lrange target 0 -1");
+}
+
+function elementsPutBack(log: Recorder): void {
+  const takeAndReturn = (line: string, endsMs: number, group?: number): void => {
+    const request = elementRequest(line);
+    const reply = log.run(elementOperation(request, asker(1)));
+    const timeOf = group === undefined ? undefined : { group, nowMs: 400 };
+    log.run(present(putBackOperation(request, reply, endsMs, timeOf), "a pop can be undone"));
+    log.command(`pttl ${request.keys[0]}`);
+  };
+  move(log, slotOf("elsewhere"));
+  log.command("rpush list a b c");
+  log.command("zadd zset 1.5 a inf b");
+  takeAndReturn("blpop list 5", 0);
+  takeAndReturn("blmpop 5 1 list right count 3", 9_000, 0);
+  takeAndReturn("bzmpop 5 1 zset min count 2", 9_000, 1);
+  log.command("lrange list 0 -1");
+  log.command("zrange zset 0 -1 withscores");
+  takeAndReturn("blmpop 5 1 list left count 3", 5);
+}
+
+function waitsGivenUp(log: Recorder): void {
+  log.run(asking("lock", "holder", asker(1)));
+  for (const request of [2, 3]) log.run(asking("lock", "waiter", { ...WAIT, ...asker(request) }));
+  for (const request of [3, 1, 9]) log.run(giveUpOperation(withdrawal(request)));
+}
+
+function requestLookups(log: Recorder): void {
+  log.run(asking("lock", "holder", asker(1)));
+  log.run(asking("lock", "waiter", { ...WAIT, ...asker(2) }));
+  log.run(askingAll(["a", "b"], "both", asker(3)));
+  log.run(elementOperation(elementRequest("blpop list 5"), asker(4)));
+  log.command("rpush list a");
+  move(log, slotOf("elsewhere"));
+  const moved = { ...asker(6), slot: keySlot(0, "elsewhere") };
+  log.run(lookUpOperation(asker(0), [...[1, 2, 3, 4, 5].map(asker), moved]));
+}
+
+/** Queues a request with a ticket, and returns the ticket. */
+function drawTicket(log: Recorder, key: string, request: number): number {
+  return Number(
+    log.run(asking(key, `owner-${request}`, { ...WAIT, async: true, ...asker(request) })),
+  );
+}
+
+function ticketSlots(log: Recorder): void {
+  log.run(asking("lock", "holder", asker(1)));
+  log.run(findTicketOperation(drawTicket(log, "lock", 2)));
+  log.run(findTicketOperation(999));
+}
+
+function knownScripts(log: Recorder): void {
+  log.run({ kind: "script-load", sha: "known", body: bodyOf({ steps: [], end: "done" }) });
+  log.run(command(false, SCRIPTS_KNOWN, "known", "unknown"));
+}
+
+function guards(log: Recorder): void {
+  log.run(asking("lock", "holder", asker(1)));
+  const [claimed = 0, cancelled = 0] = [2, 3].map((request) => drawTicket(log, "lock", request));
+  for (const request of [4, 5]) {
+    log.run(asking("lock", `owner-${request}`, { ...WAIT, ...asker(request) }));
+  }
+  log.run(releasing("lock", "holder"));
+  log.run(ending("session-5", 5_000, 2, 3));
+  log.command("set key value");
+  move(log, slotOf("elsewhere"));
+  const bySlot = (operation: Operation): Reply =>
+    log.run(guarded(operation, { slot: keySlot(0, "lock") }));
+  const byVersion = (operation: Operation): Reply => log.run(guarded(operation, { version: 1 }));
+
+  bySlot(findTicketOperation(claimed));
+  bySlot(command(false, "lock.ticket", `0-${claimed}`));
+  bySlot({ kind: "lock-ticket", ticket: cancelled });
+  bySlot({ kind: "lock-ticket", ticket: claimed, claimer: asker(6) });
+  bySlot({ kind: "lock-cancel", ticket: cancelled });
+  byVersion({ kind: "lock-session-attach", session: "session-5", node: 1, boot: 8 });
+  const list = { kind: "lock-list", db: 0, cursor: 0, count: 10 } as const;
+  byVersion({ ...list, match: null, owner: null, which: "all" });
+  byVersion({ ...list, through: 900, match: "lo*", owner: "owner-4", which: "queued" });
+  byVersion({ ...list, match: null, owner: "owner-2", which: "held" });
+  bySlot(withdrawal(4));
+  bySlot(giveUpOperation(withdrawal(5)));
+  byVersion(scan(0, 10));
+  byVersion(scan(0, 10, { match: "k*", type: "string", through: 900 }));
+  byVersion(database("dbsize"));
+  byVersion(database("randomkey", 1));
+  byVersion(command(true, "tenant", "set", "team", "adopt", "database", "40", "id", "0.1"));
+  byVersion(command(true, "tenant", "del", "team", "forget"));
+  log.run(guarded({ kind: "flush", db: null }, { version: 0 }));
+  log.run(guarded(withdrawal(6), { slot: keySlot(0, "elsewhere") }));
+  byVersion({ kind: "flush", db: 1 });
+  byVersion({ kind: "flush", db: null });
+}
+
+/** Leaves rows of every kind that a packet can carry, with their optional parts. */
+function fillForMove(log: Recorder): void {
+  for (const line of [
+    ...["set string \u00ff\u0000 px 9000", "hset hash field value", "rpush list a b"],
+    ...["sadd set a", "zadd zset 1.5 a", "tenant set team locks 10"],
+  ]) {
+    log.command(line);
+  }
+  const options = { policy: "priority", maxTtlMs: 8_000, delayMs: 5, maxWaiters: 9 } as const;
+  log.run(withOptions("lock", options));
+  log.run(asking("lock", "holder", { ...asker(1), bind: true, reentrant: true, data: "data" }));
+  log.run(asking("lock", "waiter", { ...WAIT, ...asker(2), priority: 3 }));
+  log.run({ kind: "lock-revoke", db: 0, key: "lock", reason: "deploy", address: "10.0.0.2:1" });
+  drawTicket(log, "lock", 3);
+  log.run(asking("broken", "holder", asker(4)));
+  drawTicket(log, "broken", 5);
+  log.run({ kind: "lock-break", db: 0, key: "broken", reason: "stuck", address: "10.0.0.2:1" });
+  log.run(asking("shared", "reader", { ...SHARED, ...asker(6) }));
+  log.run(asking("permits", "user", { ...permits(2, 3), ...asker(7) }));
+  log.run(askingAll(["shared", "free"], "both", { ...WAIT, ...asker(8) }));
+  log.run(elementOperation(elementRequest("blmove empty list left right 5"), asker(9)));
+  log.run(ending("session-1", 5_000, 2, 3));
+}
+
+function moves(log: Recorder): void {
+  fillForMove(log);
+  const { bounds: slots } = KeySlots.ALL;
+  log.run(moveOperation({ step: "leave", slots, to: 1, move: 0, groups: 2, tiedFor: 0 }));
+  log.run(moveOperation({ step: "refuse", from: 0, number: 1 }), 1);
+  log.run(moveOperation({ step: "return", number: 1 }));
+  move(log, KeySlots.ALL);
+  log.run(moveOperation({ step: "pause" }), 1);
+  log.run(moveOperation({ step: "leave", slots, to: 0, move: 8, groups: 2 }), 1);
+  for (const key of ["lock", "broken"]) log.run({ kind: "lock-info", db: 0, key }, 1);
+  log.run(releasing("lock", "holder"), 1);
+  log.run(
+    { kind: "command", db: 0, args: ["rpush", "empty", "c"], keys: ["empty"], write: true },
+    1,
+  );
+  log.run(moveOperation({ step: "enter", from: 0, number: 2 }), 1);
+}
+
+/** A tie of a tenant counts against its limits in the new group. */
+function ties(log: Recorder): void {
+  const db = 40;
+  const limited = ["database", String(db), "id", "0.1", "groups", "1", "locks", "1"];
+  for (const group of [0, 1])
+    log.run(command(true, "tenant", "set", "team", "adopt", ...limited), group);
+  log.command("set lock owner px 9000", db);
+  move(log, slotOf("lock", db), db);
+  log.command("set other owner px 9000", db);
+  const { bounds: slots } = slotOf("other", db);
+  log.run(moveOperation({ step: "leave", slots, to: 1, move: 0, groups: 2, tiedFor: db }));
+  const packet = present(log.groups[0], "there is group 0").document("packet");
+  log.run(moveOperation({ step: "enter", from: 0, number: 2 }, packet), 1);
+}
+
+function mapChanges(log: Recorder): void {
+  const wish = { subject: "slots 0-99", slots: [0, 100], counted: [0, 50] };
+  const members = [
+    { id: 1, address: "10.0.0.1:16379", voter: true },
+    { id: 2, address: "10.0.0.2:16379", voter: false },
+  ];
+  log.run(READ_MAP);
+  log.run(changeMapOperation({ kind: "groups", count: 2, spread: null }));
+  log.run(changeMapOperation({ kind: "found", groups: 2, members }));
+  log.run(changeMapOperation({ kind: "move", ...wish, to: { group: 1 } }));
+  log.run(changeMapOperation({ kind: "paused", id: 1, pauseMs: 12 }));
+  log.run(changeMapOperation({ kind: "stuck", id: 1, slots: [0, 1], reason: "too large" }));
+  log.run(changeMapOperation({ kind: "arrived", id: 1, slots: [1, 100] }));
+  log.run(changeMapOperation({ kind: "groups", count: 3, spread: { ...wish, to: { spread: 3 } } }));
+  log.run(changeMapOperation({ kind: "cancel", id: 2 }));
+  log.run(changeMapOperation({ kind: "move", ...wish, to: { group: 2 } }));
+  log.run(changeMapOperation({ kind: "arrived", id: 3, slots: [0, 100] }));
+  log.run(READ_MAP);
+}
+
+/** TENANT and ACL reach the log in internal forms: in steps, and with hashed passwords. */
+function usersAndTenants(log: Recorder): void {
+  for (const line of [
+    "tenant set team rate 100 locks 10 waiters 5 lease 60000 bytes 100000",
+    "tenant set team rate 0",
+    "acl setuser alice on >one >two ~jobs:* %R~read:* %W~write:* &news +@all -flushall -config|set",
+    "acl setuser alice <one",
+    "acl setuser bob on nopass allkeys allchannels +@read tenant=team",
+    "acl setuser default >secret",
+    ...["acl getuser alice", "acl list", "tenant list", "tenant del team"],
+    ...["acl setuser bob off tenant=", "acl deluser bob", "tenant del team"],
+  ]) {
+    log.command(line);
+  }
+}
+
+export const SCENARIOS: readonly Scenario[] = [
+  { name: "lock-element", level: 4, run: elementWaits },
+  { name: "lock-element-back", level: 4, run: elementsPutBack },
+  { name: "lock-giveup", level: 4, run: waitsGivenUp },
+  { name: "lock-requests", level: 4, run: requestLookups },
+  { name: "lock-ticket-slot", level: 4, run: ticketSlots },
+  { name: "script-known", level: 4, run: knownScripts },
+  { name: "slots-guard", level: 4, run: guards },
+  { name: "slots-move", level: 4, run: moves },
+  { name: "slots-move-tie", level: 4, run: ties },
+  { name: "cluster-map", level: 4, run: mapChanges },
+  { name: "users-and-tenants", level: 4, run: usersAndTenants },
+];
