@@ -9,6 +9,7 @@
  *                                    cluster is for, and seeing it is why one runs it here
  *     the last node has ended ─────▶ exit 1
  */
+import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Configuration } from "../config/configuration.ts";
@@ -119,6 +120,9 @@ async function runCluster({ configuration, nodes: count, serve }: ClusterOptions
   openLocalFolder(directory, { nodes: count, port });
   const peers = ids.map((id) => `${id}=127.0.0.1:${port + id - 1 + PEER_PORT_DISTANCE}`).join(",");
   const host = reachable(bind[0] ?? "");
+  // All nodes are created here and now, so there is no existing cluster to wait for.
+  const isNew = ids.every((id) => !existsSync(nodePaths(directory, id).data));
+  const wait = isNew && !configuration.given.has("bootstrap-wait") ? ["--bootstrap-wait", "0"] : [];
   const supervisor = new Supervisor(
     ids.map((id) => {
       const { data, log } = nodePaths(directory, id);
@@ -127,7 +131,7 @@ async function runCluster({ configuration, nodes: count, serve }: ClusterOptions
         const first = configuration[`${name}Port`];
         if (first > 0) own.push(`--${name}-port`, String(first + id - 1));
       }
-      const args = ["serve", ...serve, ...own, "--peers", peers, "--log-format", "json"];
+      const args = ["serve", ...serve, ...own, ...wait, "--peers", peers, "--log-format", "json"];
       const command = [
         process.execPath,
         ...process.execArgv,

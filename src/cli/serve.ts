@@ -91,6 +91,11 @@ async function run(configuration: Configuration, log: Logger, sink: LogSink): Pr
     }
   } catch (thrown) {
     if (thrown instanceof BugError) throw thrown;
+    if (thrown instanceof StartError) {
+      log.fatal(thrown.message);
+      complain(thrown.message);
+      return thrown.exitCode;
+    }
     log.fatal({ err: thrown }, "the node failed; acknowledged locks are safe on disk");
     complain(`the node failed: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
     return EXIT_FAILED;

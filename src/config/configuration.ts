@@ -82,6 +82,9 @@ export interface Configuration extends RuntimeValues {
   readonly peers: readonly PeerAddress[];
   /** This node founds no cluster but is added to a running one. */
   readonly join: boolean;
+  /** False: an empty data directory is an error, unless the node joins. */
+  readonly bootstrap: boolean;
+  readonly bootstrapWaitMs: number;
   readonly ties: boolean;
   /** Where to listen for other nodes, `*` for every address; null: a node on its own. */
   readonly peerBind: Endpoint | null;
@@ -163,6 +166,8 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     clusterId: clusterId === "" && peers.length > 0 ? DEFAULT_CLUSTER_ID : clusterId,
     peers,
     join: boolean(values, "join"),
+    bootstrap: boolean(values, "bootstrap"),
+    bootstrapWaitMs: number(values, "bootstrap-wait"),
     ties: boolean(values, "ties"),
     peerBind: peerBind(values, peers),
     peerTls: peerTls(values, workingDirectory),

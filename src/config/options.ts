@@ -501,6 +501,34 @@ export const OPTIONS = [
       "Without it, a node with an empty folder that takes the number of one that lost its data is refused: it would have forgotten its promises. Give it a new number, and yes here.",
   },
   {
+    name: "bootstrap",
+    section: "Cluster",
+    kind: "boolean",
+    placeholder: "yes|no",
+    default: true,
+    meaning:
+      "Whether a node with an empty data directory may start a new cluster. With no, such a node exits instead, unless join is yes. In production, set it to no once every initial node has connected to the cluster.",
+    zero: null,
+    danger:
+      "With yes, nodes that have lost their data and cannot reach any node that knew them start a second cluster, which grants the same locks again.",
+  },
+  {
+    name: "bootstrap-wait",
+    section: "Cluster",
+    kind: "duration",
+    unit: "milliseconds",
+    placeholder: "time",
+    // Peers redial within 1 s, or within 3 s while their packets are dropped (transport/timing.ts).
+    default: 3_500,
+    min: 0,
+    max: 600_000,
+    meaning:
+      "How long a node with peers and an empty data directory waits for an existing cluster to dial it before it bootstraps. It waits a third of this time if all other nodes in peers have answered.",
+    zero: "only the nodes in peers are asked",
+    danger:
+      "If it is shorter than the cluster needs to reach a restarted node, DNS caching included, a node that has lost its data may grant locks until it is reached.",
+  },
+  {
     name: "peer-bind",
     section: "Cluster",
     kind: "listen-address",

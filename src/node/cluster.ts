@@ -11,6 +11,7 @@ import { listenForPeers } from "../transport/listener.ts";
 import { PeerTransport } from "../transport/peer-transport.ts";
 import { loadPeerTls } from "../transport/tls.ts";
 import { decodeGroupMeta } from "../wire/state-codec.ts";
+import type { Bootstrap } from "./bootstrap.ts";
 import type { DataFolder } from "./data-folder.ts";
 import type { Logger } from "./log.ts";
 import { listenError, StartError } from "./start-error.ts";
@@ -40,11 +41,12 @@ export function createTransport(parts: {
   readonly configuration: Configuration;
   readonly folder: DataFolder;
   readonly listener: PeerListener;
+  readonly bootstrap: Bootstrap;
   readonly log: Logger;
   /** See {@link PeerTransportOptions.levelInUse}. */
   readonly levelInUse: () => number;
 }): PeerTransport {
-  const { configuration, folder, listener, log, levelInUse } = parts;
+  const { configuration, folder, listener, bootstrap, log, levelInUse } = parts;
   const { meta, storage, boot } = folder;
   const loaded = configuration.peerTls === null ? null : loadPeerTls(configuration.peerTls);
   if (loaded?.ok === false) throw new StartError("bad-option", loaded.message);
@@ -60,6 +62,10 @@ export function createTransport(parts: {
       leaseMs: configuration.leaderLeaseMs,
       release: VERSION,
       featureLevel: FEATURE_LEVEL,
+      isEmpty: bootstrap.isEmpty,
+    },
+    onVerdict: (peer, verdict) => {
+      bootstrap.check.heard(peer, verdict);
     },
     levelInUse,
     acquaintances: {

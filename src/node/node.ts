@@ -32,6 +32,8 @@ import { TenantRates } from "../server/tenant-rates.ts";
 import { UserWatch } from "../server/user-watch.ts";
 import type { PeerListener } from "../transport/listener.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
+import type { Bootstrap } from "./bootstrap.ts";
+import { checkDirectory, prepareBootstrap, startPeers } from "./bootstrap.ts";
 import { listenToAll, loadTls } from "./client-ports.ts";
 import { createTransport, foundingMembers, listenToPeers, logEvent } from "./cluster.ts";
 import { systemClock, systemScheduler } from "./clock.ts";
@@ -95,6 +97,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     tickMs: configuration.tickMs,
     memoryBytes: memory.memoryBytes,
   });
+  checkDirectory(configuration);
   // The ports come first: if one is taken, the data folder has not been touched.
   const tls = loadTls(configuration, log);
   const { address, port, doors, http } = await listenToAll(server, configuration, {
@@ -152,11 +155,13 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     },
   });
   let changesUsers: boolean;
+  let bootstrap: Bootstrap;
   try {
     const members = foundingMembers(configuration, folder);
+    bootstrap = prepareBootstrap(configuration, folder, log);
     if (peerListener !== null) {
       transport = createTransport({
-        ...{ configuration, folder, listener: peerListener, log },
+        ...{ configuration, folder, listener: peerListener, bootstrap, log },
         levelInUse: () => Math.max(...replica.groups.map((group) => group.machine.level)),
       });
     }
@@ -213,8 +218,9 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     for (const group of recovered) replica.addGroup(group);
     changesUsers = recovered.some((group) => group.changesUsers);
     transport?.setPeers(configuration.peers);
-    await started(replica, configuration.directory);
-    transport?.start(replica);
+    const startReplica = (): Promise<void> => started(replica, configuration.directory);
+    if (transport === null) await startReplica();
+    else await startPeers(bootstrap, { transport, replica, startReplica });
   } catch (thrown) {
     await server.stopAccepting();
     server.destroyConnections();
@@ -254,7 +260,16 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     }
     return stopped;
   };
+  void bootstrap.emptied.then((error) => {
+    // No handover and no last replies: nothing that this node knows can be trusted.
+    if (!stopping) replica.stop(() => undefined);
+    stopping = true;
+    void Promise.allSettled([server.stopAccepting(), http?.close(), transport?.close()]);
+    server.destroyConnections();
+    rejectStopped(error);
+  });
   const stopInOrder = async (): Promise<void> => {
+    bootstrap.check.stop();
     http?.stopping();
     await server.stopAccepting();
     await new Promise<void>((resolve) => {

@@ -24,6 +24,8 @@ export type StartErrorCode =
   | "folder-has-newer-format"
   | "folder-has-older-format"
   | "folder-in-use"
+  | "folder-emptied"
+  | "bootstrap-forbidden"
   | "folder-damaged";
 
 export class StartError extends Error {

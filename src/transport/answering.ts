@@ -24,7 +24,12 @@ export type AnswerOutcome =
   | { readonly kind: "knocked"; readonly other: Identity }
   /** Refused here; `node` is 0 when it is not known who called. */
   | { readonly kind: "refused-here"; readonly node: NodeId; readonly refusal: Refusal }
-  | { readonly kind: "refused-there"; readonly node: NodeId; readonly reason: string }
+  | {
+      readonly kind: "refused-there";
+      readonly other: Identity;
+      readonly code: string;
+      readonly reason: string;
+    }
   /** No node, or none that speaks as it should; `problem` continues "it …". */
   | { readonly kind: "strange"; readonly problem: string }
   /**
@@ -52,6 +57,8 @@ export class Answer {
   readonly #deadline: NodeJS.Timeout;
   #caller: Identity | null = null;
   #heard = false;
+  /** The call was answered as a knock. The caller may still send a refusal before it closes. */
+  #isKnock = false;
   #over = false;
 
   constructor(socket: Socket, options: AnswerOptions, done: (outcome: AnswerOutcome) => void) {
@@ -145,11 +152,12 @@ export class Answer {
 
   #hear(message: HandshakeMessage): void {
     if (message.kind === "refusal" && this.#caller !== null) {
-      this.#end({ kind: "refused-there", node: this.#caller.node, reason: message.reason });
+      const { code, reason } = message;
+      this.#end({ kind: "refused-there", other: this.#caller, code, reason });
     } else if (message.kind === "hello" && this.#caller === null) {
       this.#caller = message.identity;
       this.#verify(message.identity, message.to);
-    } else if (message.kind === "confirm" && this.#caller !== null) {
+    } else if (message.kind === "confirm" && this.#caller !== null && !this.#isKnock) {
       const caller = this.#caller;
       // Meanwhile the caller may have been removed, or another may have come in its name.
       this.#verifyAgain(caller);
@@ -160,17 +168,24 @@ export class Answer {
 
   #verify(other: Identity, expected: NodeId): void {
     const { self, check } = this.#options;
+    // An empty node refuses nobody: the caller must see its identity to recognise it as emptied.
+    if (self.isEmpty === true) {
+      this.#reply("knock", other);
+      return;
+    }
     check(other, { expected, called: self.node }, (refusal) => {
       if (this.#over) return;
-      if (refusal !== null) {
-        this.#refuse(other.node, refusal);
-        return;
-      }
-      const kind = dials(other, self) ? "link" : "knock";
-      const message = { kind, to: other.node, identity: self } as const;
-      this.#socket.write(encodeHandshake(message, self.node, other.node));
-      if (kind === "knock") this.#end({ kind: "knocked", other });
+      if (refusal !== null) this.#refuse(other.node, refusal);
+      else this.#reply(dials(other, self) && other.isEmpty !== true ? "link" : "knock", other);
     });
+  }
+
+  #reply(kind: "link" | "knock", other: Identity): void {
+    const { self } = this.#options;
+    const message = { kind, to: other.node, identity: self } as const;
+    this.#socket.write(encodeHandshake(message, self.node, other.node));
+    this.#isKnock = kind === "knock";
+    if (this.#isKnock) this.#socket.end();
   }
 
   #verifyAgain(other: Identity): void {
@@ -210,7 +225,8 @@ export class Answer {
   }
 
   readonly #gone = (): void => {
-    if (!this.#heard || this.#caller !== null) this.#end({ kind: "silent" });
+    if (this.#isKnock && this.#caller !== null) this.#end({ kind: "knocked", other: this.#caller });
+    else if (!this.#heard || this.#caller !== null) this.#end({ kind: "silent" });
     else this.#end({ kind: "strange", problem: "left during the handshake" });
   };
 

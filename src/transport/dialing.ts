@@ -36,9 +36,9 @@ export type DialOutcome =
       readonly other: Identity;
       readonly rest: Uint8Array;
     }
-  /** The other node calls back. */
+  /** Both nodes accept each other. The other one calls back, unless either is empty. */
   | { readonly kind: "knocked" }
-  | { readonly kind: "refused-there"; readonly reason: string }
+  | { readonly kind: "refused-there"; readonly code: string; readonly reason: string }
   | { readonly kind: "refused-here"; readonly refusal: Refusal }
   /** Nobody answers, as while a node starts; `problem` says what is wrong and what to do. */
   | { readonly kind: "unreachable"; readonly problem: string }
@@ -128,7 +128,7 @@ export class Dial {
     const { message } = read;
     switch (message.kind) {
       case "refusal":
-        this.#end({ kind: "refused-there", reason: message.reason });
+        this.#end({ kind: "refused-there", code: message.code, reason: message.reason });
         return;
       case "link":
       case "knock":
@@ -147,7 +147,8 @@ export class Dial {
       if (refusal !== null) {
         this.#say("refusal", refusal);
         this.#end({ kind: "refused-here", refusal });
-      } else if (kind === "knock") {
+      } else if (kind === "knock" || this.#options.self.isEmpty === true) {
+        // An older release offers a link even to an empty node.
         this.#end({ kind: "knocked" });
       } else {
         this.#say("confirm");

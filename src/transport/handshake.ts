@@ -11,6 +11,8 @@
  * ({@link dials}), so that two that dial at once never end up with two links or none. The call of
  * the other one is a knock: it is verified and closed, and answered by a call back at once.
  *
+ * While either node is empty (`bootstrap-check.ts`), every call is a knock and nobody calls back.
+ *
  * | field | bytes |
  * |---|---|
  * | magic | 8: `PAXLPEER` |
@@ -52,6 +54,8 @@ export interface Identity {
   readonly release: string;
   /** The highest feature level that it knows, see `machine/feature-level.ts`. */
   readonly featureLevel: number;
+  /** Set until a node with an empty data directory has passed its check. Older releases skip it. */
+  readonly isEmpty?: boolean;
 }
 
 /** Why two nodes do not talk. Texts name both nodes by number, so that they read well on either. */
@@ -96,6 +100,9 @@ const VERSION_PLACE = MAGIC.length;
 const LENGTH_PLACE = VERSION_PLACE + 4;
 const HEADER_BYTES = LENGTH_PLACE + 4;
 const CHECKSUM_BYTES = 4;
+
+/** The byte after the feature level for {@link Identity.isEmpty}. Otherwise it is absent or 0. */
+const EMPTY_MARK = 1;
 
 /** Characters of a reason that are taken from another node. */
 const REASON_LENGTH_MAX = 1024;
@@ -220,6 +227,7 @@ function writeIdentity(writer: ByteWriter, identity: Identity): void {
   writer.number(identity.leaseMs);
   writer.text(identity.release);
   writer.varint(identity.featureLevel);
+  if (identity.isEmpty === true) writer.u8(EMPTY_MARK);
 }
 
 function readIdentity(reader: ByteReader): Identity {
@@ -234,6 +242,7 @@ function readIdentity(reader: ByteReader): Identity {
     leaseMs: reader.number(),
     release: printable(reader.text()),
     featureLevel: reader.varint(),
+    ...(reader.remaining > 0 && reader.u8() === EMPTY_MARK ? { isEmpty: true } : {}),
   };
 }
 
@@ -283,8 +292,9 @@ export function refusalOf(
     refuseNumber(self, other, call) ??
     refuseLevel(self, other, call.levelInUse) ??
     refuseSettings(self, other) ??
-    refuseMember(self, other, call.known) ??
-    refusePast(other, call.known)
+    // Before membership, so that an emptied node learns of its loss even if it was removed.
+    refusePast(other, call.known) ??
+    refuseMember(self, other, call.known)
   );
 }
 

@@ -20,6 +20,7 @@ import { PEER_HANDSHAKES_MAX } from "../base/limits.ts";
 import type { PeerAddress, Transport, TransportHandler } from "../base/ports.ts";
 import type { AnswerOutcome } from "./answering.ts";
 import { Answer, TlsGate } from "./answering.ts";
+import type { PeerVerdict } from "./bootstrap-check.ts";
 import type { Check, DialOutcome } from "./dialing.ts";
 import { Dial } from "./dialing.ts";
 import type { Acquaintance, Identity } from "./handshake.ts";
@@ -56,6 +57,8 @@ export interface PeerTransportOptions {
   readonly queueBytesMax: number;
   readonly log: TransportLog;
   readonly timing?: Partial<TransportTiming>;
+  /** Receives the result of each handshake that did not end in a link. */
+  readonly onVerdict?: (peer: NodeId, verdict: PeerVerdict) => void;
 }
 
 /** The state of the way to one other node, for people. */
@@ -96,7 +99,7 @@ interface Remembering {
 }
 
 export class PeerTransport implements Transport {
-  readonly #self: Identity;
+  #self: Identity;
   readonly #options: PeerTransportOptions;
   readonly #timing: TransportTiming;
   readonly #problems: ProblemLog;
@@ -142,6 +145,17 @@ export class PeerTransport implements Transport {
       this.#answer(socket);
     });
     for (const peer of this.#peers.values()) this.#call(peer);
+  }
+
+  /** Allows a node that started as {@link Identity.isEmpty} to make links. */
+  allowLinks(): void {
+    if (this.#self.isEmpty !== true || this.#closing !== null) return;
+    this.#self = { ...this.#self, isEmpty: false };
+    for (const peer of this.#peers.values()) {
+      peer.calls = 0;
+      this.#rest(peer);
+      this.#call(peer);
+    }
   }
 
   send(to: NodeId, body: Uint8Array): boolean {
@@ -424,6 +438,7 @@ export class PeerTransport implements Transport {
         break;
     }
     if (peer.link === null) this.#callSoon(peer);
+    this.#options.onVerdict?.(peer.id, verdictOf(outcome));
   }
 
   /** Neither dials nor waits to dial any more. */
@@ -474,6 +489,7 @@ export class PeerTransport implements Transport {
         return;
       case "knocked":
         this.#knocked(outcome.other);
+        this.#options.onVerdict?.(outcome.other.node, { kind: "accepted" });
         return;
       case "refused-here": {
         const who = outcome.node === 0 ? "a connection" : `node ${outcome.node}`;
@@ -481,12 +497,15 @@ export class PeerTransport implements Transport {
         this.#problems.warn(subject, `refused ${who} from ${host}: ${outcome.refusal.reason}`);
         return;
       }
-      case "refused-there":
+      case "refused-there": {
+        const { node, isEmpty = false } = outcome.other;
         this.#problems.warn(
-          `caller ${outcome.node}`,
-          `node ${outcome.node} from ${host} refuses this node: ${outcome.reason}`,
+          `caller ${node}`,
+          `node ${node} from ${host} refuses this node: ${outcome.reason}`,
         );
+        if (!isEmpty) this.#options.onVerdict?.(node, verdictOf(outcome));
         return;
+      }
       case "strange":
         this.#problems.warn(
           `caller ${host}`,
@@ -505,7 +524,8 @@ export class PeerTransport implements Transport {
   /** A node that cannot make links itself is up and has none with us. */
   #knocked(other: Identity): void {
     const peer = this.#peers.get(other.node);
-    if (peer === undefined) return;
+    // Calling back would produce another knock, for as long as either node is empty.
+    if (peer === undefined || this.#eitherIsEmpty(other)) return;
     const { link } = peer;
     if (link !== null) {
       // The same process may have knocked just before the link was made. A new one has no link.
@@ -531,7 +551,7 @@ export class PeerTransport implements Transport {
       known: this.#acquaintance(other.node),
       levelInUse: this.#options.levelInUse(),
     });
-    if (refusal !== null) {
+    if (refusal !== null || this.#eitherIsEmpty(other)) {
       done(refusal);
       return;
     }
@@ -550,6 +570,10 @@ export class PeerTransport implements Transport {
       done({ code: "storage", reason });
     });
   };
+
+  #eitherIsEmpty(other: Identity): boolean {
+    return this.#self.isEmpty === true || other.isEmpty === true;
+  }
 
   #acquaintance(id: NodeId): Acquaintance {
     const start = this.#options.acquaintances.get(id);
@@ -588,6 +612,12 @@ export class PeerTransport implements Transport {
       for (const waiter of waiters) waiter(failure?.message ?? null);
     });
   }
+}
+
+function verdictOf(outcome: DialOutcome | AnswerOutcome): PeerVerdict {
+  if (outcome.kind === "knocked") return { kind: "accepted" };
+  if (outcome.kind !== "refused-there") return { kind: "unknown" };
+  return { kind: "refused", code: outcome.code, reason: outcome.reason };
 }
 
 function isSame(one: FolderStart, other: FolderStart): boolean {

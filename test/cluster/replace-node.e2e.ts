@@ -10,6 +10,7 @@ import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-clus
 import { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
+import { eventually } from "../transport/support.ts";
 
 const LOCKS = 2_000;
 const GROUPS = 8;
@@ -145,7 +146,7 @@ suite(
       );
     });
 
-    test("an empty node under the id of a lost one is refused, and the others go on", async () => {
+    test("an empty node under the id of a lost one is refused and exits, and the others go on", async () => {
       await withPaxlockCluster({ args: ["--groups", "2"] }, async (cluster) => {
         const client = await cluster.node(1).client();
         assert.is(await client.call("SET", "a", "me", "NX", "PX", 60_000), "OK");
@@ -166,9 +167,9 @@ suite(
           await sleep(50);
         }
         assert.match(log(), "add it under a new number");
-        // Cut off, it knows that it knows nothing.
-        const reply = await (await cluster.node(2).client()).call("GET", "a");
-        assert.ok(reply instanceof RespError && reply.code === "CLUSTERDOWN", String(reply));
+        await eventually(() => cluster.node(2).exit !== null, "node 2 exits", 20_000);
+        assert.is(cluster.node(2).exit?.code, 1);
+        assert.match(cluster.node(2).stderr, "node 2 has lost its data");
       });
     });
   },

@@ -174,6 +174,10 @@ export class Paxlock {
     const port = String(this.port);
     const ports = tls === undefined ? ["--port", port] : ["--port", "0", ...tlsOptions(port, tls)];
     const own = [...ports, "--dir", this.directory];
+    // Tests know that their clusters are new. Older releases do not have the option.
+    if (this.#root === ROOT && args.includes("--peers") && !args.includes("--bootstrap-wait")) {
+      own.push("--bootstrap-wait", "0");
+    }
     const command = paxlockCommand(["serve", ...own, ...args], env, this.#cwd, this.#root);
     return new ManagedProcess(command);
   }

@@ -46,6 +46,8 @@ export class TestNode {
   readonly events: string[] = [];
   readonly bodies: Uint8Array[] = [];
   readonly lines: string[] = [];
+  /** Results of handshakes: `2 accepted`, `2 unknown`, or the node and the code of its refusal. */
+  readonly verdicts: string[] = [];
   onBody: (from: NodeId, body: Uint8Array) => void = () => undefined;
   onDisconnected: (id: NodeId) => void = () => undefined;
 
@@ -85,6 +87,9 @@ export class TestNode {
         warn: (line) => void this.lines.push(line),
       },
       timing: { ...FAST, ...options.timing },
+      onVerdict: (peer, verdict) => {
+        this.verdicts.push(`${peer} ${verdict.kind === "refused" ? verdict.code : verdict.kind}`);
+      },
     });
   }
 

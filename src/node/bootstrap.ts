@@ -1,0 +1,140 @@
+/**
+ * Keeps a node that has lost its data from bootstrapping a second cluster: enforces `--bootstrap no`,
+ * runs the {@link BootstrapCheck}, and marks the directory of a node that a peer reports as emptied.
+ */
+import { existsSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { NodeId } from "../base/ids.ts";
+import type { Configuration } from "../config/configuration.ts";
+import type { Replica } from "../replica/replica.ts";
+import { DATA_FILE, LMDB_FILE } from "../storage/format.ts";
+import { syncFolder } from "../storage/rewrite.ts";
+import { BootstrapCheck, isEmptyDirectory } from "../transport/bootstrap-check.ts";
+import type { PeerTransport } from "../transport/peer-transport.ts";
+import { systemScheduler } from "./clock.ts";
+import type { DataFolder } from "./data-folder.ts";
+import type { Logger } from "./log.ts";
+import { StartError } from "./start-error.ts";
+
+/** No node starts on a directory that has this file. Its text is for people only. */
+const EMPTIED_FILE = "emptied.txt";
+
+/** Throws a {@link StartError} if the node must not open its directory. Changes nothing. */
+export function checkDirectory(configuration: Configuration): void {
+  const { directory, bootstrap, join: joins } = configuration;
+  const has = (name: string): boolean => existsSync(join(directory, name));
+  if (has(EMPTIED_FILE)) {
+    throw new StartError(
+      "folder-emptied",
+      `an earlier start on the data directory ${directory} found that this node has lost its data (see ${EMPTIED_FILE} there). ${remedy(configuration)}`,
+    );
+  }
+  if (!bootstrap && !joins && !has(DATA_FILE) && !has(LMDB_FILE)) throw forbidden(configuration);
+}
+
+export interface Bootstrap {
+  /** True if the transport must make no links before {@link passed}. */
+  readonly isEmpty: boolean;
+  readonly check: BootstrapCheck;
+  /** Resolves when an empty node may take part in its cluster. */
+  readonly passed: Promise<void>;
+  /** Resolves when a peer reports the node as emptied. The caller must stop serving at once. */
+  readonly emptied: Promise<StartError>;
+}
+
+/** Throws a {@link StartError} if the directory is empty and bootstrapping is forbidden. */
+export function prepareBootstrap(
+  configuration: Configuration,
+  { meta, recovery, storage }: DataFolder,
+  log: Logger,
+): Bootstrap {
+  const { bootstrap, bootstrapWaitMs: waitMs } = configuration;
+  const peers = configuration.peers.map(({ id }) => id).filter((id) => id !== meta.nodeId);
+  const isClustered = configuration.peers.length > 0;
+  const joins = isClustered && meta.initialMembers === "";
+  const isEmpty = isEmptyDirectory(recovery, storage.peerStarts().size);
+  // An interrupted first start leaves files, but no data.
+  if (isEmpty && !joins && !bootstrap) throw forbidden(configuration);
+  if (isEmpty && isClustered && !joins) {
+    log.info(
+      { waitMs },
+      "the data directory is empty: checking for an existing cluster before bootstrapping",
+    );
+  }
+  let onPassed = (): void => undefined;
+  let onEmptied = (_: StartError): void => undefined;
+  const passed = new Promise<void>((resolve) => (onPassed = resolve));
+  const emptied = new Promise<StartError>((resolve) => (onEmptied = resolve));
+  const check = new BootstrapCheck({
+    ...{ isEmpty, joins, peers, waitMs, scheduler: systemScheduler },
+    onPassed: () => {
+      log.info("no reachable node knows an earlier data directory of this node: it starts as new");
+      onPassed();
+    },
+    onEmptied: (peer) => {
+      onEmptied(markEmptied(configuration, peer, log));
+    },
+    onBlocked: (peer, reason) => {
+      log.error(
+        `not bootstrapping, because node ${peer} already has data and refuses this node: ${reason}. If node ${peer} is left over from another cluster, stop it and restart this node`,
+      );
+    },
+  });
+  return { isEmpty, check, passed, emptied };
+}
+
+/**
+ * Starts the replica and the transport of a cluster node. Rejects with a {@link StartError} if a peer
+ * reports the node as emptied before the replica has started.
+ */
+export async function startPeers(
+  { isEmpty, check, passed, emptied }: Bootstrap,
+  parts: {
+    readonly transport: PeerTransport;
+    readonly replica: Replica;
+    readonly startReplica: () => Promise<void>;
+  },
+): Promise<void> {
+  const { transport, replica, startReplica } = parts;
+  // The only initial member is a majority without any link, so its replica has to wait as well.
+  const holdsReplica = isEmpty && replica.alone;
+  if (!holdsReplica) await startReplica();
+  transport.start(replica);
+  check.start();
+  if (holdsReplica) {
+    const error = await Promise.race([passed, emptied]);
+    if (error !== undefined) throw error;
+    await startReplica();
+  }
+  void passed.then(() => {
+    transport.allowLinks();
+  });
+}
+
+/** Makes the finding durable, because the peer may be unreachable at the next start. */
+function markEmptied(configuration: Configuration, peer: NodeId, log: Logger): StartError {
+  const { directory, nodeId } = configuration;
+  const message = `node ${nodeId} has lost its data: node ${peer} belongs to an existing cluster that knew node ${nodeId} before the data directory ${directory} was created. ${remedy(configuration)}`;
+  try {
+    writeFileSync(join(directory, EMPTIED_FILE), `${message}\n`, { mode: 0o600, flush: true });
+    syncFolder(directory);
+  } catch (thrown) {
+    log.error({ err: thrown }, `cannot write ${EMPTIED_FILE}: do not restart this node`);
+  }
+  return new StartError("folder-emptied", message);
+}
+
+function remedy({ directory }: Configuration): string {
+  return `Serving could grant a lock twice. If the original directory still exists, mount it or correct --dir. Otherwise ${REPLACE}, after deleting ${directory}. If the other node is left over from a cluster that is gone for good, stop it and delete ${EMPTIED_FILE}`;
+}
+
+const REPLACE =
+  "replace the node: start it with a new --node-id and --join yes, add it with PAXOS.ADDNODE and remove the old id with PAXOS.REMOVENODE";
+
+function forbidden({ directory, peers }: Configuration): StartError {
+  const lost = peers.length === 0 ? "" : ` If the data is lost, ${REPLACE}.`;
+  return new StartError(
+    "bootstrap-forbidden",
+    `the data directory ${directory} holds no data, and --bootstrap no forbids starting a new cluster. Check --dir and that the volume is mounted.${lost} For the first start of a new cluster, use --bootstrap yes`,
+  );
+}

@@ -1,0 +1,146 @@
+/**
+ * Decides whether a node with an empty data directory may take part in a cluster.
+ *
+ * An empty directory belongs either to a new node or to one that has lost its disk, and with it its
+ * promises. Only other nodes can tell the two apart, because each remembers the directory of every
+ * member that it has met. Until the check has passed, the node only exchanges handshakes: it makes no
+ * link, casts no vote, and neither remembers a peer nor is remembered. A restart therefore finds the
+ * directory still empty and repeats the check.
+ *
+ * The check passes once all of these hold:
+ * - Every listed peer has answered or was found unreachable.
+ * - Another node has accepted this one, unless the list names no other node.
+ * - No node with data rejects the settings of this one. Such a node may know more than it can say.
+ * - The wait is over. Members that were added later are not in the list, so they have to dial.
+ *
+ * The check uses no I/O, so the simulator runs this code.
+ */
+import type { Millis, NodeId } from "../base/ids.ts";
+import type { Recovery, Scheduler } from "../base/ports.ts";
+import type { RefusalCode } from "./handshake.ts";
+
+/** How one handshake with another node ended, whichever side dialled. */
+export type PeerVerdict =
+  | { readonly kind: "accepted" }
+  /** There was no answer, or none that says anything about this node's past. */
+  | { readonly kind: "unknown" }
+  /** A node with data has refused this one. */
+  | { readonly kind: "refused"; readonly code: string; readonly reason: string };
+
+export interface BootstrapCheckOptions {
+  /** See {@link isEmptyDirectory}. A node with data can still be reported as emptied. */
+  readonly isEmpty: boolean;
+  /** True for a node that waits to be added. It cannot bootstrap, so it only asks its peers. */
+  readonly joins: boolean;
+  /** The other nodes in `--peers`. */
+  readonly peers: readonly NodeId[];
+  readonly waitMs: Millis;
+  readonly scheduler: Scheduler;
+  /** Called once, and only if `isEmpty`. */
+  readonly onPassed: () => void;
+  /** `peer` knew this node with another directory, so the node must stop. Called once, also after `onPassed`. */
+  readonly onEmptied: (peer: NodeId) => void;
+  /** The check cannot pass until `peer` accepts this node. */
+  readonly onBlocked: (peer: NodeId, reason: string) => void;
+}
+
+/** The wait is counted in steps, so that time in which the process was paused does not count. */
+const STEP_MS = 50;
+
+/**
+ * The wait is divided by this once every listed peer has accepted the node. The network evidently
+ * works then, so the wait need not cover a dial that has to time out first.
+ */
+const ALL_ACCEPTED_DIVISOR = 3;
+
+/** Refusals which prove to an initial member that its cluster exists and has gone on without it. */
+const NO_LONGER_MEMBER: readonly string[] = ["removed", "unknown"] satisfies RefusalCode[];
+
+/** Refusals that a node of the same cluster id sends before it compares data directories. */
+const CONFLICTS: readonly string[] = [
+  "version",
+  "level",
+  "groups",
+  "lease",
+  "peers",
+] satisfies RefusalCode[];
+
+/** True if the directory has never been linked with another node and has never voted. */
+export function isEmptyDirectory(recovery: Recovery, knownPeers: number): boolean {
+  const appliedSlot = recovery.checkpoint(0)?.appliedSlot ?? 0;
+  return knownPeers === 0 && recovery.promise(0) === 0 && appliedSlot === 0;
+}
+
+export class BootstrapCheck {
+  readonly #options: BootstrapCheckOptions;
+  readonly #tried = new Set<NodeId>();
+  readonly #accepted = new Set<NodeId>();
+  readonly #blockers = new Set<NodeId>();
+  #state: "checking" | "passed" | "ended";
+  #leftMs: Millis;
+  #cancelStep: (() => void) | null = null;
+
+  constructor(options: BootstrapCheckOptions) {
+    this.#options = options;
+    this.#state = options.isEmpty ? "checking" : "passed";
+    this.#leftMs = options.joins ? 0 : options.waitMs;
+  }
+
+  /** Starts the wait. The transport must answer calls from now on. */
+  start(): void {
+    if (this.#state !== "checking") return;
+    this.#cancelStep = this.#options.scheduler.after(STEP_MS, () => {
+      this.#leftMs -= STEP_MS;
+      if (this.#leftMs > 0) this.start();
+      this.#decide();
+    });
+  }
+
+  /** No callback is called after this. */
+  stop(): void {
+    this.#state = "ended";
+    this.#cancelStep?.();
+  }
+
+  heard(peer: NodeId, verdict: PeerVerdict): void {
+    if (this.#state === "ended") return;
+    if (verdict.kind === "refused" && this.#provesLoss(verdict.code)) {
+      this.stop();
+      this.#options.onEmptied(peer);
+      return;
+    }
+    if (this.#state !== "checking") return;
+    this.#tried.add(peer);
+    if (verdict.kind === "accepted") {
+      this.#accepted.add(peer);
+      this.#blockers.delete(peer);
+    } else if (verdict.kind === "refused" && this.#blocks(peer, verdict.code)) {
+      this.#blockers.add(peer);
+      this.#options.onBlocked(peer, verdict.reason);
+    }
+    this.#decide();
+  }
+
+  #provesLoss(code: string): boolean {
+    if (code === "incarnation") return true;
+    // A removed node that has its data, or one that joins, may be added again.
+    return this.#state === "checking" && !this.#options.joins && NO_LONGER_MEMBER.includes(code);
+  }
+
+  #blocks(peer: NodeId, code: string): boolean {
+    return !this.#options.joins && CONFLICTS.includes(code) && !this.#blockers.has(peer);
+  }
+
+  #decide(): void {
+    const { peers, waitMs, onPassed } = this.#options;
+    if (this.#state !== "checking" || this.#blockers.size > 0) return;
+    if (!peers.every((peer) => this.#tried.has(peer))) return;
+    if (peers.length > 0 && this.#accepted.size === 0) return;
+    const allAccepted = peers.length > 0 && peers.every((peer) => this.#accepted.has(peer));
+    const sparedMs = allAccepted ? waitMs - waitMs / ALL_ACCEPTED_DIVISOR : 0;
+    if (this.#leftMs > sparedMs) return;
+    this.#state = "passed";
+    this.#cancelStep?.();
+    onPassed();
+  }
+}

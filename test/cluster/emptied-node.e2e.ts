@@ -1,0 +1,123 @@
+/** A node that restarts with an empty data directory and unchanged options must not serve. */
+import { existsSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import * as assert from "uvu/assert";
+import { ManagedProcess } from "../support/managed-process.ts";
+import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
+import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
+import { freePort } from "../support/ports.ts";
+import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { eventually } from "../transport/support.ts";
+
+const LIMIT_MS = 30_000;
+
+/** The command line of an initial member, with the default `--bootstrap-wait`. */
+function serveArgs(cluster: PaxlockCluster, id: number, initial: readonly number[]): string[] {
+  const peers = initial.map((each) => `${each}=${cluster.peerAddress(each)}`).join(",");
+  return [
+    ...["serve", "--node-id", String(id), "--port", String(cluster.clientPort(id))],
+    ...["--dir", cluster.directory(id), "--peers", peers],
+  ];
+}
+
+async function loseDisk(cluster: PaxlockCluster, id: number): Promise<void> {
+  await cluster.node(id).kill();
+  rmSync(cluster.directory(id), { recursive: true });
+}
+
+async function addNode(cluster: PaxlockCluster, id: number): Promise<void> {
+  await cluster.startJoining(id, [1]);
+  const client = await cluster.node(1).client();
+  assert.is(await client.call("PAXOS.ADDNODE", id, cluster.peerAddress(id)), "OK");
+  await cluster.until(`node ${id} votes`, ({ groups }) =>
+    groups[0]?.members.some(({ node, voter }) => node === id && voter) ? null : "not yet",
+  );
+}
+
+suite(
+  "cluster/emptied-node",
+  (test) => {
+    test("the only initial member of a grown cluster never serves again after losing its disk", async () => {
+      await withPaxlockCluster({ nodes: 1 }, async (cluster) => {
+        await addNode(cluster, 2);
+        await addNode(cluster, 3);
+        await cluster.untilWell();
+        const client = await cluster.node(3).client();
+        assert.is(await client.call("SET", "order", "alice", "NX"), "OK");
+        await loseDisk(cluster, 1);
+        const args = serveArgs(cluster, 1, [1]);
+
+        // A first start that is killed during its wait must not count as a completed one.
+        for (const id of [2, 3]) cluster.node(id).signal("SIGSTOP");
+        const first = new ManagedProcess(paxlockCommand([...args, "--bootstrap-wait", "60s"]));
+        try {
+          await first.until(() => /before bootstrapping|"ready"/.exec(first.stdout));
+        } finally {
+          await first.end("SIGKILL");
+        }
+        for (const id of [2, 3]) cluster.node(id).signal("SIGCONT");
+
+        const second = await runPaxlock(args);
+        assert.is(second.code, 1);
+        assert.match(second.stderr, /node 1 has lost its data.*--join yes.*PAXOS\.REMOVENODE/);
+        assert.not.match(first.stdout + second.stdout, '"ready"');
+        assert.is(await client.call("GET", "order"), "alice");
+
+        // A supervisor restarts it while nobody can recognise it.
+        await Promise.all([cluster.node(2).kill(), cluster.node(3).kill()]);
+        const third = await runPaxlock(args);
+        assert.is(third.code, 1);
+        assert.match(third.stderr, /an earlier start .* found that this node has lost its data/);
+      });
+    });
+
+    test("two emptied nodes that bootstrapped while the survivor was down stop when it returns", async () => {
+      await withPaxlockCluster({}, async (cluster) => {
+        const before = await cluster.node(3).client();
+        assert.is(await before.call("SET", "order", "alice", "NX"), "OK");
+        await cluster.node(3).kill();
+        for (const id of [1, 2]) await loseDisk(cluster, id);
+
+        // Alone, the node has not bootstrapped, so its files do not get it past the option.
+        await cluster.node(1).restart();
+        await cluster.node(1).stop();
+        const forbidden = await runPaxlock([...serveArgs(cluster, 1, [1, 2, 3]), "--bootstrap=no"]);
+        assert.is(forbidden.code, 1);
+        assert.match(forbidden.stderr, "--bootstrap no forbids");
+
+        // Without the option, this is the same as the first start of a majority of a new cluster.
+        await Promise.all([cluster.node(1).restart(), cluster.node(2).restart()]);
+        const client = await cluster.node(1).client();
+        assert.is(await client.call("SET", "other", "bob", "NX"), "OK");
+
+        await cluster.node(3).restart();
+        for (const node of [cluster.node(1), cluster.node(2)]) {
+          await eventually(() => node.exit !== null, "the emptied node exits", LIMIT_MS);
+          assert.is(node.exit?.code, 1);
+          assert.match(node.stderr, "has lost its data: node 3 belongs to an existing cluster");
+          assert.ok(existsSync(join(node.directory, "emptied.txt")));
+        }
+        assert.is(cluster.node(3).exit, null);
+      });
+    });
+
+    test("--bootstrap no refuses an empty directory without creating it, and opens one with data", async () => {
+      await withTemporaryDirectory(async (scratch) => {
+        const directory = join(scratch, "data");
+        const args = ["--bootstrap", "no"];
+        const port = String(await freePort());
+        const refused = await runPaxlock(["serve", "--port", port, "--dir", directory, ...args]);
+        assert.is(refused.code, 1);
+        assert.match(refused.stderr, /holds no data, and --bootstrap no forbids/);
+        assert.not.ok(existsSync(directory));
+
+        await withPaxlock({ directory }, () => undefined);
+        await withPaxlock({ directory, args }, async (node) => {
+          assert.is(await (await node.client()).call("SET", "order", "alice"), "OK");
+        });
+      });
+    });
+  },
+  { timeoutMs: 120_000 },
+);

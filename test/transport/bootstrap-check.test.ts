@@ -1,0 +1,184 @@
+/** When a node with an empty data directory may take part: the rules, and the handshakes behind them. */
+import * as assert from "uvu/assert";
+import type { NodeId } from "../../src/base/ids.ts";
+import type { BootstrapCheckOptions, PeerVerdict } from "../../src/transport/bootstrap-check.ts";
+import { BootstrapCheck } from "../../src/transport/bootstrap-check.ts";
+import type { FolderStart } from "../../src/transport/peer-transport.ts";
+import { suite } from "../support/suite.ts";
+import type { TestNode } from "./support.ts";
+import { allLinked, eventually, withNodes } from "./support.ts";
+
+const WAIT_MS = 3_000;
+const ACCEPTED: PeerVerdict = { kind: "accepted" };
+const UNKNOWN: PeerVerdict = { kind: "unknown" };
+const refused = (code: string): PeerVerdict => ({ kind: "refused", code, reason: code });
+
+/** A started check with a manual clock, and the callbacks that it has made. */
+class Checked {
+  readonly calls: string[] = [];
+  readonly check: BootstrapCheck;
+  #timer: { readonly delayMs: number; readonly task: () => void } | null = null;
+
+  constructor(options: Partial<BootstrapCheckOptions> = {}) {
+    this.check = new BootstrapCheck({
+      ...{ isEmpty: true, joins: false, peers: [2, 3], waitMs: WAIT_MS },
+      scheduler: {
+        defer: () => assert.unreachable(),
+        after: (delayMs, task) => {
+          this.#timer = { delayMs, task };
+          return () => (this.#timer = null);
+        },
+      },
+      onPassed: () => this.calls.push("passed"),
+      onEmptied: (peer) => this.calls.push(`emptied ${peer}`),
+      onBlocked: (peer) => this.calls.push(`blocked ${peer}`),
+      ...options,
+    });
+    this.check.start();
+  }
+
+  hear(peer: NodeId, verdict: PeerVerdict): this {
+    this.check.heard(peer, verdict);
+    return this;
+  }
+
+  pass(ms: number): this {
+    for (let leftMs = ms; leftMs > 0 && this.#timer !== null;) {
+      const { delayMs, task } = this.#timer;
+      this.#timer = null;
+      leftMs -= delayMs;
+      task();
+    }
+    return this;
+  }
+
+  passesAfter(ms: number): void {
+    assert.equal(this.pass(ms - 50).calls, []);
+    assert.equal(this.pass(50).calls, ["passed"]);
+  }
+}
+
+const knowing = (id: NodeId): Map<NodeId, FolderStart> =>
+  new Map([[id, { incarnation: "lost", boot: 1, session: "" }]]);
+
+const hears = (node: TestNode, verdict: string): Promise<void> =>
+  eventually(() => node.verdicts.includes(verdict), `node ${node.id} hears ${verdict}`);
+
+suite("transport/bootstrap-check", (test) => {
+  test("the only initial member waits the whole time for later members to dial it", () => {
+    new Checked({ peers: [] }).passesAfter(WAIT_MS);
+  });
+
+  test("a majority of a new cluster passes after the whole wait", () => {
+    new Checked().hear(2, ACCEPTED).hear(3, UNKNOWN).passesAfter(WAIT_MS);
+  });
+
+  test("a node that all listed peers accept still waits a third of the time", () => {
+    new Checked()
+      .hear(2, ACCEPTED)
+      .hear(3, ACCEPTED)
+      .passesAfter(WAIT_MS / 3);
+  });
+
+  test("the check does not pass while the first call to a listed peer is open", () => {
+    const node = new Checked().hear(2, ACCEPTED).pass(WAIT_MS);
+    assert.equal(node.calls, []);
+    assert.equal(node.hear(3, refused("incarnation")).calls, ["emptied 3"]);
+  });
+
+  test("a node that reaches none of its peers stays empty", () => {
+    const node = new Checked().hear(2, UNKNOWN).hear(3, UNKNOWN).pass(WAIT_MS);
+    assert.equal(node.calls, []);
+    assert.equal(node.hear(2, ACCEPTED).calls, ["passed"]);
+  });
+
+  test("one peer that knows the node outweighs all that accept it", () => {
+    for (const code of ["incarnation", "removed", "unknown"]) {
+      const node = new Checked().hear(2, ACCEPTED).hear(3, ACCEPTED).hear(4, refused(code));
+      assert.equal(node.hear(5, refused(code)).pass(WAIT_MS).calls, ["emptied 4"], code);
+    }
+  });
+
+  test("a node with data stops when it is reported as emptied, but not when it was removed", () => {
+    const node = new Checked({ isEmpty: false }).hear(2, refused("removed")).pass(WAIT_MS);
+    assert.equal(node.calls, []);
+    assert.equal(node.hear(3, refused("incarnation")).calls, ["emptied 3"]);
+  });
+
+  test("a peer with data and other settings blocks the check until it accepts the node", () => {
+    for (const code of ["groups", "lease", "peers", "level", "version"]) {
+      const node = new Checked().hear(2, ACCEPTED).hear(3, refused(code)).hear(3, refused(code));
+      assert.equal(node.hear(3, UNKNOWN).pass(WAIT_MS).calls, ["blocked 3"], code);
+      assert.equal(node.hear(3, ACCEPTED).calls, ["blocked 3", "passed"], code);
+    }
+  });
+
+  test("a node of another cluster id does not block the check", () => {
+    new Checked().hear(2, ACCEPTED).hear(3, refused("cluster")).passesAfter(WAIT_MS);
+  });
+
+  test("a joining node asks its peers but does not wait", () => {
+    const node = new Checked({ joins: true }).hear(2, ACCEPTED);
+    assert.equal(node.calls, []);
+    assert.equal(node.hear(3, refused("removed")).calls, ["passed"]);
+  });
+
+  test("empty nodes neither link nor are remembered until both allow links", async () => {
+    const known = [new Map<NodeId, FolderStart>(), new Map<NodeId, FolderStart>()] as const;
+    const options = known.map((acquaintances, index) => {
+      return { id: index + 1, acquaintances, identity: { isEmpty: true } };
+    });
+    await withNodes(options, async (nodes) => {
+      const [one, two] = nodes as [TestNode, TestNode];
+      for (const node of nodes) node.start([one.address, two.address]);
+      await Promise.all([hears(one, "2 accepted"), hears(two, "1 accepted")]);
+      one.transport.allowLinks();
+      one.verdicts.length = 0;
+      await eventually(() => one.verdicts.length >= 3, "node 1 calls again");
+      assert.equal([one.events, two.events, known[0].size, known[1].size], [[], [], 0, 0]);
+
+      two.transport.allowLinks();
+      await eventually(() => allLinked(nodes), "they link");
+    });
+  });
+
+  test("a node hears that it is emptied from a caller that it does not list", async () => {
+    for (const isEmpty of [true, false]) {
+      for (const initialMembers of ["", "founded"]) {
+        const caller = { id: 2, acquaintances: knowing(1), identity: { initialMembers } };
+        await withNodes([{ id: 1, identity: { isEmpty } }, caller], async (nodes) => {
+          const [one, two] = nodes as [TestNode, TestNode];
+          // An initial member is listed, here with an address that is out of date.
+          one.start(initialMembers === "" ? [] : [{ id: 2, address: one.address.address }]);
+          two.start([one.address]);
+          await hears(one, "2 incarnation");
+          assert.equal(one.events, []);
+        });
+      }
+    }
+  });
+
+  test("a peer that has removed an emptied node still reports it as emptied", async () => {
+    await withNodes([{ id: 1 }, { id: 2, acquaintances: knowing(1) }], async (nodes) => {
+      const [one, two] = nodes as [TestNode, TestNode];
+      two.start([]);
+      one.start([two.address]);
+      await hears(one, "2 incarnation");
+    });
+  });
+
+  test("other settings count as a refusal only if the peer has data", async () => {
+    const options = [
+      { id: 1, identity: { isEmpty: true } },
+      { id: 2, identity: { isEmpty: true, groups: 2 } },
+      { id: 3, identity: { groups: 2 } },
+    ];
+    await withNodes(options, async (nodes) => {
+      const [one] = nodes as [TestNode];
+      for (const node of nodes) node.start(nodes.map(({ address }) => address));
+      await Promise.all([hears(one, "2 unknown"), hears(one, "3 groups")]);
+      await eventually(() => one.logged(/^node 2 from .* refuses/).length > 0, "node 2 calls");
+      assert.not.ok(one.verdicts.includes("2 groups"));
+    });
+  });
+});
