@@ -596,8 +596,9 @@ export class LockTable {
     } else if (lock.exclusiveHolder !== null || lock.sharedHolders !== null) {
       return false;
     }
-    if (!needsRow(lock)) return lock.exclusiveHolder !== null && lock.row === 0;
-    if (lock.row === 0) return false;
+    if (!needsRow(lock) && lock.exclusiveHolder === null) return false;
+    if (lock.row === 0) return !needsRow(lock);
+    // The row may be unneeded: a lock whose bonds were dropped keeps it until the lock is next touched.
     lock.bytes = recordBytes(lock);
     this.ledger.addBytes(lock.bytes);
     const { delayUntilMs, lastBreak } = lock;

@@ -157,4 +157,8 @@ suite("machine/moves: twin", (test) => {
   test("a request whose owner came to share its lock while its session was away is granted as in the twin", () => {
     new Run(1458).go();
   });
+
+  test("a lock that was bound to two sessions and then unbound moves as in the twin", () => {
+    new Run(2246).go();
+  });
 });
