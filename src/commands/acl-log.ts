@@ -52,10 +52,10 @@ export class AclLog implements AclLogPort {
   #entries: Entry[] = [];
   #nextId = 0;
 
-  note(refused: Refusal, session: Session, server: ServerPort): void {
+  note(refused: Refusal, from: Session | string, server: ServerPort): void {
     const refusal = { ...refused, object: startOf(refused.object), user: startOf(refused.user) };
     const nowMs = wallMsOf(server);
-    const client = clientLine(session, server).trimEnd();
+    const client = typeof from === "string" ? from : clientLine(from, server).trimEnd();
     const known = this.#entries.find(
       (entry) =>
         entry.reason === refusal.reason &&

@@ -295,7 +295,8 @@ export interface Refusal extends Omit<Denial, "reason"> {
 
 /** The refusals of this node, see `acl-log.ts`. */
 export interface AclLogPort {
-  note(refusal: Refusal, session: Session, server: ServerPort): void;
+  /** A client without a session, such as an HTTP request, is given as its CLIENT INFO line. */
+  note(refusal: Refusal, client: Session | string, server: ServerPort): void;
   clear(): void;
   /** So many entries at most, the newest first. */
   show(count: number, server: ServerPort): Reply;

@@ -58,6 +58,7 @@ export interface Configuration extends RuntimeValues {
   readonly clusterPort: number;
   readonly httpPort: number;
   readonly httpsPort: number;
+  readonly httpAllowedHosts: readonly string[];
   /** 0: none. With it, `port` 0 is none, too. */
   readonly tlsPort: number;
   /** Absolute paths of PEM files, for clients; an empty one was not given. */
@@ -151,6 +152,7 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     clusterPort: number(values, "cluster-port"),
     httpPort: number(values, "http-port"),
     httpsPort: number(values, "https-port"),
+    httpAllowedHosts: list(values, "http-allowed-hosts"),
     tlsPort: number(values, "tls-port"),
     tlsFiles: clientTls(values, workingDirectory),
     tlsAuthClients: text(values, "tls-auth-clients") as "yes" | "no" | "optional",

@@ -722,6 +722,19 @@ export const OPTIONS = [
     danger: "With no, and no password, anyone who can reach the port can take and free locks.",
   },
   {
+    name: "http-allowed-hosts",
+    section: "Access",
+    kind: "addresses",
+    placeholder: "names",
+    default: [],
+    countMax: 64,
+    meaning:
+      "Host names that HTTP requests without a password may use for this node, in addition to localhost and IP addresses; * allows any name. This stops web pages from reaching the node through DNS rebinding.",
+    zero: "empty: no other names; with protected-mode no, only requests with an Origin header are checked",
+    danger:
+      "With * and no password, a web page can break locks through any browser that can reach the port.",
+  },
+  {
     name: "maxclients",
     section: "Limits",
     kind: "integer",

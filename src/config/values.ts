@@ -35,7 +35,9 @@ export function parseValue(option: Option, bytes: string): Parsed {
         ? good(bytes.toLowerCase())
         : bad(`is not one of ${option.choices.join(", ")}`);
     case "addresses":
-      return parseAddresses(bytes, option.countMax);
+      return bytes === "" && option.default.length === 0
+        ? good([])
+        : parseAddresses(bytes, option.countMax);
     case "peers":
       return parsePeers(bytes, option.countMax);
     case "listen-address":
@@ -135,7 +137,7 @@ export function describeDefault(option: Option): string | null {
     case "choice":
       return option.default;
     case "addresses":
-      return option.default.join(" ");
+      return option.default.length === 0 ? null : option.default.join(" ");
     case "peers":
       return option.default.length === 0 ? null : formatPeers(option.default);
     case "listen-address":

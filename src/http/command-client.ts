@@ -7,14 +7,14 @@ import { present } from "../base/assert.ts";
 import { HTTP_WAITS_MAX } from "../base/limits.ts";
 import { findUser } from "../commands/acl-user.ts";
 import type { ServerPort } from "../commands/contract.ts";
-import { notForTenants, notPermitted } from "../commands/error-replies.ts";
+import { notForTenants } from "../commands/error-replies.ts";
 import { commandNamed } from "../commands/table.ts";
 import { isErrorReply, type ClientReply } from "../resp/reply-parser.ts";
 import type { HttpConnections } from "./http-connections.ts";
 import type { Json } from "./json.ts";
-import { userOf } from "./login.ts";
+import { permissionProblem, userOf } from "./login.ts";
 import type { MetricsSource } from "./metrics.ts";
-import { problemOf, sendProblem, type Problem } from "./problem.ts";
+import { ProblemError, problemOf, sendProblem, type Problem } from "./problem.ts";
 import { traceOf, type HttpTrace, type HttpTraces } from "./request-traces.ts";
 
 /** Sends commands; strings are latin-1, one character per byte. */
@@ -93,14 +93,14 @@ export function answering(serving: () => ServingNode | null, connections: HttpCo
     try {
       const call: Call = async (...args) => {
         const said = await client.call(...args);
-        if (isErrorReply(said)) throw new Refused(problemOf(said));
+        if (isErrorReply(said)) throw new ProblemError(problemOf(said));
         return said;
       };
       const found = await body(call, node, visits ?? own?.db ?? 0);
       if (isProblem(found)) return await sendProblem(reply, found);
       return await reply.type("application/json").send(JSON.stringify(found));
     } catch (thrown) {
-      if (thrown instanceof Refused) return await sendProblem(reply, thrown.problem);
+      if (thrown instanceof ProblemError) return await sendProblem(reply, thrown.problem);
       const detail = "the node has closed the connection: it stops, or the client was killed";
       return await sendProblem(reply, { status: 503, code: "CLOSED", detail });
     } finally {
@@ -119,25 +119,15 @@ function visitedDatabase(
   request: FastifyRequest,
   server: ServerPort,
 ): number | undefined | Problem {
-  const { tenant } = request.query as { readonly tenant?: string };
+  const { tenant } = request.query as { readonly tenant?: unknown };
   const user = findUser(userOf(request), server);
-  if (tenant === undefined || tenant === user?.tenant?.name) return undefined;
+  if (typeof tenant !== "string" || tenant === user?.tenant?.name) return undefined;
   const { spec } = present(commandNamed("tenant|get"), "there is such a command");
   if (user !== null && user.tenant !== null) return problemOf(notForTenants(spec.name));
-  const denial = user?.access.denial(spec, ["tenant", "get", tenant]) ?? null;
-  if (denial !== null) return problemOf(notPermitted(denial));
+  const denied = permissionProblem(request, { spec, args: ["tenant", "get", tenant] }, server);
+  if (denied !== null) return denied;
   const detail = `there is no tenant ${tenant}`;
   return server.tenants.database(tenant) ?? { status: 404, code: "NOTENANT", detail };
-}
-
-/** An error reply to one of the commands of a request. */
-class Refused extends Error {
-  readonly problem: Problem;
-
-  constructor(problem: Problem) {
-    super(problem.detail);
-    this.problem = problem;
-  }
 }
 
 function isProblem(found: Json | Problem): found is Problem {

@@ -1,73 +1,116 @@
 /**
- * The connections of the HTTP port, at most {@link HTTP_CONNECTIONS_MAX}: the one that has been still for the longest is
- * closed for a new one, so that a probe always gets through. Requests that wait for locks are spared, and bounded.
+ * Shares the connections and the waiting requests of the HTTP port among tenants.
+ *
+ * At {@link HTTP_CONNECTIONS_MAX}, a new connection replaces an old one, so that a probe always gets through. The old
+ * one is the least recently used of whichever party has the most, so a tenant that floods the port loses its own
+ * connections. Connections with a request that waits for a lock are never closed; those waits have their own limit.
  */
 import type { Server, Socket } from "node:net";
-import { HTTP_CONNECTIONS_MAX, HTTP_WAITS_MAX } from "../base/limits.ts";
+import { isWithinShare } from "../base/fair-share.ts";
+import { HTTP_CONNECTIONS_MAX, HTTP_WAITS_MAX, RESERVED_CLIENTS_MAX } from "../base/limits.ts";
 
-/** The parts of a socket that tell it apart: a socket of TLS is another object than the one that was accepted. */
+/** Identifies a connection. A request's TLS socket is a different object from the accepted socket. */
 type Ends = Pick<Socket, "remoteAddress" | "remotePort" | "localAddress" | "localPort">;
 
-export class HttpConnections {
-  /** Connections that may be closed, the one that has been still for the longest first. */
-  readonly #still = new Map<string, Socket>();
-  readonly #waiting = new Map<string, Socket>();
-  /** The requests that wait, each with the name of its connection: one may send several. */
-  readonly #waits: { readonly name: string; readonly tenant: string | null }[] = [];
+const ANONYMOUS = Symbol("not authenticated");
 
-  /** Counts the connections of a listener from now on. */
+/** A tenant's name, null for all users without a tenant, or {@link ANONYMOUS} before the first accepted request. */
+type Party = string | null | typeof ANONYMOUS;
+
+interface Connection {
+  readonly name: string;
+  readonly socket: Socket;
+  party: Party;
+  /** Requests that wait for locks; pipelining allows several. */
+  waits: number;
+}
+
+export class HttpConnections {
+  readonly #byName = new Map<string, Connection>();
+  /** The connections without waits, least recently used first. No set is empty. */
+  readonly #evictable = new Map<Party, Set<Connection>>();
+  /** The tenant of each waiting request. */
+  readonly #waits: (string | null)[] = [];
+
+  /** Starts tracking the connections of a listener. */
   watch(listener: Server): void {
-    // A connection that cannot be accepted ends nothing else; without a listener it would cost the process.
+    // Without a handler, a failed accept would crash the process.
     listener.on("error", () => undefined);
     listener.on("connection", (socket: Socket) => {
-      const name = nameOf(socket);
-      for (const [other, oldest] of this.#still) {
-        if (this.#still.size + this.#waiting.size < HTTP_CONNECTIONS_MAX) break;
-        this.#still.delete(other);
-        oldest.destroy();
-      }
-      this.#still.set(name, socket);
+      if (this.#byName.size >= HTTP_CONNECTIONS_MAX) this.#evict();
+      const connection: Connection = { name: nameOf(socket), socket, party: ANONYMOUS, waits: 0 };
+      this.#byName.set(connection.name, connection);
+      this.#link(connection);
       socket.once("close", () => {
-        for (const sockets of [this.#still, this.#waiting]) {
-          if (sockets.get(name) === socket) sockets.delete(name);
-        }
+        this.#forget(connection);
       });
     });
   }
 
-  /** A request has come. */
-  moved(ends: Ends): void {
-    move(nameOf(ends), this.#still, this.#still);
+  /** Records a request. With `tenant`, the request was authenticated and the connection counts for that tenant. */
+  used(ends: Ends, tenant?: string | null): void {
+    const connection = this.#byName.get(nameOf(ends));
+    if (connection === undefined) return;
+    this.#unlink(connection);
+    if (tenant !== undefined) connection.party = tenant;
+    this.#link(connection);
   }
 
-  /** True while a tenant has fewer waits than are free: alone it gets half of all, the next one half of the rest. */
+  /** True if the tenant may start another wait. The last places are reserved for users without a tenant. */
   hasRoomFor(tenant: string): boolean {
-    const own = this.#waits.filter((wait) => wait.tenant === tenant).length;
-    return own === 0 || own < HTTP_WAITS_MAX - this.#waits.length;
+    const free = HTTP_WAITS_MAX - this.#waits.length;
+    const held = this.#waits.filter((other) => other === tenant).length;
+    return free > RESERVED_CLIENTS_MAX && isWithinShare(held, free);
   }
 
-  /** Spares the connection of a request that waits, until the result is called; null where too many wait. */
+  /** Protects the connection of a waiting request until the returned function is called. Null if too many wait. */
   wait(ends: Ends, tenant: string | null): (() => void) | null {
     if (this.#waits.length >= HTTP_WAITS_MAX) return null;
-    const name = nameOf(ends);
-    const wait = { name, tenant };
-    this.#waits.push(wait);
-    move(name, this.#still, this.#waiting);
-    return () => {
-      this.#waits.splice(this.#waits.indexOf(wait), 1);
-      if (!this.#waits.some((other) => other.name === name)) move(name, this.#waiting, this.#still);
+    const connection = this.#byName.get(nameOf(ends));
+    const count = (change: number): void => {
+      if (connection === undefined) return;
+      this.#unlink(connection);
+      connection.waits += change;
+      this.#link(connection);
     };
+    this.#waits.push(tenant);
+    count(1);
+    return () => {
+      this.#waits.splice(this.#waits.indexOf(tenant), 1);
+      count(-1);
+    };
+  }
+
+  #evict(): void {
+    let largest = new Set<Connection>();
+    for (const each of this.#evictable.values()) if (each.size > largest.size) largest = each;
+    const [oldest] = largest;
+    if (oldest === undefined) return;
+    this.#forget(oldest);
+    oldest.socket.destroy();
+  }
+
+  #forget(connection: Connection): void {
+    this.#unlink(connection);
+    if (this.#byName.get(connection.name) === connection) this.#byName.delete(connection.name);
+  }
+
+  #link(connection: Connection): void {
+    const { name, party, waits } = connection;
+    if (waits > 0 || this.#byName.get(name) !== connection) return;
+    this.#evictable.set(
+      party,
+      (this.#evictable.get(party) ?? new Set<Connection>()).add(connection),
+    );
+  }
+
+  #unlink(connection: Connection): void {
+    const connections = this.#evictable.get(connection.party);
+    connections?.delete(connection);
+    if (connections?.size === 0) this.#evictable.delete(connection.party);
   }
 }
 
 function nameOf({ remoteAddress, remotePort, localAddress, localPort }: Ends): string {
   return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
-}
-
-/** Puts a socket behind all others. */
-function move(name: string, from: Map<string, Socket>, to: Map<string, Socket>): void {
-  const socket = from.get(name);
-  if (socket === undefined) return;
-  from.delete(name);
-  to.set(name, socket);
 }

@@ -2,28 +2,29 @@
  * The HTTP port: health for orchestrators and load balancers, figures for monitoring, locks for those who
  * have no Redis client. Access to it is checked here.
  */
-import { isIP } from "node:net";
 import { Server as TlsServer } from "node:tls";
 import swagger from "@fastify/swagger";
 import fastify, { type FastifyError, type FastifyInstance, type FastifyRequest } from "fastify";
 import { isLoopback } from "../base/address.ts";
 import { HTTP_HEAD_BYTES_MAX, KEY_BYTES_MAX } from "../base/limits.ts";
-import { notPermitted } from "../commands/error-replies.ts";
 import { infoSpec } from "../commands/info.ts";
 import type { Settings } from "../config/settings.ts";
 import { VERSION } from "../config/version.ts";
 import { listenerOptions, secureListener, type ClientTls } from "../transport/tls.ts";
 import { readiness, type Phase } from "./health.ts";
 import * as answers from "./answers.ts";
+import { crossSiteProblem, hostProblem } from "./browser-guard.ts";
 import { STARTING, type ServingNode } from "./command-client.ts";
 import { dashboard } from "./dashboard-files.ts";
 import { HttpConnections } from "./http-connections.ts";
+import { parseBodies, unsupportedMediaType } from "./json-body.ts";
 import { lockRoutes } from "./lock-routes.ts";
 import { Metrics } from "./metrics.ts";
 import { nodeRoutes } from "./node-routes.ts";
-import { logIn } from "./login.ts";
-import { problemOf, sendProblem, type Problem } from "./problem.ts";
+import { logIn, permissionProblem } from "./login.ts";
+import { ProblemError, sendProblem, type Problem } from "./problem.ts";
 import { traceRequests } from "./request-traces.ts";
+import { convertFields, VALIDATION_OPTIONS } from "./validation.ts";
 
 /** For the whole of a request to arrive. */
 const REQUEST_TIMEOUT_MS = 10_000;
@@ -47,12 +48,6 @@ const PROTECTED_MODE: Problem = {
   detail:
     "protected mode: without a password, only clients on this machine are let in; set one with --requirepass",
 };
-const STRANGE_HOST: Problem = {
-  status: 403,
-  code: "DENIED",
-  detail:
-    "without a password the node has to be asked by its address or as localhost, so that no web page can use it through a browser; set one with --requirepass",
-};
 
 /** They are for who may run INFO. */
 const FIGURES: ReadonlySet<string> = new Set(["/metrics", "/v1/activity"]);
@@ -69,16 +64,26 @@ const OPEN = { security: [] };
 
 const HEALTH: ReadonlySet<string> = new Set(["/livez", "/readyz"]);
 
+export interface HttpOptions {
+  /** Host names that requests without a password may use, in addition to localhost and IP addresses. */
+  readonly allowedHosts?: readonly string[];
+  readonly requestTimeoutMs?: number;
+}
+
 export class HttpServer {
   readonly #settings: Settings;
+  readonly #allowedHosts: readonly string[];
+  readonly #requestTimeoutMs: number;
   readonly #listeners: FastifyInstance[] = [];
   readonly #connections = new HttpConnections();
   #phase: Phase = "starting";
   #metrics: Metrics | null = null;
   #serving: ServingNode | null = null;
 
-  constructor(settings: Settings) {
+  constructor(settings: Settings, options: HttpOptions = {}) {
     this.#settings = settings;
+    this.#allowedHosts = options.allowedHosts ?? [];
+    this.#requestTimeoutMs = options.requestTimeoutMs ?? REQUEST_TIMEOUT_MS;
   }
 
   /** Takes the port on every address; rejects with the system's error and listens nowhere then. */
@@ -120,41 +125,46 @@ export class HttpServer {
   }
 
   async #routes(tls: ClientTls | null): Promise<FastifyInstance> {
-    const head = { maxHeaderSize: HTTP_HEAD_BYTES_MAX };
+    const requestTimeout = this.#requestTimeoutMs;
+    const head = {
+      maxHeaderSize: HTTP_HEAD_BYTES_MAX,
+      // Node applies the longer of the two timeouts, and by default checks them only every 30 seconds.
+      headersTimeout: requestTimeout,
+      connectionsCheckingInterval: Math.ceil(requestTimeout / 20),
+    };
     const routes = fastify({
       ...(tls === null ? { http: head } : { https: { ...listenerOptions(tls), ...head } }),
       bodyLimit: BODY_BYTES_MAX,
-      requestTimeout: REQUEST_TIMEOUT_MS,
+      requestTimeout,
       forceCloseConnections: true,
       // Each byte of a key may take three characters.
       routerOptions: { maxParamLength: 3 * KEY_BYTES_MAX },
       // A path that cannot be decoded reaches no route, nor the handler of errors.
-      frameworkErrors: ({ statusCode = 400, message }, _, reply) => {
-        void sendProblem(reply, { status: statusCode, code: "ERR", detail: message });
+      frameworkErrors: ({ code, statusCode = 400, message }, _, reply) => {
+        const detail =
+          code === "FST_ERR_BAD_URL" ? "the path is not percent-encoded UTF-8" : message;
+        void sendProblem(reply, { status: statusCode, code: "ERR", detail });
       },
-      ajv: { customOptions: { coerceTypes: true, removeAdditional: false } },
+      rewriteUrl: ({ url = "/" }) => escapeBytes(url),
+      ...VALIDATION_OPTIONS,
     });
     const { server } = routes;
     this.#connections.watch(server);
     if (tls !== null && server instanceof TlsServer) secureListener(server, tls);
-    // A browser sends other kinds to any address, whatever page asks for it.
-    routes.removeContentTypeParser("text/plain");
+    parseBodies(routes);
+    convertFields(routes);
     routes.addHook("onRequest", async (request, reply) => {
-      this.#connections.moved(request.socket);
+      this.#connections.used(request.socket);
       const refusal = HEALTH.has(request.routeOptions.url ?? "") ? null : this.#refusal(request);
       if (refusal === null) return;
       if (refusal.status === 401) void reply.header("www-authenticate", 'Basic realm="paxlock"');
       await sendProblem(reply, refusal);
     });
     traceRequests(routes, () => this.#serving?.traces ?? null);
-    routes.setErrorHandler<FastifyError>(async (error, _, reply) => {
-      // Closed at once with a body on its way, the connection would be reset, and the answer lost.
+    routes.setErrorHandler<FastifyError>(async (error, request, reply) => {
+      // Closing while the body is still arriving would reset the connection and lose the response.
       void reply.removeHeader("connection");
-      return sendProblem(reply, {
-        status: error.statusCode ?? 500,
-        code: error.statusCode === undefined ? "BUG" : "ERR",
-        detail: error.message,
-      });
+      return sendProblem(reply, problemOfError(error, request));
     });
     routes.addHook("onResponse", async ({ raw }) => {
       if (raw.complete) return;
@@ -179,6 +189,8 @@ export class HttpServer {
         // Without a password for the default user, none is needed.
         security: [{ basic: [] }, { bearer: [] }, {}],
       },
+      transformObject: (document) =>
+        "openapiObject" in document ? withOptionalBodies(document.openapiObject) : {},
     });
     routes.get("/openapi.json", { schema: { hide: true } }, async () => routes.swagger());
     // The document tells of routes that are registered after the plugin.
@@ -223,17 +235,42 @@ export class HttpServer {
     const directory = this.#serving.server;
     const user = logIn(request, directory);
     if (user === null) return NEEDS_PASSWORD;
+    this.#connections.used(request.socket, user.tenant?.name ?? null);
     const { url = "" } = request.routeOptions;
     if (user.tenant !== null && !FOR_TENANTS.test(url)) return OF_TENANT;
-    if (this.#settings.values.protectedMode && !user.needsPassword(directory)) {
-      const { ip, hostname } = request;
-      if (!isLoopback(ip)) return PROTECTED_MODE;
-      const isKnown = hostname === "localhost" || isIP(hostname.replace(/^\[|\]$/g, "")) > 0;
-      if (!isKnown) return STRANGE_HOST;
+    if (!user.needsPassword(directory)) {
+      const { protectedMode } = this.#settings.values;
+      if (protectedMode && !isLoopback(request.ip)) return PROTECTED_MODE;
+      const problem = hostProblem(request, this.#allowedHosts, protectedMode);
+      if (problem !== null) return problem;
     }
-    // Other routes send commands, each of which is looked at.
-    if (!FIGURES.has(url)) return null;
-    const denial = user.access.denial(infoSpec, ["info"]);
-    return denial === null ? null : problemOf(notPermitted(denial));
+    // The other routes send commands, and the dispatcher checks the permissions for those.
+    if (!FIGURES.has(url)) return crossSiteProblem(request);
+    return permissionProblem(request, { spec: infoSpec, args: ["info"] }, directory);
   }
+}
+
+/** The OpenAPI plugin marks every request body as required, but these two routes work without one. */
+function withOptionalBodies<Document extends { readonly paths?: object }>(
+  document: Document,
+): Document {
+  type Path = { readonly post: { readonly requestBody: { required: boolean } } };
+  for (const [url, path] of Object.entries(document.paths ?? {}) as [string, Path][]) {
+    if (/\/(break|revoke)$/.test(url)) path.post.requestBody.required = false;
+  }
+  return document;
+}
+
+function problemOfError(error: FastifyError, request: FastifyRequest): Problem {
+  if (error instanceof ProblemError) return error.problem;
+  const { statusCode: status, message: detail } = error;
+  if (status === undefined) return { status: 500, code: "BUG", detail };
+  if (status === 415) return unsupportedMediaType(request);
+  if (status !== 413) return { status, code: "ERR", detail };
+  return { status, code: "ERR", detail: `the request body exceeds ${BODY_BYTES_MAX} bytes` };
+}
+
+/** Early Node 20 releases accept unescaped bytes in a URL as latin-1: `ü` and `%C3%BC` would name different locks. */
+function escapeBytes(url: string): string {
+  return url.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`);
 }

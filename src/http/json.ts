@@ -1,5 +1,5 @@
-/** Replies as JSON: maps as objects with names as JavaScript has them, bytes as text. */
-import { fromBytes } from "../config/values.ts";
+/** Converts replies to JSON: maps become objects with camelCase names, and bytes become text. */
+import { isUtf8 } from "node:buffer";
 import type { ClientReply } from "../resp/reply-parser.ts";
 
 export type Json =
@@ -10,9 +10,11 @@ export type Json =
   | readonly Json[]
   | { readonly [name: string]: Json };
 
-/** Text where the bytes are UTF-8, else one character per byte. */
+/** Decodes valid UTF-8. Other bytes are returned as one character each. */
 export function textOf(bytes: string): string {
-  return fromBytes(bytes) ?? bytes;
+  const buffer = Buffer.from(bytes, "latin1");
+  // Not TextDecoder: it drops a leading U+FEFF, so that two keys would be listed under one name.
+  return isUtf8(buffer) ? buffer.toString("utf8") : bytes;
 }
 
 export function toJson(reply: ClientReply): Json {

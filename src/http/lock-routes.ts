@@ -30,6 +30,16 @@ interface Key {
 /** Locks that one LOCK.LIST looks at: each may have an owner of 1 MB, and other clients wait for the answer. */
 const STEP = "50";
 
+const HELD: Problem = {
+  status: 409,
+  code: "HELD",
+  detail: "another owner holds the lock, and it was not granted within waitMs",
+};
+const DEADLOCK: Problem = {
+  status: 409,
+  code: "DEADLOCK",
+  detail: "waiting for this lock would cause a deadlock",
+};
 const NOT_HELD: Problem = {
   status: 409,
   code: "NOTHELD",
@@ -109,14 +119,16 @@ export function lockRoutes(
       const { key } = request.params;
       const { body } = request;
       const { tenant } = request.query;
-      const isAsync = /\b(respond-)?async\b/i.test(String(request.headers["prefer"] ?? ""));
+      const isAsync = prefersAsync(String(request.headers["prefer"] ?? ""));
       const args = ["LOCK.ACQUIRE", toBytes(key), ...acquireArguments(body)];
       const lasts = !isAsync && (body.waitMs ?? 0) > 0;
       const take = async (call: Call): Promise<Json | Problem> => {
         if (!isAsync) return grantOf(key, body.owner, await call(...args));
         const ticket = String(await call(...args, "ASYNC"));
         const state = await call("LOCK.TICKET", ticket);
-        if (fieldOf(state, "state") !== "pending") return toJson(state);
+        const outcome = fieldOf(state, "state");
+        if (outcome === "claimed") return toJson(state);
+        if (outcome !== "pending") return outcome === "deadlock" ? DEADLOCK : HELD;
         const query = tenant === undefined ? "" : `?tenant=${encodeURIComponent(tenant)}`;
         void reply
           .code(202)
@@ -267,6 +279,12 @@ function withShortOwners(reply: ClientReply): ClientReply {
   return { kind: "map", entries };
 }
 
+/** True if a Prefer header (RFC 7240) lists `respond-async`, or `async` for short, as a preference and not as a value. */
+function prefersAsync(header: string): boolean {
+  const preferences = header.replace(/"[^"]*"/g, "").split(",");
+  return preferences.some((each) => /^(respond-)?async\s*(;|=|$)/i.test(each.trim()));
+}
+
 function acquireArguments(wanted: Wanted): string[] {
   const { owner, ttlMs, waitMs, mode = "exclusive", permits = 1, limit, priority } = wanted;
   const how =
@@ -283,10 +301,7 @@ function acquireArguments(wanted: Wanted): string[] {
 }
 
 function grantOf(key: string, owner: string, reply: ClientReply): Json | Problem {
-  if (reply === null) {
-    const detail = "somebody else has the lock, for longer than was to be waited";
-    return { status: 409, code: "HELD", detail };
-  }
+  if (reply === null) return HELD;
   const [token = "", remainingMs = 0, holds = 1] = listOf(reply);
   return {
     key,

@@ -1,48 +1,88 @@
-/** The user that sends a request, by the header `authorization`. */
+/** Authenticates a request by its Authorization header, and records denials in ACL LOG. */
 import type { FastifyRequest } from "fastify";
+import { formatEndpoint } from "../base/address.ts";
 import type { User } from "../commands/acl-user.ts";
 import { DEFAULT_USER, defaultUser, findUser } from "../commands/acl-user.ts";
-import type { ServerPort } from "../commands/contract.ts";
+import type { CommandSpec, Refusal, ServerPort } from "../commands/contract.ts";
+import { notPermitted } from "../commands/error-replies.ts";
+import { problemOf, type Problem } from "./problem.ts";
 
-/** The parts of the node that a login needs. */
-export type Directory = Pick<ServerPort, "user" | "password" | "sha256">;
+type Credentials = readonly [name: string, password: string];
 
 const USERS = new WeakMap<FastifyRequest, string>();
 
-/** The user of a request that was let in. */
+/** The name of the user of an authenticated request. */
 export function userOf(request: FastifyRequest): string {
   return USERS.get(request) ?? DEFAULT_USER;
 }
 
 /**
- * The user that a request names, with its password; {@link userOf} tells from then on. One without credentials is of the
- * default user, if that needs no password. Null where nobody is let in.
+ * Returns the user of a request, or null if authentication fails. A request without credentials belongs to the default
+ * user, if that user needs no password.
  */
-export function logIn(request: FastifyRequest, directory: Directory): User | null {
+export function logIn(request: FastifyRequest, server: ServerPort): User | null {
   const { authorization } = request.headers;
   if (authorization === undefined) {
-    const user = defaultUser(directory);
-    return user.isOn && !user.needsPassword(directory) ? user : null;
+    const user = defaultUser(server);
+    return user.isOn && !user.needsPassword(server) ? user : null;
   }
-  for (const [name, password] of credentials(authorization, directory)) {
-    const user = findUser(name, directory);
-    if (user?.accepts(password, directory) !== true) continue;
+  const candidates = credentials(authorization, server);
+  for (const [name, password] of candidates) {
+    const user = findUser(name, server);
+    if (user?.accepts(password, server) !== true) continue;
     USERS.set(request, name);
     return user;
   }
+  logDenial(request, { reason: "auth", object: "AUTH", user: candidates[0][0] }, server);
   return null;
 }
 
+/** For routes that need the permission for a command but do not run it. Returns null if the user may run it. */
+export function permissionProblem(
+  request: FastifyRequest,
+  { spec, args }: { readonly spec: CommandSpec; readonly args: readonly string[] },
+  server: ServerPort,
+): Problem | null {
+  const user = userOf(request);
+  const denial = findUser(user, server)?.access.denial(spec, args) ?? null;
+  if (denial === null) return null;
+  logDenial(request, { ...denial, user }, server);
+  return problemOf(notPermitted(denial));
+}
+
+/** The request has no session yet, so this writes the CLIENT INFO fields that client libraries parse. */
+function logDenial(
+  request: FastifyRequest,
+  denial: Omit<Refusal, "context">,
+  server: ServerPort,
+): void {
+  const { remoteAddress = "", remotePort = 0, localAddress = "", localPort = 0 } = request.socket;
+  const client = [
+    `id=0 addr=${formatEndpoint({ host: remoteAddress, port: remotePort })}`,
+    `laddr=${formatEndpoint({ host: localAddress, port: localPort })}`,
+    `name= age=0 idle=0 flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 cmd=http user=${userOf(request)}`,
+  ].join(" ");
+  server.aclLog.note({ ...denial, context: "toplevel" }, client, server);
+}
+
 /**
- * One character per byte, as passwords are kept. A bearer token is the password of the default user, unless it begins with
- * the name of a user. One that begins with `default:` may be either.
+ * The possible readings of the header, as latin-1 like stored passwords. A bearer token is the default user's password,
+ * unless it starts with the name of a user and a colon. A token that starts with `default:` may be either.
  */
-function credentials(authorization: string, directory: Directory): (readonly [string, string])[] {
+function credentials(
+  authorization: string,
+  server: ServerPort,
+): readonly [Credentials, ...Credentials[]] {
   const [, scheme = "", value = ""] = /^(basic|bearer) +(.+)$/i.exec(authorization) ?? [];
   const isBearer = scheme.toLowerCase() === "bearer";
   const text = isBearer ? value : Buffer.from(value, "base64").toString("latin1");
   const [, name = "", password = ""] = /^([^:]*):([^]*)$/.exec(text) ?? [];
-  if (isBearer && name === DEFAULT_USER) return [password, text].map((one) => [name, one]);
-  if (isBearer && directory.user(name) === null) return [[DEFAULT_USER, text]];
+  if (isBearer && name === DEFAULT_USER) {
+    return [
+      [name, password],
+      [name, text],
+    ];
+  }
+  if (isBearer && server.user(name) === null) return [[DEFAULT_USER, text]];
   return [[name === "" ? DEFAULT_USER : name, password]];
 }

@@ -1,20 +1,20 @@
-/** Errors as clients of HTTP expect them: RFC 9457. */
+/** Error responses in the format of RFC 9457 (problem details). */
 import type { FastifyReply } from "fastify";
 import type { ErrorReply } from "../base/reply.ts";
 import { ERROR_CODES } from "../commands/error-codes.ts";
 import { textOf } from "./json.ts";
 
-/** Codes with a status of their own; the status of others depends on whether a retry helps. */
-const STATUS: Readonly<Record<string, number>> = {
-  NOAUTH: 401,
-  DENIED: 403,
-  NOPERM: 403,
-  QUEUEFULL: 429,
-  QUOTA: 429,
-  UNKNOWN: 504,
-  MISCONF: 507,
-  OOM: 507,
-};
+/** Codes that have their own status. For other codes, the status depends on whether a retry can help. */
+const STATUS: ReadonlyMap<string, number> = new Map([
+  ["NOAUTH", 401],
+  ["DENIED", 403],
+  ["NOPERM", 403],
+  ["QUEUEFULL", 429],
+  ["QUOTA", 429],
+  ["UNKNOWN", 504],
+  ["MISCONF", 507],
+  ["OOM", 507],
+]);
 const BY_RETRY = { never: 400, "after-change": 409, safe: 503 } as const;
 
 export interface Problem {
@@ -25,17 +25,31 @@ export interface Problem {
   readonly detail: string;
 }
 
+/** Ends a request with an error response. */
+export class ProblemError extends Error {
+  readonly problem: Problem;
+
+  constructor(problem: Problem) {
+    super(problem.detail);
+    this.problem = problem;
+  }
+}
+
+export function badRequest(detail: string): ProblemError {
+  return new ProblemError({ status: 400, code: "ERR", detail });
+}
+
 export function problemOf({ text }: ErrorReply): Problem {
   const code = text.split(" ", 1)[0] ?? "";
   const known = ERROR_CODES.find((each) => each.code === code);
   return {
-    status: STATUS[code] ?? BY_RETRY[known?.retry ?? "never"],
+    status: STATUS.get(code) ?? BY_RETRY[known?.retry ?? "never"],
     code,
     detail: textOf(text.slice(code.length + 1)),
   };
 }
 
-/** Sends it; one for which a retry helps says when. */
+/** Sends the error, with a Retry-After header if a retry can help. */
 export async function sendProblem(reply: FastifyReply, problem: Problem): Promise<FastifyReply> {
   const { status, code, detail } = problem;
   if (status === 429 || status === 503) void reply.header("retry-after", "1");

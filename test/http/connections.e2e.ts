@@ -77,6 +77,31 @@ suite(
       });
     });
 
+    test("a tenant that floods the port does not close the connections of other users", async () => {
+      const port = await freePort();
+      await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
+        const redis = await paxlock.client();
+        await redis.call("TENANT", "SET", "a");
+        await redis.call("ACL", "SETUSER", "a", "on", ">x", "~*", "+@all", "tenant=a");
+        const request = async (socket: Socket, user: string): Promise<Socket> => {
+          const headers = `Host: localhost\r\nAuthorization: Bearer ${user}:x\r\n`;
+          socket.write(`GET /v1/locks/job HTTP/1.1\r\n${headers}\r\n`);
+          await Promise.race([once(socket, "data"), once(socket, "close")]);
+          return socket;
+        };
+        const open = async (user: string): Promise<Socket> =>
+          request(connect(port, "127.0.0.1"), user);
+        const admin = await open("default");
+        const flood: Socket[] = [];
+        while (flood.length <= HTTP_CONNECTIONS_MAX) {
+          flood.push(...(await Promise.all(Array.from({ length: 50 }, async () => open("a")))));
+        }
+        assert.ok(flood.some(({ closed }) => closed));
+        assert.not.ok(admin.closed || (await request(admin, "default")).closed);
+        for (const socket of [admin, ...flood]) socket.destroy();
+      });
+    });
+
     test("a tenant leaves half of the waits to others, and gets its own back when they end", async () => {
       const port = await freePort();
       await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {

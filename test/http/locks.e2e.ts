@@ -295,7 +295,10 @@ suite(
         };
         assert.match(await wrong({ ttlMs: 1 }), "owner");
         assert.match(await wrong({ owner: "a", ttlMs: 0 }), "ttlMs");
-        assert.match(await wrong({ owner: "a", ttlMs: 1, nonsense: 1 }), "additional properties");
+        assert.match(
+          await wrong({ owner: "a", ttlMs: 1, nonsense: 1 }),
+          'unknown field "nonsense"',
+        );
         assert.match(await wrong({ owner: "x".repeat(2_000), ttlMs: 1 }), "owner");
         const { status, body: undecoded } = await ask("/v1/locks/100%");
         assert.equal([status, undecoded["title"]], [400, "ERR"]);
@@ -308,8 +311,8 @@ suite(
           body: "{}",
         });
         assert.is(simple.status, 415);
-        const empty = await fetch(`http://127.0.0.1:${port}/v1/locks/k/break`, { method: "POST" });
-        assert.is(empty.status, 400);
+        const headers = { origin: "https://page.example" };
+        assert.is((await ask("/v1/locks/k/break", { method: "POST", headers })).status, 403);
         const { body } = await ask("/openapi.json");
         const paths = Object.keys(body["paths"] as object);
         assert.ok(paths.includes("/v1/locks/{key}"));
