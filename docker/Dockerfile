@@ -1,9 +1,9 @@
 # A Paxlock node: docker build -f docker/Dockerfile -t paxlock .
 #
-# BASE  any image with Node 20.12 or later and a C library of the GNU kind
-# APP   build: installs and compiles here, needs the npm registry
-#       checkout: takes dist and node_modules of the checkout as they are, for builders without a
-#       way out, after: npm ci && npm run build && npm prune --omit=dev
+# BASE  any glibc-based image with Node 20.12 or later
+# APP   build: installs and compiles in the image; needs access to the npm registry
+#       checkout: copies dist and node_modules from the checkout, for builders without network
+#       access; first run: npm ci && npm run build && npm prune --omit=dev
 ARG BASE=node:22-bookworm-slim
 ARG APP=build
 
@@ -22,19 +22,19 @@ COPY node_modules node_modules
 COPY dist dist
 
 FROM ${APP} AS app
-# Packages bring types and source maps, which take a quarter of their space.
+# Remove type declarations and source maps, which are a quarter of the size of the dependencies.
 RUN ["node", "-e", "const fs = require('fs'); for (const file of fs.readdirSync('node_modules', { recursive: true })) if (/[.](map|d[.][cm]?ts)$/.test(file)) fs.rmSync('node_modules/' + file)"]
 
 FROM ${BASE}
-# A number, so that an orchestrator can see that it is not root.
+# A numeric user id lets an orchestrator verify that the container does not run as root.
 RUN mkdir -p /var/lib/paxlock && chown 10001:10001 /var/lib/paxlock && chmod 700 /var/lib/paxlock
 COPY --from=app /opt/paxlock /opt/paxlock
 USER 10001:10001
 WORKDIR /var/lib/paxlock
-# Options of paxlock serve. Without a password, only clients in the same container are let in.
+# Options for paxlock serve. Without a password, the node accepts only clients in the same container.
 ENV NODE_ENV=production PAXLOCK_DIR=/var/lib/paxlock PAXLOCK_BIND=* PAXLOCK_LOG_FORMAT=json
 VOLUME /var/lib/paxlock
-# Clients, and other nodes where PAXLOCK_PEERS says so.
+# The client port, and the peer port if PAXLOCK_PEERS is set.
 EXPOSE 6379 16379
 HEALTHCHECK --interval=5s --timeout=5s --start-period=60s --retries=3 \
   CMD ["node", "/opt/paxlock/dist/cli/main.js", "status", "--quick"]

@@ -1,4 +1,4 @@
-# For Prometheus: silent while a cluster is well. Each alert says what clients feel and what to do.
+# Prometheus alerting rules. None fires for a healthy cluster. Each states the effect on clients and what to do.
 groups:
   - name: paxlock
     rules:
@@ -7,40 +7,40 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          action: "The others go on while they are a majority. Start it again; if its disk is lost, replace it."
+          summary: "{{ $labels.instance }} is not responding"
+          action: "The cluster keeps working while a majority of nodes is up. Restart the node. If its disk is lost, replace the node."
 
       - alert: PaxlockGroupWithoutLeader
         expr: paxlock_group_leaderless == 1
         for: 15s
         labels: { severity: critical }
         annotations:
-          summary: "Clients of {{ $labels.instance }} can take no lock of group {{ $labels.group }} (CLUSTERDOWN)"
-          action: "If all nodes say so, a majority is down: start nodes. If one says so, it is cut off: look at its network."
+          summary: "Clients of {{ $labels.instance }} cannot acquire locks in group {{ $labels.group }} (CLUSTERDOWN)"
+          action: "If all running nodes report this, a majority is down: start the missing nodes. If only one reports it, check the network of that node."
 
       - alert: PaxlockWritesRefused
         expr: paxlock_group_refuses_writes == 1
         for: 15s
         labels: { severity: critical }
         annotations:
-          summary: "Too few disks take writes: no lock of group {{ $labels.group }} can be taken or freed (MISCONF)"
-          action: "Make room on the disks that PaxlockDiskFails names. Nothing has to be restarted."
+          summary: "Too few disks are writable: locks in group {{ $labels.group }} cannot be acquired or released (MISCONF)"
+          action: "Free up space on the disks listed by PaxlockDiskFails. No restart is needed."
 
       - alert: PaxlockDiskFails
         expr: paxlock_disk_works == 0
         for: 15s
         labels: { severity: warning }
         annotations:
-          summary: "The disk of {{ $labels.instance }} takes no writes"
-          action: "Its log has the reason. Make room, or replace the disk and the node."
+          summary: "Disk writes are failing on {{ $labels.instance }}"
+          action: "Check the node's log for the cause. Free up disk space, or replace the disk and the node."
 
       - alert: PaxlockMemoryFillsUp
         expr: paxlock_state_bytes / paxlock_state_bytes_max > 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Keys and locks take {{ $value | humanizePercentage }} of what {{ $labels.instance }} has for them; beyond it clients get OOM"
-          action: "Look for keys without a lease. Else give the nodes more memory, one after the other."
+          summary: "Keys and locks use {{ $value | humanizePercentage }} of the memory limit on {{ $labels.instance }}; at the limit, writes fail with OOM"
+          action: "Look for keys without a TTL. Otherwise, give the nodes more memory, one node at a time."
 
       - alert: PaxlockSlowDisk
         expr: >
@@ -48,19 +48,19 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "A flush takes {{ $value | humanizeDuration }} on {{ $labels.instance }}, and so does each lock that it has to confirm"
-          action: "Look for whoever else uses the disk."
+          summary: "An fsync takes {{ $value | humanizeDuration }} on {{ $labels.instance }}, which delays every write that needs this node for a majority"
+          action: "Check whether other processes are using the disk."
 
       - alert: PaxlockNodeBehind
-        # Nodes are scraped at different moments, between which a busy cluster applies many entries.
+        # Compare with one minute ago: nodes are scraped at different times, and a busy cluster moves on in between.
         expr: >
           max by (group) (paxlock_group_applied_entries_total offset 1m)
           - on (group) group_right paxlock_group_applied_entries_total > 10000
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} is a minute and {{ $value }} entries behind in group {{ $labels.group }}"
-          action: "It is no help when another node fails. Look at its processor and its network before you restart any other."
+          summary: "{{ $labels.instance }} lags by one minute plus {{ $value }} log entries in group {{ $labels.group }}"
+          action: "This node cannot take over promptly if another node fails. Check its CPU and network before you restart any other node."
 
       - alert: PaxlockTenantNearLimit
         expr: >
@@ -68,5 +68,5 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "Tenant {{ $labels.tenant }} uses {{ $value | humanizePercentage }} of its limit {{ $labels.resource }}; at the limit its clients get QUOTA"
-          action: "Ask the team whether it needs so much. If so: TENANT SET {{ $labels.tenant }} {{ $labels.resource }} and a higher number."
+          summary: "Tenant {{ $labels.tenant }} uses {{ $value | humanizePercentage }} of its {{ $labels.resource }} limit; at the limit, its requests fail with QUOTA"
+          action: "Ask the tenant whether this usage is expected. If so, raise the limit: TENANT SET {{ $labels.tenant }} {{ $labels.resource }} NEW_LIMIT"

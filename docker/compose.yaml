@@ -1,18 +1,18 @@
-# Three nodes on one machine, to try them, with one address for clients in front of them (6300), Prometheus with alerts
-# (http://localhost:9090), and Grafana with a dashboard (http://localhost:3000):
+# A trial cluster on one machine: three nodes behind HAProxy (port 6300), Prometheus with alerts
+# (http://localhost:9090) and Grafana with a dashboard (http://localhost:3000).
 #   docker compose -f docker/compose.yaml up --build
-# The nodes alone: the same with node1 node2 node3 behind it.
-# With a password, in a file that everybody may read, as the users in containers have to:
+# To start only the nodes, append: node1 node2 node3
+# To set a password, put it in a world-readable file, because the containers run as other users:
 #   PAXLOCK_PASSWORD_FILE=$PWD/password docker compose -f docker/compose.yaml up --build
-# In earnest each node runs on a machine of its own, with the same settings.
+# In production, run each node on its own machine and set a password.
 x-node: &node
   image: ${PAXLOCK_IMAGE:-paxlock}
-  # node1 builds or fetches the image for all: three at once would do it to one tag at the same time.
+  # Only node1 builds or pulls the image: three concurrent builds of one tag can fail.
   pull_policy: never
   restart: unless-stopped
-  # A node hands over what it leads before it stops.
+  # A node transfers leadership before it stops.
   stop_grace_period: 30s
-  # The file is where it is outside, so that one variable is enough.
+  # The file has the same path in the container as on the host, so one variable is enough.
   secrets: [{ source: password, target: "${PAXLOCK_PASSWORD_FILE:-/run/secrets/password}" }]
 
 x-environment: &environment
@@ -20,8 +20,10 @@ x-environment: &environment
   PAXLOCK_PEER_BIND: "*:16379"
   PAXLOCK_HTTP_PORT: 8080
   PAXLOCK_REQUIREPASS_FILE: ${PAXLOCK_PASSWORD_FILE:-}
-  # Ports are published to this machine alone. Where others can reach them, set a password and leave this away.
+  # Ports are published on the loopback interface only. If others can reach them, set a password and remove this.
   PAXLOCK_PROTECTED_MODE: "no"
+  # Without a password, HTTP requests must use localhost, an IP address or one of these names (DNS rebinding).
+  PAXLOCK_HTTP_ALLOWED_HOSTS: node1,node2,node3
 
 services:
   node1:
@@ -70,7 +72,7 @@ services:
     image: grafana/grafana:latest
     restart: unless-stopped
     environment:
-      # Whoever reaches the port, which is this machine alone, may look.
+      # Read-only access without a login. The port is published on the loopback interface only.
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/paxlock-dashboards/dashboard.json
     ports: ["127.0.0.1:3000:3000"]

@@ -1,12 +1,12 @@
 # Three nodes on Kubernetes 1.31 or later: kubectl apply -f docker/kubernetes.yaml
-# The image is one that you have built and pushed, see README.md beside this file.
+# First build the image from docker/Dockerfile, push it to your registry and set `image` below.
 apiVersion: v1
 kind: Service
 metadata:
   name: paxlock
   labels: { app: paxlock }
 spec:
-  # Clients get to nodes that are ready: a node that is cut off is not.
+  # Sends clients to ready nodes only. A node that is cut off is not ready.
   selector: { app: paxlock }
   ports:
     - { name: redis, port: 6379 }
@@ -18,19 +18,40 @@ metadata:
   name: paxlock-nodes
   labels: { app: paxlock }
 spec:
-  # Names for the nodes among themselves, also before they are ready: they need each other for that.
+  # DNS names for peer connections. Nodes must find each other before they can become ready.
   clusterIP: None
   publishNotReadyAddresses: true
   selector: { app: paxlock }
   ports:
     - { name: peers, port: 16379 }
 ---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: paxlock
+spec:
+  # The peer port has no password, so only Paxlock's own pods may connect to it. This takes effect only if your
+  # network plugin enforces NetworkPolicy. If it does not, use peer TLS (PAXLOCK_PEER_TLS_CERT, _KEY and _CA).
+  podSelector:
+    matchLabels: { app: paxlock }
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: { app: paxlock }
+      ports:
+        - { port: 16379 }
+    # The client ports require the password. List any other client port that you enable here too.
+    - ports:
+        - { port: 6379 }
+        - { port: 8080 }
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: paxlock
 spec:
-  # Two of three are a majority.
+  # Keeps a majority of two nodes running.
   maxUnavailable: 1
   selector:
     matchLabels: { app: paxlock }
@@ -43,11 +64,11 @@ metadata:
 spec:
   serviceName: paxlock-nodes
   replicas: 3
-  # Nodes are numbered from 1.
+  # Node ids start at 1.
   ordinals: { start: 1 }
-  # All at once: one alone is never ready.
+  # Start all pods together, because a single node never becomes ready.
   podManagementPolicy: Parallel
-  # In an update, a node that has come back catches up with the others before the next one stops.
+  # During a rolling update, gives a restarted node time to catch up before the next one stops.
   minReadySeconds: 10
   selector:
     matchLabels: { app: paxlock }
@@ -55,9 +76,9 @@ spec:
     metadata:
       labels: { app: paxlock }
     spec:
-      # Longer than a node needs to lead clients away, hand over what it leads, and give its last answers.
+      # Enough time to drain clients, transfer leadership and send the last replies.
       terminationGracePeriodSeconds: 30
-      # Nodes on one machine would be lost together.
+      # One node per machine, so that a machine failure stops only one node.
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -85,7 +106,7 @@ spec:
             - { name: peers, containerPort: 16379 }
             - { name: http, containerPort: 8080 }
           lifecycle:
-            # The service stops sending new clients here before the node stops taking them.
+            # Lets the Service remove this pod before the node stops accepting connections.
             preStop: { sleep: { seconds: 5 } }
           startupProbe:
             httpGet: { path: /livez, port: http }

@@ -1,2 +1,2 @@
-# compose.yaml has all services. This file changes nothing: it is there for those who start both.
+# All services are in compose.yaml. This file has no effect; it keeps commands that name both files working.
 networks: { default: {} }

@@ -6,5 +6,5 @@ datasources:
     access: proxy
     url: http://prometheus:9090
     isDefault: true
-    # As often as prometheus.yaml asks the nodes.
+    # Matches scrape_interval in prometheus.yaml.
     jsonData: { timeInterval: 5s }

@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 import type { PodDisruptionBudget } from "kubernetes-types/policy/v1.d.ts";
 import type { StatefulSet } from "kubernetes-types/apps/v1.d.ts";
 import type { Probe, Service } from "kubernetes-types/core/v1.d.ts";
+import type { NetworkPolicy } from "kubernetes-types/networking/v1.d.ts";
 import ts from "typescript";
 import * as assert from "uvu/assert";
 import { parse, parseAllDocuments } from "yaml";
@@ -166,6 +167,21 @@ suite(
       }
     });
 
+    test("only the nodes' own pods may connect to the peer port", () => {
+      const { template } = present(only<StatefulSet>("StatefulSet").spec, "there is a spec");
+      const labels = template.metadata?.labels;
+      const policy = present(only<NetworkPolicy>("NetworkPolicy").spec, "there is a policy");
+      assert.ok(matches(policy.podSelector.matchLabels, labels));
+      assert.equal(policy.policyTypes, ["Ingress"]);
+      for (const { name, containerPort } of template.spec?.containers[0]?.ports ?? []) {
+        const sources = (policy.ingress ?? [])
+          .filter(({ ports }) => ports?.some(({ port }) => port === containerPort) ?? true)
+          .map(({ from }) => from ?? "anywhere");
+        const expected = name === "peers" ? [{ podSelector: { matchLabels: labels } }] : "anywhere";
+        assert.equal(sources, [expected], name);
+      }
+    });
+
     test("probes ask what they are for, and a node has time to hand over before it is killed", () => {
       const pod = present(only<StatefulSet>("StatefulSet").spec?.template.spec, "there are pods");
       const container = present(pod.containers[0], "there is a container");
@@ -202,7 +218,11 @@ suite(
         }
         if (!service.startsWith("node")) continue;
         const env = Object.entries(environment).map(([key, value]) => [key, String(value)]);
-        const { nodeId, peers } = configurationOf(Object.fromEntries(env) as Labels);
+        const { nodeId, peers, httpAllowedHosts } = configurationOf(
+          Object.fromEntries(env) as Labels,
+        );
+        // The list turns the Host check on for all requests, and Prometheus uses these names.
+        assert.equal(httpAllowedHosts, ["node1", "node2", "node3"]);
         assert.is(peers[nodeId - 1]?.address, `${service}:16379`);
       }
     });

@@ -3,7 +3,7 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { copyFile, readFile, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
+import { connect, type AddressInfo } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
@@ -158,7 +158,10 @@ suite(
               await fail();
               if (id === 1) for (const [, client] of await openSessions(port)) client.close();
               await haproxy.until(says("DOWN"));
-              for (const [, client] of others) assert.is(await client.call("PING"), "PONG");
+              for (const [node, client] of sessions) {
+                const reply = await client.call("PING").catch(() => "closed");
+                assert.is(reply, node === cluster.clientPort(id) ? "closed" : "PONG");
+              }
               for (const [, client] of await openSessions(port)) client.close();
               await repair();
               await haproxy.until(says("UP"));
@@ -169,6 +172,37 @@ suite(
           for (const done of turns) assert.ok(done > 20, `only ${done} turns`);
         });
       });
+    });
+
+    test("HAProxy keeps connections open while no node is ready", async () => {
+      let isReady = true;
+      let livenessChecks = 0;
+      // Stands in for the client port and the HTTP port of all three nodes.
+      const node = createServer(({ url }, response) => {
+        if (url === "/livez") livenessChecks += 1;
+        response.writeHead(url === "/readyz" && !isReady ? 503 : 200).end();
+      }).listen(0, "127.0.0.1");
+      await once(node, "listening");
+      const { port: nodePort } = node.address() as AddressInfo;
+      const env = [1, 2, 3].flatMap((id): [string, string][] => [
+        [`PAXLOCK_NODE${id}`, `127.0.0.1:${nodePort}`],
+        [`PAXLOCK_HTTP${id}`, String(nodePort)],
+      ]);
+      try {
+        await withHaproxy(Object.fromEntries(env), async (port, haproxy) => {
+          const socket = connect(port, "127.0.0.1").on("error", () => undefined);
+          socket.write("GET / HTTP/1.1\r\nHost: node\r\n\r\n");
+          await once(socket, "data");
+          isReady = false;
+          // Two failed checks of a node would close its connections.
+          await haproxy.until(() => livenessChecks >= 2 * 3 || socket.closed || null);
+          assert.not.ok(socket.closed);
+          assert.not.match(haproxy.stderr, /nodes\/node[1-3] is DOWN/);
+          socket.destroy();
+        });
+      } finally {
+        node.close();
+      }
     });
 
     test("HAProxy starts without the name of a node, and finds the node once it has one", async () => {
