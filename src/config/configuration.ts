@@ -67,6 +67,23 @@ export interface Configuration extends RuntimeValues {
   readonly httpsAuthClients: "yes" | "no" | "optional";
   /** The ports for Redlock, Sentinel and cluster clients speak TLS; never true without `tlsPort`. */
   readonly tlsCluster: boolean;
+  /** A node with peers has `peerTls` if this is true. */
+  readonly tlsReplication: boolean;
+  /** Bytes, one character each; empty: the key of `tlsFiles` is not encrypted. */
+  readonly tlsKeyPassphrase: string;
+  /** See `TlsPolicy` in the transport. */
+  readonly tlsPolicy: {
+    readonly protocols: string;
+    readonly ciphers: string;
+    readonly ciphersuites: string;
+    readonly preferServerCiphers: boolean;
+    readonly sessionTimeoutSeconds: number;
+    readonly dhParamsFile: string;
+  };
+  /** The advertised port of each listener; 0: the port that it listens on. */
+  readonly announcePorts: Readonly<
+    Record<"plain" | "tls" | "sentinel" | "cluster" | "redlock", number>
+  >;
   /** Empty: as peers have it, or as the client does. */
   readonly announceHost: string;
   /** IP addresses or host names, or only `*` for every address; `-` before one: if it is there. */
@@ -158,6 +175,16 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     tlsAuthClients: text(values, "tls-auth-clients") as "yes" | "no" | "optional",
     httpsAuthClients: text(values, "https-auth-clients") as "yes" | "no" | "optional",
     tlsCluster: tlsCluster(values),
+    tlsReplication: boolean(values, "tls-replication"),
+    tlsKeyPassphrase: text(values, "tls-key-file-pass"),
+    tlsPolicy: tlsPolicy(values, workingDirectory),
+    announcePorts: Object.freeze({
+      plain: number(values, "announce-port"),
+      tls: number(values, "announce-tls-port"),
+      sentinel: number(values, "announce-sentinel-port"),
+      cluster: number(values, "announce-cluster-port"),
+      redlock: number(values, "announce-redlock-port"),
+    }),
     announceHost: text(values, "announce-host"),
     bind: list(values, "bind"),
     tcpKeepaliveSeconds: number(values, "tcp-keepalive"),
@@ -248,6 +275,19 @@ function tlsCluster(values: Values): boolean {
   const isAlone = number(values, "port") === 0 && number(values, "tls-port") > 0;
   const word = text(values, "tls-cluster");
   return word === "auto" ? isAlone : word === "yes";
+}
+
+function tlsPolicy(values: Values, workingDirectory: string): Configuration["tlsPolicy"] {
+  const dhParamsFile = text(values, "tls-dh-params-file");
+  const resumes = boolean(values, "tls-session-caching");
+  return Object.freeze({
+    protocols: text(values, "tls-protocols"),
+    ciphers: text(values, "tls-ciphers"),
+    ciphersuites: text(values, "tls-ciphersuites"),
+    preferServerCiphers: boolean(values, "tls-prefer-server-ciphers"),
+    sessionTimeoutSeconds: resumes ? number(values, "tls-session-cache-timeout") : 0,
+    dhParamsFile: dhParamsFile === "" ? "" : resolve(workingDirectory, dhParamsFile),
+  });
 }
 
 function clientTls(values: Values, workingDirectory: string): TlsPaths {

@@ -177,7 +177,7 @@ class Loader {
       if (line.values.length === 0) {
         return new Problem(`${where} gives ${option.name} no value; an empty one is written ""`);
       }
-      if (line.values.length > 1 && !isList(option)) {
+      if (line.values.length > 1 && !isList(option) && option.name !== "tls-protocols") {
         return new Problem(
           `${where} gives ${option.name} several values; one with spaces stands in quotes, and a comment on its own line`,
         );
@@ -255,6 +255,10 @@ function checkRelations(values: ReadonlyMap<OptionName, OptionValue>): Problem |
   if (values.get("tls-cluster") === "yes" && values.get("tls-port") === 0) {
     return new Problem("tls-cluster does nothing without tls-port; give that too, or take it away");
   }
+  for (const kind of ["tls", "sentinel", "cluster", "redlock"] as const) {
+    if (values.get(`announce-${kind}-port`) === 0 || values.get(`${kind}-port`) !== 0) continue;
+    return new Problem(`announce-${kind}-port needs ${kind}-port; give both or neither`);
+  }
   return null;
 }
 
@@ -326,6 +330,12 @@ function checkTlsFiles(values: ReadonlyMap<OptionName, OptionValue>): Problem | 
   const names = ["peer-tls-cert", "peer-tls-key", "peer-tls-ca"] as const;
   const given = names.filter((name) => values.get(name) !== "");
   const missing = names.filter((name) => values.get(name) === "");
+  const hasPeers = (values.get("peers") as readonly PeerAddress[]).length > 0;
+  if (given.length === 0 && hasPeers && values.get("tls-replication") === true) {
+    return new Problem(
+      "tls-replication requires TLS between nodes; give all nodes peer-tls-cert, peer-tls-key and peer-tls-ca, or set it to no",
+    );
+  }
   if (given.length === 0 || missing.length === 0) return null;
   return new Problem(
     `peer-tls-cert, peer-tls-key and peer-tls-ca go together; ${missing.join(" and ")} ${missing.length === 1 ? "is" : "are"} missing`,

@@ -22,6 +22,8 @@ import {
   VALUE_BYTES_MAX,
 } from "../base/limits.ts";
 import type { PeerAddress } from "../base/ports.ts";
+import type { Syntax } from "./network-values.ts";
+import { HOST, TLS_CIPHERS, TLS_CIPHERSUITES, TLS_PROTOCOLS } from "./network-values.ts";
 
 /** The headings under which help lists the options. */
 export const SECTIONS = [
@@ -120,6 +122,13 @@ export interface TextOption extends OptionBase {
   readonly lengthMax: number;
 }
 
+/** Text with a syntax of its own, or empty. */
+export interface SyntaxOption extends OptionBase {
+  readonly kind: "syntax";
+  readonly default: "";
+  readonly syntax: Syntax;
+}
+
 /** Letters that name events of keys, as in Redis. */
 export interface KeyEventsOption extends OptionBase {
   readonly kind: "key-events";
@@ -155,6 +164,7 @@ export type Option =
   | PeersOption
   | ListenAddressOption
   | TextOption
+  | SyntaxOption
   | KeyEventsOption
   | UrlOption
   | SecretOption
@@ -174,6 +184,22 @@ export const DEFAULT_CLUSTER_ID = "paxlock";
 export const LOG_LEVELS = ["trace", "debug", "info", "warn", "error", "fatal", "silent"] as const;
 
 export const LOG_FORMATS = ["auto", "json", "pretty"] as const;
+
+/** The row of the option that overrides the advertised port of a listener. */
+function announcedPort<const Listener extends string>(listener: Listener, where: string) {
+  return {
+    name: `announce-${listener}`,
+    section: "Network",
+    kind: "integer",
+    placeholder: "port",
+    default: 0,
+    min: 0,
+    max: 65_535,
+    meaning: `Port that is advertised for ${listener} in ${where}, for a node behind NAT or a published container port.`,
+    zero: "the port that the node listens on",
+    danger: "Clients that are sent to a port that is not forwarded to this node cannot connect.",
+  } as const;
+}
 
 export const OPTIONS = [
   {
@@ -275,7 +301,7 @@ export const OPTIONS = [
     placeholder: "file",
     default: "",
     meaning:
-      "PEM file with the certificate that clients are shown, and the chain above it if there is one. A changed file is used from the next connection on.",
+      "PEM or DER file with the certificate that the node presents to clients, and its chain. It may also contain the key. A changed file is used from the next connection on; if it is invalid or does not match the key, the previous certificate stays in use.",
     zero: "empty: no TLS for clients",
     danger: "Clients refuse a certificate that has expired, or is not for the host they ask for.",
   },
@@ -285,9 +311,20 @@ export const OPTIONS = [
     kind: "path",
     placeholder: "file",
     default: "",
-    meaning: "PEM file with the private key of tls-cert-file, without a passphrase.",
+    meaning: "PEM or DER file with the private key of tls-cert-file.",
     zero: "empty: no TLS for clients",
     danger: "Whoever can read the file can pass for this node.",
+  },
+  {
+    name: "tls-key-file-pass",
+    section: "Network",
+    kind: "secret",
+    placeholder: "passphrase",
+    default: "",
+    bytesMax: 1_023,
+    meaning: "Passphrase of an encrypted tls-key-file.",
+    zero: "empty: the key is not encrypted",
+    danger: "Other users can read a command line; use the configuration file or the environment.",
   },
   {
     name: "tls-ca-cert-file",
@@ -296,7 +333,7 @@ export const OPTIONS = [
     placeholder: "file",
     default: "",
     meaning:
-      "PEM file with the certificates of the authorities by which clients' certificates are checked.",
+      "PEM or DER file with the certificate authorities that verify client certificates. Commands such as paxlock status use it to verify the node.",
     zero: "empty: none, so tls-auth-clients has to be no",
     danger: "Every certificate of such an authority is let in.",
   },
@@ -324,6 +361,94 @@ export const OPTIONS = [
     zero: null,
     danger:
       "Clients check certificates for the host that they are told, see announce-host. Links between nodes stay as they are: for TLS there, give peer-tls-cert.",
+  },
+  {
+    name: "tls-replication",
+    section: "Network",
+    kind: "boolean",
+    placeholder: "yes|no",
+    default: false,
+    meaning:
+      "Requires TLS between nodes: with yes, a node that has peers but no peer-tls-cert does not start.",
+    zero: null,
+    danger: "With no and without peer-tls-cert, nodes replicate locks and users in clear text.",
+  },
+  {
+    name: "tls-protocols",
+    section: "Network",
+    kind: "syntax",
+    syntax: TLS_PROTOCOLS,
+    placeholder: "versions",
+    default: "",
+    meaning:
+      "TLS versions that are allowed on all TLS connections: clients, HTTPS and peers. TLSv1 and TLSv1.1 may be listed, but are never enabled.",
+    zero: "empty: TLSv1.2 and TLSv1.3",
+    danger: "Clients and peers that support none of these versions cannot connect.",
+  },
+  {
+    name: "tls-ciphers",
+    section: "Network",
+    kind: "syntax",
+    syntax: TLS_CIPHERS,
+    placeholder: "list",
+    default: "",
+    meaning: "Ciphers that are allowed with TLS 1.2 on all TLS connections, in OpenSSL's syntax.",
+    zero: "empty: the default ciphers of Node.js",
+    danger: "TLS 1.2 handshakes fail if no cipher fits the client and the certificate's key type.",
+  },
+  {
+    name: "tls-ciphersuites",
+    section: "Network",
+    kind: "syntax",
+    syntax: TLS_CIPHERSUITES,
+    placeholder: "list",
+    default: "",
+    meaning: "Cipher suites that are allowed with TLS 1.3 on all TLS connections.",
+    zero: "empty: the default cipher suites of Node.js",
+    danger: "Clients and peers that support none of these suites cannot connect with TLS 1.3.",
+  },
+  {
+    name: "tls-prefer-server-ciphers",
+    section: "Network",
+    kind: "boolean",
+    placeholder: "yes|no",
+    default: true,
+    meaning: "Chooses the cipher by the node's order of preference instead of the client's.",
+    zero: null,
+    danger: "With no, a client can choose the weakest cipher that is allowed.",
+  },
+  {
+    name: "tls-dh-params-file",
+    section: "Network",
+    kind: "path",
+    placeholder: "file",
+    default: "",
+    meaning: "PEM or DER file with Diffie-Hellman parameters for the DHE ciphers of TLS 1.2.",
+    zero: "empty: DHE is used only if tls-ciphers allows it, with parameters chosen by OpenSSL",
+    danger: "Parameters of fewer than 2048 bits are weak.",
+  },
+  {
+    name: "tls-session-caching",
+    section: "Network",
+    kind: "boolean",
+    placeholder: "yes|no",
+    default: true,
+    meaning: "Allows clients to resume a TLS session, which makes reconnecting cheaper.",
+    zero: null,
+    danger: "With no, every connection costs a full handshake.",
+  },
+  {
+    name: "tls-session-cache-timeout",
+    section: "Network",
+    kind: "duration",
+    unit: "seconds",
+    placeholder: "time",
+    default: 300,
+    min: 0,
+    max: SECONDS_MAX,
+    meaning: "How long a TLS session can be resumed.",
+    zero: "sessions are not resumed",
+    danger: "A stolen session ticket stays usable for this long.",
   },
   {
     name: "http-port",
@@ -366,15 +491,20 @@ export const OPTIONS = [
   {
     name: "announce-host",
     section: "Network",
-    kind: "text",
+    kind: "syntax",
+    syntax: HOST,
     placeholder: "host",
     default: "",
-    lengthMax: 253,
     meaning:
-      "Host name or address of this node as clients of Sentinel and in cluster mode are told it.",
+      "Host name, IPv4 address or IPv6 address that is advertised for this node to Sentinel and Cluster clients.",
     zero: "empty: that of peers; of a node on its own the address at which the client has come",
     danger: "Clients that cannot reach it find no server, or wait for one.",
   },
+  announcedPort("port", "Sentinel replies"),
+  announcedPort("tls-port", "Sentinel replies if tls-cluster is on"),
+  announcedPort("sentinel-port", "SENTINEL SENTINELS"),
+  announcedPort("cluster-port", "CLUSTER SLOTS, SHARDS and NODES"),
+  announcedPort("redlock-port", "PAXOS.STATUS"),
   {
     name: "tcp-keepalive",
     section: "Network",
@@ -547,7 +677,7 @@ export const OPTIONS = [
     placeholder: "file",
     default: "",
     meaning:
-      "PEM file with this node's certificate, and the chain above it if there is one. With peer-tls-key and peer-tls-ca, nodes speak only TLS with one another and each checks the other's certificate. It must be for the host in peers, and good for servers and clients. A changed file is used from the next connection on.",
+      "PEM or DER file with this node's certificate and its chain. With peer-tls-key and peer-tls-ca, nodes speak only TLS with one another and each checks the other's certificate. It must name the host in peers, and allow both serverAuth and clientAuth. A changed file is used from the next connection on.",
     zero: "empty: no TLS between nodes",
     danger:
       "An expired certificate keeps nodes apart at their next connection. All nodes switch to TLS together: one with and one without refuse one another.",
@@ -558,7 +688,7 @@ export const OPTIONS = [
     kind: "path",
     placeholder: "file",
     default: "",
-    meaning: "PEM file with the private key of peer-tls-cert, without a passphrase.",
+    meaning: "PEM or DER file with the private key of peer-tls-cert, without a passphrase.",
     zero: "empty: no TLS between nodes",
     danger: "Whoever can read the file can pass for this node.",
   },
@@ -568,7 +698,7 @@ export const OPTIONS = [
     kind: "path",
     placeholder: "file",
     default: "",
-    meaning: "PEM file with the certificates of the authorities whose nodes are let in.",
+    meaning: "PEM or DER file with the certificates of the authorities whose nodes are let in.",
     zero: "empty: no TLS between nodes",
     danger:
       "Every certificate of such an authority is let in as a node: use one that signs for this cluster only.",

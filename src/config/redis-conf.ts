@@ -17,13 +17,14 @@ const NEEDED: ReadonlyMap<string, string | null> = new Map([
   ["rename-command", null],
   ["replicaof", null],
   ["slaveof", null],
+  ["tls-auth-clients-user", "off"],
   ["unixsocket", ""],
   ["user", null],
 ]);
 
 /** The others, by what their names begin with, and those that stand alone. */
 const FAMILIES =
-  /^(acl(-|log)|active-?(defrag|rehash|expire)|ao[f_]|append|auto-aof-|bgsave|bio[-_]|cluster-|commandlog-|enable-|hash-|io-threads|latency-|lazyfree-|lfu-|list-|max-new-|maxmemory|min-(replicas|slaves)-|oom-score-|proc-title-|propagation-|rdb|repl(ica)?-|server[-_]cpulist|set-|shutdown-|slave-|stream-|syslog-|tls-|tracking-|unixsocketperm|zset-)/;
+  /^(acl(-|log)|active-?(defrag|rehash|expire)|ao[f_]|append|auto-aof-|bgsave|bio[-_]|cluster-|commandlog-|enable-|hash-|io-threads|latency-|lazyfree-|lfu-|list-|max-new-|maxmemory|min-(replicas|slaves)-|oom-score-|proc-title-|propagation-|rdb|repl(ica)?-|server[-_]cpulist|set-|shutdown-|slave-|stream-|syslog-|tracking-|unixsocketperm|zset-)/;
 const ALONE: ReadonlySet<string> = new Set(
   (
     "always-show-logo bind-source-addr busy-reply-threshold client-output-buffer-limit crash-log-enabled " +
@@ -31,7 +32,10 @@ const ALONE: ReadonlySet<string> = new Set(
     "hide-user-data-from-log hll-sparse-max-bytes hz " +
     "ignore-warnings jemalloc-bg-thread locale-collate logfile loglevel lua-time-limit masterauth masteruser " +
     "no-appendfsync-on-rewrite pidfile sanitize-dump-payload save socket-mark-id " +
-    "stop-writes-on-bgsave-error supervised tcp-backlog"
+    "stop-writes-on-bgsave-error supervised tcp-backlog " +
+    // Ignoring these weakens nothing: fewer authorities are trusted, and peers use peer-tls-cert.
+    "tls-auto-reload-interval tls-ca-cert-dir tls-client-cert-file tls-client-key-file " +
+    "tls-client-key-file-pass tls-session-cache-size"
   ).split(" "),
 );
 

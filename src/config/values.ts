@@ -46,6 +46,10 @@ export function parseValue(option: Option, bytes: string): Parsed {
       return /^[A-Za-z0-9._-]*$/.test(bytes) && bytes.length <= option.lengthMax
         ? good(bytes)
         : bad(`is not up to ${option.lengthMax} letters, digits, dots, underscores and dashes`);
+    case "syntax": {
+      const value = bytes === "" ? "" : option.syntax.parse(bytes);
+      return typeof value === "string" ? good(value) : bad(value.problem);
+    }
     case "key-events": {
       const events = parseKeyEvents(bytes);
       return typeof events === "string" ? bad(`is refused: ${events}`) : good(events.letters);
@@ -86,6 +90,8 @@ export function describeBounds(option: Option): string {
       return "host:port or *:port, an IPv6 host in brackets";
     case "text":
       return `up to ${option.lengthMax} letters, digits, dots, underscores and dashes`;
+    case "syntax":
+      return option.syntax.description;
     case "key-events":
       return "letters out of A g $ l s h z x K E";
     case "url":
@@ -113,6 +119,7 @@ export function describeUnit(option: Option): string | null {
     case "peers":
     case "listen-address":
     case "text":
+    case "syntax":
     case "key-events":
     case "url":
     case "secret":
@@ -142,6 +149,7 @@ export function describeDefault(option: Option): string | null {
       return option.default.length === 0 ? null : formatPeers(option.default);
     case "listen-address":
     case "text":
+    case "syntax":
     case "key-events":
     case "url":
     case "secret":

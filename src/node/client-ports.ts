@@ -44,12 +44,25 @@ export async function listenToAll(
     // Clients of Sentinel speak to the master as they do to Sentinel.
     if (tlsCluster) doors.set("plain", tlsPort);
     const http = await listenToHttp(configuration, { settings, tls });
-    return { address, port: own, doors, http };
+    return { address, port: own, doors: announcedPorts(configuration, doors), http };
   } catch (thrown) {
     await server.stopAccepting();
     server.destroyConnections();
     throw thrown;
   }
+}
+
+/** The port that clients are told for each listener, given the ports that the node listens on. */
+export function announcedPorts(
+  { announcePorts, port, tlsPort, tlsCluster }: Configuration,
+  doors: ReadonlyMap<Door, number>,
+): ReadonlyMap<Door, number> {
+  const isMasterTls = tlsCluster || (port === 0 && tlsPort > 0);
+  const ports = new Map<Door, number>();
+  for (const [door, listened] of doors) {
+    ports.set(door, announcePorts[door === "plain" && isMasterTls ? "tls" : door] || listened);
+  }
+  return ports;
 }
 
 /** Null where no port is for TLS. */
@@ -71,7 +84,7 @@ export function loadTls(configuration: Configuration, log: Logger): ClientTls | 
       `${kind}-port asks clients for certificates: give tls-ca-cert-file to check them by, or ${kind}-auth-clients no`,
     );
   }
-  const loaded = loadClientTls(tlsFiles);
+  const loaded = loadClientTls(tlsFiles, configuration.tlsPolicy, configuration.tlsKeyPassphrase);
   if (!loaded.ok) throw new StartError("bad-option", loaded.message);
   const warn = (line: string): void => {
     log.warn(line);

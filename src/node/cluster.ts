@@ -48,7 +48,8 @@ export function createTransport(parts: {
 }): PeerTransport {
   const { configuration, folder, listener, bootstrap, log, levelInUse } = parts;
   const { meta, storage, boot } = folder;
-  const loaded = configuration.peerTls === null ? null : loadPeerTls(configuration.peerTls);
+  const { peerTls, tlsPolicy } = configuration;
+  const loaded = peerTls === null ? null : loadPeerTls(peerTls, tlsPolicy);
   if (loaded?.ok === false) throw new StartError("bad-option", loaded.message);
   return new PeerTransport({
     listener,

@@ -233,6 +233,16 @@ function describeTlsError(code: string): DialOutcome {
   if (/WRONG_VERSION_NUMBER|PACKET_LENGTH|HTTP_REQUEST|EPROTO/.test(code)) {
     return strange(`does not speak TLS (${code}); ${BOTH_TLS}`);
   }
+  if (/PROTOCOL_VERSION|UNSUPPORTED_PROTOCOL|HANDSHAKE_FAILURE/.test(code)) {
+    return strange(
+      `has no TLS version or cipher in common with this node (${code}); compare tls-protocols, tls-ciphers and tls-ciphersuites on both`,
+    );
+  }
+  if (code === "INVALID_PURPOSE") {
+    return strange(
+      `has a certificate that does not allow server authentication (${code}); issue one with extendedKeyUsage=serverAuth,clientAuth`,
+    );
+  }
   if (/ALERT/.test(code)) {
     return strange(
       `does not accept the certificate of this node (${code}); have it signed by an authority in its --peer-tls-ca`,

@@ -97,6 +97,10 @@ const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
   ["peer-tls-key", [...PEERS, ...TLS]],
   ["peer-tls-ca", [...PEERS, ...TLS]],
   ["tls-cluster", ["--tls-port", "6380"]],
+  ["announce-tls-port", ["--tls-port", "6380"]],
+  ["announce-sentinel-port", ["--sentinel-port", "26379"]],
+  ["announce-cluster-port", ["--cluster-port", "7000"]],
+  ["announce-redlock-port", ["--redlock-port", "7100"]],
   ["leader-lease", ["--election-timeout", "800ms"]],
   ["otlp-endpoint", ["--http-port", "8080"]],
   ["trace-slow-commands", ["--otlp-endpoint", "http://a:4318", "--http-port", "8080"]],
@@ -134,6 +138,8 @@ function other(option: Option): string {
     case "text":
     case "secret":
       return "something";
+    case "syntax":
+      return option.syntax.example;
     case "key-events":
       return "xE";
     case "url":
