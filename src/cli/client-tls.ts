@@ -1,7 +1,15 @@
-/** How commands reach nodes that have a port with TLS for clients: by the same options as the nodes. */
-import { readFileSync } from "node:fs";
+/** The TLS settings of commands that connect to a node. They come from the same options as those of the node. */
 import type { ConnectionOptions } from "node:tls";
+import { isIpv4, type Endpoint } from "../base/address.ts";
 import type { Configuration } from "../config/configuration.ts";
+import {
+  certificateProblem,
+  readAuthorities,
+  readKeyPair,
+  TlsFileError,
+} from "../transport/tls-files.ts";
+import { policyOptions } from "../transport/tls-policy.ts";
+import { CLIENT_OPTIONS } from "../transport/tls.ts";
 
 /** The port to ask at: that with TLS where there is one. */
 export function askedPort({ port, tlsPort }: Configuration): number {
@@ -9,22 +17,53 @@ export function askedPort({ port, tlsPort }: Configuration): number {
 }
 
 /**
- * Undefined without TLS, a sentence where a file cannot be read. A connection that stays on this machine needs
- * no proof of the server's identity.
+ * Returns the options for `tls.connect`, or what is wrong with a file. The server's certificate is always verified,
+ * except when a command reaches a node over loopback by that node's own `tls-port`, as a health check does.
  */
 export function clientTls(
-  { tlsPort, tlsFiles: { cert, key, ca } }: Configuration,
-  hosts: readonly string[],
-): ConnectionOptions | undefined | string {
-  if (tlsPort === 0) return undefined;
-  const staysHere = hosts.every((host) => /^(127\.|::1$|localhost$)/.test(host));
+  configuration: Configuration,
+  endpoints: readonly Endpoint[],
+): ConnectionOptions | string {
+  const { tlsPort, tlsFiles, tlsPolicy } = configuration;
+  const isOwnNode = tlsPort > 0 && endpoints.every(({ host }) => isLocal(host));
   try {
+    const ca = { option: CLIENT_OPTIONS.ca, path: tlsFiles.ca };
     return {
-      ...(ca === "" ? {} : { ca: readFileSync(ca) }),
-      ...(cert === "" || key === "" ? {} : { cert: readFileSync(cert), key: readFileSync(key) }),
-      rejectUnauthorized: !staysHere,
+      ...policyOptions(tlsPolicy),
+      ...(ca.path === "" ? {} : { ca: readAuthorities(ca) }),
+      ...clientCertificate(configuration),
+      ...(isOwnNode ? { rejectUnauthorized: false } : {}),
     };
   } catch (thrown) {
-    return `a file of the TLS options cannot be read: ${String(thrown)}`;
+    if (!(thrown instanceof TlsFileError)) throw thrown;
+    return thrown.message;
   }
+}
+
+/** A certificate that the node would reject is left out, because the node may accept clients without one. */
+function clientCertificate(configuration: Configuration): ConnectionOptions {
+  const { tlsFiles, tlsKeyPassphrase, tlsAuthClients } = configuration;
+  if (tlsFiles.cert === "" && tlsFiles.key === "") return {};
+  if (tlsFiles.cert === "" || tlsFiles.key === "") {
+    warn("no client certificate is presented: give both --tls-cert-file and --tls-key-file");
+    return {};
+  }
+  const { cert, key, leaf } = readKeyPair(
+    { option: CLIENT_OPTIONS.cert, path: tlsFiles.cert },
+    { option: CLIENT_OPTIONS.key, path: tlsFiles.key, passphrase: tlsKeyPassphrase },
+  );
+  const problem = certificateProblem(leaf, ["clientAuth"]);
+  if (problem === null) return { cert, key };
+  if (tlsAuthClients === "yes") {
+    warn(`no client certificate is presented: --tls-cert-file ${tlsFiles.cert} ${problem}`);
+  }
+  return {};
+}
+
+function warn(line: string): void {
+  process.stderr.write(`paxlock: ${line}\n`);
+}
+
+function isLocal(host: string): boolean {
+  return host === "localhost" || host === "::1" || (isIpv4(host) && host.startsWith("127."));
 }

@@ -7,12 +7,10 @@ import {
   PaxlockError,
   UnavailableError,
 } from "../client/errors.ts";
-import { parseNodeAddress } from "../client/node-address.ts";
 import { fromBytes, quote } from "../config/values.ts";
-import { askedPort, clientTls } from "./client-tls.ts";
 import { complain } from "./complain.ts";
-import { loadProcessConfiguration, ownNumber, type SplitOptions } from "./own-options.ts";
-import { reachable } from "./status.ts";
+import { ownNumber, type SplitOptions } from "./own-options.ts";
+import { targetOf } from "./target.ts";
 
 /** Exit codes of the commands about locks. Those from 64 to 78 are in the sense of sysexits.h. */
 export const EXIT = {
@@ -36,48 +34,19 @@ const DATABASE_MAX = 15;
 /** A client as the options say, or what is wrong with them. */
 export function openClient({ own, serve }: Options, name: string): Client | string {
   const db = ownNumber(own.get("db"), { name: "db", min: 0, max: DATABASE_MAX, otherwise: 0 });
-  const loaded = loadProcessConfiguration(serve);
-  if (!loaded.ok) return loaded.message;
+  const target = targetOf(serve, own);
+  if (typeof target === "string") return target;
   if (typeof db === "string") return db;
-  const { bind, password } = loaded.configuration;
-  const addresses = addressesOf(own, { bind, port: askedPort(loaded.configuration) });
-  if (typeof addresses === "string") return addresses;
-  // Configuration is kept as bytes.
-  const secret = fromBytes(password) ?? password;
-  const user = own.get("user");
-  const hosts = addresses.map((text) => {
-    const parsed = parseNodeAddress(text);
-    return parsed.ok ? parsed.endpoint.host : text;
-  });
-  const tls = clientTls(loaded.configuration, hosts);
-  if (typeof tls === "string") return tls;
+  const { endpoints, user, password, tls } = target;
   return new Client({
-    addresses,
+    addresses: endpoints.map(formatEndpoint),
     db,
     name,
     ...(user === undefined ? {} : { username: user }),
-    ...(secret === "" ? {} : { password: secret }),
+    // Configuration is kept as bytes.
+    ...(password === "" ? {} : { password: fromBytes(password) ?? password }),
     ...(tls === undefined ? {} : { tls }),
   });
-}
-
-/** The nodes to ask, in order, or what is wrong with them. */
-export function addressesOf(
-  own: ReadonlyMap<string, string>,
-  { bind, port }: { readonly bind: readonly string[]; readonly port: number },
-): readonly string[] | string {
-  const hosts = own.get("host")?.split(",") ?? [];
-  const texts = [
-    ...(own.get("address")?.split(",") ?? []),
-    ...hosts.map((host) => formatEndpoint({ host, port })),
-  ];
-  if (texts.length === 0) texts.push(formatEndpoint({ host: reachable(bind[0] ?? ""), port }));
-  for (const text of texts) {
-    const parsed = parseNodeAddress(text);
-    if (!parsed.ok)
-      return `the address ${quote(text.replace(/\/\/.*@/, "//…@"))} ${parsed.problem}`;
-  }
-  return texts;
 }
 
 /** Says what went wrong and sets the exit code; anything but an error of the client is a bug. */

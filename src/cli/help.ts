@@ -103,7 +103,7 @@ export function localHelp(): string {
 export function statusHelp(): string {
   return ownHelp(STATUS_COMMAND, {
     does: "asks a node how its cluster is.",
-    usage: "paxlock status [--host host] [--port port] [--json | --watch | --quick]",
+    usage: "paxlock status [--address host:port] [--json | --watch | --quick]",
     paragraphs: [
       "Prints the nodes with their addresses and whether they are up, and for each group its leader and ballot, the slots chosen and applied, what is left of the leader's lease, and by how many slots each other member is behind. A node that was added and does not vote yet is shown with how far it has caught up, and a change of members that is not through in every group with what is left of it.",
       "Each group is shown with its state and the number of its hash slots, and each open move with how far it is, where the user may run PAXOS.GROUPS and PAXOS.MOVES and group 0 has a leader.",
@@ -132,7 +132,7 @@ const WHERE =
 export function tenantsHelp(): string {
   return ownHelp(TENANTS_COMMAND, {
     does: "shows the tenants of a cluster.",
-    usage: "paxlock tenants [--host host] [--port port] [--json]",
+    usage: "paxlock tenants [--address host:port] [--json]",
     paragraphs: [
       "One row for each tenant, with what it uses and what it may: requests in a second over all nodes, locks, waiters, bytes of keys and values, and the longest lease. Tenants are made and changed with TENANT SET.",
       "The node is found by the options of paxlock serve. Exit codes: 0 shown, 1 no answer or a refusal, 2 wrong option.",

@@ -28,7 +28,7 @@ import { changes, isWhole, localScreen, tryLines } from "./local-text.ts";
 import { LOCAL_COMMAND, LOCAL_NODES } from "./own-commands.ts";
 import { loadProcessConfiguration, ownNumber, splitOptions } from "./own-options.ts";
 import { Screen } from "./screen.ts";
-import { reachable } from "./status.ts";
+import { reachable } from "./target.ts";
 import { onHangup } from "./terminal.ts";
 
 const EXIT_FAILED = 1;
@@ -97,6 +97,10 @@ function clusterProblem({ port, given }: Configuration, nodes: number): string |
   const set = SET_HERE.find((name) => given.has(name));
   if (set !== undefined) {
     return `${set} is set by paxlock local for each node; leave it away, or start the nodes yourself with paxlock serve`;
+  }
+  const announced = [...given].find((name) => /^announce-.*port$/.test(name));
+  if (announced !== undefined) {
+    return `${announced} would be the same for all nodes; start the nodes yourself with paxlock serve`;
   }
   const last = port + nodes - 1 + PEER_PORT_DISTANCE;
   if (port === 0 || last > PORT_MAX) {

@@ -18,7 +18,7 @@ import { NodeClient, NodeUnreachable } from "./node-client.ts";
 import { MOVE_COMMAND } from "./own-commands.ts";
 import { ownNumber, splitOptions } from "./own-options.ts";
 import { Screen } from "./screen.ts";
-import { addressOf } from "./status.ts";
+import { addressOf } from "./target.ts";
 import { stopSignal, unlessStopped } from "./unless-stopped.ts";
 
 const EXIT = { failed: 1, usage: 2, unavailable: 69, stopped: 130 } as const;

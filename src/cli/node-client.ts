@@ -7,7 +7,7 @@
  */
 import { connect, type Socket } from "node:net";
 import { connect as connectTls, type ConnectionOptions } from "node:tls";
-import { formatEndpoint } from "../base/address.ts";
+import { formatEndpoint, type Endpoint } from "../base/address.ts";
 import { errorMessage } from "../base/error-message.ts";
 import { toBytes } from "../config/values.ts";
 import {
@@ -20,6 +20,8 @@ import {
 export interface NodeAddress {
   readonly host: string;
   readonly port: number;
+  /** Tried in order if the node cannot be reached. */
+  readonly fallbacks?: readonly Endpoint[];
   /** Left out: the default user. */
   readonly user?: string | undefined;
   /** Empty: none is sent, unless there is a user. */
@@ -40,13 +42,16 @@ interface Waiting {
 
 /** One connection; whoever opens it closes it. */
 export class NodeClient {
+  /** The node that it is connected to. */
+  readonly endpoint: Endpoint;
   readonly #socket: Socket;
   readonly #timeoutMs: number;
   #input = "";
   readonly #waiting: Waiting[] = [];
   #failure: Error | null = null;
 
-  private constructor(socket: Socket, timeoutMs: number) {
+  private constructor(socket: Socket, endpoint: Endpoint, timeoutMs: number) {
+    this.endpoint = endpoint;
     this.#socket = socket;
     this.#timeoutMs = timeoutMs;
     socket.setNoDelay(true);
@@ -54,15 +59,35 @@ export class NodeClient {
       this.#receive(chunk.toString("latin1"));
     });
     socket.on("error", (error) => {
-      this.#fail(error);
+      this.#fail(new Error(tlsFailure(error) ?? error.message));
     });
     socket.on("close", () => {
       this.#fail(new Error("the node closed the connection"));
     });
   }
 
-  /** Connects and gives the password if there is one; rejects with {@link NodeUnreachable}. */
+  /** Connects to the first node that can be reached and logs in; rejects with {@link NodeUnreachable}. */
   static async open(address: NodeAddress, timeoutMs: number): Promise<NodeClient> {
+    const endpoints = [address, ...(address.fallbacks ?? [])];
+    const failures: string[] = [];
+    for (const { host, port } of endpoints) {
+      let client: NodeClient | null = null;
+      try {
+        client = await NodeClient.#openOne({ ...address, host, port }, timeoutMs);
+        // A stopped process still accepts connections. Any reply shows that the node is running.
+        if (failures.length < endpoints.length - 1) await client.call("PING");
+        return client;
+      } catch (thrown) {
+        if (!(thrown instanceof NodeUnreachable)) throw thrown;
+        client?.close();
+        const where = client === null ? "" : `${formatEndpoint(client.endpoint)}: `;
+        failures.push(where + thrown.message);
+      }
+    }
+    throw new NodeUnreachable(failures.join(" | "));
+  }
+
+  static async #openOne(address: NodeAddress, timeoutMs: number): Promise<NodeClient> {
     const { host, port, user, password, tls } = address;
     const socket = tls === undefined ? connect({ host, port }) : connectTls({ ...tls, host, port });
     await new Promise<void>((resolve, reject) => {
@@ -82,7 +107,7 @@ export class NodeClient {
       });
     });
     socket.removeAllListeners("error");
-    const client = new NodeClient(socket, timeoutMs);
+    const client = new NodeClient(socket, { host, port }, timeoutMs);
     if (password === "" && user === undefined) return client;
     try {
       const reply = await client.call(
@@ -163,6 +188,24 @@ function connectFailure(address: NodeAddress, error: NodeJS.ErrnoException): str
     case "EAI_AGAIN":
       return `the host ${address.host} is not known`;
     default:
-      return `${formatEndpoint(address)} cannot be reached: ${errorMessage(error)}`;
+      return `${formatEndpoint(address)} cannot be reached: ${tlsFailure(error) ?? errorMessage(error)}`;
   }
+}
+
+const TLS_FAILURES: readonly (readonly [RegExp, string])[] = [
+  [
+    /^(UNABLE_TO|SELF_SIGNED|DEPTH_ZERO)/,
+    "the issuer of its certificate is not trusted; give the issuer with --tls-ca-cert-file",
+  ],
+  [
+    /ALERT_CERTIFICATE_REQUIRED/,
+    "the node requires a client certificate; give --tls-cert-file and --tls-key-file",
+  ],
+  [/WRONG_VERSION_NUMBER/, "the port does not speak TLS"],
+  [/ALERT_PROTOCOL_VERSION/, "the node accepts no version of --tls-protocols"],
+];
+
+function tlsFailure({ code = "" }: NodeJS.ErrnoException): string | null {
+  const known = TLS_FAILURES.find(([pattern]) => pattern.test(code));
+  return known === undefined ? null : `${known[1]} (${code})`;
 }

@@ -53,12 +53,25 @@ const USER_OPTION = {
   default: "the default user",
 } as const satisfies OwnOption;
 
-const HOST_OPTION = {
-  name: "host",
-  placeholder: "host",
-  meaning: "Host name or address of the node to ask.",
-  default: "where --bind says that the node listens",
-} as const satisfies OwnOption;
+/** Where the cluster is, and who asks. */
+const NODE_OPTIONS = [
+  {
+    name: "address",
+    placeholder: "host:port",
+    meaning:
+      "Address of a node, or a URL such as redis://user:password@host:port. A rediss:// URL uses TLS, with --tls-ca-cert-file and, for a client certificate, --tls-cert-file and --tls-key-file. Repeat the option or separate addresses with commas, and the next node is asked when one does not answer.",
+    default: "--host and --port",
+    repeats: true,
+  },
+  {
+    name: "host",
+    placeholder: "host",
+    meaning: "Host name or address of a node at --port; several as with --address.",
+    default: "where --bind says that the node listens",
+    repeats: true,
+  },
+  USER_OPTION,
+] as const satisfies readonly OwnOption[];
 
 /** How long `paxlock status` waits for an answer. */
 export const STATUS_WAIT_MS = { default: 3_000, max: 600_000 } as const;
@@ -67,8 +80,7 @@ export const STATUS_COMMAND = {
   name: "status",
   takesServeOptions: true,
   options: [
-    HOST_OPTION,
-    USER_OPTION,
+    ...NODE_OPTIONS,
     {
       name: "json",
       placeholder: null,
@@ -130,24 +142,9 @@ export const LOG_DUMP_COMMAND = {
 
 // --- commands about locks ---------------------------------------------------------------------------
 
-/** Where the cluster is, and who asks. */
+/** The same, and the database. */
 const ADDRESS_OPTIONS = [
-  {
-    name: "address",
-    placeholder: "host:port",
-    meaning:
-      "Where a node is, or a URL such as redis://user:password@host:port. Give several, or one option with commas between, and the next is asked when one does not answer.",
-    default: "--host and --port",
-    repeats: true,
-  },
-  {
-    name: "host",
-    placeholder: "host",
-    meaning: "Host name or address of a node at --port; several as with --address.",
-    default: "where --bind says that the node listens",
-    repeats: true,
-  },
-  USER_OPTION,
+  ...NODE_OPTIONS,
   {
     name: "db",
     placeholder: "number",
@@ -321,8 +318,7 @@ export const TENANTS_COMMAND = {
   name: "tenants",
   takesServeOptions: true,
   options: [
-    HOST_OPTION,
-    USER_OPTION,
+    ...NODE_OPTIONS,
     {
       name: "json",
       placeholder: null,
@@ -373,8 +369,7 @@ export const MOVE_COMMAND = {
       meaning: "Ends the move with this number. Slots that have arrived stay in their new group.",
       default: null,
     },
-    HOST_OPTION,
-    USER_OPTION,
+    ...NODE_OPTIONS,
     {
       name: "json",
       placeholder: null,

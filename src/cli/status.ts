@@ -11,7 +11,6 @@ import { formatEndpoint } from "../base/address.ts";
 import type { GroupStatus, NodeStatus } from "../commands/paxos-status.ts";
 import { readStatus } from "../commands/paxos-status.ts";
 import { isErrorReply } from "../resp/reply-parser.ts";
-import { askedPort, clientTls } from "./client-tls.ts";
 import type { ClusterView } from "../commands/cluster-view.ts";
 import { viewCluster } from "../commands/cluster-view.ts";
 import { complain } from "./complain.ts";
@@ -20,9 +19,10 @@ import { askLayout } from "./layout.ts";
 import type { NodeAddress } from "./node-client.ts";
 import { NodeClient, NodeUnreachable } from "./node-client.ts";
 import { STATUS_COMMAND, STATUS_WAIT_MS } from "./own-commands.ts";
-import { loadProcessConfiguration, ownNumber, splitOptions } from "./own-options.ts";
+import { ownNumber, splitOptions } from "./own-options.ts";
 import { Screen } from "./screen.ts";
 import { statusJson, statusText } from "./status-text.ts";
+import { addressOf } from "./target.ts";
 import { stopSignal } from "./unless-stopped.ts";
 
 const EXIT_FAILED = 1;
@@ -59,31 +59,6 @@ export async function status(argv: readonly string[]): Promise<void> {
   else await once(asked);
 }
 
-/** Where the node of a configuration is found, or what is wrong with the options. */
-export function addressOf(
-  serve: readonly string[],
-  own: ReadonlyMap<string, string>,
-): NodeAddress | string {
-  const loaded = loadProcessConfiguration(serve);
-  if (!loaded.ok) return loaded.message;
-  const { bind, password } = loaded.configuration;
-  const asked = own.get("host") ?? reachable(bind[0] ?? "");
-  const tls = clientTls(loaded.configuration, [asked]);
-  if (typeof tls === "string") return tls;
-  const port = askedPort(loaded.configuration);
-  return { host: asked, port, user: own.get("user"), password, tls };
-}
-
-/** An address to connect to, for one to listen on. */
-export function reachable(address: string): string {
-  const bound = address.replace(/^-/, "");
-  return bound === "*" || bound === "0.0.0.0" || bound === ""
-    ? "127.0.0.1"
-    : bound === "::"
-      ? "::1"
-      : bound;
-}
-
 /** Asks one node alone whether it can serve: for health checks, which want an answer and no picture. */
 async function quick({ address, timeoutMs }: Asked): Promise<void> {
   try {
@@ -91,7 +66,7 @@ async function quick({ address, timeoutMs }: Asked): Promise<void> {
     const status = await askStatus(client, null);
     client.close();
     if (typeof status === "string") {
-      complain(`${formatEndpoint(address)}: ${status}`, EXIT_FAILED);
+      complain(`${formatEndpoint(client.endpoint)}: ${status}`, EXIT_FAILED);
       return;
     }
     const reason = cannotServe(status);
@@ -156,7 +131,7 @@ async function askCluster(
   try {
     const asked = await askStatus(client, null);
     if (typeof asked === "string") {
-      throw new NodeUnreachable(`${formatEndpoint(address)}: ${asked}`);
+      throw new NodeUnreachable(`${formatEndpoint(client.endpoint)}: ${asked}`);
     }
     const others: NodeStatus[] = [];
     for (const { node, connected } of asked.nodes) {

@@ -7,7 +7,7 @@ import { NodeClient, NodeUnreachable } from "./node-client.ts";
 import { STATUS_WAIT_MS, TENANTS_COMMAND } from "./own-commands.ts";
 import { splitOptions } from "./own-options.ts";
 import { table } from "./status-text.ts";
-import { addressOf } from "./status.ts";
+import { addressOf } from "./target.ts";
 
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;

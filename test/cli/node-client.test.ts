@@ -48,6 +48,21 @@ suite("cli/node-client", (test) => {
     });
   });
 
+  test("the next address is tried when a node accepts connections but does not reply", async () => {
+    const pong = (_: string, socket: Socket): void => void socket.write("+PONG\r\n");
+    await withServer(
+      () => undefined,
+      (silent) =>
+        withServer(pong, async (port) => {
+          const fallbacks = [{ host: "127.0.0.1", port }];
+          const address = { host: "127.0.0.1", port: silent, password: "", fallbacks };
+          const client = await NodeClient.open(address, 300);
+          client.close();
+          assert.is(client.endpoint.port, port);
+        }),
+    );
+  });
+
   test("what is no reply is malformed, not waited for", () => {
     const deep = "*1\r\n".repeat(40);
     for (const text of [

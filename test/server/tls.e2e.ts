@@ -88,6 +88,25 @@ suite(
           assert.is(status.code, 0, status.stderr);
           const info = await runPaxlock(["info", "job", ...own]);
           assert.match(info.stdout, "me");
+
+          // The first address has no node, and the CA file is saved as Windows saves it.
+          const ca = join(folder, "ca.txt");
+          await writeFile(ca, `\uFEFF${readFileSync(client.ca, "utf8")}`, "utf16le");
+          const urls = ["--address", `${HOST}:${await freePort()},rediss://${HOST}:${port}`];
+          const identity = ["--tls-cert-file", client.cert, "--tls-key-file", client.key];
+          const trust = ["--tls-ca-cert-file", ca];
+          for (const [command, output] of [
+            ["locks", /job/],
+            ["status", /leader/],
+          ] as const) {
+            const run = await runPaxlock([command, ...urls, ...identity, ...trust]);
+            assert.equal([run.code, run.stderr], [0, ""], command);
+            assert.match(run.stdout, output);
+          }
+          const untrusted = await runPaxlock(["tenants", ...urls, ...identity]);
+          assert.match(untrusted.stderr, "give the issuer with --tls-ca-cert-file");
+          const anonymous = await runPaxlock(["move", "--key", "a", ...urls, ...trust]);
+          assert.match(anonymous.stderr, "the node requires a client certificate");
         });
       });
     });

@@ -100,7 +100,11 @@ suite(
             ["rejected", chacha, AES128],
           ],
           ["tls-prefer-server-ciphers no", [both], [AES256]],
-          ["tls-session-caching no", [V12, "again", V13, "again"], [AES128, AES128, suite13, suite13]],
+          [
+            "tls-session-caching no",
+            [V12, "again", V13, "again"],
+            [AES128, AES128, suite13, suite13],
+          ],
         ];
         for (const [lines, clients, expected] of cases) {
           assert.equal(await results(cwd, lines, clients), expected, lines);
