@@ -176,12 +176,14 @@ suite(
 
     test("HAProxy keeps connections open while no node is ready", async () => {
       let isReady = true;
-      let livenessChecks = 0;
+      const requests: (string | undefined)[] = [];
+      const checks = (path: string): number => requests.filter((url) => url === path).length;
       // Stands in for the client port and the HTTP port of all three nodes.
       const node = createServer(({ url }, response) => {
-        if (url === "/livez") livenessChecks += 1;
+        requests.push(url);
         response.writeHead(url === "/readyz" && !isReady ? 503 : 200).end();
       }).listen(0, "127.0.0.1");
+      node.keepAliveTimeout = 0;
       await once(node, "listening");
       const { port: nodePort } = node.address() as AddressInfo;
       const env = [1, 2, 3].flatMap((id): [string, string][] => [
@@ -193,10 +195,12 @@ suite(
           const socket = connect(port, "127.0.0.1").on("error", () => undefined);
           socket.write("GET / HTTP/1.1\r\nHost: node\r\n\r\n");
           await once(socket, "data");
+          // HAProxy marks a server as down at once if its very first check fails. Each second has nine checks.
+          await haproxy.until(() => checks("/readyz") >= 12 || null);
           isReady = false;
           // Two failed checks of a node would close its connections.
-          await haproxy.until(() => livenessChecks >= 2 * 3 || socket.closed || null);
-          assert.not.ok(socket.closed);
+          await haproxy.until(() => checks("/livez") >= 2 * 3 || socket.closed || null);
+          assert.not.ok(socket.closed, haproxy.stderr);
           assert.not.match(haproxy.stderr, /nodes\/node[1-3] is DOWN/);
           socket.destroy();
         });
