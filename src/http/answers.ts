@@ -1,4 +1,4 @@
-/** The answers of routes as `/openapi.json` describes them; a test holds real ones against it. */
+/** Response schemas for `/openapi.json`. A test validates real responses against them. */
 import { TICKET_STATES } from "../machine/locks/lock-records.ts";
 
 type Schema = Readonly<Record<string, unknown>>;
@@ -26,26 +26,26 @@ function said(description: string, schema: Schema, media = "application/json"): 
   return { description, content: { [media]: { schema } } };
 }
 
-const RETRY = { "retry-after": { ...number, description: "Seconds to wait" } };
+const RETRY = { "retry-after": { ...number, description: "Seconds to wait before retrying" } };
 
-/** The reasons why a command may be refused. */
+/** The errors that any command can return. */
 const REFUSALS: readonly (readonly [status: number, description: string, headers?: Schema])[] = [
-  [400, "The request is wrong: the same one fails again"],
-  [401, "A user and its password are needed", { "www-authenticate": text }],
-  [403, "The user may not do this"],
-  [404, "There is no such lock, ticket or tenant"],
-  [409, "The lock is held, or not by this owner, or otherwise than the request says"],
-  [413, "The body is too large"],
-  [415, "The body is not JSON"],
-  [429, "A queue is full, or the tenant at one of its limits", RETRY],
-  [503, "The request was not taken, for a reason that will pass", RETRY],
-  [504, "Nobody knows whether the request was carried out"],
-  [507, "The memory for locks is full, or too few disks take writes"],
+  [400, "The request is invalid; do not retry it unchanged"],
+  [401, "Credentials are missing or wrong", { "www-authenticate": text }],
+  [403, "Permission denied"],
+  [404, "The lock, ticket or tenant does not exist"],
+  [409, "The request conflicts with the state of the lock: for example, another owner holds it"],
+  [413, "The request body is too large"],
+  [415, "The Content-Type is not application/json"],
+  [429, "The queue is full, or the tenant has reached a limit", RETRY],
+  [503, "The node is temporarily unavailable; retry the request", RETRY],
+  [504, "The outcome is unknown: the request may or may not have been executed"],
+  [507, "The memory limit is reached, or too few disks are writable"],
 ];
 
 const problem = object({
   status: number,
-  title: { ...text, description: "The code of the error that a Redis client gets" },
+  title: { ...text, description: "The error code, such as HELD or NOPERM" },
   detail: text,
 });
 
@@ -75,7 +75,7 @@ const holder = object({
   token: text,
   holds: number,
   permits: number,
-  remainingMs: { ...number, description: "-1: it has no end" },
+  remainingMs: { ...number, description: "-1 if the lease never expires" },
   sinceMs: number,
   session: text,
   address: text,
@@ -119,7 +119,7 @@ const ticketState = object(
 
 export const tenants = ofCommand({
   200: said(
-    "All of them; 0 is a limit that is not set",
+    "All tenants; 0 means no limit",
     object({
       tenants: list(
         object({
@@ -137,13 +137,16 @@ export const tenants = ofCommand({
 
 export const tenantUsage = ofCommand({
   200: said(
-    "As the node has it that is asked; `rate` is requests in a second, over all nodes",
+    "The usage as known to this node; `rate` is in requests per second across all nodes",
     object({ name: text, rate: number, locks: number, waiters: number, bytes: number }),
   ),
 });
 
 export const locks = ofCommand({
-  200: said("Some locks", object({ cursor: text, locks: list(object(lock)) })),
+  200: said(
+    "One page of locks; the cursor is 0 on the last page",
+    object({ cursor: text, locks: list(object(lock)) }),
+  ),
 });
 
 export const oneLock = ofCommand({
@@ -154,7 +157,7 @@ export const acquired = ofCommand({
   200: said("The owner holds the lock", object(grant, { state })),
   202: {
     ...said(
-      "With `Prefer: respond-async`: the request waits, and can be asked about at `Location`",
+      "The request is queued (`Prefer: respond-async`); poll the ticket at `Location`",
       object({ ticket: text, state, key: text, owner: text, ...place }),
     ),
     headers: { location: text, "preference-applied": text },
@@ -162,20 +165,24 @@ export const acquired = ofCommand({
 });
 
 export const renewed = ofCommand({
-  200: said("The owner holds the lock on", object({ token: text, remainingMs: number })),
+  200: said("The lease was renewed", object({ token: text, remainingMs: number })),
 });
 
-export const released = ofCommand({ 200: said("It is released", object({ released: flag })) });
+export const released = ofCommand({
+  200: said("The lock was released", object({ released: flag })),
+});
 
 export const intervened = ofCommand({
-  200: said("How many holders that concerned", object({ holders: number })),
+  200: said("The number of holders affected", object({ holders: number })),
 });
 
-export const options = ofCommand({ 200: said("0 is an option that is not set", settings) });
+export const options = ofCommand({ 200: said("The options; 0 means not set", settings) });
 
-export const optionsSet = ofCommand({ 200: said("They hold from now on", object({ set: flag })) });
+export const optionsSet = ofCommand({
+  200: said("The options are in effect", object({ set: flag })),
+});
 
-export const ticket = ofCommand({ 200: said("The state of the wait", ticketState) });
+export const ticket = ofCommand({ 200: said("The state of the ticket", ticketState) });
 
 const member = object({
   node: number,
@@ -186,7 +193,7 @@ const member = object({
 
 export const cluster = ofCommand({
   200: said(
-    "The cluster, as far as its nodes have answered",
+    "The cluster status, from the nodes that responded",
     object({
       cluster: text,
       asked: number,
@@ -223,12 +230,15 @@ export const cluster = ofCommand({
 });
 
 export const hottest = ofCommand({
-  200: said("The hottest first", object({ locks: list(object({ key: text, grants: number })) })),
+  200: said(
+    "The most frequently granted lock comes first",
+    object({ locks: list(object({ key: text, grants: number })) }),
+  ),
 });
 
 export const activity = ofCommand({
   200: said(
-    "Totals",
+    "Counters and current totals",
     object({
       node: number,
       commands: number,
@@ -241,15 +251,15 @@ export const activity = ofCommand({
   ),
 });
 
-export const alive = { 200: said("It can", text, "text/plain") };
+export const alive = { 200: said("The process is responsive", text, "text/plain") };
 
 export const ready = {
-  200: said("They may", text, "text/plain"),
-  503: said("The reason why not", text, "text/plain"),
+  200: said("The node is ready for clients", text, "text/plain"),
+  503: said("The node is not ready; the body gives the reason", text, "text/plain"),
 };
 
-export const figures = {
-  200: said("The figures", text, "text/plain"),
+export const metrics = {
+  200: said("Metrics in the Prometheus text format", text, "text/plain"),
   401: refusals[401],
   403: refusals[403],
   503: refusals[503],

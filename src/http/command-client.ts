@@ -56,14 +56,14 @@ export const STARTING: Problem = { status: 503, code: "STARTING", detail: "the n
 const TOO_MANY_WAIT: Problem = {
   status: 503,
   code: "TRYAGAIN",
-  detail: `${HTTP_WAITS_MAX} requests to this port wait for locks, which is as many as may; with the header \`Prefer: respond-async\` a wait needs no connection`,
+  detail: `the limit of ${HTTP_WAITS_MAX} waiting HTTP requests on this node is reached; retry later, or queue with the header \`Prefer: respond-async\``,
 };
 
 const TOO_MANY_OF_TENANT: Problem = {
   status: 429,
   code: "QUOTA",
   detail:
-    "the tenant has its share of the requests that may wait at this port; come back when one has ended, or with the header `Prefer: respond-async`, by which a wait needs no connection",
+    "the tenant has used up its share of waiting HTTP requests on this node; retry later, or queue with the header `Prefer: respond-async`",
 };
 
 /** `serving` is null until the node serves. */
@@ -101,7 +101,8 @@ export function answering(serving: () => ServingNode | null, connections: HttpCo
       return await reply.type("application/json").send(JSON.stringify(found));
     } catch (thrown) {
       if (thrown instanceof ProblemError) return await sendProblem(reply, thrown.problem);
-      const detail = "the node has closed the connection: it stops, or the client was killed";
+      const detail =
+        "the request was aborted because the node is stopping or the client was killed";
       return await sendProblem(reply, { status: 503, code: "CLOSED", detail });
     } finally {
       request.socket.off("close", gone);

@@ -1,6 +1,5 @@
 /**
- * The HTTP port: health for orchestrators and load balancers, figures for monitoring, locks for those who
- * have no Redis client. Access to it is checked here.
+ * The HTTP port: health probes, metrics, the dashboard and the lock API. Access is checked here.
  */
 import { Server as TlsServer } from "node:tls";
 import swagger from "@fastify/swagger";
@@ -26,16 +25,17 @@ import { ProblemError, sendProblem, type Problem } from "./problem.ts";
 import { traceRequests } from "./request-traces.ts";
 import { convertFields, VALIDATION_OPTIONS } from "./validation.ts";
 
-/** For the whole of a request to arrive. */
+/** Time allowed for the headers and body of a request to arrive. */
 const REQUEST_TIMEOUT_MS = 10_000;
 const BODY_BYTES_MAX = 64 * 1024;
-/** For a client to see the answer that refuses its request, while it sends on. */
+/** Time for a client that is still sending to read the error response. */
 const LINGER_MS = 1_000;
 
 const NEEDS_PASSWORD: Problem = {
   status: 401,
   code: "NOAUTH",
-  detail: "a user and its password are needed, as `name:password`",
+  detail:
+    "credentials are missing or wrong; use Basic authentication, or the bearer token `user:password`",
 };
 const OF_TENANT: Problem = {
   status: 403,
@@ -46,19 +46,23 @@ const PROTECTED_MODE: Problem = {
   status: 403,
   code: "DENIED",
   detail:
-    "protected mode: without a password, only clients on this machine are let in; set one with --requirepass",
+    "protected mode is on and no password is set, so only local clients are accepted; set a password with --requirepass",
 };
 
-/** They are for who may run INFO. */
-const FIGURES: ReadonlySet<string> = new Set(["/metrics", "/v1/activity"]);
+/** These routes require the permission to run INFO. */
+const NEEDS_INFO: ReadonlySet<string> = new Set(["/metrics", "/v1/activity"]);
 
-/** Figures and the dashboard tell of everybody's locks. */
+/** The routes that tenants may use. The others show data of the whole cluster. */
 const FOR_TENANTS = /^\/(v1\/(locks|tickets)(\/|$)|openapi\.json$)/;
 
-/** For the document. */
+/** For the OpenAPI document. */
 const LOGINS = {
   basic: { type: "http", scheme: "basic" },
-  bearer: { type: "http", scheme: "bearer", description: "`name:password`" },
+  bearer: {
+    type: "http",
+    scheme: "bearer",
+    description: "`user:password`, or only the password for the default user",
+  },
 } as const;
 const OPEN = { security: [] };
 
@@ -176,10 +180,10 @@ export class HttpServer {
       sendProblem(reply, {
         status: 404,
         code: "NOROUTE",
-        detail: "there are the dashboard at /, and what /openapi.json tells of",
+        detail: "no such route; /openapi.json lists the routes, and the dashboard is at /",
       }),
     );
-    // Schemas of answers are there to be read.
+    // Response schemas are documentation only.
     routes.setSerializerCompiler(() => (data) => JSON.stringify(data));
     await routes.register(swagger, {
       openapi: {
@@ -193,7 +197,7 @@ export class HttpServer {
         "openapiObject" in document ? withOptionalBodies(document.openapiObject) : {},
     });
     routes.get("/openapi.json", { schema: { hide: true } }, async () => routes.swagger());
-    // The document tells of routes that are registered after the plugin.
+    // The OpenAPI document lists only routes that are registered after the plugin.
     await routes.register(async (inner) => {
       lockRoutes(inner, () => this.#serving, this.#connections);
       nodeRoutes(inner, () => this.#serving);
@@ -202,12 +206,12 @@ export class HttpServer {
 
     routes.get(
       "/livez",
-      { schema: { summary: "Whether the process can answer", response: answers.alive, ...OPEN } },
+      { schema: { summary: "Liveness probe", response: answers.alive, ...OPEN } },
       async (_, reply) => reply.type("text/plain").send("ok\n"),
     );
     routes.get(
       "/readyz",
-      { schema: { summary: "Whether clients may be sent here", response: answers.ready, ...OPEN } },
+      { schema: { summary: "Readiness probe", response: answers.ready, ...OPEN } },
       async (_, reply) => {
         const { isReady, text } = readiness(this.#phase, this.#serving?.server ?? null);
         return reply
@@ -219,7 +223,7 @@ export class HttpServer {
     );
     routes.get(
       "/metrics",
-      { schema: { summary: "Figures for Prometheus", response: answers.figures } },
+      { schema: { summary: "Get Prometheus metrics", response: answers.metrics } },
       async (_, reply) => {
         if (this.#metrics === null) return sendProblem(reply, STARTING);
         return reply.type(this.#metrics.contentType).send(await this.#metrics.text());
@@ -228,9 +232,9 @@ export class HttpServer {
     return routes;
   }
 
-  /** The same users as for Redis clients, and the same rule without a password: these routes can send any command. */
+  /** Applies the same users and protected mode as the RESP ports. Returns null if the request may proceed. */
   #refusal(request: FastifyRequest): Problem | null {
-    // Users are part of the state: before that is read, nobody can be let in or be told that a password is wrong.
+    // Users are replicated state, so credentials cannot be checked until the state is loaded.
     if (this.#serving === null) return STARTING;
     const directory = this.#serving.server;
     const user = logIn(request, directory);
@@ -245,7 +249,7 @@ export class HttpServer {
       if (problem !== null) return problem;
     }
     // The other routes send commands, and the dispatcher checks the permissions for those.
-    if (!FIGURES.has(url)) return crossSiteProblem(request);
+    if (!NEEDS_INFO.has(url)) return crossSiteProblem(request);
     return permissionProblem(request, { spec: infoSpec, args: ["info"] }, directory);
   }
 }

@@ -1,4 +1,4 @@
-/** Locks over HTTP: each route is a command of locks. */
+/** The lock API over HTTP. Each route runs LOCK.* commands. */
 import type { FastifyInstance } from "fastify";
 import { LOCK_LIST_COUNT_DEFAULT, LOCK_OWNER_BYTES_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
@@ -7,7 +7,7 @@ import type { ClientReply } from "../resp/reply-parser.ts";
 import { answering, type Call, type ServingNode } from "./command-client.ts";
 import { hottestLocks } from "./hottest-locks.ts";
 import type { HttpConnections } from "./http-connections.ts";
-import { textOf, toJson, type Json } from "./json.ts";
+import { toJson, type Json } from "./json.ts";
 import type { Problem } from "./problem.ts";
 import * as schemas from "./schemas.ts";
 
@@ -43,7 +43,7 @@ const DEADLOCK: Problem = {
 const NOT_HELD: Problem = {
   status: 409,
   code: "NOTHELD",
-  detail: "this owner does not hold the lock, or no longer",
+  detail: "this owner does not hold the lock; its lease may have expired",
 };
 
 /** Registers the routes of locks and of the tenants that have some; `serving` is null until the node serves. */
@@ -105,7 +105,7 @@ export function lockRoutes(
     return answer(request, reply, async (call) => {
       const info = await call("LOCK.INFO", key);
       if (info === null) {
-        return { status: 404, code: "FREE", detail: "nobody holds the lock or waits for it" };
+        return { status: 404, code: "FREE", detail: "the lock has no holders or waiters" };
       }
       const queue = await call("LOCK.QUEUE", key);
       return { key: request.params.key, ...(toJson(info) as object), queue: toJson(queue) };
@@ -313,7 +313,11 @@ function grantOf(key: string, owner: string, reply: ClientReply): Json | Problem
 }
 
 function noTicket(ticket: string): Problem {
-  return { status: 404, code: "NOTICKET", detail: `there is no ticket ${textOf(ticket)} any more` };
+  return {
+    status: 404,
+    code: "NOTICKET",
+    detail: `ticket ${ticket} does not exist or has expired`,
+  };
 }
 
 function given(name: string, value: string | number | undefined): string[] {

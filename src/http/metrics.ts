@@ -53,146 +53,146 @@ interface Row {
 const ROWS: readonly Row[] = [
   {
     name: "paxlock_info",
-    help: "1, with the release, the node and its cluster",
+    help: "Always 1; the labels give the version, node id and cluster name",
     kind: "now",
     read: ({ version, nodeId, cluster }) => [[1, { version, node: nodeId, cluster }]],
   },
   {
     name: "paxlock_nodes",
-    help: "Nodes that the cluster has",
+    help: "Number of nodes in the cluster",
     kind: "now",
     read: (server) => [[server.nodes()]],
   },
   {
     name: "paxlock_group_leaderless",
-    help: "1 where the group has had no leader that this node hears for longer than a failover takes",
+    help: "1 if this node has not heard from a leader of the group for longer than a normal failover",
     kind: "now",
     read: groups(({ leaderless }) => Number(leaderless)),
   },
   {
     name: "paxlock_group_leader",
-    help: "The node that leads the group, as this one knows it; 0 for none",
+    help: "Node id of the group's leader as known to this node; 0 if there is none",
     kind: "now",
     read: groups(({ leader }) => leader),
   },
   {
     name: "paxlock_group_ballots_total",
-    help: "Ballots of the group: one more with each election, those without a winner included",
+    help: "Elections in the group, including those without a winner",
     kind: "total",
     // As in 17.2: the 17th, of node 2.
     read: groups(({ ballot }) => Number(ballot.split(".", 1)[0]) || 0),
   },
   {
     name: "paxlock_group_refuses_writes",
-    help: "1 where too few disks take writes",
+    help: "1 if the group rejects writes because too few disks are writable",
     kind: "now",
     read: groups(({ refusesWrites }) => Number(refusesWrites)),
   },
   {
     name: "paxlock_group_applied_entries_total",
-    help: "Entries of the group's log that this node has applied",
+    help: "Log entries of the group that this node has applied",
     kind: "total",
     read: groups(({ appliedSlot }) => appliedSlot),
   },
   {
     name: "paxlock_group_log_bytes",
-    help: "Bytes of the group's log on this disk",
+    help: "Size of the group's log on this node's disk, in bytes",
     kind: "now",
     read: groups(({ logBytes }) => logBytes),
   },
   {
     name: "paxlock_disk_works",
-    help: "1 while the disk of this node takes writes, as far as it was tried",
+    help: "0 if the last write to this node's disk failed, otherwise 1",
     kind: "now",
     read: (server) => [[Number(server.statistics().diskWorks)]],
   },
   {
     name: "paxlock_disk_commits_total",
-    help: "Commits that were written to this disk and flushed",
+    help: "Commits written and fsynced to this node's disk",
     kind: "total",
     read: (server) => [[server.statistics().commits]],
   },
   {
     name: "paxlock_disk_commit_seconds_total",
-    help: "Time that these commits took",
+    help: "Total time spent writing and fsyncing commits, in seconds",
     kind: "total",
     read: (server) => [[server.statistics().commitMicroseconds / 1e6]],
   },
   {
     name: "paxlock_state_bytes",
-    help: "Bytes that keys, values, locks and waiters take",
+    help: "Memory used by keys, values, locks and waiters, in bytes",
     kind: "now",
     read: (server) => [[server.memory().state]],
   },
   {
     name: "paxlock_state_bytes_max",
-    help: "What they may take: writes that add to them are refused beyond it",
+    help: "Limit for paxlock_state_bytes; at the limit, writes that need more memory fail with OOM",
     kind: "now",
     read: (server) => [[server.memory().stateMax]],
   },
   {
     name: "paxlock_keys",
-    help: "Keys, held locks among them, by database",
+    help: "Number of keys per database, including held locks",
     kind: "now",
     read: keys,
   },
   {
     name: "paxlock_expired_keys_total",
-    help: "Keys whose time was over, as this node has applied it: leases that nobody renewed among them",
+    help: "Keys that have expired on this node, including locks whose lease was not renewed",
     kind: "total",
     read: (server) => [[server.statistics().expiredKeys]],
   },
   {
     name: "paxlock_lock_waiters",
-    help: "Requests of all clients of the cluster that wait for a lock",
+    help: "Requests waiting for a lock in the whole cluster",
     kind: "now",
     read: (server) => [[server.locks.statistics().waiters]],
   },
   {
     name: "paxlock_deadlocks_total",
-    help: "Deadlocks that this node has broken, as it led the first group",
+    help: "Deadlocks that this node has resolved; sum over all nodes for the cluster total",
     kind: "total",
     read: (server) => [[server.locks.statistics().deadlocks]],
   },
   {
     name: "paxlock_tenant_used",
-    help: "What a tenant uses: requests in a second, locks and other keys, waiters, bytes",
+    help: "Usage per tenant and resource: rate (requests per second), locks (including other keys), waiters and bytes",
     kind: "now",
     read: tenants((_, used) => used),
   },
   {
     name: "paxlock_tenant_limit",
-    help: "What the tenant may use, where it has a limit",
+    help: "Limit per tenant and resource; absent if no limit is set",
     kind: "now",
     read: tenants((limit) => limit),
   },
   {
     name: "paxlock_connections",
-    help: "Clients that are connected",
+    help: "Clients connected to this node",
     kind: "now",
     read: (server) => [[[...server.sessions()].length]],
   },
   {
     name: "paxlock_connections_received_total",
-    help: "Connections of clients, those that were refused included",
+    help: "Client connections received, including rejected ones",
     kind: "total",
     read: (server) => [[server.statistics().connectionsReceived]],
   },
   {
     name: "paxlock_connections_rejected_total",
-    help: "Connections that were refused",
+    help: "Client connections rejected",
     kind: "total",
     read: (server) => [[server.statistics().connectionsRejected]],
   },
   {
     name: "paxlock_commands_total",
-    help: "Commands that clients have sent",
+    help: "Commands received from clients",
     kind: "total",
     read: (server) => [[server.statistics().commandsProcessed]],
   },
   {
     name: "paxlock_error_replies_total",
-    help: "Commands that were answered with an error",
+    help: "Commands that returned an error",
     kind: "total",
     read: (server) => [[server.statistics().errorReplies]],
   },
@@ -212,7 +212,7 @@ export class Metrics {
   readonly #source: MetricsSource;
   readonly #commands = new TimeHistogram(this.#registry, {
     name: "paxlock_command_seconds",
-    help: "From the arrival of a command to its answer, but for those that waited for a lock",
+    help: "Command latency from arrival to reply, excluding commands that waited for a lock",
     label: "command",
     bounds: SECONDS,
   });
@@ -235,7 +235,7 @@ export class Metrics {
     const events = this.#events;
     new Counter({
       name: "paxlock_lock_events_total",
-      help: "What happened to locks of the whole cluster; every node counts it",
+      help: "Lock events in the whole cluster; every node counts all events, so do not sum over nodes",
       labelNames: ["event"],
       registers: [this.#registry],
       collect() {
@@ -245,8 +245,14 @@ export class Metrics {
     });
     this.#clock = new LockClock(
       {
-        waited: histogram("paxlock_lock_wait_seconds", "From the queue of a lock to its grant"),
-        held: histogram("paxlock_lock_hold_seconds", "From the grant of a lock to its end"),
+        waited: histogram(
+          "paxlock_lock_wait_seconds",
+          "Time that granted requests spent in the queue",
+        ),
+        held: histogram(
+          "paxlock_lock_hold_seconds",
+          "Time from the grant of a lock to the end of the hold",
+        ),
       },
       () => (this.#eventsMs ??= this.#look()),
     );

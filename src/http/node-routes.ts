@@ -1,4 +1,4 @@
-/** Routes for the dashboard's view of nodes, as JSON for other programs, too. */
+/** Routes for cluster status and node activity, used by the dashboard. */
 import type { FastifyInstance } from "fastify";
 import { viewCluster } from "../commands/cluster-view.ts";
 import { readStatus, type NodeStatus } from "../commands/paxos-status.ts";
@@ -14,7 +14,7 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
     "/v1/cluster",
     {
       schema: {
-        summary: "Nodes, who leads which group, and what is wrong",
+        summary: "Get the cluster status: nodes, group leaders and problems",
         response: answers.cluster,
       },
     },
@@ -45,7 +45,7 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
     "/v1/activity",
     {
       schema: {
-        summary: "Totals of this node since its start, to be read again and again",
+        summary: "Get this node's activity counters",
         response: answers.activity,
       },
     },

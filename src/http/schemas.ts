@@ -1,8 +1,8 @@
-/** Schemas of the routes: requests are checked by these, and `/openapi.json` is made of them. */
+/** Route schemas, used to validate requests and to generate `/openapi.json`. */
 import { LOCK_LIST_COUNT_MAX, LOCK_PRIORITY_MAX, LOCK_WAIT_MS_MAX } from "../base/limits.ts";
 import * as answers from "./answers.ts";
 
-/** Checked by {@link list}. */
+/** Validated by {@link list}. */
 export interface ListQuery {
   readonly match?: string;
   readonly owner?: string;
@@ -13,25 +13,37 @@ export interface ListQuery {
 }
 
 const text = { type: "string" } as const;
-const milliseconds = { type: "integer", minimum: 1 } as const;
-const wait = { type: "integer", minimum: 0, maximum: LOCK_WAIT_MS_MAX } as const;
+const lease = {
+  type: "integer",
+  minimum: 1,
+  description: "The lease in milliseconds. The lock is released when the lease expires.",
+} as const;
+const wait = {
+  type: "integer",
+  minimum: 0,
+  maximum: LOCK_WAIT_MS_MAX,
+  description: "How long to wait for the lock, in milliseconds",
+} as const;
 const owner = {
   ...text,
   minLength: 1,
-  description: "The name of one worker, such as a UUID",
+  description: "A value that is unique to one worker, such as a UUID",
 } as const;
-const token = { ...text, description: "The fencing token of the grant" } as const;
+const token = {
+  ...text,
+  description: "If given, the request succeeds only if the hold has this fencing token",
+} as const;
 
 const keyParams = {
   type: "object",
-  properties: { key: { ...text, description: "The lock's name" } },
+  properties: { key: { ...text, description: "The name of the lock, as percent-encoded UTF-8" } },
   required: ["key"],
 } as const;
-/** Of routes that name one lock or ticket. */
+/** The query of routes that name one lock or ticket. */
 const inTenant = {
   type: "object",
   properties: {
-    tenant: { ...text, description: "For administrators: the tenant whose locks are meant" },
+    tenant: { ...text, description: "The tenant whose locks to use; for administrators" },
   },
 } as const;
 const { tenant } = inTenant.properties;
@@ -42,39 +54,39 @@ const ticketParams = {
 } as const;
 
 export const tenants = {
-  summary: "Tenants and their limits",
+  summary: "List tenants and their limits",
   response: answers.tenants,
 } as const;
 
 export const tenantUsage = {
-  summary: "What a tenant uses of its limits",
+  summary: "Get a tenant's current usage",
   params: { type: "object", properties: { tenant: text }, required: ["tenant"] },
   response: answers.tenantUsage,
 } as const;
 
 export const hottest = {
-  summary: "The locks that are granted most often in the next second",
+  summary: "List the most frequently granted locks, sampled for one second",
   querystring: inTenant,
   response: answers.hottest,
 } as const;
 
 export const list = {
-  summary: "Locks that are held or waited for, some at a time: go on with the cursor until it is 0",
+  summary: "List locks that are held or have waiters, one page at a time",
   querystring: {
     type: "object",
     additionalProperties: false,
     properties: {
-      match: { ...text, description: "A pattern as in KEYS" },
+      match: { ...text, description: "A glob pattern for lock names, as in KEYS" },
       owner: text,
       state: { ...text, enum: ["all", "held", "queued"] },
       count: { type: "integer", minimum: 1, maximum: LOCK_LIST_COUNT_MAX },
-      cursor: text,
+      cursor: { ...text, description: "The cursor from the previous page" },
       tenant,
       sort: {
         ...text,
         enum: ["waiters"],
         description:
-          "The longest queues of all first, `count` locks in one answer without a cursor",
+          "Returns the `count` locks with the longest queues in one response. May scan all locks.",
       },
     },
   },
@@ -82,14 +94,14 @@ export const list = {
 } as const;
 
 export const look = {
-  summary: "Who holds a lock, and who waits",
+  summary: "Get a lock's holders and waiters",
   params: keyParams,
   querystring: inTenant,
   response: answers.oneLock,
 } as const;
 
 export const acquire = {
-  summary: "Takes a lock, or waits for it; with `Prefer: respond-async` a wait is a ticket",
+  summary: "Acquire a lock, optionally waiting for it",
   params: keyParams,
   headers: {
     type: "object",
@@ -97,7 +109,7 @@ export const acquire = {
       prefer: {
         ...text,
         description:
-          "`respond-async`: a lock that is not free is answered 202 at once, with a ticket",
+          "With `respond-async`, a request that has to wait returns 202 and a ticket immediately. It stays queued for `waitMs`, by default until it is granted or cancelled.",
       },
     },
   },
@@ -108,34 +120,38 @@ export const acquire = {
     required: ["owner", "ttlMs"],
     properties: {
       owner,
-      ttlMs: { ...milliseconds, description: "The lease: the lock is free after it" },
+      ttlMs: lease,
       waitMs: wait,
       mode: { ...text, enum: ["exclusive", "shared", "permits"] },
-      permits: { type: "integer", minimum: 1 },
-      limit: { type: "integer", minimum: 1, description: "How many permits the lock has" },
+      permits: { type: "integer", minimum: 1, description: "The number of permits to acquire" },
+      limit: { type: "integer", minimum: 1, description: "The total number of permits" },
       priority: { type: "integer", minimum: 0, maximum: LOCK_PRIORITY_MAX },
-      delayMs: { type: "integer", minimum: 0 },
-      data: { ...text, description: "A note for those who look at the lock" },
+      delayMs: {
+        type: "integer",
+        minimum: 0,
+        description: "Milliseconds for which the lock stays unavailable if this lease expires",
+      },
+      data: { ...text, description: "A note that is shown with the holder or waiter" },
     },
   },
   response: answers.acquired,
 } as const;
 
 export const renew = {
-  summary: "Gives a lock that the owner holds a new lease",
+  summary: "Renew the lease of a held lock",
   params: keyParams,
   querystring: inTenant,
   body: {
     type: "object",
     additionalProperties: false,
     required: ["owner", "ttlMs"],
-    properties: { owner, ttlMs: milliseconds, token },
+    properties: { owner, ttlMs: lease, token },
   },
   response: answers.renewed,
 } as const;
 
 export const release = {
-  summary: "Releases a lock; the next who waits gets it",
+  summary: "Release a lock",
   params: keyParams,
   querystring: {
     type: "object",
@@ -150,8 +166,8 @@ export const intervene = (verb: "break" | "revoke") =>
   ({
     summary:
       verb === "break"
-        ? "Takes a lock away from its holders"
-        : "Asks the holders of a lock to let go",
+        ? "Break a lock: remove its holders immediately"
+        : "Revoke a lock: ask its holders to release it",
     params: keyParams,
     querystring: inTenant,
     body: { type: "object", additionalProperties: false, properties: { reason: text } },
@@ -159,13 +175,13 @@ export const intervene = (verb: "break" | "revoke") =>
   }) as const;
 
 export const options = {
-  summary: "What a lock does otherwise than others",
+  summary: "Get a lock's options",
   params: keyParams,
   querystring: inTenant,
   response: answers.options,
 } as const;
 
-/** Checked by {@link setOptions}; the names are those of the answers. */
+/** Validated by {@link setOptions}. Responses use the same names. */
 export interface OptionsBody {
   readonly limit?: number;
   readonly policy?: "fifo" | "priority";
@@ -177,7 +193,7 @@ export interface OptionsBody {
 const setting = { type: "integer", minimum: 0 } as const;
 
 export const setOptions = {
-  summary: "Sets options of a lock, effective at once; 0 takes one away",
+  summary: "Set a lock's options; 0 clears an option",
   params: keyParams,
   querystring: inTenant,
   body: {
@@ -185,18 +201,25 @@ export const setOptions = {
     additionalProperties: false,
     minProperties: 1,
     properties: {
-      limit: { ...setting, description: "How many permits it has, whatever requests say" },
+      limit: {
+        ...setting,
+        description: "The total number of permits; overrides the limit in requests",
+      },
       policy: { ...text, enum: ["fifo", "priority"] },
-      maxttl: { ...setting, description: "Milliseconds that a lease may have" },
-      delay: { ...setting, description: "Milliseconds between two holders" },
-      maxwaiters: setting,
+      maxttl: { ...setting, description: "The maximum lease, in milliseconds" },
+      delay: {
+        ...setting,
+        description:
+          "Milliseconds for which the lock stays unavailable after a lease expires or a session is lost",
+      },
+      maxwaiters: { ...setting, description: "The maximum length of the queue" },
     },
   },
   response: answers.optionsSet,
 } as const;
 
 export const ticket = {
-  summary: "What has become of a wait; claims what was granted",
+  summary: "Get a ticket's state, and claim the lock if it was granted",
   params: ticketParams,
   querystring: {
     type: "object",
@@ -207,7 +230,7 @@ export const ticket = {
 } as const;
 
 export const cancel = {
-  summary: "Ends a wait, or gives back what was granted and not claimed",
+  summary: "Cancel a ticket, and release the lock if it was granted but not claimed",
   params: ticketParams,
   querystring: inTenant,
   response: answers.ticket,

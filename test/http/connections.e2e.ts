@@ -57,7 +57,7 @@ suite(
         }
         const refused = await post("one more");
         assert.is(refused.status, 503);
-        assert.match(await refused.text(), "requests to this port wait for locks");
+        assert.match(await refused.text(), "waiting HTTP requests on this node");
 
         const sockets: Socket[] = [];
         while (sockets.length < IDLE) {

@@ -47,7 +47,7 @@ suite(
         await redis.call("SET", hostile, "two\nlines", "NX", "PX", 600_000);
 
         await withPage(`http://127.0.0.1:${cluster.doorPort(1, "http")}/`, async (page) => {
-          await page.getByText("all is well").waitFor();
+          await page.getByText("Healthy", { exact: true }).waitFor();
           await page.getByRole("button", { name: hostile }).waitFor();
           await page.getByText("two\\nlines").waitFor();
           await redis.call("DEL", hostile);
@@ -56,12 +56,12 @@ suite(
           const row = page.locator("#locks tr", { hasText: "job" });
           await row.getByRole("button", { name: "job" }).click();
           await row.getByText("worker-2").waitFor();
-          await row.getByRole("button", { name: "break" }).click();
-          await page.getByRole("button", { name: "Keep it" }).click();
+          await row.getByRole("button", { name: "Break", exact: true }).click();
+          await page.getByRole("button", { name: "Cancel" }).click();
           assert.is(await redis.call("GET", "job"), "worker-1");
-          await row.getByRole("button", { name: "break" }).click();
+          await row.getByRole("button", { name: "Break", exact: true }).click();
           await page.getByLabel("Reason").fill("it hangs");
-          await page.getByRole("button", { name: "Break it" }).click();
+          await page.getByRole("button", { name: "Break lock" }).click();
           await row.getByText("worker-1").waitFor({ state: "detached" });
           assert.match(JSON.stringify([await redis.call("LOCK.INFO", "job")]), "it hangs");
 
@@ -89,7 +89,7 @@ suite(
 
         await withPage(`http://127.0.0.1:${port}/`, async (page) => {
           const names = page.locator("#locks tbody tr td:first-child");
-          await page.getByText("There are more").waitFor();
+          await page.getByText("More locks match").waitFor();
           assert.equal((await names.allTextContents()).slice(0, 4), [
             "held:4003",
             "held:4002",
@@ -103,7 +103,7 @@ suite(
           await page.getByLabel("Name or pattern").fill("held:4002");
           await page.locator("#locks li", { hasText: "w2" }).waitFor();
           await page.getByLabel("Name or pattern").fill("held:5000");
-          await page.getByText("No such lock").waitFor();
+          await page.getByText("No locks found").waitFor();
         });
       });
     });
@@ -118,18 +118,18 @@ suite(
 
         await withPage(`http://127.0.0.1:${port}/`, async (page) => {
           const row = page.locator("#locks tbody tr");
-          const text = page.getByLabel("The whole text");
-          await row.getByRole("button", { name: "show all" }).first().click();
+          const text = page.getByLabel("Full text");
+          await row.getByRole("button", { name: "Show all" }).first().click();
           assert.is((await text.inputValue()).length, 30_000);
           await page.getByRole("button", { name: "Close" }).click();
-          await row.getByRole("button", { name: "show all" }).last().click();
+          await row.getByRole("button", { name: "Show all" }).last().click();
           while ((await text.inputValue()) !== owner) await page.waitForTimeout(50);
           await page.getByRole("button", { name: "Close" }).click();
           assert.ok(((await row.boundingBox())?.height ?? 1e9) < 200);
           assert.ok(await page.evaluate("document.body.scrollWidth <= innerWidth"));
 
-          await row.getByRole("button", { name: "break" }).click();
-          await page.getByRole("button", { name: "Break it" }).click();
+          await row.getByRole("button", { name: "Break", exact: true }).click();
+          await page.getByRole("button", { name: "Break lock" }).click();
           await row.waitFor({ state: "detached" });
           assert.is(await redis.call("EXISTS", key), 0);
         });
@@ -161,9 +161,9 @@ suite(
             .waitFor();
 
           const job = row.filter({ hasText: "job" });
-          await job.getByRole("button", { name: "break" }).click();
+          await job.getByRole("button", { name: "Break", exact: true }).click();
           await page.getByText("Break job of tenant orders?").waitFor();
-          await page.getByRole("button", { name: "Break it" }).click();
+          await page.getByRole("button", { name: "Break lock" }).click();
           await job.waitFor({ state: "detached" });
           assert.is(await app.call("EXISTS", "job"), 0);
           assert.is(await redis.call("GET", "job"), "mine");
@@ -182,11 +182,11 @@ suite(
         await withPage(`http://default:x@127.0.0.1:${port}/`, async (page) => {
           await page.clock.install();
           await page.reload();
-          await page.getByRole("button", { name: "break" }).click();
-          await page.getByRole("button", { name: "Break it" }).click();
+          await page.getByRole("button", { name: "Break", exact: true }).click();
+          await page.getByRole("button", { name: "Break lock" }).click();
           await page.getByRole("dialog").getByText("lock.break").waitFor();
           await page.getByRole("button", { name: "Close" }).click();
-          await page.getByText("all is well").waitFor();
+          await page.getByText("Healthy", { exact: true }).waitFor();
 
           await page.route("**/v1/**", () => undefined);
           await page.getByLabel("Name or pattern").fill("job");
@@ -212,7 +212,7 @@ suite(
             await redis.call("EVAL", script, 3, "warm", "<b>hot", "<b>hot");
             shown = await page.locator("#hottest").innerText();
           }
-          assert.match(shown, /^Hottest: <b>hot \(\d+\/s\), warm \(\d+\/s\)$/);
+          assert.match(shown, /^Most acquired: <b>hot \(\d+\/s\), warm \(\d+\/s\)$/);
         });
       });
     });
@@ -231,11 +231,11 @@ suite(
               await page.keyboard.press("Tab");
             }
           };
-          await page.getByRole("button", { name: "break" }).waitFor();
+          await page.getByRole("button", { name: "Break", exact: true }).waitFor();
           await tabTo("job");
           await page.keyboard.press("Enter");
           await page.locator("#locks li", { hasText: "worker-2" }).waitFor();
-          await tabTo("break");
+          await tabTo("Break");
           const place = await focused.boundingBox();
           assert.ok(place !== null && place.x >= 0 && place.x + place.width <= 360);
           assert.ok(await page.evaluate("document.documentElement.scrollWidth <= innerWidth"));
@@ -246,12 +246,12 @@ suite(
           assert.ok(text > 200 && back < 50, `text ${text} on ${back}`);
 
           await page.keyboard.press("Enter");
-          assert.is(await focused.textContent(), "Keep it");
+          assert.is(await focused.textContent(), "Cancel");
           await page.keyboard.press("Enter");
           assert.is(await redis.call("GET", "job"), "worker-1");
-          await tabTo("break");
+          await tabTo("Break");
           await page.keyboard.press("Enter");
-          await tabTo("Break it");
+          await tabTo("Break lock");
           await page.keyboard.press("Enter");
           await page.getByText("worker-1").waitFor({ state: "detached" });
         };

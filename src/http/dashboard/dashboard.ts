@@ -1,6 +1,6 @@
 /**
- * The page for whoever is on call: who holds which lock, who waits, what is wrong. Keys and owners are
- * text of users and are only ever put into the page as text.
+ * The dashboard: lock holders, waiters and cluster problems. Keys and owners are untrusted input, so they are
+ * only ever inserted as text nodes.
  */
 
 interface Holder {
@@ -165,7 +165,7 @@ function userText(
 
 function wholeButton(text: string, whole: () => Promise<string>): Node[] {
   if (!LONG.test(text)) return [];
-  const made = button("show all", "all", () => {
+  const made = button("Show all", "all", () => {
     void whole().then((all) => {
       find<HTMLTextAreaElement>("#text").value = visible(all);
       find<HTMLDialogElement>("#whole").showModal();
@@ -176,7 +176,7 @@ function wholeButton(text: string, whole: () => Promise<string>): Node[] {
 }
 
 function duration(ms: number): string {
-  if (ms < 0) return "no end";
+  if (ms < 0) return "never";
   if (ms < 1_000) return `${ms} ms`;
   const seconds = Math.floor(ms / 1_000);
   if (seconds < 120) return `${seconds} s`;
@@ -227,20 +227,20 @@ function plot(title: string, value: number): void {
 async function showActivity(): Promise<void> {
   if (tenant.value !== "") {
     const usage = await ask<TenantUsage>(`v1/tenants/${encodeURIComponent(tenant.value)}`);
-    plot("keys and locks", usage.locks);
-    plot("waiting for a lock", usage.waiters);
-    plot("requests a second", usage.rate);
-    plot("bytes", usage.bytes);
+    plot("Keys and locks", usage.locks);
+    plot("Waiting requests", usage.waiters);
+    plot("Requests per second", usage.rate);
+    plot("Memory used (bytes)", usage.bytes);
     return;
   }
   const activity = await ask<Activity>("v1/activity");
   const atMs = performance.now();
   const last = before ?? { activity, atMs: atMs - REFRESH_MS };
   const commands = Math.max(0, activity.commands - last.activity.commands);
-  plot("keys and locks", activity.keys);
-  plot("waiting for a lock", activity.waiters);
-  plot("commands a second here", (commands * 1_000) / (atMs - last.atMs));
-  plot("clients here", activity.connections);
+  plot("Keys and locks", activity.keys);
+  plot("Waiting requests", activity.waiters);
+  plot("Commands/s (this node)", (commands * 1_000) / (atMs - last.atMs));
+  plot("Clients (this node)", activity.connections);
   before = { activity, atMs };
 }
 
@@ -278,7 +278,7 @@ function chooseTenant(): void {
 async function showCluster(): Promise<void> {
   const { cluster, nodes, problems } = await ask<ClusterView>("v1/cluster");
   find("#cluster").textContent = cluster;
-  health.textContent = problems.length === 0 ? "all is well" : "look at this:";
+  health.textContent = problems.length === 0 ? "Healthy" : "Needs attention";
   health.className = problems.length === 0 ? "good" : "bad";
   find("#problems").replaceChildren(...problems.map((text) => element("li", text)));
   find("#nodes tbody").replaceChildren(
@@ -302,7 +302,7 @@ async function showHottest(): Promise<void> {
   const { locks } = await ask<{ locks: { key: string; grants: number }[] }>(`v1/hottest${query}`);
   const names = locks.map(({ key, grants }) => `${brief(key)} (${grants}/s)`).join(", ");
   const line = find<HTMLElement>("#hottest");
-  line.textContent = `Hottest: ${names || "none was taken in the last second"}`;
+  line.textContent = `Most acquired: ${names || "none in the last second"}`;
   line.title = names;
 }
 
@@ -326,7 +326,7 @@ async function showLocks(): Promise<void> {
   const named = isByName ? await lockNamed(match.value) : null;
   if (isNew && named !== null) {
     open = named.key;
-    showRows([named], named.queue, "Looking for others …");
+    showRows([named], named.queue, "Searching for more…");
   }
   const wanted = new URLSearchParams({ sort: "waiters", count: String(LOCKS_SHOWN + 1) });
   const isPattern = /[*?[]/.test(match.value);
@@ -338,11 +338,11 @@ async function showLocks(): Promise<void> {
   const others = locks.slice(0, LOCKS_SHOWN).filter(({ key }) => key !== named?.key);
   const shown = named === null ? others : [named, ...others];
   const opened = named?.key === open ? named : await lockNamed(open ?? "");
-  const none = shown.length === 0 ? "No such lock is held or waited for." : "";
+  const none = shown.length === 0 ? "No locks found." : "";
   showRows(
     shown,
     opened?.queue ?? [],
-    locks.length > LOCKS_SHOWN ? "There are more: narrow the search." : none,
+    locks.length > LOCKS_SHOWN ? "More locks match. Narrow the search to see them." : none,
   );
   shownSearch = search;
 }
@@ -387,9 +387,13 @@ function row({ key, holders, waiters, mode }: Lock, queue: readonly Waiter[] | n
     held.push(element("div", `and ${holders.length - QUEUE_SHOWN} more`));
   }
   const actions = (["revoke", "break"] as const).map((verb) => {
-    const made = button(verb, verb === "break" ? "danger" : "", () => {
-      void intervene(verb, key);
-    });
+    const made = button(
+      verb === "break" ? "Break" : "Revoke",
+      verb === "break" ? "danger" : "",
+      () => {
+        void intervene(verb, key);
+      },
+    );
     made.setAttribute("data-of", `${verb} ${key}`);
     return made;
   });
@@ -426,11 +430,11 @@ function describe(key: string, { owner: name, address, data }: Holder): Node[] {
 async function intervene(verb: "revoke" | "break", key: string): Promise<void> {
   const isBreak = verb === "break";
   const of = tenant.value === "" ? "" : ` of tenant ${tenant.value}`;
-  find("#question").textContent = `${isBreak ? "Break" : "Ask for"} ${brief(key)}${of}?`;
+  find("#question").textContent = `${isBreak ? "Break" : "Revoke"} ${brief(key)}${of}?`;
   find("#consequence").textContent = isBreak
-    ? "The lock is taken away at once and the next who waits gets it. The holder may still be at work: only what checks fencing tokens is safe from it."
-    : "Holders that listen are asked to let go. Nothing is taken away.";
-  find("#do").textContent = isBreak ? "Break it" : "Ask";
+    ? "The holder loses the lock immediately, and the next waiter gets it. The old holder may still be running: only resources that check fencing tokens are protected from it."
+    : "Holders that listen for revocations are asked to release the lock. They keep it until they release it or their lease expires.";
+  find("#do").textContent = isBreak ? "Break lock" : "Revoke lock";
   find<HTMLInputElement>("#reason").value = "";
   dialog.returnValue = "no";
   dialog.showModal();
@@ -444,7 +448,7 @@ async function intervene(verb: "revoke" | "break", key: string): Promise<void> {
   } catch (thrown) {
     // The line of health would be written over by the next refresh.
     find("#failure").textContent =
-      thrown instanceof Refused ? thrown.message : "This node does not answer.";
+      thrown instanceof Refused ? thrown.message : "This node is not responding.";
     find<HTMLDialogElement>("#failed").showModal();
   }
   await refresh();
@@ -453,7 +457,7 @@ async function intervene(verb: "revoke" | "break", key: string): Promise<void> {
 // --- again and again ------------------------------------------------------------------------------
 
 function complain(thrown: unknown): void {
-  health.textContent = thrown instanceof TypeError ? "this node does not answer" : String(thrown);
+  health.textContent = thrown instanceof TypeError ? "This node is not responding" : String(thrown);
   health.className = "bad";
 }
 
@@ -465,7 +469,7 @@ async function refresh(): Promise<void> {
   refreshing = new AbortController();
   const { signal } = refreshing;
   clearTimeout(timer);
-  timer = setTimeout(complain, PATIENCE_MS, "waiting for this node: the page is out of date");
+  timer = setTimeout(complain, PATIENCE_MS, "Waiting for this node; the page is out of date");
   const beganMs = performance.now();
   let pauseMs = REFRESH_MS;
   const locks = showLocks().finally(() => {
