@@ -1,5 +1,5 @@
 /**
- * The walk that `src/cli/README.md` describes for a node that is lost with its disk: an empty one
+ * The walk that `docs/operations.md` describes for a node that is lost with its disk: an empty one
  * under a new id learns everything while the others serve, votes, and takes the place of the old one.
  */
 import { rmSync } from "node:fs";

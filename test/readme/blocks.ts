@@ -48,6 +48,7 @@ export function taskOf(block: Block): Task | string {
       return { kind: "transcript", line, steps, varies };
     }
     case "js":
+    case "python":
     case "conf":
       return file === undefined
         ? `line ${line}: say in the first line or in a remark which file this is`

@@ -1,7 +1,6 @@
 /**
- * Our documents from top to bottom: their commands are run, their transcripts are compared, their files
- * are used, each document in a reader's folder of its own with the nodes that it starts. What is not
- * run says why.
+ * Runs every page from top to bottom, each in its own directory with the nodes that it starts. Commands
+ * must succeed and transcripts must match. A block that is not run has to give a reason.
  */
 import { join } from "node:path";
 import * as assert from "uvu/assert";
@@ -12,6 +11,7 @@ import { mermaid } from "../tidy/layers.cjs";
 import { readMarkdown } from "../tidy/markdown.ts";
 import { README, readPages } from "../tidy/pages.ts";
 import { shownFiles, taskOf, type Task } from "./blocks.ts";
+import { withPostgres } from "./postgres.ts";
 import { Stage } from "./stage.ts";
 import type { Step } from "./transcript.ts";
 
@@ -21,6 +21,9 @@ interface Plan {
   /** Blocks that are neither run nor left for a reason. */
   readonly offences: readonly string[];
 }
+
+/** Needs PostgreSQL, so it has its own suite. */
+const FENCING = "docs/fencing-tokens.md";
 
 const plans: readonly Plan[] = [...readPages()].map(([path, text]) => {
   const planned = readMarkdown(text).blocks.map(taskOf);
@@ -67,6 +70,42 @@ async function perform(task: Task, where: string, stage: Stage): Promise<void> {
   }
 }
 
+async function performAll({ path, tasks }: Plan, stage: Stage): Promise<void> {
+  for (const task of tasks) {
+    const where = `${path}:${task.line}`;
+    try {
+      await perform(task, where, stage);
+    } catch (thrown) {
+      if (thrown instanceof assert.Assertion) throw thrown;
+      throw new Error(`${where}: ${String(thrown)}`, { cause: thrown });
+    }
+  }
+}
+
+function shell(command: string, ...expected: readonly string[]): Step {
+  return { prompt: "shell", command, expected };
+}
+
+/** Lets the lease of `late` expire at its prompt, runs `next`, and then lets `late` try to write. */
+async function overtake(stage: Stage, late: string, next: string, balance: number): Promise<void> {
+  const prompt = `balance is ${balance}; press Enter`;
+  const paused = stage.spawn(`rm -f enter; mkfifo enter; exec ${late} <> enter`);
+  await paused.until(() => paused.stdout.includes(prompt) || null);
+  const steps = [
+    shell("redis-cli PEXPIRE account:1 1", "(integer) 1"),
+    shell(`echo | ${next}`, prompt, "saved"),
+    // Changes the balance, so that a write by the late owner would be visible.
+    shell('psql -qc "UPDATE accounts SET balance = balance + 1"'),
+    shell("echo > enter"),
+  ];
+  assert.is(await stage.play(steps, []), null);
+
+  assert.is((await paused.waitForExit(30_000)).code, 0, paused.describe());
+  assert.is(paused.stdout, `${prompt}\nrejected: stale token\n`);
+  const stored = shell('psql -Atc "SELECT balance FROM accounts"', String(balance + 11));
+  assert.is(await stage.play([stored], []), null);
+}
+
 suite(
   "readme/readme",
   (test) => {
@@ -79,7 +118,7 @@ suite(
         ({ tasks }) => tasks.filter(({ kind }) => kind === "transcript").length,
       );
       assert.is(plans[0]?.path, README);
-      assert.ok((transcripts[0] ?? 0) > 2);
+      assert.ok((transcripts[0] ?? 0) >= 2);
       assert.ok(transcripts.reduce((sum, count) => sum + count) > 15, transcripts.join(" "));
     });
 
@@ -107,19 +146,11 @@ suite(
       }
     });
 
-    for (const { path, tasks } of plans.filter((plan) => plan.tasks.some(isPlayed))) {
-      test(`all of ${path} does what it says, in order`, async () => {
-        await withStage(async (stage) => {
-          for (const task of tasks) {
-            const where = `${path}:${task.line}`;
-            try {
-              await perform(task, where, stage);
-            } catch (thrown) {
-              if (thrown instanceof assert.Assertion) throw thrown;
-              throw new Error(`${where}: ${String(thrown)}`, { cause: thrown });
-            }
-          }
-        });
+    for (const plan of plans.filter(
+      ({ path, tasks }) => path !== FENCING && tasks.some(isPlayed),
+    )) {
+      test(`all of ${plan.path} does what it says, in order`, async () => {
+        await withStage((stage) => performAll(plan, stage));
       });
     }
 
@@ -134,10 +165,7 @@ suite(
         ]) {
           assert.match(stage.log, text);
         }
-        const shell = (command: string, ...expected: readonly string[]): Step => {
-          return { prompt: "shell", command, expected };
-        };
-        const held = shell("redis-cli -p 6380 LOCK.TOKEN kept", '"1"');
+        const held = shell("redis-cli -p 6380 LOCK.TOKEN kept OWNER me", '"1"');
         const take = "SET kept me NX PX 600000";
         assert.is(await stage.play([shell(`redis-cli ${take}`, "OK"), held], []), null);
 
@@ -149,5 +177,28 @@ suite(
       });
     });
   },
-  { timeoutMs: 300_000, needs: "redis-cli" },
+  { timeoutMs: 300_000, needs: ["redis-cli", "curl", "openssl"] },
+);
+
+suite(
+  "readme/fencing",
+  (test) => {
+    test(`the programs of ${FENCING} update a PostgreSQL row, which rejects a late owner`, async () => {
+      const plan = plans.find(({ path }) => path === FENCING);
+      assert.ok(plan);
+      await withPostgres(async (variables) => {
+        await withStage(async (stage) => {
+          Object.assign(stage.variables, variables);
+          await performAll(plan, stage);
+
+          await overtake(stage, "node deposit.mjs", "python3 deposit.py", 120);
+          await overtake(stage, "python3 deposit.py", "node deposit.mjs", 131);
+        });
+      });
+    });
+  },
+  {
+    timeoutMs: 300_000,
+    needs: ["redis-cli", "initdb", "psql", "setpriv", "python3-psycopg", "python3-redis"],
+  },
 );

@@ -1,7 +1,6 @@
 /**
- * Where a document's blocks are run: an empty folder that stands for the reader's, in which the
- * packages of the snippets are there, `paxlock` is the command of this checkout, and every port of
- * the documents stands for a free one: 6379 and the ports after it, 16379 and those after it.
+ * Runs the blocks of one page in an empty directory, as a reader would. `paxlock` is this checkout's
+ * command, `npm install` links this checkout's packages, and the pages' ports are mapped to free ones.
  */
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
@@ -20,12 +19,18 @@ const STOP_LIMIT_MS = 60_000;
 /** The ports of the documents: for clients, and 10000 above for the other nodes. */
 const DEFAULT_PORT = 6379;
 const PORTS = 4;
+/** Mapped to the last client port, so a page that uses it runs a single node. */
+const HTTP_PORT = /\b8080\b/g;
 const PEER_DISTANCE = 10_000;
 /** The line that redis-cli adds to an answer that took half a second or longer. */
 const SLOW_ANSWER = /^\(\d+\.\d\ds\)$/;
 
-/** Packages by the name a reader installs them under. */
-const PACKAGES = { ioredis: "ioredis", redlock: "redlock5" };
+/** The directory in `node_modules` for each argument that a page may give to `npm install`. */
+const PACKAGES = new Map([
+  ["ioredis", "ioredis"],
+  ["pg", "pg"],
+  ["redlock@5.0.0-beta.2", "redlock5"],
+]);
 
 /** What the document has started; once it is ready `pid` is its own, not npm's. */
 interface Running {
@@ -42,6 +47,8 @@ export class Stage {
   readonly folder: string;
   readonly port: number;
   readonly #programs: string;
+  /** Environment variables for every command, including those that the page has exported. */
+  readonly variables: Record<string, string> = {};
   #running: Running | null = null;
   /** Nodes that were started in the background, by their lines. */
   readonly #beside: ManagedProcess[] = [];
@@ -66,21 +73,18 @@ export class Stage {
       { mode: 0o755 },
     );
     const { command, args } = paxlockCommand([]);
+    // The variable would override the port in a configuration file.
+    const defaultPort = `case "$*" in *--config*) ;; *) export PAXLOCK_PORT=${stage.port} ;; esac`;
     const words = [command, ...args].map((word) => `"${word}"`).join(" ");
     writeFileSync(
       join(stage.#programs, "paxlock"),
-      `#!/bin/sh\nexport PAXLOCK_PORT=${stage.port}\nexec ${words} "$@"\n`,
+      `#!/bin/sh\n${defaultPort}\nexec ${words} "$@"\n`,
       {
         mode: 0o755,
       },
     );
-    for (const [name, installed] of Object.entries(PACKAGES)) {
-      symlinkSync(
-        join(root, "node_modules", installed),
-        join(stage.folder, "node_modules", name),
-        "dir",
-      );
-    }
+    const python = findProgram("python3-psycopg");
+    if (python !== null) symlinkSync(python, join(stage.#programs, "python3"));
     symlinkSync(root, join(stage.folder, "node_modules", "paxlock"), "dir");
     return stage;
   }
@@ -104,7 +108,7 @@ export class Stage {
         ported = ported.replace(pattern, String(this.port + distance + step));
       }
     }
-    return ported;
+    return ported.replace(HTTP_PORT, String(this.port + PORTS - 1));
   }
 
   /** Runs the commands of a block in order; all must end with 0. Those that start a node start it. */
@@ -112,8 +116,10 @@ export class Stage {
     for (const command of commands) {
       const start = /^npm start(?: -- (.*))?$/.exec(command);
       const beside = /^paxlock (serve .*) &$/.exec(command);
+      const install = /^npm install (.*)$/.exec(command);
       if (command === "npm ci && npm start") await this.startCheckout();
-      else if (start !== null) await this.#start(words(start[1]));
+      else if (install !== null) this.#install(words(install[1]));
+      else if (start !== null) await this.#start(words(this.#ported(start[1] ?? "")));
       else if (beside !== null) this.#startBeside(words(this.#ported(beside[1] ?? "")));
       else await this.#run(command, inCheckout ? root : this.folder);
     }
@@ -122,6 +128,11 @@ export class Stage {
   /** Plays a transcript; gives a sentence for the first step that prints something else. */
   async play(steps: readonly Step[], varies: readonly string[]): Promise<string | null> {
     for (const { prompt, command, expected } of steps) {
+      const [, name, value] = /^export (\w+)=(.*)$/.exec(command) ?? [];
+      if (name !== undefined) {
+        this.variables[name] = (await this.#run(`printf %s ${value ?? ""}`, this.folder)).stdout;
+        continue;
+      }
       const line = prompt === "shell" ? command : `redis-cli <<'END'\n${command}\nEND`;
       const { stdout } = await this.#run(line, this.folder);
       const lines = (stdout === "" ? [] : stdout.replace(/\n$/, "").split("\n")).filter(
@@ -185,6 +196,25 @@ export class Stage {
     await left.end("SIGKILL");
   }
 
+  /** Starts a shell command without waiting for it. */
+  spawn(line: string, cwd = this.folder): ManagedProcess {
+    return new ManagedProcess({
+      command: "/bin/sh",
+      args: ["-e", "-c", this.#ported(line)],
+      cwd,
+      env: this.#environment(),
+    });
+  }
+
+  #install(specs: readonly string[]): void {
+    for (const spec of specs) {
+      const installed = PACKAGES.get(spec);
+      if (installed === undefined) throw new Error(`the examples are not tested with ${spec}`);
+      const link = join(this.folder, "node_modules", spec.replace(/@.*/, ""));
+      symlinkSync(join(root, "node_modules", installed), link, "dir");
+    }
+  }
+
   /** What `npm start -- <args>` starts, in the reader's folder, where relative paths begin. */
   async #start(args: readonly string[]): Promise<void> {
     await this.close();
@@ -224,12 +254,7 @@ export class Stage {
   }
 
   async #run(line: string, cwd: string): Promise<ManagedProcess> {
-    const child = new ManagedProcess({
-      command: "/bin/sh",
-      args: ["-e", "-c", this.#ported(line)],
-      cwd,
-      env: this.#environment(),
-    });
+    const child = this.spawn(line, cwd);
     const { code } = await child.waitForExit(COMMAND_LIMIT_MS);
     if (code !== 0) throw new Error(child.describe());
     return child;
@@ -241,7 +266,7 @@ export class Stage {
       return !name.startsWith("PAXLOCK_") && name !== "ONLY";
     });
     const path = `${this.#programs}${delimiter}${process.env["PATH"] ?? ""}`;
-    return { ...Object.fromEntries(inherited), PATH: path };
+    return { ...Object.fromEntries(inherited), ...this.variables, PATH: path };
   }
 }
 

@@ -2,7 +2,7 @@
  * External programs that tests need, and the Debian package each comes from. A developer without one
  * sees the tests skipped with a hint; under `CI` a missing program is a failure.
  */
-import { accessSync, constants } from "node:fs";
+import { accessSync, constants, existsSync, readdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 
 /** Debian's package by program. */
@@ -10,11 +10,16 @@ const packages = {
   cargo: "cargo",
   cc: "gcc",
   chromium: "chromium",
+  curl: "curl",
   go: "golang",
+  initdb: "postgresql",
   javac: "default-jdk-headless",
   make: "make",
   mvn: "maven",
+  psql: "postgresql-client",
   python3: "python3-venv",
+  "python3-psycopg": "python3-psycopg",
+  "python3-redis": "python3-redis",
   "redis-server": "redis-server",
   "redis-cli": "redis-tools",
   "redis-benchmark": "redis-tools",
@@ -43,8 +48,21 @@ export type Program = keyof typeof packages;
 /** Where Debian keeps the network's tools; a plain user's `PATH` lacks it. */
 const systemFolders = ["/usr/sbin", "/sbin"];
 
-/** The absolute path of a program on `PATH` or among the system's own, or null. */
+/** Debian keeps PostgreSQL's server programs off `PATH`, in one directory per major version. */
+const POSTGRESQL = "/usr/lib/postgresql";
+if (existsSync(POSTGRESQL)) {
+  systemFolders.push(...readdirSync(POSTGRESQL).map((major) => join(POSTGRESQL, major, "bin")));
+}
+
+/**
+ * The absolute path of a program on `PATH` or among the system's own, or null. For `python3-MODULE`, it
+ * is the path of the interpreter that can import Debian's package of that module.
+ */
 export function findProgram(program: Program): string | null {
+  const module = /^python3-(\w+)$/.exec(program)?.[1];
+  if (module !== undefined) {
+    return existsSync(`/usr/lib/python3/dist-packages/${module}`) ? "/usr/bin/python3" : null;
+  }
   for (const directory of [...(process.env["PATH"] ?? "").split(delimiter), ...systemFolders]) {
     const path = join(directory, program);
     try {

@@ -61,13 +61,10 @@ export const COMMAND_NOTES: ReadonlyMap<string, string> = new Map([
     "4,096 commands, and answers of 8 MB; what waits is answered at once; what " +
       "cannot be part of it, `SUBSCRIBE` say, is an error in its place; `PUBLISH` answers 0",
   ],
-  [
-    "acl",
-    "[users](../../src/commands/README.md#users) of the whole cluster; no `LOAD` and `SAVE`, no selectors",
-  ],
+  ["acl", "[users](../security.md#users) of the whole cluster; no `LOAD` and `SAVE`, no selectors"],
   [
     "tenant",
-    "[tenants](../../src/commands/README.md#tenants) share the cluster, each with keys and limits of its own",
+    "[tenants](../security.md#tenants) share the cluster, each with keys and limits of its own",
   ],
   ["config", "parameters that Paxlock has; `REWRITE` is refused"],
   ["info", "fields with something to tell, and a section `Paxlock`"],

@@ -49,6 +49,7 @@ export const DEV_DEPENDENCY_REASONS: ReadonlyMap<string, string> = new Map([
   ["oxfmt", "format, in a fiftieth of the time of `prettier`"],
   ["oxlint", "lint, in a tenth of the time of `eslint`"],
   ["oxlint-tsgolint", "lint rules that know types, floating promises first"],
+  ["pg", "the PostgreSQL client in the tested fencing example"],
   ["playwright-core", "drives the browser that looks at the dashboard"],
   ["redis", "a client under test (node-redis)"],
   ["redis-parser", "the oracle of the request decoder, and its rival in the benchmark"],

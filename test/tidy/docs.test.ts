@@ -30,7 +30,7 @@ import {
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const readText = (path: string): string => readFileSync(join(root, path), "utf8");
-const LOCKS = "src/machine/locks/README.md";
+const LOCKS = "docs/locks.md";
 const pages = readPages();
 const readme = pages.get(README) ?? "";
 /** All documents in one, for what is looked for in any of them. */
@@ -276,7 +276,7 @@ suite("tidy/docs: references", (test) => {
     const manual = [...pages].filter(([path]) => path === README || path.startsWith("docs/"));
     const named = manual.flatMap(([path, text]) => [
       ...linkedFiles(path),
-      ...(text.match(/\bdocker\/[\w./-]*\w/g) ?? []),
+      ...(text.match(/(?<![\w/])docker\/[\w./-]*\w/g) ?? []),
     ]);
     const isPacked = (path: string): boolean =>
       (/^src\/.*README\.md$/.test(path) && manifest.files.includes("src/**/README.md")) ||
@@ -331,17 +331,17 @@ suite("tidy/docs: references", (test) => {
     );
   });
 
-  test("figures are those of the code and the tests they are quoted from", () => {
-    const wrong = QUOTED_FIGURES.flatMap(({ page, quoted, file, source }) => [
-      ...(unbroken(readText(page)).includes(quoted) ? [] : [`${page} does not say: ${quoted}`]),
+  test("the README's headline numbers match their sources", () => {
+    const wrong = QUOTED_FIGURES.flatMap(({ quoted, file, source }) => [
+      ...(unbroken(readme).includes(quoted) ? [] : [`${README} does not say: ${quoted}`]),
       ...(unbroken(readText(file)).includes(source) ? [] : [`${file} does not say: ${source}`]),
     ]);
 
     assert.equal(wrong, []);
   });
 
-  test("figures of a benchmark come with command, date and machine", () => {
-    const page = readText("bench/README.md");
+  test("benchmark results come with command, date and machine", () => {
+    const page = readText("docs/benchmarks.md");
     const [, quoted] = /^<!-- bench:begin -->\n([^]*)^<!-- bench:end -->$/m.exec(page) ?? [
       "",
       null,
