@@ -11,6 +11,7 @@ import { fromBytes, quote } from "../config/values.ts";
 import { complain } from "./complain.ts";
 import { ownNumber, type SplitOptions } from "./own-options.ts";
 import { targetOf } from "./target.ts";
+import { tlsFailure } from "./tls-failure.ts";
 
 /** Exit codes of the commands about locks. Those from 64 to 78 are in the sense of sysexits.h. */
 export const EXIT = {
@@ -63,6 +64,8 @@ function messageOf(error: PaxlockError): string {
     return `${quote(key)} is not free (waited ${waited}): raise --wait, or see paxlock info ${quote(key)}`;
   }
   if (error instanceof UnavailableError) {
+    const failure = tlsFailure(error.message);
+    if (failure !== null) return `cannot connect with TLS: ${failure}`;
     return error.message.replace("addresses names them", "--address names them");
   }
   return error.message;

@@ -6,7 +6,7 @@
  * `paxlock status` a third, and each container runs `status --quick` every 5 s as its health check.
  */
 import { connect, type Socket } from "node:net";
-import { connect as connectTls, type ConnectionOptions } from "node:tls";
+import { connect as connectTls, TLSSocket, type ConnectionOptions } from "node:tls";
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
 import { errorMessage } from "../base/error-message.ts";
 import { toBytes } from "../config/values.ts";
@@ -16,6 +16,7 @@ import {
   parseReply,
   type ClientReply,
 } from "../resp/reply-parser.ts";
+import { tlsFailure } from "./tls-failure.ts";
 
 export interface NodeAddress {
   readonly host: string;
@@ -59,10 +60,15 @@ export class NodeClient {
       this.#receive(chunk.toString("latin1"));
     });
     socket.on("error", (error) => {
-      this.#fail(new Error(tlsFailure(error) ?? error.message));
+      this.#fail(new Error(tlsFailure(error.message) ?? error.message));
     });
     socket.on("close", () => {
-      this.#fail(new Error("the node closed the connection"));
+      // A TLS port closes the connection of a client without TLS, and sends no reply.
+      const hint =
+        socket instanceof TLSSocket || socket.bytesRead > 0
+          ? ""
+          : "; if its port uses TLS, give a rediss:// address";
+      this.#fail(new Error(`the node closed the connection${hint}`));
     });
   }
 
@@ -188,24 +194,6 @@ function connectFailure(address: NodeAddress, error: NodeJS.ErrnoException): str
     case "EAI_AGAIN":
       return `the host ${address.host} is not known`;
     default:
-      return `${formatEndpoint(address)} cannot be reached: ${tlsFailure(error) ?? errorMessage(error)}`;
+      return `${formatEndpoint(address)} cannot be reached: ${tlsFailure(error.message) ?? errorMessage(error)}`;
   }
-}
-
-const TLS_FAILURES: readonly (readonly [RegExp, string])[] = [
-  [
-    /^(UNABLE_TO|SELF_SIGNED|DEPTH_ZERO)/,
-    "the issuer of its certificate is not trusted; give the issuer with --tls-ca-cert-file",
-  ],
-  [
-    /ALERT_CERTIFICATE_REQUIRED/,
-    "the node requires a client certificate; give --tls-cert-file and --tls-key-file",
-  ],
-  [/WRONG_VERSION_NUMBER/, "the port does not speak TLS"],
-  [/ALERT_PROTOCOL_VERSION/, "the node accepts no version of --tls-protocols"],
-];
-
-function tlsFailure({ code = "" }: NodeJS.ErrnoException): string | null {
-  const known = TLS_FAILURES.find(([pattern]) => pattern.test(code));
-  return known === undefined ? null : `${known[1]} (${code})`;
 }

@@ -80,7 +80,9 @@ export class Requester {
         if (!canPass(thrown)) throw refusal(thrown, `${verb} ${quoted(keys)}`, keys);
         this.#dialer.failed(endpoint);
         doubt ||= mayHaveHappened(thrown);
-        said = thrown.message;
+        // A last attempt that the deadline cut short must not hide why the earlier ones failed.
+        const isCutShort = thrown instanceof NoAnswer && clock.nowMs() >= endMs - 1;
+        if (attempt === 0 || !isCutShort) said = thrown.message;
       }
       await pause(Math.min(this.#dialer.pauseMs(attempt), endMs - clock.nowMs()), signal);
       signal?.throwIfAborted();

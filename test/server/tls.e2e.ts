@@ -105,6 +105,8 @@ suite(
           }
           const untrusted = await runPaxlock(["tenants", ...urls, ...identity]);
           assert.match(untrusted.stderr, "give the issuer with --tls-ca-cert-file");
+          const plain = await runPaxlock(["status", "--address", `${HOST}:${port}`]);
+          assert.match(plain.stderr, "give a rediss:// address");
           const anonymous = await runPaxlock(["move", "--key", "a", ...urls, ...trust]);
           assert.match(anonymous.stderr, "the node requires a client certificate");
         });
