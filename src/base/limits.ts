@@ -314,6 +314,21 @@ export const RESERVED_CLIENTS_MAX = 64;
 /** At most one in this many connections is reserved, so that a small node still has room for its tenants. */
 export const RESERVED_CLIENTS_PARTS = 10;
 
+/** Bytes of a request or reply that count as one more request against a tenant's RATE. Lock commands are far smaller. */
+export const TENANT_REQUEST_BYTES = 4096;
+
+/**
+ * The longest time for which a tenant pays off one expensive request. Without it, one mistake could lock out a tenant
+ * with a low RATE for hours.
+ */
+export const TENANT_DEBT_MS_MAX = 30_000;
+
+/** A node reads a tenant's requests at this multiple of its RATE at most, plus {@link TENANT_PACE_EXTRA}. */
+export const TENANT_PACE_FACTOR = 2;
+
+/** Further requests per second that a node reads from a tenant, only to reject them: a few percent of a core. */
+export const TENANT_PACE_EXTRA = 2_000;
+
 /** All databases of the state. */
 export const STATE_DATABASES = FIRST_TENANT_DATABASE + TENANTS_MAX;
 

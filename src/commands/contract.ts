@@ -489,6 +489,10 @@ export interface TenantUsage {
 export interface TenantPort {
   /** Counts a request; answers why it is refused, or null. */
   request(db: number): ErrorReply | null;
+  /** Counts a request that was admitted as `requests` more, see `tenant-cost.ts`. */
+  charge(db: number, requests: number): void;
+  /** The limit RATE, or Infinity. */
+  rate(db: number): number;
   /** True where there are any. */
   exist(): boolean;
   /** The database of the tenant with this name; null where there is none. */

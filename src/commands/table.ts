@@ -102,6 +102,7 @@ import { isOfSentinel, sentinelSpec } from "./sentinel.ts";
 import { setSpec } from "./set.ts";
 import { setrangeSpec } from "./setrange.ts";
 import { slowlogSpec } from "./slowlog.ts";
+import { argumentsCost, replyCost } from "./tenant-cost.ts";
 import { tenantSpec } from "./tenant.ts";
 import { isForTenants } from "./tenant-access.ts";
 import { isQueued, queue, refuse, transactionSpecs } from "./transaction.ts";
@@ -345,11 +346,14 @@ export function planCommand(
   if (command === null) {
     return isHttp(args) ? CLOSE_HTTP : answer(refuse(session, "", notFound(args)));
   }
+  const { db } = session;
+  const isRated = isTenantDatabase(db) && session.rated !== "none";
   const refusal =
     refusalOf(command, args, session, server) ??
     (isTenantDatabase(session.db) ? tenantRefusal(command, { session, server, byExec }) : null) ??
     denialOf(command, args, { session, server, byExec });
   if (refusal !== null) return answer(refuse(session, command.spec.name, refusal));
+  if (isRated && !byExec) server.tenants.charge(db, argumentsCost(args));
   const { transaction } = session;
   const { spec } = command;
   if (transaction !== null && isQueued(spec)) return queue(transaction, args);
@@ -359,7 +363,11 @@ export function planCommand(
       if (lookup(one)?.spec.flags.includes("admin") === false) showMonitors(one, session, server);
     }
   }
-  if (spec.plan !== undefined) return planChecked(spec.plan(args, session, server));
+  if (spec.plan !== undefined) {
+    const plan = planChecked(spec.plan(args, session, server));
+    if (isRated) server.tenants.charge(db, replyCost(plan, db, server.tenants));
+    return plan;
+  }
   if (spec.run !== undefined) return planParsed(asSent(command, args, session.db));
   // A command with nothing but subcommands cannot come here: its name alone has too few arguments.
   return planParsed(present(spec.parse, "a command does something")(args, session.db));

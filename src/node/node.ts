@@ -252,6 +252,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     tenantRates,
     port: () => port,
   });
+  server.paceTenants((db) => serverPort.tenants.rate(db));
   let stopping = false;
   const stop = (): Promise<void> => {
     if (!stopping) {

@@ -91,7 +91,7 @@ export interface ConnectionHost {
   /** A client is disconnected since it does not read: for the log. */
   overLimit(connection: Connection, bytes: number): void;
   /** Input has come, and nothing of it is begun yet. */
-  inputCame(): void;
+  inputCame(connection: Connection, bytes: number): void;
   /** The client has closed its side. */
   inputEnded(connection: Connection): void;
   /** The connection has bytes to write once the present work is done. */
@@ -114,6 +114,8 @@ export class Connection implements ReplyOwner, Subscriber {
   #closed = false;
   /** Commands that were read wait until {@link #resume}. */
   #paused = false;
+  /** Its tenant is ahead of its pace, see `TenantPacer`. */
+  #isThrottled = false;
   /** Pieces of input that came meanwhile, and their bytes as the host counts them. */
   #heldChunks = 0;
   #heldBytes = 0;
@@ -225,6 +227,15 @@ export class Connection implements ReplyOwner, Subscriber {
   goOn(): void {
     this.#isReadFirst = false;
     if (!this.#closed && !this.#paused) this.#runLater();
+  }
+
+  throttle(): void {
+    this.#isThrottled = true;
+  }
+
+  unthrottle(): void {
+    this.#isThrottled = false;
+    this.#resume();
   }
 
   /** When the command in work was read, monotonic milliseconds. */
@@ -498,7 +509,7 @@ export class Connection implements ReplyOwner, Subscriber {
     this.#chunkAtMs = this.#host.nowMs();
     // A request that takes long to arrive is no idle time.
     this.session.lastCommandAtMs = this.#chunkAtMs;
-    this.#host.inputCame();
+    this.#host.inputCame(this, chunk.length);
     this.#decoder.feed(chunk);
     if (!this.#paused) {
       this.#run();
@@ -548,6 +559,7 @@ export class Connection implements ReplyOwner, Subscriber {
     }
     const queue = this.#queue;
     if (
+      !this.#isThrottled &&
       queue.length < PIPELINE_MAX &&
       queue.requestBytes + queue.replyBytes < CONNECTION_INPUT_BYTES_MAX &&
       this.#hasRoom(this.#socket.writableLength)
@@ -599,6 +611,7 @@ export class Connection implements ReplyOwner, Subscriber {
     if (!this.#paused || this.#closed || this.#ending || this.#held) return;
     const queue = this.#queue;
     if (
+      this.#isThrottled ||
       queue.length >= PIPELINE_MAX / 2 ||
       queue.requestBytes + queue.replyBytes >= CONNECTION_INPUT_BYTES_MAX / 2 ||
       !this.#hasRoom(this.#socket.writableLength)

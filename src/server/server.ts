@@ -11,6 +11,7 @@ import {
   DATABASES,
   HELD_INPUT_PARTS,
   REDLOCK_DATABASES,
+  TENANT_REQUEST_BYTES,
 } from "../base/limits.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { ErrorReply } from "../base/reply.ts";
@@ -33,6 +34,7 @@ import { ClientSession } from "./session.ts";
 import { SlowLog } from "./slow-log.ts";
 import { StaleInput } from "./stale-input.ts";
 import { Counters } from "./statistics.ts";
+import { TenantPacer } from "./tenant-pacer.ts";
 import { Tracking } from "./tracking.ts";
 import type { UserWatch } from "./user-watch.ts";
 
@@ -87,6 +89,7 @@ export class Server {
   #isAlone = (): boolean => true;
   /** Null until the node serves: before, it knows of no user but its own. */
   #users: UserWatch | null = null;
+  #pacer: TenantPacer | null = null;
   #nextId = 1;
   #flushScheduled = false;
   #stopping = false;
@@ -137,6 +140,7 @@ export class Server {
       needsPassword: () => needsLogin({ authenticated: false }, this.#directory),
       dispatch: (args, connection) => {
         this.#followUsers();
+        this.#pace(connection, 1);
         if (this.#dispatch !== null && !connection.ending) this.#dispatch(args, connection);
       },
       inputHeld: (bytes) => {
@@ -150,7 +154,8 @@ export class Server {
         const text = `disconnected a client that sends on without reading its replies, with ${bytes} bytes held for it`;
         this.#warn(`${text}; see --output-buffer-limit`, connection.session.address);
       },
-      inputCame: () => {
+      inputCame: (connection, bytes) => {
+        this.#pace(connection, bytes / TENANT_REQUEST_BYTES);
         this.#staleInput.look();
       },
       inputEnded: (connection) => {
@@ -259,6 +264,11 @@ export class Server {
     return this.#quota.logIn(id, db, this.#settings.values.maxClients);
   }
 
+  /** Limits from now on how fast the connections of a tenant are read. `rateOf` returns its RATE, or Infinity. */
+  paceTenants(rateOf: (db: number) => number): void {
+    this.#pacer = new TenantPacer(this.#clock, this.#scheduler, rateOf);
+  }
+
   get connectionCount(): number {
     return this.#connections.size;
   }
@@ -324,6 +334,11 @@ export class Server {
       if (connection.heldBytes > (largest?.heldBytes ?? 0)) largest = connection;
     }
     largest?.cutOff();
+  }
+
+  #pace(connection: Connection, requests: number): void {
+    const { db, isVisitor } = connection.session;
+    if (isTenantDatabase(db) && !isVisitor) this.#pacer?.spend(db, connection, requests);
   }
 
   #takeEarly(): [Socket, Door][] {

@@ -10,6 +10,7 @@
  * is not heard of is taken to get no requests.
  */
 import type { Millis } from "../base/ids.ts";
+import { TENANT_DEBT_MS_MAX } from "../base/limits.ts";
 import type { Clock } from "../base/ports.ts";
 
 /** How often nodes tell one another while requests come. */
@@ -136,6 +137,16 @@ export class TenantRates {
     bucket.tokens -= 1;
     bucket.taken += 1;
     return 0;
+  }
+
+  /** Counts an admitted request as `requests` more. The tenant's next request waits until they are paid for. */
+  charge(db: number, limit: number, requests: number): void {
+    const bucket = this.#buckets.get(db);
+    if (bucket === undefined) return;
+    count(bucket, this.#clock.monotonicMs(), requests);
+    if (limit === Infinity) return;
+    bucket.tokens = Math.max(bucket.tokens - requests, (-limit * TENANT_DEBT_MS_MAX) / 1000);
+    bucket.taken += requests;
   }
 
   /** How many requests a tenant sends in a second, to all nodes. */

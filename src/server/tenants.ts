@@ -47,6 +47,14 @@ export class Tenants implements TenantPort {
       : tenantAboveRate(limit.name, limit.rate, retryMs);
   }
 
+  charge(db: number, requests: number): void {
+    if (requests > 0) this.#rates.charge(db, this.rate(db), requests);
+  }
+
+  rate(db: number): number {
+    return this.#limitOf(db)?.rate ?? Infinity;
+  }
+
   exist(): boolean {
     this.#learnChanges();
     return this.#limits.size > 0;

@@ -187,6 +187,8 @@ export function fakeServer(
     user: () => null,
     tenants: {
       request: () => null,
+      charge: () => undefined,
+      rate: () => Infinity,
       exist: () => false,
       database: () => null,
       usage: () => ({ rate: 0, locks: 0, waiters: 0, bytes: 0, leased: 0, averageLeftMs: 0 }),

@@ -180,4 +180,14 @@ suite("server/tenant-rates", (test) => {
       }),
     );
   });
+
+  test("a large request is admitted, and the next one waits until the rate has paid for it", () => {
+    let nowMs = 0;
+    const peers = { reports: () => [], tell: () => undefined };
+    const rates = new TenantRates({ monotonicMs: () => nowMs }, peers);
+    assert.is(rates.request(DB, 100), 0);
+    rates.charge(DB, 100, 300);
+    while (rates.request(DB, 100) > 0) nowMs += 10;
+    assert.ok(nowMs >= 2_500 && nowMs <= 4_500, `admitted after ${nowMs} ms`);
+  });
 });
