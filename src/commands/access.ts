@@ -13,6 +13,7 @@ import { findKeys } from "./command-keys.ts";
 import type { CommandSpec, Denial, SessionAccess } from "./contract.ts";
 import type { RuleFault } from "./error-replies.ts";
 import { matchesChannel } from "./pubsub.ts";
+import { isPlainRedisCommand, isRedisName } from "./redis-names.ts";
 
 /** The table of commands, which the rules are checked against as they are given. */
 export interface CommandNames {
@@ -37,8 +38,11 @@ interface KeyPattern {
 
 const ALL_KEYS = "~*";
 
-/** The rule for one command: allowed, refused, or allowed with one of these first arguments. */
-type Verdict = boolean | ReadonlySet<string>;
+/** Whether a command is allowed. Rules such as `+select|0` and `-cluster|nodes` override it by first argument. */
+interface Verdict {
+  readonly isAllowed: boolean;
+  readonly byFirstArgument: ReadonlyMap<string, boolean>;
+}
 
 export class Access implements SessionAccess {
   #keys: readonly KeyPattern[] = [];
@@ -83,6 +87,19 @@ export class Access implements SessionAccess {
       this.#commands = [...others, word];
     } else return "syntax";
     return null;
+  }
+
+  /** Merges key rules with the same pattern, as Redis does: `%R~p %W~p` becomes `~p`. */
+  mergeKeyPatterns(): void {
+    const merged = new Map<string, KeyPattern>();
+    for (const { glob, reads, writes } of this.#keys) {
+      const earlier = merged.get(glob) ?? { reads: false, writes: false };
+      merged.set(glob, { glob, reads: reads || earlier.reads, writes: writes || earlier.writes });
+    }
+    const patterns = [...merged.values()];
+    const all = patterns.find((pattern) => keyRule(pattern) === ALL_KEYS);
+    this.#keys = all === undefined ? patterns : [all];
+    this.#text = null;
   }
 
   /** The rules that make it, as ACL LIST shows them. */
@@ -187,24 +204,26 @@ export class Access implements SessionAccess {
       verdict = this.#judge(spec);
       this.#verdicts.set(spec, verdict);
     }
-    return typeof verdict === "boolean" ? verdict : verdict.has((args[1] ?? "").toLowerCase());
+    const { isAllowed, byFirstArgument } = verdict;
+    if (byFirstArgument.size === 0) return isAllowed;
+    return byFirstArgument.get((args[1] ?? "").toLowerCase()) ?? isAllowed;
   }
 
   #judge(spec: CommandSpec): Verdict {
     let isAllowed = this.#others;
-    let firsts = new Set<string>();
+    const byFirstArgument = new Map<string, boolean>();
     const categories = categoriesOf(spec);
     for (const rule of this.#commands) {
       const name = rule.slice(1);
       const isNamed = spec.name === name || spec.name.startsWith(`${name}|`);
       if (isNamed || (name.startsWith("@") && categories.includes(name.slice(1)))) {
         isAllowed = rule.startsWith("+");
-        firsts = new Set();
+        byFirstArgument.clear();
       } else if (name.startsWith(`${spec.name}|`) && spec.subcommands === undefined) {
-        firsts.add(name.slice(spec.name.length + 1));
+        byFirstArgument.set(name.slice(spec.name.length + 1), rule.startsWith("+"));
       }
     }
-    return isAllowed || firsts.size === 0 ? isAllowed : firsts;
+    return { isAllowed, byFirstArgument };
   }
 
   #mayReadAll(pattern: string): boolean {
@@ -252,16 +271,25 @@ function hasSpace(text: string): boolean {
 export function commandRuleFault(rule: string, commands: CommandNames): RuleFault | null {
   if (!/^[+-]/.test(rule)) return null;
   const name = rule.slice(1).toLowerCase();
-  if (name === "@all") return null;
+  if (name === "@all" || isRedisName(name)) return null;
   if (name.startsWith("@")) return IS_CATEGORY.has(name.slice(1)) ? null : "unknownCommand";
   if (commands.named(name) !== null) return null;
   // `+select|0`: a command that has no subcommands, with one first argument.
   const bar = name.lastIndexOf("|");
-  const spec = rule.startsWith("+") && bar > 0 ? commands.named(name.slice(0, bar)) : null;
-  if (spec === null || hasSpace(name)) return "unknownCommand";
+  const command = rule.startsWith("+") && bar > 0 ? name.slice(0, bar) : "";
+  const spec = commands.named(command);
+  if ((spec === null && !isRedisName(command)) || hasSpace(name)) return "unknownCommand";
   if (bar === name.length - 1) return "syntax";
-  if (spec.name.includes("|")) return "firstOfSubcommand";
-  return spec.subcommands === undefined ? null : "unknownCommand";
+  if (command.includes("|")) return "firstOfSubcommand";
+  const isPlain = spec === null ? isPlainRedisCommand(command) : spec.subcommands === undefined;
+  return isPlain ? null : "unknownCommand";
+}
+
+/** True for a rule such as `-cluster|nodes`, which denies a subcommand that has no entry of its own in the table. */
+export function deniesFirstArgument(rule: string, commands: CommandNames): boolean {
+  const [, command = ""] = /^-([^|]+)\|/.exec(rule) ?? [];
+  const spec = commands.named(command);
+  return spec !== null && spec.subcommands === undefined;
 }
 
 const KNOWN_MAX = 1024;

@@ -13,7 +13,7 @@ import type { ClusterRecord } from "../machine/records.ts";
 import { databaseOf, findTenant } from "../machine/tenants.ts";
 import { findUser, removeUser, userNames, writeUser } from "../machine/users.ts";
 import type { CommandNames } from "./access.ts";
-import { CATEGORIES, commandRuleFault } from "./access.ts";
+import { CATEGORIES, commandRuleFault, deniesFirstArgument } from "./access.ts";
 import { DEFAULT_USER, isReservedRule, nodePasswordRule, User, userOf } from "./acl-user.ts";
 import { parseInteger } from "./arguments.ts";
 import type { Catalog } from "./command.ts";
@@ -34,12 +34,15 @@ const PASSWORD_BITS_DEFAULT = 256;
 function setUser(keyspace: Keyspace, [, , name = "", ...rules]: readonly string[]): Reply {
   const record = findUser(keyspace, name);
   const user = record === null ? newUser(name) : User.from(record);
+  const hasRedisRules = keyspace.level >= FEATURES.redisAclRules;
   for (const rule of rules) {
+    if (hasRedisRules && rule === FIRST_ARGUMENT_DENIALS) continue;
     const fault = rule.toLowerCase().startsWith(TENANT_RULE)
       ? joinTenant(keyspace, user, { name, tenant: rule.slice(TENANT_RULE.length) })
       : user.change(rule);
     if (fault !== null) return errors.invalidRule(rule, fault);
   }
+  if (hasRedisRules) user.access.mergeKeyPatterns();
   const fields = user.record();
   const bytes = [...fields].flat().reduce((sum, { length }) => sum + length, name.length);
   if (bytes > USER_BYTES_MAX) return errors.overLimit("a user", bytes, USER_BYTES_MAX);
@@ -47,6 +50,12 @@ function setUser(keyspace: Keyspace, [, , name = "", ...rules]: readonly string[
   writeUser(keyspace, name, fields);
   return OK;
 }
+
+/**
+ * Precedes the rules in the log when one of them is like `-cluster|nodes`. Older releases would read such a rule as a
+ * grant. They reject this marker, and with it the whole command, as all nodes do below `FEATURES.redisAclRules`.
+ */
+const FIRST_ARGUMENT_DENIALS = "first-argument-denials";
 
 /** `tenant=orders`; no name behind it stands for none. */
 const TENANT_RULE = "tenant=";
@@ -119,11 +128,14 @@ export function askGroup(
 const CHANGES_PASSWORDS = /^([<>#!]|nopass$|resetpass$|reset$)/i;
 
 function planSetUser(args: readonly string[], server: ServerPort, commands: CommandNames): Plan {
-  const [, , name = "", ...rules] = args;
+  const [, , name = "", ...given] = args;
+  // It concerns only RESTORE, which is not a command here.
+  const rules = given.filter((rule) => rule.toLowerCase() !== "skip-sanitize-payload");
   if (/[ \t\n\v\f\r\0]/.test(name)) return answer(errors.INVALID_USER_NAME);
   for (const rule of rules) {
     if (rule.startsWith("(")) return answer(errors.invalidRule(rule, "selector"));
-    const fault = isReservedRule(rule) ? "syntax" : commandRuleFault(rule, commands);
+    const isReserved = isReservedRule(rule) || rule === FIRST_ARGUMENT_DENIALS;
+    const fault = isReserved ? "syntax" : commandRuleFault(rule, commands);
     if (fault !== null) return answer(errors.invalidRule(rule, fault));
   }
   const hash = (rule: string): string => {
@@ -132,10 +144,15 @@ function planSetUser(args: readonly string[], server: ServerPort, commands: Comm
   };
   const changesPasswords = rules.some((rule) => CHANGES_PASSWORDS.test(rule));
   const first = name === DEFAULT_USER && changesPasswords ? [nodePasswordRule(server)] : [];
+  const denial = rules.find((rule) => deniesFirstArgument(rule, commands));
+  if (denial !== undefined) first.push(FIRST_ARGUMENT_DENIALS);
   const hashed = rules.map(hash);
   // The client knows the rule as it has sent it.
   const finish = (reply: Reply): Reply => {
     if (!isError(reply)) return reply;
+    if (reply.text === errors.invalidRule(FIRST_ARGUMENT_DENIALS, "syntax").text) {
+      return errors.ruleNeedsUpgrade(denial ?? "");
+    }
     const isMeant = (rule: string): boolean =>
       errors.invalidRule(rule, "noSuchPassword").text === reply.text;
     const sent = rules[hashed.findIndex(isMeant)];

@@ -252,6 +252,11 @@ export const RULE_FAULTS = {
 
 export type RuleFault = keyof typeof RULE_FAULTS;
 
+export function ruleNeedsUpgrade(rule: string): ErrorReply {
+  const why = "' needs a newer release on every node; finish the upgrade and retry";
+  return quoting("TRYAGAIN the ACL rule '", rule, why);
+}
+
 export function invalidRule(rule: string, fault: RuleFault): ErrorReply {
   return quoting("ERR Error in ACL SETUSER modifier '", rule, `': ${RULE_FAULTS[fault]}`);
 }

@@ -79,6 +79,8 @@ export const FEATURES = {
   sharedWhileAway: 4,
 
   // Level 5.
+  /** ACL SETUSER merges `%R~p` and `%W~p`, and accepts rules that deny a subcommand of CLUSTER or SENTINEL. */
+  redisAclRules: 5,
   /** Scripts may call LOCK.TOKEN with OWNER. */
   tokenOfOwner: 5,
   /** After a membership change, Redlock databases reject votes that could form a second majority. */

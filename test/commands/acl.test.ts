@@ -8,6 +8,7 @@ import { findUser } from "../../src/commands/acl-user.ts";
 import type { Plan, ServerPort } from "../../src/commands/contract.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { commandNamed, planCommand } from "../../src/commands/table.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { evalOperation, isWrite } from "../../src/machine/operation.ts";
 import { Disk, Rig } from "../machine/machine-fixture.ts";
@@ -97,6 +98,43 @@ suite("commands/acl", (test) => {
     for (const pattern of ["ann:*", "ann:1*", "o?d:*"]) {
       assert.equal(users.run(`LOCK.LIST MATCH ${pattern}`, ann), ["0", []]);
     }
+  });
+
+  test("a denied subcommand of CLUSTER is refused, and the last rule decides", () => {
+    const users = new Users();
+    const allowed = (rules: string): string[] => {
+      assert.is(textOf(users.run(`ACL SETUSER ann reset ${rules}`)), "OK");
+      const isAllowed = (sub: string): boolean =>
+        textOf(users.run(`ACL DRYRUN ann cluster ${sub}`)) === "OK";
+      return ["NODES", "slots"].filter(isAllowed);
+    };
+
+    assert.equal(allowed("+@all -cluster|nodes"), ["slots"]);
+    assert.equal(allowed("-@all -cluster|nodes"), []);
+    assert.equal(allowed("+@all -cluster|nodes +cluster"), ["NODES", "slots"]);
+    assert.equal(allowed("+@all -cluster|nodes +cluster|nodes"), ["NODES", "slots"]);
+    assert.equal(allowed("-@all +cluster|nodes +cluster|slots -cluster|nodes"), ["slots"]);
+  });
+
+  test("during an upgrade, a rule that older nodes would misread is refused and changes nothing", () => {
+    const users = new Users({ level: FEATURES.redisAclRules - 1 });
+
+    const refused = textOf(users.run("ACL SETUSER ann on -cluster|nodes"));
+    assert.match(String(refused), /^TRYAGAIN the ACL rule '-cluster\|nodes' needs a newer release/);
+    assert.is(users.run("ACL GETUSER ann"), null);
+    assert.is(textOf(users.run("ACL SETUSER ann +@all -debug -client|pause +latency")), "OK");
+  });
+
+  test("read and write rules for one pattern merge from their feature level on", () => {
+    const keysAt = (level: number): string | undefined => {
+      const users = new Users({ level });
+      users.run("ACL SETUSER ann %R~p ~q");
+      users.run("ACL SETUSER ann %W~p %R~q");
+      return findUser("ann", users.server)?.access.keys;
+    };
+
+    assert.is(keysAt(FEATURES.redisAclRules), "~p ~q");
+    assert.is(keysAt(FEATURES.redisAclRules - 1), "%R~p ~q %W~p %R~q");
   });
 
   test("any rules as text mean the same when they are read again", () => {

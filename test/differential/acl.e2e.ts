@@ -10,6 +10,24 @@ import { withBothServers } from "./both-servers.ts";
  */
 type Line = string | readonly [connection: string, ...args: readonly string[]];
 
+/** Rules from public ACL files. Redis 7.0 rewrites command rules when it lists them, so the effects are compared. */
+const REAL_RULES: readonly Line[] = [
+  "ACL SETUSER app on >x ~* +@all -debug -save -replicaof -module -client|pause -cluster|reset",
+  "ACL SETUSER exporter on >x ~* -@all +@connection +memory -readonly +strlen +config|get +xinfo +pfcount -quit " +
+    "+zcard +type +xlen -readwrite -command +client -wait +scard +llen +hlen +get +eval +slowlog +cluster|info " +
+    "+cluster|slots +cluster|nodes -hello -echo +info +latency +scan -reset -auth -asking",
+  ...["app:x > SET k 1", "exporter:x > GET k", "exporter:x > SET k 2", "exporter:x > ECHO a"],
+  ...[
+    ...["-debgu", "+latency|lastest", "-client|pasue", "-cluster|rest", "-debug|sleep", "+debug|"],
+    ...["+debug|sleep", "+LATENCY|LATEST", "+memory|usage|k", "+@jsno", "skip-sanitize-payload"],
+  ].map((rule) => `ACL SETUSER scratch ${rule}`),
+  "ACL SETUSER split on >x +@all %R~a:* ~b %W~c %W~a:* %R~b",
+  ...["ACL GETUSER split", "ACL SETUSER split %R~c", "ACL GETUSER split"],
+  ...["split:x > SET a:1 v", "split:x > GETDEL a:1"],
+  ["split:x", "EVAL", "return redis.call('getset', KEYS[1], 'v')", "1", "a:1"],
+  ...["ACL SETUSER split resetkeys %R~* %W~*", "ACL GETUSER split", "split:x > GETDEL a:1"],
+];
+
 const RULES: readonly Line[] = [
   ...["ACL LIST", "ACL USERS", "ACL WHOAMI", "ACL GETUSER default", "ACL GETUSER nosuch"],
   ...["ACL SETUSER a", "ACL GETUSER a", "ACL SETUSER a on >x ~foo:* +get", "ACL GETUSER a"],
@@ -188,6 +206,27 @@ suite(
   (test) => {
     test("rules and users are taken, refused and shown as Redis does", async () => {
       await compare(RULES);
+    });
+
+    test("rules of real ACL files work, typos are rejected, and read and write patterns merge", async () => {
+      await compare(REAL_RULES);
+    });
+
+    test("a rule may name any command, subcommand or category of Redis", async () => {
+      await withBothServers({}, async ({ ports }) => {
+        const redis = await RespClient.connect({ port: ports.redis });
+        const paxlock = await RespClient.connect({ port: ports.paxlock });
+        const commands = (await redis.call("COMMAND", "LIST")) as string[];
+        const categories = (await redis.call("ACL", "CAT")) as string[];
+        const names = [...commands, ...categories.map((category) => `@${category}`)];
+        assert.ok(names.includes("latency|doctor"));
+        for (const sign of ["+", "-"]) {
+          const rules = names.map((name) => sign + name);
+          assert.is(await paxlock.call("ACL", "SETUSER", "all", "reset", ...rules), "OK");
+        }
+        redis.close();
+        paxlock.close();
+      });
     });
 
     test("a login in a transaction holds for the commands behind it", async () => {
