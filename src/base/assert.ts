@@ -3,7 +3,8 @@
  *
  * A bug (a broken invariant) throws {@link BugError} and ends the process: nothing may catch it and
  * go on, since the replicated state can no longer be trusted. A condition (bad input, no quorum, a
- * full disk) is a value in a return type. There is nothing in between.
+ * full disk) is a value in a return type. The one exception is in `server/planning-failure.ts`: other
+ * errors thrown while a command is planned end only that client's connection.
  */
 
 /** A broken invariant. Never thrown for bad input; never caught, except to end the process. */

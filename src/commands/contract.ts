@@ -106,7 +106,7 @@ export type Plan =
   | {
       readonly kind: "close";
       readonly reply: Reply | null;
-      /** Why, for the log: the client is told nothing and loses what it has not been told yet. */
+      /** The reason, for the log. With a warning and no reply, the client also loses its unsent replies. */
       readonly warning?: string;
     }
   /** Answer nothing; stop the node in order (SHUTDOWN). */

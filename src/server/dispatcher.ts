@@ -36,6 +36,7 @@ import type { Connection } from "./connection.ts";
 import * as errors from "./error-replies.ts";
 import type { LockLog } from "./lock-log.ts";
 import type { LockPlans } from "./lock-plans.ts";
+import { planAfterFailure } from "./planning-failure.ts";
 import type { PubSub } from "./pubsub.ts";
 import type { Counters } from "./statistics.ts";
 import type { Tracking } from "./tracking.ts";
@@ -96,11 +97,20 @@ export class Dispatcher {
     this.#counters.commandsProcessed += 1;
     const { tracking } = session;
     if (tracking !== null) connection.tracked = tracking.command(this.#tracking);
-    const plan = connection.hasLeft ? LATE : planCommand(args, session, this.#port);
+    const plan = connection.hasLeft ? LATE : this.#plan(args, connection);
     this.#carryOut(plan, args, connection);
     if (tracking === null) return;
     connection.tracked = null;
     tracking.commandEnds(session);
+  }
+
+  /** Plans a command, or its deferred part `rest`. */
+  #plan(args: readonly string[], { session }: Connection, rest?: () => Plan): Plan {
+    try {
+      return rest === undefined ? planCommand(args, session, this.#port) : rest();
+    } catch (thrown) {
+      return planAfterFailure(thrown, session.lastCommand);
+    }
   }
 
   #carryOut(plan: Plan, args: readonly string[], connection: Connection): void {
@@ -129,14 +139,14 @@ export class Dispatcher {
         return;
       case "alone":
         this.#alone(connection, () => {
-          this.#carryOut(plan.plan(), args, connection);
+          this.#carryOut(this.#plan(args, connection, plan.plan), args, connection);
         });
         return;
       case "silent":
         return;
       case "close":
-        if (plan.warning !== undefined) {
-          this.#warnRarely(plan.warning, connection);
+        if (plan.warning !== undefined) this.#warnRarely(plan.warning, connection);
+        if (plan.warning !== undefined && plan.reply === null) {
           connection.destroy();
           return;
         }

@@ -24,6 +24,10 @@ export const CLIENT_LEFT = errorReply(
     "send it again, and keep the connection open for the answer",
 );
 
+export const INTERNAL_ERROR = errorReply(
+  "ERR internal error while processing the command; the connection is closed, and the node's log has the details",
+);
+
 export const UNBLOCKED = errorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 
 export const TOO_MANY_WATCHERS = errorReply(

@@ -10,6 +10,7 @@ import { describeBallot } from "../paxos/ballot.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { LockPlans } from "./lock-plans.ts";
 import { lockPort } from "./lock-plans.ts";
+import { fatalOnFailure } from "./planning-failure.ts";
 import type { Server } from "./server.ts";
 import type { TenantRates } from "./tenant-rates.ts";
 import { Tenants } from "./tenants.ts";
@@ -57,6 +58,10 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     }
     return totals;
   };
+  const locks = lockPort(replica, {
+    connection: (id) => server.connection(id),
+    plans: options.locks,
+  });
   return {
     version: VERSION,
     runId: randomBytes(20).toString("hex"),
@@ -76,18 +81,19 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     *sessions() {
       for (const connection of server.connections()) yield connection.session;
     },
-    locks: lockPort(replica, {
-      connection: (id) => server.connection(id),
-      plans: options.locks,
-    }),
+    locks: {
+      ...locks,
+      unblock: fatalOnFailure(locks.unblock.bind(locks)),
+      endSession: fatalOnFailure(locks.endSession.bind(locks)),
+    },
     pubsub: {
       channelCount: () => server.pubsub.channelCount,
       patternCount: () => server.pubsub.patternCount,
       shardChannelCount: () => server.pubsub.shardChannelCount,
-      publish: (channel, message, sharded) => {
+      publish: fatalOnFailure((channel, message, sharded) => {
         if (!replica.broadcast.publish(channel, message, sharded)) return null;
         return server.pubsub.deliver(channel, message, sharded);
-      },
+      }),
       leaveAll: ({ id }) => {
         const connection = server.connection(id);
         if (connection !== undefined) server.pubsub.leaveAll(connection);
@@ -106,9 +112,9 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     },
     monitors: server.monitors,
     admit: (id, db) => server.admit(id, db),
-    kill: (id) => {
+    kill: fatalOnFailure((id) => {
       server.connection(id)?.kill();
-    },
+    }),
     statistics: () => {
       const storage = options.storage.statistics();
       const counters = server.counters;

@@ -1,0 +1,63 @@
+/** An exception while a command is planned ends one connection; a failed assertion still stops the node. */
+import * as assert from "uvu/assert";
+import { BugError } from "../../src/base/assert.ts";
+import type { Reply } from "../../src/base/reply.ts";
+import type { ServerPort } from "../../src/commands/contract.ts";
+import type { Connection } from "../../src/server/connection.ts";
+import { Dispatcher } from "../../src/server/dispatcher.ts";
+import { fatalOnFailure } from "../../src/server/planning-failure.ts";
+import { Counters } from "../../src/server/statistics.ts";
+import { fakeServer, fakeSession, textOf, words } from "../commands/fakes.ts";
+import { suite } from "../support/suite.ts";
+
+/** Dispatches commands of one connection. Returns what happened to it, and the warnings. */
+function dispatch(lines: readonly string[], changes: Partial<ServerPort>): string[] {
+  const events: string[] = [];
+  const dispatcher = new Dispatcher({
+    replica: { routing: {} },
+    port: fakeServer(changes),
+    counters: new Counters(),
+    warn: (text: string) => events.push(text),
+  } as unknown as ConstructorParameters<typeof Dispatcher>[0]);
+  const connection = {
+    session: fakeSession(),
+    commandAtMs: 0,
+    inTurn: (command: () => void) => command(),
+    reply: (reply: Reply) => events.push(String(textOf(reply))),
+    end: () => events.push("closed"),
+  } as unknown as Connection;
+  for (const line of lines) dispatcher.dispatch(words(line), connection);
+  return events;
+}
+
+function throwing(error: Error): () => never {
+  return () => {
+    throw error;
+  };
+}
+
+suite("server/planning-failure", (test) => {
+  test("an exception during planning is logged, and the client gets an error and is disconnected", () => {
+    const broken = { slowLog: throwing(new TypeError("planted")) };
+    for (const lines of [["SLOWLOG GET"], ["MULTI", "SLOWLOG GET", "EXEC"]]) {
+      const [warning, reply, end] = dispatch(lines, broken).slice(-3);
+      assert.match(String(warning), /internal error in the command 'slowlog\|get'.*planted/);
+      assert.match(String(reply), /^ERR internal error/);
+      assert.is(end, "closed");
+    }
+  });
+
+  test("a failed assertion during planning is not caught", () => {
+    const broken = { slowLog: throwing(new BugError("planted")) };
+    assert.throws(() => dispatch(["SLOWLOG GET"], broken), /planted/);
+  });
+
+  test("an exception in the replica is not caught, even when a command reached it during planning", () => {
+    const unblock = fatalOnFailure(throwing(new TypeError("planted")));
+    const broken = { locks: { ...fakeServer().locks, unblock } };
+    assert.throws(
+      () => dispatch(["CLIENT UNBLOCK 1"], broken),
+      (thrown: unknown) => thrown instanceof BugError,
+    );
+  });
+});
