@@ -161,9 +161,9 @@ function planSetUser(args: readonly string[], server: ServerPort, commands: Comm
   return inTurn(askGroup(["acl", "setuser", name, ...first, ...hashed], true, finish));
 }
 
-/** Later commands of the connection go by the new rules. */
-function inTurn(plan: Plan): Plan {
-  return { kind: "alone", plan: () => plan };
+/** Later commands of the connection, and commands that follow the reply on this node, go by the new rules. */
+function inTurn(plan: GroupPlan): Plan {
+  return { kind: "alone", plan: () => ({ ...plan, changesAccess: true }) };
 }
 
 /** A line of ACL LIST. */

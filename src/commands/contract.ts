@@ -32,6 +32,8 @@ export interface GroupPlan {
   readonly ticket?: number;
   /** The plan in its place once slots have moved. */
   readonly afterMoves?: () => EveryGroupPlan;
+  /** The operation changes users: the reply waits until the change is in force on this node. */
+  readonly changesAccess?: true;
 }
 
 /** Execute in every group; `merge` gets the answers in order of group. */
@@ -48,6 +50,8 @@ export interface StepsPlan {
   readonly kind: "steps";
   readonly first: GroupPlan | EveryGroupPlan;
   readonly next: (reply: Reply) => Plan;
+  /** The steps change a tenant: the reply waits until the change is in force on this node. */
+  readonly changesAccess?: true;
 }
 
 /** Where keys are, as far as this node has applied the logs of the groups. */

@@ -43,7 +43,7 @@ function runKeyOf(keyspace: Keyspace, [, text = ""]: readonly string[], db: numb
 }
 
 /** The check for a user who may not name every key, and of whose ticket it is; undefined where there is nothing to check. */
-function checkOf(
+export function ticketCheck(
   [name = "", text = ""]: readonly string[],
   session: Session,
   server: ServerPort,
@@ -81,7 +81,7 @@ function planTicket(args: readonly string[], session: Session, server: ServerPor
   const { group, waiter } = ticket;
   if (!mayExist(ticket, server)) return answer(null);
   const operation = { kind: "lock-ticket", ticket: waiter } as const;
-  const check = checkOf(args, session, server);
+  const check = ticketCheck(args, session, server);
   const plan = { kind: "lock-ticket", group, operation, waitMs } as const;
   return check === undefined ? plan : { ...plan, check };
 }
@@ -93,7 +93,7 @@ function planCancel(args: readonly string[], session: Session, server: ServerPor
   if (!mayExist(ticket, server)) return answer(null);
   const operation = { kind: "lock-cancel", ticket: waiter } as const;
   const plan = { kind: "group", group, operation, ticket: ticketId(group, waiter) } as const;
-  const check = checkOf(args, session, server);
+  const check = ticketCheck(args, session, server);
   if (check === undefined) return plan;
   const next = (key: Reply): Plan => {
     const refusal = check.refusal(key);

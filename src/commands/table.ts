@@ -407,7 +407,7 @@ function tenantRefusal(
 }
 
 /** Why the user of a session may not do this, or null. */
-function denialOf(
+export function denialOf(
   { spec }: Command,
   args: readonly string[],
   from: { readonly session: Session; readonly server: ServerPort; readonly byExec: boolean },

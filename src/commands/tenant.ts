@@ -97,7 +97,7 @@ function inEveryGroup(args: readonly string[], next: (reply: Reply) => Plan): Pl
 }
 
 function inGroup0(args: readonly string[], next: (reply: Reply) => Plan): Plan {
-  return { kind: "steps", first: askGroup(args, true), next };
+  return { kind: "steps", first: askGroup(args, true), next, changesAccess: true };
 }
 
 /** Goes on where a step was done, and else ends with its error: the whole may be sent again. */

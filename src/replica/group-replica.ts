@@ -444,7 +444,7 @@ export class GroupReplica {
     // Handed out before the snapshot was put in that holds it.
     if (slot <= this.#installedSlot) return;
     const flight = this.#proposals.decided(slot);
-    const { documentChanges } = this.#machine;
+    const { documentChanges, recordChanges } = this.#machine;
     if (flight === undefined) this.#run(this.#decode(value), slot);
     else this.#applyFlight(flight, decided);
     this.#tellOfLocks();
@@ -461,6 +461,9 @@ export class GroupReplica {
     }
     if (this.#role === "leader" && !this.leads && slot >= this.#recoveredThrough) this.#startTime();
     if (this.#proposals.hasLost || this.forwards.held) this.#settleLost();
+    // Each node checks permissions against its own copy of the users and tenants.
+    const changedRecords = this.#machine.recordChanges !== recordChanges;
+    if (changedRecords && this.#role === "leader") this.#awaitEverywhere();
     if (this.#machine.documentChanges === documentChanges) return;
     // Requests wait at every node until it knows where their slots are.
     if (this.#role === "leader") this.#awaitEverywhere();

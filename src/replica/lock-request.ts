@@ -5,6 +5,7 @@ import type { GroupId, Millis } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { ElementRequest } from "../machine/locks/elements.ts";
+import { canPutBack } from "../machine/locks/elements.ts";
 import type {
   LockAcquireAllOperation,
   LockAcquireOperation,
@@ -146,6 +147,15 @@ export class LockRequest implements RoutedSink, Anchor, HeapItem {
     if (this.answered || this.#interruption !== undefined) return;
     this.#interruption = reply;
     this.#requests.interrupt(this);
+  }
+
+  /**
+   * Ends the wait of a client that has lost the permission. An element that was popped for it meanwhile is put back. An
+   * element that was moved to another list cannot be, so that client still gets its reply.
+   */
+  deny(reply: Reply): void {
+    if (this.answered || this.element === null || !canPutBack(this.element)) this.interrupt(reply);
+    else this.#requests.withdraw(this, reply);
   }
 
   /** For the table: it was granted what cannot be taken back; its client is told that. */

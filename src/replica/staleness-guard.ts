@@ -15,7 +15,7 @@ import type { NodeContext } from "./node-context.ts";
 export const NOTHING: Operation = { kind: "delete", db: 0, keys: [] };
 
 /** Answered with the slot of what it shows, see {@link slotOf}; by any group, since no record moves. */
-const ANY_STATE: Operation = { kind: "lock-state", db: USERS_DATABASE, key: "" };
+export const ANY_STATE: Operation = { kind: "lock-state", db: USERS_DATABASE, key: "" };
 
 /** Told that what a group's leader says may be old, and since when. */
 type HeardLate = (group: GroupId, sinceMs: Millis) => void;

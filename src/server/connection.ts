@@ -68,6 +68,8 @@ export interface OutputLimits {
 export interface Blocker {
   /** Ends the wait as if its time were over (null), or with an error. */
   interrupt(error: ErrorReply | null): void;
+  /** Ends the wait of a user that has lost the permission, where that takes more than {@link interrupt}. */
+  deny?(error: ErrorReply): void;
   /** The client is gone. */
   gone(): void;
 }
@@ -147,6 +149,10 @@ export class Connection implements ReplyOwner, Subscriber {
   tracked: TrackedCommand | null = null;
   /** Called once, when nothing can be told to the client any more. */
   onGone: (() => void) | null = null;
+  /** While a command is blocked: called when the permissions of the session have changed. */
+  onAccessChanged: (() => void) | null = null;
+  /** The reply to the connection's latest change of users. It is written even if that change removes its own user. */
+  accessChange: PendingReply | null = null;
 
   constructor(
     socket: Socket,
@@ -208,6 +214,10 @@ export class Connection implements ReplyOwner, Subscriber {
   /** Bytes of input that wait for the client to read, or for its EXEC. */
   get heldBytes(): number {
     return this.#heldBytes + this.#queuedBytes;
+  }
+
+  get blocker(): Blocker | null {
+    return this.#blocker;
   }
 
   get ending(): boolean {
@@ -492,6 +502,7 @@ export class Connection implements ReplyOwner, Subscriber {
   #unblock(): void {
     this.#blocked = null;
     this.#blocker = null;
+    this.onAccessChanged = null;
     this.session.blocked = false;
   }
 

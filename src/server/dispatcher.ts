@@ -31,6 +31,8 @@ import { aboutTicket } from "../replica/routing/lane.ts";
 import type { Router } from "../replica/routing/router.ts";
 import type { Routes } from "../replica/routing/routes.ts";
 import { NO_GROUP } from "../replica/routing/routes.ts";
+import { recheckBlockedCommand } from "./blocked-permissions.ts";
+import { CatchUp } from "./catch-up.ts";
 import type { ClientNodes } from "./client-nodes.ts";
 import type { Connection } from "./connection.ts";
 import * as errors from "./error-replies.ts";
@@ -60,6 +62,7 @@ export class Dispatcher {
   readonly #nodes: Pick<ClientNodes, "ask">;
   readonly #warn: (text: string, address: string) => void;
   readonly #lockLog: LockLog | null;
+  readonly #catchUp: CatchUp;
   #warnedAtMs = -Infinity;
 
   constructor(options: {
@@ -78,6 +81,7 @@ export class Dispatcher {
   }) {
     this.#lockLog = options.lockLog;
     this.#replica = options.replica;
+    this.#catchUp = new CatchUp(options.replica);
     this.#routes = options.replica.routing.routes;
     this.#router = options.replica.routing.router;
     this.#port = options.port;
@@ -131,9 +135,11 @@ export class Dispatcher {
           });
         } else this.#submitEverywhere(plan, args, connection);
         return;
-      case "steps":
-        this.#takeStep(plan, connection.defer(args, undefined, true));
+      case "steps": {
+        const pending = connection.defer(args, undefined, true);
+        this.#takeStep(plan, plan.changesAccess ? this.#catchUp.onceInForce(pending) : pending);
         return;
+      }
       case "script":
         this.#submitScript(plan, args, connection);
         return;
@@ -191,6 +197,7 @@ export class Dispatcher {
       case "lock-session":
       case "lock-deadlocks":
         this.#locks.carryOut(plan, args, connection);
+        if (connection.blocker !== null) this.#followAccess(args, connection);
         return;
       default:
         unreachable(plan);
@@ -214,6 +221,12 @@ export class Dispatcher {
       connection.tracked = null;
       connection.inTurn(() => undefined);
     });
+  }
+
+  #followAccess(args: readonly string[], connection: Connection): void {
+    connection.onAccessChanged = () => {
+      recheckBlockedCommand(args, connection, this.#port);
+    };
   }
 
   /** Clients do not fill the log. */
@@ -274,7 +287,9 @@ export class Dispatcher {
       : connection.pendingReplies === 0
         ? "read"
         : "readBehindWrites";
-    this.#sendToGroup(plan, way, connection.defer(args, undefined, true));
+    const pending = connection.defer(args, undefined, true);
+    if (plan.changesAccess) connection.accessChange = pending;
+    this.#sendToGroup(plan, way, plan.changesAccess ? this.#catchUp.onceInForce(pending) : pending);
   }
 
   #sendToGroup(plan: GroupPlan, way: Way, sink: RoutedSink): void {

@@ -28,6 +28,14 @@ export const INTERNAL_ERROR = errorReply(
   "ERR internal error while processing the command; the connection is closed, and the node's log has the details",
 );
 
+export const NODE_BEHIND = errorReply(
+  "TRYAGAIN this node has not caught up with the leader in time; retry in a moment, or on another node",
+);
+
+export const NOT_IN_FORCE_YET = errorReply(
+  "UNKNOWN the change is stored, but this node could not confirm that it applies here yet; send the command again",
+);
+
 export const UNBLOCKED = errorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 
 export const TOO_MANY_WATCHERS = errorReply(

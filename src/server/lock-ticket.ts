@@ -28,6 +28,8 @@ export class TicketWait implements Blocker {
   /** There was news since the group was asked. */
   #news = false;
   #timeOver = false;
+  /** The permission check that must pass before the group is asked again. */
+  #check: TicketCheck | undefined;
   /** The error for a ticket that is still pending when this node stops; null before that. */
   #stopped: ErrorReply | null = null;
 
@@ -58,8 +60,14 @@ export class TicketWait implements Blocker {
       // A grant that is being claimed is told: it would be lost else.
       if (!this.#isAsking) this.#end(told);
     });
-    if (plan.check === undefined) this.#ask();
-    else this.#askAfter(plan.check);
+    this.recheck(plan.check);
+  }
+
+  /** Claims nothing more until the user's permission for the ticket's key is confirmed. */
+  recheck(check: TicketCheck | undefined): void {
+    this.#check = check;
+    this.#news = true;
+    this.#ask();
   }
 
   /** Its place in the queue is that of now, not of when it was asked last. */
@@ -98,6 +106,12 @@ export class TicketWait implements Blocker {
 
   #ask(): void {
     if (this.#isAsking || this.#sink === null) return;
+    const check = this.#check;
+    this.#check = undefined;
+    if (check !== undefined) {
+      this.#askAfter(check);
+      return;
+    }
     this.#isAsking = true;
     this.#news = false;
     const { group, operation } = this.#plan;

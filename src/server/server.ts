@@ -409,9 +409,10 @@ export class Server {
         user?.access.mayHear(channel, isPattern) === true;
       const isOfTenant = isTenantDatabase(session.db) && !session.isVisitor;
       const isMoved = (user?.tenant?.db ?? 0) !== (isOfTenant ? session.db : 0);
-      if (user === null || isMoved || !this.pubsub.everySubscription(connection, mayHear)) {
-        connection.kill();
-      }
+      const mayStay = user !== null && !isMoved && this.pubsub.everySubscription(connection, mayHear);
+      if (mayStay) connection.onAccessChanged?.();
+      else if (connection.accessChange?.done === false) connection.end();
+      else connection.kill();
     }
   }
 

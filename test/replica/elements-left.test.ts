@@ -1,5 +1,6 @@
 /** Clients that go away while an element is on its way to them: it goes back to its list. */
 import * as assert from "uvu/assert";
+import { errorReply } from "../../src/base/reply.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { ElementRequest } from "../../src/machine/locks/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
@@ -57,6 +58,29 @@ function askAndGo(world: ClusterWorld, node: TestNode, afterMs: number): boolean
 }
 
 suite("replica/elements-left", (test) => {
+  test("a client that loses the permission gets the error, and an element on its way goes back", () => {
+    const world = ready();
+    const denial = errorReply("NOPERM");
+    const client = new LockClient(world.follower(0));
+    const outcomes = new Set<boolean>();
+    for (let afterMs = 0; afterMs < WAY_MS; afterMs += 1) {
+      const answer = new Answer();
+      const what = { group: 0, operation: pop };
+      const request = client.node.replica.locks.requests.ask(client.session, what, answer);
+      world.pass(WAY_MS);
+      world.leader(0).write(0, command("rpush", KEY, "a", "b"));
+      world.pass(afterMs);
+      const had = answer.replies.length > 0;
+      outcomes.add(had);
+      request?.deny(denial);
+      world.pass(2_000);
+      assert.equal(answer.replies, [had ? [KEY, ["a"]] : denial], `after ${afterMs} ms`);
+      assert.is(list(world), had ? '["b"]' : '["a","b"]', `after ${afterMs} ms`);
+      world.answered(world.leader(0).write(0, command("ltrim", KEY, "1", "0")));
+    }
+    assert.is(outcomes.size, 2);
+  });
+
   test("an element is with its client, or in its list, whenever the client goes", () => {
     const world = ready();
     const outcomes = new Set<boolean>();

@@ -71,7 +71,7 @@ export function putBackOperation(
   timeOf?: GroupTime,
 ): CommandOperation | null {
   const [command = ""] = before;
-  if (!isList(reply) || (command !== "lmpop" && command !== "zmpop")) return null;
+  if (!isList(reply) || !canPutBack({ before })) return null;
   const [key = null, elements = null] = reply;
   if (typeof key !== "string" || !isList(elements)) return null;
   const end = (after[0] ?? "").toLowerCase() === "right" ? "rpush" : "lpush";
@@ -86,6 +86,11 @@ export function putBackOperation(
     keys: [key],
     write: true,
   };
+}
+
+/** True for a pop, which {@link putBackOperation} can undo; false for a move to another list. */
+export function canPutBack({ before: [command] }: Pick<ElementRequest, "before">): boolean {
+  return command === "lmpop" || command === "zmpop";
 }
 
 function isList(reply: Reply): reply is readonly Reply[] {

@@ -1,0 +1,73 @@
+/**
+ * Waits until this node has applied everything that was acknowledged before a command, so that the command can rely on
+ * the node's own copy of the state. A follower replies as soon as the leader has applied an entry, which is earlier.
+ */
+import type { GroupId, Millis } from "../base/ids.ts";
+import type { ErrorReply } from "../base/reply.ts";
+import { isError } from "../base/reply.ts";
+import type { Replica } from "../replica/replica.ts";
+import type { RoutedSink } from "../replica/routing/lane.ts";
+import { ANY_STATE, slotOf } from "../replica/staleness-guard.ts";
+import * as errors from "./error-replies.ts";
+
+/** A follower is usually about a millisecond behind. The interval between checks doubles up to this limit. */
+const CHECK_INTERVAL_MAX_MS: Millis = 16;
+
+export class CatchUp {
+  readonly #replica: Replica;
+
+  constructor(replica: Replica) {
+    this.#replica = replica;
+  }
+
+  /** Calls `done` once: with null when the groups are current here, or with the reason why they are not. */
+  wait(groups: readonly GroupId[], done: (failure: ErrorReply | null) => void): void {
+    let missing = groups.length;
+    let firstFailure: ErrorReply | null = null;
+    const groupDone = (failure: ErrorReply | null): void => {
+      firstFailure ??= failure;
+      missing -= 1;
+      if (missing === 0) done(firstFailure);
+    };
+    for (const group of groups) this.#waitFor(group, groupDone);
+  }
+
+  /** Wraps the sink of a change to users or tenants: it gets a successful reply once the change is in force here. */
+  onceInForce(sink: RoutedSink): RoutedSink {
+    return {
+      lane: sink.lane,
+      get isAbandoned() {
+        return sink.isAbandoned === true;
+      },
+      resolve: (reply) => {
+        if (isError(reply)) {
+          sink.resolve(reply);
+          return;
+        }
+        this.wait([0], (failure) => {
+          sink.resolve(failure === null ? reply : errors.NOT_IN_FORCE_YET);
+        });
+      },
+    };
+  }
+
+  #waitFor(group: GroupId, done: (failure: ErrorReply | null) => void): void {
+    const { clock, timings, locks, options } = this.#replica;
+    const endsMs = clock.monotonicMs() + timings.requestTimeoutMs;
+    const check = (version: number, intervalMs: Millis): void => {
+      if (locks.appliedVersion(group) >= version) done(null);
+      else if (clock.monotonicMs() >= endsMs) done(errors.NODE_BEHIND);
+      else {
+        options.scheduler.after(intervalMs, () => {
+          check(version, Math.min(2 * intervalMs, CHECK_INTERVAL_MAX_MS));
+        });
+      }
+    };
+    this.#replica.read(group, ANY_STATE, {
+      resolve: (state) => {
+        if (isError(state)) done(state);
+        else check(slotOf(state) ?? Infinity, 1);
+      },
+    });
+  }
+}
