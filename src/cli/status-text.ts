@@ -12,6 +12,7 @@ export function statusText(view: ClusterView, layout: Layout | null = null): str
     ...(layout === null ? [] : slotCells(layout.groups[group.group])),
   ]);
   const changes = [...view.changes, ...(layout === null ? [] : layoutChanges(layout))];
+  const findings = [...view.warnings.map((text) => `warning: ${text}`), ...view.problems];
   return [
     `cluster ${view.cluster}, as seen from node ${view.asked}`,
     "",
@@ -25,7 +26,7 @@ export function statusText(view: ClusterView, layout: Layout | null = null): str
     "",
     ...(view.mixed ? [mixedText(view.nodes)] : []),
     ...changes.map((text) => `~ under way: ${text}`),
-    ...(view.problems.length === 0 ? ["All is well."] : view.problems.map((text) => `! ${text}`)),
+    ...(findings.length === 0 ? ["All is well."] : findings.map((text) => `! ${text}`)),
     "",
   ].join("\n");
 }

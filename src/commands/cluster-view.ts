@@ -58,6 +58,8 @@ export interface ClusterView {
   readonly mixed: boolean;
   /** Changes of members that are not through in every group, one sentence each. */
   readonly changes: readonly string[];
+  /** One sentence for each risky setting. The cluster serves normally, so these are not problems. */
+  readonly warnings: readonly string[];
   /** One sentence for each problem; empty when all is well. */
   readonly problems: readonly string[];
 }
@@ -93,6 +95,12 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
     mixed:
       differ(nodes.map((each) => each.version)) || differ(nodes.map((each) => each.featureLevel)),
     changes: memberChanges(asked.nodes, groups),
+    warnings: statuses
+      .filter(({ rescuesDefaultUser }) => rescuesDefaultUser)
+      .map(
+        ({ node }) =>
+          `node ${node} runs with --rescue-default-user, so the default user has all permissions there; restart it without the option`,
+      ),
     problems: [
       ...nodeProblems(nodes),
       ...diskProblems(nodes, groups),

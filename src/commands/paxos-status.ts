@@ -22,6 +22,8 @@ export interface NodeStatus {
   readonly uptimeMs: Millis;
   /** Why the disk of the node takes no writes; empty while it does. */
   readonly diskFailure: string;
+  /** True when the node runs with `--rescue-default-user`. */
+  readonly rescuesDefaultUser: boolean;
   /** Members by ascending id, as group 0 has them in force. */
   readonly nodes: readonly MemberNode[];
   /** By ascending group id. */
@@ -93,6 +95,7 @@ export function statusReply(status: NodeStatus): Reply {
     ["disk-failure", status.diskFailure],
     ["nodes", status.nodes.map(nodeReply)],
     ["groups", status.groups.map(groupReply)],
+    ["rescue-default-user", status.rescuesDefaultUser ? 1 : 0],
   ]);
 }
 
@@ -153,6 +156,7 @@ export function readStatus(reply: unknown): NodeStatus | null {
     clients: readClients(fields.get("clients")),
     uptimeMs: count(fields.get("uptime-ms")),
     diskFailure: text(fields.get("disk-failure")),
+    rescuesDefaultUser: fields.get("rescue-default-user") === 1,
     nodes,
     groups,
   };

@@ -224,6 +224,7 @@ export const cluster = ofCommand({
       featureLevel: orNull(number),
       mixed: flag,
       changes: list(text),
+      warnings: list(text),
       problems: list(text),
     }),
   ),

@@ -191,6 +191,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
       newMachine: (group) => newMachine(machine, group),
       newGroup: (id, initialMembers) => newGroup({ ...groupParts, id, initialMembers }),
       ties: configuration.ties,
+      rescuesDefaultUser: configuration.rescueDefaultUser,
       traces: configuration.otlpEndpoint !== "",
       newSessionId: () => randomBytes(16).toString("hex"),
       onAnswered: () => {
@@ -323,6 +324,12 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     () => present(replica.groups[0], "there is a first group").machine,
     configuration.rescueDefaultUser ? DEFAULT_USER : null,
   );
+  if (configuration.rescueDefaultUser) {
+    const login = settings.values.password === "" ? "without a password" : "with the password of --requirepass";
+    log.warn(
+      `--rescue-default-user is on: the default user has all permissions on this node, ${login}; repair the users, then restart the node without the option`,
+    );
+  }
   await usersApplied(replica, changesUsers);
   server.serve(meta.nodeId, dispatch, () => replica.alone, users);
   http?.serve({

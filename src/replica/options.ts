@@ -89,6 +89,8 @@ export interface ReplicaOptions {
   readonly onAnswered: () => void;
   /** Told when the disk begins to fail (`reason`) and when it works again (null). */
   readonly onStorage: (reason: Error | null) => void;
+  /** For PAXOS.STATUS: the node runs with `--rescue-default-user`. @default false */
+  readonly rescuesDefaultUser?: boolean;
   /** Told what a person who follows the log should know. */
   readonly onEvent?: (event: ReplicaEvent) => void;
   /** Told what a client of another node has published, and what scripts have, for this node's subscribers. */

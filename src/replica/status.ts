@@ -23,6 +23,7 @@ export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatu
     clients,
     uptimeMs: clock.monotonicMs() - startedAtMs,
     diskFailure: context.diskFailure,
+    rescuesDefaultUser: options.rescuesDefaultUser ?? false,
     nodes,
     groups: groups.map((group) => groupStatus(context, group)),
   };

@@ -17,7 +17,7 @@ function viewOf(groups: number): ClusterView {
     ...{ group: id, leader: 1, ballot: "1.1", chosenSlot: 5, appliedSlot: 5 },
     ...{ leaseMs: 0, refusesWrites: false, members: [] },
   });
-  const rest = { cluster: "c", asked: 1, nodes: [], changes: [], problems: [] };
+  const rest = { cluster: "c", asked: 1, nodes: [], changes: [], warnings: [], problems: [] };
   return {
     ...rest,
     featureLevel: null,

@@ -37,6 +37,7 @@ function said(node: number, groups: readonly GroupStatus[] = [group(node)]): Nod
     clients: { host: "", ports: new Map([["plain", 6379]]) },
     uptimeMs: 5_000,
     diskFailure: "",
+    rescuesDefaultUser: false,
     nodes: [1, 2, 3].map((member) => ({
       node: member,
       address: `10.0.0.${member}:16379`,

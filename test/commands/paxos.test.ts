@@ -28,6 +28,7 @@ const STATUS: NodeStatus = {
   clients: { host: "", ports: new Map([["plain", 6379]]) },
   uptimeMs: 1_234,
   diskFailure: "no space left on device",
+  rescuesDefaultUser: true,
   nodes: [
     { node: 1, address: "10.0.0.1:16379", connected: false, voter: true, featureLevel: 5 },
     { node: 2, address: "10.0.0.2:16379", connected: true, voter: true, featureLevel: 5 },
