@@ -69,3 +69,15 @@ export function slotsOfGroup(group: GroupId, groups: number): readonly [HashSlot
   const last = Math.ceil(((group + 1) * HASH_SLOTS) / groups) - 1;
   return [first, last];
 }
+
+/** The hash slots from `first` through `last`. */
+export interface SlotRange {
+  readonly first: HashSlot;
+  readonly last: HashSlot;
+}
+
+/** True when a key or channel hashes to a slot of `range`. */
+export function isInRange(name: string, { first, last }: SlotRange): boolean {
+  const slot = hashSlot(name);
+  return slot >= first && slot <= last;
+}

@@ -9,6 +9,7 @@
 import type { Reply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";
 import { HASH_SLOTS, hashSlot } from "../base/hash-slot.ts";
+import { shareSlots } from "./advertised-slots.ts";
 import { isWord } from "./arguments.ts";
 import type { ClientNode, CommandSpec, Plan, ServerPort, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";
@@ -29,14 +30,12 @@ interface Master {
 }
 
 function mastersOf(nodes: readonly ClientNode[], idOf: (node: number) => string): Master[] {
-  const open = nodes.filter(({ ports }) => ports.has("cluster"));
-  const startOf = (index: number): number => Math.floor((index * HASH_SLOTS) / open.length);
-  return open.map((node, index) => ({
+  return shareSlots(nodes).map(({ node, first, last }) => ({
     node,
     id: idOf(node.node),
     port: node.ports.get("cluster") ?? 0,
-    first: startOf(index),
-    last: startOf(index + 1) - 1,
+    first,
+    last,
   }));
 }
 

@@ -4,6 +4,7 @@
  * A command never touches a socket, a log or another connection by itself. It is given the
  * arguments and the session, and answers with a {@link Plan}; `server` carries the plan out.
  */
+import type { SlotRange } from "../base/hash-slot.ts";
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { ElementRequest } from "../machine/locks/elements.ts";
@@ -17,6 +18,7 @@ import type {
 } from "../machine/locks/lock-operation.ts";
 import type { KeySlots } from "../base/key-slots.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
+import type { KeyCounts } from "../machine/keyspace/slot-counts.ts";
 import type { CommandOperation, Operation, WatchedKey } from "../machine/operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
 import type { TenantRecord } from "../machine/tenants.ts";
@@ -67,6 +69,10 @@ export interface SlotsPort {
   tenantDatabases(): ReadonlyMap<string, number>;
   /** The row id up to which all groups together have some `count` keys and locks after `cursor`. */
   pageEnd(db: number, cursor: number, count: number): number;
+  /** The number of keys of a database in a range of hash slots. */
+  countsIn(db: number, range: SlotRange): KeyCounts;
+  /** Some key of a database in a range of hash slots; null if there is none. */
+  randomKeyIn(db: number, range: SlotRange): string | null;
 }
 
 /** The work that `server` does for one command. */
@@ -103,6 +109,13 @@ export type Plan =
       readonly plan: () => Plan;
       /** The answer in a transaction, for which nobody else can be asked; left out where it is refused there. */
       readonly unasked?: () => Reply;
+    }
+  /** Reply from this node's own copy of the state, once it has everything that was acknowledged before the command. */
+  | {
+      readonly kind: "local-read";
+      readonly read: () => Reply;
+      /** The plan to use in a transaction, which is executed by a group. */
+      readonly inTransaction: EveryGroupPlan;
     }
   /** Nothing is answered (CLIENT REPLY SKIP/OFF). */
   | { readonly kind: "silent" }
@@ -528,6 +541,8 @@ export interface ServerPort {
   /** A random number below 2^32, for RANDOMKEY. */
   random(): number;
   readonly slots: SlotsPort;
+  /** The hash slots that this node advertises on the Cluster port; null if it advertises all, or has no such port. */
+  advertisedSlots(): SlotRange | null;
   sessions(): Iterable<Session>;
   readonly pubsub: PubSubPort;
   readonly locks: LockPort;

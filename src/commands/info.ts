@@ -2,7 +2,8 @@
  * INFO: the fields of Redis that clients and dashboards read, as far as there is something to tell,
  * and a section of Paxlock's own. A field that would have to be made up is left out.
  */
-import { isTenantDatabase } from "../machine/namespace.ts";
+import { isTenantDatabase, shownDatabase } from "../machine/namespace.ts";
+import { reportedSlots } from "./advertised-slots.ts";
 import { clientType } from "./client-list.ts";
 import type { CommandSpec, Plan, ServerPort, Session } from "./contract.ts";
 import { modeOf } from "./hello.ts";
@@ -167,11 +168,28 @@ function cpuFields(server: ServerPort): readonly Field[] {
   ];
 }
 
-/** One line for each database that has keys, summed over the groups. */
-function keyspaceFields(server: ServerPort, { db: own }: Session): readonly Field[] {
+type KeyspaceCounts = readonly [db: number, keys: number, leased: number, averageLeftMs: number];
+
+/** One line for each database that has keys. On the Cluster port, only `avg_ttl` covers the slots of other nodes. */
+function keyspaceFields(server: ServerPort, session: Session): readonly Field[] {
+  const range = reportedSlots(session, server);
+  return keyspaceCounts(server, session).flatMap(
+    ([db, allKeys, allLeased, averageLeftMs]): Field[] => {
+      const { keys, withDeadline } =
+        range === null
+          ? { keys: allKeys, withDeadline: allLeased }
+          : server.slots.countsIn(db, range);
+      const counts = `keys=${keys},expires=${withDeadline},avg_ttl=${withDeadline === 0 ? 0 : averageLeftMs}`;
+      return keys === 0 ? [] : [[`db${shownDatabase(db)}`, counts]];
+    },
+  );
+}
+
+/** The databases that a session sees, summed over the groups. */
+function keyspaceCounts(server: ServerPort, { db: own }: Session): readonly KeyspaceCounts[] {
   if (isTenantDatabase(own)) {
     const { locks, leased, averageLeftMs } = server.tenants.usage(own);
-    return locks === 0 ? [] : [keyspaceField(0, [locks, leased, averageLeftMs])];
+    return [[own, locks, leased, averageLeftMs]];
   }
   const totals = new Map<number, { keys: number; leased: number; leftMs: number }>();
   for (const { keyspace } of server.groupStatistics()) {
@@ -187,13 +205,8 @@ function keyspaceFields(server: ServerPort, { db: own }: Session): readonly Fiel
     .sort(([left], [right]) => left - right)
     .map(([db, { keys, leased, leftMs }]) => {
       const average = leased === 0 ? 0 : Math.floor(leftMs / leased);
-      return keyspaceField(db, [keys, leased, average]);
+      return [db, keys, leased, average];
     });
-}
-
-function keyspaceField(db: number, counts: readonly [number, number, number]): Field {
-  const [keys, leased, averageLeftMs] = counts;
-  return [`db${db}`, `keys=${keys},expires=${leased},avg_ttl=${averageLeftMs}`];
 }
 
 function paxlockFields(server: ServerPort): readonly Field[] {

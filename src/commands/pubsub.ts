@@ -7,6 +7,7 @@
  * Shard channels are names of their own. In a Redis Cluster one shard alone has a message of them; here it
  * reaches subscribers of all nodes, so that it matters nowhere which node a client is connected to.
  */
+import { isInRange } from "../base/hash-slot.ts";
 import {
   CHANNEL_BYTES_MAX,
   CONNECTION_SUBSCRIPTIONS_MAX,
@@ -18,6 +19,7 @@ import type { ErrorReply, Reply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { bareName, isTenantDatabase, nameIn, namesIn, ownerOf } from "../machine/namespace.ts";
+import { namesInRange, reportedSlots } from "./advertised-slots.ts";
 import type {
   CommandSpec,
   Plan,
@@ -132,34 +134,56 @@ function asked(what: string, { db }: Session): string {
   return isTenantDatabase(db) ? `${what}@${db}` : what;
 }
 
-function planChannels(args: readonly string[], session: Session, what: string): Plan {
+function planChannels(
+  args: readonly string[],
+  session: Session,
+  server: ServerPort,
+  what: string,
+): Plan {
   if (args.length > 3) return answer(errors.wrongSubcommandArity("pubsub", args[1] ?? ""));
   const error = patternError(args[2] ?? "");
   if (error !== null) return answer(error);
   return {
     kind: "subscriptions",
     question: [asked(what, session), ...args.slice(2)],
-    merge: union,
+    merge: (answers) => namesInRange(union(answers), reportedSlots(session, server)),
   };
 }
 
-function planNumPat(session: Session): Plan {
+function planNumPat(session: Session, server: ServerPort): Plan {
+  const range = reportedSlots(session, server);
   return {
     kind: "subscriptions",
     question: [asked("patterns", session)],
-    merge: (answers) => union(answers).length,
+    merge: (answers) =>
+      union(answers).filter((pattern) => range === null || isInRange(String(pattern), range))
+        .length,
   };
 }
 
-function planNumSub(args: readonly string[], session: Session, what: string): Plan {
+/**
+ * On the Cluster port, the node that advertises a channel's slot reports the subscribers of all nodes, and the other
+ * nodes report 0. A count of local subscribers would let two clients each believe that they are the only one.
+ */
+function planNumSub(
+  args: readonly string[],
+  session: Session,
+  server: ServerPort,
+  what: string,
+): Plan {
   const channels = args.slice(2);
   let bytes = 0;
   for (const channel of channels) bytes += channel.length;
   if (bytes > OPERATION_BYTES_MAX) {
     return answer(errors.overLimit("a list of channels", bytes, OPERATION_BYTES_MAX));
   }
+  const range = reportedSlots(session, server);
+  const isReported = (channel: string): boolean => range === null || isInRange(channel, range);
   const merge = (answers: readonly Reply[]): Reply =>
-    channels.flatMap((channel, index) => [channel, sumAt(answers, index)]);
+    channels.flatMap((channel, index) => [
+      channel,
+      isReported(channel) ? sumAt(answers, index) : 0,
+    ]);
   return { kind: "subscriptions", question: [asked(what, session), ...channels], merge };
 }
 
@@ -364,7 +388,7 @@ export const pubsubSpec = {
       summary: "Returns the channels that have subscribers",
       complexity: "O(N) in the number of channels",
       arguments: [{ name: "pattern", type: "pattern", optional: true }],
-      plan: (args, session) => planChannels(args, session, "channels"),
+      plan: (args, session, server) => planChannels(args, session, server, "channels"),
     },
     {
       ...subcommand,
@@ -372,7 +396,7 @@ export const pubsubSpec = {
       arity: 2,
       summary: "Counts the patterns that have subscribers",
       complexity: "O(1)",
-      plan: (_, session) => planNumPat(session),
+      plan: (_, session, server) => planNumPat(session, server),
     },
     {
       ...subcommand,
@@ -381,7 +405,7 @@ export const pubsubSpec = {
       summary: "Counts the subscribers of channels",
       complexity: "O(N) in the number of channels",
       arguments: [{ name: "channel", type: "string", optional: true, multiple: true }],
-      plan: (args, session) => planNumSub(args, session, "subscribers"),
+      plan: (args, session, server) => planNumSub(args, session, server, "subscribers"),
     },
     {
       ...subcommand,
@@ -392,7 +416,7 @@ export const pubsubSpec = {
       level: FEATURES.shardChannels,
       complexity: "O(N) in the number of shard channels",
       arguments: [{ name: "pattern", type: "pattern", optional: true }],
-      plan: (args, session) => planChannels(args, session, "shard-channels"),
+      plan: (args, session, server) => planChannels(args, session, server, "shard-channels"),
     },
     {
       ...subcommand,
@@ -403,7 +427,7 @@ export const pubsubSpec = {
       level: FEATURES.shardChannels,
       complexity: "O(N) in the number of shard channels",
       arguments: [{ ...SHARD_CHANNEL, optional: true, multiple: true }],
-      plan: (args, session) => planNumSub(args, session, "shard-subscribers"),
+      plan: (args, session, server) => planNumSub(args, session, server, "shard-subscribers"),
     },
     {
       ...subcommand,

@@ -1,7 +1,9 @@
-/** SCAN, KEYS, RANDOMKEY, DBSIZE: the keys of all groups. */
+/** SCAN, KEYS, RANDOMKEY, DBSIZE: the keys of all groups; on the Cluster port, those of the advertised slots. */
+import type { SlotRange } from "../base/hash-slot.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
+import { namesInRange, pagesInRange, reportedSlots } from "./advertised-slots.ts";
 import { isWord, parseInteger } from "./arguments.ts";
-import type { CommandSpec, Plan, ServerPort } from "./contract.ts";
+import type { CommandSpec, EveryGroupPlan, Plan, ServerPort, Session } from "./contract.ts";
 import { END_OF_CURSOR, parseCursor, planPage } from "./cursor.ts";
 import * as errors from "./error-replies.ts";
 import { answer, firstError, inScript, mergeSum } from "./plans.ts";
@@ -51,8 +53,7 @@ function planScan(args: readonly string[], db: number, server: ServerPort | null
   return planPage({ kind: "scan", db, cursor: 0, ...filters }, place, server);
 }
 
-function planKeys(args: readonly string[], db: number): Plan {
-  const pattern = args[1] ?? "";
+function planKeys(pattern: string, db: number, range: SlotRange | null): EveryGroupPlan {
   return {
     kind: "every-group",
     operation: {
@@ -63,7 +64,7 @@ function planKeys(args: readonly string[], db: number): Plan {
       match: pattern === "*" ? null : pattern,
       type: null,
     },
-    merge: mergeKeys,
+    merge: (replies) => namesInRange(mergeKeys(replies), range),
   };
 }
 
@@ -93,6 +94,41 @@ function planDatabaseSize(db: number): Plan {
   return { kind: "every-group", operation: { kind: "dbsize", db, pick: 0 }, merge: mergeSum };
 }
 
+/** The key counts by slot are local. A transaction cannot use them, and lists the keys instead. */
+function planInRange(
+  keys: EveryGroupPlan,
+  read: () => Reply,
+  fromKeys: (keys: readonly Reply[]) => Reply,
+): Plan {
+  const merge = (replies: readonly Reply[]): Reply => {
+    const found = keys.merge(replies);
+    return Array.isArray(found) ? fromKeys(found as readonly Reply[]) : found;
+  };
+  return { kind: "local-read", read, inTransaction: { ...keys, merge } };
+}
+
+function planReportedRandomKey(session: Session, server: ServerPort): Plan {
+  const { db } = session;
+  const range = reportedSlots(session, server);
+  if (range === null) return planRandomKey(db, server.random(), server.random());
+  return planInRange(
+    planKeys("*", db, range),
+    () => server.slots.randomKeyIn(db, range),
+    (keys) => keys[server.random() % Math.max(keys.length, 1)] ?? null,
+  );
+}
+
+function planReportedSize(session: Session, server: ServerPort): Plan {
+  const { db } = session;
+  const range = reportedSlots(session, server);
+  if (range === null) return planDatabaseSize(db);
+  return planInRange(
+    planKeys("*", db, range),
+    () => server.slots.countsIn(db, range).keys,
+    (keys) => keys.length,
+  );
+}
+
 const PATTERN = { name: "pattern", type: "pattern" } as const;
 
 export const scanSpec = {
@@ -113,7 +149,8 @@ export const scanSpec = {
     { name: "count", type: "integer", token: "COUNT", optional: true },
     { name: "type", type: "string", token: "TYPE", optional: true, since: "6.0.0" },
   ],
-  plan: (args, session, server) => planScan(args, session.db, server),
+  plan: (args, session, server) =>
+    pagesInRange(planScan(args, session.db, server), reportedSlots(session, server)),
   script: (args, db) => inScript(planScan(args, db, null)),
 } as const satisfies CommandSpec;
 
@@ -129,8 +166,9 @@ export const keysSpec = {
   since: "1.0.0",
   complexity: "O(N) in the number of keys of the database",
   arguments: [PATTERN],
-  plan: (args, session) => planKeys(args, session.db),
-  script: (args, db) => inScript(planKeys(args, db)),
+  plan: ([, pattern = ""], session, server) =>
+    planKeys(pattern, session.db, reportedSlots(session, server)),
+  script: ([, pattern = ""], db) => inScript(planKeys(pattern, db, null)),
 } as const satisfies CommandSpec;
 
 export const randomkeySpec = {
@@ -144,7 +182,7 @@ export const randomkeySpec = {
   summary: "Returns some key of the database",
   since: "1.0.0",
   complexity: "O(1)",
-  plan: (_, session, server) => planRandomKey(session.db, server.random(), server.random()),
+  plan: (_, session, server) => planReportedRandomKey(session, server),
   // All replicas must find the same key, so a script always gets the first.
   script: (_, db) => inScript(planRandomKey(db, 0, 0)),
 } as const satisfies CommandSpec;
@@ -160,6 +198,6 @@ export const dbsizeSpec = {
   summary: "Counts the keys of the database",
   since: "1.0.0",
   complexity: "O(1)",
-  plan: (_, session) => planDatabaseSize(session.db),
+  plan: (_, session, server) => planReportedSize(session, server),
   script: (_, db) => inScript(planDatabaseSize(db)),
 } as const satisfies CommandSpec;

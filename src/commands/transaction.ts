@@ -156,6 +156,7 @@ function isOfData(spec: CommandSpec | null): boolean {
 }
 
 function partOf(plan: Plan, db: number, server: ServerPort): Part {
+  if (plan.kind === "local-read") return partOf(plan.inTransaction, db, server);
   if (plan.kind === "script") {
     const { sha, keys, args, readOnly, access } = plan;
     // The group does not ask for the body of a part.

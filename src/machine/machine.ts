@@ -31,6 +31,7 @@ import type { DocumentName } from "./documents.ts";
 import { MOVED, SCRIPT_BODY_NEEDED, TOO_MANY_SCRIPTS, WHOLE_KEYSPACE } from "./error-replies.ts";
 import { execute } from "./execute.ts";
 import { FEATURE_LEVEL, FEATURES, levelRefusal } from "./feature-level.ts";
+import type { Database } from "./keyspace/database.ts";
 import { KeyEvents } from "./keyspace/key-events.ts";
 import type { KeyListener } from "./keyspace/key-listener.ts";
 import { Keyspace } from "./keyspace/keyspace.ts";
@@ -516,6 +517,11 @@ export class Machine {
     const { size, withDeadline, deadlineSumMs, bytes } = this.#keyspace.database(db);
     const waiters = this.#keyspace.waitersIn(db);
     return { keys: size, withDeadline, deadlineSumMs, bytes, waiters };
+  }
+
+  /** The keys of a database by hash slot, for the Cluster port. */
+  keysBySlot(db: number): Pick<Database, "countsIn" | "keyIn"> {
+    return this.#keyspace.database(db);
   }
 
   // --- moves, for the node of this replica ---

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { present } from "../base/assert.ts";
 import { Prng } from "../base/prng.ts";
 import { seedKeyMaps } from "../machine/keyspace/key-map.ts";
+import { shareOf } from "../commands/advertised-slots.ts";
 import { subscriptionsReply } from "../commands/pubsub.ts";
 import { REDIS_VERSION } from "../commands/redis-version.ts";
 import { machineCommands } from "../commands/machine-commands.ts";
@@ -296,6 +297,11 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
       server.pubsub.announce(channel, message);
     });
   }
+  if (doors.has("cluster")) {
+    nodes.watchNodes((all) => {
+      server.pubsub.advertisedSlots = shareOf(meta.nodeId, all);
+    });
+  }
   const dispatcher = new Dispatcher({
     replica,
     nodes,
@@ -325,7 +331,8 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     configuration.rescueDefaultUser ? DEFAULT_USER : null,
   );
   if (configuration.rescueDefaultUser) {
-    const login = settings.values.password === "" ? "without a password" : "with the password of --requirepass";
+    const login =
+      settings.values.password === "" ? "without a password" : "with the password of --requirepass";
     log.warn(
       `--rescue-default-user is on: the default user has all permissions on this node, ${login}; repair the users, then restart the node without the option`,
     );

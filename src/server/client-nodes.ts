@@ -18,6 +18,9 @@ const KEPT_MS: Millis = 250;
 /** How often it is looked whether clients of Sentinel are to go elsewhere. */
 const WATCH_MS: Millis = 1_000;
 
+/** How often a node with a Cluster port checks whether a link to a peer has come or gone. No peer is asked for that. */
+const LINKS_CHECK_MS: Millis = 50;
+
 type Told = (nodes: readonly ClientNode[]) => void;
 
 export class ClientNodes {
@@ -27,6 +30,7 @@ export class ClientNodes {
   #known: { readonly atMs: Millis; readonly statuses: readonly NodeStatus[] } | null = null;
   /** Those who wait for the answers that are on their way; null while nobody is asked. */
   #waiting: (() => void)[] | null = null;
+  #onKnown: Told | null = null;
 
   constructor(parts: {
     readonly replica: Replica;
@@ -74,6 +78,24 @@ export class ClientNodes {
     look();
   }
 
+  /** Keeps the list of nodes current, and calls `listener` with each new list. Commands report the same list. */
+  watchNodes(listener: Told): void {
+    this.#onKnown = listener;
+    let askedLinks = "";
+    const check = (): void => {
+      const { members, outbound } = this.#replica;
+      const links = members.map(({ id }) => (outbound.isConnected(id) ? id : 0)).join();
+      const ageMs = this.#clock.monotonicMs() - (this.#known?.atMs ?? -Infinity);
+      if (this.#waiting === null && (links !== askedLinks || ageMs >= WATCH_MS)) {
+        askedLinks = links;
+        this.#waiting = [];
+        this.#askAll();
+      }
+      this.#scheduler.after(LINKS_CHECK_MS, check);
+    };
+    check();
+  }
+
   #askAll(): void {
     const own = this.#replica.status();
     const statuses: NodeStatus[] = [own];
@@ -86,6 +108,7 @@ export class ClientNodes {
       this.#known = { atMs: this.#clock.monotonicMs(), statuses: [...statuses] };
       missing = -1;
       cancel();
+      this.#onKnown?.(this.#nodes(statuses, ""));
       for (const tell of waiting) tell();
     };
     if (missing === 0) {

@@ -148,6 +148,15 @@ export class Dispatcher {
           this.#carryOut(this.#plan(args, connection, plan.plan), args, connection);
         });
         return;
+      case "local-read":
+        this.#alone(connection, () => {
+          const pending = connection.defer(args, undefined, true);
+          const groups = this.#replica.groups.map(({ id }) => id);
+          this.#catchUp.wait(groups, (failure) => {
+            pending.resolve(failure ?? plan.read());
+          });
+        });
+        return;
       case "silent":
         return;
       case "close":

@@ -10,14 +10,17 @@
  * A message is delivered at most once, as in Redis: nothing is kept for subscribers that are not connected. Its frame
  * is encoded once for each version of the protocol and each pattern, however many subscribers get it.
  */
+import type { SlotRange } from "../base/hash-slot.ts";
+import { isInRange } from "../base/hash-slot.ts";
 import {
   PATTERNS_MAX,
   SUBSCRIPTION_OVERHEAD_BYTES,
   SUBSCRIPTIONS_BYTES_MAX,
 } from "../base/limits.ts";
 import type { ErrorReply, PushReply, Reply, StatusReply } from "../base/reply.ts";
-import type { SubscriptionPlan, Subscriptions } from "../commands/contract.ts";
+import type { Door, SubscriptionPlan, Subscriptions } from "../commands/contract.ts";
 import { matchesChannel } from "../commands/pubsub.ts";
+import { notifiedKey } from "../machine/keyspace/key-events.ts";
 import { bareName, nameIn, namesIn, ownerOf } from "../machine/namespace.ts";
 import type { Protocol } from "../resp/encoder.ts";
 import { encodeReply } from "../resp/encoder.ts";
@@ -51,6 +54,7 @@ export interface Subscriber {
   /** Kept up to date here. */
   readonly session: {
     readonly db: number;
+    readonly door?: Door;
     channels: number;
     patterns: number;
     shardChannels: number;
@@ -81,6 +85,8 @@ export class PubSub implements Subscriptions {
   readonly #memberships = new Map<Subscriber, Memberships>();
   #bytes = 0;
   #audience: Audience | null = null;
+  /** Subscribers on the Cluster port get keyspace notifications for these slots only; null for all slots. */
+  advertisedSlots: SlotRange | null = null;
 
   /** Tells `audience` from now on; to be called before anybody subscribes. */
   watch(audience: Audience): void {
@@ -191,14 +197,28 @@ export class PubSub implements Subscriptions {
     const subscribers = this.#channels.get(channel);
     if (subscribers !== undefined) {
       message = make(subject);
-      receivers += send(subscribers, new Frame(["message", shown, message]));
+      const frame = new Frame(["message", shown, message]);
+      receivers += send(this.#recipients(subscribers, shown, message), frame);
     }
     for (const [pattern, listeners] of this.#patterns) {
       if (ownerOf(pattern) !== owner || !matchesChannel(bareName(pattern), shown)) continue;
       message ??= make(subject);
-      receivers += send(listeners, new Frame(["pmessage", bareName(pattern), shown, message]));
+      const frame = new Frame(["pmessage", bareName(pattern), shown, message]);
+      receivers += send(this.#recipients(listeners, shown, message), frame);
     }
     return receivers;
+  }
+
+  /** Leaves out subscribers on the Cluster port if another node reports the key of a keyspace notification. */
+  #recipients(
+    all: ReadonlySet<Subscriber>,
+    channel: string,
+    message: string,
+  ): ReadonlySet<Subscriber> {
+    if (this.advertisedSlots === null) return all;
+    const key = notifiedKey(channel, message);
+    if (key === null || isInRange(key, this.advertisedSlots)) return all;
+    return new Set([...all].filter(({ session }) => session.door !== "cluster"));
   }
 
   #joinAll(

@@ -78,6 +78,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     wallMicroseconds,
     random: () => randomInt(0x1_0000_0000),
     slots: slotsPort(replica),
+    advertisedSlots: () => server.pubsub.advertisedSlots,
     *sessions() {
       for (const connection of server.connections()) yield connection.session;
     },

@@ -409,7 +409,8 @@ export class Server {
         user?.access.mayHear(channel, isPattern) === true;
       const isOfTenant = isTenantDatabase(session.db) && !session.isVisitor;
       const isMoved = (user?.tenant?.db ?? 0) !== (isOfTenant ? session.db : 0);
-      const mayStay = user !== null && !isMoved && this.pubsub.everySubscription(connection, mayHear);
+      const mayStay =
+        user !== null && !isMoved && this.pubsub.everySubscription(connection, mayHear);
       if (mayStay) connection.onAccessChanged?.();
       else if (connection.accessChange?.done === false) connection.end();
       else connection.kill();

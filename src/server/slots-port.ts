@@ -1,4 +1,5 @@
 /** Where keys are, for commands: by this node's copies of the groups. */
+import { randomInt } from "node:crypto";
 import { present } from "../base/assert.ts";
 import { groupOfKey } from "../base/hash-slot.ts";
 import type { SlotsPort } from "../commands/contract.ts";
@@ -19,6 +20,21 @@ export function slotsPort({ groups, routing: { routes } }: Replica): SlotsPort {
         databaseOf(present(machine.tenant(name), "a tenant has a record")),
       ];
       return new Map(machine.tenantNames().map(entry));
+    },
+    countsIn: (db, range) => {
+      const total = { keys: 0, withDeadline: 0 };
+      for (const { machine } of groups) {
+        const { keys, withDeadline } = machine.keysBySlot(db).countsIn(range);
+        total.keys += keys;
+        total.withDeadline += withDeadline;
+      }
+      return total;
+    },
+    randomKeyIn: (db, range) => {
+      const keys = groups
+        .map(({ machine }) => machine.keysBySlot(db).keyIn(range, randomInt(2 ** 32)))
+        .filter((key) => key !== null);
+      return keys.length === 0 ? null : (keys[randomInt(keys.length)] ?? null);
     },
     pageEnd: (db, cursor, count) => {
       const rows = groups.flatMap(({ machine }) => machine.rowsAfter(db, cursor, count));

@@ -28,7 +28,14 @@ function status(node: number, leads: readonly number[]): NodeStatus {
     };
   });
   const clients = { host: "", ports: new Map<string, number>() };
-  const itself = { node, cluster: "c", version: "v", uptimeMs: 1, diskFailure: "", rescuesDefaultUser: false };
+  const itself = {
+    node,
+    cluster: "c",
+    version: "v",
+    uptimeMs: 1,
+    diskFailure: "",
+    rescuesDefaultUser: false,
+  };
   return { ...itself, clients, nodes: [], groups };
 }
 

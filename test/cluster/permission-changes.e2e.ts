@@ -57,12 +57,17 @@ async function blockedCommandsAreDenied(
   cluster: PaxlockCluster,
   { waitsAt, changesAt }: { readonly waitsAt: number; readonly changesAt: number },
 ): Promise<void> {
-  const [admin, local] = [await cluster.node(changesAt).client(), await cluster.node(waitsAt).client()];
+  const [admin, local] = [
+    await cluster.node(changesAt).client(),
+    await cluster.node(waitsAt).client(),
+  ];
   await admin.call("FLUSHALL");
   assert.is(await local.call("ACL", "SETUSER", "app", "on", ">x", "~*", "&*", "+@all"), "OK");
   await admin.call("LOCK.ACQUIRE", "lock", "admin", WAIT_MS);
   await admin.call("LOCK.ACQUIRE", "quiet", "admin", WAIT_MS);
-  const ticket = textOf(await admin.call("LOCK.ACQUIRE", "quiet", "async", WAIT_MS, "WAIT", WAIT_MS, "ASYNC"));
+  const ticket = textOf(
+    await admin.call("LOCK.ACQUIRE", "quiet", "async", WAIT_MS, "WAIT", WAIT_MS, "ASYNC"),
+  );
   const commands = [
     ["BLPOP", "kept:jobs", 60],
     ["BLPOP", "jobs", 60],

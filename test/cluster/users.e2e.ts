@@ -65,14 +65,17 @@ suite(
         assert.is(await answerTo(["ACL", "SETUSER", "default", "off", "nocommands"]), "OK");
         assert.match(await answerTo(["PING"]), /^NOAUTH/);
         const letIn = ["ACL", "SETUSER", "default", "on", "allcommands"];
-        await withPaxlock({ directory, args: ["--rescue-default-user", "yes"] }, async (paxlock) => {
-          assert.is(await (await paxlock.client()).call(...letIn), "OK");
-          assert.match(paxlock.stdout, /--rescue-default-user is on: .* without a password/);
-          const status = await runPaxlock(["status", "--port", String(paxlock.port)]);
-          assert.match(status.stdout, /^! warning: node 1 runs with --rescue-default-user/m);
-          assert.not.match(status.stdout, "All is well");
-          assert.is(status.code, 0);
-        });
+        await withPaxlock(
+          { directory, args: ["--rescue-default-user", "yes"] },
+          async (paxlock) => {
+            assert.is(await (await paxlock.client()).call(...letIn), "OK");
+            assert.match(paxlock.stdout, /--rescue-default-user is on: .* without a password/);
+            const status = await runPaxlock(["status", "--port", String(paxlock.port)]);
+            assert.match(status.stdout, /^! warning: node 1 runs with --rescue-default-user/m);
+            assert.not.match(status.stdout, "All is well");
+            assert.is(status.code, 0);
+          },
+        );
         assert.match(await answerTo(["PAXOS.STATUS"]), "rescue-default-user,0");
         assert.is(await answerTo(["PING"]), "PONG");
       });

@@ -88,7 +88,10 @@ export function fakeServer(
       isInOneGroup: () => groups === 1,
       tenantDatabases: () => new Map(),
       pageEnd: (_db, cursor, count) => cursor + count,
+      countsIn: () => ({ keys: 0, withDeadline: 0 }),
+      randomKeyIn: () => null,
     },
+    advertisedSlots: () => null,
     sessions: () => sessions,
     pubsub: {
       channelCount: () => 0,

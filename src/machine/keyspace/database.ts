@@ -1,4 +1,6 @@
 /** One of the databases, the part of it that belongs to one group. */
+import type { SlotRange } from "../../base/hash-slot.ts";
+import { isInRange } from "../../base/hash-slot.ts";
 import { Heap } from "../../base/heap.ts";
 import type { Millis } from "../../base/ids.ts";
 import { CHECKPOINT_ROW_BYTES, LIST_SCANNED_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
@@ -8,6 +10,8 @@ import type { Item } from "./item.ts";
 import { CLEAN, expiresBefore, sizeOf } from "./item.ts";
 import { KeyMap } from "./key-map.ts";
 import { KeyedRows } from "./keyed-rows.ts";
+import type { KeyCounts } from "./slot-counts.ts";
+import { SlotCounts } from "./slot-counts.ts";
 
 /** An item, or what LOCK.ACQUIRE knows of a holder: a row that goes when its database is flushed. */
 export interface Dirty {
@@ -28,6 +32,8 @@ export class Database {
   /** Bytes of those that are no strings, as of when they first changed. */
   #dirtyBytes = 0;
   readonly #longLists = new Set<Item>();
+  /** Costs a checksum per change, so it is built on first use. */
+  #slotCounts: SlotCounts | null = null;
   #deadlineSumMs = 0;
   #bytes = 0;
   readonly #total: { bytes: number };
@@ -66,6 +72,33 @@ export class Database {
     return this.#items.get(key);
   }
 
+  countsIn(range: SlotRange): KeyCounts {
+    if (this.size === 0) return { keys: 0, withDeadline: 0 };
+    if (this.#slotCounts === null) {
+      const counts = new SlotCounts();
+      this.rows.visitAfter(0, ({ key, deadlineMs }) => {
+        counts.add(key, 1, deadlineMs === 0 ? 0 : 1);
+        return true;
+      });
+      this.#slotCounts = counts;
+    }
+    return this.#slotCounts.in(range);
+  }
+
+  /** The first key in `range` at or after a position in the rows, wrapping around; null if there is none. */
+  keyIn(range: SlotRange, position: number): string | null {
+    if (this.countsIn(range).keys === 0) return null;
+    const firstAfter = (row: number): string | null => {
+      let found: string | null = null;
+      this.rows.visitAfter(row, ({ key }) => {
+        if (isInRange(key, range)) found = key;
+        return found === null;
+      });
+      return found;
+    };
+    return firstAfter(this.rows.at(position % this.size).row - 1) ?? firstAfter(0);
+  }
+
   /** The item that expires next, or null when none has a deadline. */
   firstToExpire(): Item | null {
     return this.#deadlines.peek();
@@ -86,6 +119,7 @@ export class Database {
   remove(item: Item): void {
     this.#items.remove(item.key);
     this.rows.remove(item);
+    this.#slotCounts?.add(item.key, -1, 0);
     if (item.content !== null) this.#longLists.delete(item);
     if (item.deadlineMs !== 0) this.#unlinkDeadline(item);
     this.addBytes(-bytesOf(item.key.length, sizeOf(item)));
@@ -108,7 +142,7 @@ export class Database {
     const linked = item.deadlineMs !== 0;
     item.deadlineMs = deadlineMs;
     if (linked) this.#deadlines.moved(item);
-    else this.#deadlines.push(item);
+    else this.#linkDeadline(item);
   }
 
   /** Counts a change of an item's content, which has been made. */
@@ -161,15 +195,22 @@ export class Database {
 
   #link(item: Item): void {
     this.#items.add(item.key, item);
+    this.#slotCounts?.add(item.key, 1, 0);
     if (item.content !== null) this.resized(item, 0);
     this.addBytes(bytesOf(item.key.length, sizeOf(item)));
     if (item.deadlineMs === 0) return;
-    this.#deadlines.push(item);
+    this.#linkDeadline(item);
     this.#deadlineSumMs += item.deadlineMs;
+  }
+
+  #linkDeadline(item: Item): void {
+    this.#deadlines.push(item);
+    this.#slotCounts?.add(item.key, 0, 1);
   }
 
   #unlinkDeadline(item: Item): void {
     this.#deadlines.remove(item);
+    this.#slotCounts?.add(item.key, 0, -1);
     this.#deadlineSumMs -= item.deadlineMs;
     if (this.#deadlines.size === 0) this.#deadlineSumMs = 0;
   }

@@ -60,3 +60,10 @@ export class KeyEvents {
     }
   }
 }
+
+/** The key that a keyspace notification is about; null for any other message. */
+export function notifiedKey(channel: string, message: string): string | null {
+  const [prefix, kind] = /^__(keyspace|keyevent)@\d+__:/.exec(channel) ?? [];
+  if (prefix === undefined) return null;
+  return kind === "keyspace" ? channel.slice(prefix.length) : message;
+}
