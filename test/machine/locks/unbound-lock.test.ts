@@ -7,7 +7,7 @@ import { Group } from "../moves/move-rig.ts";
 function groupWithUnboundLock(): Group {
   const group = new Group(0);
   for (const session of ["one", "two"]) group.acquire("k", "a", { bind: true, session });
-  group.acquire("k", "a", { session: "two" });
+  group.acquire("k", "a", { session: "three" });
   return group;
 }
 
