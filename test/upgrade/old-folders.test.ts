@@ -11,6 +11,8 @@
  *
  * `expected.json.gz` is what `replay` gave with the builds of those commits; that of 2004d19 was given today's digest,
  * which tells types of values apart.
+ *
+ * The directories of levels 2 to 4 come from `record-directories.ts`, each with the results of its own build.
  */
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -20,14 +22,18 @@ import { gunzipSync } from "node:zlib";
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { recordings } from "./recordings.ts";
 import type { GroupState } from "./replay.ts";
 import { replay } from "./replay.ts";
 
 const FOLDERS = fileURLToPath(new URL("folders/", import.meta.url));
 
-const expected = JSON.parse(
-  gunzipSync(readFileSync(join(FOLDERS, "expected.json.gz"))).toString("utf8"),
-) as Readonly<Record<string, readonly GroupState[]>>;
+const expected = {
+  ...(JSON.parse(
+    gunzipSync(readFileSync(join(FOLDERS, "expected.json.gz"))).toString("utf8"),
+  ) as Readonly<Record<string, readonly GroupState[]>>),
+  ...Object.fromEntries(recordings().map(({ name, groups }) => [name, groups])),
+};
 
 suite("upgrade/old-folders", (test) => {
   for (const [name, states] of Object.entries(expected)) {

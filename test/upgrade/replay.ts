@@ -5,6 +5,7 @@ import { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { REDIS_VERSION } from "../../src/commands/redis-version.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
+import { guarded } from "../../src/machine/moves/guard.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import { loadLua } from "../../src/node/load-lua.ts";
 import { recoverGroup } from "../../src/node/recovery.ts";
@@ -33,7 +34,8 @@ export async function replay(directory: string): Promise<readonly GroupState[]> 
   try {
     const { nodeId, groups } = folder.meta;
     const { recovery } = scan(folder);
-    return Array.from({ length: groups }, (_, id) => {
+    // Groups that were founded later have a log, too.
+    return Array.from({ length: Math.max(groups, recovery.groups) }, (_, id) => {
       const { machine } = recoverGroup({
         ...{ id, self: nodeId, recovery, random: new Prng(1) },
         machine: { groups, scripts, commands: machineCommands },
@@ -56,6 +58,8 @@ export async function replay(directory: string): Promise<readonly GroupState[]> 
         owner: null,
         which: "all",
       } as const;
+      const list = { kind: "lock-list", db: 0, ...everything } as const;
+      const { version } = machine.ownership.facts;
       return {
         checkpoint,
         slot: machine.appliedSlot,
@@ -64,7 +68,7 @@ export async function replay(directory: string): Promise<readonly GroupState[]> 
         sessions: machine.sessionCount,
         tickets: machine.ticketCount,
         scripts: machine.scriptCount,
-        locks: machine.read({ kind: "lock-list", db: 0, ...everything }, clocks),
+        locks: machine.read(version === 0 ? list : guarded(list, { version }), clocks),
       };
     });
   } finally {

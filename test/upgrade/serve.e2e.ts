@@ -1,5 +1,5 @@
 /**
- * The product on data folders of commit 7fc2ca5, see `old-folders.test.ts`: locks are held as they were, tokens
+ * The product on data folders of earlier releases, see `old-folders.test.ts`: locks are held as they were, tokens
  * go on, and a cluster does what is new once all of its nodes know it.
  */
 import { execFileSync } from "node:child_process";
@@ -24,6 +24,8 @@ import type { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { answers } from "./feature-load.ts";
+import { recordings } from "./recordings.ts";
 
 const FOLDERS = fileURLToPath(new URL("folders/", import.meta.url));
 
@@ -148,7 +150,23 @@ suite(
       });
     });
 
-    test("so does a cluster, which has new commands once all of its nodes run", async () => {
+    for (const { name, queries, replies } of recordings().filter(
+      (each) => each.queries.length > 0,
+    )) {
+      test(`a node on ${name} gives the replies of the build that wrote the directory`, async () => {
+        await withTemporaryDirectory(async (scratch) => {
+          const directory = join(scratch, "data");
+          unpack(name, scratch, directory);
+          const redlock = await freePort();
+          const args = ["--redlock-port", String(redlock)];
+          await withPaxlock({ directory, args }, async ({ port }) => {
+            assert.equal(await answers({ client: port, redlock }, queries), replies);
+          });
+        });
+      });
+    }
+
+    test("a cluster keeps the locks of an older release, and has new commands once all of its nodes run", async () => {
       await withTemporaryDirectory(async (scratch) => {
         const ids = [1, 2, 3];
         const addresses = await Promise.all(

@@ -1,0 +1,212 @@
+/** A load that uses the features of levels 2 to 4, and the queries that show what it has left. */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Words } from "../support/moves.ts";
+import { beginMove, eventually, followMove, openGroups, taken, textOf } from "../support/moves.ts";
+import { RespClient } from "../support/resp-client.ts";
+import { RespError } from "../support/resp3-reader.ts";
+
+/** Longer than any test. Leases do not run while all nodes are down. */
+const LEASE_MS = 3_600_000;
+const PASSWORD = "secret";
+
+export interface Ports {
+  readonly client: number;
+  readonly redlock: number;
+}
+
+/** A read whose reply does not depend on the time. */
+export interface Query {
+  readonly words: Words;
+  readonly user?: string;
+  readonly port?: keyof Ports;
+}
+
+export class FeatureLoad {
+  readonly queries: Query[] = [];
+  readonly #ports: Ports;
+  readonly #clients: RespClient[] = [];
+
+  constructor(ports: Ports) {
+    this.#ports = ports;
+  }
+
+  async connect(port: keyof Ports = "client"): Promise<RespClient> {
+    const client = await RespClient.connect({ port: this.#ports[port], timeoutMs: LEASE_MS });
+    this.#clients.push(client);
+    return client;
+  }
+
+  close(): void {
+    for (const client of this.#clients) client.close();
+  }
+
+  /** Uses each feature up to `level` once, under names that start with `name`. Some clients stay blocked. */
+  async run(name: string, level: number): Promise<void> {
+    const client = await this.connect();
+    await this.#usersAndTenants(client, name);
+    await this.#locks(client, name);
+    await this.#elementWaits(client, name);
+    await taken(
+      await this.connect("redlock"),
+      "SET",
+      `${name}:vote`,
+      "voter",
+      "NX",
+      "PX",
+      LEASE_MS,
+    );
+    this.queries.push({ words: ["GET", `${name}:vote`], port: "redlock" });
+    if (level >= 3) await this.#moves(client, name);
+    await this.#sharedWhileAway(client, name);
+  }
+
+  async #usersAndTenants(client: RespClient, name: string): Promise<void> {
+    const [user, tenant] = [`${name}-user`, `${name}-team`];
+    // The level of a new cluster rises shortly after its start.
+    await eventually("there can be tenants", async () =>
+      (await client.call("TENANT", "SET", tenant, "LOCKS", 50, "WAITERS", 9)) === "OK"
+        ? true
+        : null,
+    );
+    await taken(
+      client,
+      "ACL",
+      "SETUSER",
+      user,
+      "on",
+      `>${PASSWORD}`,
+      "~*",
+      "+@all",
+      `tenant=${tenant}`,
+    );
+    await taken(
+      client,
+      "ACL",
+      "SETUSER",
+      `${name}-reader`,
+      "on",
+      `>${PASSWORD}`,
+      `%R~${name}:*`,
+      "+get",
+    );
+    await taken(client, "TENANT", "SET", `${name}-gone`);
+    await taken(client, "TENANT", "DEL", `${name}-gone`);
+    const own = await this.connect();
+    await eventually("the user can log in", async () =>
+      (await own.call("AUTH", user, PASSWORD)) === "OK" ? true : null,
+    );
+    await taken(own, "LOCK.ACQUIRE", `${name}:lock`, "tenant", LEASE_MS);
+    const script =
+      "return redis.call('set', KEYS[1], #cmsgpack.pack({1, 2}) .. #struct.pack('>I2', 7))";
+    await taken(own, "EVAL", script, 1, `${name}:packed`);
+    this.queries.push(
+      { words: ["GET", `${name}:lock`], user },
+      { words: ["LOCK.TOKEN", `${name}:lock`], user },
+      { words: ["GET", `${name}:packed`], user },
+      { words: ["GET", `${name}:lock`], user: `${name}-reader` },
+      { words: ["DEL", `${name}:lock`], user: `${name}-reader` },
+      { words: ["ACL", "USERS"] },
+      { words: ["TENANT", "GET", `${name}-gone`] },
+    );
+  }
+
+  async #locks(client: RespClient, name: string): Promise<void> {
+    const acquire = (key: string, owner: string, ...options: Words): Words => [
+      ...["LOCK.ACQUIRE", `${name}:${key}`, owner, LEASE_MS, ...options],
+    ];
+    await taken(client, "SET", `${name}:plain`, "owner", "NX", "PX", LEASE_MS);
+    await taken(client, ...acquire("lock", "holder"));
+    await taken(client, ...acquire("bound", "holder", "BIND"));
+    await taken(client, ...acquire("shared", "reader", "SHARED"));
+    await taken(client, ...acquire("lock", "ticket", "WAIT", LEASE_MS, "ASYNC"));
+    const cancelled = await taken(client, ...acquire("lock", "gone", "WAIT", LEASE_MS, "ASYNC"));
+    await taken(client, "LOCK.CANCEL", textOf(cancelled));
+    await this.#block(client, acquire("lock", "waiter", "WAIT", LEASE_MS));
+    const impatient = await this.#block(client, acquire("lock", "impatient", "WAIT", LEASE_MS));
+    await taken(client, "CLIENT", "UNBLOCK", impatient);
+    for (const key of ["plain", "lock", "shared"]) {
+      this.queries.push({ words: ["LOCK.TOKEN", `${name}:${key}`] });
+    }
+    this.queries.push({ words: ["GET", `${name}:plain`] });
+  }
+
+  async #elementWaits(client: RespClient, name: string): Promise<void> {
+    const [list, target, zset] = [`{${name}}:list`, `{${name}}:target`, `${name}:zset`];
+    await this.#block(client, ["BLPOP", list, 0]);
+    await this.#block(client, ["BLMOVE", list, target, "LEFT", "RIGHT", 0]);
+    await this.#block(client, ["BZPOPMIN", zset, 0]);
+    await this.#block(client, ["BRPOP", `${name}:empty`, 0]);
+    await taken(client, "RPUSH", list, "a", "b", "c");
+    await taken(client, "ZADD", zset, 1, "a", 2, "b");
+    this.queries.push(
+      { words: ["LRANGE", list, 0, -1] },
+      { words: ["LRANGE", target, 0, -1] },
+      { words: ["ZRANGE", zset, 0, -1] },
+    );
+  }
+
+  async #moves(client: RespClient, name: string): Promise<void> {
+    const move = async (...words: Words): Promise<unknown> =>
+      followMove(client, await beginMove(client, ...words));
+    await openGroups(client, 3);
+    await move("KEY", `${name}:lock`, "TO", 2);
+    await move("KEY", `${name}:empty`, "TO", 2);
+    await move("KEY", `${name}:tied`, "TO", 2);
+    await move("TENANT", `${name}-team`, "TO", 2);
+    await taken(client, "LOCK.ACQUIREALL", 2, `${name}:tied`, `${name}:other`, "both", LEASE_MS);
+    const ticket = ["LOCK.ACQUIRE", `${name}:lock`, "late", LEASE_MS, "WAIT", LEASE_MS, "ASYNC"];
+    await taken(client, "LOCK.CANCEL", textOf(await taken(client, ...ticket)));
+    await taken(client, "TENANT", "SET", `${name}-team`, "LOCKS", 60);
+    this.queries.push({ words: ["LOCK.TOKEN", `${name}:tied`] });
+  }
+
+  /** An owner gets a shared lock while the session of its other request is away. From level 4, both are granted. */
+  async #sharedWhileAway(client: RespClient, name: string): Promise<void> {
+    const key = `${name}:away`;
+    await taken(client, "LOCK.ACQUIRE", key, "writer", LEASE_MS);
+    const shared = [key, "reader", LEASE_MS, "SHARED", "WAIT", LEASE_MS];
+    await this.#block(client, ["LOCK.ACQUIRE", ...shared]);
+    const away = await this.connect();
+    const session = textOf(await taken(away, "LOCK.SESSION"));
+    await this.#block(client, ["LOCK.ACQUIREALL", 1, ...shared], away);
+    away.close();
+    // The end of the connection must reach the log before the release.
+    await sleep(100);
+    await taken(client, "LOCK.RELEASE", key, "writer");
+    await taken(await this.connect(), "LOCK.SESSION", "RESUME", session);
+    this.queries.push({ words: ["LOCK.TOKEN", key] });
+  }
+
+  /** Sends a blocking command, by default on a new connection. Returns the id of the connection once it waits. */
+  async #block(observer: RespClient, words: Words, given?: RespClient): Promise<number> {
+    const client = given ?? (await this.connect());
+    const id = Number(await client.call("CLIENT", "ID"));
+    // The connection ends with the node, or with `close`.
+    client.call(...words).catch(() => null);
+    await eventually(`${words.join(" ")} blocks`, async () =>
+      textOf(await observer.call("CLIENT", "LIST", "ID", id)).includes("flags=b") ? true : null,
+    );
+    return id;
+  }
+}
+
+/** The replies as text; of an error, only the code. */
+export async function answers(ports: Ports, queries: readonly Query[]): Promise<readonly string[]> {
+  const found: string[] = [];
+  for (const { words, user, port = "client" } of queries) {
+    const client = await RespClient.connect({ port: ports[port] });
+    try {
+      if (user !== undefined) await taken(client, "AUTH", user, PASSWORD);
+      const reply = await eventually(words.join(" "), async () => {
+        const answer = await client.call(...words);
+        const text =
+          answer instanceof RespError ? (answer.message.split(" ")[0] ?? "") : textOf(answer);
+        return text === "TRYAGAIN" || text === "CLUSTERDOWN" ? null : text;
+      });
+      found.push(`${words.join(" ")}: ${reply}`);
+    } finally {
+      client.close();
+    }
+  }
+  return found;
+}

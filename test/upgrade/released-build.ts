@@ -1,0 +1,50 @@
+/** Real builds of earlier commits, made from the git history and cached in `.tmp/releases`. */
+import { execFile } from "node:child_process";
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { promisify } from "node:util";
+import { commitId } from "../support/checkout.ts";
+
+const run = promisify(execFile);
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
+const CACHE = join(ROOT, ".tmp/releases");
+
+/** The release that rolling upgrades start from. */
+export const LAST_RELEASE = {
+  commit: "2a02a51201435c94a10eb27e55de747d94602e9a",
+  version: "0.1.0",
+  featureLevel: 4,
+} as const;
+
+/** Why a commit cannot be built here, such as in a shallow clone; null if it can. */
+export function unavailable(commit: string): string | null {
+  if (commitId(ROOT, commit) !== null) return null;
+  return `the git history of this checkout lacks commit ${commit.slice(0, 7)}`;
+}
+
+/**
+ * The root of a build of `commit`, without the dashboard. It lies inside this checkout, so it uses the packages that
+ * are installed here.
+ */
+export async function releasedBuild(commit: string): Promise<URL> {
+  const root = join(CACHE, commit);
+  if (!existsSync(root)) {
+    mkdirSync(CACHE, { recursive: true });
+    const cwd = mkdtempSync(`${root}-`);
+    try {
+      const files = ["package.json", "tsconfig.json", "src", "test/upgrade/replay.ts"];
+      await run("git", ["archive", "-o", join(cwd, "source.tar"), commit, ...files], { cwd: ROOT });
+      await run("tar", ["-xf", "source.tar"], { cwd });
+      await run("npm", ["run", "build:programs"], { cwd });
+      rmSync(join(cwd, "source.tar"));
+      renameSync(cwd, root);
+    } catch (thrown) {
+      // Another test process may have finished the same build first.
+      if (!existsSync(root)) throw thrown;
+    } finally {
+      rmSync(cwd, { recursive: true, force: true });
+    }
+  }
+  return pathToFileURL(join(root, "/"));
+}
