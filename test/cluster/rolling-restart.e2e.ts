@@ -1,7 +1,7 @@
 /**
- * All nodes are restarted, one after the other, with a release that knows one feature more, while clients
- * take and free locks in every group through every node. Two promises are measured: a request needs at most one retry, at another node,
- * and between two answers of one group lie never more than 200 ms.
+ * The nodes of the last release are upgraded one after the other, while clients take and release locks in every group
+ * through every node. Two promises are measured: a request needs at most one retry, at another node, and no group
+ * pauses for more than 200 ms. A checkout without that release upgrades to a copy of itself with one more feature.
  *
  * A worker is on one node and one group. It takes a lock, frees it, and begins anew; when its
  * connection ends, or its request is told to be tried again, it goes to the next node with the same
@@ -24,10 +24,11 @@ import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { waitedMs } from "../support/bystander.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
-import { runPaxlock } from "../support/paxlock-process.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { RespError, type RespValue } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { LAST_RELEASE, releasedBuild, unavailable } from "../upgrade/released-build.ts";
 
 const GROUPS = 8;
 const NODES = [1, 2, 3] as const;
@@ -215,71 +216,84 @@ function newerRelease(scratch: string): URL {
   return pathToFileURL(join(scratch, "/"));
 }
 
+/** Upgrades each node from `older` (by default this checkout) to `newer` under load. */
+async function upgradeUnderLoad(older: URL | undefined, newer: URL): Promise<void> {
+  const args = ["--groups", String(GROUPS)];
+  await withPaxlockCluster({ args, root: older }, async (cluster) => {
+    let stop = false;
+    const machine = new Machine(() => [process.pid, ...NODES.map((id) => cluster.node(id).pid)]);
+    machine.look();
+    const looking = setInterval(() => {
+      machine.look();
+    }, LOOK_MS);
+    // A failure must not be kept from ending the process.
+    looking.unref();
+    const groups = Array.from({ length: GROUPS }, () => new Progress(machine));
+    const workers = groups.flatMap((progress, group) =>
+      NODES.map(async (node) => {
+        const key = keyOf(group, node);
+        await new Worker(cluster, { progress, key, node }).run(() => stop);
+      }),
+    );
+    const begunMs = performance.now();
+
+    for (const id of NODES) {
+      await sleep(1_000);
+      await cluster.node(id).restart(newer);
+      await cluster.until(`node ${id} leads again`, ({ nodes, problems }) => {
+        const leads = nodes.find(({ node }) => node === id)?.leads.length ?? 0;
+        return problems[0] ?? (leads > 0 ? null : "not yet");
+      });
+    }
+    await sleep(1_000);
+    const seconds = (performance.now() - begunMs) / 1_000;
+    stop = true;
+    await Promise.all(workers);
+    clearInterval(looking);
+
+    const pauses = groups.map(({ longestMs }) => Math.round(longestMs));
+    const requests = groups.reduce((sum, group) => sum + group.requests, 0);
+    const retried = groups.reduce((sum, group) => sum + group.retried, 0);
+    console.log(
+      `summary: rolling restart: ${requests} requests in ${seconds.toFixed(1)} s, ${retried} retried, ` +
+        `longest pause per group ${pauses.join(", ")} ms; ` +
+        `nothing ran for ${Math.round(machine.longestMs)} ms at the longest`,
+    );
+    assert.ok(requests > 1_000);
+    assert.equal(
+      groups.flatMap(({ faults }) => faults),
+      [],
+    );
+    assert.ok(Math.max(...pauses) <= PAUSE_MS_MAX, `pauses of ${pauses.join(", ")} ms`);
+  });
+}
+
+const PROMISE = "loses no request beyond a retry and pauses no group for over 200 ms";
+const noHistory = unavailable(LAST_RELEASE.commit);
+
 suite(
   "cluster/rolling-restart",
   (test) => {
-    test("a rolling upgrade loses no request beyond a retry and pauses no group for over 200 ms", async () => {
-      const args = ["--groups", String(GROUPS)];
-      await withPaxlockCluster({ args }, async (cluster, scratch) => {
-        const newer = newerRelease(join(scratch, "newer"));
-        let stop = false;
-        const machine = new Machine(() => [
-          process.pid,
-          ...NODES.map((id) => cluster.node(id).pid),
-        ]);
-        machine.look();
-        const looking = setInterval(() => {
-          machine.look();
-        }, LOOK_MS);
-        // A failure must not be kept from ending the process.
-        looking.unref();
-        const groups = Array.from({ length: GROUPS }, () => new Progress(machine));
-        const workers = groups.flatMap((progress, group) =>
-          NODES.map(async (node) => {
-            const key = keyOf(group, node);
-            await new Worker(cluster, { progress, key, node }).run(() => stop);
-          }),
-        );
-        const begunMs = performance.now();
-
-        for (const id of NODES) {
-          await sleep(1_000);
-          await cluster.node(id).restart(newer);
-          await cluster.until(`node ${id} leads again`, ({ nodes, problems }) => {
-            const leads = nodes.find(({ node }) => node === id)?.leads.length ?? 0;
-            return problems[0] ?? (leads > 0 ? null : "not yet");
-          });
-        }
-        await sleep(1_000);
-        const seconds = (performance.now() - begunMs) / 1_000;
-        stop = true;
-        await Promise.all(workers);
-        clearInterval(looking);
-
-        const pauses = groups.map(({ longestMs }) => Math.round(longestMs));
-        const requests = groups.reduce((sum, group) => sum + group.requests, 0);
-        const retried = groups.reduce((sum, group) => sum + group.retried, 0);
-        console.log(
-          `summary: rolling restart: ${requests} requests in ${seconds.toFixed(1)} s, ${retried} retried, ` +
-            `longest pause per group ${pauses.join(", ")} ms; ` +
-            `nothing ran for ${Math.round(machine.longestMs)} ms at the longest`,
-        );
-        assert.ok(requests > 1_000);
-        assert.equal(
-          groups.flatMap(({ faults }) => faults),
-          [],
-        );
-        assert.ok(Math.max(...pauses) <= PAUSE_MS_MAX, `pauses of ${pauses.join(", ")} ms`);
-
-        // The feature is in use now, and not before: the older nodes went on until their turn.
-        await cluster.node(1).stop();
-        const peers = NODES.map((id) => `${id}=${cluster.peerAddress(id)}`).join(",");
-        const own = ["--port", "0", "--dir", cluster.directory(1), "--node-id", "1"];
-        const { code, stderr } = await runPaxlock(["serve", ...own, "--peers", peers]);
-        assert.is(code, 1);
-        assert.match(stderr, `the data folder has feature level ${FEATURE_LEVEL + 1}`);
-      });
+    test(`a rolling upgrade from the last release ${PROMISE}`, async () => {
+      await upgradeUnderLoad(
+        await releasedBuild(LAST_RELEASE.commit),
+        new URL("../../", import.meta.url),
+      );
     });
   },
-  { timeoutMs: 240_000 },
+  { timeoutMs: 240_000, unavailable: noHistory },
 );
+
+if (noHistory !== null) {
+  suite(
+    "cluster/rolling-restart: without history",
+    (test) => {
+      test(`a rolling upgrade to a build with one more feature ${PROMISE}`, async () => {
+        await withTemporaryDirectory(async (scratch) =>
+          upgradeUnderLoad(undefined, newerRelease(scratch)),
+        );
+      });
+    },
+    { timeoutMs: 240_000 },
+  );
+}

@@ -21,6 +21,8 @@ export interface SuiteOptions {
   readonly timeoutMs?: number;
   /** Programs without which the tests are skipped, or fail when `CI` is set. */
   readonly needs?: Program | readonly Program[];
+  /** Why the tests cannot run in this checkout. They are reported as skipped with it, also when `CI` is set. */
+  readonly unavailable?: string | null;
 }
 
 interface LedgerEntry {
@@ -37,13 +39,13 @@ if (only && process.env["CI"]) throw new Error("ONLY is for local use, not for C
 export function suite(
   name: string,
   declare: (test: Test) => void,
-  { timeoutMs = 5_000, needs = [] }: SuiteOptions = {},
+  { timeoutMs = 5_000, needs = [], unavailable = null }: SuiteOptions = {},
 ): void {
   const inner = uvuSuite(name);
   const entry: LedgerEntry = { name, declared: 0, settled: 0 };
   ledger.push(entry);
   const missing = missingPrograms(typeof needs === "string" ? [needs] : needs);
-  const skipAll = missing.length > 0 && !process.env["CI"];
+  const skipAll = unavailable !== null || (missing.length > 0 && !process.env["CI"]);
   let skipped = 0;
   declare((title, body) => {
     if (skipAll || (only && !only.test(`${name} ${title}`))) {
@@ -68,7 +70,7 @@ export function suite(
     });
   });
   if (entry.declared + skipped === 0) throw new Error(`suite "${name}" declares no test`);
-  if (skipAll) console.log(`suite "${name}" skipped: ${missing.join(", ")}`);
+  if (skipAll) console.log(`suite "${name}" skipped: ${unavailable ?? missing.join(", ")}`);
   record({ kind: "suite", suite: name, declared: entry.declared + skipped, timeoutMs });
   inner.run();
 }
