@@ -10,6 +10,10 @@ export const DEPENDENCY_REASONS: ReadonlyMap<string, string> = new Map([
   ["@opentelemetry/sdk-trace", "traces: gathers spans into batches"],
   ["fastify", "the HTTP port"],
   ["ioredis", "the connection of `paxlock/client`: protocol, TLS, greeting"],
+  [
+    "light-my-request",
+    "a dependency of `fastify`, held at 6.6: later versions need `cookie` 2, which needs Node 22",
+  ],
   ["pino", "structured logs"],
   ["pino-pretty", "the same logs for people, where standard output is a terminal"],
   ["prom-client", "figures as Prometheus reads them, those of Node among them"],
@@ -56,6 +60,7 @@ export const DEV_DEPENDENCY_REASONS: ReadonlyMap<string, string> = new Map([
   ["redis-semaphore", "a lock library under test"],
   ["redlock4", "a lock library under test: `redlock` 4"],
   ["redlock5", "a lock library under test: `redlock` 5"],
+  ["semver", "checks the Node versions that locked packages support"],
   ["tsx", "runs TypeScript in tests and benchmarks"],
   [
     "typescript",
