@@ -4,7 +4,8 @@
 # To start only the nodes, append: node1 node2 node3
 # To set a password, put it in a world-readable file, because the containers run as other users:
 #   PAXLOCK_PASSWORD_FILE=$PWD/password docker compose -f docker/compose.yaml up --build
-# In production, run each node on its own machine and set a password.
+# In production, run each node on its own machine and set a password. After the first start, also put
+# PAXLOCK_BOOTSTRAP=no in docker/.env and run `up` again, so that lost volumes can never produce a second cluster.
 x-node: &node
   image: ${PAXLOCK_IMAGE:-paxlock}
   # Only node1 builds or pulls the image: three concurrent builds of one tag can fail.
@@ -18,6 +19,7 @@ x-node: &node
 x-environment: &environment
   PAXLOCK_PEERS: 1=node1:16379,2=node2:16379,3=node3:16379
   PAXLOCK_PEER_BIND: "*:16379"
+  PAXLOCK_BOOTSTRAP: ${PAXLOCK_BOOTSTRAP:-yes}
   PAXLOCK_HTTP_PORT: 8080
   PAXLOCK_REQUIREPASS_FILE: ${PAXLOCK_PASSWORD_FILE:-}
   # Ports are published on the loopback interface only. If others can reach them, set a password and remove this.

@@ -1,5 +1,20 @@
 # Three nodes on Kubernetes 1.31 or later: kubectl apply -f docker/kubernetes.yaml
 # First build the image from docker/Dockerfile, push it to your registry and set `image` below.
+#
+# Nodes refuse to start on an empty volume, so that lost volumes can never produce a second cluster. Allow it for the
+# first start only. Deleting the ConfigMap restarts nothing, and every later container start is protected:
+#   kubectl create configmap paxlock-bootstrap --from-literal=PAXLOCK_BOOTSTRAP=yes
+#   kubectl apply -f docker/kubernetes.yaml
+#   kubectl rollout status statefulset/paxlock
+#   kubectl delete configmap paxlock-bootstrap
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: paxlock
+  labels: { app: paxlock }
+data:
+  PAXLOCK_BOOTSTRAP: "no"
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -92,6 +107,10 @@ spec:
       containers:
         - name: paxlock
           image: paxlock
+          # The last source wins.
+          envFrom:
+            - configMapRef: { name: paxlock }
+            - configMapRef: { name: paxlock-bootstrap, optional: true }
           env:
             - name: PAXLOCK_NODE_ID
               valueFrom:

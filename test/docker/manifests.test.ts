@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { PodDisruptionBudget } from "kubernetes-types/policy/v1.d.ts";
 import type { StatefulSet } from "kubernetes-types/apps/v1.d.ts";
-import type { Probe, Service } from "kubernetes-types/core/v1.d.ts";
+import type { ConfigMap, Probe, Service } from "kubernetes-types/core/v1.d.ts";
 import type { NetworkPolicy } from "kubernetes-types/networking/v1.d.ts";
 import ts from "typescript";
 import * as assert from "uvu/assert";
@@ -167,6 +167,21 @@ suite(
       }
     });
 
+    test("a pod may bootstrap only while an optional ConfigMap allows it", () => {
+      const pod = only<StatefulSet>("StatefulSet").spec?.template.spec;
+      const { env = [], envFrom = [] } = present(pod?.containers[0], "there is a container");
+      const [defaults, override] = envFrom.map(({ configMapRef }) => configMapRef);
+      const { data = {} } = only<ConfigMap>("ConfigMap", defaults?.name);
+      assert.is(configurationOf(data).bootstrap, false);
+      assert.not.ok(
+        env.some(({ name }) => name === "PAXLOCK_BOOTSTRAP"),
+        "env overrides envFrom",
+      );
+      assert.is(override?.optional, true);
+      const create = `create configmap ${override?.name} --from-literal=PAXLOCK_BOOTSTRAP=yes`;
+      assert.match(read("kubernetes.yaml"), create);
+    });
+
     test("only the nodes' own pods may connect to the peer port", () => {
       const { template } = present(only<StatefulSet>("StatefulSet").spec, "there is a spec");
       const labels = template.metadata?.labels;
@@ -217,7 +232,10 @@ suite(
           assert.ok(existsSync(new URL(path, folder)), `${service} mounts ${path}`);
         }
         if (!service.startsWith("node")) continue;
-        const env = Object.entries(environment).map(([key, value]) => [key, String(value)]);
+        const env = Object.entries(environment).map(([key, value]) => [
+          key,
+          String(value).replace(/^\$\{\w+:-(.*)\}$/, "$1"),
+        ]);
         const { nodeId, peers, httpAllowedHosts } = configurationOf(
           Object.fromEntries(env) as Labels,
         );
