@@ -9,12 +9,21 @@ export interface Readiness {
   readonly text: string;
 }
 
-/** `node` is null until it serves. A node that hears no leader has nothing to answer clients with. */
-export function readiness(phase: Phase, node: ServerPort | null): Readiness {
+/**
+ * `node` is null until it serves. A node that `wasReady` stays ready during a failover. Any other node must
+ * know a leader of every group first.
+ */
+export function readiness(
+  phase: Phase,
+  node: Pick<ServerPort, "groupStatistics"> | null,
+  wasReady: boolean,
+): Readiness {
   if (phase !== "serving" || node === null) {
     return { isReady: false, text: phase === "stopping" ? "stopping" : "starting" };
   }
-  const lost = node.groupStatistics().filter(({ leaderless }) => leaderless);
+  const lost = node
+    .groupStatistics()
+    .filter(({ leader, leaderless }) => leaderless || (leader === 0 && !wasReady));
   if (lost.length === 0) return { isReady: true, text: "ready" };
   const names = lost.map(({ group }) => group).join(", ");
   const what = lost.length === 1 ? `group ${names} has` : `groups ${names} have`;

@@ -81,6 +81,7 @@ export class HttpServer {
   readonly #listeners: FastifyInstance[] = [];
   readonly #connections = new HttpConnections();
   #phase: Phase = "starting";
+  #wasReady = false;
   #metrics: Metrics | null = null;
   #serving: ServingNode | null = null;
 
@@ -213,7 +214,12 @@ export class HttpServer {
       "/readyz",
       { schema: { summary: "Readiness probe", response: answers.ready, ...OPEN } },
       async (_, reply) => {
-        const { isReady, text } = readiness(this.#phase, this.#serving?.server ?? null);
+        const { isReady, text } = readiness(
+          this.#phase,
+          this.#serving?.server ?? null,
+          this.#wasReady,
+        );
+        this.#wasReady ||= isReady;
         return reply
           .code(isReady ? 200 : 503)
           .header("cache-control", "no-store")

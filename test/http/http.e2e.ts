@@ -48,6 +48,11 @@ suite(
           1,
         );
 
+        // A node that starts without a majority is not ready even for a moment.
+        await cluster.node(1).kill();
+        await cluster.node(1).restart();
+        assert.is((await get(port, "/readyz")).status, 503);
+
         await cluster.node(2).restart();
         while ((await get(port, "/readyz")).status !== 200) await sleep(50);
       });
