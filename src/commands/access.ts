@@ -214,6 +214,9 @@ export class Access implements SessionAccess {
     const byFirstArgument = new Map<string, boolean>();
     const categories = categoriesOf(spec);
     for (const rule of this.#commands) {
+      // A Redis Sentinel has its own users, so rules written for a master are not meant to deny address discovery.
+      // Scripts cannot call SENTINEL, so this does not affect the log.
+      if (spec.name === "sentinel" && (rule === "-@dangerous" || rule === "-@admin")) continue;
       const name = rule.slice(1);
       const isNamed = spec.name === name || spec.name.startsWith(`${name}|`);
       if (isNamed || (name.startsWith("@") && categories.includes(name.slice(1)))) {

@@ -532,6 +532,10 @@ export interface ServerPort {
   readonly cluster: string;
   /** The name of the master in SENTINEL MASTERS; a client that asks for one master may use any. */
   readonly sentinelMaster: string;
+  /** False if address discovery on the Sentinel port needs no login. */
+  readonly sentinelAuth: boolean;
+  /** Records that a client in this database follows the master under this name. */
+  rememberMasterName(db: number, name: string): void;
   /** How many nodes the cluster has, this one included. */
   nodes(): number;
   readonly startedAtMs: number;

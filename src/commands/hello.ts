@@ -12,6 +12,7 @@ import type { CommandSpec, Plan, ServerPort, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import { answer } from "./plans.ts";
 import { REDIS_VERSION } from "./redis-version.ts";
+import { isOpenDiscovery } from "./sentinel.ts";
 import { NO_KEYS } from "./spec.ts";
 
 interface Credentials {
@@ -175,7 +176,8 @@ function planHello(args: readonly string[], session: Session, server: ServerPort
     const credentials = { user, password, protocol: protocol ?? session.protocol };
     return logIn(credentials, session, server, greet);
   }
-  return answer(needsLogin(session, server) ? errors.NO_AUTH_BEFORE_HELLO : greet());
+  const isRefused = needsLogin(session, server) && !isOpenDiscovery("hello", session, server);
+  return answer(isRefused ? errors.NO_AUTH_BEFORE_HELLO : greet());
 }
 
 /** The kind of server that a client takes this port for. */

@@ -9,6 +9,7 @@ import type { CommandSpec, Plan, ServerPort, Session } from "./contract.ts";
 import { modeOf } from "./hello.ts";
 import { answer } from "./plans.ts";
 import { REDIS_VERSION } from "./redis-version.ts";
+import { isOpenDiscovery } from "./sentinel.ts";
 import { isCutOff } from "./server-state.ts";
 import { NO_KEYS } from "./spec.ts";
 
@@ -41,12 +42,24 @@ const TENANT_SECTIONS = SECTIONS.filter(({ title }) =>
   ["Server", "Replication", "Cluster", "Keyspace"].includes(title),
 );
 
+/** A Sentinel port that needs no login shows only what HELLO shows. */
+const ANONYMOUS_SECTIONS: readonly Section[] = [
+  {
+    title: "Server",
+    fields: (_, session) => [
+      ["redis_version", REDIS_VERSION],
+      ["redis_mode", modeOf(session)],
+    ],
+  },
+];
+
 function planInfo(args: readonly string[], session: Session, server: ServerPort): Plan {
   const asked = args.slice(1).map((name) => name.toLowerCase());
   const everything =
     asked.length === 0 || asked.some((name) => /^(default|all|everything)$/.test(name));
   const parts: string[] = [];
-  const sections = isTenantDatabase(session.db) ? TENANT_SECTIONS : SECTIONS;
+  const visible = isTenantDatabase(session.db) ? TENANT_SECTIONS : SECTIONS;
+  const sections = isOpenDiscovery("info", session, server) ? ANONYMOUS_SECTIONS : visible;
   for (const { title, fields } of sections) {
     if (!everything && !asked.includes(title.toLowerCase())) continue;
     const lines = fields(server, session).map(([name, value]) => `${name}:${value}\r\n`);

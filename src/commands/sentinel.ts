@@ -96,7 +96,7 @@ const HELP = [
   "    Return the ports of the other nodes that answer SENTINEL.",
 ];
 
-function planSentinel(args: readonly string[], { door }: Session, server: ServerPort): Plan {
+function planSentinel(args: readonly string[], { door, db }: Session, server: ServerPort): Plan {
   if (door !== "sentinel") return answer(errors.unknownCommand(args));
   const [, sub = "", name, surplus] = args;
   if (isWord(sub, "help")) return help("SENTINEL", HELP);
@@ -106,6 +106,7 @@ function planSentinel(args: readonly string[], { door }: Session, server: Server
   if (told.needsName !== (name !== undefined) || surplus !== undefined) {
     return answer(errors.wrongSubcommandArity("sentinel", sub));
   }
+  if (name !== undefined) server.rememberMasterName(db, name);
   return {
     kind: "nodes",
     // One that hears no leader must not send clients to itself: they ask the next.
@@ -143,4 +144,16 @@ const KNOWN = new Set([
 /** True when the port for SENTINEL knows a command. */
 export function isOfSentinel({ name }: CommandSpec): boolean {
   return KNOWN.has(name.split("|", 1)[0] ?? "");
+}
+
+/** The commands that Sentinel clients send to find and follow the master. None of them reveals or changes data. */
+const DISCOVERY: ReadonlySet<string> = new Set([
+  ...["sentinel", "hello", "ping", "info", "role"],
+  ...["client|setname", "client|getname", "client|setinfo", "client|id"],
+  ...["subscribe", "unsubscribe", "psubscribe", "punsubscribe"],
+]);
+
+/** True if a command needs neither a login nor a permission on this connection, because of `sentinel-auth no`. */
+export function isOpenDiscovery(name: string, { door }: Session, server: ServerPort): boolean {
+  return door === "sentinel" && !server.sentinelAuth && DISCOVERY.has(name);
 }

@@ -98,7 +98,7 @@ import {
   waitaofSpec,
 } from "./server-state.ts";
 import { getsetSpec, psetexSpec, setexSpec, setnxSpec } from "./set-old.ts";
-import { isOfSentinel, sentinelSpec } from "./sentinel.ts";
+import { isOfSentinel, isOpenDiscovery, sentinelSpec } from "./sentinel.ts";
 import { setSpec } from "./set.ts";
 import { setrangeSpec } from "./setrange.ts";
 import { slowlogSpec } from "./slowlog.ts";
@@ -383,7 +383,9 @@ function refusalOf(
   const { spec } = command;
   session.lastCommand = spec.name;
   if (!hasArity(spec, args.length)) return errors.wrongArity(spec.name);
-  if (!command.beforeAuth && needsLogin(session, server)) return errors.NO_AUTH;
+  if (!command.beforeAuth && needsLogin(session, server)) {
+    if (!isOpenDiscovery(spec.name, session, server)) return errors.NO_AUTH;
+  }
   // All groups have heard of a tenant before anybody can log in to it, whatever this node has applied.
   const isRedlock = session.db >= DATABASES && !isTenantDatabase(session.db);
   if (isRedlock && server.featureLevel() < FEATURES.redlockDatabases) {
@@ -414,7 +416,7 @@ export function denialOf(
 ): ErrorReply | null {
   const { session, server, byExec } = from;
   const denial = session.access?.denial(spec, args) ?? null;
-  if (denial === null) return null;
+  if (denial === null || isOpenDiscovery(spec.name, session, server)) return null;
   const context = byExec ? "multi" : contextOf(session);
   server.aclLog.note({ ...denial, context, user: session.user }, session, server);
   return byExec ? errors.DENIED_BY_EXEC[denial.reason] : errors.notPermitted(denial);

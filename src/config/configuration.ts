@@ -55,6 +55,8 @@ export interface Configuration extends RuntimeValues {
   readonly redlockPort: number;
   readonly sentinelPort: number;
   readonly sentinelMaster: string;
+  /** False: address discovery on the Sentinel port needs no login. */
+  readonly sentinelAuth: boolean;
   readonly clusterPort: number;
   readonly httpPort: number;
   readonly httpsPort: number;
@@ -166,6 +168,7 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     redlockPort: number(values, "redlock-port"),
     sentinelPort: number(values, "sentinel-port"),
     sentinelMaster: text(values, "sentinel-master"),
+    sentinelAuth: boolean(values, "sentinel-auth"),
     clusterPort: number(values, "cluster-port"),
     httpPort: number(values, "http-port"),
     httpsPort: number(values, "https-port"),

@@ -268,6 +268,18 @@ export const OPTIONS = [
     danger: "Those clients find no master under another name. Give all nodes the same.",
   },
   {
+    name: "sentinel-auth",
+    section: "Network",
+    kind: "boolean",
+    placeholder: "yes|no",
+    default: true,
+    meaning:
+      "Whether address discovery on sentinel-port needs a login. Set it to no for clients that send their password only to the master. The port then serves SENTINEL and +switch-master to everyone, and its subscribers receive no other messages.",
+    zero: null,
+    danger:
+      "With no, whoever reaches the port learns the addresses of the nodes and the master names in use, but has no access to locks.",
+  },
+  {
     name: "cluster-port",
     section: "Network",
     kind: "integer",

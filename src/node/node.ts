@@ -27,6 +27,7 @@ import { LockLog } from "../server/lock-log.ts";
 import { LockPlans } from "../server/lock-plans.ts";
 import type { Dispatch } from "../server/server.ts";
 import { Server } from "../server/server.ts";
+import { announceSwitch } from "../server/master-names.ts";
 import { createServerPort } from "../server/server-port.ts";
 import { DEFAULT_USER } from "../commands/acl-user.ts";
 import { TenantRates } from "../server/tenant-rates.ts";
@@ -293,8 +294,10 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
   };
   const nodes = new ClientNodes({ replica, clock: systemClock, scheduler: systemScheduler });
   if (doors.has("sentinel")) {
-    nodes.watchMaster(configuration.sentinelMaster, (channel, message) => {
-      server.pubsub.announce(channel, message);
+    if (!configuration.sentinelAuth) server.pubsub.isolateSentinelPort();
+    const names = { configured: configuration.sentinelMaster, asked: server.masterNames };
+    nodes.watchMaster((addresses) => {
+      announceSwitch(server.pubsub, names, addresses);
     });
   }
   if (doors.has("cluster")) {

@@ -59,17 +59,15 @@ export class ClientNodes {
     }
   }
 
-  /** Tells subscribers of `+switch-master` when another node leads than before; `name` is the master's. */
-  watchMaster(name: string, publish: (channel: string, message: string) => void): void {
+  /** Calls `switched` with `old-host old-port new-host new-port` whenever another node becomes the master. */
+  watchMaster(switched: (addresses: string) => void): void {
     let before: string | null = null;
     const look = (): void => {
       this.ask("", (nodes) => {
         const master = masterOf(nodes);
         if (master?.leads === true && master.host !== "") {
           const address = `${master.host} ${master.ports.get("plain") ?? 0}`;
-          if (before !== null && before !== address) {
-            publish("+switch-master", `${name} ${before} ${address}`);
-          }
+          if (before !== null && before !== address) switched(`${before} ${address}`);
           before = address;
         }
         this.#scheduler.after(WATCH_MS, look);
@@ -137,7 +135,8 @@ export class ClientNodes {
         const host = clients.host === "" ? this.#hostOf(node, self) : clients.host;
         return {
           node,
-          host: host === "" ? own : host,
+          // A socket that listens on both address families reports an IPv4 address as a mapped one.
+          host: host === "" ? own.replace(/^::ffff:(?=[0-9]+\.)/, "") : host,
           ports: clients.ports,
           leads: node === leader,
         };

@@ -71,6 +71,9 @@ export interface Audience {
   vanished(kind: SubscriptionKind, name: string): void;
 }
 
+/** Anonymous subscribers have a budget of their own, so that they cannot exhaust that of the other ports. */
+const SENTINEL_SUBSCRIPTIONS_BYTES_MAX = SUBSCRIPTIONS_BYTES_MAX / 8;
+
 type Index = Map<string, Set<Subscriber>>;
 
 const KINDS = ["channel", "pattern", "shardChannel"] as const satisfies readonly SubscriptionKind[];
@@ -85,6 +88,18 @@ export class PubSub implements Subscriptions {
   readonly #memberships = new Map<Subscriber, Memberships>();
   #bytes = 0;
   #audience: Audience | null = null;
+  #bytesMax = SUBSCRIPTIONS_BYTES_MAX;
+  /** The subscribers of the Sentinel port, if they are isolated. */
+  #sentinel: PubSub | null = null;
+
+  /**
+   * Makes subscribers of the Sentinel port receive only what is passed to {@link announce}, whatever they subscribe
+   * to. Must be called before anybody subscribes if that port needs no login.
+   */
+  isolateSentinelPort(): void {
+    this.#sentinel = new PubSub();
+    this.#sentinel.#bytesMax = SENTINEL_SUBSCRIPTIONS_BYTES_MAX;
+  }
   /** Subscribers on the Cluster port get keyspace notifications for these slots only; null for all slots. */
   advertisedSlots: SlotRange | null = null;
 
@@ -144,6 +159,9 @@ export class PubSub implements Subscriptions {
 
   /** Carries out SUBSCRIBE and its like: a frame for each name, or the error, and nothing is changed. */
   change(plan: SubscriptionPlan, subscriber: Subscriber): readonly PushReply[] | ErrorReply {
+    if (this.#sentinel !== null && subscriber.session.door === "sentinel") {
+      return this.#sentinel.change(plan, subscriber);
+    }
     switch (plan.verb) {
       case "subscribe":
         return this.#joinAll(plan, subscriber, "channel");
@@ -162,6 +180,7 @@ export class PubSub implements Subscriptions {
 
   /** Ends all subscriptions: the connection is closed, or RESET. */
   leaveAll(subscriber: Subscriber): void {
+    this.#sentinel?.leaveAll(subscriber);
     const memberships = this.#memberships.get(subscriber);
     if (memberships === undefined) return;
     for (const kind of KINDS) {
@@ -169,10 +188,14 @@ export class PubSub implements Subscriptions {
     }
   }
 
-  /** Sends a message of the server itself to whoever hears the channel, tenants among them. */
-  announce(channel: string, message: string): void {
-    const owners = new Set([...this.#channels.keys(), ...this.#patterns.keys()].map(ownerOf));
-    for (const db of owners) this.deliver(nameIn(db, channel), message);
+  /** Sends a message of the server itself to the subscribers in one database, or else to all, including tenants. */
+  announce(channel: string, message: string, db?: number): void {
+    this.#sentinel?.announce(channel, message, db);
+    const owners =
+      db === undefined
+        ? new Set([...this.#channels.keys(), ...this.#patterns.keys()].map(ownerOf))
+        : [db];
+    for (const owner of owners) this.deliver(nameIn(owner, channel), message);
   }
 
   /** Sends a message to all who hear the channel; how many times, as Redis counts for PUBLISH. */
@@ -244,7 +267,7 @@ export class PubSub implements Subscriptions {
       if (kind === "pattern" && !this.#patterns.has(name)) patterns += 1;
     }
     if (patterns > PATTERNS_MAX) return errors.TOO_MANY_PATTERNS;
-    return bytes > SUBSCRIPTIONS_BYTES_MAX ? errors.SUBSCRIPTIONS_FULL : null;
+    return bytes > this.#bytesMax ? errors.SUBSCRIPTIONS_FULL : null;
   }
 
   #leaveEach(

@@ -72,6 +72,10 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     nodeId: replica.self,
     cluster: replica.status().cluster,
     sentinelMaster: configuration.sentinelMaster,
+    sentinelAuth: configuration.sentinelAuth,
+    rememberMasterName: (db, name) => {
+      server.masterNames.remember(db, name);
+    },
     nodes: () => Math.max(1, replica.groups[0]?.members.length ?? 0),
     startedAtMs: clock.monotonicMs(),
     monotonicMs: () => clock.monotonicMs(),

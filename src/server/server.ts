@@ -27,6 +27,7 @@ import type { ConnectionHost, OutputLimits } from "./connection.ts";
 import { Connection } from "./connection.ts";
 import * as errors from "./error-replies.ts";
 import { listenOn } from "./listen.ts";
+import { MasterNames } from "./master-names.ts";
 import { Monitors } from "./monitors.ts";
 import { PubSub } from "./pubsub.ts";
 import { listenerOptions, secureListener, type ClientTls } from "../transport/tls.ts";
@@ -63,6 +64,7 @@ export class Server {
   readonly counters = new Counters();
   readonly slowLog: SlowLog;
   readonly pubsub = new PubSub();
+  readonly masterNames = new MasterNames();
   readonly tracking = new Tracking((id) => this.#connections.get(id));
   readonly monitors = new Monitors((id) => this.#connections.get(id));
   readonly #clock: Clock;

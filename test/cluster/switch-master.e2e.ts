@@ -28,7 +28,7 @@ async function namedByAll(
 suite(
   "cluster/switch-master",
   (test) => {
-    test("both nodes that stay name the one that left and the one that leads now", async () => {
+    test("both remaining nodes announce the new leader under the configured and the requested name", async () => {
       await withPaxlockCluster({ doors: ["sentinel"] }, async (cluster) => {
         const host = "127.0.0.1";
         const listenerOf = async (id: number): Promise<RespClient> =>
@@ -36,19 +36,24 @@ suite(
         const leader = await namedByAll(cluster, await Promise.all(cluster.ids.map(listenerOf)));
         const others = cluster.ids.filter((id) => id !== leader);
         const listeners = await Promise.all(others.map(listenerOf));
-        for (const listener of listeners) await listener.call("SUBSCRIBE", "+switch-master");
+        for (const listener of listeners) {
+          await listener.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "locks");
+          await listener.call("SUBSCRIBE", "+switch-master");
+        }
         // Each node looks once a second who leads.
         await sleep(2_000);
 
         await cluster.node(leader).stop();
 
         const successors = others.map((id) => `${host} ${cluster.clientPort(id)}`);
-        const left = `mymaster ${host} ${cluster.clientPort(leader)} `;
-        const told = await Promise.all(listeners.map((listener) => listener.reply()));
-        for (const message of told) {
-          const [kind, channel, text] = message as readonly unknown[];
-          assert.equal([kind, channel], ["message", "+switch-master"]);
-          assert.ok(successors.includes(String(text).replace(left, "")), String(text));
+        for (const name of ["mymaster", "locks"]) {
+          const left = `${name} ${host} ${cluster.clientPort(leader)} `;
+          const told = await Promise.all(listeners.map((listener) => listener.reply()));
+          for (const message of told) {
+            const [kind, channel, text] = message as readonly unknown[];
+            assert.equal([kind, channel], ["message", "+switch-master"]);
+            assert.ok(successors.includes(String(text).replace(left, "")), String(text));
+          }
         }
         for (const listener of listeners) listener.close();
       });

@@ -73,6 +73,8 @@ export function fakeServer(
     nodeId: 1,
     cluster: "paxlock",
     sentinelMaster: "mymaster",
+    sentinelAuth: true,
+    rememberMasterName: () => undefined,
     nodes: () => 3,
     runId: "ab".repeat(20),
     groups,
