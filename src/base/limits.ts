@@ -543,6 +543,15 @@ export const ELEMENT_ANSWER_KEPT_MS = 30_000;
 /** Bytes of such answers in one group; the oldest go. Some 40,000 of short elements. */
 export const ELEMENT_ANSWERS_BYTES_MAX = 16 * 1024 * 1024;
 
+/**
+ * How long, in group time, a group remembers that a session lost bound locks, so that LOCK.SESSION RESUME can report a
+ * partial loss. Another group keeps the session beyond its grace period only while that group has no leader.
+ */
+export const LOST_SESSION_KEPT_MS = 3_600_000;
+
+/** Lost sessions that one group remembers; the oldest are dropped. Enough for all clients of several failed nodes. */
+export const LOST_SESSIONS_MAX = 50_000;
+
 /** Tickets of one group that have come to their end; the oldest go. */
 export const LOCK_TICKETS_KEPT_MAX = 100_000;
 

@@ -85,6 +85,8 @@ export const FEATURES = {
   tokenOfOwner: 5,
   /** After a membership change, Redlock databases reject votes that could form a second majority. */
   voteFence: 5,
+  /** A group remembers the sessions that lost bound locks, and LOCK.SESSION RESUME reports the loss. */
+  lostSessions: 5,
 } as const;
 
 /** The highest level that this build knows. */

@@ -648,6 +648,7 @@ export class Machine {
       case "element-waiter":
       case "element-answer":
       case "session":
+      case "lost-session":
       case "ticket":
         assert(this.#lockRestore !== null, "the meta record comes first");
         return this.#lockRestore.take(row);

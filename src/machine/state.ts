@@ -15,6 +15,7 @@ import {
   ELEMENT_WAITER_ROW,
   HOLDER_ROW,
   LOCK_ROW,
+  LOST_SESSION_ROW,
   MOVED_WAITER_ROW,
   SESSION_ROW,
   TICKET_ROW,
@@ -40,6 +41,7 @@ export const ROW_FORMATS = {
   "element-answer": ELEMENT_ANSWER_ROW,
   "moved-waiter": MOVED_WAITER_ROW,
   document: DOCUMENT_ROW,
+  "lost-session": LOST_SESSION_ROW,
 } as const;
 
 export type StateRow = ReturnType<(typeof ROW_FORMATS)[keyof typeof ROW_FORMATS]>;

@@ -19,6 +19,7 @@ import { LOCK_REQUESTS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { SessionView } from "../machine/locks/lock-event.ts";
+import { attachmentOf, clearLossOperation } from "../machine/locks/lost-sessions.ts";
 import { isMoved } from "../machine/moves/guard.ts";
 import type { ReplySink } from "./batch.ts";
 import type { LockContext } from "./lock-context.ts";
@@ -59,27 +60,42 @@ export class LockSessions {
   }
 
   /**
-   * Takes up the session `id` for a client at `address`, beside other connections that have it still, or as
-   * a new one where no group knows it (any more). It is the client's at once; `sink` is told when all
-   * groups know that: the id, or nil where nothing belonged to it, so that a client that was away for too
-   * long knows that it has lost what it held; else an error, and RESUME may be tried again.
+   * Resumes the session `id` for a client at `address`. Other connections may have the same session. The connection
+   * has the session at once, and `sink` receives the result of {@link attach}.
    */
   resume(id: string, address: string, sink: ReplySink): LockSession {
     const others = this.#open.get(id) ?? [];
     const session = new LockSession(id, address, others[0]);
     session.keep();
     this.#open.set(id, [...others, session]);
+    this.attach(session, sink);
+    return session;
+  }
+
+  /**
+   * Attaches a session to this node in every group. `sink` receives the id if the session has kept all of its bound
+   * locks, nil if it has lost any or has nothing left, or an error after which the call may be repeated.
+   */
+  attach(session: LockSession, sink: ReplySink): void {
+    const { id } = session;
     const { self, boot, groups, routing } = this.#context;
+    session.isResuming = true;
     const attach = { kind: "lock-session-attach", session: id, node: self, boot } as const;
     const tell = (replies: readonly Reply[]): void => {
-      sink.resolve(replies.find(isError) ?? (replies.includes(1) ? id : null));
+      this.#attached(session, replies, (reply) => {
+        if (!isError(reply)) session.isResuming = false;
+        sink.resolve(reply);
+      });
     };
-    const replies: Reply[] = [];
-    const { length } = groups;
+    const replies = groups.map((): Reply => null);
+    const { length } = replies;
+    let missing = length;
     for (let group = 0; group < length; group += 1) {
       session.touched.add(group);
       const resolve = (reply: Reply): void => {
-        if (replies.push(reply) === length) {
+        replies[group] = reply;
+        missing -= 1;
+        if (missing === 0) {
           // Some of what belongs to it may have been in a packet, which would bring the end of its grace along.
           if (replies.some(isMoved)) routing.everyGroup.send(attach, { resolve: tell });
           else tell(replies);
@@ -90,7 +106,35 @@ export class LockSessions {
       session.asked(group);
       this.#cleanups.cancelEndsOf(id, group, () => this.#context.write(group, attach, { resolve }));
     }
-    return session;
+  }
+
+  /** Combines the replies of all groups, which are in order of group. */
+  #attached(session: LockSession, replies: readonly Reply[], done: (reply: Reply) => void): void {
+    const error = replies.find(isError);
+    if (error !== undefined) {
+      done(error);
+      return;
+    }
+    const attachments = replies.map(attachmentOf);
+    const isKept = attachments.some((one) => one.isKept);
+    const losses = [...attachments.entries()].filter(([, { lossRow }]) => lossRow !== 0);
+    if (losses.length === 0) {
+      done(isKept ? session.id : null);
+    } else if (isKept) {
+      // A client that receives nil releases nothing. The connection leaves the session, so that the remaining locks
+      // end after the grace period. The tombstones stay, so that a retry reports the loss as well.
+      this.close(session);
+      done(null);
+    } else {
+      // Nothing is left, and the connection continues with the same id. This loss must not count against new locks.
+      const cleared: Reply[] = [];
+      const resolve = (reply: Reply): void => {
+        if (cleared.push(reply) === losses.length) done(cleared.find(isError) ?? null);
+      };
+      for (const [group, { lossRow }] of losses) {
+        this.#context.write(group, clearLossOperation(session.id, lossRow), { resolve });
+      }
+    }
   }
 
   /** Sessions come to a group with moving slots: it has to hear of their end, which may have passed it by. */

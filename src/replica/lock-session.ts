@@ -24,6 +24,8 @@ export class LockSession {
   readonly address: string;
   /** Its id was told to the client, who may come back with it. */
   resumable = false;
+  /** True while LOCK.SESSION RESUME has no definite result: a retry must ask the groups again. */
+  isResuming = false;
   /** The connection has ended. */
   closed = false;
   /** Groups in which something may belong to the session beside what waits. */

@@ -151,7 +151,12 @@ export class LockPlans {
       return;
     }
     const own = connection.session.lockSession;
-    if (resume === null || (own?.id === resume && !own.closed)) {
+    const isOwn = own !== null && own.id === resume && !own.closed;
+    if (isOwn && own.isResuming) {
+      sessions.attach(own, connection.block(undefined));
+      return;
+    }
+    if (resume === null || isOwn) {
       const session = this.#sessionOf(connection);
       session.keep();
       connection.reply(session.id, args);
@@ -194,6 +199,7 @@ export class LockPlans {
   #sessionOf(connection: LockConnection): LockSession {
     const known = connection.session.lockSession;
     if (known === null || known.closed) {
+      if (known !== null) this.#pushes.left(connection, known);
       return this.#begin(connection, this.#replica.locks.sessions.open(connection.session.address));
     }
     this.#pushes.joined(connection, known);

@@ -1,5 +1,8 @@
 /** Sessions: what ends with a connection, a node or its start, and what stays for who comes back. */
 import * as assert from "uvu/assert";
+import { LOST_SESSION_KEPT_MS } from "../../src/base/limits.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
+import { localEntry } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./cluster-world.ts";
 import { ClusterWorld } from "./cluster-world.ts";
@@ -23,7 +26,81 @@ function isFreed(world: ClusterWorld, key: string, limitMs: number): number {
   return world.clock.monotonic - began;
 }
 
+/** A closed session whose lock in group 1 has ended, and whose lock in group 0 is still in its grace period. */
+function halfLost(world: ClusterWorld): string {
+  const node = world.node(1);
+  const client = bound(world, node, "0k");
+  world.answered(client.ask(acquire("1k", "bound", BOUND)));
+  const id = client.id();
+  const end = { kind: "lock-session-end", session: id, node: node.id, boot: node.boot } as const;
+  world.answered(node.write(1, { ...end, graceMs: 0 }));
+  client.close();
+  world.pass(100);
+  assert.equal([holderOf(world, "0k"), holderOf(world, "1k")], ["bound", ""]);
+  return id;
+}
+
 suite("replica/connection-sessions", (test) => {
+  test("RESUME returns nil if one group has freed a bound lock, and the remaining locks end", () => {
+    const world = ClusterWorld.ready();
+    const id = halfLost(world);
+
+    const [back, retry] = [new LockClient(world.node(2)), new LockClient(world.node(3))];
+
+    assert.is(world.answered(back.resume(id)), null);
+    assert.is(world.answered(retry.resume(id)), null, "a retry reports the loss again");
+    assert.ok(back.session.closed, "the connection has left the session");
+    isFreed(world, "0k", 1_300);
+  });
+
+  test("a partial loss is reported after all nodes have restarted from a checkpoint", () => {
+    const world = ClusterWorld.ready({ timings: { sessionGraceMs: 60_000 } });
+    const id = halfLost(world);
+    let running = world.nodes.length;
+    for (const { replica } of world.nodes) replica.stop(() => void (running -= 1));
+    world.until("all have stopped", () => running === 0);
+    for (const node of world.nodes) node.kill();
+    for (const node of world.nodes) node.start();
+    world.until("all groups have leaders", () => world.allLed());
+
+    assert.is(holderOf(world, "0k"), "bound");
+    assert.is(world.answered(new LockClient(world.node(2)).resume(id)), null);
+  });
+
+  test("a lock that was released, or lost and reported, does not count against a later RESUME", () => {
+    const world = ClusterWorld.ready();
+    const id = halfLost(world);
+    isFreed(world, "0k", 1_300);
+    const client = new LockClient(world.node(2));
+    assert.is(world.answered(client.resume(id)), null);
+    for (const key of ["0k", "2k"]) world.answered(client.ask(acquire(key, "bound", BOUND)));
+    world.answered(client.release("2k", "bound"));
+
+    client.close();
+
+    assert.is(world.answered(new LockClient(world.node(3)).resume(id)), id);
+  });
+
+  test("tombstones of lost sessions expire", () => {
+    const world = ClusterWorld.ready({ nodes: 1 });
+    halfLost(world);
+    const { machine } = world.node(1).group(1);
+    assert.ok(machine.stateBytes > 0);
+
+    const nowMs = machine.nowMs + LOST_SESSION_KEPT_MS + 1;
+    machine.apply(localEntry({ nowMs, wallMs: 0, operations: [] }), machine.appliedSlot + 1);
+
+    assert.is(machine.stateBytes, 0);
+  });
+
+  test("below its feature level a group keeps no tombstone of a session", () => {
+    const world = ClusterWorld.ready({ featureLevel: FEATURES.lostSessions - 1 });
+    const id = halfLost(world);
+
+    assert.is(world.node(1).group(1).machine.stateBytes, 0);
+    assert.is(world.answered(new LockClient(world.node(2)).resume(id)), id);
+  });
+
   test("a bound lock ends with its connection, after the grace", () => {
     const world = ClusterWorld.ready();
     const client = bound(world, world.follower(0), "0k");

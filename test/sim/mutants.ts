@@ -354,6 +354,13 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "replica/connection-sessions.test.ts", title: "takes a session up late" },
   },
   {
+    title: "RESUME succeeds although one group has freed a bound lock",
+    file: "replica/connection-sessions.ts",
+    find: "if (losses.length === 0) {",
+    replace: "if (losses.length === 0 || isKept) {",
+    scenario: { file: "replica/connection-sessions.test.ts", title: "one group has freed" },
+  },
+  {
     title: "a session goes on only where it was resumed",
     file: "machine/locks/sessions.ts",
     find: "if (session === null || (session.deadlineMs === 0 && session.isAt(asker))) return;",

@@ -13,6 +13,7 @@ import type { ElementRequest } from "../../src/machine/locks/elements.ts";
 import { elementOperation, putBackOperation } from "../../src/machine/locks/elements.ts";
 import { lookUpOperation } from "../../src/machine/locks/find-request.ts";
 import type { Asker, LockWithdrawOperation } from "../../src/machine/locks/lock-operation.ts";
+import { attachmentOf, clearLossOperation } from "../../src/machine/locks/lost-sessions.ts";
 import { giveUpOperation } from "../../src/machine/locks/release.ts";
 import { findTicketOperation } from "../../src/machine/locks/tickets.ts";
 import { guarded } from "../../src/machine/moves/guard.ts";
@@ -278,6 +279,16 @@ function usersAndTenants(log: Recorder): void {
   }
 }
 
+function lostSessions(log: Recorder): void {
+  const attach = { kind: "lock-session-attach", session: "session-1", node: 1, boot: 8 } as const;
+  log.run(asking("lock", "holder", { ...asker(1), bind: true }));
+  move(log, slotOf("elsewhere"));
+  log.run(ending("session-1", 0, 2, 3));
+  const { lossRow } = attachmentOf(log.run(guarded(attach, { version: 1 })));
+  for (const row of [lossRow + 1, lossRow]) log.run(clearLossOperation("session-1", row));
+  log.run(guarded(attach, { version: 1 }));
+}
+
 export const SCENARIOS: readonly Scenario[] = [
   { name: "lock-element", level: 4, run: elementWaits },
   { name: "lock-element-back", level: 4, run: elementsPutBack },
@@ -290,4 +301,5 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "slots-move-tie", level: 4, run: ties },
   { name: "cluster-map", level: 4, run: mapChanges },
   { name: "users-and-tenants", level: 4, run: usersAndTenants },
+  { name: "lock-session-clear", level: 5, run: lostSessions },
 ];

@@ -353,6 +353,7 @@ const rowFields: {
     deadlineMs: time,
     replies: reply.map((one) => [{ sequence: 0, reply: one }]),
   },
+  "lost-session": { row, session: text, deadlineMs: time },
   waiter: waiterFields,
   "moved-waiter": { ...waiterFields, ticket: row },
   document: {

@@ -19,6 +19,7 @@ import { forget } from "./end-wait-ungranted.ts";
 import { lookUp } from "./find-request.ts";
 import type { Asker } from "./lock-operation.ts";
 import type { Lock, Waiter } from "./lock-records.ts";
+import { CLEAR_LOSS } from "./lost-sessions.ts";
 import { giveUp } from "./release.ts";
 import { keepAlive } from "./sessions.ts";
 import type { Taking } from "./taking.ts";
@@ -142,6 +143,9 @@ export function executeCommand(
   if (keyspace.level >= FEATURES.elementWaits) {
     if (operation.args[0] === ELEMENT) return takeOrWait(keyspace, operation, commands);
     if (operation.args[0] === PUT_BACK) return putBack(keyspace, operation, commands);
+  }
+  if (operation.args[0] === CLEAR_LOSS && keyspace.level >= FEATURES.lostSessions) {
+    return keyspace.locks.sessions.lost.clear(operation.args);
   }
   if (!operation.write && operation.args[0] === FIND_TICKET) return findTicket(keyspace, operation);
   const special = operation.write ? giveUp(keyspace, operation) : lookUp(keyspace, operation);

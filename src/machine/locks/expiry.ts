@@ -4,6 +4,7 @@ import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { LockRecord } from "./lock-records.ts";
 import { ElementAnswer } from "./element-answers.ts";
 import { Holder, Lock, Session, Ticket, Waiter } from "./lock-records.ts";
+import { LostSession } from "./lost-sessions.ts";
 import { endSession } from "./sessions.ts";
 import { endUnclaimed } from "./tickets.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
@@ -37,6 +38,8 @@ function end(keyspace: Keyspace, record: LockRecord): void {
     else locks.tickets.forget(record);
   } else if (record instanceof ElementAnswer) {
     locks.elements.answers.forget(record);
+  } else if (record instanceof LostSession) {
+    locks.sessions.lost.forget(record);
   } else if (record instanceof Lock) {
     // Its delay is over, or a notice has been kept for long enough.
     locks.passed(record);

@@ -11,6 +11,7 @@ import { Holder, NO_OPTIONS, Session, Ticket } from "./lock-records.ts";
 import type { Lock, Waiter } from "./lock-records.ts";
 import type { LockStateRow } from "./lock-rows.ts";
 import { markOfRecord } from "./lock-rows.ts";
+import { LostSession } from "./lost-sessions.ts";
 
 /** The row of a kind. */
 type RowOf<Kind extends LockStateRow["kind"]> = Extract<LockStateRow, { readonly kind: Kind }>;
@@ -61,6 +62,11 @@ export class LockRestore {
         session.deadlineMs = endsMs;
         session.storedMark = storedMark;
         return this.#keyspace.locks.sessions.restore(session);
+      }
+      case "lost-session": {
+        const lost = new LostSession(row.row, row.session, row.deadlineMs);
+        lost.storedMark = storedMark;
+        return this.#keyspace.locks.sessions.lost.restore(lost);
       }
       case "ticket": {
         const ticket = new Ticket(row.row, row);

@@ -23,6 +23,7 @@ import {
   Waiter,
 } from "./lock-records.ts";
 import type { LockTable } from "./lock-table.ts";
+import { LostSession } from "./lost-sessions.ts";
 
 /**
  * The facts of a lock that its holders and waiters do not tell. There is a row while the lock has waiters, several
@@ -164,6 +165,14 @@ export const SESSION_ROW = rowFormat((fields, from: Session) => ({
   endsMs: fields.number(from.endsMs),
 }));
 
+/** The tombstone of a session that lost bound locks in this group. */
+export const LOST_SESSION_ROW = rowFormat((fields, from: LostSession) => ({
+  kind: "lost-session" as const,
+  row: fields.varint(from.row),
+  session: fields.text(from.session),
+  deadlineMs: fields.number(from.deadlineMs),
+}));
+
 /** A ticket that was granted or has come to an end. */
 export const TICKET_ROW = rowFormat((fields, from: Ticket) => ({
   kind: "ticket" as const,
@@ -190,6 +199,7 @@ export type LockStateRow =
       | typeof ELEMENT_WAITER_ROW
       | typeof ELEMENT_ANSWER_ROW
       | typeof SESSION_ROW
+      | typeof LOST_SESSION_ROW
       | typeof TICKET_ROW
     >;
 
@@ -217,6 +227,7 @@ export function toRecordRow(record: LockRecord): LockStateRow {
   if (record instanceof Lock) return LOCK_ROW(COPY, record);
   if (record instanceof Session) return SESSION_ROW(COPY, record);
   if (record instanceof ElementAnswer) return ELEMENT_ANSWER_ROW(COPY, record);
+  if (record instanceof LostSession) return LOST_SESSION_ROW(COPY, record);
   assert(record instanceof Ticket, "there are no other records");
   return TICKET_ROW(COPY, record);
 }
@@ -246,6 +257,7 @@ export function digestLocks(digest: Digest, locks: LockTable): void {
   for (const answer of locks.elements.answers) add(answer);
   digest.addNumber(locks.sessions.rows.size);
   locks.sessions.rows.visitAfter(0, add);
+  for (const lost of locks.sessions.lost) add(lost);
   const tickets = [...locks.tickets.byNumber.values()].sort((a, b) => a.row - b.row);
   digest.addNumber(tickets.length);
   tickets.forEach(add);

@@ -8,6 +8,7 @@ import type { LockLedger } from "./lock-ledger.ts";
 import type { LockWithdrawOperation } from "./lock-operation.ts";
 import type { Holder, Home, Homes, Terms, Waiter } from "./lock-records.ts";
 import { Session } from "./lock-records.ts";
+import { LostSessions } from "./lost-sessions.ts";
 import { RequestIndex } from "./request-index.ts";
 
 /** As many as a cluster has nodes. */
@@ -20,6 +21,7 @@ type Asked = Pick<LockWithdrawOperation, "session" | "node" | "boot" | "request"
 export class SessionTable {
   readonly #ledger: LockLedger;
   readonly rows = new RowList<Session>();
+  readonly lost: LostSessions;
   readonly #byId = new KeyMap<Session>();
   /** The starts of nodes that sessions were met of last. */
   readonly #homes: Homes[] = [];
@@ -29,6 +31,7 @@ export class SessionTable {
 
   constructor(ledger: LockLedger) {
     this.#ledger = ledger;
+    this.lost = new LostSessions(ledger);
   }
 
   /** True when nothing was left by an operation to be forgotten. */

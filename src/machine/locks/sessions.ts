@@ -20,6 +20,7 @@ import type { Holder, Home, Session } from "./lock-records.ts";
 import { ElementQueue } from "./lock-records.ts";
 import { earlier, locksOf } from "./lock-facts.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
+import { attachmentReply } from "./lost-sessions.ts";
 
 /** A session that is there, and not one whose time is over. */
 function find(keyspace: Keyspace, id: string): Session | null {
@@ -45,9 +46,9 @@ export function detachSession(keyspace: Keyspace, operation: LockSessionEndOpera
 /** A client has come back. */
 export function sessionAttach(keyspace: Keyspace, operation: LockSessionAttachOperation): Reply {
   const session = find(keyspace, operation.session);
-  if (session === null) return 0;
-  takeUp(keyspace, session, operation);
-  return 1;
+  if (session !== null) takeUp(keyspace, session, operation);
+  const lossRow = keyspace.locks.sessions.lost.find(operation.session)?.row ?? 0;
+  return attachmentReply({ isKept: session !== null, lossRow });
 }
 
 /**
@@ -182,6 +183,11 @@ export function endSession(keyspace: Keyspace, session: Session): void {
   }
   const holders = [];
   for (let holder = session.holders; holder !== null; holder = holder.next) holders.push(holder);
+  // A group that owns every slot has the whole session, so no other group can keep a part of it.
+  const mayLiveElsewhere = !keyspace.ownership.ownsEverything;
+  if (holders.length > 0 && mayLiveElsewhere && keyspace.level >= FEATURES.lostSessions) {
+    locks.sessions.lost.record(session.session, keyspace.nowMs);
+  }
   free(keyspace, holders);
 }
 

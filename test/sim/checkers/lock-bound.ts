@@ -3,8 +3,11 @@
  * told, or came back with its session in time: whatever it has asked at nodes that it left since, and
  * whenever those carry it out. It ends by its own lease, by its owner, by an operator, and with a node of
  * which the others have heard nothing for the session timeout.
+ *
+ * LOCK.SESSION RESUME does not return the id of a session that lost a bound lock while its client was away.
  */
 import type { NodeId } from "../../../src/base/ids.ts";
+import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { LockCall } from "../lock-history.ts";
 import { claimOf, grantsOf, isArray, keysOfClaim } from "../lock-history.ts";
 import type { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
@@ -22,6 +25,8 @@ interface Bound {
   node: NodeId;
   /** The id with which the client can come back; empty for none. */
   readonly session: string;
+  /** True once it has ended while its client was away. */
+  isLost: boolean;
 }
 
 export class LockBound implements Checker {
@@ -72,15 +77,7 @@ export class LockBound implements Checker {
   #told(call: LockCall): void {
     const { ask, connection, node, outcome, reply, interrupted, invokedMs } = call;
     if (ask.kind === "lock-session") {
-      if (outcome !== "answered" || typeof reply !== "string") return;
-      this.#sessions.set(connection, reply);
-      for (const lock of this.#locks) {
-        if (lock.session !== reply) continue;
-        lock.connection = connection;
-        lock.node = node;
-        // The client was away for too long for a part of what it had.
-        if (!this.#isHeld(lock)) this.#drop(lock);
-      }
+      if (outcome === "answered") this.#toldOfSession(call, ask.resume);
       return;
     }
     const claim = claimOf(call);
@@ -99,8 +96,24 @@ export class LockBound implements Checker {
       );
       for (const lock of before) this.#drop(lock);
       const session = this.#sessions.get(connection) ?? "";
-      const lock: Bound = { key, owner, token, untilMs, connection, node, session };
+      const lock: Bound = { key, owner, token, untilMs, connection, node, session, isLost: false };
       if (this.#isHeld(lock)) this.#locks = [...this.#locks, lock];
+    }
+  }
+
+  #toldOfSession({ connection, node, reply, invokedMs }: LockCall, resumed: string | null): void {
+    if (typeof reply === "string") this.#sessions.set(connection, reply);
+    for (const lock of this.#locks) {
+      if (lock.session !== resumed) continue;
+      // The session may have ended with its new node while the reply was on its way.
+      if (reply !== resumed || (this.#lostMs.get(node) ?? -1) >= invokedMs) {
+        this.#drop(lock);
+      } else if (lock.isLost) {
+        throw new Violation(this.name, `session ${resumed} is resumed, but has lost ${lock.key}`);
+      } else {
+        lock.connection = connection;
+        lock.node = node;
+      }
     }
   }
 
@@ -120,10 +133,16 @@ export class LockBound implements Checker {
       for (const lock of this.#locks) if (lock.key === operation.key) this.#drop(lock);
     }
     for (const lock of this.#locks) {
-      if (lock.connection === 0) continue;
+      if (lock.isLost) continue;
       if (step.nowMs > lock.untilMs) {
         this.#drop(lock);
-      } else if (!this.#isHeld(lock)) {
+      } else if (this.#isHeld(lock)) {
+        continue;
+      } else if (lock.connection === 0) {
+        const isOnlyGroup = step.machine.ownership?.ownsEverything !== false;
+        lock.isLost = true;
+        if (isOnlyGroup || step.entry.level < FEATURES.lostSessions) this.#drop(lock);
+      } else {
         throw new Violation(
           this.name,
           `${lock.owner} has lost ${lock.key} with token ${lock.token}, and connection ${lock.connection} to node ${lock.node} is open`,

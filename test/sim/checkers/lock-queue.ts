@@ -141,7 +141,9 @@ export class LockQueue implements Checker {
         operation = { ...operation, waiter: this.#refused(step, facts, operation) };
       }
       operations.push(operation);
-      replies.push(reply);
+      // The twin has no tombstones of sessions: `LockBound` checks what clients are told of a loss.
+      const hasTombstone = operation.kind === "lock-session-attach" && isArray(reply);
+      replies.push(hasTombstone ? (reply[0] ?? null) : reply);
       const answer =
         givenUp === null
           ? twin.run(comparison.forTwin(withoutScript(operation), twin))
