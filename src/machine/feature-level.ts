@@ -87,6 +87,8 @@ export const FEATURES = {
   voteFence: 5,
   /** A group remembers the sessions that lost bound locks, and LOCK.SESSION RESUME reports the loss. */
   lostSessions: 5,
+  /** A script may be confined to a list of hash slots, and is rolled back if it touches another one. */
+  confinedScripts: 5,
 } as const;
 
 /** The highest level that this build knows. */

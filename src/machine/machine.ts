@@ -807,7 +807,9 @@ export class Machine {
       this.#publications.beginScript();
     }
     let outcome = this.#engine.run(run, host);
-    if (mayRerun) outcome = withoutForeignKeys(outcome, host.foreignSlot);
+    if (mayRerun || operation.confinedTo !== undefined) {
+      outcome = withoutForeignKeys(outcome, host.foreignSlot);
+    }
     if (reading) return outcome.reply;
     const { refusal } = this.#publications;
     return this.#keepOrUndo(refusal === null ? outcome : { kind: "aborted", reply: refusal });

@@ -8,6 +8,7 @@
  * A new command needs no kind of its own, see {@link CommandOperation}.
  */
 import type { Millis, WallMillis } from "../base/ids.ts";
+import type { KeySlot } from "../base/key-slots.ts";
 import type { LockOperation } from "./locks/lock-operation.ts";
 
 /** How a write treats the deadline of its key. */
@@ -186,6 +187,8 @@ export interface EvalOperation {
   readonly readOnly: boolean;
   /** Permissions of the script's user, as `MachineCommands` reads them; left out where nothing is refused. */
   readonly access?: string;
+  /** If present, the script is rolled back when it touches a slot that is neither listed here nor that of a key. */
+  readonly confinedTo?: readonly KeySlot[];
 }
 
 /**
@@ -193,9 +196,17 @@ export interface EvalOperation {
  * whose fields differ or were copied by a spread.
  */
 export function evalOperation(
-  part: Omit<EvalOperation, "kind" | "access"> & { readonly access: string | undefined },
+  part: Omit<EvalOperation, "kind" | "access" | "confinedTo"> & {
+    readonly access: string | undefined;
+    readonly confinedTo?: readonly KeySlot[] | undefined;
+  },
 ): EvalOperation {
-  const { db, sha, body, keys, args, readOnly, access } = part;
+  const { db, sha, body, keys, args, readOnly, access, confinedTo } = part;
+  if (confinedTo !== undefined) {
+    return access === undefined
+      ? { kind: "eval", db, sha, body, keys, args, readOnly, confinedTo }
+      : { kind: "eval", db, sha, body, keys, args, readOnly, access, confinedTo };
+  }
   return access === undefined
     ? { kind: "eval", db, sha, body, keys, args, readOnly }
     : { kind: "eval", db, sha, body, keys, args, readOnly, access };

@@ -16,6 +16,7 @@ import { exists } from "./keyspace/key-operations.ts";
 import { valueOf } from "./keyspace/string-operations.ts";
 import { FEATURES } from "./feature-level.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
+import { EVERY_SLOT } from "./moves/guard.ts";
 import { nameIn } from "./namespace.ts";
 import type { EvalOperation, Operation } from "./operation.ts";
 import { isWrite, operationKeys } from "./operation.ts";
@@ -31,13 +32,15 @@ export class RunningScript implements ScriptHost, DirectCommands {
   #readOnly: boolean;
   /** SELECT in a script is over when the script is. */
   #db: number;
-  /** The slot of the first key that it has touched and the group does not own. */
+  /** The slots that a confined script may touch; null for any other script. */
+  readonly #allowedSlots: ReadonlySet<KeySlot> | null;
+  /** The first slot that it has touched although the group does not own it, or its confinement excludes it. */
   foreignSlot: KeySlot | null = null;
 
   constructor(
     effects: { readonly keyspace: Keyspace; readonly publications: Publications },
     commands: MachineCommands,
-    script: Pick<EvalOperation, "db" | "readOnly" | "access" | "keys">,
+    script: Pick<EvalOperation, "db" | "readOnly" | "access" | "keys" | "confinedTo">,
   ) {
     this.#keyspace = effects.keyspace;
     this.#publications = effects.publications;
@@ -45,6 +48,10 @@ export class RunningScript implements ScriptHost, DirectCommands {
     this.#access = script.access;
     this.#keys = script.keys;
     this.#db = script.db;
+    this.#allowedSlots =
+      script.confinedTo === undefined
+        ? null
+        : new Set(script.keys.map((key) => keySlot(script.db, key)).concat(script.confinedTo));
     this.#readOnly = script.readOnly;
   }
 
@@ -141,7 +148,8 @@ export class RunningScript implements ScriptHost, DirectCommands {
   }
 
   #owns(key: string): boolean {
-    if (this.#keyspace.ownership.owns(this.#db, key)) return true;
+    const isAllowed = this.#allowedSlots?.has(keySlot(this.#db, key)) !== false;
+    if (isAllowed && this.#keyspace.ownership.owns(this.#db, key)) return true;
     this.foreignSlot ??= keySlot(this.#db, key);
     return false;
   }
@@ -167,6 +175,10 @@ export class RunningScript implements ScriptHost, DirectCommands {
     }
     // A part of the answer, or of the effect, would be a lie: refuse what would be partial.
     if (keys.length === 0 && this.#keyspace.ownership.partOf(this.#db) < 1) return WHOLE_KEYSPACE;
+    if (keys.length === 0 && this.#allowedSlots !== null) {
+      this.foreignSlot ??= EVERY_SLOT;
+      return WHOLE_KEYSPACE;
+    }
     // There is no connection that it could end with, and nobody to come back for it.
     if (operation.kind === "lock-acquire" && (operation.bind || operation.async)) {
       return NOT_FROM_SCRIPT;

@@ -53,8 +53,8 @@ const FORGOTTEN_MS = 0.005;
 
 /** Field by field: copying by spread costs a microsecond. */
 function bodiless(operation: EvalOperation): EvalOperation {
-  const { db, sha, keys, args, readOnly, access } = operation;
-  return evalOperation({ db, sha, body: null, keys, args, readOnly, access });
+  const { db, sha, keys, args, readOnly, access, confinedTo } = operation;
+  return evalOperation({ db, sha, body: null, keys, args, readOnly, access, confinedTo });
 }
 
 export class Proposals {

@@ -126,10 +126,14 @@ export class Dispatcher {
         this.#submit(this.#routes.groupOfOperation(plan.operation), plan, { args, connection });
         return;
       case "group":
-        this.#submitToGroup(plan, args, connection);
+        if (connection.lane.mayBeOvertaken) {
+          this.#alone(connection, () => {
+            this.#submitToGroup(plan, args, connection);
+          });
+        } else this.#submitToGroup(plan, args, connection);
         return;
       case "every-group":
-        if (this.#mayBeRepeated(plan.operation)) {
+        if (this.#mayBeRepeated(plan.operation) || connection.lane.mayBeOvertaken) {
           this.#alone(connection, () => {
             this.#submitEverywhere(plan, args, connection);
           });
@@ -360,7 +364,8 @@ export class Dispatcher {
   ): void {
     const group = this.#routes.groupOfKeys(connection.session.db, plan.keys);
     const isKnown = group !== NO_GROUP;
-    const body = plan.body ?? this.#replica.scriptBody(plan.sha);
+    const body =
+      plan.body ?? this.#replica.scriptBody(plan.sha) ?? connection.lane.scriptBody(plan.sha);
     // A read-only script that the group lacks passes through the log, to be kept there, unless the
     // disks take nothing.
     const reads =

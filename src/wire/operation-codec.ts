@@ -83,10 +83,13 @@ const ROWS: { readonly [Kind in Operation["kind"]]: Row<OperationOf<Kind>> } = {
       writeOptionalText(writer, operation.body);
       writeTexts(writer, operation.keys);
       writeTexts(writer, operation.args);
-      const { readOnly, access } = operation;
+      const { readOnly, access, confinedTo } = operation;
       // A script whose user may do everything ends with one flag, as before there were users.
-      writeFlags(writer, [readOnly, access !== undefined]);
+      writeFlags(writer, [readOnly, access !== undefined, confinedTo !== undefined]);
       if (access !== undefined) writer.text(access);
+      if (confinedTo === undefined) return;
+      writer.varint(confinedTo.length);
+      for (const slot of confinedTo) writer.varint(slot);
     },
     read(reader) {
       const db = readDb(reader);
@@ -94,9 +97,12 @@ const ROWS: { readonly [Kind in Operation["kind"]]: Row<OperationOf<Kind>> } = {
       const body = readOptionalText(reader);
       const keys = readTexts(reader);
       const args = readTexts(reader);
-      const [readOnly = false, hasAccess = false] = readFlags(reader, 2);
+      const [readOnly = false, hasAccess = false, isConfined = false] = readFlags(reader, 3);
       const access = hasAccess ? reader.text() : undefined;
-      return evalOperation({ db, sha, body, keys, args, readOnly, access });
+      const confinedTo = isConfined
+        ? Array.from({ length: reader.count(1) }, () => reader.varint())
+        : undefined;
+      return evalOperation({ db, sha, body, keys, args, readOnly, access, confinedTo });
     },
   },
   delete: keysRow("delete", 3),

@@ -659,6 +659,13 @@ export const MUTANTS: readonly Mutant[] = [
     known: "mutant-3",
   },
   {
+    title: "a read that is sent again sees what a later script wrote to an undeclared key",
+    file: "replica/routing/lane.ts",
+    find: 'const isUnknown = request.reach === "any" || request.slots.length === 0;',
+    replace: "const isUnknown = request.slots.length === 0;",
+    scenario: { file: "replica/script-order.test.ts", title: "a read that is sent again" },
+  },
+  {
     title: "rows that have moved may be behind the cursor of a SCAN",
     file: "machine/keyspace/keyspace.ts",
     find: "    this.#rows.next = Math.max(this.#rows.next, other.nextRow);\n",

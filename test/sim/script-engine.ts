@@ -1,6 +1,6 @@
 /**
  * Scripts without Lua: those that nearly every lock client sends, which run natively in production
- * too, and {@link PUT}. Any other is refused; the simulated clients send none.
+ * too, {@link PUT} and {@link CALL}. Any other is refused; the simulated clients send none.
  */
 import { errorReply, isError, OK } from "../../src/base/reply.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
@@ -32,6 +32,15 @@ function put({ keys, args, level }: ScriptRun, host: ScriptHost): ScriptOutcome 
   return { kind: "done", reply: error ?? OK };
 }
 
+/** Runs the command in ARGV, whatever the script's keys are. A comment may follow, to make a new script. */
+export const CALL = "return redis.call(unpack(ARGV))";
+
+function call({ args, level }: ScriptRun, host: ScriptHost): ScriptOutcome {
+  const reply = host.call(args);
+  if (isError(reply) && level < FEATURES.moves) return { kind: "aborted", reply: MOVED };
+  return { kind: "done", reply };
+}
+
 const known = new Map<string, NativeScript | null>();
 
 function native(sha: string, body: string): NativeScript | null {
@@ -41,9 +50,11 @@ function native(sha: string, body: string): NativeScript | null {
 }
 
 export const nativeScripts: ScriptEngine = {
-  compile: (sha, body) => (sha !== PUT_SHA && native(sha, body) === null ? NO_LUA : null),
+  compile: (sha, body) =>
+    sha === PUT_SHA || body.startsWith(CALL) || native(sha, body) !== null ? null : NO_LUA,
   run: (run, host) => {
     if (run.sha === PUT_SHA) return put(run, host);
+    if (run.body.startsWith(CALL)) return call(run, host);
     const script = native(run.sha, run.body);
     const reply =
       script === null ? LEAVE_TO_LUA : script.program(new NativeCall(run, host, script.callLines));

@@ -333,10 +333,8 @@ export class Simulation implements World, FaultyWorld {
     this.clients.start();
     this.lockClients.start();
     this.elementClients.start();
-    if (this.swarm.moves) {
-      this.#soleClient.start();
-      this.#operator.start();
-    }
+    if (this.swarm.moves || this.swarm.scripts) this.#soleClient.start();
+    if (this.swarm.moves) this.#operator.start();
     this.events.runUntil(this.swarm.ticks * 1000);
     this.#heal();
     this.events.runUntil(this.events.nowUs + this.swarm.aftermathMs * 1000);

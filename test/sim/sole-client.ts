@@ -2,15 +2,19 @@
  * A client that has a database to itself, and so knows what each answer must be: to pipelines on few keys, to DEL and
  * MGET over several groups, and to FLUSHDB, DBSIZE and SCAN, while slots move. After a write whose outcome nobody knows it
  * goes on in the next database.
+ *
+ * This is the checker of pipeline order: the replies must be those of running each pipeline from first to last,
+ * without the commands that were rejected. With `scripts`, commands also run inside scripts that declare other keys.
  */
 import type { NodeId } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError, OK } from "../../src/base/reply.ts";
+import { sha1Hex } from "../../src/base/sha1.ts";
 import { mergeOk, mergeSum } from "../../src/commands/plans.ts";
 import type { Packet } from "../../src/machine/moves/packet.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { isWrite } from "../../src/machine/operation.ts";
+import { evalOperation, isWrite, operationKeys } from "../../src/machine/operation.ts";
 import { Lane } from "../../src/replica/routing/lane.ts";
 import { Violation } from "./checkers/checker.ts";
 import { sameReply } from "./checkers/same-state.ts";
@@ -18,6 +22,7 @@ import { outcomeOf } from "./clients.ts";
 import type { Ask } from "./dispatch.ts";
 import type { Event } from "./event-queue.ts";
 import type { FaultyWorld } from "./fault-injector.ts";
+import { CALL } from "./script-engine.ts";
 
 const NAME = "a client that is alone in a database is told what it has done";
 
@@ -34,6 +39,7 @@ type Answer = Reply | undefined;
 export class SoleClient {
   readonly #world: FaultyWorld;
   readonly #random: Prng;
+  readonly #scriptRandom: Prng;
   readonly #values = new Map<string, string>();
   #db: number = DATABASES.first;
   #written = 0;
@@ -45,6 +51,7 @@ export class SoleClient {
   constructor(world: FaultyWorld, random: Prng) {
     this.#world = world;
     this.#random = random;
+    this.#scriptRandom = random.split("scripts");
   }
 
   start(): void {
@@ -98,17 +105,40 @@ export class SoleClient {
   }
 
   #run(operations: readonly Operation[]): void {
-    this.#send(operations.map(askOf), (answers) => {
-      this.#judge(operations, answers);
+    const sent = operations.map((one) => this.#maybeInScript(one));
+    this.#send(sent.map(askOf), (answers) => {
+      this.#judge(operations, sent, answers);
       if (operations.length > 1) this.#world.tally.add("pipelines");
       this.start();
     });
   }
 
-  #judge(operations: readonly Operation[], answers: readonly Answer[]): void {
+  /** Half of the commands run in a script that declares no key, any key or the right ones. */
+  #maybeInScript(operation: Operation): Operation {
+    const random = this.#scriptRandom;
+    const args = argumentsOf(operation);
+    if (!this.#world.swarm.scripts || args === null || random.chance(1, 2)) return operation;
+    const keys = random.pick([
+      [],
+      [random.pick(SOLE_KEYS)],
+      [random.pick(SOLE_KEYS)],
+      operationKeys(operation),
+    ]);
+    // A node treats a script differently once it has seen it use undeclared keys, so most scripts are new.
+    const body = random.chance(1, 3) ? CALL : `${CALL} -- ${random.below(1_000)}`;
+    const script = { db: this.#db, sha: sha1Hex(body), body, keys, args, access: undefined };
+    return evalOperation({ ...script, readOnly: !isWrite(operation) });
+  }
+
+  /** `sent` has each of the `operations` as it was sent: unchanged, or inside a script. */
+  #judge(
+    operations: readonly Operation[],
+    sent: readonly Operation[],
+    answers: readonly Answer[],
+  ): void {
     const outcomes = answers.map((one) => (one === undefined ? "unknown" : outcomeOf(one)));
     const fail = (index: number, expected: unknown): never => {
-      const what = `${JSON.stringify(operations[index])}, number ${index + 1} of its pipeline`;
+      const what = `${JSON.stringify(sent[index])}, number ${index + 1} of its pipeline`;
       this.#fail(
         `${what}, answers ${JSON.stringify(answers[index])}, not ${JSON.stringify(expected)}`,
       );
@@ -122,6 +152,10 @@ export class SoleClient {
       if (outcomes[index] !== "answered") continue;
       const expected = this.#expect(operation);
       if (!sameReply(answers[index] ?? null, expected)) fail(index, expected);
+      const declared = operationKeys(sent[index] ?? operation);
+      if (operationKeys(operation).some((key) => !declared.includes(key))) {
+        this.#world.tally.add("undeclared keys used");
+      }
     }
   }
 
@@ -212,6 +246,16 @@ export class SoleClient {
   #fail(what: string): never {
     throw new Violation(NAME, `at node ${this.#node}: ${what}`);
   }
+}
+
+/** The command as a script calls it; null for one over all keys. */
+function argumentsOf(operation: Operation): readonly string[] | null {
+  if (operation.kind === "append") return ["append", operation.key, operation.value];
+  if (operation.kind === "get") return ["get", operation.key];
+  if (operation.kind === "mget") return ["mget", ...operation.keys];
+  if (operation.kind === "delete") return ["del", ...operation.keys];
+  if (operation.kind !== "mset") return null;
+  return ["mset", ...operation.keys.flatMap((key) => [key, operation.values[0] ?? ""])];
 }
 
 function askOf(operation: Operation): Ask {

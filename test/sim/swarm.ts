@@ -22,6 +22,8 @@ export interface Swarm {
   readonly groups: number;
   /** An operator moves slots and founds groups, and clients use keys of several groups together. */
   readonly moves: boolean;
+  /** The client with a database of its own also sends scripts that use keys which they do not declare. */
+  readonly scripts: boolean;
   /** The run is small, for many of them: see {@link shortened}. */
   readonly short: boolean;
   /** Milliseconds between two wishes of that operator, on average. */
@@ -116,6 +118,8 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
     nodes: random.pick([3, 3, 3, 5]),
     groups: random.pick([1, 2, 4, 4]),
     moves,
+    // Only where moves were drawn: a seed that is run with or without `--moves` keeps its meaning.
+    scripts: given.moves === undefined && moves && random.split("scripts").chance(1, 2),
     short: false,
     moveEveryMs: moving.pick([30, 100, 300]),
     aftermathMs: 1_500,

@@ -59,6 +59,7 @@ const KINDS = [
   "waiters moved",
   "answers of moved",
   "pipelines",
+  "undeclared keys used",
   "flushes",
   "scans",
   "bodies sent",

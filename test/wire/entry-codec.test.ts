@@ -21,6 +21,7 @@ import {
   chainedEntry,
   entry,
   commandEntry,
+  confinedEntry,
   restrictedEntry,
   goldenEntry,
   kinds,
@@ -323,6 +324,13 @@ suite("wire/entry-codec", (test) => {
     const inner = Uint8Array.from([...bytes.subarray(0, -1), 1, ...bytes.subarray(-3)]);
 
     assert.is(decodeEntry(inner), null);
+  });
+
+  test("the golden entry of confined scripts decodes and encodes unchanged", () => {
+    const bytes = golden("log-v2/confined", () => encodeEntry(confinedEntry));
+
+    assert.equal(decodeEntry(bytes), confinedEntry);
+    assert.equal(encodeEntry(confinedEntry), bytes);
   });
 
   test("the golden entry with a feature level is read as it was meant, and written alike", () => {

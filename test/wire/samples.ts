@@ -734,6 +734,23 @@ export const restrictedEntry: Entry = {
   origins: NO_ORIGINS,
 };
 
+const plainScript = {
+  kind: "eval",
+  ...{ db: 0, sha: SHA, body: null },
+  ...{ keys: ["k"], args: ["v"], readOnly: false },
+} as const;
+
+/** An entry with scripts that are confined to hash slots. */
+export const confinedEntry: Entry = {
+  ...chainedEntry,
+  level: 5,
+  operations: [
+    { ...plainScript, confinedTo: [] },
+    { ...plainScript, access: "~* +@all", confinedTo: [0, 16_383, 49_151] },
+  ],
+  origins: NO_ORIGINS,
+};
+
 /** An entry with a feature level. */
 export const levelledEntry: Entry = { ...chainedEntry, level: 1 };
 

@@ -66,7 +66,10 @@ export function isMoved(reply: Reply): boolean {
   return isError(reply) && reply.text.startsWith(MOVED.text);
 }
 
-/** The answer to a script that was undone, since it touched a key of another group that it had not named. */
+/** In {@link scriptNeeds}: a confined script ran a command over all keys. No key has this slot. */
+export const EVERY_SLOT: KeySlot = 2 ** 31 - 1;
+
+/** The reply to a script that was rolled back because it touched a slot of another group, or outside its confinement. */
 export function scriptNeeds(slot: KeySlot): ErrorReply {
   return errorReply(`${MOVED.text} #${slot}`);
 }

@@ -42,38 +42,64 @@ export function aboutTicket(ticket: number, sink: RoutedSink): RoutedSink {
 /** As the methods of the replica with these names. */
 export type Way = "write" | "read" | "readBehindWrites";
 
-/** Stands for the slots of a write that names no key. */
+/**
+ * The hash slots that a request can touch: those of its keys (`declared`); the same, enforced by the group for a script
+ * (`confined`); or `any`. See `script-reach.ts`.
+ */
+export type Reach = "declared" | "confined" | "any";
+
+/** Stands for the slots of a request that may touch any key. */
 const ANY_SLOT = -1;
+
+const NO_SLOTS: readonly KeySlot[] = [];
 
 export class Lane {
   /** Not sent yet, or to be sent again; the oldest first. */
   waiting: RoutedRequest[] = [];
-  inFlight = 0;
   /** That of the routes by which those in flight were sent; -1 when one of them has come back. */
   version = 0;
   lastNumber = 0;
   /** The slots of requests in flight that have several. */
   linked: Set<KeySlot> | null = null;
-  /** Scripts in flight among several groups, and by slot the last request that was sent while there were any. */
-  scripts = 0;
-  sentBehindScripts: Map<KeySlot, number> | null = null;
+  /** True while the request in flight must be the only one. */
+  isExclusive = false;
   isAdvancing = false;
+  /** How often requests were sent, how many replies have come, and the highest `sendIndex` among those. */
+  #sent = 0;
+  #replied = 0;
+  #lastReplied = -1;
+  /** Confined scripts in flight. */
+  #confined = 0;
   /** Reads in flight, and by slot the last write that was sent while there were any. */
   #reads = 0;
   #sentBehindReads: Map<KeySlot, number> | null = null;
   #lastWrite = 0;
-  /** The same for writes that are answered: a read may be answered later than writes behind it. */
-  #ranBehindReads: Map<KeySlot, number> | null = null;
+  /** By slot, the last request that ran while an earlier one had no final reply; and the last of them all. */
+  #ranEarly: Map<KeySlot, number> | null = null;
+  #lastRanEarly = 0;
+
+  get inFlight(): number {
+    return this.#sent - this.#replied;
+  }
+
+  /** True while a command that bypasses the lane could overtake a request that waits, or a script that is run again. */
+  get mayBeOvertaken(): boolean {
+    return this.waiting.length > 0 || this.#confined > 0 || this.isExclusive;
+  }
 
   /** A request is sent. Slots are computed for writes behind reads alone. */
   noteSent(request: RoutedRequest): void {
+    request.sendIndex = this.#sent;
+    this.#sent += 1;
+    if (request.reach === "confined") this.#confined += 1;
     if (request.way !== "write") {
       this.#reads += 1;
       return;
     }
     this.#lastWrite = request.number;
     if (this.#reads === 0) return;
-    for (const slot of request.slots.length === 0 ? [ANY_SLOT] : request.slots)
+    const isUnknown = request.reach === "any" || request.slots.length === 0;
+    for (const slot of isUnknown ? [ANY_SLOT] : request.slots)
       (this.#sentBehindReads ??= new Map()).set(slot, request.number);
   }
 
@@ -83,43 +109,64 @@ export class Lane {
     return [ANY_SLOT, ...slots].some((slot) => (this.#sentBehindReads?.get(slot) ?? 0) > number);
   }
 
-  /** A request is answered, and has not come back. */
-  noteRan(request: RoutedRequest): void {
-    if (request.way !== "write" || this.#reads === 0) return;
-    for (const slot of request.slots)
-      (this.#ranBehindReads ??= new Map()).set(slot, request.number);
-  }
-
-  /** True for a read in flight, of whose slots a later write has had one already. */
-  hasRunBehind({ way, number, slots }: RoutedRequest): boolean {
-    return way !== "write" && slots.some((slot) => (this.#ranBehindReads?.get(slot) ?? 0) > number);
-  }
-
   /** {@link ReplySink.isOvertaken} for a read of all keys, which is sent now and not by the router. */
   watchWrites(): () => boolean {
     const { lastNumber } = this;
     return () => this.hasWriteBehind(lastNumber, []);
   }
 
-  /** A request is sent while there are several groups: later ones must not get ahead of it unnoticed. */
-  noteSlots(request: RoutedRequest): void {
-    const { slots, number, operation } = request;
-    if (this.scripts > 0)
-      for (const slot of slots) (this.sentBehindScripts ??= new Map()).set(slot, number);
-    request.mayNeedMore = operation.kind === "eval";
-    if (request.mayNeedMore) this.scripts += 1;
-    request.isLinked = slots.length > 1;
-    if (request.isLinked) for (const slot of slots) (this.linked ??= new Set()).add(slot);
+  /** A request is sent while there are several groups: later ones on its slots wait if it has more than one. */
+  link(request: RoutedRequest): void {
+    request.isLinked = request.slots.length > 1;
+    if (request.isLinked) for (const slot of request.slots) (this.linked ??= new Set()).add(slot);
   }
 
-  /** A request is in flight no more. */
-  forgetSlots(request: RoutedRequest): void {
+  /** A request has a reply. `mayHaveRun` is false if it has come back and will be sent again. */
+  noteReplied(request: RoutedRequest, mayHaveRun: boolean): void {
+    const { sendIndex, number } = request;
+    const areEarlierReplied = sendIndex === this.#replied && sendIndex > this.#lastReplied;
+    const isEarly = !areEarlierReplied || (this.waiting[0]?.number ?? Infinity) < number;
+    this.#replied += 1;
+    this.#lastReplied = Math.max(this.#lastReplied, sendIndex);
+    this.isExclusive = false;
+    if (request.reach === "confined") this.#confined -= 1;
     if (request.way !== "write") this.#reads -= 1;
-    if (this.#reads === 0) this.#sentBehindReads = this.#ranBehindReads = null;
-    if (request.mayNeedMore) this.scripts -= 1;
-    if (this.scripts === 0) this.sentBehindScripts = null;
+    if (this.#reads === 0) this.#sentBehindReads = null;
     if (this.inFlight === 0) this.linked = null;
     else if (request.isLinked) for (const slot of request.slots) this.linked?.delete(slot);
+    if (!mayHaveRun) return;
+    if (this.inFlight === 0 && this.waiting.length === 0) this.#ranEarly = null;
+    else if (isEarly) this.#noteRanEarly(request);
+  }
+
+  #noteRanEarly({ reach, slots, number }: RoutedRequest): void {
+    const ran = (this.#ranEarly ??= new Map<KeySlot, number>());
+    for (const slot of reach === "any" ? [ANY_SLOT] : slots) {
+      ran.set(slot, Math.max(number, ran.get(slot) ?? 0));
+    }
+    this.#lastRanEarly = Math.max(this.#lastRanEarly, number);
+  }
+
+  /** True if any later request of the lane has run. */
+  hasAnyRunAfter({ number }: RoutedRequest): boolean {
+    return this.#lastRanEarly > number;
+  }
+
+  /** True if a later request has run that may have touched one of the same slots. The request must not run then. */
+  hasConflictAfter(request: RoutedRequest): boolean {
+    if (!this.hasAnyRunAfter(request)) return false;
+    if (request.reach === "any") return true;
+    const { number, slots } = request;
+    return [ANY_SLOT, ...slots].some((slot) => (this.#ranEarly?.get(slot) ?? 0) > number);
+  }
+
+  /** The body of a script whose EVAL waits here: an EVALSHA later in the pipeline must find it. */
+  scriptBody(sha: string): string | null {
+    for (const { operation } of this.waiting) {
+      if (operation.kind !== "eval" || operation.body === null) continue;
+      if (operation.sha === sha) return operation.body;
+    }
+    return null;
   }
 }
 
@@ -136,12 +183,18 @@ export class RoutedRequest implements ReplySink {
   /** The version of the routes as it was sent last, and the tick in which it came back; -1 before that. */
   version = 0;
   returnedTick = -1;
-  /** How often its script has found that it needs another slot. */
+  /** Its position among all that the lane has sent, as it was sent last. */
+  sendIndex = 0;
+  /** Set each time before it is sent. */
+  reach: Reach = "declared";
+  /** How often its script has needed a slot of another group. */
   reruns = 0;
+  /** The slots that its script has needed beyond those of its keys. */
+  extraSlots: readonly KeySlot[] = NO_SLOTS;
+  /** Its script needs too many slots to be confined to them. */
+  isUnconfinable = false;
   /** Its slots are in {@link Lane.linked}. */
   isLinked = false;
-  /** It counts in {@link Lane.scripts}. */
-  mayNeedMore = false;
   /** All groups are being asked for its ticket. */
   isSearching = false;
   #slots: KeySlot[] | null = null;
@@ -183,7 +236,7 @@ export class RoutedRequest implements ReplySink {
   }
 
   isOvertaken(): boolean {
-    return this.lane.hasWriteBehind(this.number, this.slots);
+    return this.lane.hasWriteBehind(this.number, this.reach === "any" ? NO_SLOTS : this.slots);
   }
 
   resolve(reply: Reply): void {

@@ -7,10 +7,11 @@
  *
  * The requests of a connection share a lane, which keeps their order: none is sent while an earlier one waits, or may
  * still come back from a group that had its slots by older routes. Their replies leave in that order in any case.
+ * A request that has come back is rejected with TRYAGAIN if a later one has run on one of its slots in the meantime.
  */
 import { present } from "../../base/assert.ts";
 import type { GroupId } from "../../base/ids.ts";
-import type { KeySlots } from "../../base/key-slots.ts";
+import type { KeySlot, KeySlots } from "../../base/key-slots.ts";
 import {
   FORWARDED_BYTES_MAX,
   FORWARDED_NODE_OPERATIONS_MAX,
@@ -21,9 +22,10 @@ import { isError } from "../../base/reply.ts";
 import { CROSS_SLOT, NO_MOVES_YET } from "../../commands/error-replies.ts";
 import { FOREIGN_KEY, MOVED } from "../../machine/error-replies.ts";
 import { findTicketOperation } from "../../machine/locks/tickets.ts";
-import { guarded, isMoved, neededSlot, needsGuard } from "../../machine/moves/guard.ts";
+import { EVERY_SLOT, guarded, isMoved, neededSlot, needsGuard } from "../../machine/moves/guard.ts";
 import { databaseOf } from "../../machine/moves/operation-slots.ts";
 import type { Operation } from "../../machine/operation.ts";
+import { evalOperation } from "../../machine/operation.ts";
 import { sizeOf } from "../batch.ts";
 import type { NodeContext } from "../node-context.ts";
 import * as errors from "../error-replies.ts";
@@ -33,6 +35,7 @@ import type { EveryGroup } from "./every-group.ts";
 import type { Lane, RoutedSink, Way } from "./lane.ts";
 import { RoutedRequest } from "./lane.ts";
 import { NO_GROUP } from "./routes.ts";
+import { ScriptReach } from "./script-reach.ts";
 import { isSplittable, split } from "./split.ts";
 import { Ties } from "./ties.ts";
 
@@ -43,6 +46,7 @@ export class Router {
   readonly #context: NodeContext;
   readonly #everyGroup: EveryGroup;
   readonly #departures: Departures;
+  readonly #reach: ScriptReach;
   /** Null where ties are switched off. */
   readonly #ties: Ties | null;
   /** Lanes in which anything waits. */
@@ -56,6 +60,7 @@ export class Router {
     this.#context = context;
     this.#everyGroup = everyGroup;
     this.#departures = departures;
+    this.#reach = new ScriptReach(context);
     const onRefused = (slots: KeySlots, reply: Reply): void => {
       this.#refuse((request) => this.#needsTie(request, slots), reply);
     };
@@ -113,30 +118,46 @@ export class Router {
     this.#ties?.ask();
   }
 
+  /** Also sets the reach with which the request is sent if it is its turn. */
   #isItsTurn(request: RoutedRequest): boolean {
-    const { inFlight, version, linked } = request.lane;
+    const { inFlight, version, linked, isExclusive } = request.lane;
+    request.reach = this.#reach.of(request);
     if (inFlight === 0) return true;
+    if (isExclusive || this.#mustRunAlone(request)) return false;
     if (version !== this.#context.routes.version) return false;
     // A request with several slots comes back when one of them has moved: none with another may run before it.
     return linked === null || !request.slots.some((slot) => linked.has(slot));
   }
 
+  /** A group runs requests in order, so a script of any reach can be pipelined if one group has all keys. */
+  #mustRunAlone({ reach, operation }: RoutedRequest): boolean {
+    const { groups, routes } = this.#context;
+    if (reach !== "any" || groups.length === 1) return false;
+    const db = databaseOf(operation);
+    return groups[routes.groupOfSlots([], db)]?.machine.ownership.partOf(db) !== 1;
+  }
+
   #dispatch(request: RoutedRequest, group: GroupId): void {
     const { lane } = request;
-    lane.inFlight += 1;
+    lane.isExclusive = this.#mustRunAlone(request);
     lane.version = this.#context.routes.version;
     request.version = lane.version;
     lane.noteSent(request);
-    if (this.#context.groups.length > 1) lane.noteSlots(request);
+    if (this.#context.groups.length > 1) lane.link(request);
     request.sink.sentTo?.(group);
     this.#context[request.way](group, this.#operationFor(request, group), request);
   }
 
   #operationFor(request: RoutedRequest, group: GroupId): Operation {
     const { operation } = request;
-    if (operation.kind === "eval" && operation.body === null && group !== request.group) {
+    if (operation.kind === "eval") {
       // The body was left out for another group.
-      return { ...operation, body: this.#context.scriptBody(operation.sha) };
+      const lacksBody = operation.body === null && group !== request.group;
+      const confinedTo = request.reach === "confined" ? request.extraSlots : undefined;
+      if (!lacksBody && confinedTo === undefined) return operation;
+      const { db, sha, keys, args, readOnly, access } = operation;
+      const body = lacksBody ? this.#context.scriptBody(sha) : operation.body;
+      return evalOperation({ db, sha, body, keys, args, readOnly, access, confinedTo });
     }
     if (!this.#context.routes.hasMoved || !needsGuard(operation)) return operation;
     if (this.#context.groups[group]?.machine.ownership.hasMoved !== true) return operation;
@@ -147,40 +168,26 @@ export class Router {
 
   readonly #answered = (request: RoutedRequest, reply: Reply): void => {
     const { lane } = request;
-    lane.inFlight -= 1;
-    const { sentBehindScripts } = lane;
-    const isOvertaken = isMoved(reply) && lane.hasRunBehind(request);
-    lane.forgetSlots(request);
-    if (isOvertaken) {
-      request.sink.resolve(MOVED);
-    } else if (isMoved(reply)) {
-      this.#cameBack(request, reply, sentBehindScripts);
-    } else {
-      lane.noteRan(request);
-      if (lane.waiting.length > 0) this.#refuseOvertaken(request);
-      request.sink.resolve(reply);
-    }
+    const hasComeBack = isMoved(reply);
+    lane.noteReplied(request, !hasComeBack);
+    if (hasComeBack) this.#cameBack(request, reply);
+    else request.sink.resolve(reply);
     if (lane.waiting.length === 0) return;
     this.#advance(lane);
     this.#ties?.ask();
   };
 
-  #cameBack(request: RoutedRequest, reply: Reply, sentBehind: Lane["sentBehindScripts"]): void {
-    const { lane } = request;
-    const needed = request.operation.kind === "eval" ? neededSlot(reply) : null;
-    if (needed === null || request.slots.includes(needed)) {
+  #cameBack(request: RoutedRequest, reply: Reply): void {
+    const { lane, operation } = request;
+    const needed = operation.kind === "eval" ? neededSlot(reply) : null;
+    if (operation.kind !== "eval" || needed === null || request.slots.includes(needed)) {
       request.returnedTick = this.#context.tick;
-    } else if (request.reruns < SCRIPT_RERUNS_MAX) {
-      request.reruns += 1;
-      request.slots.push(needed);
-      if ((sentBehind?.get(needed) ?? 0) > request.number && this.#ties !== null) {
-        // A later request has had that key already. The client's next try finds it tied.
-        this.#ties.want(request.slots, databaseOf(request.operation));
-        this.#ties.ask();
-        request.sink.resolve(MOVED);
-        return;
-      }
     } else {
+      this.#reach.noteUndeclared(operation);
+      if (needed === EVERY_SLOT) request.isUnconfinable = true;
+      else this.#addSlot(request, needed);
+    }
+    if (request.reruns > SCRIPT_RERUNS_MAX) {
       request.sink.resolve(errors.TOO_MANY_FOREIGN_KEYS);
       return;
     }
@@ -188,12 +195,14 @@ export class Router {
     this.#park(request, lane.waiting.findLastIndex(({ number }) => number <= request.number) + 1);
   }
 
-  /** A slot may leave and come back between two requests of a pipeline: the first must not run behind the second. */
-  #refuseOvertaken(later: RoutedRequest): void {
-    if ((later.lane.waiting[0]?.number ?? Infinity) >= later.number) return;
-    const isOvertaken = ({ number, slots }: RoutedRequest): boolean =>
-      number < later.number && slots.some((slot) => later.slots.includes(slot));
-    this.#refuseIn(later.lane, isOvertaken, MOVED);
+  /** A script needs one more slot. Only slots of other groups count against its limit of reruns. */
+  #addSlot(request: RoutedRequest, slot: KeySlot): void {
+    const { routes } = this.#context;
+    const group = routes.groupOfSlots(request.slots, databaseOf(request.operation));
+    if (request.reach !== "confined" || routes.groupOfSlot(slot) !== group) request.reruns += 1;
+    request.slots.push(slot);
+    request.extraSlots = [...request.extraSlots, slot];
+    if (request.extraSlots.length > SCRIPT_RERUNS_MAX) request.isUnconfinable = true;
   }
 
   #park(request: RoutedRequest, index: number): void {
@@ -244,6 +253,11 @@ export class Router {
     if (slots.length === 0 && sink.anchor !== undefined)
       return this.#findTicket(request, sink.anchor.ticket);
     const group = routes.groupOfSlots(slots, databaseOf(operation));
+    // A request that needs a tie is rejected only after it, so that the client's retry finds its slots in one group.
+    if ((group !== NO_GROUP || isSplittable(operation)) && lane.hasConflictAfter(request)) {
+      this.#takeFirst(lane).sink.resolve(MOVED);
+      return true;
+    }
     if (group !== NO_GROUP) {
       this.#dispatch(this.#takeFirst(lane), group);
       return true;

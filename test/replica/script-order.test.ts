@@ -1,0 +1,148 @@
+/** Scripts that use undeclared keys keep their place in a pipeline, or are rejected without having run. */
+import * as assert from "uvu/assert";
+import { OK } from "../../src/base/reply.ts";
+import { sha1Hex } from "../../src/base/sha1.ts";
+import { changeMapOperation } from "../../src/commands/map-operations.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
+import type { Operation } from "../../src/machine/operation.ts";
+import { evalOperation } from "../../src/machine/operation.ts";
+import { Lane } from "../../src/replica/routing/lane.ts";
+import { get, set } from "../machine/machine-fixture.ts";
+import { dispatch } from "../sim/dispatch.ts";
+import { suite } from "../support/suite.ts";
+import type { ClusterOptions, TestNode } from "./cluster-world.ts";
+import { ClusterWorld, textOf } from "./cluster-world.ts";
+import { Answer } from "./world.ts";
+
+const UNLOCK = `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) end`;
+
+/** A script that declares `key` and runs `command`. With three groups, "b" is in group 0, "c" in 1 and "a" in 2. */
+function script(key: string, command: string, body = "body"): Operation {
+  const args = command.split(" ");
+  const readOnly = args[0] === "get";
+  const sha = sha1Hex(body);
+  return evalOperation({ db: 0, sha, body, keys: [key], args, readOnly, access: undefined });
+}
+
+function send(node: TestNode, pipeline: readonly Operation[], lane = new Lane()): Answer[] {
+  return pipeline.map((operation, index) => {
+    const answer = new Answer();
+    const sink = { lane, resolve: answer.resolve.bind(answer) };
+    dispatch(node.replica, { kind: "operation", operation }, sink, index === 0);
+    return answer;
+  });
+}
+
+/** The replies to a pipeline at node 1; an error is shown by its code. */
+function run(world: ClusterWorld, ...pipeline: readonly Operation[]): string[] {
+  return send(world.node(1), pipeline).map((answer) => {
+    const reply = world.answered(answer);
+    return textOf(reply) === textOf(OK) ? "OK" : (textOf(reply).split(" ")[0] ?? "");
+  });
+}
+
+/** A cluster whose groups have applied an entry, and so have their feature level. */
+function ready(options: ClusterOptions = {}): ClusterWorld {
+  const world = ClusterWorld.ready(options);
+  run(world, set("a", ""), set("b", ""), set("c", ""));
+  world.pass(200);
+  return world;
+}
+
+suite("replica/script-order", (test) => {
+  test("a script that needs a tie is not run after a later command on its undeclared key", () => {
+    for (const later of [set("{b}k", "later"), script("b", "set {b}k later", "another")]) {
+      const world = ready();
+
+      assert.equal(run(world, script("a", "set {b}k first"), later), ["TRYAGAIN", "OK"]);
+
+      assert.equal(run(world, get("{b}k")), ['"later"']);
+    }
+  });
+
+  test("two scripts keep their order on a key that neither declares", () => {
+    const world = ready();
+
+    // "f" is in group 0, so only the first script needs a tie.
+    const pipeline = [script("a", "append f 1", "one"), script("b", "append f 2", "two")];
+
+    assert.equal(run(world, ...pipeline), ["1", "2"]);
+    assert.equal(run(world, get("f")), ['"12"']);
+  });
+
+  test("a script with an undeclared key succeeds if later commands use other keys", () => {
+    const world = ready();
+
+    assert.equal(run(world, script("a", "set {b}k v"), set("c", "v")), ["OK", "OK"]);
+  });
+
+  test("a script that is known to use undeclared keys holds later commands back and never fails", () => {
+    const world = ready();
+    run(world, script("b", "set f v"));
+
+    const replies = run(world, script("a", "append {c}k 1"), get("{c}k"), set("{c}k", "later"));
+
+    assert.equal(replies, ["1", '"1"', "OK"]);
+  });
+
+  test("below the feature level of confinement, scripts keep their order by running alone", () => {
+    const world = ready({ featureLevel: FEATURES.confinedScripts - 1 });
+
+    assert.equal(run(world, script("a", "set {b}k first"), get("{b}k")), ["OK", '"first"']);
+
+    const sent = world.node(1).sent.flatMap(({ messages }) => messages);
+    assert.not.match(JSON.stringify(sent), "confinedTo", "older nodes cannot decode it");
+  });
+
+  test("a script over all keys runs in a group that owns them all", () => {
+    const world = ready({ groups: 1 });
+    const founding = changeMapOperation({ kind: "groups", count: 2, spread: null });
+    world.answered(world.node(1).write(0, founding));
+    world.until("there are two groups", () => world.node(1).replica.groups.length === 2);
+
+    assert.equal(run(world, script("a", "dbsize")), ["3"]);
+    assert.equal(run(world, script("a", "dbsize", "new"), set("d", "")), ["TRYAGAIN", "OK"]);
+    assert.equal(run(world, script("a", "dbsize", "new"), set("e", "")), ["4", "OK"]);
+  });
+
+  test("scripts that use only their keys are all in flight at once", () => {
+    for (const [body, options] of [
+      ["body", {}],
+      ["body", { groups: 1 }],
+      [UNLOCK, {}],
+      [UNLOCK, { featureLevel: FEATURES.confinedScripts - 1 }],
+    ] as const) {
+      const world = ready(options);
+      const lane = new Lane();
+      const pipeline = [..."abcabc"].map((key) => script(key, `append ${key} x`, body));
+
+      const answers = send(world.node(1), pipeline, lane);
+
+      assert.is(lane.inFlight, pipeline.length);
+      assert.equal(
+        answers.map((answer) => world.answered(answer)),
+        [1, 1, 1, 2, 2, 2],
+      );
+    }
+  });
+
+  test("a read that is sent again does not see a later write if either is a script", () => {
+    for (const pipeline of [
+      [get("k"), script("other", "set k later")],
+      [script("other", "get k"), set("k", "later")],
+    ]) {
+      const world = ready({ groups: 1 });
+      const follower = world.follower(0);
+      const answers = send(follower, pipeline);
+
+      world.pass(1);
+      world.cut(follower.id, world.leader(0).id);
+      world.pass(50);
+      world.heal();
+
+      const [read, write] = answers.map((answer) => textOf(world.answered(answer)));
+      assert.match(read ?? "", /^TRYAGAIN /);
+      assert.is(write, textOf(OK));
+    }
+  });
+});
