@@ -61,6 +61,8 @@ export interface ClusterMap {
   readonly lastMove: number;
   /** The oldest first. */
   readonly moves: readonly Move[];
+  /** The memory limit of the smallest member, see `memory-limit.ts`. Absent until there are several groups. */
+  readonly stateBytesMax?: number;
 }
 
 export type MapChange =
@@ -68,6 +70,7 @@ export type MapChange =
   | { readonly kind: "groups"; readonly count: number; readonly spread: Wish | null }
   | ({ readonly kind: "found" } & Founding)
   | ({ readonly kind: "move" } & Wish)
+  | { readonly kind: "memory"; readonly bytes: number }
   | { readonly kind: "cancel"; readonly id: number }
   | { readonly kind: "arrived"; readonly id: number; readonly slots: SlotBounds }
   | { readonly kind: "paused"; readonly id: number; readonly pauseMs: Millis }
@@ -137,6 +140,8 @@ function applied(map: ClusterMap, change: MapChange, wallMs: WallMillis): Cluste
     }
     case "move":
       return withMove(map, change, wallMs);
+    case "memory":
+      return { ...map, stateBytesMax: change.bytes };
     case "cancel":
     case "arrived":
     case "paused":

@@ -89,6 +89,8 @@ export const FEATURES = {
   lostSessions: 5,
   /** A script may be confined to a list of hash slots, and is rolled back if it touches another one. */
   confinedScripts: 5,
+  /** The cluster map records the memory limit of the smallest member. */
+  memoryInMap: 5,
 } as const;
 
 /** The highest level that this build knows. */

@@ -343,7 +343,7 @@ export class GroupReplica {
         nowMs,
         wallMs: this.#time.wallMs(nowMs),
         named: !this.#alone,
-        stateBytesMax: this.#stateBytesMax(),
+        stateBytesMax: this.#context.groupStateBytesMax(this.id),
       };
       this.#proposals.propose(this.paxos, this.#machine, stamp);
     }
@@ -357,14 +357,6 @@ export class GroupReplica {
       if (id !== self) level = Math.min(level, outbound.featureLevelOf(id));
     }
     return level;
-  }
-
-  /** A member that is away cannot say what it has room for: what the last leader knew holds until it is back. */
-  #stateBytesMax(): number {
-    const { self, reports } = this.#context;
-    const groupStateBytesMax = this.#context.groupStateBytesMax(this.id);
-    if (reports.hasHeardOf(this.#members, self)) return groupStateBytesMax;
-    return Math.min(groupStateBytesMax, this.#machine.entryBytesMax);
   }
 
   #mayPropose(): boolean {

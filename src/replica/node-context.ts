@@ -14,6 +14,8 @@ export interface NodeContext extends ReplicaContext {
   readonly groups: readonly GroupReplica[];
   readonly routes: Routes;
   readonly isStopping: boolean;
+  /** The memory limit of the smallest member that has reported to this node. */
+  readonly stateBytesMax: number;
   /** A group that the caller knows to be there. */
   group(id: GroupId): GroupReplica;
   /** These five are described at `Replica`. */

@@ -62,6 +62,7 @@ import { DEFAULT_TIMINGS } from "./options.ts";
 import { Outbound } from "./outbound.ts";
 import { disksMissed, PeerReports, reportMessage } from "./peer-reports.ts";
 import { RedlockWatch } from "./redlock-watch.ts";
+import { clusterBytesMax } from "./memory-limit.ts";
 import { Departures } from "./routing/departures.ts";
 import { EveryGroup } from "./routing/every-group.ts";
 import type { Way } from "./routing/lane.ts";
@@ -507,13 +508,19 @@ export class Replica implements LockContext {
 
   groupStateBytesMax(group: GroupId): number {
     const { routes } = this;
-    if (!routes.hasMoved) return groupStateBytesMax(routes.foundingGroups, this.stateBytesMax);
-    const node = {
-      bytes: this.stateBytes,
-      bytesMax: this.stateBytesMax,
-      groups: routes.map.openGroups,
-    };
-    return movedGroupBytesMax(this.group(group).machine.stateBytes, node);
+    const { members, machine } = this.group(group);
+    const known = routes.hasMoved ? clusterBytesMax(this) : null;
+    const bytesMax = known ?? this.stateBytesMax;
+    const share = routes.hasMoved
+      ? movedGroupBytesMax(machine.stateBytes, {
+          bytes: this.stateBytes,
+          bytesMax,
+          groups: routes.map.openGroups,
+        })
+      : groupStateBytesMax(routes.foundingGroups, bytesMax);
+    if (known !== null || this.reports.hasHeardOf(members, this.self)) return share;
+    // A member that is away cannot report its memory, so the share that the last leader named is the upper limit.
+    return Math.min(share, machine.entryBytesMax);
   }
 
   refreshRoutes(): void {

@@ -1,10 +1,13 @@
 /** A node with less memory than the others: the whole cluster keeps to what it has room for. */
 import * as assert from "uvu/assert";
+import { KeySlots } from "../../src/base/key-slots.ts";
 import { OK } from "../../src/base/reply.ts";
+import { changeMapOperation } from "../../src/commands/map-operations.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
 import { ClusterWorld, textOf } from "./cluster-world.ts";
-import { setNx } from "./world.ts";
+import { Answer, setNx } from "./world.ts";
 
 const KEY_BYTES = 500_000;
 /** Room for three of the keys that are set here, and not for four. */
@@ -14,7 +17,64 @@ function del(key: string): Operation {
   return { kind: "delete", db: 0, keys: [key] };
 }
 
+/** Stores up to `count` values of 100 KB through node 1, until one is rejected. Returns how many were stored. */
+function fill(world: ClusterWorld, prefix: string, count: number): number {
+  const { router, routes } = world.node(1).replica.routing;
+  for (let index = 0; index < count; index += 1) {
+    const operation = setNx(`${index}:${prefix}`, "v".repeat(100_000), 3_600_000);
+    const answer = new Answer();
+    router.send(routes.groupOfOperation(operation), operation, "write", answer);
+    if (textOf(world.answered(answer)).startsWith("OOM ")) return index;
+  }
+  return count;
+}
+
+/** Stops node 3 for good, and restarts the others: they have no report of node 3 then. */
+function restartWithoutNode3(world: ClusterWorld): void {
+  world.pass(500);
+  for (const node of world.nodes) node.kill();
+  for (const id of [1, 2]) world.node(id).start();
+  world.until("all groups have leaders", () => world.allLed());
+}
+
+/** Moves all slots to group 1, and returns the state in which the move ends. */
+function moveAll(world: ClusterWorld): string {
+  const { bounds: slots } = KeySlots.ALL;
+  const wish = { subject: "all", slots, counted: slots, to: { group: 1 } };
+  world.answered(world.node(1).write(0, changeMapOperation({ kind: "move", ...wish })));
+  const state = (): string => world.node(1).replica.routing.routes.map.moves[0]?.state ?? "moving";
+  world.until("the move has ended", () => state() !== "moving");
+  return state();
+}
+
 suite("replica/small-node", (test) => {
+  test("while the smallest node is away, moves and writes can use its memory limit, and no more", () => {
+    for (const groups of [1, 2]) {
+      const world = ClusterWorld.ready({ groups, stateBytesMax: { 3: 6_000_000 } });
+      assert.is(fill(world, "before", 36), 36);
+      restartWithoutNode3(world);
+      const open = changeMapOperation({ kind: "groups", count: 2, spread: null });
+      world.answered(world.node(1).write(0, open));
+
+      assert.is(moveAll(world), "done", `founded with ${groups}`);
+      assert.is(fill(world, "moved", 10), 10);
+      restartWithoutNode3(world);
+
+      const stored = 46 + fill(world, "restarted", 30);
+      assert.ok(stored >= 57 && stored < 60, `${stored} values of 100 KB fit into 6 MB`);
+    }
+  });
+
+  test("below its feature level the memory limit is not written to the cluster map", () => {
+    const featureLevel = FEATURES.memoryInMap - 1;
+    const world = ClusterWorld.ready({ groups: 2, stateBytesMax: { 3: SMALL }, featureLevel });
+    fill(world, "key", 4);
+
+    world.pass(500);
+
+    assert.is(world.node(1).replica.routing.routes.map.version, 0);
+  });
+
   test("whoever leads refuses what the smallest node has no room for, and all replicas agree", () => {
     const world = ClusterWorld.ready({ groups: 1, stateBytesMax: { 3: SMALL } });
     world.pass(2_000);

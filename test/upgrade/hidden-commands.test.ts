@@ -164,6 +164,7 @@ suite("upgrade/hidden-commands", (test) => {
       groups: 1,
       found: 1,
       move: 1,
+      memory: 1,
       cancel: 1,
       arrived: 1,
       paused: 1,

@@ -289,6 +289,11 @@ function lostSessions(log: Recorder): void {
   log.run(guarded(attach, { version: 1 }));
 }
 
+function memoryLimit(log: Recorder): void {
+  log.run(changeMapOperation({ kind: "memory", bytes: 50_000_000 }));
+  log.run(READ_MAP);
+}
+
 export const SCENARIOS: readonly Scenario[] = [
   { name: "lock-element", level: 4, run: elementWaits },
   { name: "lock-element-back", level: 4, run: elementsPutBack },
@@ -302,4 +307,5 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "cluster-map", level: 4, run: mapChanges },
   { name: "users-and-tenants", level: 4, run: usersAndTenants },
   { name: "lock-session-clear", level: 5, run: lostSessions },
+  { name: "cluster-map-memory", level: 5, run: memoryLimit },
 ];

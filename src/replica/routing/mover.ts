@@ -10,6 +10,7 @@ import { destinationOf, foundedGroups, leftFor, openMoves } from "../../cluster/
 import { changeMapOperation } from "../../commands/map-operations.ts";
 import { moveOperation, REFUSED, TAKEN } from "../../machine/moves/move-steps.ts";
 import type { Outgoing } from "../../machine/moves/ownership.ts";
+import { bytesMaxToRecord } from "../memory-limit.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { GroupReplica } from "../group-replica.ts";
 import type { Departures, Journey } from "./departures.ts";
@@ -163,10 +164,12 @@ export class Mover {
     return Math.ceil(REST_MS / this.#context.timings.tickMs);
   }
 
-  /** The leader of group 0 founds the groups that are wanted, and notes slots that were in their place already. */
+  /** The leader of group 0 records the memory limit, founds new groups, and notes slots that were in place already. */
   #keepMap({ members }: GroupReplica): void {
     const { groups, routes } = this.#context;
     const { map } = routes;
+    const bytes = bytesMaxToRecord(this.#context);
+    if (bytes !== null) this.#changeMap({ kind: "memory", bytes });
     if (map.openGroups > foundedGroups(map)) {
       // A learner is added later, as to any group: in a log without an entry it would never count as caught up.
       const voters = members.filter(({ voter }) => voter);
