@@ -535,7 +535,7 @@ export const LOCK_PRIORITY_AGE_MS = 10_000;
 export const LOCK_TICKET_KEPT_MS = 60_000;
 
 /**
- * For how long of group time it is kept what a wait for an element has come to: the leader that would tell may be
+ * How long, in group time, the reply to a blocking pop is kept: the leader that would send it may be
  * gone, and the client's node asks the next one, at the latest when it can reach one again.
  */
 export const ELEMENT_ANSWER_KEPT_MS = 30_000;

@@ -91,6 +91,8 @@ export const FEATURES = {
   confinedScripts: 5,
   /** The cluster map records the memory limit of the smallest member. */
   memoryInMap: 5,
+  /** The reply to a blocking pop is also kept if it found an element at once, so that a lost reply loses no element. */
+  keptImmediatePops: 5,
 } as const;
 
 /** The highest level that this build knows. */

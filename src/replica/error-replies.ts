@@ -3,7 +3,7 @@
  * was, each once.
  */
 import type { NodeId } from "../base/ids.ts";
-import { SCRIPT_RERUNS_MAX } from "../base/limits.ts";
+import { ELEMENT_ANSWER_KEPT_MS, SCRIPT_RERUNS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { errorReply } from "../base/reply.ts";
 
@@ -77,6 +77,12 @@ export const TOO_MANY_LOCK_REQUESTS = errorReply(
 export const WAIT_UNKNOWN = errorReply(
   "UNKNOWN the outcome is not known: the group did not decide about the wait within its time; " +
     "a grant that still comes is given back at once, ask again",
+);
+
+/** The same for a blocking pop. */
+export const POP_UNKNOWN = errorReply(
+  "UNKNOWN the outcome is not known: the group did not reply in time; a popped element is put back if this node " +
+    `reaches the group within ${ELEMENT_ANSWER_KEPT_MS / 1000} seconds of the pop, and a moved one stays in its destination`,
 );
 
 /** A wait for an element has ended, and what the node missed of it is in a snapshot. */

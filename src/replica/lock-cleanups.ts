@@ -2,7 +2,7 @@
  * Operations that this node owes the groups: a withdrawn request, a session that ended, a grant given
  * back. Nobody waits for their answers, so they are sent again until the group has carried them out.
  *
- * All of them may be carried out twice. Those that undo what a client has asked for wait until that was
+ * Unless marked `atMostOnce`, they are idempotent. Those that undo what a client has asked for wait until that was
  * answered: operations that were lost on the way to a leader are sent again, and overtaken by later ones.
  */
 import type { GroupId } from "../base/ids.ts";
@@ -23,6 +23,8 @@ export interface CleanupOptions {
   readonly delayTicks?: number;
   /** The lock that it is about: it goes to the group that has that by then. */
   readonly anchor?: Anchor;
+  /** It is not idempotent, so it is retried only after an error which says that nothing was done. */
+  readonly atMostOnce?: boolean;
   /** Nothing is done while another one with this name is owed. */
   readonly name?: string;
 }
@@ -63,7 +65,7 @@ export class LockCleanups {
 
   /** Sees to it that the group carries out `operation`. */
   do(group: GroupId, operation: Operation, options: CleanupOptions): void {
-    const { done, behind, delayTicks = 0, anchor, name } = options;
+    const { done, behind, delayTicks = 0, anchor, name, atMostOnce = false } = options;
     if (name !== undefined && this.#open.has(name)) return;
     const end = (): void => {
       this.#open.delete(name ?? cleanup);
@@ -76,7 +78,7 @@ export class LockCleanups {
       else this.#context.routing.router.send(group, operation, "write", cleanup);
     };
     const resolve = (reply: Reply): void => {
-      if (!mayHaveFailed(reply)) {
+      if (!mayHaveFailed(reply) || (atMostOnce && isUnknown(reply))) {
         end();
         done?.(reply);
       } else if (cleanup.cancelled) end();

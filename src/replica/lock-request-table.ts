@@ -71,6 +71,8 @@ export class LockRequestTable {
     a.endsTick === b.endsTick ? a.number < b.number : a.endsTick < b.endsTick,
   );
   readonly #late = new Map<GroupId, Lateness>();
+  /** Pops whose element was delivered or put back. The command's reply and a lookup may both report that element. */
+  readonly #settledPops = new WeakSet<LockRequest>();
   #lastNumber = 0;
   /** Answers that came up to this tick, or should have, may have got lost. */
   #lostTick = -1;
@@ -411,7 +413,9 @@ export class LockRequestTable {
     for (let first = this.#byEnd.peek(); first !== null; first = this.#byEnd.peek()) {
       if (first.endsTick > tick) break;
       // A grant to an interrupted request is being given back.
-      if (first.doubtful === null || first.interrupted) this.withdraw(first, errors.WAIT_UNKNOWN);
+      if (first.takes) this.withdraw(first, errors.POP_UNKNOWN);
+      else if (first.doubtful === null || first.interrupted)
+        this.withdraw(first, errors.WAIT_UNKNOWN);
       else this.#tellWhatIsLeft(first, errors.WAIT_DOUBTFUL);
     }
     for (const [group, late] of this.#late) {
@@ -455,13 +459,16 @@ export class LockRequestTable {
   }
 
   /**
-   * An element has come for a client that had gone. It goes back once at most: where no leader takes it in the time of a
-   * request it is lost, as with a node that dies.
+   * Puts back an element that no client has received. This happens at most once: if its own outcome is unknown, the
+   * element may be lost, as with a node that dies.
    */
-  #putBack({ group, element, anchor }: LockRequest, reply: Reply, endsMs: Millis): void {
+  #putBack(request: LockRequest, reply: Reply, endsMs: Millis): void {
+    const { group, element, anchor } = request;
     const timeOf = { group, nowMs: this.#context.group(group).machine.nowMs };
     const operation = element === null ? null : putBackOperation(element, reply, endsMs, timeOf);
-    if (operation !== null) this.#write(group, operation, { anchor, resolve: () => undefined });
+    if (operation === null || this.#settledPops.has(request)) return;
+    this.#settledPops.add(request);
+    this.#cleanups.do(group, operation, { anchor, atMostOnce: true });
   }
 
   /** Ends a wait; what the group says to that decides what the client is told. */
@@ -517,7 +524,10 @@ export class LockRequestTable {
 
   #answerClient(request: LockRequest, reply: Reply): void {
     this.#forget(request);
-    if (!request.answered) request.answer(reply);
+    if (request.answered) return;
+    if (request.takes && Array.isArray(reply) && !request.interrupted)
+      this.#settledPops.add(request);
+    request.answer(reply);
   }
 
   #forget(request: LockRequest): void {

@@ -1,12 +1,12 @@
 /** Clients that go away while an element is on its way to them: it goes back to its list. */
 import * as assert from "uvu/assert";
 import { errorReply } from "../../src/base/reply.ts";
-import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import type { ElementRequest } from "../../src/machine/locks/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./cluster-world.ts";
-import { ClusterWorld } from "./cluster-world.ts";
+import { ClusterWorld, textOf } from "./cluster-world.ts";
 import { LockClient } from "./lock-world.ts";
 import { Answer } from "./world.ts";
 
@@ -55,6 +55,16 @@ function askAndGo(world: ClusterWorld, node: TestNode, afterMs: number): boolean
   request?.gone();
   client.close();
   return had;
+}
+
+/** Sends a pop with a timeout of one second, and cuts its node off `afterMs` later. */
+function popAndCut(world: ClusterWorld, node: TestNode, afterMs: number): Answer {
+  const answer = new Answer();
+  const what = { group: 0, operation: { ...pop, waitMs: 1_000 } };
+  node.replica.locks.requests.ask(new LockClient(node).session, what, answer);
+  world.pass(afterMs);
+  world.cut(node.id);
+  return answer;
 }
 
 suite("replica/elements-left", (test) => {
@@ -178,6 +188,40 @@ suite("replica/elements-left", (test) => {
       assert.is(JSON.stringify(answer.replies).includes('"a"'), false);
       assert.is(list(world), '["a"]', end);
       assert.is(node.replica.locks.statistics.requests, 0);
+    }
+  });
+
+  test("an element that is popped at once is delivered or put back when the reply is lost", () => {
+    for (const at of ["follower", "leader"] as const) {
+      for (const cutMs of [1_500, 8_000]) {
+        for (const afterMs of [1, 2]) {
+          const world = ready();
+          world.answered(world.leader(0).write(0, command("rpush", KEY, "a", "b")));
+          const answer = popAndCut(world, world[at](0), afterMs);
+          world.pass(cutMs);
+
+          world.heal();
+          world.pass(4_000);
+
+          const reply = textOf(world.answered(answer));
+          const situation = `${at}, cut after ${afterMs} ms for ${cutMs} ms: ${reply}`;
+          assert.is(reply.startsWith("UNKNOWN "), cutMs === 8_000, situation);
+          assert.is(list(world), cutMs === 8_000 ? '["a","b"]' : '["b"]', situation);
+        }
+      }
+    }
+  });
+
+  test("below its feature level the reply to an immediate pop is not kept", () => {
+    for (const featureLevel of [FEATURES.keptImmediatePops - 1, FEATURES.keptImmediatePops]) {
+      const world = ClusterWorld.ready({ featureLevel, groups: 1 });
+      const leader = world.leader(0);
+      world.answered(leader.write(0, command("rpush", KEY, "a")));
+
+      assert.ok(askAndGo(world, leader, 100));
+
+      const isKept = leader.group(0).machine.stateBytes > 0;
+      assert.is(isKept, featureLevel === FEATURES.keptImmediatePops);
     }
   });
 

@@ -391,9 +391,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "an element goes back each time that its node hears of it",
     file: "replica/lock-request-table.ts",
-    find: "      this.#forget(request);\n      this.#putBack(request, reply, endsMs);",
-    replace: "      this.#putBack(request, reply, endsMs);",
-    scenario: { file: "replica/elements-left.test.ts", title: "goes back once" },
+    find: "if (operation === null || this.#settledPops.has(request)) return;",
+    replace: "if (operation === null) return;",
+    scenario: { file: "replica/elements-left.test.ts", title: "whenever the client goes" },
   },
   {
     title: "the victim of a deadlock is refused without a second look",

@@ -164,7 +164,13 @@ function takeOrWait(
     const item = keyspace.lookup(db, key);
     if (item === null) continue;
     if (item.content?.type !== taking.type) return WRONG_TYPE;
-    return take(keyspace, { db, key }, taking, commands);
+    const endsMs = item.deadlineMs;
+    const reply = take(keyspace, { db, key }, taking, commands);
+    // If the reply is lost, the client's node finds the element here, as after a wait.
+    if (asker !== null && keyspace.level >= FEATURES.keptImmediatePops) {
+      keyspace.locks.elements.answers.keep(asker, reply, { endsMs, nowMs: keyspace.nowMs });
+    }
+    return reply;
   }
   if (waitMs === 0 || asker === null) return null;
   return wait(keyspace, { db, keys: [...new Set(keys)], taking, waitMs, asker });
