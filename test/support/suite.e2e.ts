@@ -205,6 +205,14 @@ suite(
       assert.match(ci.output, "apt-get install redis-server");
     });
 
+    test("tests that are unavailable in a checkout are skipped with the reason, also in CI", async () => {
+      const args = [runner, "unit", fixture("unavailable"), fixture("passes")];
+      const { code, lastLine, output } = await node(args, { CI: "true" });
+
+      assert.equal([code, lastLine], [0, "2 passed, 0 failed, 1 skipped"], output);
+      assert.match(output, "skipped: the history lacks a commit");
+    });
+
     test("an unknown mode is a failure", async () => {
       assert.is((await node([runner, "unitt"])).lastLine, "0 passed, 1 failed");
     });
