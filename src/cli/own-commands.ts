@@ -97,7 +97,7 @@ export const STATUS_COMMAND = {
       name: "quick",
       placeholder: null,
       meaning:
-        "Asks this one node alone whether it can serve, and prints nothing if so: a health check.",
+        "Health check: exits with 0 and prints nothing if this one node can serve. Needs no valid login.",
       default: null,
     },
     {

@@ -59,21 +59,29 @@ export async function status(argv: readonly string[]): Promise<void> {
   else await once(asked);
 }
 
-/** Asks one node alone whether it can serve: for health checks, which want an answer and no picture. */
+/** The health check: exits with 0 if this one node can serve. A healthy node is recognized without a login. */
 async function quick({ address, timeoutMs }: Asked): Promise<void> {
+  let reason: string | null = null;
   try {
+    const probe = await NodeClient.open({ ...address, user: undefined, password: "" }, timeoutMs);
+    const health = await probe.call("PAXOS.HEALTH").finally(() => {
+      probe.close();
+    });
+    if (health === "OK") return;
+    if (isErrorReply(health) && /^(CLUSTERDOWN|MISCONF) /.test(health.text)) {
+      reason = `${formatEndpoint(probe.endpoint)}: ${health.text}`;
+    }
+    // The status gives a more precise reason, and is the only way to ask a node of release 0.1.0.
     const client = await NodeClient.open(address, timeoutMs);
     const status = await askStatus(client, null);
     client.close();
-    if (typeof status === "string") {
-      complain(`${formatEndpoint(client.endpoint)}: ${status}`, EXIT_FAILED);
-      return;
-    }
-    const reason = cannotServe(status);
-    if (reason !== null) complain(reason, EXIT_FAILED);
+    if (typeof status === "string") reason ??= `${formatEndpoint(client.endpoint)}: ${status}`;
+    else reason = cannotServe(status);
   } catch (thrown) {
-    failed(thrown);
+    if (!(thrown instanceof NodeUnreachable)) throw thrown;
+    reason ??= thrown.message;
   }
+  if (reason !== null) complain(reason, EXIT_FAILED);
 }
 
 /** Why a node cannot serve all that clients ask of it; null while it can. */

@@ -380,6 +380,7 @@ export const NO_CONFIG_REWRITE = errorReply(
 export const SLOWLOG_COUNT_TOO_LOW = errorReply("ERR count should be greater than or equal to -1");
 export const CLUSTER_DISABLED = errorReply("ERR This instance has cluster support disabled");
 export const NO_LEADER_HEARD = errorReply("CLUSTERDOWN this node hears no leader: ask another one");
+export const TOO_FEW_DISKS = errorReply("MISCONF too few disks are writable");
 export const NO_SUCH_MASTER = errorReply("ERR No such master with that name");
 export const NO_SHUTDOWN = errorReply("ERR No shutdown in progress.");
 

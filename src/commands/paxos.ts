@@ -1,11 +1,11 @@
 /**
- * PAXOS.STATUS, PAXOS.HANDOVER, PAXOS.ADDNODE, PAXOS.REMOVENODE: what an operator asks of the
+ * PAXOS.STATUS, PAXOS.HEALTH, PAXOS.HANDOVER, PAXOS.ADDNODE, PAXOS.REMOVENODE: what an operator asks of the
  * cluster. The arguments are checked here; the replica carries the commands out, and asks the node
  * that can, where this one cannot. Commands of Paxlock's own.
  */
 import { parseEndpoint } from "../base/address.ts";
 import { GROUPS_MAX, NODE_ID_MAX } from "../base/limits.ts";
-import type { ErrorReply } from "../base/reply.ts";
+import { OK, type ErrorReply } from "../base/reply.ts";
 import { parseInteger } from "./arguments.ts";
 import type { CommandSpec, Plan } from "./contract.ts";
 import * as errors from "./error-replies.ts";
@@ -59,6 +59,25 @@ export const paxosStatusSpec = {
   plan: (args) => {
     if (args.length > 2) return answer(errors.TOO_MANY_STATUS_ARGUMENTS);
     return planUnless(args.length === 2 ? nodeIdError(args[1] ?? "") : null, args);
+  },
+} as const satisfies CommandSpec;
+
+/** Needs no login, like `/readyz`: a health check must keep working whatever happens to users and passwords. */
+export const paxosHealthSpec = {
+  ...shape,
+  name: "paxos.health",
+  arity: 1,
+  flags: ["noscript", "loading", "stale", "fast", "no_auth"],
+  summary:
+    "Returns OK if this node knows a leader of every group and accepts writes, otherwise an error; needs no login",
+  complexity: "O(N) in the number of groups",
+  since: "0.2.0",
+  level: 5,
+  plan: (_args, _session, server) => {
+    const groups = server.groupStatistics();
+    // Checked first, because failing disks also prevent an election.
+    if (groups.some(({ refusesWrites }) => refusesWrites)) return answer(errors.TOO_FEW_DISKS);
+    return answer(groups.some(({ leader }) => leader === 0) ? errors.NO_LEADER_HEARD : OK);
   },
 } as const satisfies CommandSpec;
 

@@ -69,6 +69,7 @@ import { limitError, scriptCallError } from "./operation-limits.ts";
 import {
   paxosAddNodeSpec,
   paxosHandoverSpec,
+  paxosHealthSpec,
   paxosRemoveNodeSpec,
   paxosStatusSpec,
 } from "./paxos.ts";
@@ -233,6 +234,7 @@ export const ALL: readonly CommandSpec[] = [
   paxosCancelSpec,
   paxosGroupsSpec,
   paxosHandoverSpec,
+  paxosHealthSpec,
   paxosMoveSpec,
   paxosMovesSpec,
   paxosRemoveNodeSpec,

@@ -148,6 +148,14 @@ suite(
           assert.equal([file.code, file.stdout, file.stderr], [0, "", ""]);
           assert.is(without.code, 1);
           assert.match(without.stderr, "NOAUTH");
+
+          // The health check of the Docker image.
+          const client = await paxlock.client();
+          await client.call("AUTH", "s3 cret");
+          assert.is(await client.call("ACL", "SETUSER", "default", "off"), "OK");
+          const off = await runPaxlock(["status", "--quick"], { cwd, env });
+          assert.equal([off.code, off.stderr], [0, ""]);
+          assert.equal(await client.call("ACL", "LOG"), []);
           await paxlock.stop();
         } finally {
           await paxlock.destroy();

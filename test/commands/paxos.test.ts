@@ -2,10 +2,11 @@
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
+import type { GroupStatistics } from "../../src/commands/contract.ts";
 import type { NodeStatus } from "../../src/commands/paxos-status.ts";
 import { readStatus, statusReply } from "../../src/commands/paxos-status.ts";
 import { suite } from "../support/suite.ts";
-import { fakeServer, fakeSession, plan, replyOf } from "./fakes.ts";
+import { fakeServer, fakeSession, plan, replyOf, textOf } from "./fakes.ts";
 import { planCommand } from "../../src/commands/table.ts";
 
 function errorOf(words: string): string {
@@ -69,6 +70,19 @@ const STATUS: NodeStatus = {
 };
 
 suite("commands/paxos", (test) => {
+  test("PAXOS.HEALTH reports a missing leader or failing disks without a login", () => {
+    const health = (changes: Partial<GroupStatistics>): string => {
+      const [group] = fakeServer().groupStatistics() as [GroupStatistics];
+      const groupStatistics = (): GroupStatistics[] => [group, { ...group, group: 1, ...changes }];
+      const server = fakeServer({ password: () => "secret", groupStatistics });
+      const session = Object.assign(fakeSession(), { authenticated: false });
+      return String(textOf(replyOf("PAXOS.HEALTH", session, server)));
+    };
+    assert.is(health({}), "OK");
+    assert.match(health({ leader: 0 }), /^CLUSTERDOWN /);
+    assert.match(health({ leader: 0, refusesWrites: true }), /^MISCONF /);
+  });
+
   test("what is well-formed is handed to the cluster as it was sent", () => {
     for (const words of [
       "PAXOS.STATUS",
