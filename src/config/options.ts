@@ -290,7 +290,8 @@ export const OPTIONS = [
     meaning:
       "TCP port for clients in cluster mode: they are told of all nodes that have such a port, which share the hash slots.",
     zero: "no such port",
-    danger: "Clients that do not speak Redis Cluster work there, too, but with database 0 alone.",
+    danger:
+      "Clients that are not in cluster mode can use it with database 0 only. They see only this node's hash slots in DBSIZE, KEYS, SCAN, PUBSUB and keyspace notifications.",
   },
   {
     name: "tls-port",
