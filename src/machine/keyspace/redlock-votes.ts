@@ -15,12 +15,24 @@
  *      addresses differ, as they do while a new list is rolled out. It cannot cover other types: Redisson, for example,
  *      names itself differently at each server.
  */
+import type { Millis } from "../../base/ids.ts";
 import { DATABASES, REDLOCK_DATABASES } from "../../base/limits.ts";
+import type { Documents } from "../documents.ts";
 import { FEATURES } from "../feature-level.ts";
 import { isRedlockDatabase } from "../namespace.ts";
+import type { Database } from "./database.ts";
 import type { Item } from "./item.ts";
 import { isDue } from "./item.ts";
-import type { Keyspace } from "./keyspace.ts";
+
+/** The part of the keyspace that the rules need. */
+interface VoteStore {
+  readonly level: number;
+  readonly nowMs: Millis;
+  readonly nextRow: number;
+  readonly documents: Documents;
+  hasKeysIn(db: number): boolean;
+  database(db: number): Database;
+}
 
 /** Row ids are assigned in ascending order, so a row id marks a point in the history of the group. */
 interface VoteFence {
@@ -33,21 +45,21 @@ interface VoteFence {
 }
 
 /** The stored form is the three numbers in this order, separated by spaces. It is empty until the first change. */
-function readFence({ documents }: Keyspace): VoteFence {
+function readFence({ documents }: VoteStore): VoteFence {
   const text = documents.get("vote-fence");
   const numbers = text === "" ? [] : text.split(" ").map(Number);
   const [oldBelowRow = 0, soleBelowRow = 0, votesMax = REDLOCK_DATABASES] = numbers;
   return { oldBelowRow, soleBelowRow, votesMax };
 }
 
-function updateFence(keyspace: Keyspace, change: Partial<VoteFence>): void {
+function updateFence(keyspace: VoteStore, change: Partial<VoteFence>): void {
   if (keyspace.level < FEATURES.voteFence) return;
   const { oldBelowRow, soleBelowRow, votesMax } = { ...readFence(keyspace), ...change };
   keyspace.documents.set("vote-fence", `${oldBelowRow} ${soleBelowRow} ${votesMax}`);
 }
 
 /** Records that the number of members, learners included, has changed. */
-export function fenceVotes(keyspace: Keyspace, membersBefore: number, members: number): void {
+export function fenceVotes(keyspace: VoteStore, membersBefore: number, members: number): void {
   const { nextRow } = keyspace;
   // A majority of two is both nodes, so two members cannot be rounded down.
   const votesMax = members % 2 === 0 && members > 2 ? members - 1 : members;
@@ -56,12 +68,17 @@ export function fenceVotes(keyspace: Keyspace, membersBefore: number, members: n
 }
 
 /** Votes that arrive from another group get new row ids, which hide their age. From here on they count as old. */
-export function fenceMovedVotes(keyspace: Keyspace): void {
+export function fenceMovedVotes(keyspace: VoteStore): void {
   updateFence(keyspace, { oldBelowRow: keyspace.nextRow });
 }
 
 /** True when `db` is a Redlock database that must not create `key`. Pass `value` for a string [V3]. */
-export function isVoteFenced(keyspace: Keyspace, db: number, key: string, value?: string): boolean {
+export function isVoteFenced(
+  keyspace: VoteStore,
+  db: number,
+  key: string,
+  value?: string,
+): boolean {
   if (!isRedlockDatabase(db) || keyspace.documents.get("vote-fence") === "") return false;
   const { oldBelowRow, soleBelowRow, votesMax } = readFence(keyspace);
   const votes = votesFor(keyspace, key);
@@ -73,7 +90,7 @@ export function isVoteFenced(keyspace: Keyspace, db: number, key: string, value?
   return new Set(rivals.map((vote) => vote.value)).size < rivals.length;
 }
 
-function votesFor(keyspace: Keyspace, key: string): Item[] {
+function votesFor(keyspace: VoteStore, key: string): Item[] {
   const votes: Item[] = [];
   for (let db = DATABASES; isRedlockDatabase(db); db += 1) {
     const item = keyspace.hasKeysIn(db) ? keyspace.database(db).get(key) : undefined;
