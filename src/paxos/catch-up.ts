@@ -5,6 +5,7 @@
 import type { NodeId, Slot } from "../base/ids.ts";
 import type { Acceptor } from "./acceptor.ts";
 import type { Log } from "./log.ts";
+import { decodeMembers, isMembersValue } from "./members.ts";
 import type { LearnedMessage, LearnMessage } from "./messages.ts";
 import type { GroupSettings } from "./options.ts";
 import type { Outbox } from "./outbox.ts";
@@ -100,8 +101,17 @@ export class CatchUp {
     this.#outbox.send(from, { kind: "learned", from: message.from, entries, chosen, cut }, 0);
   }
 
-  /** Takes in a page of chosen values and asks for the next, or for a snapshot. */
-  learned(from: NodeId, message: LearnedMessage): void {
+  /**
+   * Takes in a page of chosen values and asks for the next, or for a snapshot. `knowsMembers` is false on a
+   * joining node until it has learned a membership.
+   */
+  learned(from: NodeId, message: LearnedMessage, knowsMembers: boolean): void {
+    const removal = knowsMembers ? null : leadingRemoval(message.entries);
+    if (removal !== null) {
+      this.heard(from, message.chosen);
+      this.#outbox.needSnapshot(from, removal);
+      return;
+    }
     for (const entry of message.entries) this.#acceptor.learn(entry);
     this.#log.advanceCommitIndex();
     this.heard(from, message.chosen);
@@ -118,4 +128,14 @@ export class CatchUp {
     const message: LearnMessage = { kind: "learn", from: this.#log.chosen + 1 };
     this.#outbox.send(this.#source, message, 0);
   }
+}
+
+/**
+ * The slot of the first membership change, if that removes a node. An entry lists only the members that
+ * remain, so a node that does not know the initial members cannot tell who left, and cannot apply it.
+ */
+function leadingRemoval(entries: readonly AcceptedEntry[]): Slot | null {
+  const change = entries.find(({ value }) => isMembersValue(value));
+  if (change === undefined) return null;
+  return decodeMembers(change.value)?.every(({ voter }) => voter) === true ? change.slot : null;
 }

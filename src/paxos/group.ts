@@ -136,6 +136,11 @@ export class PaxosGroup {
     return this.#leader !== null && this.#tick - this.#heardTick <= this.#settings.electionTicksMax;
   }
 
+  /** True if the group campaigns at its start, without waiting for an election timeout. */
+  get startedAlone(): boolean {
+    return this.#isAlone;
+  }
+
   /** For how long a node promises nobody after its start [P8]. */
   get leaseMs(): Millis {
     return this.#settings.leaseMs;
@@ -498,7 +503,9 @@ export class PaxosGroup {
         break;
       case "learned":
         // A leader or candidate finds out by phase 1, which asks a majority.
-        if (this.#state.kind === "follower") this.#catchUp.learned(from, message);
+        if (this.#state.kind === "follower") {
+          this.#catchUp.learned(from, message, this.#membership.members.length > 0);
+        }
         break;
       case "handover":
         this.#onHandover(from, message);

@@ -446,7 +446,7 @@ export class GroupReplica {
     if (members !== null) {
       this.#membersSlot = slot;
       this.#machine.changeMembers(
-        this.#members.map(({ id }) => id),
+        this.#membersBefore(members).map(({ id }) => id),
         members.map(({ id }) => id),
       );
       this.#membersAre(members);
@@ -615,6 +615,14 @@ export class GroupReplica {
       this.#onPublished(published);
     }
     return replies;
+  }
+
+  /**
+   * A joining node that replays the whole log does not know the initial members. They are the voters of the
+   * first change, which adds a learner: `CatchUp` fetches a snapshot instead of replaying a removal.
+   */
+  #membersBefore(after: readonly Member[]): readonly Member[] {
+    return this.#members.length > 0 ? this.#members : after.filter(({ voter }) => voter);
   }
 
   #membersAre(members: readonly Member[]): void {

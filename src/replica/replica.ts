@@ -564,10 +564,12 @@ export class Replica implements LockContext {
     this.tick += 1;
     const now = this.clock.monotonicMs();
     for (const group of this.#groups) {
-      if (!group.alone) group.paxos.tick(now);
+      // An only member whose log holds a membership change is elected by timeout, like any other.
+      const needsTicks = !group.alone || !(group.isLeader || group.paxos.startedAlone);
+      if (needsTicks) group.paxos.tick(now);
       group.expire();
       this.#checkpoints.changed(group);
-      if (!group.alone || !group.idle) this.#loop.list(group);
+      if (needsTicks || !group.idle) this.#loop.list(group);
     }
     this.#receiver.expire();
     this.#sender.expire();

@@ -170,6 +170,50 @@ suite("replica/snapshots", (test) => {
 });
 
 suite("replica/members", (test) => {
+  test("the only member leads again after it crashed while adding the second", () => {
+    const world = ClusterWorld.ready({ nodes: 1, groups: 1 });
+    const first = world.node(1);
+    world.join(2);
+    // The change reaches the log, but no checkpoint.
+    first.disk.full = "no space";
+    first.admin("PAXOS.ADDNODE", "2", "host:2");
+    world.until("the change is chosen", () => first.group(0).paxos.members.length === 2);
+    first.kill();
+    first.disk.full = null;
+
+    first.start();
+
+    world.until("node 2 votes", () => voters(first, 0).includes(2));
+    assert.equal(world.answered(first.write(0, setNx("a", "me"))), OK);
+  });
+
+  test("a node that joins a single node by replaying its log gets the same state", () => {
+    const world = ClusterWorld.ready({ nodes: 1, groups: 1 });
+    const first = world.node(1);
+    assert.equal(world.answered(first.write(0, setNx("a", "me"))), OK);
+    const second = world.join(2);
+
+    assert.equal(world.answered(first.admin("PAXOS.ADDNODE", "2", "host:2")), OK);
+    world.until("node 2 votes", () => voters(second, 0).includes(2));
+
+    assert.is(second.events.filter(({ kind }) => kind === "snapshot").length, 0);
+    assert.is(second.group(0).machine.digest(), first.group(0).machine.digest());
+  });
+
+  test("a node that joins after an initial member was removed gets the same state", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    const first = world.node(1);
+    assert.equal(world.answered(first.write(0, setNx("a", "me"))), OK);
+    assert.equal(world.answered(first.admin("PAXOS.REMOVENODE", "3")), OK);
+    world.pass(3_000);
+    const second = world.join(4);
+    assert.equal(world.answered(first.admin("PAXOS.ADDNODE", "4", "host:4")), OK);
+    world.until("node 4 votes", () => voters(second, 0).includes(4));
+    world.pass(3_000);
+
+    assert.is(second.group(0).machine.digest(), first.group(0).machine.digest());
+  });
+
   test("a dead node is replaced by an empty one, in every group, and the new one votes", () => {
     const world = ClusterWorld.ready();
     fill(world, world.leader(0));
