@@ -154,7 +154,7 @@ export class FaultInjector {
         this.#handOver(fault, victim);
         break;
       case "grow":
-        this.#grow();
+        this.grow();
         break;
       case "replace":
       case "wipe":
@@ -193,7 +193,7 @@ export class FaultInjector {
     this.#world.line("wipe", node.id, NONE, NONE, NONE);
     node.retired = true;
     node.kill();
-    this.#grow();
+    this.grow();
     this.#errands.push({ args: ["PAXOS.REMOVENODE", String(node.id)], done: false });
     this.#runErrands();
   }
@@ -325,7 +325,8 @@ export class FaultInjector {
     victim.admin(["PAXOS.HANDOVER", String(group), String(to.id)], { resolve: () => undefined });
   }
 
-  #grow(): void {
+  /** Starts a new node and adds it to the cluster. */
+  grow(): void {
     const id = this.#nextId;
     if (id > NODE_ID_MAX) return;
     this.#nextId += 1;
@@ -341,7 +342,11 @@ export class FaultInjector {
     const errand = this.#errands.find(({ done }) => !done);
     if (errand === undefined) return;
     this.#runningErrands = true;
-    const up = this.#world.nodes.filter((node) => node.up && !node.retired);
+    const { nodes, swarm } = this.#world;
+    // In a cluster that grows from the start, most nodes are not members yet and could only refuse.
+    const mayAsk = ({ replica }: SimNode): boolean =>
+      swarm.addedNodes === 0 || replica?.standing === "member";
+    const up = nodes.filter((node) => node.up && !node.retired && !node.isEmptied && mayAsk(node));
     const askAgain = (): void => {
       this.#runningErrands = false;
       this.#runErrands();

@@ -34,12 +34,29 @@ const ELEMENTS = ["--lock-clients=0", "--element-clients=8"] as const;
 /** Small runs in which slots move; `--lock-clients` is 0 unless it is named. */
 const MOVES = ["--moves", "--short"] as const;
 
+/** Small runs in which nodes restart with an empty disk. */
+const EMPTY_DISKS = ["--empty-disks", "--clients=2", "--groups=1"] as const;
+
 export const MUTANTS: readonly Mutant[] = [
   {
     title: "a feature is used before all nodes know it",
     file: "replica/group-replica.ts",
     find: "if (id !== self) level = Math.min(level, outbound.featureLevelOf(id));",
     replace: "if (id === self) level = Math.max(level, outbound.featureLevelOf(id));",
+  },
+  {
+    title: "an emptied node bootstraps without waiting for the cluster to dial it",
+    file: "transport/bootstrap-check.ts",
+    find: "this.#leftMs = options.joins ? 0 : options.waitMs;",
+    replace: "this.#leftMs = 0;",
+    flags: [...EMPTY_DISKS, "--nodes=1"],
+  },
+  {
+    title: "an emptied node ignores a peer that knew its earlier disk",
+    file: "transport/bootstrap-check.ts",
+    find: 'if (code === "incarnation") return true;',
+    replace: "",
+    flags: [...EMPTY_DISKS, "--nodes=3"],
   },
   {
     title: "a transaction is done though a watched key has changed",

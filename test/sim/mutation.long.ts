@@ -70,6 +70,7 @@ async function search(
   // What is not about locks is found sooner without clients of theirs.
   if (!given.some((flag) => flag.startsWith("--lock-clients"))) flags.push("--lock-clients=0");
   if (!given.includes("--moves")) flags.push("--no-moves");
+  if (!given.includes("--empty-disks")) flags.push("--no-empty-disks");
   const startedMs = performance.now();
   const { exit, stdout, stderr } = await execute([program, ...flags]);
   const seconds = ((performance.now() - startedMs) / 1000).toFixed(0);

@@ -7,11 +7,14 @@
  * single bodies; the nodes must survive that too, for nothing in them may depend on order.
  *
  * A link comes about by a handshake that needs both directions, and that refuses a node which comes
- * with another disk than the one its peer remembers.
+ * with another disk than the one its peer remembers. An empty node hears that refusal and makes no links.
  */
 import type { NodeId } from "../../src/base/ids.ts";
 import type { PeerAddress, Transport, TransportHandler } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
+import type { PeerVerdict } from "../../src/transport/bootstrap-check.ts";
+import type { Identity } from "../../src/transport/handshake.ts";
+import { refusalOf } from "../../src/transport/handshake.ts";
 import type { SimDisk } from "./disk.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { SimProcess } from "./process.ts";
@@ -52,6 +55,16 @@ interface Endpoint {
   readonly levelInUse: () => number;
   /** By peer: what it knew when it was linked last. */
   readonly featureLevels: Map<NodeId, number>;
+  readonly isFounder: boolean;
+  /** Null unless the process has started on an emptied disk. */
+  readonly emptied: EmptiedEndpoint | null;
+}
+
+/** The connection between the handshake and a node's `BootstrapCheck`. */
+export interface EmptiedEndpoint {
+  /** True until the check has passed. */
+  isEmpty: boolean;
+  readonly onVerdict: (peer: NodeId, verdict: PeerVerdict) => void;
 }
 
 interface Packet {
@@ -141,9 +154,18 @@ export class Network {
     return this.#cuts.has(from * 256 + to);
   }
 
+  /** True if `from` wants a link to `to` and knows that it has none. */
+  isDialling(from: NodeId, to: NodeId): boolean {
+    const endpoint = this.#endpoints.get(from);
+    return endpoint !== undefined && endpoint.peers.has(to) && !endpoint.links.has(to);
+  }
+
   /** The transport port of a process that has just started. Its handler is told of links by events. */
   attach(
-    release: Pick<Endpoint, "id" | "disk" | "featureLevel" | "levelInUse">,
+    release: Pick<
+      Endpoint,
+      "id" | "disk" | "featureLevel" | "levelInUse" | "isFounder" | "emptied"
+    >,
     process: SimProcess,
   ): Transport & AttachedTransport {
     const { id } = release;
@@ -222,14 +244,20 @@ export class Network {
   #dial(endpoint: Endpoint, to: NodeId): void {
     if (!endpoint.peers.has(to) || endpoint.links.has(to)) return;
     const far = this.#endpoints.get(to);
-    const isOpen =
+    const isReachable =
       far !== undefined &&
       far.handler !== null &&
       endpoint.handler !== null &&
-      !far.links.has(endpoint.id) &&
       far.process.running &&
       !this.isCut(endpoint.id, to) &&
       !this.isCut(to, endpoint.id);
+    if (isReachable) {
+      reportVerdict(endpoint, far);
+      reportVerdict(far, endpoint);
+    } else if (endpoint.emptied !== null) {
+      endpoint.process.post(0, () => endpoint.emptied?.onVerdict(to, { kind: "unknown" }));
+    }
+    const isOpen = isReachable && !far.links.has(endpoint.id);
     if (!isOpen || !accepts(endpoint, far) || !accepts(far, endpoint)) {
       this.#dialAfter(endpoint, to, this.#options.redialUs + this.#random.below(50_000));
       return;
@@ -389,7 +417,34 @@ export interface AttachedTransport {
  * does not know the feature level in use cannot apply what it would be sent.
  */
 function accepts(endpoint: Endpoint, peer: Endpoint): boolean {
-  if (peer.featureLevel < endpoint.levelInUse()) return false;
-  const remembered = endpoint.disk.peerIncarnations.get(peer.id);
-  return remembered === undefined || remembered === peer.disk.incarnation;
+  return peer.emptied?.isEmpty !== true && refusal(endpoint, peer) === null;
+}
+
+function refusal(endpoint: Endpoint, peer: Endpoint): ReturnType<typeof refusalOf> {
+  const incarnation = endpoint.disk.peerIncarnations.get(peer.id) ?? null;
+  return refusalOf(identityOf(endpoint), identityOf(peer), {
+    ...{ expected: peer.id, called: peer.id, levelInUse: endpoint.levelInUse() },
+    known: { member: true, removed: false, incarnation, boot: 0, session: "" },
+  });
+}
+
+function identityOf({ id, disk, featureLevel, isFounder }: Endpoint): Identity {
+  return {
+    ...{ node: id, incarnation: disk.incarnation, boot: disk.boot, session: String(id) },
+    ...{ clusterId: "sim", groups: 1, leaseMs: 1, release: "sim", featureLevel },
+    initialMembers: isFounder ? "founders" : "",
+  };
+}
+
+/** Reports to a node on an emptied disk what `peer` makes of it. */
+function reportVerdict(endpoint: Endpoint, peer: Endpoint): void {
+  const { emptied } = endpoint;
+  if (emptied === null) return;
+  const refused = refusal(peer, endpoint);
+  endpoint.process.post(0, () => {
+    emptied.onVerdict(
+      peer.id,
+      refused === null ? { kind: "accepted" } : { kind: "refused", ...refused },
+    );
+  });
 }

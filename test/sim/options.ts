@@ -36,6 +36,8 @@ export const USAGE = `npm run sim -- [flags]
   --cycles           those do nothing but wait for one another in cycles
   --moves            an operator moves slots and founds groups, as in a third of all runs
   --no-moves         none does
+  --empty-disks      nodes restart with an empty disk, as in a sixth of all runs
+  --no-empty-disks   none does
   --short            a second under faults, with few clients
   --faults=A,B       of network, disk, clock, crash, pause, handover, members; or none
   --without=N,N      leave out planned faults by number
@@ -66,6 +68,8 @@ export function readFlags(args: readonly string[]): Flags | string {
         cycles: { type: "boolean" },
         moves: { type: "boolean" },
         "no-moves": { type: "boolean" },
+        "empty-disks": { type: "boolean" },
+        "no-empty-disks": { type: "boolean" },
         short: { type: "boolean" },
         faults: { type: "string" },
         without: { type: "string" },
@@ -121,6 +125,11 @@ class Reader {
     for (const flag of ["moves", "no-moves"]) {
       if (this.#values[flag] !== true) continue;
       given.moves = flag === "moves";
+      this.#overrides.push(`--${flag}`);
+    }
+    for (const flag of ["empty-disks", "no-empty-disks"]) {
+      if (this.#values[flag] !== true) continue;
+      given.emptyDisks = flag === "empty-disks";
       this.#overrides.push(`--${flag}`);
     }
     const faults = this.#faults();

@@ -11,7 +11,12 @@ import { suite } from "../support/suite.ts";
 
 function passed(seed: string, given: Partial<Swarm>): Tally {
   const outcome = runOnce({
-    ...{ seed, given: { moves: false, ...given }, without: new Set<number>(), trace: "off" },
+    ...{
+      seed,
+      given: { moves: false, emptyDisks: false, ...given },
+      without: new Set<number>(),
+      trace: "off",
+    },
     write: () => undefined,
   });
   if (outcome.kind === "passed") return outcome.tally;

@@ -3,6 +3,7 @@
  * fake ports. The counterpart of `node/node.ts`.
  */
 import type { NodeId } from "../../src/base/ids.ts";
+import type { Recovery, Scheduler } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
@@ -14,6 +15,7 @@ import type { RecoveredGroup, ReplicaEvent, ReplicaTimings } from "../../src/rep
 import { Replica } from "../../src/replica/replica.ts";
 import type { RoutedSink } from "../../src/replica/routing/lane.ts";
 import { LockPlans } from "../../src/server/lock-plans.ts";
+import { BootstrapCheck, isEmptyDirectory } from "../../src/transport/bootstrap-check.ts";
 import type { NodeView } from "./checkers/checker.ts";
 import type { SimDisk } from "./disk.ts";
 import type { Ask } from "./dispatch.ts";
@@ -21,7 +23,7 @@ import { dispatch } from "./dispatch.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { ConnectionUser } from "./lock-connection.ts";
 import { SimConnection } from "./lock-connection.ts";
-import type { Network } from "./network.ts";
+import type { EmptiedEndpoint, Network } from "./network.ts";
 import { NodeClock } from "./node-clock.ts";
 import type { GroupWitness } from "./observe.ts";
 import { observeMachine, observePaxos } from "./observe.ts";
@@ -45,6 +47,16 @@ export interface NodeWitness extends GroupWitness {
   event(event: ReplicaEvent): void;
 }
 
+/** The options of a node on an emptied disk, and the observer of its {@link BootstrapCheck}. */
+export interface EmptiedStart {
+  readonly peers: readonly NodeId[];
+  readonly waitMs: number;
+  started(): void;
+  emptied(): void;
+  /** Returns whether the node goes on to take part. */
+  passed(): boolean;
+}
+
 /** What a node needs of the world. */
 export interface World {
   readonly events: EventQueue;
@@ -61,7 +73,10 @@ const WALL_START_MS = 1_800_000_000_000;
 
 export class SimNode {
   readonly id: NodeId;
-  readonly disk: SimDisk;
+  disk: SimDisk;
+  #emptied: EmptiedStart | null = null;
+  /** Changes the disk as soon as the process is dead. */
+  #remount: (() => void) | null = null;
   readonly #world: World;
   readonly #random: Prng;
   readonly #witness: NodeWitness;
@@ -111,6 +126,11 @@ export class SimNode {
     return this.#process !== null;
   }
 
+  /** True while an empty disk is mounted instead of its own. */
+  get isEmptied(): boolean {
+    return this.#emptied !== null;
+  }
+
   get process(): SimProcess | null {
     return this.#process;
   }
@@ -144,7 +164,13 @@ export class SimNode {
     if (this.life > 1 && this.#random.split(`release of life ${this.life}`).chance(1, 2)) {
       this.#featureLevel = NEWER_LEVEL;
     }
+    const clock = this.#clock;
+    const scheduler = process.scheduler(clock);
+    let startReplica: (() => void) | null = null;
+    const bootstrap = this.#bootstrap(recovery, scheduler, () => startReplica?.());
     const release = {
+      isFounder: cluster.founders.includes(this.id),
+      emptied: bootstrap?.endpoint ?? null,
       id: this.id,
       disk: this.disk,
       featureLevel: this.#featureLevel,
@@ -152,8 +178,6 @@ export class SimNode {
         Math.max(...(this.#replica?.groups ?? []).map(({ machine }) => machine.level), 0),
     };
     const transport = network.attach(release, process);
-    const clock = this.#clock;
-    const scheduler = process.scheduler(clock);
     const random = this.#random.split(`sessions of life ${this.life}`);
     process.enter(() => {
       const replica = new Replica({
@@ -178,14 +202,73 @@ export class SimNode {
         },
         compiles: (sha, body) => nativeScripts.compile(sha, body, FEATURE_LEVEL) === null,
       });
-      this.#replica = replica;
-      this.#plans = new LockPlans({ replica, scheduler });
+      const plans = new LockPlans({ replica, scheduler });
       for (const group of recoverGroups({ ...this.#groupOptions(), recovery })) {
         replica.addGroup(this.#observed(group));
       }
       transport.listen(replica);
-      replica.start(() => undefined);
+      const start = (): void => {
+        this.#replica = replica;
+        this.#plans = plans;
+        replica.start(() => undefined);
+      };
+      if (bootstrap !== null) {
+        transport.setPeers(bootstrap.peers.map((id) => ({ id, address: addressOf(id) })));
+        bootstrap.check.start();
+      }
+      // As in `startPeers`: the only initial member needs no link to vote, so its replica waits.
+      if (bootstrap?.endpoint.isEmpty === true && replica.alone) startReplica = start;
+      else start();
     });
+  }
+
+  /** Kills the process and changes the disk. `emptied` is null for the node's own disk. */
+  mount(disk: SimDisk, emptied: EmptiedStart | null): void {
+    const remount = (): void => {
+      this.#remount = null;
+      this.disk = disk;
+      this.#emptied = emptied;
+    };
+    this.#remount = remount;
+    if (this.up) this.kill();
+    else remount();
+  }
+
+  /** Null on the node's own disk: a run begins with a cluster that has already bootstrapped. */
+  #bootstrap(
+    recovery: Recovery,
+    scheduler: Scheduler,
+    onPassed: () => void,
+  ): {
+    readonly check: BootstrapCheck;
+    readonly endpoint: EmptiedEndpoint;
+    readonly peers: readonly NodeId[];
+  } | null {
+    const start = this.#emptied;
+    if (start === null) return null;
+    const { peers, waitMs } = start;
+    const isEmpty = isEmptyDirectory(recovery, this.disk.peerIncarnations.size);
+    const endpoint: EmptiedEndpoint = {
+      isEmpty,
+      onVerdict: (peer, verdict) => {
+        check.heard(peer, verdict);
+      },
+    };
+    const check = new BootstrapCheck({
+      ...{ isEmpty, peers, waitMs, scheduler },
+      joins: !this.#world.cluster.founders.includes(this.id),
+      onPassed: () => {
+        if (!start.passed()) return;
+        endpoint.isEmpty = false;
+        onPassed();
+      },
+      onEmptied: () => {
+        start.emptied();
+      },
+      onBlocked: () => undefined,
+    });
+    start.started();
+    return { check, endpoint, peers };
   }
 
   /** The process dies; `silent`: its peers notice late. */
@@ -330,6 +413,7 @@ export class SimNode {
     this.#world.network.detach(this.id, this.#random.chance(1, 3) || this.#losesPower);
     this.#witness.killed(this.disk.crashed());
     if (this.#losesPower) this.#powerLost();
+    this.#remount?.();
   }
 
   #powerLost(): void {

@@ -46,6 +46,7 @@ import { TokensRise } from "./checkers/tokens.ts";
 import { Clients, isLock, wasGranted } from "./clients.ts";
 import type { DiskWitness } from "./disk.ts";
 import { DiskFault, SimDisk } from "./disk.ts";
+import { EmptyDisks } from "./empty-disks.ts";
 import { EventQueue } from "./event-queue.ts";
 import type { FaultyWorld } from "./fault-injector.ts";
 import { FaultInjector } from "./fault-injector.ts";
@@ -125,6 +126,7 @@ export class Simulation implements World, FaultyWorld {
   readonly #lockClosed: LockClosed;
   readonly #lockAnswers: LockAnswers;
   readonly #injector: FaultInjector;
+  readonly #emptyDisks: EmptyDisks;
   readonly #checkers: readonly Checker[];
   readonly #acknowledged: Acknowledged;
   readonly #agreement: Agreement;
@@ -249,6 +251,7 @@ export class Simulation implements World, FaultyWorld {
       ({ id }) => !options.without.has(id),
     );
     this.#injector = new FaultInjector(this, this.#root.split("injector"));
+    this.#emptyDisks = new EmptyDisks(this, this.#root.split("empty disks"));
     this.#soleClient = new SoleClient(this, this.#root.split("sole client"));
     const inUse = [
       ...[...Object.values({ ...this.clients.keys }).flat(2), ...SOLE_KEYS],
@@ -274,8 +277,21 @@ export class Simulation implements World, FaultyWorld {
 
   /** A machine with an empty disk. */
   addNode(id: NodeId): SimNode {
-    const { swarm } = this;
     const random = this.#root.split(`node ${id}`);
+    const disk = this.newDisk(id, random.split("disk"));
+    const node = new SimNode(this, {
+      id,
+      disk,
+      random: random.split("machine"),
+      ppm: this.drawPpm(random.split("rate")),
+      witness: this.#nodeWitness(id),
+    });
+    this.#nodes.push(node);
+    return node;
+  }
+
+  newDisk(id: NodeId, random: Prng): SimDisk {
+    const { swarm } = this;
     const witness: DiskWitness = {
       durable: (commit) => {
         this.tally.add("commits on disk");
@@ -287,9 +303,9 @@ export class Simulation implements World, FaultyWorld {
         this.line("checkpoint", id, group, slot, NONE);
       },
     };
-    const disk = new SimDisk({
+    return new SimDisk({
       groups: groupsMaxOf(swarm),
-      random: random.split("disk"),
+      random,
       timing: {
         leastUs: 50,
         mostUs: swarm.diskUsMost,
@@ -299,15 +315,6 @@ export class Simulation implements World, FaultyWorld {
       witness,
       checkMeta: (meta) => decodeGroupMeta(meta) !== null,
     });
-    const node = new SimNode(this, {
-      id,
-      disk,
-      random: random.split("machine"),
-      ppm: this.drawPpm(random.split("rate")),
-      witness: this.#nodeWitness(id),
-    });
-    this.#nodes.push(node);
-    return node;
   }
 
   /** A clock rate that nodes must live with; beyond it when the run asks for that. */
@@ -324,6 +331,8 @@ export class Simulation implements World, FaultyWorld {
         if (!this.#healed) this.#injector.inject(fault);
       });
     }
+    for (let added = 0; added < this.swarm.addedNodes; added += 1) this.#injector.grow();
+    if (this.swarm.emptyDisks) this.#emptyDisks.start();
     this.#lookAgain();
     this.#compareAgain();
     if (this.#isCalm)
@@ -536,6 +545,7 @@ export class Simulation implements World, FaultyWorld {
       appliedSlot,
       promised,
       machine,
+      isEmptied: node.isEmptied,
     });
   }
 
@@ -670,6 +680,7 @@ export class Simulation implements World, FaultyWorld {
     this.#beginCalm();
     this.line("heal", NONE, NONE, NONE, NONE);
     this.network.heal();
+    this.#emptyDisks.heal();
     this.#injector.heal();
   }
 

@@ -13,7 +13,7 @@ import { suite } from "../support/suite.ts";
 
 const options = (seed: string, given: Partial<Swarm> = {}): RunOptions => ({
   seed,
-  given: { ticks: 2_000, clients: 8, moves: false, ...given },
+  given: { ticks: 2_000, clients: 8, moves: false, emptyDisks: false, ...given },
   without: new Set(),
   trace: "off",
   write: () => undefined,
@@ -24,7 +24,8 @@ function passed(seed: string, given: Partial<Swarm> = {}): Passed {
   if (outcome.kind === "passed") return outcome;
   throw new Error(
     `${outcome.reason}\n${outcome.stack}\n` +
-      `replay: npm run sim -- --seed=${seed} --ticks=2000 --clients=8 --no-moves`,
+      `replay: npm run sim -- --seed=${seed} --ticks=2000 --clients=8 --no-moves ` +
+      (given.emptyDisks === true ? "--empty-disks" : "--no-empty-disks"),
   );
 }
 
@@ -90,6 +91,24 @@ suite(
         "pipelines",
       ] as const) {
         assert.ok(total.of(kind) > 0, `no run had any ${kind}`);
+      }
+    });
+
+    test("nodes that restart with an empty disk are stopped, even a majority of the initial members", () => {
+      for (const [nodes, addedNodes] of [
+        [1, 2],
+        [3, 2],
+        [3, 0],
+      ] as const) {
+        const given = { nodes, addedNodes, emptyDisks: true, ticks: 5_000, clients: 1, groups: 1 };
+        const { tally } = passed("lost", {
+          ...given,
+          faults: ["clock"],
+          lockClients: 0,
+          thinkMs: 30,
+        });
+        assert.ok(tally.of("emptied majorities") > 0, `${nodes} + ${addedNodes} nodes`);
+        assert.ok(tally.of("emptied nodes stopped") > 0, `${nodes} + ${addedNodes} nodes`);
       }
     });
 

@@ -17,7 +17,12 @@ export const FAULT_KINDS = [
 export type FaultKind = (typeof FAULT_KINDS)[number];
 
 export interface Swarm {
+  /** The initial members. */
   readonly nodes: number;
+  /** Nodes that are added right after the start. */
+  readonly addedNodes: number;
+  /** Nodes restart with an empty disk, see `empty-disks.ts`. */
+  readonly emptyDisks: boolean;
   /** Those that the cluster is founded with. */
   readonly groups: number;
   /** An operator moves slots and founds groups, and clients use keys of several groups together. */
@@ -116,6 +121,8 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
     lockClients === 0 && !moves ? { ticks: 10_000, clients: 48 } : { ticks: 4_000, clients: 6 };
   const drawn: Swarm = {
     nodes: random.pick([3, 3, 3, 5]),
+    addedNodes: 0,
+    emptyDisks: false,
     groups: random.pick([1, 2, 4, 4]),
     moves,
     // Only where moves were drawn: a seed that is run with or without `--moves` keeps its meaning.
@@ -159,7 +166,20 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
   // A verdict that is late, while others look already, is what cycles are there for.
   const late = cycles && network ? { lateOdds: LATE_ODDS_OF_CIRCLES } : {};
   const short = given.short === true ? shortened(random.split("short"), given) : {};
-  return { ...drawn, ...late, ...short, ...given };
+  const emptying = random.split("empty disks");
+  const isEmptying = emptying.chance(1, 4) && noisy.includes("members");
+  const emptied = (given.emptyDisks ?? isEmptying) ? withEmptyDisks(emptying) : {};
+  return { ...drawn, ...late, ...short, ...emptied, ...given };
+}
+
+/** Most of these clusters have grown, so that the initial members are not all that know a node. */
+function withEmptyDisks(random: Prng): Partial<Swarm> {
+  const shape = random.pick([
+    { nodes: 1, addedNodes: 2 },
+    { nodes: 3, addedNodes: 2 },
+    { nodes: 3, addedNodes: 0 },
+  ]);
+  return { ...shape, emptyDisks: true };
 }
 
 /** Few clients in a small cluster that soon has its leaders, with faults and moves close together. */

@@ -53,6 +53,7 @@ export const TRACE_KINDS = [
   "disconnect", // a connection
   "heal",
   "power-loss", // a writes lost
+  "empty-disk",
 ] as const;
 
 export type TraceKind = (typeof TRACE_KINDS)[number];

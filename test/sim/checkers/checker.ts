@@ -107,6 +107,8 @@ export type Step =
   /** A node rebuilt a group from its disk, or from another node's snapshot. */
   | {
       readonly kind: "restored";
+      /** The node has started on an empty disk instead of its own. */
+      readonly isEmptied?: boolean;
       readonly node: NodeId;
       readonly life: number;
       readonly group: GroupId;

@@ -22,7 +22,7 @@ export class Memory implements Checker {
 
   onStep(step: Step): void {
     if (step.kind === "durable") this.#durable(step);
-    else if (step.kind === "restored") this.#restored(step);
+    else if (step.kind === "restored" && step.isEmptied !== true) this.#restored(step);
   }
 
   #durable({ node, commit }: Extract<Step, { kind: "durable" }>): void {
