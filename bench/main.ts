@@ -35,6 +35,7 @@ import {
   type FigureRow,
   type LoadRow,
 } from "./report.ts";
+import { measureTenants } from "./tenants/tenants.ts";
 
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
@@ -56,6 +57,7 @@ interface Report {
   builds: readonly LoadRow[] | null;
   figures: readonly LoadRow[] | null;
   moves: readonly LoadRow[] | null;
+  tenants: readonly LoadRow[] | null;
   peers: PeersReport | null;
   readonly micro: MicroResult[];
 }
@@ -114,6 +116,7 @@ async function run(options: BenchOptions): Promise<void> {
     builds: null,
     figures: null,
     moves: null,
+    tenants: null,
     peers: null,
     micro: [],
   };
@@ -161,6 +164,10 @@ async function runSection(
     case "moves":
       report.moves = await measureMoves({ directory, rounds, short, progress });
       console.log(`## Slots that move\n\n${loadTable(report.moves)}\n`);
+      break;
+    case "tenants":
+      report.tenants = await measureTenants({ directory, short, progress });
+      console.log(`## Tenant isolation\n\n${loadTable(report.tenants)}\n`);
       break;
     case "peers": {
       report.peers = await measurePeers({ directory, rounds, short, progress });

@@ -13,7 +13,7 @@ import type { Clock, Scheduler } from "../base/ports.ts";
 const BURST_MS: Millis = 100;
 
 /** How often throttled connections are resumed. */
-const RESUME_INTERVAL_MS: Millis = 2;
+const RESUME_INTERVAL_MS: Millis = 10;
 
 /** Connections resumed at once. Each can read a whole chunk from its socket before it is charged. */
 const RESUMED_MAX = 32;

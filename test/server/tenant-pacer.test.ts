@@ -41,8 +41,8 @@ class Stage {
   }
 
   advance(durationMs: number): void {
-    for (let passedMs = 0; passedMs < durationMs; passedMs += 2) {
-      this.nowMs += 2;
+    for (let passedMs = 0; passedMs < durationMs; passedMs += 10) {
+      this.nowMs += 10;
       for (const timer of this.#timers.splice(0)) timer();
     }
   }
@@ -65,7 +65,7 @@ suite("server/tenant-pacer", (test) => {
     const done = stage.connect(LOUD, 10_000);
     assert.ok(done() < 10_000);
     stage.rate = Infinity;
-    stage.advance(2);
+    stage.advance(10);
     assert.is(done(), 10_000);
     stage.rate = RATE;
     assert.ok(stage.connect(LOUD, 10_000)() < 10_000);
