@@ -46,6 +46,10 @@ export const TOO_MANY_PATTERNS = errorReply(
   `OOM this node has ${PATTERNS_MAX} patterns that connections are subscribed to, the most it takes; subscribe to channels, or share patterns`,
 );
 
+export const TENANT_SUBSCRIPTIONS_FULL = errorReply(
+  "QUOTA this tenant has used up its share of the subscriptions of this node; unsubscribe from some, or use another node",
+);
+
 export const SUBSCRIPTIONS_FULL = errorReply(
   `OOM the subscriptions of this node take ${SUBSCRIPTIONS_BYTES_MAX} bytes, the most there is room for; unsubscribe from some, or use another node`,
 );

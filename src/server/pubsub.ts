@@ -12,6 +12,7 @@
  */
 import type { SlotRange } from "../base/hash-slot.ts";
 import { isInRange } from "../base/hash-slot.ts";
+import { isWithinShare } from "../base/fair-share.ts";
 import {
   PATTERNS_MAX,
   SUBSCRIPTION_OVERHEAD_BYTES,
@@ -21,7 +22,7 @@ import type { ErrorReply, PushReply, Reply, StatusReply } from "../base/reply.ts
 import type { Door, SubscriptionPlan, Subscriptions } from "../commands/contract.ts";
 import { matchesChannel } from "../commands/pubsub.ts";
 import { notifiedKey } from "../machine/keyspace/key-events.ts";
-import { bareName, nameIn, namesIn, ownerOf } from "../machine/namespace.ts";
+import { bareName, isTenantDatabase, nameIn, namesIn, ownerOf } from "../machine/namespace.ts";
 import type { Protocol } from "../resp/encoder.ts";
 import { encodeReply } from "../resp/encoder.ts";
 import * as errors from "./error-replies.ts";
@@ -87,6 +88,8 @@ export class PubSub implements Subscriptions {
   readonly #shardChannels: Index = new Map();
   readonly #memberships = new Map<Subscriber, Memberships>();
   #bytes = 0;
+  /** Bytes of subscriptions and distinct patterns, by the database of their tenant; 0 for no tenant. */
+  readonly #usage = new Map<number, { bytes: number; patterns: number }>();
   #audience: Audience | null = null;
   #bytesMax = SUBSCRIPTIONS_BYTES_MAX;
   /** The subscribers of the Sentinel port, if they are isolated. */
@@ -250,7 +253,7 @@ export class PubSub implements Subscriptions {
     kind: SubscriptionKind,
   ): readonly PushReply[] | ErrorReply {
     const names = namesIn(subscriber.session.db, asked);
-    const refusal = this.#refusal(names, kind);
+    const refusal = this.#refusal(subscriber.session.db, names, kind);
     if (refusal !== null) return refusal;
     return names.map((name) => {
       this.#join(subscriber, kind, name);
@@ -259,7 +262,7 @@ export class PubSub implements Subscriptions {
   }
 
   /** Names that are repeated, or subscribed to already, count as new ones here. */
-  #refusal(names: readonly string[], kind: SubscriptionKind): ErrorReply | null {
+  #refusal(db: number, names: readonly string[], kind: SubscriptionKind): ErrorReply | null {
     let bytes = this.#bytes;
     let patterns = this.#patterns.size;
     for (const name of names) {
@@ -267,7 +270,22 @@ export class PubSub implements Subscriptions {
       if (kind === "pattern" && !this.#patterns.has(name)) patterns += 1;
     }
     if (patterns > PATTERNS_MAX) return errors.TOO_MANY_PATTERNS;
-    return bytes > this.#bytesMax ? errors.SUBSCRIPTIONS_FULL : null;
+    if (bytes > this.#bytesMax) return errors.SUBSCRIPTIONS_FULL;
+    if (!isTenantDatabase(db)) return null;
+    const own = this.#usageOf(db);
+    const isFair =
+      fitsShare(own.bytes, bytes - this.#bytes, this.#bytesMax - this.#bytes) &&
+      fitsShare(own.patterns, patterns - this.#patterns.size, PATTERNS_MAX - this.#patterns.size);
+    return isFair ? null : errors.TENANT_SUBSCRIPTIONS_FULL;
+  }
+
+  #usageOf(db: number): { bytes: number; patterns: number } {
+    let usage = this.#usage.get(db);
+    if (usage === undefined) {
+      usage = { bytes: 0, patterns: 0 };
+      this.#usage.set(db, usage);
+    }
+    return usage;
   }
 
   #leaveEach(
@@ -295,6 +313,8 @@ export class PubSub implements Subscriptions {
     if (mine.has(name)) return;
     mine.add(name);
     this.#bytes += name.length + SUBSCRIPTION_OVERHEAD_BYTES;
+    const usage = this.#usageOf(ownerOf(name));
+    usage.bytes += name.length + SUBSCRIPTION_OVERHEAD_BYTES;
     count(subscriber, memberships);
     const index = this.#index(kind);
     const subscribers = index.get(name);
@@ -303,6 +323,7 @@ export class PubSub implements Subscriptions {
       return;
     }
     index.set(name, new Set([subscriber]));
+    if (kind === "pattern") usage.patterns += 1;
     this.#audience?.appeared(kind, name);
   }
 
@@ -311,6 +332,8 @@ export class PubSub implements Subscriptions {
     if (memberships === undefined) return;
     if (!memberships[kind].delete(name)) return;
     this.#bytes -= name.length + SUBSCRIPTION_OVERHEAD_BYTES;
+    const usage = this.#usageOf(ownerOf(name));
+    usage.bytes -= name.length + SUBSCRIPTION_OVERHEAD_BYTES;
     count(subscriber, memberships);
     if (KINDS.every((each) => memberships[each].size === 0)) this.#memberships.delete(subscriber);
     const index = this.#index(kind);
@@ -318,6 +341,7 @@ export class PubSub implements Subscriptions {
     subscribers?.delete(subscriber);
     if (subscribers === undefined || subscribers.size > 0) return;
     index.delete(name);
+    if (kind === "pattern") usage.patterns -= 1;
     this.#audience?.vanished(kind, name);
   }
 
@@ -325,6 +349,11 @@ export class PubSub implements Subscriptions {
     if (kind === "channel") return this.#channels;
     return kind === "pattern" ? this.#patterns : this.#shardChannels;
   }
+}
+
+/** True when the last of `more` places is still within a tenant's share. */
+function fitsShare(held: number, more: number, free: number): boolean {
+  return more === 0 || isWithinShare(held + more - 1, free - more + 1);
 }
 
 function asItIs(message: string): string {

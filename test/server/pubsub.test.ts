@@ -53,6 +53,22 @@ suite("server/pubsub", (test) => {
     ]);
   });
 
+  test("a tenant gets half of the patterns and bytes that others leave, and gets them back", () => {
+    const pubsub = new PubSub();
+    const [loud, quiet] = [new Listener(), new Listener()];
+    [loud.session.db, quiet.session.db] = [34, 35];
+    const half = Array.from({ length: PATTERNS_MAX / 2 }, (_, index) => `p${index}`);
+    for (const round of ["first", "second"]) {
+      assert.ok(Array.isArray(change(pubsub, loud, "psubscribe", ...half)), round);
+      assert.match(String(change(pubsub, loud, "psubscribe", "more")), /^QUOTA /);
+      assert.equal(change(pubsub, quiet, "psubscribe", "p"), [["psubscribe", "p", 1]]);
+      pubsub.leaveAll(loud);
+      pubsub.leaveAll(quiet);
+    }
+    const long = "x".repeat(SUBSCRIPTIONS_BYTES_MAX / 2);
+    assert.match(String(change(pubsub, loud, "subscribe", long)), /^QUOTA /);
+  });
+
   test("leaving without a name leaves all of its kind, and says so once where there is none", () => {
     const pubsub = new PubSub();
     const one = new Listener();
