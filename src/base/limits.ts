@@ -329,6 +329,42 @@ export const TENANT_PACE_FACTOR = 2;
 /** Further requests per second that a node reads from a tenant, only to reject them: a few percent of a core. */
 export const TENANT_PACE_EXTRA = 2_000;
 
+/** Script steps that count as one more request against a tenant's RATE: about as much CPU time as a request takes. */
+export const TENANT_REQUEST_STEPS = 1_000;
+
+/**
+ * One request of a tenant may take as many steps as its RATE pays for in this time in one group, and at most
+ * {@link SCRIPT_STEPS_MAX}. The tenant can start one such request in every group before it is charged.
+ */
+export const TENANT_REQUEST_MS_MAX = 2_000;
+
+/** One request may take this many steps whatever the RATE: some 10 ms, or thousands of commands in a script. */
+export const TENANT_REQUEST_STEPS_LEAST = 1_000_000;
+
+/** Steps that every request includes. The scripts of lock libraries need fewer. */
+export const TENANT_FREE_STEPS = 2_000;
+
+/** Steps that a tenant may owe a group before its costly requests are rejected: a few milliseconds of work. */
+export const TENANT_BURST_STEPS = 500_000;
+
+/**
+ * A request longer than {@link TENANT_BURST_STEPS} is paid off at this RATE at most. Such requests then take less than
+ * one percent of the time, and stay out of the other tenants' p99.
+ */
+export const TENANT_LONG_RATE_MAX = 500;
+
+/** Scripts that a group keeps for one tenant's SCRIPT LOAD; the oldest is evicted. Redisson has a few hundred in all. */
+export const TENANT_LOADED_SCRIPTS_MAX = 1_024;
+
+/** Bytes of these scripts. The newest script is always kept. */
+export const TENANT_LOADED_SCRIPT_BYTES_MAX = 1024 * 1024;
+
+/** Scripts that a group keeps for one tenant's EVAL; the oldest is evicted. */
+export const TENANT_EVALUATED_SCRIPTS_MAX = 256;
+
+/** Bytes of these scripts. The newest script is always kept. */
+export const TENANT_EVALUATED_SCRIPT_BYTES_MAX = 256 * 1024;
+
 /** All databases of the state. */
 export const STATE_DATABASES = FIRST_TENANT_DATABASE + TENANTS_MAX;
 

@@ -94,6 +94,23 @@ export function errorReply(text: string): ErrorReply {
   return { kind: "error", text: text.replace(/[\r\n]/g, " ") };
 }
 
+const LIMIT_ERRORS = new WeakSet<ErrorReply>();
+
+/**
+ * An error for a limit of Paxlock's own. Clients written for Redis do not expect one, so a script or transaction that
+ * meets it is rolled back. Which errors these are decides what a log entry does: it can change only with a feature level.
+ */
+export function limitReply(text: string): ErrorReply {
+  const reply = errorReply(text);
+  LIMIT_ERRORS.add(reply);
+  return reply;
+}
+
+/** True for a reply that {@link limitReply} made. A copy, or a script's own error with the same text, is none. */
+export function isLimitError(reply: Reply): reply is ErrorReply {
+  return isError(reply) && LIMIT_ERRORS.has(reply);
+}
+
 /** True when a reply is an error. */
 export function isError(reply: Reply): reply is ErrorReply {
   return typeof reply === "object" && reply !== null && "kind" in reply && reply.kind === "error";

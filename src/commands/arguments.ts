@@ -40,7 +40,7 @@ export function isWord(text: string, lower: string): boolean {
 export function parseExpireTime(text: string, unit: "s" | "ms", name: string): number | ErrorReply {
   const value = parseInteger(text);
   if (value === null) return errors.NOT_AN_INTEGER;
-  if (value <= 0 || value > EXPIRE_MS_MAX) return errors.invalidExpireTime(name);
+  if (value <= 0) return errors.invalidExpireTime(name);
   const milliseconds = unit === "s" ? Number(value) * 1000 : Number(value);
-  return milliseconds > EXPIRE_MS_MAX ? errors.invalidExpireTime(name) : milliseconds;
+  return milliseconds > EXPIRE_MS_MAX ? errors.expireTimeTooLate(name, milliseconds) : milliseconds;
 }

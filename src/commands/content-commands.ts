@@ -210,7 +210,7 @@ export function scanning<T extends Content>(
     keyspace.scanned += value.size;
     const found: string[] = [];
     for (const row of rowsOf(value)) {
-      if (match === null || matchesGlob(match, row[0])) found.push(...row);
+      if (match === null || matchesGlob(match, row[0], keyspace.work)) found.push(...row);
     }
     return ["0", found];
   };

@@ -22,7 +22,7 @@ import {
   MOVE_PARTS_MAX,
 } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
-import { errorReply } from "../base/reply.ts";
+import { errorReply, limitReply } from "../base/reply.ts";
 import type { Denial } from "./contract.ts";
 
 export {
@@ -97,15 +97,21 @@ export function invalidExpireTime(name: string): ErrorReply {
   return errorReply(`ERR invalid expire time in '${name}' command`);
 }
 
+/** A time above `EXPIRE_MS_MAX`. Redis takes any that fits in 64 bits together with its clock. */
+export function expireTimeTooLate(name: string, milliseconds: number): ErrorReply {
+  const error = invalidExpireTime(name);
+  return milliseconds < 2 ** 63 - 2 ** 44 ? limitReply(error.text) : error;
+}
+
 /** A key or value past its bound; a retry is of no use. */
 export function overLimit(what: string, bytes: number, bytesMax: number): ErrorReply {
-  return errorReply(
+  return limitReply(
     `LIMIT ${what} of ${bytes} bytes is longer than the ${bytesMax} bytes this server takes`,
   );
 }
 
 /** A reply with several values that would be too long; only reads have such. */
-export const REPLY_TOO_LONG = errorReply(
+export const REPLY_TOO_LONG = limitReply(
   `LIMIT the reply is longer than the ${REPLY_BYTES_MAX} bytes this server sends at once; ask for less`,
 );
 
@@ -125,7 +131,7 @@ export const NO_OTHER_GROUP = errorReply(
   "ERR there is no other group to move to; PAXOS.GROUPS 2 founds one",
 );
 
-export const TOO_MANY_MOVE_PARTS = errorReply(
+export const TOO_MANY_MOVE_PARTS = limitReply(
   `LIMIT a move names at most ${MOVE_PARTS_MAX} keys, ranges and options`,
 );
 
@@ -178,7 +184,7 @@ export const KEEPS_DEFAULT_USER = errorReply("ERR The 'default' user cannot be r
 export const INVALID_USER_NAME = errorReply(
   "ERR Usernames can't contain spaces or null characters",
 );
-export const TOO_MANY_USERS = errorReply(
+export const TOO_MANY_USERS = limitReply(
   `LIMIT a cluster has ${USERS_MAX} users at most; let clients share one, or remove some with ACL DELUSER`,
 );
 export const NO_USERS_YET = errorReply(
@@ -195,7 +201,7 @@ export const INVALID_PASSWORD_BITS = errorReply(
 export const INVALID_TENANT_NAME = errorReply(
   `ERR the name of a tenant has up to ${TENANT_NAME_BYTES_MAX} letters, digits and signs, and no spaces`,
 );
-export const TOO_MANY_TENANTS = errorReply(
+export const TOO_MANY_TENANTS = limitReply(
   `LIMIT a cluster has ${TENANTS_MAX} tenants at most; remove some with TENANT DEL`,
 );
 export const TENANT_AT_REDLOCK_PORT = errorReply(
@@ -413,7 +419,7 @@ export const LIMIT_WITHOUT_RANGE = errorReply(
 export const WITHSCORES_WITH_BYLEX = errorReply(
   "ERR syntax error, WITHSCORES not supported in combination with BYLEX",
 );
-export const TOO_MANY_DRAWN = errorReply(
+export const TOO_MANY_DRAWN = limitReply(
   `LIMIT the reply has more than the ${COMBINED_ELEMENTS_MAX} elements that one command draws; ask for less`,
 );
 
@@ -422,7 +428,7 @@ export function noInputKeys(name: string): ErrorReply {
 }
 
 export function tooManyCombined(elements: number): ErrorReply {
-  return errorReply(
+  return limitReply(
     `LIMIT the sets have ${elements} elements together, and one command puts ${COMBINED_ELEMENTS_MAX} together at most`,
   );
 }
@@ -458,25 +464,21 @@ export const DISCARD_WITHOUT_MULTI = errorReply("ERR DISCARD without MULTI");
 export const TRANSACTION_ABORTED = errorReply(
   "EXECABORT Transaction discarded because of previous errors.",
 );
-export const TRANSACTION_TOO_LONG = errorReply(
+export const TRANSACTION_TOO_LONG = limitReply(
   `LIMIT a transaction has ${ENTRY_OPERATIONS_MAX} commands at most`,
 );
 export const TRANSACTION_OVER_ALL_KEYS = errorReply(
   "CROSSSLOT a transaction runs in one group, which holds only a part of all keys",
 );
 
-/** EXEC itself was refused. */
-export function execRefused(refusal: ErrorReply): ErrorReply {
-  const why = refusal.text.replace(/^ERR /, "");
-  return errorReply(`EXECABORT Transaction discarded because of: ${why}`);
-}
+export { execRefused } from "../machine/error-replies.ts";
 
 // --- channels ---------------------------------------------------------------------------------------
 
 export const TOO_MUCH_PUBLISHED = errorReply(
   "TRYAGAIN more is being published than this node may send to the others; nobody was told",
 );
-export const TOO_MANY_SUBSCRIPTIONS = errorReply(
+export const TOO_MANY_SUBSCRIPTIONS = limitReply(
   `LIMIT a connection has at most ${CONNECTION_SUBSCRIPTIONS_MAX} subscriptions; unsubscribe from some, subscribe to a pattern, or use a second connection`,
 );
 export const UNKNOWN_SUBSCRIPTION_QUERY = errorReply(
@@ -512,7 +514,7 @@ export const TIMEOUT_TOO_LONG = errorReply(
 export const EMPTY_OWNER = errorReply(
   "ERR the owner is empty; give each client a name of its own, such as a random UUID",
 );
-export const TOO_MANY_LOCKS = errorReply(
+export const TOO_MANY_LOCKS = limitReply(
   `LIMIT a request for more than ${LOCK_KEYS_MAX} locks at once; ask for a lock that stands for all of them`,
 );
 

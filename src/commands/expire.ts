@@ -27,7 +27,7 @@ function parseExpire(
   if (value === null) return errors.NOT_AN_INTEGER;
   if (unit === "s" && value < INT64_MIN_SECONDS) return errors.invalidExpireTime(name);
   const milliseconds = unit === "s" ? Number(value) * 1000 : Number(value);
-  if (milliseconds > EXPIRE_MS_MAX) return errors.invalidExpireTime(name);
+  if (milliseconds > EXPIRE_MS_MAX) return errors.expireTimeTooLate(name, milliseconds);
   // Any time in the past deletes the key; how far in the past makes no difference.
   const expireMs = Math.max(milliseconds, -EXPIRE_MS_MAX);
   return { kind: "expire", db, key: args[1] ?? "", expireMode: mode, expireMs, condition };

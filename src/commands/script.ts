@@ -1,6 +1,7 @@
 /** SCRIPT: the scripts that EVALSHA can name. They are replicated state, in every group. */
 import type { Reply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
+import { isTenantDatabase } from "../machine/namespace.ts";
 import { SCRIPTS_KNOWN } from "../machine/script-cache.ts";
 import { isWord } from "./arguments.ts";
 import type { CommandSpec, Plan, ServerPort } from "./contract.ts";
@@ -8,12 +9,13 @@ import * as errors from "./error-replies.ts";
 import { answer, firstError, help, mergeOk } from "./plans.ts";
 import { NO_KEYS, oneOf, token } from "./spec.ts";
 
-function planLoad(args: readonly string[], server: ServerPort): Plan {
+function planLoad(args: readonly string[], db: number, server: ServerPort): Plan {
   const body = args[2] ?? "";
   const sha = server.sha1(body);
+  const isOwn = isTenantDatabase(db) && server.featureLevel() >= FEATURES.tenantScripts;
   return {
     kind: "every-group",
-    operation: { kind: "script-load", sha, body },
+    operation: { kind: "script-load", sha, body, ...(isOwn ? { tenant: db } : {}) },
     merge: (replies: readonly Reply[]) => firstError(replies) ?? sha,
   };
 }
@@ -93,7 +95,7 @@ export const scriptSpec = {
       since: "2.6.0",
       complexity: "O(N) in the length of the script",
       arguments: [{ name: "script", type: "string" }],
-      plan: (args, _, server) => planLoad(args, server),
+      plan: (args, { db }, server) => planLoad(args, db, server),
     },
     {
       ...shape,

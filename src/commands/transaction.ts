@@ -1,15 +1,16 @@
 /**
  * MULTI, EXEC, DISCARD, WATCH, UNWATCH. What stands between MULTI and EXEC is kept by the connection and goes
- * into the log as one operation. A command that fails there leaves the others as they are, as in Redis.
+ * into the log as one operation. A command that fails there leaves the others as they are, as in Redis, unless it
+ * fails for one of Paxlock's own limits: then the transaction has no effect.
  */
 import { ENTRY_OPERATIONS_MAX, OPERATION_BYTES_MAX, WATCHED_BYTES_MAX } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
-import { OK, status } from "../base/reply.ts";
+import { isLimitError, OK, status } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { versionOf } from "../machine/keyspace/key-operations.ts";
 import { elementOperation } from "../machine/locks/elements.ts";
 import type { Operation, WatchedKey } from "../machine/operation.ts";
-import { evalOperation } from "../machine/operation.ts";
+import { evalOperation, isWrite } from "../machine/operation.ts";
 import type { CommandSpec, Plan, ServerPort, Session, Transaction } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import { foreseeLogin } from "./hello.ts";
@@ -119,6 +120,10 @@ function planExec(session: Session, server: ServerPort, commands: Commands): Pla
     return answer(errors.overLimit("a transaction", bytes, OPERATION_BYTES_MAX));
   }
   const operations = parts.flatMap((part) => ("operation" in part ? [part.operation] : []));
+  const rejected = parts.map((part) => ("reply" in part ? part.reply : null)).find(isLimitError);
+  if (rejected !== undefined && operations.some(isWrite)) {
+    return answer(errors.execRefused(rejected));
+  }
   const merge = (replies: readonly Reply[]): Reply => {
     let next = 0;
     return parts.map((part) => {

@@ -13,29 +13,29 @@ import {
   TRANSACTION_REPLY_BYTES_MAX,
 } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
-import { errorReply } from "../base/reply.ts";
+import { errorReply, limitReply } from "../base/reply.ts";
 import type { LockMode } from "./locks/lock-operation.ts";
 
 export const NOT_AN_INTEGER = errorReply("ERR value is not an integer or out of range");
 export const INCREMENT_OVERFLOW = errorReply("ERR increment or decrement would overflow");
 export const NO_SUCH_KEY = errorReply("ERR no such key");
 export const SAME_OBJECT = errorReply("ERR source and destination objects are the same");
-export const VALUE_TOO_LONG = errorReply(
+export const VALUE_TOO_LONG = limitReply(
   "ERR string exceeds maximum allowed size (proto-max-bulk-len)",
 );
-export const KEY_TOO_LONG = errorReply(`ERR key exceeds maximum allowed size (${KEY_BYTES_MAX})`);
+export const KEY_TOO_LONG = limitReply(`ERR key exceeds maximum allowed size (${KEY_BYTES_MAX})`);
 
 /** Redis's code for a full server, which clients know; the text says what is full. */
-export const TOO_MANY_KEYS = errorReply(
+export const TOO_MANY_KEYS = limitReply(
   "OOM command not allowed: too many keys in this database of the group",
 );
 
-export const STATE_TOO_LARGE = errorReply(
+export const STATE_TOO_LARGE = limitReply(
   "OOM command not allowed: the keys and values of the group take all the memory they may",
 );
 
 /** The connection is older than the end of its tenant, or a group has not heard of a new one. */
-export const TENANT_GONE = errorReply(
+export const TENANT_GONE = limitReply(
   "TRYAGAIN there is no such tenant in the group of the key; connect again, or repeat TENANT SET",
 );
 
@@ -45,19 +45,19 @@ type Bound<Limit extends string> = Readonly<Record<Limit | "groups", number>> & 
 };
 
 export function tenantHasLocks({ name, locks, groups }: Bound<"locks">): ErrorReply {
-  return errorReply(
+  return limitReply(
     `QUOTA tenant ${name} holds ${locks} locks, ${allowedBy("LOCKS", groups)}; come back when one is free`,
   );
 }
 
 export function tenantHasWaiters({ name, waiters, groups }: Bound<"waiters">): ErrorReply {
-  return errorReply(
+  return limitReply(
     `QUOTA ${waiters} requests of tenant ${name} wait, ${allowedBy("WAITERS", groups)}; come back when one has ended`,
   );
 }
 
 export function tenantHasBytes({ name, bytes, groups }: Bound<"bytes">): ErrorReply {
-  return errorReply(
+  return limitReply(
     `QUOTA tenant ${name} may have ${bytes} bytes of keys and values, ${allowedBy("BYTES", groups)}; come back when some are deleted`,
   );
 }
@@ -70,9 +70,29 @@ function allowedBy(limit: string, groups: number): string {
 }
 
 export function tenantLeaseTooLong(name: string, leaseMaxMs: number): ErrorReply {
-  return errorReply(
+  return limitReply(
     `LIMIT tenant ${name} has leases of ${leaseMaxMs} ms at most by its limit LEASE; ask for one that ends by then, and renew it`,
   );
+}
+
+export function tenantInDebt({ name, rate }: Bound<"rate">, retryMs: number): ErrorReply {
+  return errorReply(
+    `QUOTA tenant ${name} has used up its limit RATE of ${rate} with long scripts or large requests; come back in ${retryMs} ms`,
+  );
+}
+
+export const TOO_MUCH_WORK = limitReply(
+  "LIMIT the request is more work than its tenant's RATE allows at once; split it, read less, or use a simpler pattern",
+);
+
+export function scriptRolledBack({ text }: ErrorReply): ErrorReply {
+  return limitReply(`${text}; the script was rolled back`);
+}
+
+/** Redis's reply to an EXEC that it rejects as a whole. */
+export function execRefused(refusal: ErrorReply): ErrorReply {
+  const why = refusal.text.replace(/^ERR /, "");
+  return errorReply(`EXECABORT Transaction discarded because of: ${why}`);
 }
 
 export const TOO_MANY_SCRIPTS = errorReply(
@@ -83,24 +103,24 @@ export const WRITE_IN_READ_ONLY_SCRIPT = errorReply(
   "ERR Write commands are not allowed from read-only scripts.",
 );
 
-export const LIST_TOO_LONG = errorReply(`LIMIT a list has ${LIST_ELEMENTS_MAX} elements at most`);
-export const SECOND_LONG_LIST = errorReply(
+export const LIST_TOO_LONG = limitReply(`LIMIT a list has ${LIST_ELEMENTS_MAX} elements at most`);
+export const SECOND_LONG_LIST = limitReply(
   `LIMIT one list of a database may have more than ${LIST_SCANNED_MAX} elements, and another one has; trim or delete that`,
 );
-export const LIST_SCAN_TOO_LONG = errorReply(
+export const LIST_SCAN_TOO_LONG = limitReply(
   `LIMIT a command goes through ${LIST_SCANNED_MAX} elements of a list at most; read it in shorter ranges, or trim it`,
 );
 
-export const SCRIPT_REPLACES_TOO_MUCH = errorReply(
+export const SCRIPT_REPLACES_TOO_MUCH = limitReply(
   `LIMIT a script replaces values of ${SCRIPT_REPLACED_BYTES_MAX} bytes together at most`,
 );
 
-export const TOO_MANY_MESSAGES = errorReply(
+export const TOO_MANY_MESSAGES = limitReply(
   `LIMIT a script publishes ${SCRIPT_MESSAGES_MAX} messages of ${SCRIPT_MESSAGES_BYTES_MAX} bytes together ` +
     "at most; all its effects were undone",
 );
 
-export const TOO_MUCH_AT_A_TIME = errorReply(
+export const TOO_MUCH_AT_A_TIME = limitReply(
   "TRYAGAIN scripts publish too much at the same time; all effects of this one were undone",
 );
 
@@ -141,7 +161,7 @@ export function scriptFailed(sha: string, problem: string): ErrorReply {
 }
 
 export function scriptPastBound(sha: string, bound: string): ErrorReply {
-  return errorReply(`ERR Script ${sha} exceeded ${bound}; all its effects were undone`);
+  return limitReply(`ERR Script ${sha} exceeded ${bound}; all its effects were undone`);
 }
 
 const TRANSACTION_TOO_LONG = `the answers of the transaction are longer than ${TRANSACTION_REPLY_BYTES_MAX} bytes`;
@@ -171,11 +191,11 @@ export const MOVED = errorReply(
   "TRYAGAIN hash slots of this command are moving to another group; nothing was done, retry in a moment",
 );
 
-export const FOREIGN_KEY = errorReply(
+export const FOREIGN_KEY = limitReply(
   "CROSSSLOT Script attempted to access a key of another group; use one {hash tag} in all its keys",
 );
 
-export const WHOLE_KEYSPACE = errorReply(
+export const WHOLE_KEYSPACE = limitReply(
   "CROSSSLOT Script attempted to access all keys, but its group holds only a part of them; " +
     "call the command outside of the script",
 );
@@ -242,7 +262,7 @@ export function modeDiffers(present: LockMode, asked: LockMode): ErrorReply {
 
 /** As many wait as the lock, or the memory of the group, takes. */
 export function queueFull(waitersMax: number): ErrorReply {
-  return errorReply(
+  return limitReply(
     `QUEUEFULL no more than ${waitersMax} may wait; try again later, or raise MAXWAITERS`,
   );
 }
@@ -320,21 +340,21 @@ export const ENDLESS_RENEWAL = errorReply(
 export function leaseTooLong(ttlMs: number, maxTtlMs: number): ErrorReply {
   const [lease, less] =
     ttlMs === 0 ? ["without end", `for ${maxTtlMs} ms at most`] : [`of ${ttlMs} ms`, "for less"];
-  return errorReply(
+  return limitReply(
     `ERR a lease ${lease} is longer than the lock's MAXTTL of ${maxTtlMs} ms; ask ${less} and renew it`,
   );
 }
 
 /** The holders of one lock are as many as they may be. */
 export function tooManyHolders(holdersMax: number): ErrorReply {
-  return errorReply(
+  return limitReply(
     `OOM command not allowed: the lock has ${holdersMax} holders, as many as may be`,
   );
 }
 
 /** REENTRANT, once too often. */
 export function tooManyHolds(holdsMax: number): ErrorReply {
-  return errorReply(
+  return limitReply(
     `ERR the owner holds the lock ${holdsMax} times already; it releases too seldom`,
   );
 }

@@ -93,6 +93,12 @@ export const FEATURES = {
   memoryInMap: 5,
   /** The reply to a blocking pop is also kept if it found an element at once, so that a lost reply loses no element. */
   keptImmediatePops: 5,
+  /** A script or transaction is rolled back when one of Paxlock's own limits rejects one of its commands. */
+  limitRollback: 5,
+  /** Each tenant has its own part of the script cache. */
+  tenantScripts: 5,
+  /** The work of scripts and other costly operations counts against a tenant's RATE. */
+  tenantWork: 5,
 } as const;
 
 /** The highest level that this build knows. */

@@ -24,11 +24,18 @@ import {
 } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import type { KeySlot } from "../base/key-slots.ts";
-import { errorReply, OK } from "../base/reply.ts";
+import { errorReply, isError, OK } from "../base/reply.ts";
 import { Digest } from "./digest.ts";
 import type { Entry, OperationOrigin, ProposalName } from "./entry.ts";
 import type { DocumentName } from "./documents.ts";
-import { MOVED, SCRIPT_BODY_NEEDED, TOO_MANY_SCRIPTS, WHOLE_KEYSPACE } from "./error-replies.ts";
+import {
+  MOVED,
+  SCRIPT_BODY_NEEDED,
+  scriptRolledBack,
+  TOO_MANY_SCRIPTS,
+  TOO_MUCH_WORK,
+  WHOLE_KEYSPACE,
+} from "./error-replies.ts";
 import { execute } from "./execute.ts";
 import { FEATURE_LEVEL, FEATURES, levelRefusal } from "./feature-level.ts";
 import type { Database } from "./keyspace/database.ts";
@@ -62,11 +69,13 @@ import {
 import { executeMoveStep, MOVE_STEP } from "./moves/move-steps.ts";
 import { databaseOf } from "./moves/operation-slots.ts";
 import type { Ownership } from "./moves/ownership.ts";
+import { isTenantDatabase } from "./namespace.ts";
 import type {
   CommandOperation,
   EvalOperation,
   Operation,
   ScriptLoadOperation,
+  TransactionOperation,
 } from "./operation.ts";
 import { isWrite } from "./operation.ts";
 import type { PublishedMessage } from "./publications.ts";
@@ -75,11 +84,12 @@ import type { ReplyWindowLimits } from "./reply-window.ts";
 import { ReplyWindows } from "./reply-window.ts";
 import { RowLedger } from "./row-ledger.ts";
 import { RunningScript } from "./running-script.ts";
-import { ScriptCache, SCRIPTS_KNOWN } from "./script-cache.ts";
+import { COMMON, ScriptCache, SCRIPTS_KNOWN } from "./script-cache.ts";
 import type { MachineCommands, ScriptEngine, ScriptOutcome } from "./script/port.ts";
 import type { Checkpoint, MachineMeta, StateRow } from "./state.ts";
 import { groupStateBytesMax } from "./state-bytes.ts";
 import { executeTransaction } from "./transaction.ts";
+import { payerOf, TenantWork } from "./tenant-work.ts";
 import type { TenantRecord } from "./tenants.ts";
 import { findTenant, tenantNames } from "./tenants.ts";
 import type { UserRecord } from "./users.ts";
@@ -145,6 +155,12 @@ export class Machine {
   /** The state that scripts have their effects on. */
   readonly #effects: { readonly keyspace: Keyspace; readonly publications: Publications };
   readonly #scripts: ScriptCache;
+  /**
+   * By SHA-1, the new scripts of the running transaction; null outside of one that can be rolled back. They enter the
+   * cache when it has ended, because the undo journal does not cover the cache.
+   */
+  #newScripts: Map<string, { readonly db: number; readonly body: string }> | null = null;
+  readonly #tenantWork: TenantWork;
   readonly #replyWindows: ReplyWindows;
   readonly #engine: ScriptEngine;
   readonly #commands: MachineCommands;
@@ -172,6 +188,7 @@ export class Machine {
     if (group >= groups) this.#keyspace.level = FEATURES.moves;
     this.#effects = { keyspace: this.#keyspace, publications: this.#publications };
     this.#scripts = new ScriptCache(this.#rows);
+    this.#tenantWork = new TenantWork(this.#keyspace);
     this.#replyWindows = new ReplyWindows(this.#rows, limits.replyWindow);
     this.featureLevel = options.featureLevel ?? FEATURE_LEVEL;
     this.#engine = options.scripts;
@@ -619,6 +636,7 @@ export class Machine {
     this.#rows.next = meta.nextRow;
     this.#keyspace.restoreMeta(meta);
     this.#scripts.restoreFlushedBelow(meta.scriptsFlushedBelow);
+    this.#tenantWork.restore(meta.tenantDebts ?? []);
     this.#keyspace.locks.restoreDeadlocks(meta.deadlocks);
     this.#keyspace.locks.deadlockLook = meta.deadlockLook;
     this.#lockRestore = new LockRestore(this.#keyspace, this.#rows);
@@ -636,6 +654,7 @@ export class Machine {
       case "content":
         return this.#keyspace.restoreRow(row);
       case "script":
+      case "tenant-script":
         return this.#scripts.restoreRow(row);
       case "reply-window":
         return this.#replyWindows.restoreRow(row);
@@ -693,6 +712,7 @@ export class Machine {
     this.#keyspace.digest(digest);
     digestLocks(digest, this.#keyspace.locks);
     this.#scripts.digest(digest);
+    this.#tenantWork.digest(digest);
     this.#replyWindows.digest(digest);
     this.#keyspace.documents.digest(digest);
     return digest.toString();
@@ -705,6 +725,7 @@ export class Machine {
 
   #meta(): MachineMeta {
     const last = this.#lastProposal;
+    const tenantDebts = this.#tenantWork.debts;
     return {
       level: this.level,
       nowMs: this.#nowMs,
@@ -715,6 +736,7 @@ export class Machine {
       flushedBelow: [...this.#keyspace.flushedBelow],
       scriptsFlushedBelow: this.#scripts.flushedBelow,
       stateBytesMax: this.level < FEATURES.keptStateBytesMax ? 0 : this.entryBytesMax,
+      ...(tenantDebts.length === 0 ? {} : { tenantDebts }),
       deadlocks: this.#keyspace.locks.deadlocks,
       deadlockLook: this.#keyspace.locks.deadlockLook,
       storedRows: this.#rows.storedRows,
@@ -729,9 +751,9 @@ export class Machine {
       if (operation.args[0] === MOVE_STEP) return executeMoveStep(this.#keyspace, operation);
       if (operation.args[0] === GUARD) return this.#executeGuarded(operation);
     }
-    if (!ownership.hasMoved) return this.#execute(operation);
+    if (!ownership.hasMoved) return this.#executeMetered(operation);
     if (isMisrouted(ownership, operation)) return MOVED;
-    const reply = this.#execute(operation);
+    const reply = this.#executeMetered(operation);
     // The session lives on here at once; its node has to make sure that no packet has kept some of it away.
     if (operation.kind === "lock-session-attach") return MOVED;
     const isTicket = operation.kind === "lock-acquire" && operation.async;
@@ -740,10 +762,31 @@ export class Machine {
 
   #executeGuarded(guard: CommandOperation): Reply {
     const operation = unguarded(this.ownership, guard);
-    return operation === null ? MOVED : this.#execute(operation);
+    return operation === null ? MOVED : this.#executeMetered(operation, guard);
   }
 
-  /** A transaction cannot be undone, so a part that needs keys of another group is refused by itself. */
+  #executeMetered(operation: Operation, sent = operation): Reply {
+    const payer = payerOf(operation);
+    if (payer === null) return this.#execute(operation);
+    return this.#tenantWork.run(payer, { operation, sent }, () => this.#execute(operation));
+  }
+
+  /** A transaction has no effect if a limit rejects one of its commands. */
+  #executeTransaction(transaction: TransactionOperation): Reply {
+    const run = (): Reply =>
+      executeTransaction(this.#keyspace, transaction, (part) => this.#executePart(part));
+    if (this.#keyspace.reading || this.level < FEATURES.limitRollback) return run();
+    const newScripts = new Map<string, { readonly db: number; readonly body: string }>();
+    this.#newScripts = newScripts;
+    this.#beginUndo();
+    const reply = run();
+    this.#keepOrUndo({ kind: isError(reply) ? "aborted" : "done", reply });
+    this.#newScripts = null;
+    for (const [sha, { db, body }] of newScripts) this.#keepScript(db, sha, body);
+    return reply;
+  }
+
+  /** A transaction is not run again, so a part that needs keys of another group is rejected. */
   #executePart(part: Operation): Reply {
     const { ownership } = this.#keyspace;
     if (ownership.hasMoved && isOverAllKeys(part) && ownership.partOf(databaseOf(part)) < 1) {
@@ -765,9 +808,7 @@ export class Machine {
       if (args[0] === SCRIPTS_KNOWN) return args.slice(1).map((sha) => Number(this.hasScript(sha)));
       return executeCommand(this.#keyspace, operation, this.#commands);
     }
-    if (operation.kind === "transaction") {
-      return executeTransaction(this.#keyspace, operation, (part) => this.#executePart(part));
-    }
+    if (operation.kind === "transaction") return this.#executeTransaction(operation);
     return execute(this.#keyspace, operation);
   }
 
@@ -781,38 +822,60 @@ export class Machine {
     return reply;
   }
 
-  #load({ sha, body }: ScriptLoadOperation): Reply {
+  #load({ sha, body, tenant = COMMON }: ScriptLoadOperation): Reply {
     const error = this.hasScript(sha) ? null : this.#engine.compile(sha, body, this.level);
     if (error !== null) return error;
-    return this.#scripts.addLoaded(sha, body) ? sha : TOO_MANY_SCRIPTS;
+    return this.#scripts.addLoaded(sha, body, tenant) ? sha : TOO_MANY_SCRIPTS;
+  }
+
+  /** Caches a script that EVAL brought. */
+  #keepScript(db: number, sha: string, body: string): void {
+    const isOwn = isTenantDatabase(db) && this.level >= FEATURES.tenantScripts;
+    if (this.#newScripts === null) this.#scripts.addEvaluated(sha, body, isOwn ? db : COMMON);
+    else this.#newScripts.set(sha, { db, body });
   }
 
   /** `mayRerun`: its node runs a script again that has touched a key of another group, when that key is here. */
   #evaluate(operation: EvalOperation, mayRerun: boolean): Reply {
     this.#keyspace.tellLook(operation);
     const { sha, keys, args, readOnly } = operation;
-    let body = this.#scripts.body(sha);
+    let body = this.#scripts.body(sha) ?? this.#newScripts?.get(sha)?.body ?? null;
     if (body === null) {
       if (operation.body === null) return SCRIPT_BODY_NEEDED;
       const error = this.#engine.compile(sha, operation.body, this.level);
       if (error !== null) return error;
       body = operation.body;
-      if (!this.#keyspace.reading) this.#scripts.addEvaluated(sha, body);
+      if (!this.#keyspace.reading) this.#keepScript(operation.db, sha, body);
     }
     const host = new RunningScript(this.#effects, this.#commands, operation);
     const run = { sha, body, keys, args, readOnly, level: this.level };
-    const { reading } = this.#keyspace;
-    if (!reading) {
-      this.#keyspace.beginUndo();
-      this.#publications.beginScript();
-    }
+    const keyspace = this.#keyspace;
+    const { reading } = keyspace;
+    // Inside a transaction, an aborted script is rolled back together with the transaction.
+    const ownsJournal = !reading && this.#newScripts === null;
+    if (ownsJournal) this.#beginUndo();
+    if (!reading) this.#publications.beginScript();
+    keyspace.inScript = !reading;
     let outcome = this.#engine.run(run, host);
+    keyspace.inScript = false;
+    // The script has paid for what its commands have scanned.
+    keyspace.scanned = 0;
+    if (keyspace.work.isCutShort) outcome = { kind: "aborted", reply: TOO_MUCH_WORK };
+    else if (host.limitError !== null && !readOnly && this.level >= FEATURES.limitRollback) {
+      outcome = { kind: "aborted", reply: scriptRolledBack(host.limitError) };
+    }
     if (mayRerun || operation.confinedTo !== undefined) {
       outcome = withoutForeignKeys(outcome, host.foreignSlot);
     }
     if (reading) return outcome.reply;
     const { refusal } = this.#publications;
-    return this.#keepOrUndo(refusal === null ? outcome : { kind: "aborted", reply: refusal });
+    if (refusal !== null) outcome = { kind: "aborted", reply: refusal };
+    return ownsJournal ? this.#keepOrUndo(outcome) : outcome.reply;
+  }
+
+  #beginUndo(): void {
+    this.#keyspace.beginUndo();
+    this.#publications.beginUndo();
   }
 
   /** A script that broke a bound never happened; one that failed in itself did as far as it came. */

@@ -215,6 +215,8 @@ export function evalOperation(
 /** SCRIPT LOAD: answers the SHA-1. */
 export interface ScriptLoadOperation {
   readonly kind: "script-load";
+  /** The database of the tenant whose part of the cache keeps the script; left out for the common part. */
+  readonly tenant?: number;
   readonly sha: string;
   readonly body: string;
 }

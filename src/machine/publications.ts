@@ -32,8 +32,9 @@ export class Publications {
   #messages: PublishedMessage[] = [];
   /** Of the entry, as they count for its bound. */
   #bytes = 0;
-  /** How many messages, and bytes, there were before the script that runs. */
-  #messagesBefore = 0;
+  /** How many messages, and bytes, there were before the script or transaction that can be undone. */
+  #undoMessages = 0;
+  #undoBytes = 0;
   /** Messages of the script that runs. */
   #count = 0;
   #bytesBefore = 0;
@@ -53,8 +54,13 @@ export class Publications {
     this.#told = 0;
   }
 
+  /** Marks the point that {@link undo} returns to. */
+  beginUndo(): void {
+    this.#undoMessages = this.#messages.length;
+    this.#undoBytes = this.#bytes;
+  }
+
   beginScript(): void {
-    this.#messagesBefore = this.#messages.length;
     this.#count = 0;
     this.#bytesBefore = this.#bytes;
     this.#refusal = null;
@@ -86,10 +92,10 @@ export class Publications {
     this.#messages.push(message);
   }
 
-  /** The script that ran has never happened. */
+  /** Drops everything since {@link beginUndo}. */
   undo(): void {
-    this.#messages.length = this.#messagesBefore;
-    this.#bytes = this.#bytesBefore;
+    this.#messages.length = this.#undoMessages;
+    this.#bytes = this.#undoBytes;
   }
 
   /** Messages for subscribers after the entry, in its order. */

@@ -1,11 +1,12 @@
 /** The host of one running script: what its commands mean in this group. */
 import type { KeySlot } from "../base/key-slots.ts";
 import { keySlot } from "../base/key-slots.ts";
-import type { Reply } from "../base/reply.ts";
-import { OK } from "../base/reply.ts";
+import type { ErrorReply, Reply } from "../base/reply.ts";
+import { isLimitError, OK } from "../base/reply.ts";
 import {
   FOREIGN_KEY,
   NOT_FROM_SCRIPT,
+  TOO_MUCH_WORK,
   WHOLE_KEYSPACE,
   WRITE_IN_READ_ONLY_SCRIPT,
 } from "./error-replies.ts";
@@ -17,6 +18,7 @@ import { valueOf } from "./keyspace/string-operations.ts";
 import { FEATURES } from "./feature-level.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { EVERY_SLOT } from "./moves/guard.ts";
+import { SCANNED_STEPS } from "./keyspace/work-counter.ts";
 import { nameIn } from "./namespace.ts";
 import type { EvalOperation, Operation } from "./operation.ts";
 import { isWrite, operationKeys } from "./operation.ts";
@@ -36,6 +38,8 @@ export class RunningScript implements ScriptHost, DirectCommands {
   readonly #allowedSlots: ReadonlySet<KeySlot> | null;
   /** The first slot that it has touched although the group does not own it, or its confinement excludes it. */
   foreignSlot: KeySlot | null = null;
+  /** The first error for a limit that one of its commands has met, even if the script has caught it. */
+  limitError: ErrorReply | null = null;
 
   constructor(
     effects: { readonly keyspace: Keyspace; readonly publications: Publications },
@@ -56,7 +60,27 @@ export class RunningScript implements ScriptHost, DirectCommands {
   }
 
   call(args: readonly string[]): Reply {
+    const reply = this.#noteLimit(this.#call(args));
+    this.#keyspace.work.take(SCANNED_STEPS * this.#keyspace.scanned);
+    return reply;
+  }
+
+  get tenantStepsMax(): number | null {
+    return this.#keyspace.work.stepsMax;
+  }
+
+  spent(steps: number): void {
+    this.#keyspace.work.add(steps);
+  }
+
+  #noteLimit(reply: Reply): Reply {
+    if (isLimitError(reply)) this.limitError ??= reply;
+    return reply;
+  }
+
+  #call(args: readonly string[]): Reply {
     this.#keyspace.scanned = 0;
+    if (this.#keyspace.work.isCutShort) return TOO_MUCH_WORK;
     const command = this.#commands.parse(args, this.#db, this.#keyspace.level, this.#access);
     switch (command.kind) {
       case "reply":
@@ -151,11 +175,12 @@ export class RunningScript implements ScriptHost, DirectCommands {
     const isAllowed = this.#allowedSlots?.has(keySlot(this.#db, key)) !== false;
     if (isAllowed && this.#keyspace.ownership.owns(this.#db, key)) return true;
     this.foreignSlot ??= keySlot(this.#db, key);
+    this.limitError ??= FOREIGN_KEY;
     return false;
   }
 
   #write(operation: Operation): Reply {
-    return this.#readOnly ? WRITE_IN_READ_ONLY_SCRIPT : this.#run(operation);
+    return this.#readOnly ? WRITE_IN_READ_ONLY_SCRIPT : this.#noteLimit(this.#run(operation));
   }
 
   #run(operation: Operation): Reply {

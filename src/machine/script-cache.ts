@@ -4,12 +4,21 @@
  * SCRIPT LOAD is a promise that the script stays, so those are never evicted and loading one too
  * many is refused. EVAL keeps its script as a courtesy, as Redis does, so the oldest of those make
  * room. They go by age, not by use: to note a use would be a write for every EVALSHA.
+ *
+ * Each tenant has its own part of the cache, which no other client can fill or evict from. A tenant may not run SCRIPT
+ * FLUSH, so its oldest loaded script is evicted when its part is full; clients load it again after NOSCRIPT. EVALSHA
+ * finds a script in any part.
  */
+import { present } from "../base/assert.ts";
 import {
   EVALUATED_SCRIPT_BYTES_MAX,
   EVALUATED_SCRIPTS_MAX,
   LOADED_SCRIPT_BYTES_MAX,
   LOADED_SCRIPTS_MAX,
+  TENANT_EVALUATED_SCRIPT_BYTES_MAX,
+  TENANT_EVALUATED_SCRIPTS_MAX,
+  TENANT_LOADED_SCRIPT_BYTES_MAX,
+  TENANT_LOADED_SCRIPTS_MAX,
 } from "../base/limits.ts";
 import type { Digest } from "./digest.ts";
 import { COPY, rowFormat } from "./row-fields.ts";
@@ -19,11 +28,16 @@ import { markOf, NOT_STORED } from "./row-ledger.ts";
 /** The name of the read that tells which of its arguments are known scripts. It is none of a client's commands. */
 export const SCRIPTS_KNOWN = "script.known";
 
+/** The owner of the scripts of clients without a tenant. */
+export const COMMON = 0;
+
 export interface Script {
   readonly row: number;
   readonly sha: string;
   readonly body: string;
-  /** Came by SCRIPT LOAD: stays until SCRIPT FLUSH. One that came by EVAL may be evicted. */
+  /** The database of a tenant, or {@link COMMON}. */
+  readonly owner: number;
+  /** True if it came by SCRIPT LOAD, false if by EVAL. */
   readonly loaded: boolean;
   stored: boolean;
 }
@@ -38,13 +52,53 @@ export const SCRIPT_ROW = rowFormat((fields, from: Script) => ({
 
 export type ScriptRow = ReturnType<typeof SCRIPT_ROW>;
 
+export const TENANT_SCRIPT_ROW = rowFormat((fields, from: Script) => ({
+  kind: "tenant-script" as const,
+  row: fields.varint(from.row),
+  sha: fields.text(from.sha),
+  body: fields.text(from.body),
+  loaded: fields.flag(0, from.loaded),
+  owner: fields.db(from.owner),
+}));
+
+export type TenantScriptRow = ReturnType<typeof TENANT_SCRIPT_ROW>;
+
+/** The scripts that one owner has loaded, or evaluated. */
+class Pool {
+  /** In order of row id, so the first is the oldest. */
+  readonly scripts = new Map<string, Script>();
+  bytes = 0;
+  readonly countMax: number;
+  readonly bytesMax: number;
+
+  constructor(countMax: number, bytesMax: number) {
+    this.countMax = countMax;
+    this.bytesMax = bytesMax;
+  }
+}
+
+interface Pools {
+  readonly evaluated: Pool;
+  readonly loaded: Pool;
+}
+
+function newPools(owner: number): Pools {
+  return owner === COMMON
+    ? {
+        evaluated: new Pool(EVALUATED_SCRIPTS_MAX, EVALUATED_SCRIPT_BYTES_MAX),
+        loaded: new Pool(LOADED_SCRIPTS_MAX, LOADED_SCRIPT_BYTES_MAX),
+      }
+    : {
+        evaluated: new Pool(TENANT_EVALUATED_SCRIPTS_MAX, TENANT_EVALUATED_SCRIPT_BYTES_MAX),
+        loaded: new Pool(TENANT_LOADED_SCRIPTS_MAX, TENANT_LOADED_SCRIPT_BYTES_MAX),
+      };
+}
+
 export class ScriptCache {
   readonly #rows: RowLedger;
-  /** In order of row id, so the first is the oldest. */
-  readonly #evaluated = new Map<string, Script>();
-  readonly #loaded = new Map<string, Script>();
-  #evaluatedBytes = 0;
-  #loadedBytes = 0;
+  readonly #pools = new Map<number, Pools>();
+  /** By SHA-1: the body, and how many owners keep it. */
+  readonly #bodies = new Map<string, { readonly body: string; owners: number }>();
   /** By row id. */
   readonly #dirty = new Map<number, Script>();
   #flushedBelow = 0;
@@ -53,8 +107,9 @@ export class ScriptCache {
     this.#rows = rows;
   }
 
+  /** The number of different scripts. */
   get size(): number {
-    return this.#evaluated.size + this.#loaded.size;
+    return this.#bodies.size;
   }
 
   get dirtySize(): number {
@@ -65,36 +120,30 @@ export class ScriptCache {
     return this.#flushedBelow;
   }
 
-  *shas(): Iterable<string> {
-    yield* this.#loaded.keys();
-    yield* this.#evaluated.keys();
+  shas(): Iterable<string> {
+    return this.#bodies.keys();
   }
 
   body(sha: string): string | null {
-    return this.#find(sha)?.body ?? null;
+    return this.#bodies.get(sha)?.body ?? null;
   }
 
-  /** Keeps a script that EVAL brought; the oldest ones may go for it. */
-  addEvaluated(sha: string, body: string): void {
-    if (this.#find(sha) !== null) return;
-    this.#add({ row: this.#rows.take(), sha, body, loaded: false, stored: false });
-    for (const oldest of this.#evaluated.values()) {
-      const full =
-        this.#evaluated.size > EVALUATED_SCRIPTS_MAX ||
-        this.#evaluatedBytes > EVALUATED_SCRIPT_BYTES_MAX;
-      if (!full) return;
-      this.#remove(oldest);
-    }
+  /** Keeps a script that EVAL brought, unless any owner has it. The owner's oldest ones may be evicted. */
+  addEvaluated(sha: string, body: string, owner: number): void {
+    if (this.#bodies.has(sha)) return;
+    this.#add({ row: this.#rows.take(), sha, body, owner, loaded: false, stored: false });
   }
 
-  /** Keeps a script until SCRIPT FLUSH; false when there are too many. */
-  addLoaded(sha: string, body: string): boolean {
-    const known = this.#find(sha);
-    if (known?.loaded === true) return true;
-    if (this.#loaded.size >= LOADED_SCRIPTS_MAX) return false;
-    if (this.#loadedBytes + body.length > LOADED_SCRIPT_BYTES_MAX) return false;
-    if (known !== null) this.#remove(known);
-    this.#add({ row: this.#rows.take(), sha, body, loaded: true, stored: false });
+  /** Keeps a script for SCRIPT LOAD; false when the common part is full. */
+  addLoaded(sha: string, body: string, owner: number): boolean {
+    const { evaluated, loaded } = this.#poolsOf(owner);
+    if (loaded.scripts.has(sha)) return true;
+    const isFull =
+      loaded.scripts.size >= loaded.countMax || loaded.bytes + body.length > loaded.bytesMax;
+    if (isFull && owner === COMMON) return false;
+    const known = evaluated.scripts.get(sha);
+    if (known !== undefined) this.#remove(known);
+    this.#add({ row: this.#rows.take(), sha, body, owner, loaded: true, stored: false });
     return true;
   }
 
@@ -105,12 +154,12 @@ export class ScriptCache {
   }
 
   /** Hands over what changed. */
-  takeChanged(): ScriptRow[] {
-    const changed: ScriptRow[] = [];
+  takeChanged(): (ScriptRow | TenantScriptRow)[] {
+    const changed: (ScriptRow | TenantScriptRow)[] = [];
     for (const script of this.#dirty.values()) {
       this.#rows.store(NOT_STORED, scriptMark(script.row));
       script.stored = true;
-      changed.push(SCRIPT_ROW(COPY, script));
+      changed.push((script.owner === COMMON ? SCRIPT_ROW : TENANT_SCRIPT_ROW)(COPY, script));
     }
     this.#dirty.clear();
     return changed;
@@ -122,62 +171,86 @@ export class ScriptCache {
 
   /**
    * Takes a row of a checkpoint; rows come in ascending order of row id. Returns false for a script
-   * that another row has already.
+   * that its owner has in another row already.
    */
-  restoreRow({ row, sha, body, loaded }: ScriptRow): boolean {
+  restoreRow(stored: ScriptRow | TenantScriptRow): boolean {
+    const { row, sha, body, loaded } = stored;
+    const owner = stored.kind === "script" ? COMMON : stored.owner;
     this.#rows.store(NOT_STORED, scriptMark(row));
     if (row < this.#flushedBelow) {
       this.#rows.remove(row, scriptMark(row));
       return true;
     }
-    if (this.#find(sha) !== null) return false;
-    this.#link({ row, sha, body, loaded, stored: true });
+    const pools = this.#poolsOf(owner);
+    if (pools.evaluated.scripts.has(sha) || pools.loaded.scripts.has(sha)) return false;
+    this.#link({ row, sha, body, owner, loaded, stored: true });
     return true;
   }
 
   /** Adds everything that replicas must agree on. */
   digest(digest: Digest): void {
+    const scripts = this.#all();
     digest.addNumber(this.#flushedBelow);
-    digest.addNumber(this.size);
-    for (const script of this.#all()) {
+    digest.addNumber(scripts.length);
+    for (const script of scripts) {
       digest.addNumber(script.row);
-      digest.addNumber(script.loaded ? 1 : 0);
+      digest.addNumber(2 * script.owner + (script.loaded ? 1 : 0));
       digest.addString(script.sha);
       digest.addString(script.body);
     }
   }
 
   #all(): Script[] {
-    return [...this.#evaluated.values(), ...this.#loaded.values()];
+    return [...this.#pools]
+      .sort(([one], [other]) => one - other)
+      .flatMap(([, { evaluated, loaded }]) => [
+        ...evaluated.scripts.values(),
+        ...loaded.scripts.values(),
+      ]);
   }
 
-  #find(sha: string): Script | null {
-    return this.#evaluated.get(sha) ?? this.#loaded.get(sha) ?? null;
+  #poolsOf(owner: number): Pools {
+    let pools = this.#pools.get(owner);
+    if (pools === undefined) {
+      pools = newPools(owner);
+      this.#pools.set(owner, pools);
+    }
+    return pools;
   }
 
+  #poolOf({ owner, loaded }: Script): Pool {
+    return this.#poolsOf(owner)[loaded ? "loaded" : "evaluated"];
+  }
+
+  /** Adds a script, and evicts older ones of its pool until that is within its limits. */
   #add(script: Script): void {
     this.#link(script);
     this.#dirty.set(script.row, script);
+    const pool = this.#poolOf(script);
+    for (const oldest of pool.scripts.values()) {
+      const isFull = pool.scripts.size > pool.countMax || pool.bytes > pool.bytesMax;
+      if (!isFull || oldest === script) return;
+      this.#remove(oldest);
+    }
   }
 
   #link(script: Script): void {
-    if (script.loaded) {
-      this.#loaded.set(script.sha, script);
-      this.#loadedBytes += script.body.length;
-    } else {
-      this.#evaluated.set(script.sha, script);
-      this.#evaluatedBytes += script.body.length;
-    }
+    const { sha, body } = script;
+    const pool = this.#poolOf(script);
+    pool.scripts.set(sha, script);
+    pool.bytes += body.length;
+    const known = this.#bodies.get(sha);
+    if (known === undefined) this.#bodies.set(sha, { body, owners: 1 });
+    else known.owners += 1;
   }
 
   #remove(script: Script): void {
-    if (script.loaded) {
-      this.#loaded.delete(script.sha);
-      this.#loadedBytes -= script.body.length;
-    } else {
-      this.#evaluated.delete(script.sha);
-      this.#evaluatedBytes -= script.body.length;
-    }
+    const pool = this.#poolOf(script);
+    pool.scripts.delete(script.sha);
+    pool.bytes -= script.body.length;
+    const known = present(this.#bodies.get(script.sha), "every script has a body");
+    known.owners -= 1;
+    if (known.owners === 0) this.#bodies.delete(script.sha);
     this.#dirty.delete(script.row);
     if (script.stored) this.#rows.remove(script.row, scriptMark(script.row));
   }

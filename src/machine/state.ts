@@ -22,7 +22,8 @@ import {
   WAITER_ROW,
 } from "./locks/lock-rows.ts";
 import { REPLY_WINDOW_ROW } from "./reply-window.ts";
-import { SCRIPT_ROW } from "./script-cache.ts";
+import { SCRIPT_ROW, TENANT_SCRIPT_ROW } from "./script-cache.ts";
+import type { TenantDebt } from "./tenant-work.ts";
 
 export type { StoredReply } from "./reply-content.ts";
 
@@ -42,6 +43,7 @@ export const ROW_FORMATS = {
   "moved-waiter": MOVED_WAITER_ROW,
   document: DOCUMENT_ROW,
   "lost-session": LOST_SESSION_ROW,
+  "tenant-script": TENANT_SCRIPT_ROW,
 } as const;
 
 export type StateRow = ReturnType<(typeof ROW_FORMATS)[keyof typeof ROW_FORMATS]>;
@@ -65,6 +67,8 @@ export interface MachineMeta {
   readonly scriptsFlushedBelow: number;
   /** The bound for all keys and values that the last entry named; 0 below the level that keeps it. */
   readonly stateBytesMax: number;
+  /** What tenants owe for their work, by ascending database; left out if there is nothing. */
+  readonly tenantDebts?: readonly TenantDebt[];
   /** The last deadlocks that were broken, oldest first. */
   readonly deadlocks: readonly DeadlockRecord[];
   /** The last look for deadlocks that came to the group; 0 before the first. */

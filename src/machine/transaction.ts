@@ -1,15 +1,24 @@
 /** EXEC on the state. */
 import { TRANSACTION_REPLY_BYTES_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
-import { NIL_ARRAY } from "../base/reply.ts";
-import { NOT_READ_IN_TRANSACTION, NOT_TOLD_IN_TRANSACTION } from "./error-replies.ts";
+import { isLimitError, NIL_ARRAY } from "../base/reply.ts";
+import {
+  NOT_READ_IN_TRANSACTION,
+  NOT_TOLD_IN_TRANSACTION,
+  execRefused,
+  TOO_MUCH_WORK,
+} from "./error-replies.ts";
 import { versionOf } from "./keyspace/key-operations.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
+import { SCANNED_STEPS } from "./keyspace/work-counter.ts";
 import type { Operation, TransactionOperation, WatchedKey } from "./operation.ts";
 import { isWrite } from "./operation.ts";
 import { replyBytes } from "./reply-content.ts";
 
-/** All replies; nil, and no effect, where a watched key has changed. */
+/**
+ * All replies; nil, and no effect, where a watched key has changed. If the keyspace keeps an undo journal, a limit
+ * ends the transaction with a single error, and the caller must roll it back.
+ */
 export function executeTransaction(
   keyspace: Keyspace,
   { watched, operations }: TransactionOperation,
@@ -20,16 +29,27 @@ export function executeTransaction(
   if (watched.some(hasChanged)) return NIL_ARRAY;
   let room = TRANSACTION_REPLY_BYTES_MAX;
   let isFull = false;
-  return operations.map((operation) => {
+  const canRollBack = keyspace.undoRecords !== null;
+  const replies: Reply[] = [];
+  for (const operation of operations) {
     const writes = isWrite(operation);
-    if (isFull && !writes) return NOT_READ_IN_TRANSACTION;
+    if (isFull && !writes) {
+      replies.push(NOT_READ_IN_TRANSACTION);
+      continue;
+    }
     const reply = execute(operation);
+    if (canRollBack && isLimitError(reply)) return execRefused(reply);
+    const mayGoOn = keyspace.work.take(SCANNED_STEPS * keyspace.scanned);
+    keyspace.scanned = 0;
+    if (!mayGoOn) return execRefused(TOO_MUCH_WORK);
     const bytes = replyBytes(reply, room);
     if (bytes > room) {
       isFull = true;
-      return writes ? NOT_TOLD_IN_TRANSACTION : NOT_READ_IN_TRANSACTION;
+      replies.push(writes ? NOT_TOLD_IN_TRANSACTION : NOT_READ_IN_TRANSACTION);
+    } else {
+      room -= bytes;
+      replies.push(reply);
     }
-    room -= bytes;
-    return reply;
-  });
+  }
+  return replies;
 }

@@ -386,6 +386,19 @@ const ROWS: { readonly [Kind in Operation["kind"]]: Row<OperationOf<Kind>> } = {
   ...LOCK_ROWS,
 };
 
+/** SCRIPT LOAD of a tenant has a code of its own, since the other one has no room for a database. */
+const TENANT_SCRIPT_LOAD: Row<OperationOf<"script-load">> = {
+  code: 70,
+  write(writer, operation) {
+    writeDb(writer, operation.tenant ?? 0);
+    ROWS["script-load"].write(writer, operation);
+  },
+  read(reader) {
+    const tenant = readDb(reader);
+    return { ...ROWS["script-load"].read(reader), tenant };
+  },
+};
+
 /** Row of any kind, as {@link writeOperation} uses it. */
 type AnyRow = Row<Operation>;
 
@@ -396,7 +409,8 @@ const EVERY_DB = 255;
 
 /** Appends an operation to what the writer holds. */
 export function writeOperation(writer: ByteWriter, operation: Operation): void {
-  const row: AnyRow = ROWS[operation.kind];
+  const isOfTenant = operation.kind === "script-load" && operation.tenant !== undefined;
+  const row: AnyRow = isOfTenant ? TENANT_SCRIPT_LOAD : ROWS[operation.kind];
   writer.u8(row.code);
   row.write(writer, operation);
 }
@@ -443,7 +457,7 @@ function databaseRow<Kind extends DatabaseOperation["kind"]>(
 
 function rowsByCode(): (AnyRow | undefined)[] {
   const rows: (AnyRow | undefined)[] = [];
-  for (const row of Object.values<AnyRow>(ROWS)) {
+  for (const row of [...Object.values<AnyRow>(ROWS), TENANT_SCRIPT_LOAD as AnyRow]) {
     assert(rows[row.code] === undefined, `operation code ${row.code} is used once`);
     rows[row.code] = row;
   }

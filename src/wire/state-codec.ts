@@ -9,6 +9,9 @@
  *           count:varint  deadlock × count  look:varint  check:u32
  *         | version:u8 (4)  as version 3  level:varint  check:u32
  *         | version:u8 (5)  as version 3  level:varint  stateBytesMax:varint  check:u32
+ *         | version:u8 (6)  as version 3  level:varint  stateBytesMax:varint
+ *           count:varint  debt × count  check:u32
+ * debt    = db:u8  steps:number  atMs:number
  * machine = nowMs:number  nextRow:varint  tokenEpoch:varint  tokenCounter:varint
  *           count:varint  flushedBelow:varint × count  scriptsFlushedBelow:varint
  *           storedRows:varint  storedDigest:u32
@@ -30,6 +33,8 @@ import type { DeadlockRecord } from "../machine/locks/lock-records.ts";
 import type { RowFields, RowFormat } from "../machine/row-fields.ts";
 import type { MachineMeta, StateRow } from "../machine/state.ts";
 import { ROW_FORMATS } from "../machine/state.ts";
+import type { TenantDebt } from "../machine/tenant-work.ts";
+import { readDb, writeDb } from "./operation-row.ts";
 import type { Member } from "../paxos/membership.ts";
 import { MEMBERS_MAX } from "../paxos/membership.ts";
 import { readFlag, readNode, writeFlag, writeNode } from "./fields.ts";
@@ -37,7 +42,10 @@ import { RowBlocks } from "./row-blocks.ts";
 import { RowReader, RowWriter } from "./row-bytes.ts";
 
 /** The newest format of the group-wide part. */
-export const META_VERSION = 5;
+export const META_VERSION = 6;
+
+/** The format of a state in which no tenant owes anything. */
+const DEBTLESS_META_VERSION = 5;
 
 /** The format before there were several nodes. */
 const LONE_META_VERSION = 1;
@@ -56,6 +64,9 @@ const LEAST_MEMBER_BYTES = 3;
 
 /** Time, db, length of the key, number of owners. */
 const LEAST_DEADLOCK_BYTES = 4;
+
+/** Database, steps, time. */
+const LEAST_DEBT_BYTES = 3;
 
 const CHECK_BYTES = 4;
 
@@ -151,13 +162,32 @@ export function encodeGroupMeta({ machine, members }: GroupMeta): Uint8Array {
   for (const deadlock of machine.deadlocks) scratch.part(DEADLOCK, deadlock);
   scratch.varint(machine.deadlockLook);
   if (machine.level > 0) scratch.varint(machine.level);
-  if (machine.stateBytesMax > 0) scratch.varint(machine.stateBytesMax);
+  if (metaVersion(machine) >= DEBTLESS_META_VERSION) scratch.varint(machine.stateBytesMax);
+  if (machine.tenantDebts !== undefined) writeDebts(scratch, machine.tenantDebts);
   return takeChecked();
 }
 
-function metaVersion({ level, stateBytesMax }: MachineMeta): number {
+function writeDebts(writer: ByteWriter, debts: readonly TenantDebt[]): void {
+  writer.varint(debts.length);
+  for (const { db, steps, atMs } of debts) {
+    writeDb(writer, db);
+    writer.number(steps);
+    writer.number(atMs);
+  }
+}
+
+function readDebts(reader: ByteReader): TenantDebt[] {
+  const debts: TenantDebt[] = [];
+  for (let left = reader.count(LEAST_DEBT_BYTES); left > 0; left -= 1) {
+    debts.push({ db: readDb(reader), steps: reader.number(), atMs: reader.number() });
+  }
+  return debts;
+}
+
+function metaVersion({ level, stateBytesMax, tenantDebts }: MachineMeta): number {
+  if (tenantDebts !== undefined) return META_VERSION;
   if (level === 0) return UNLEVELLED_META_VERSION;
-  return stateBytesMax === 0 ? UNBOUNDED_META_VERSION : META_VERSION;
+  return stateBytesMax === 0 ? UNBOUNDED_META_VERSION : DEBTLESS_META_VERSION;
 }
 
 /** The group-wide state of the bytes, or null when they are damaged or of an unknown version. */
@@ -177,11 +207,15 @@ export function decodeGroupMeta(bytes: Uint8Array): GroupMeta | null {
       ? NO_DEADLOCKS
       : { deadlocks: readDeadlocks(reader), deadlockLook: reader.varint() };
   const level = version >= UNBOUNDED_META_VERSION ? reader.varint() : 0;
-  const stateBytesMax = version === META_VERSION ? reader.varint() : 0;
+  const stateBytesMax = version >= DEBTLESS_META_VERSION ? reader.varint() : 0;
+  const debts = version === META_VERSION ? { tenantDebts: readDebts(reader) } : {};
   if (version >= UNBOUNDED_META_VERSION && level === 0) return null;
-  if (version === META_VERSION && stateBytesMax === 0) return null;
+  if (version === DEBTLESS_META_VERSION && stateBytesMax === 0) return null;
   if (!reader.finished()) return null;
-  return { machine: { level, stateBytesMax, ...facts, lastProposal, ...ofQueues }, members };
+  return {
+    machine: { level, stateBytesMax, ...facts, lastProposal, ...ofQueues, ...debts },
+    members,
+  };
 }
 
 /** The bytes of the state of a group whose members are not part of it: version 1. */

@@ -216,9 +216,9 @@ suite("commands/contents", (test) => {
     const rig = new CommandRig();
     rig.run("rpush", "l", "x".repeat(VALUE_BYTES_MAX / 2));
     const copies = Array.from({ length: 60 }, () => ["copy", "l", "m", "replace"]);
-    const replies = rig.runAll(...copies) as readonly Reply[];
-    assert.is(replies[20], 1);
-    assert.match(String(textOf(replies[59] ?? null)), /^LIMIT a script replaces/);
+    assert.match(String(textOf(rig.runAll(...copies))), /^LIMIT a script replaces/);
+    assert.is(rig.run("exists", "m"), 0);
+    assert.is((rig.runAll(...copies.slice(0, 21)) as readonly Reply[])[20], 1);
   });
 
   test("who waits behind a value that is no string waits for nobody by name", () => {

@@ -2,83 +2,12 @@
 import * as assert from "uvu/assert";
 import { TENANTS_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import type { Plan, ServerPort } from "../../src/commands/contract.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { planCommand } from "../../src/commands/table.ts";
-import { elementOperation } from "../../src/machine/locks/elements.ts";
-import type { Operation } from "../../src/machine/operation.ts";
-import { evalOperation, isWrite } from "../../src/machine/operation.ts";
-import { Disk, Rig } from "../machine/machine-fixture.ts";
-import { newEngine } from "../script/script-fixture.ts";
+import { Disk } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
-import type { FakeSession } from "./fakes.ts";
-import { fakeServer, fakeSession, textOf, words } from "./fakes.ts";
-
-const engine = await newEngine();
-
-/** Whose connection waits for elements. */
-const ASKER = { session: "a session", node: 1, boot: 1, request: 1, address: "somewhere:1" };
-
-/** A group that is alone, and a node that plans by its state. */
-class Cluster extends Rig {
-  readonly server: ServerPort;
-
-  constructor(options: ConstructorParameters<typeof Rig>[0] = {}) {
-    super({ commands: machineCommands, scripts: engine, ...options });
-    this.server = fakeServer({
-      groups: 1,
-      nodes: () => 1,
-      user: (name) => this.machine.user(name),
-    });
-  }
-
-  run(line: string | readonly string[], session: FakeSession = fakeSession()): Reply {
-    const args = typeof line === "string" ? words(line) : line;
-    return this.#carryOut(planCommand(args, session, this.server), session);
-  }
-
-  /** What a person reads of it. */
-  text(line: string | readonly string[], session?: FakeSession): string {
-    return String(textOf(this.run(line, session)));
-  }
-
-  /** A connection of a new user of a new tenant. */
-  tenant(name: string, limits = ""): FakeSession {
-    assert.is(this.text(`TENANT SET ${name}${limits === "" ? "" : ` ${limits}`}`), "OK");
-    assert.is(this.text(`ACL SETUSER ${name}-user on >x ~* &* +@all tenant=${name}`), "OK");
-    return this.login(`${name}-user`);
-  }
-
-  login(user: string): FakeSession {
-    const session = fakeSession({ authenticated: false });
-    assert.is(this.text(["AUTH", user, "x"], session), "OK");
-    return session;
-  }
-
-  #carryOut(plan: Plan, session: FakeSession): Reply {
-    if (plan.kind === "reply") return plan.reply;
-    if (plan.kind === "alone") return this.#carryOut(plan.plan(), session);
-    if (plan.kind === "steps") {
-      return this.#carryOut(plan.next(this.#carryOut(plan.first, session)), session);
-    }
-    if (plan.kind === "every-group") return plan.merge([this.#execute(plan.operation)]);
-    if (plan.kind === "script") {
-      return this.#execute(evalOperation({ ...plan, db: session.db }));
-    }
-    if (plan.kind === "element-wait") {
-      return this.#execute(elementOperation(plan.operation, ASKER));
-    }
-    if (plan.kind !== "group" && plan.kind !== "operation" && plan.kind !== "lock-wait") {
-      throw new Error(plan.kind);
-    }
-    const reply = this.#execute(plan.operation);
-    return plan.finish === undefined ? reply : plan.finish(reply);
-  }
-
-  #execute(operation: Operation): Reply {
-    return isWrite(operation) ? this.apply(operation) : this.read(operation);
-  }
-}
+import { fakeSession } from "./fakes.ts";
+import { Cluster, engine } from "./tenant-fixture.ts";
 
 suite("commands/tenant", (test) => {
   test("two tenants and everybody else use the same names, each for itself", () => {

@@ -129,7 +129,12 @@ suite("machine/scripts", (test) => {
   test("commands over all keys are refused where the group holds only a part of them", () => {
     const whole = [scan(0, 9), database("dbsize"), database("randomkey")];
     whole.push({ kind: "flush", db: null });
-    const part = new Rig(SECOND_OF_TWO);
+    const current = new Rig(SECOND_OF_TWO);
+    const rolledBack = current.evaluate([set("k", "v"), ...whole]) as { text: string };
+    assert.match(rolledBack.text, /^CROSSSLOT .*outside of the script; the script was rolled back/);
+    assert.is(current.read(get("k")), null);
+
+    const part = new Rig({ ...SECOND_OF_TWO, level: FEATURES.limitRollback - 1 });
     part.apply(set("k", "v"));
 
     for (const reply of part.evaluate(whole) as Reply[]) {

@@ -9,6 +9,7 @@ import {
 } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
+import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import {
   groupStateBytesMax,
@@ -38,8 +39,8 @@ const TWO_KEYS = 2 * (1 + 9 + ITEM_OVERHEAD_BYTES);
 const FULL = /^OOM command not allowed: the keys and values/;
 
 /** A machine that is full: `a` and `b` with values of nine bytes. */
-function fullRig(): Rig {
-  const rig = new Rig({ stateBytesMax: TWO_KEYS });
+function fullRig(level = FEATURE_LEVEL): Rig {
+  const rig = new Rig({ stateBytesMax: TWO_KEYS, level });
   assert.is(rig.apply(mset({ a: "123456789", b: "abcdefghi" })), OK);
   assert.is(rig.machine.stateBytes, TWO_KEYS);
   return rig;
@@ -170,8 +171,8 @@ suite("machine/state-bytes", (test) => {
     assert.is(rig.apply(mset({ a: "123456789", b: "abcdefghi" })), OK);
   });
 
-  test("a script is refused command by command, and one that is undone leaves the count as it was", () => {
-    const rig = fullRig();
+  test("below the level that rolls back, a script is refused command by command; one that is undone leaves the count as it was", () => {
+    const rig = fullRig(FEATURES.limitRollback - 1);
 
     const [added, removed, retried] = rig.evaluate([
       set("c", ""),

@@ -551,7 +551,7 @@ export class LockMachineTwin {
       mode === "shared" &&
       (operation.reentrant || (reader !== null && !knows));
     const isOwn = own !== undefined && (key?.mode === mode || alsoReads);
-    if ((!isOwn || operation.reentrant) && this.#isTooLong(operation, name)) return REFUSED;
+    if ((!isOwn || operation.reentrant) && this.#isTooLong(operation, name)) return OVER_MAX_TTL;
     const modes = [key?.mode, ...this.#store.queue(db, name).map(({ claim }) => claim.mode)];
     const present = modes.filter((one) => one !== undefined);
     if (!isOwn && present.some((one) => (one === "permits") !== (mode === "permits"))) {
@@ -626,13 +626,13 @@ export class LockMachineTwin {
       const key = this.#store.find(db, name);
       const own = key?.holders.find((holder) => holder.owner === owner);
       if (own !== undefined && key?.mode === mode) {
-        if (operation.reentrant && this.#isTooLong(operation, name)) return REFUSED;
+        if (operation.reentrant && this.#isTooLong(operation, name)) return OVER_MAX_TTL;
         const refusal = this.#refusalOf(operation, name, true);
         if (refusal !== null) return refusal;
         held.push(own);
         continue;
       }
-      if (this.#isTooLong(operation, name)) return REFUSED;
+      if (this.#isTooLong(operation, name)) return OVER_MAX_TTL;
       const modes = [key?.mode, ...this.#store.queue(db, name).map(({ claim }) => claim.mode)];
       const present = modes.filter((one) => one !== undefined);
       if (present.some((one) => (one === "permits") !== (mode === "permits"))) return WRONG_TYPE;
@@ -880,7 +880,7 @@ export class LockMachineTwin {
     const holder = this.#holder(db, name, owner, wanted);
     if (key === undefined || holder === undefined) return null;
     if (ttlMs === 0 && !holder.boundWhenConfirmed) return REFUSED;
-    if (this.#isTooLong({ db, ttlMs }, name)) return REFUSED;
+    if (this.#isTooLong({ db, ttlMs }, name)) return OVER_MAX_TTL;
     const ends = [holder.deadlineMs, this.#leaseEnd({ db, ttlMs }, name)] as const;
     // One of several holds is renewed, and the others may count on more.
     if (holder.holds === 1) holder.deadlineMs = ends[1];
@@ -1464,13 +1464,16 @@ export class LockMachineTwin {
       return this.#run("db" in step ? ({ ...step, db } as Operation) : step);
     });
     this.#scripted = false;
-    if (program.end === "done") return replies;
+    if (program.end === "done" && !replies.includes(OVER_MAX_TTL)) return replies;
     this.#store.state = before;
     this.#store.events.splice(told);
     this.#store.outcomes.splice(answered);
     return REFUSED;
   }
 }
+
+/** The only limit that the twin's scripts can meet. It rolls a script back. */
+const OVER_MAX_TTL: Expected = { kind: "refusal", code: "ERR" };
 
 /** Whether a request is the one in whose name all is confirmed. */
 function isOf(

@@ -460,8 +460,10 @@ export class MachineTwin {
     const before = structuredClone(this.#state);
     const program = programOf(body);
     const replies = this.#steps(program, operation);
-    if (program.end === "done") return replies;
+    const isFull = replies.includes(FULL);
+    if (program.end === "done" && !isFull) return replies;
     this.#state = before;
+    if (isFull) return errorReply(`${FULL.text}; the script was rolled back`);
     return { kind: "error", text: "ERR script broke a bound" };
   }
 

@@ -297,6 +297,7 @@ const rowFields: {
     writtenMs: time,
   },
   script: { row, sha: text, body: text, loaded: fc.boolean() },
+  "tenant-script": { row, sha: text, body: text, loaded: fc.boolean(), owner: db },
   lock: {
     row,
     ...keyFields,

@@ -15,6 +15,7 @@
  * youngest reaches as well. So the work is at most pattern × text, with any number of stars, where
  * the textbook recursion is exponential.
  */
+import type { WorkCounter } from "./work-counter.ts";
 
 const STAR = 42;
 const QUESTION_MARK = 63;
@@ -25,7 +26,7 @@ const CARET = 94;
 const MINUS = 45;
 
 /** True when `text` as a whole matches `pattern`. Both hold one character per byte. */
-export function matchesGlob(pattern: string, text: string): boolean {
+export function matchesGlob(pattern: string, text: string, work?: WorkCounter): boolean {
   if (pattern === "*") return true;
   if (text === "") return pattern === "";
   let at = 0;
@@ -39,6 +40,10 @@ export function matchesGlob(pattern: string, text: string): boolean {
       afterStar = at;
       starEnd = index;
       continue;
+    }
+    // A class can be as long as the pattern, whether it matches or not.
+    if (work?.take(pattern.charCodeAt(at) === BRACKET ? pattern.length - at : 1) === false) {
+      return false;
     }
     const next = at < pattern.length ? matchOne(pattern, at, text.charCodeAt(index)) : NO_MATCH;
     if (next !== NO_MATCH) {

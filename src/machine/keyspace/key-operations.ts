@@ -53,7 +53,7 @@ export function countPresent(keyspace: Keyspace, operation: KeysOperation): Repl
  */
 export function exists(keyspace: Keyspace, db: number, key: string): boolean {
   if (keyspace.look(db, key) !== null) return true;
-  return keyspace.undoRecords !== null && keyspace.locks.isReserved(db, key);
+  return keyspace.inScript && keyspace.locks.isReserved(db, key);
 }
 
 /** A version that changes with each write of a key, for WATCH; empty where there is no key. */

@@ -70,6 +70,7 @@ import type { TenantBounds } from "./tenant-bounds.ts";
 import { boundsByDatabase } from "./tenant-bounds.ts";
 import type { UndoJournal, UndoRecord } from "./undo-journal.ts";
 import { changeOf } from "./undo-journal.ts";
+import { WorkCounter } from "./work-counter.ts";
 
 /** Where the grant counter ends: its 48 bits last 8.9 years at a million grants per second. */
 const TOKEN_COUNTER_MAX = 2 ** 48 - 1;
@@ -95,6 +96,9 @@ export class Keyspace implements KeyspacePort {
   events: KeyEvents | null = null;
   /** Elements and keys that commands have gone through since a script last set this to 0; it pays for them. */
   scanned = 0;
+  readonly work = new WorkCounter();
+  /** True while a script runs as part of a log entry. */
+  inScript = false;
   /** Set when a read comes across a key that is due. */
   sawDue = false;
   /** Lock records, for all that items do not hold. */
@@ -308,7 +312,7 @@ export class Keyspace implements KeyspacePort {
     more: { readonly keys: number; readonly bytes: number },
   ): ErrorReply | null {
     if (!isTenantDatabase(db) || (more.keys <= 0 && more.bytes <= 0)) return null;
-    const bounds = this.#boundsOf(db);
+    const bounds = this.tenantBounds(db);
     if (bounds === null) return TENANT_GONE;
     const { size, bytes } = this.database(db);
     if (more.keys > 0 && size + more.keys > bounds.locks) {
@@ -320,7 +324,7 @@ export class Keyspace implements KeyspacePort {
   /** Why the tenant of a database may not have so many more waiters, or null; so for everybody else. */
   tenantWaitRefusal(db: number, more = 1): ErrorReply | null {
     if (!isTenantDatabase(db)) return null;
-    const bounds = this.#boundsOf(db);
+    const bounds = this.tenantBounds(db);
     if (bounds === null) return TENANT_GONE;
     if (this.waitersIn(db) + more <= bounds.waiters) return null;
     return tenantHasWaiters(bounds);
@@ -328,7 +332,7 @@ export class Keyspace implements KeyspacePort {
 
   /** Why a key of a tenant may not live until then, 0 for without an end; null where it may, and for everybody else. */
   tenantLeaseRefusal(db: number, deadlineMs: Millis): ErrorReply | null {
-    const bounds = isTenantDatabase(db) ? this.#boundsOf(db) : null;
+    const bounds = isTenantDatabase(db) ? this.tenantBounds(db) : null;
     if (bounds === null || bounds.leaseMs === Infinity) return null;
     if (deadlineMs !== 0 && deadlineMs - this.nowMs <= bounds.leaseMs) return null;
     return tenantLeaseTooLong(bounds.name, bounds.leaseMs);
@@ -339,7 +343,8 @@ export class Keyspace implements KeyspacePort {
     return this.locks.waiters.countIn(db) + this.locks.elements.waiters.countIn(db);
   }
 
-  #boundsOf(db: number): TenantBounds | null {
+  /** The limits of the tenant with this database; null if there is none. */
+  tenantBounds(db: number): TenantBounds | null {
     const changes = this.recordChanges + this.documents.changes;
     if (this.#bounds === null || this.#boundsChanges !== changes) {
       this.#bounds = boundsByDatabase(this.database(TENANTS_DATABASE), this.ownership);
@@ -614,7 +619,7 @@ export class Keyspace implements KeyspacePort {
 
   /** Starts to note changes. Ended by {@link keep} or {@link undo}. */
   beginUndo(): void {
-    assert(this.#journal === null, "scripts do not nest");
+    assert(this.#journal === null, "journals do not nest");
     this.#journal = {
       records: [],
       bytes: 0,
@@ -625,7 +630,7 @@ export class Keyspace implements KeyspacePort {
     };
   }
 
-  /** Changes of the running script so far; null outside of one. */
+  /** Changes of the running script or transaction so far; null outside of one. */
   get undoRecords(): UndoRecord[] | null {
     return this.#journal === null ? null : this.#journal.records;
   }

@@ -33,7 +33,8 @@ export function scan(keyspace: Keyspace, operation: ScanOperation): Reply {
     last = item.row;
     if (keyspace.isGone(item)) return true;
     if (operation.type !== null && operation.type !== typeOf(item)) return true;
-    if (operation.match === null || matchesGlob(operation.match, item.key)) keys.push(item.key);
+    const { match } = operation;
+    if (match === null || matchesGlob(match, item.key, keyspace.work)) keys.push(item.key);
     return true;
   });
   keyspace.scanned += looked;

@@ -8,6 +8,8 @@ export interface TenantBounds {
   readonly name: string;
   /** How many groups share the limits. */
   readonly groups: number;
+  /** Requests per second in the whole cluster. */
+  readonly rate: number;
   readonly locks: number;
   readonly waiters: number;
   readonly leaseMs: number;
@@ -33,6 +35,7 @@ export function boundsByDatabase(
     bounds.set(limit("database"), {
       name,
       groups: Math.ceil(groups),
+      rate: limit("rate"),
       locks: share("locks"),
       waiters: share("waiters"),
       leaseMs: limit("lease"),

@@ -222,7 +222,7 @@ function grantOrEnqueue(keyspace: Keyspace, asked: Asked, keys: readonly string[
   if (isFree) {
     const refusal = grantRefusal(keyspace, terms, keys);
     if (refusal !== null) return refusal;
-    // Nobody stops waiting in a script, which may be undone: its turn comes when the script has ended.
+    // No wait ends in a script or transaction, which may be rolled back. The waiter is served afterwards.
     if (keyspace.undoRecords === null) {
       for (const one of old) endWaitUngranted(keyspace, one, null, "cancelled");
     }

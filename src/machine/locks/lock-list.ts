@@ -70,7 +70,7 @@ function show(
   // A hash is no lock, though others may wait for its key.
   if (item !== null && item.content !== null) return 0;
   const key = item?.key ?? lock?.key ?? "";
-  if (match !== null && !matchesGlob(match, key)) return 0;
+  if (match !== null && !matchesGlob(match, key, keyspace.work)) return 0;
   if (owner !== null) {
     const isHis = which !== "queued" && holds(item, lock, owner);
     if (!isHis && (which === "held" || !waits(lock, owner))) return 0;

@@ -11,7 +11,15 @@ import { ROW_FORMATS } from "../state.ts";
 /** Rows that belong to keys, and the sessions that those belong to. */
 export type PacketRow = Exclude<
   StateRow,
-  { readonly kind: "script" | "reply-window" | "element-answer" | "document" | "lost-session" }
+  {
+    readonly kind:
+      | "script"
+      | "tenant-script"
+      | "reply-window"
+      | "element-answer"
+      | "document"
+      | "lost-session";
+  }
 >;
 
 /** The state of the old group as the packet left: the new one goes on above it [M4]. */

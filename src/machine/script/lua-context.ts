@@ -36,6 +36,7 @@ export class LuaContext {
   /** Why the script is being ended. */
   breach: string | null = null;
   #steps = 0;
+  #stepsMax = SCRIPT_STEPS_MAX;
   readonly #instance: LuaInstance;
   /** Table indexes of the library's functions by name, known once the machine is set up. */
   #functions: ReadonlyMap<string, number> = new Map();
@@ -63,12 +64,18 @@ export class LuaContext {
     this.protocol = 2;
     this.breach = null;
     this.#steps = 0;
+    this.#stepsMax = host?.tenantStepsMax ?? SCRIPT_STEPS_MAX;
+  }
+
+  /** Steps of the running script so far. */
+  get steps(): number {
+    return this.#steps;
   }
 
   /** Counts work; ends the script when it was too much. */
   charge(steps: number): void {
     this.#steps += steps;
-    if (this.#steps > SCRIPT_STEPS_MAX) this.abort(`its ${SCRIPT_STEPS_MAX} steps`);
+    if (this.#steps > this.#stepsMax) this.abort(`its ${this.#stepsMax} steps`);
   }
 
   /**

@@ -16,6 +16,7 @@ import { cText } from "../../base/bytes.ts";
 import { SCRIPT_ALLOCATED_BYTES_MAX, SCRIPT_IMAGES_BYTES_MAX } from "../../base/limits.ts";
 import { errorReply, type Reply } from "../../base/reply.ts";
 import { NO_ERROR_TEXT, scriptFailed, scriptPastBound } from "../error-replies.ts";
+import { STEP_BYTES, stepsOfBytes } from "../keyspace/work-counter.ts";
 import { ReplyReader } from "./conversion.ts";
 import { LuaContext } from "./lua-context.ts";
 import { DEBUG_RECORD, HOOK_INTERVAL, libraryFunctions } from "./lua-library.ts";
@@ -72,6 +73,12 @@ export interface LuaRun {
   readonly sha: string;
   readonly keys: readonly string[];
   readonly args: readonly string[];
+}
+
+/** Where the allocation counter starts, so that it reaches its fixed limit when a tenant's lower one is used up. */
+function withheldBytes(host: ScriptHost | null): number {
+  const stepsMax = host?.tenantStepsMax ?? null;
+  return stepsMax === null ? 0 : SCRIPT_ALLOCATED_BYTES_MAX - stepsMax * STEP_BYTES;
 }
 
 export class LuaVm {
@@ -159,13 +166,20 @@ export class LuaVm {
     this.#run = null;
     const reply = this.#reply;
     this.#reply = null;
+    const stepsMax = host.tenantStepsMax ?? null;
+    if (stepsMax !== null) {
+      const allocated = this.#instance.allocatedBytes() - withheldBytes(host);
+      // Where a script traps depends on the node's stack, so every aborted script has the same cost.
+      host.spent?.(ended === "done" ? this.#context.steps + stepsOfBytes(allocated) : stepsMax);
+    }
     if (ended === "done") return { kind: "done", reply };
-    return { kind: "aborted", reply: scriptPastBound(run.sha, this.#breach(ended)) };
+    const bound = this.#breach(ended) + (stepsMax === null ? "" : " at the RATE of its tenant");
+    return { kind: "aborted", reply: scriptPastBound(run.sha, bound) };
   }
 
   #guard(image: LuaImage, host: ScriptHost | null, work: () => void): GuardResult {
     this.#instance.restore(image);
-    this.#instance.setAllocatedBytes(0);
+    this.#instance.setAllocatedBytes(withheldBytes(host));
     this.#context.begin(host);
     const ended = this.#instance.guard(work);
     this.#context.host = null;

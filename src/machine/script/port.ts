@@ -16,6 +16,10 @@ export interface ScriptHost {
   call(args: readonly string[]): Reply;
   /** Steps that the last `call` costs for the elements and keys that it has gone through. */
   readonly scanSteps?: number;
+  /** The limit of a tenant with a RATE, for the steps and, at their price, for the allocated bytes; null for others. */
+  readonly tenantStepsMax?: number | null;
+  /** Called when such a tenant's script has ended in Lua, with its cost in steps. Native scripts cost nothing. */
+  spent?(steps: number): void;
   /** `redis.log`: level 0 (debug) to 3 (warning). Nothing depends on it. */
   log?(level: number, text: string): void;
   /** Called before the first command of a script that declared `#!lua flags=no-writes`. */

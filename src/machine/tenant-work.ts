@@ -1,0 +1,158 @@
+/**
+ * Charges the work of a tenant's operations against its RATE, where they run.
+ *
+ * Nobody knows the cost of a script or a scan before it has run, and by then a tenant can have sent hundreds more over
+ * many connections and nodes. All of them pass through the group one by one, so the group keeps the account: after an
+ * expensive operation the tenant is in debt, and its next costly operations are rejected until RATE has paid it off.
+ *
+ * Work is counted in script steps and not in time, so replicas agree, and a pause of the process costs no tenant
+ * anything. The prices decide what a log entry does: they can change only with a feature level.
+ */
+import type { Millis } from "../base/ids.ts";
+import {
+  REPLY_BYTES_MAX,
+  SCRIPT_STEPS_MAX,
+  TENANT_BURST_STEPS,
+  TENANT_DEBT_MS_MAX,
+  TENANT_FREE_STEPS,
+  TENANT_LONG_RATE_MAX,
+  TENANT_REQUEST_MS_MAX,
+  TENANT_REQUEST_STEPS,
+  TENANT_REQUEST_STEPS_LEAST,
+} from "../base/limits.ts";
+import type { Reply } from "../base/reply.ts";
+import type { Digest } from "./digest.ts";
+import { tenantInDebt, TOO_MUCH_WORK } from "./error-replies.ts";
+import { FEATURES } from "./feature-level.ts";
+import type { Keyspace } from "./keyspace/keyspace.ts";
+import type { TenantBounds } from "./keyspace/tenant-bounds.ts";
+import { SCANNED_STEPS, stepsOfBytes } from "./keyspace/work-counter.ts";
+import { isTenantDatabase } from "./namespace.ts";
+import type { Operation } from "./operation.ts";
+import { replyBytes } from "./reply-content.ts";
+
+/** The steps that a tenant owed at a point of group time. */
+export interface TenantDebt {
+  readonly db: number;
+  readonly steps: number;
+  readonly atMs: Millis;
+}
+
+/** Kinds of operation that can cost far more than their own size. Taking, renewing and releasing a lock is not among them. */
+const COSTLY: ReadonlySet<Operation["kind"]> = new Set([
+  ...(["eval", "get", "getex", "mget", "append", "copy", "scan"] as const),
+]);
+
+export class TenantWork {
+  readonly #keyspace: Keyspace;
+  /** For log entries, by database. Replicated. */
+  readonly #writeDebts = new Map<number, TenantDebt>();
+  /** For reads, which only the leader runs. Not part of the replicated state. */
+  readonly #readDebts = new Map<number, TenantDebt>();
+  /** A read may run again before it is answered. It must not be rejected for its own debt. */
+  readonly #paidReads = new WeakSet<Operation>();
+
+  constructor(keyspace: Keyspace) {
+    this.#keyspace = keyspace;
+  }
+
+  /** The replicated debts, by ascending database. */
+  get debts(): readonly TenantDebt[] {
+    return [...this.#writeDebts.values()].sort((one, other) => one.db - other.db);
+  }
+
+  restore(debts: readonly TenantDebt[]): void {
+    for (const debt of debts) this.#writeDebts.set(debt.db, debt);
+  }
+
+  digest(digest: Digest): void {
+    for (const { db, steps, atMs } of this.debts) {
+      for (const value of [db, steps, atMs]) digest.addNumber(value);
+    }
+  }
+
+  /**
+   * Runs an operation with `execute` and charges the tenant with database `db`, or rejects it. `sent` is the operation
+   * as it came to the group, which may be a wrapper.
+   */
+  run(
+    db: number,
+    { operation, sent }: { readonly operation: Operation; readonly sent: Operation },
+    execute: () => Reply,
+  ): Reply {
+    const keyspace = this.#keyspace;
+    const bounds = keyspace.tenantBounds(db);
+    if (bounds === null || bounds.rate === Infinity || keyspace.level < FEATURES.tenantWork) {
+      return execute();
+    }
+    const { reading, nowMs, work } = keyspace;
+    const debts = reading ? this.#readDebts : this.#writeDebts;
+    const owed = owedAt(nowMs, debts.get(db), bounds);
+    const isPaid = reading && this.#paidReads.has(sent);
+    if (owed > TENANT_BURST_STEPS && !isPaid) {
+      const retryMs = Math.ceil((owed - TENANT_BURST_STEPS) / stepsPerMs(bounds));
+      return tenantInDebt(bounds, Math.min(retryMs, TENANT_DEBT_MS_MAX));
+    }
+    const bytesBefore = keyspace.database(db).bytes;
+    keyspace.scanned = 0;
+    const stepsMax = requestStepsMax(bounds);
+    work.begin(stepsMax);
+    const reply = execute();
+    const isCutShort = work.isCutShort;
+    const written = Math.max(0, keyspace.database(db).bytes - bytesBefore);
+    // The client's node charges for the size of a listing.
+    const returned = operation.kind === "lock-list" ? 0 : replyBytes(reply, REPLY_BYTES_MAX);
+    const steps = work.end() + SCANNED_STEPS * keyspace.scanned + stepsOfBytes(written + returned);
+    if (steps > TENANT_FREE_STEPS && !isPaid) {
+      const most = TENANT_BURST_STEPS + Math.floor(TENANT_DEBT_MS_MAX * stepsPerMs(bounds));
+      debts.set(db, { db, steps: Math.min(owed + priceOf(steps, bounds), most), atMs: nowMs });
+      if (reading) this.#paidReads.add(sent);
+    }
+    // A read has no effect, and most of its cost is still to come: encoding and sending the reply.
+    const isTooLarge = stepsOfBytes(returned) > stepsMax;
+    return reading && (isCutShort || isTooLarge) ? TOO_MUCH_WORK : reply;
+  }
+}
+
+/** The database of the tenant that pays for an operation; null if the operation is cheap or no tenant's. */
+export function payerOf(operation: Operation): number | null {
+  if (operation.kind === "transaction") {
+    for (const part of operation.operations) {
+      if ("db" in part && part.db !== null && isTenantDatabase(part.db)) return part.db;
+    }
+    return null;
+  }
+  const { db = null } = operation as { readonly db?: number | null };
+  return db !== null && isTenantDatabase(db) && isCostly(operation) ? db : null;
+}
+
+function isCostly(operation: Operation): boolean {
+  if (operation.kind === "set") return operation.answer === "old";
+  if (operation.kind === "lock-list") return operation.match !== null;
+  // Lock commands and the operations that nodes send on their own have a dot in their names.
+  if (operation.kind === "command") return operation.args[0]?.includes(".") === false;
+  return COSTLY.has(operation.kind);
+}
+
+/** How fast a debt is paid off in this group, which has its share of the rate. */
+function stepsPerMs({ rate, groups }: TenantBounds): number {
+  return (rate * TENANT_REQUEST_STEPS) / groups / 1000;
+}
+
+function requestStepsMax(bounds: TenantBounds): number {
+  const earned = Math.floor(TENANT_REQUEST_MS_MAX * stepsPerMs(bounds));
+  return Math.min(SCRIPT_STEPS_MAX, Math.max(TENANT_REQUEST_STEPS_LEAST, earned));
+}
+
+function owedAt(nowMs: Millis, debt: TenantDebt | undefined, bounds: TenantBounds): number {
+  if (debt === undefined) return 0;
+  const elapsedMs = Math.max(0, nowMs - debt.atMs);
+  if (elapsedMs >= TENANT_DEBT_MS_MAX + TENANT_BURST_STEPS / stepsPerMs(bounds)) return 0;
+  return Math.max(0, debt.steps - Math.floor(elapsedMs * stepsPerMs(bounds)));
+}
+
+/** An operation that is long enough for other tenants to notice does not get cheaper with a high RATE. */
+function priceOf(steps: number, { rate }: TenantBounds): number {
+  const factor = steps > TENANT_BURST_STEPS ? Math.max(1, rate / TENANT_LONG_RATE_MAX) : 1;
+  return Math.floor((steps - TENANT_FREE_STEPS) * factor);
+}

@@ -1,0 +1,171 @@
+/** What keeps one tenant from harming another in a group: its own script cache, and paying for its work. */
+import * as assert from "uvu/assert";
+import {
+  LOADED_SCRIPTS_MAX,
+  TENANT_DEBT_MS_MAX,
+  TENANT_EVALUATED_SCRIPTS_MAX,
+  TENANT_LOADED_SCRIPTS_MAX,
+} from "../../src/base/limits.ts";
+import { sha1Hex } from "../../src/base/sha1.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
+import { suite } from "../support/suite.ts";
+import { Cluster } from "./tenant-fixture.ts";
+
+const ENDLESS = ["EVAL", "while true do end", "0"];
+const SHORT = ["EVAL", "return 1", "0"];
+const IN_DEBT = /^QUOTA tenant loud has used up its limit RATE of \d+ .* come back in (\d+) ms$/;
+const MEGABYTE = "x".repeat(1_000_000);
+
+function retryMs(error: string): number {
+  assert.match(error, IN_DEBT);
+  return Number(IN_DEBT.exec(error)?.[1]);
+}
+
+suite("commands/tenant script cache", (test) => {
+  test("a tenant that floods the cache evicts only its own scripts, also after a restart", () => {
+    let cluster = new Cluster();
+    const [loud, quiet] = [cluster.tenant("loud"), cluster.tenant("quiet")];
+    for (const session of [loud, quiet]) cluster.run(["SCRIPT", "LOAD", "return 'both'"], session);
+    cluster.run(["EVAL", "return 'evaluated'", "0"], quiet);
+    cluster = cluster.restarted();
+    for (let n = 0; n <= TENANT_LOADED_SCRIPTS_MAX; n += 1) {
+      assert.is(cluster.run(["SCRIPT", "LOAD", `return ${n}`], loud), sha1Hex(`return ${n}`));
+      if (n < 600) cluster.run(["EVAL", `return -${n}`, "0"], loud);
+    }
+    const kept = TENANT_LOADED_SCRIPTS_MAX + TENANT_EVALUATED_SCRIPTS_MAX + 2;
+    assert.is(cluster.restarted().machine.scriptCount, kept);
+    assert.match(cluster.text(["EVALSHA", sha1Hex("return 0"), "0"], loud), /^NOSCRIPT/);
+    for (const word of ["both", "evaluated"]) {
+      assert.is(cluster.run(["EVALSHA", sha1Hex(`return '${word}'`), "0"], quiet), word);
+    }
+    cluster.run("SCRIPT FLUSH");
+    assert.is(cluster.restarted().machine.scriptCount, 0);
+  });
+
+  test("a tenant's bytes are limited too, but its newest script always stays", () => {
+    const cluster = new Cluster();
+    const loud = cluster.tenant("loud");
+    for (const n of [1, 2]) {
+      const sha = cluster.text(["SCRIPT", "LOAD", `return ${n} --${MEGABYTE}`], loud);
+      assert.is(cluster.run(["EVALSHA", sha, "0"], loud), n);
+    }
+    assert.is(cluster.machine.scriptCount, 1);
+  });
+
+  test("a cache that a tenant filled below the feature level opens, and then has room for every tenant", () => {
+    const old = new Cluster({ level: FEATURES.tenantScripts - 1 });
+    const [loud, quiet] = [old.tenant("loud"), old.tenant("quiet")];
+    for (let n = 0; n < LOADED_SCRIPTS_MAX; n += 1) old.run(["SCRIPT", "LOAD", `--${n}`], loud);
+    const release = ["SCRIPT", "LOAD", "return 1"];
+    assert.match(old.text(release, quiet), /^OOM /);
+    const upgraded = old.restarted();
+    upgraded.apply();
+    assert.is(upgraded.run(release, quiet), sha1Hex("return 1"));
+    assert.is(upgraded.machine.scriptCount, LOADED_SCRIPTS_MAX + 1);
+  });
+});
+
+suite("commands/tenant work", (test) => {
+  test("after an endless script, a tenant's scripts are rejected until RATE has paid for it", () => {
+    let cluster = new Cluster();
+    const [loud, quiet] = [cluster.tenant("loud", "RATE 500"), cluster.tenant("quiet", "RATE 500")];
+    assert.match(
+      cluster.text(ENDLESS, loud),
+      "exceeded its 1000000 steps at the RATE of its tenant",
+    );
+    cluster = cluster.restarted();
+    const waitMs = retryMs(cluster.text(ENDLESS, loud));
+    assert.is(waitMs, 997);
+    assert.is(cluster.run(SHORT, quiet), 1);
+    // Locks can still be taken and released without scripts.
+    assert.is(cluster.text("SET lock me NX PX 1000", loud), "OK");
+    assert.is(cluster.run("DELEX lock IFEQ me", loud), 1);
+    assert.is(retryMs(cluster.pass(waitMs - 1).text(SHORT, loud)), 1);
+    assert.is(cluster.pass(1).run(SHORT, loud), 1);
+  });
+
+  test("a high RATE does not make long scripts cheaper, and a low one does not block for hours", () => {
+    const waitsMs = [1_000_000, 1].map((rate) => {
+      const cluster = new Cluster();
+      const loud = cluster.tenant("loud", `RATE ${rate}`);
+      cluster.run(ENDLESS, loud);
+      const waitMs = retryMs(cluster.text(SHORT, loud));
+      cluster.run("TENANT SET loud RATE 0");
+      assert.is(cluster.run(SHORT, loud), 1, "removing the limit ends the wait");
+      return Math.round(waitMs / 1000) * 1000;
+    });
+    assert.equal(waitsMs, [10_000, TENANT_DEBT_MS_MAX]);
+  });
+
+  test("the scripts of lock libraries cost nothing extra", () => {
+    const cluster = new Cluster();
+    const loud = cluster.tenant("loud", "RATE 1");
+    const script = `if redis.call('exists', KEYS[1]) == 0 or redis.call('hexists', KEYS[1], ARGV[2]) == 1 then
+      redis.call('hincrby', KEYS[1], ARGV[2], 1) redis.call('pexpire', KEYS[1], ARGV[1]) return nil end
+      return redis.call('pttl', KEYS[1])`;
+    assert.is(cluster.run(["EVAL", script, "1", "lock", "30000", "me"], loud), null);
+    assert.is(cluster.machine.takeCheckpoint().meta.tenantDebts, undefined);
+  });
+
+  test("bytes that the state writes or returns count, for reads on an account that is not replicated", () => {
+    const cluster = new Cluster();
+    const loud = cluster.tenant("loud", "RATE 500");
+    cluster.run(["SET", "large", MEGABYTE], loud);
+    const digest = cluster.machine.digest();
+    const read = { kind: "mget", db: loud.db, keys: ["large", "large", "large"] } as const;
+    for (const time of ["first", "again"]) assert.ok(Array.isArray(cluster.read(read)), time);
+    retryMs(cluster.text("GET large", loud));
+    assert.is(cluster.machine.digest(), digest);
+    for (const n of [1, 2, 3]) assert.is(cluster.run(`COPY large copy-${n}`, loud), 1);
+    retryMs(cluster.text("COPY large copy-4", loud));
+  });
+
+  test("one request does a limited amount of work: a transaction, a pattern, a reply", () => {
+    const slow = ["EVAL", "redis.call('incr', 'n') for step = 1, 600000 do end", "0"];
+    const pattern = `*${"a".repeat(1_000)}b`;
+    const requests = [
+      [["MULTI"], slow, slow, slow, ["EXEC"]],
+      [["KEYS", pattern]],
+      [["LOCK.LIST", "MATCH", pattern]],
+      [["EVAL", "redis.call('incr', 'n') return redis.call('keys', ARGV[1])", "0", pattern]],
+      [["MGET", ...Array.from({ length: 5 }, () => "large")]],
+    ];
+    for (const commands of requests) {
+      const cluster = new Cluster();
+      const loud = cluster.tenant("loud", "RATE 500");
+      cluster.run(["MSET", "large", MEGABYTE, "a".repeat(60_000), "me"], loud);
+      const replies = commands.map((command) => cluster.text(command, loud));
+      assert.match(replies.at(-1) ?? "", "LIMIT the request is more work than");
+      assert.is(cluster.run("EXISTS n", loud), 0);
+    }
+  });
+
+  test("the memory that a script allocates counts against its tenant's limit", () => {
+    const cluster = new Cluster();
+    const [loud, free] = [cluster.tenant("loud", "RATE 500"), cluster.tenant("free")];
+    const script = ["EVAL", "for n = 1, 5 do local copy = ARGV[1] .. n end", "0", MEGABYTE];
+    assert.is(cluster.run(script, free), null);
+    assert.match(cluster.text(script, loud), "exceeded the memory it may ask for at the RATE");
+  });
+
+  test("the node charges for large arguments, large replies of its own, and listings", () => {
+    const cluster = new Cluster();
+    const loud = cluster.tenant("loud", "RATE 500");
+    const costOf = (command: string | string[]): number => {
+      cluster.charged = 0;
+      cluster.run(command, loud);
+      return cluster.charged;
+    };
+    for (let n = 0; n < 40; n += 1) assert.is(costOf(`SET lock-${n} me NX PX 1000`), 0);
+    assert.is(costOf("LOCK.LIST"), 10);
+    assert.is(costOf(["SET", "large", MEGABYTE]), 244);
+    assert.ok(costOf("COMMAND DOCS") > 10);
+  });
+
+  test("below the feature level, work costs nothing", () => {
+    const cluster = new Cluster({ level: FEATURES.tenantWork - 1 });
+    const loud = cluster.tenant("loud", "RATE 500");
+    cluster.run(ENDLESS, loud);
+    assert.is(cluster.run(SHORT, loud), 1);
+  });
+});
