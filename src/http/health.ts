@@ -29,6 +29,6 @@ export function readiness(
   const what = lost.length === 1 ? `group ${names} has` : `groups ${names} have`;
   return {
     isReady: false,
-    text: `${what} no leader that this node hears: it is cut off, or a majority of the nodes is down`,
+    text: `${what} no leader known to this node: an election is in progress, this node is cut off, or a majority of nodes is down`,
   };
 }
