@@ -2,12 +2,14 @@
 import * as assert from "uvu/assert";
 import { LOST_SESSION_KEPT_MS } from "../../src/base/limits.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
+import type { LockConnection } from "../../src/server/lock-connection.ts";
+import { LockPlans } from "../../src/server/lock-plans.ts";
 import { localEntry } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./cluster-world.ts";
-import { ClusterWorld } from "./cluster-world.ts";
+import { ClusterWorld, textOf } from "./cluster-world.ts";
 import { acquire, holderOf, LockClient, waitersOf } from "./lock-world.ts";
-import type { Answer } from "./world.ts";
+import { Answer } from "./world.ts";
 
 const BOUND = { bind: true, ttlMs: 0 } as const;
 
@@ -40,7 +42,58 @@ function halfLost(world: ClusterWorld): string {
   return id;
 }
 
+/** A connection to the node. The function sends LOCK.SESSION over it, with RESUME unless the id is null. */
+function sessionCommands(
+  world: ClusterWorld,
+  { replica }: TestNode,
+): (id: string | null) => Answer {
+  const plans = new LockPlans({ replica, scheduler: world.scheduler });
+  let answer = new Answer();
+  const connection: LockConnection = {
+    session: { address: "client", name: "", blocked: false, protocol: 2, lockSession: null },
+    onGone: null,
+    reply: (reply) => {
+      answer.resolve(reply);
+    },
+    defer: () => answer,
+    block: () => answer,
+    blockedBy: () => undefined,
+    push: () => undefined,
+  };
+  return (resume) => {
+    answer = new Answer();
+    plans.carryOut({ kind: "lock-session", resume }, [], connection);
+    return answer;
+  };
+}
+
 suite("replica/connection-sessions", (test) => {
+  test("RESUME that is repeated on its connection after an error reports a loss", () => {
+    const world = ClusterWorld.ready();
+    const client = bound(world, world.node(1), "0k");
+    const id = client.id();
+    const session = sessionCommands(world, world.node(3));
+    client.close();
+    world.cut(3);
+    assert.match(textOf(world.answered(session(id))), /^(?:CLUSTERDOWN|UNKNOWN) /);
+    isFreed(world, "0k", 5_000);
+    world.heal();
+
+    assert.is(world.answered(session(id)), null);
+  });
+
+  test("after a partial loss the connection has a new session", () => {
+    const world = ClusterWorld.ready();
+    const id = halfLost(world);
+    const session = sessionCommands(world, world.node(2));
+
+    assert.is(world.answered(session(id)), null);
+
+    const next = world.answered(session(null));
+    assert.type(next, "string");
+    assert.is.not(next, id);
+  });
+
   test("RESUME returns nil if one group has freed a bound lock, and the remaining locks end", () => {
     const world = ClusterWorld.ready();
     const id = halfLost(world);

@@ -1,6 +1,7 @@
 /** Locks over real sockets: blocked connections, tickets, watches, pushes, sessions. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
+import { sha1Hex } from "../../src/base/sha1.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { encodeCommand } from "../support/resp-client.ts";
@@ -235,6 +236,30 @@ suite(
         await sleep(50);
         for (const key of keys) assert.is(await one.call("LOCK.RELEASE", key, "me"), 1);
         assert.ok(Array.isArray(await later));
+      });
+    });
+
+    test("commands behind a script that waits for its turn find the script and its writes", async () => {
+      await withPaxlock({ args: ["--groups", "4"] }, async (paxlock) => {
+        const client = await paxlock.client();
+        const append = "return redis.call('append', ARGV[1], 'x')";
+        const length = "return redis.call('strlen', KEYS[1])";
+        // An entry raises the feature level of its group.
+        await client.pipeline([..."abcd"].map((key) => ["DEL", key]));
+        // The node learns that this script uses undeclared keys, and runs it alone from now on.
+        await client.call("EVAL", append, 1, "a", "b");
+
+        const replies = await client.pipeline([
+          ["EVAL", append, 1, "a", "c"],
+          ["EVAL", length, 1, "c"],
+          ["EVALSHA", sha1Hex(length), 1, "d"],
+          ["SCRIPT", "EXISTS", sha1Hex(length)],
+          ["EVAL", append, 1, "c", "d"],
+          ["SCAN", 0, "MATCH", "d", "COUNT", 100],
+        ]);
+
+        assert.equal(replies.slice(0, 5), [1, 1, 0, [1], 1]);
+        assert.equal((replies[5] as readonly unknown[])[1], ["d"]);
       });
     });
 
