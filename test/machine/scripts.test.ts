@@ -130,9 +130,9 @@ suite("machine/scripts", (test) => {
     const whole = [scan(0, 9), database("dbsize"), database("randomkey")];
     whole.push({ kind: "flush", db: null });
     const current = new Rig(SECOND_OF_TWO);
-    const rolledBack = current.evaluate([set("k", "v"), ...whole]) as { text: string };
+    const rolledBack = current.evaluate([set("a", "v"), ...whole]) as { text: string };
     assert.match(rolledBack.text, /^CROSSSLOT .*outside of the script; the script was rolled back/);
-    assert.is(current.read(get("k")), null);
+    assert.is(current.read(get("a")), null);
 
     const part = new Rig({ ...SECOND_OF_TWO, level: FEATURES.limitRollback - 1 });
     part.apply(set("k", "v"));
