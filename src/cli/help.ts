@@ -17,17 +17,20 @@ import {
 
 const WIDTH = 92;
 
+const WHERE =
+  "To locate the node, use --address, or the same options that you pass to paxlock serve. Several addresses are tried in order.";
+
 /** Every command of `paxlock`, with what it does. */
 export const COMMANDS: ReadonlyMap<string, string> = new Map([
-  ["serve", "Starts a node: a lock server for Redis clients, durable in its data folder."],
-  ["local", "Starts a cluster of three nodes on this machine, to try it. npm start does so."],
-  ["status", "Tells how a cluster is: nodes, leaders, lag. Exit code 1 when something is wrong."],
-  ["log", "Prints the log of a node that is stopped: paxlock log dump --dir ./paxlock-data."],
+  ["serve", "Starts a node."],
+  ["local", "Starts a three-node trial cluster on this machine, as npm start does."],
+  ["status", "Shows the nodes, leaders and lag of a cluster. Exits with 1 if it is unhealthy."],
+  ["log", "Prints the log of a stopped node: paxlock log dump --dir ./paxlock-data."],
   ["exec", "Runs a command while holding a lock: paxlock exec nightly -- make report."],
-  ["locks", "Shows who holds and who waits for which lock, once or as a live table."],
-  ["info", "Tells all about one lock: paxlock info nightly."],
-  ["break", "Takes a lock away from whoever holds it, after asking: paxlock break nightly."],
-  ["tenants", "Shows the tenants of a cluster: what each uses, and what it may."],
+  ["locks", "Lists locks with their holders and waiters, once or as a live table."],
+  ["info", "Shows the details of one lock: paxlock info nightly."],
+  ["break", "Releases a lock by force, after confirmation: paxlock break nightly."],
+  ["tenants", "Shows the usage and limits of each tenant."],
   ["move", "Moves a key, hash slots or a tenant to another group while clients use them."],
   ["help", "Explains a command and its options: paxlock help serve."],
 ]);
@@ -44,14 +47,14 @@ export function generalHelp(): string {
     ...[...COMMANDS].map(([name, meaning]) => `  ${name.padEnd(width)}${meaning}`),
     "",
     "Options:",
-    "  -h, --help     Prints this, or the help of the command before it.",
+    "  -h, --help     Prints this help, or the help of the given command.",
     "  -v, --version  Prints the version.",
     "",
     "Start a node and try it from another terminal:",
     "  paxlock serve --port 6379 --dir ./paxlock-data",
     "  redis-cli -p 6379 SET my-lock me NX PX 30000",
     "",
-    "Or three nodes on this machine, in a folder of their own:",
+    "Or start three nodes on this machine, in a separate directory:",
     "  paxlock local --dir ./paxlock-cluster",
     "  paxlock status",
     "",
@@ -89,12 +92,13 @@ export function commandHelp(name: string): string | null {
 /** The text of `paxlock help local`. */
 export function localHelp(): string {
   return ownHelp(LOCAL_COMMAND, {
-    does: "starts a cluster on this machine, each node a process of its own.",
-    usage: "paxlock local [--nodes number] [--option-of-serve value]...",
+    does: "starts a cluster on this machine, with one process per node.",
+    usage: "paxlock local [--nodes number] [--serve-option value]...",
     paragraphs: [
-      "Clients reach node 1 at --port (6379), node 2 at the port after it, and so on; among themselves the nodes use the ports 10000 above. Data is kept below --dir (./paxlock-data), in node-1, node-2, ..., with the log of each node beside it. The number of nodes and the first port are fixed with the folder. All options of paxlock serve are taken and given to every node, those excepted that tell the nodes apart.",
-      "On a terminal one screen shows nodes, addresses, process ids and who leads which groups; elsewhere a line is printed for whatever changes. A node that dies is shown as down and the others go on. It is not started again by itself: press Enter for that, or stop and start the whole.",
-      "SIGTERM, SIGINT (Ctrl-C) and the end of the terminal stop all nodes in order, with exit code 0; a second signal ends them at once, which loses nothing that was acknowledged. With nohup they go on without the terminal. The nodes stop, too, when this process is killed. Exit codes: 0 stopped in order, 1 a node could not start, or all have ended, 2 wrong option.",
+      "Node 1 listens for clients on --port (6379), node 2 on the next port, and so on. Each node's peer port is 10000 higher. The data is stored under --dir (./paxlock-data) in node-1, node-2 and so on, next to each node's log file. The number of nodes and the first port cannot change once the directory exists. Options of paxlock serve are passed to every node, except those that must differ between nodes.",
+      "On a terminal, a live screen shows the nodes, their addresses and process ids, and the group leaders. Otherwise, each change is printed as a line. A node that exits is shown as down while the others keep running. To restart it, press Enter, or restart the whole cluster.",
+      "SIGTERM, SIGINT (Ctrl-C) and closing the terminal stop all nodes gracefully. A second signal stops them immediately, without losing acknowledged writes. Under nohup, they keep running without the terminal. The nodes also stop if this process is killed.",
+      "Exit codes: 0 graceful stop; 1 a node could not start, or all nodes exited; 2 invalid option.",
     ],
   });
 }
@@ -102,13 +106,13 @@ export function localHelp(): string {
 /** The text of `paxlock help status`. */
 export function statusHelp(): string {
   return ownHelp(STATUS_COMMAND, {
-    does: "asks a node how its cluster is.",
+    does: "shows the status of a cluster.",
     usage: "paxlock status [--address host:port] [--json | --watch | --quick]",
     paragraphs: [
-      "Prints the nodes with their addresses and whether they are up, and for each group its leader and ballot, the slots chosen and applied, what is left of the leader's lease, and by how many slots each other member is behind. A node that was added and does not vote yet is shown with how far it has caught up, and a change of members that is not through in every group with what is left of it.",
-      "Each group is shown with its state and the number of its hash slots, and each open move with how far it is, where the user may run PAXOS.GROUPS and PAXOS.MOVES and group 0 has a leader.",
-      "The node is found by the options of paxlock serve: --port, --bind, --requirepass-file, --config and their variables. What starts a node also finds it. One node is asked, and through it the others.",
-      "Exit codes: 0 all is well; 1 a group has no leader, a node is down or the one asked does not answer, and the reason is printed; 2 wrong option.",
+      "Lists each node with its addresses and whether it is up. For each group, it shows the leader, the ballot, the chosen and applied log indexes, the remaining leader lease, and the lag of each follower. It also shows the progress of membership changes and of new nodes that are catching up.",
+      "If the user may run PAXOS.GROUPS and PAXOS.MOVES and group 0 has a leader, the output also includes each group's state and number of hash slots, and the progress of active moves. The command connects to one node, which queries the others.",
+      WHERE,
+      "Exit codes: 0 healthy; 1 a group has no leader, or a node is down or does not reply (the reason is printed); 2 invalid option.",
     ],
   });
 }
@@ -116,17 +120,14 @@ export function statusHelp(): string {
 /** The text of `paxlock help log`. */
 export function logHelp(): string {
   return ownHelp(LOG_DUMP_COMMAND, {
-    does: "prints what a node that is stopped has on its disk.",
-    usage: "paxlock log dump --dir folder [--group number] [--from slot] [--json]",
+    does: "prints the log of a stopped node.",
+    usage: "paxlock log dump --dir directory [--group number] [--from index] [--json]",
     paragraphs: [
-      "For each group: the ballot it promised, the slot its newest checkpoint stands for, and every log record behind that with its slot, ballot, time stamps and operations in words. A slot may come again under a higher ballot; the last one counts. Nothing is changed. A folder that a node has open is refused: stop the node, or copy the folder of a stopped one.",
-      "Exit codes: 0 printed, 1 the folder is in use, damaged or not one of Paxlock, 2 wrong option.",
+      "For each group, prints the promised ballot, the log index of the latest checkpoint, and every later log record with its index, ballot, timestamps and operations. An index can appear again with a higher ballot, in which case the last record is the valid one. The command changes nothing. It cannot read a directory that a node has open, so stop the node first.",
+      "Exit codes: 0 success; 1 the directory is in use, damaged or not a Paxlock data directory; 2 invalid option.",
     ],
   });
 }
-
-const WHERE =
-  "The node is found by the options of paxlock serve, or by --address; with several the next one is asked when one does not answer. What starts a node also finds it.";
 
 /** The text of `paxlock help tenants`. */
 export function tenantsHelp(): string {
@@ -134,8 +135,9 @@ export function tenantsHelp(): string {
     does: "shows the tenants of a cluster.",
     usage: "paxlock tenants [--address host:port] [--json]",
     paragraphs: [
-      "One row for each tenant, with what it uses and what it may: requests in a second over all nodes, locks, waiters, bytes of keys and values, and the longest lease. Tenants are made and changed with TENANT SET.",
-      "The node is found by the options of paxlock serve. Exit codes: 0 shown, 1 no answer or a refusal, 2 wrong option.",
+      "Prints one row per tenant with its usage and limits: requests per second across all nodes, locks, waiters, bytes of keys and values, and the longest lease. Use TENANT SET to create or change a tenant.",
+      WHERE,
+      "Exit codes: 0 success; 1 no reply, or the server returned an error; 2 invalid option.",
     ],
   });
 }
@@ -148,9 +150,10 @@ export function moveHelp(): string {
       "paxlock move [--key key] [--slots first-last] [--tenant name] [--to group] [--json]\n" +
       "       paxlock move --follow move | --cancel move",
     paragraphs: [
-      "Locks, queues, leases and sessions go along, and fencing tokens go on rising; a request for a slot that is on its way waits for it. PAXOS.GROUPS founds groups, and paxlock status shows them with their slots.",
-      "The cluster carries the move out, and this command shows how far it is: on a terminal in one line, elsewhere in a line each second. It goes on asking while the node is away or a leader is elected, for 30 seconds. Ctrl-C ends the command and not the move; --cancel does that.",
-      "The node is found by the options of paxlock serve. Exit codes: 0 all slots have arrived, or --cancel was taken; 1 the server refused, some slots could not move, or the move was cancelled; 2 wrong option; 69 no answer, and a move that was begun goes on; 130 stopped, and the move goes on.",
+      "Locks, queues, leases and sessions move with their keys, and fencing tokens keep increasing. Requests for a slot wait while it is in transit. PAXOS.GROUPS creates groups, and paxlock status lists them with their slots.",
+      "The cluster performs the move, and this command shows its progress: in one updating line on a terminal, and otherwise in a new line every second. It keeps retrying for 30 seconds while the node is unreachable or a leader is being elected. Ctrl-C stops only the command. To stop the move, use --cancel.",
+      WHERE,
+      "Exit codes: 0 all slots moved, or --cancel succeeded; 1 the server returned an error, some slots could not move, or the move was cancelled; 2 invalid option; 69 no reply; 130 interrupted. After 69 and 130, a move that has started continues.",
     ],
   });
 }
@@ -161,14 +164,14 @@ export function execHelp(): string {
     does: "runs a command while holding a lock.",
     usage: "paxlock exec [--option value]... KEY [--] command [argument]...",
     paragraphs: [
-      "Waits in the queue of the lock, runs the command when it is its turn, renews the lease while the command runs, and releases the lock when it has ended. Put -- before a command that has options of its own. The command finds the key in PAXLOCK_KEY, the fencing token in PAXLOCK_TOKEN and the owner in PAXLOCK_OWNER.",
-      'Deadlocks are found between owners, and each paxlock exec is an owner of its own. A command that takes another lock passes its owner on, so that a cycle is found: paxlock exec --owner "$PAXLOCK_OWNER" OTHER-KEY. Only one command at a time may use that owner, and not for the same lock again, since an owner is granted at once what it has.',
-      "A lock that cannot be renewed, or was broken, is lost: the command and all that it has started get SIGTERM, and SIGKILL after --kill-after, and paxlock waits until nothing of it runs any more. That means what it has started in its session; on systems without /proc its process group, and on a terminal the command alone.",
-      "Signals are passed on to the command, on a terminal without SIGINT and SIGQUIT, which the terminal sends to both. SIGTERM, and SIGINT where it is passed on, end it as a loss does, SIGKILL after --kill-after included, and only then is the lock released: give a command that stops slowly a longer one. What a command leaves in the background when it exits by itself goes on without the lock.",
-      "When paxlock itself is killed, the command is ended as when the lock cannot be renewed, and the lock ends with its lease. Ctrl-Z stops both, and the lock is lost if they stand still for longer than its lease. Never send SIGSTOP to paxlock alone: the command would go on, and nobody renews the lock.",
-      "That somebody asks for the lock back is said on standard error, and the command goes on.",
+      "Waits in the lock's queue, runs the command once the lock is granted, renews the lease while the command runs, and releases the lock when it exits. Put -- before a command that has options of its own. The command receives the key in PAXLOCK_KEY, the fencing token in PAXLOCK_TOKEN and the owner in PAXLOCK_OWNER.",
+      'Deadlocks are detected between owners, and each paxlock exec has its own owner. If the command acquires another lock, pass the owner on so that a cycle can be detected: paxlock exec --owner "$PAXLOCK_OWNER" OTHER-KEY. Only one command at a time may use that owner. Do not use it for the same lock again, because an owner is immediately granted a lock that it already holds.',
+      "If the lock cannot be renewed or is broken, the command and its child processes receive SIGTERM, then SIGKILL after --kill-after, and paxlock waits until they have all exited. This covers every process in the command's session. On systems without /proc it covers the process group, and on a terminal only the command itself.",
+      "Signals are forwarded to the command, except SIGINT and SIGQUIT on a terminal, which already sends them to both processes. After SIGTERM or a forwarded SIGINT, the command is stopped as if the lock were lost, and only then is the lock released. Raise --kill-after for a command that stops slowly. If the command exits by itself, its background processes keep running without the lock.",
+      "If paxlock itself is killed, the command is stopped in the same way, and the lock expires with its lease. Ctrl-Z suspends both processes, and the lock is lost if they stay suspended for longer than the lease. Never send SIGSTOP to paxlock alone, because the command would keep running while nothing renews the lock.",
+      "If the lock is revoked with LOCK.REVOKE, paxlock prints a message to standard error, and the command keeps running.",
       WHERE,
-      "Exit codes: that of the command, or 128 and the number of the signal that ended it; 1 the server refused, 2 wrong option, 69 no node answered or none had a majority, 73 not acquired within --wait, 75 the lock was lost, 126 the command cannot be run, 127 it is not there. With 1, 2, 69 and 73 of paxlock's own nothing was run, and a line on standard error says why.",
+      "Exit codes: the command's exit code, or 128 plus the number of the signal that killed it; 1 the server returned an error; 2 invalid option; 69 no node replied or had a majority; 73 the lock was not acquired within --wait; 75 the lock was lost; 126 the command is not executable; 127 the command was not found. If paxlock itself exits with 1, 2, 69 or 73, the command never started, and the reason is printed to standard error.",
     ],
   });
 }
@@ -176,14 +179,14 @@ export function execHelp(): string {
 /** The text of `paxlock help locks`. */
 export function locksHelp(): string {
   return ownHelp(LOCKS_COMMAND, {
-    does: "shows who holds and who waits for which lock.",
+    does: "lists locks with their holders and waiters.",
     usage:
       "paxlock locks [--watch] [--match pattern] [--owner name] [--held | --queued]\n" +
       "                     [--limit number] [--json]",
     paragraphs: [
-      "One row for each holder, with its fencing token, for how long it has held the lock and what is left of its lease, and for the first five who wait. With --watch it goes on until Ctrl-C.",
+      "Prints one row for each holder, with its fencing token, hold time and remaining lease, and one row for each of the first five waiters. With --watch, the command runs until you press Ctrl-C.",
       WHERE,
-      "Exit codes: 0 shown, 1 the server refused, 2 wrong option, 69 no node answered or none had a majority.",
+      "Exit codes: 0 success; 1 the server returned an error; 2 invalid option; 69 no node replied or had a majority.",
     ],
   });
 }
@@ -191,12 +194,12 @@ export function locksHelp(): string {
 /** The text of `paxlock help info`. */
 export function infoHelp(): string {
   return ownHelp(INFO_COMMAND, {
-    does: "tells all about one lock.",
+    does: "shows the details of one lock.",
     usage: "paxlock info [--json] KEY",
     paragraphs: [
-      "Its holders with token, lease, address, session and data, the first twenty who wait, whether it was revoked or broken lately, and its options.",
+      "Prints the lock's holders with their token, lease, address, session and data. It also prints the first twenty waiters, any recent revoke or break, and the lock's options.",
       WHERE,
-      "Exit codes: 0 told, also of a lock that is free; 1 the server refused, 2 wrong option, 69 no node answered or none had a majority.",
+      "Exit codes: 0 success, even if the lock is free; 1 the server returned an error; 2 invalid option; 69 no node replied or had a majority.",
     ],
   });
 }
@@ -204,12 +207,12 @@ export function infoHelp(): string {
 /** The text of `paxlock help break`. */
 export function breakHelp(): string {
   return ownHelp(BREAK_COMMAND, {
-    does: "takes a lock away from whoever holds it.",
+    does: "releases a lock by force.",
     usage: "paxlock break [--reason text] [--yes] KEY",
     paragraphs: [
-      "Whoever waits is next. Who held it learns of it with the next renewal at the latest, and may work on as if nothing had happened until then: only a resource that refuses old fencing tokens is safe from that. To ask the holder to let go, there is LOCK.REVOKE.",
+      "The lock passes to the next waiter. The former holder may not notice until its next renewal, and can keep working until then. Only a resource that rejects old fencing tokens is protected from such a holder. To ask the holder to release the lock instead, use LOCK.REVOKE.",
       WHERE,
-      "Exit codes: 0 broken, 1 nobody held it, the answer was no, or the server refused, 2 wrong option or no terminal to ask on, 69 no node answered or none had a majority.",
+      "Exit codes: 0 the lock was broken; 1 the lock was free, you declined, or the server returned an error; 2 invalid option, or no terminal for the confirmation; 69 no node replied or had a majority.",
     ],
   });
 }
@@ -227,12 +230,15 @@ function ownHelp(
     if (value !== null) lines.push(...wrap(`Default: ${value}.`, "      "));
   }
   if (command.takesServeOptions) {
-    lines.push("", ...wrap('Those of serve: see "paxlock help serve".', "  "));
+    lines.push(
+      "",
+      ...wrap('The options of serve are also accepted: see "paxlock help serve".', "  "),
+    );
   }
   return `${lines.join("\n")}\n`;
 }
 
-/** The text of `paxlock help serve`: every option with unit, default, bounds and danger. */
+/** The text of `paxlock help serve`: every option with its unit, default, range and risk. */
 export function serveHelp(): string {
   const lines = [
     "paxlock serve: starts a node.",
@@ -240,17 +246,17 @@ export function serveHelp(): string {
     "Usage: paxlock serve [--option value]...",
     "",
     ...wrap(
-      "An option may be given on the command line (--port 7000), in the environment (PAXLOCK_PORT=7000) or in the file that --config names (a line port 7000). The command line beats the environment, the environment beats the file, the file beats the default.",
+      "Set an option on the command line (--port 7000), in the environment (PAXLOCK_PORT=7000) or in the --config file (port 7000), in that order of precedence.",
       "",
     ),
     "",
     ...wrap(
-      "Sizes take b, k, kb, m, mb, g, gb as in Redis: 1k is 1000 bytes, 1kb is 1024. Times take us, ms, s, m, h, d; a number alone is in the unit that the option names.",
+      "Sizes accept the suffixes b, k, kb, m, mb, g and gb. As in Redis, 1k is 1000 bytes and 1kb is 1024. Times accept us, ms, s, m, h and d. A number without a suffix is in the unit shown for the option.",
       "",
     ),
     "",
     ...wrap(
-      "SIGTERM, SIGINT and SIGHUP, which comes when the terminal is closed, stop the node in order, with exit code 0; a second SIGTERM or SIGINT ends it at once, which loses nothing that was acknowledged. With nohup it goes on without the terminal. A node that a program started with an IPC channel stops in order when the channel closes. Exit codes: 0 stopped in order, 1 could not start or go on, 2 wrong option, 70 bug.",
+      "SIGTERM, SIGINT and SIGHUP (sent when the terminal closes) stop the node gracefully. A second SIGTERM or SIGINT stops it immediately, without losing acknowledged writes. Under nohup, the node keeps running without the terminal. A node that was started with an IPC channel stops gracefully when the channel closes. Exit codes: 0 graceful stop; 1 the node could not start or continue; 2 invalid option; 70 internal error.",
       "",
     ),
   ];
@@ -281,7 +287,7 @@ function optionHelp(option: Option): string[] {
     `  --${option.name} <${option.placeholder}>  ${environmentName(option)}`,
     ...wrap(option.meaning, "      "),
     ...wrap(value.join(" "), "      "),
-    ...wrap(`Danger: ${option.danger}`, "      "),
+    ...wrap(`Caution: ${option.danger}`, "      "),
   ];
 }
 

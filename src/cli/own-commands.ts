@@ -40,7 +40,7 @@ export const LOCAL_COMMAND = {
     {
       name: "nodes",
       placeholder: "number",
-      meaning: `Nodes to run, 1 to ${LOCAL_NODES.max}. With 1 this is paxlock serve, with its data in --dir itself.`,
+      meaning: `Number of nodes, 1 to ${LOCAL_NODES.max}. With 1, the command is the same as paxlock serve, and the data is stored directly in --dir.`,
       default: String(LOCAL_NODES.default),
     },
   ],
@@ -49,7 +49,7 @@ export const LOCAL_COMMAND = {
 const USER_OPTION = {
   name: "user",
   placeholder: "name",
-  meaning: "User that logs in, with the password of --requirepass-file.",
+  meaning: "User to log in as. The password comes from --requirepass-file.",
   default: "the default user",
 } as const satisfies OwnOption;
 
@@ -59,15 +59,16 @@ const NODE_OPTIONS = [
     name: "address",
     placeholder: "host:port",
     meaning:
-      "Address of a node, or a URL such as redis://user:password@host:port. A rediss:// URL uses TLS, with --tls-ca-cert-file and, for a client certificate, --tls-cert-file and --tls-key-file. Repeat the option or separate addresses with commas, and the next node is asked when one does not answer.",
+      "Address of a node, or a URL such as redis://user:password@host:port. A rediss:// URL uses TLS, with --tls-ca-cert-file and, for a client certificate, --tls-cert-file and --tls-key-file. To give several addresses, repeat the option or separate them with commas. They are tried in order.",
     default: "--host and --port",
     repeats: true,
   },
   {
     name: "host",
     placeholder: "host",
-    meaning: "Host name or address of a node at --port; several as with --address.",
-    default: "where --bind says that the node listens",
+    meaning:
+      "Host name or IP address of a node that listens on --port. You can give several, as with --address.",
+    default: "the address in --bind",
     repeats: true,
   },
   USER_OPTION,
@@ -84,26 +85,27 @@ export const STATUS_COMMAND = {
     {
       name: "json",
       placeholder: null,
-      meaning: "Prints one JSON object in one line, for programs.",
+      meaning: "Prints one line of JSON.",
       default: null,
     },
     {
       name: "watch",
       placeholder: null,
-      meaning: "Prints the status every second until it is stopped: to see a new node catch up.",
+      meaning:
+        "Prints the status every second until interrupted, for example to watch a new node catch up.",
       default: null,
     },
     {
       name: "quick",
       placeholder: null,
       meaning:
-        "Health check: exits with 0 and prints nothing if this one node can serve. Needs no valid login.",
+        "Runs a health check: exits with 0 and prints nothing if this node can serve requests. Needs no valid login.",
       default: null,
     },
     {
       name: "wait",
       placeholder: "milliseconds",
-      meaning: "How long to wait for each answer.",
+      meaning: "How long to wait for each reply.",
       default: String(STATUS_WAIT_MS.default),
     },
   ],
@@ -115,26 +117,26 @@ export const LOG_DUMP_COMMAND = {
   options: [
     {
       name: "dir",
-      placeholder: "folder",
-      meaning: "The data folder of the node.",
+      placeholder: "directory",
+      meaning: "Data directory of the node.",
       default: "./paxlock-data",
     },
     {
       name: "group",
       placeholder: "number",
-      meaning: "Prints this group only.",
+      meaning: "Prints only this group.",
       default: "all groups",
     },
     {
       name: "from",
-      placeholder: "slot",
-      meaning: "Leaves out records of lower slots.",
+      placeholder: "index",
+      meaning: "First log index to print.",
       default: "1",
     },
     {
       name: "json",
       placeholder: null,
-      meaning: "Prints one JSON object in each line, for programs.",
+      meaning: "Prints one JSON object per line.",
       default: null,
     },
   ],
@@ -148,7 +150,7 @@ const ADDRESS_OPTIONS = [
   {
     name: "db",
     placeholder: "number",
-    meaning: "Database that the locks are in, 0 to 15.",
+    meaning: "Database that contains the locks, 0 to 15.",
     default: "0",
   },
 ] as const satisfies readonly OwnOption[];
@@ -170,54 +172,55 @@ export const EXEC_COMMAND = {
     {
       name: "shared",
       placeholder: null,
-      meaning: "Holds the lock together with others that want it shared, never with one exclusive.",
+      meaning: "Acquires the lock in shared mode, which excludes only exclusive holders.",
       default: null,
     },
     {
       name: "permits",
       placeholder: "n/m",
       meaning:
-        "Takes n of m permits: 1/3 lets three run at once. All users of the key give the same m.",
+        "Acquires n of m permits. For example, 1/3 lets three commands run at once. All users of the key must give the same m.",
       default: null,
     },
     {
       name: "wait",
       placeholder: "time",
       meaning:
-        "How long to wait in the queue of the lock: 30s, 5m, a number of milliseconds. 0 asks once.",
-      default: "for as long as it takes",
+        "How long to wait in the lock's queue, such as 30s, 5m or a number of milliseconds. With 0, the command does not wait.",
+      default: "no limit",
     },
     {
       name: "ttl",
       placeholder: "time",
       meaning:
-        "The lease, renewed while the command runs: how long others wait if this machine dies. At least 300ms.",
+        "Length of the lease, at least 300ms. It is renewed while the command runs. If this machine fails, other clients wait up to this long.",
       default: "30s",
     },
     {
       name: "kill-after",
       placeholder: "time",
       meaning:
-        "When the lock is lost the command gets SIGTERM, and SIGKILL so much later; also when paxlock gets SIGTERM. A lock that cannot be renewed counts as lost so long before its lease ends, so that the command is gone by then; for that it gets less than a third of --ttl.",
+        "Time between SIGTERM and SIGKILL when the lock is lost or paxlock receives SIGTERM. A lock that cannot be renewed counts as lost this long before its lease ends, so that the command has stopped by then. In that case, the time is capped at less than a third of --ttl.",
       default: "5s",
     },
     {
       name: "priority",
       placeholder: "number",
-      meaning: "0 to 9, the highest first, where the lock's policy is by priority.",
+      meaning:
+        "Priority from 0 to 9. If the lock's policy is PRIORITY, higher values are served first.",
       default: "0",
     },
     {
       name: "owner",
       placeholder: "text",
       meaning:
-        "Who holds the lock. Two that give the same are one: give it to nobody but a command inside this one, as said above.",
+        "Owner of the lock. Processes with the same owner do not exclude each other, so share it only with a nested command, as described above.",
       default: "128 random bits",
     },
     {
       name: "data",
       placeholder: "text",
-      meaning: "What paxlock locks and paxlock info show of the holder.",
+      meaning: "Description of the holder, shown by paxlock locks and paxlock info.",
       default: "host, process id and the command",
     },
   ],
@@ -235,44 +238,44 @@ export const LOCKS_COMMAND = {
       name: "watch",
       placeholder: null,
       meaning:
-        "Goes on until it is stopped: on a terminal a table that stays up to date, elsewhere a table with each change.",
+        "Runs until interrupted. On a terminal, the table is updated in place. Otherwise, a new table is printed after each change.",
       default: null,
     },
     {
       name: "match",
       placeholder: "pattern",
-      meaning: "Only keys that match, as with KEYS: order:*.",
+      meaning: "Shows only keys that match a glob pattern, such as order:*.",
       default: "all",
     },
     {
       name: "owner",
       placeholder: "owner",
-      meaning: "Only locks that this owner holds or waits for.",
+      meaning: "Shows only locks that this owner holds or waits for.",
       default: "all",
     },
     {
       name: "held",
       placeholder: null,
-      meaning: "Only locks that somebody holds; with --owner, that this owner holds.",
+      meaning: "Shows only held locks. With --owner, shows only locks that this owner holds.",
       default: null,
     },
     {
       name: "queued",
       placeholder: null,
-      meaning: "Only locks that somebody waits for; with --owner, that this owner waits for.",
+      meaning:
+        "Shows only locks with waiters. With --owner, shows only locks that this owner waits for.",
       default: null,
     },
     {
       name: "limit",
       placeholder: "number",
-      meaning: `The most locks to show, up to ${LOCKS_SHOWN.max}; a line says when there are more.`,
+      meaning: `Maximum number of locks to show, up to ${LOCKS_SHOWN.max}. The output says if there are more.`,
       default: String(LOCKS_SHOWN.default),
     },
     {
       name: "json",
       placeholder: null,
-      meaning:
-        "Prints one JSON object per lock, each in one line, for programs; with --watch, an empty line after those of each change.",
+      meaning: "Prints one line of JSON per lock. With --watch, an empty line ends each update.",
       default: null,
     },
   ],
@@ -287,7 +290,7 @@ export const INFO_COMMAND = {
     {
       name: "json",
       placeholder: null,
-      meaning: "Prints one JSON object in one line, for programs.",
+      meaning: "Prints one line of JSON.",
       default: null,
     },
   ],
@@ -302,13 +305,13 @@ export const BREAK_COMMAND = {
     {
       name: "reason",
       placeholder: "text",
-      meaning: "Why, for those who look: paxlock info shows it for an hour.",
+      meaning: "Reason for breaking the lock. paxlock info shows it for an hour.",
       default: null,
     },
     {
       name: "yes",
       placeholder: null,
-      meaning: "Does not ask. Needed where there is no terminal to ask on.",
+      meaning: "Skips the confirmation. Required without a terminal.",
       default: null,
     },
   ],
@@ -322,7 +325,7 @@ export const TENANTS_COMMAND = {
     {
       name: "json",
       placeholder: null,
-      meaning: "Prints one JSON object per tenant, each in one line, for programs.",
+      meaning: "Prints one line of JSON per tenant.",
       default: null,
     },
   ],
@@ -335,45 +338,48 @@ export const MOVE_COMMAND = {
     {
       name: "key",
       placeholder: "key",
-      meaning: "Moves the hash slot of this key, with all other keys in it.",
+      meaning: "Moves the hash slot of this key, including all other keys in that slot.",
       default: null,
     },
     {
       name: "slots",
       placeholder: "first-last",
-      meaning: "Moves these hash slots, of 0 to 16383: 0-8191, or several with commas between.",
+      meaning:
+        "Moves a range of hash slots between 0 and 16383, such as 0-8191. Separate several ranges with commas.",
       default: null,
       repeats: true,
     },
     {
       name: "tenant",
       placeholder: "name",
-      meaning: "Moves all keys of this tenant; with --key or --slots, only those.",
+      meaning: "Moves this tenant's keys. Add --key or --slots to move only some of them.",
       default: null,
     },
     {
       name: "to",
       placeholder: "group",
-      meaning: "The group that they go to.",
-      default: "the open group with the fewest slots that lacks some of them",
+      meaning: "Destination group.",
+      default:
+        "the open group with the fewest slots, among those that do not already own all of them",
     },
     {
       name: "follow",
       placeholder: "move",
-      meaning: "Begins nothing, and shows the move with this number until it ends.",
+      meaning: "Shows the progress of the existing move with this number until it ends.",
       default: null,
     },
     {
       name: "cancel",
       placeholder: "move",
-      meaning: "Ends the move with this number. Slots that have arrived stay in their new group.",
+      meaning:
+        "Cancels the move with this number. Slots that have already moved stay in their new group.",
       default: null,
     },
     ...NODE_OPTIONS,
     {
       name: "json",
       placeholder: null,
-      meaning: "Prints one JSON object in each line, for programs; the last one has the outcome.",
+      meaning: "Prints one JSON object per line. The last one contains the outcome.",
       default: null,
     },
   ],

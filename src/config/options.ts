@@ -1,15 +1,15 @@
 /**
- * The one table of options. The command line, the environment, the configuration file, their
- * errors, `paxlock help serve` and this folder's README all come from these rows; a default stands here only.
+ * The table of options. The parsers for the command line, the environment and the configuration file use it, and
+ * `paxlock help serve` and `docs/reference/options.md` are generated from it. Defaults are defined only here.
  *
- * An option has one name in three spellings: `--max-things 3`, `PAXLOCK_MAX_THINGS=3`, and the line
- * `max-things 3` in the file. Where Redis has the option, it has Redis's name, unit and meaning.
+ * Each option has three spellings: `--max-things 3`, `PAXLOCK_MAX_THINGS=3`, and the line `max-things 3` in the file.
+ * An option that also exists in Redis has the same name, unit and meaning.
  *
  * To add an option:
- *   1. add its row here, with what goes wrong when it is set badly;
- *   2. add its field to `Configuration` and to `buildConfiguration` in `configuration.ts`;
- *   3. if clients may ask for it or change it at run time, add it to `redis-parameters.ts`;
- *   4. use it: an option that is parsed and ignored is a lie.
+ *   1. add a row here, including the risk of a bad value;
+ *   2. add its field to `Configuration` and `buildConfiguration` in `configuration.ts`;
+ *   3. if clients may read or change it at run time, add it to `redis-parameters.ts`;
+ *   4. use it: no option may be parsed and then ignored.
  */
 
 import {
@@ -42,14 +42,14 @@ interface OptionBase {
   /** The flag without its dashes, and the key in the configuration file. */
   readonly name: string;
   readonly section: Section;
-  /** The word that stands for the value in help, as in `--port <port>`. */
+  /** The placeholder for the value in the help text, as in `--port <port>`. */
   readonly placeholder: string;
   readonly meaning: string;
-  /** The meaning of zero (or of the empty text), where that is not simply the number. */
+  /** The special meaning of 0 or of the empty string, if it has one. */
   readonly zero: string | null;
-  /** The harm that a bad value does. */
+  /** The risk of a bad value, or how to avoid it. */
   readonly danger: string;
-  /** True for what cannot stand in the configuration file. */
+  /** True if the option is not allowed in the configuration file. */
   readonly notInFile?: boolean;
 }
 
@@ -129,13 +129,13 @@ export interface SyntaxOption extends OptionBase {
   readonly syntax: Syntax;
 }
 
-/** Letters that name events of keys, as in Redis. */
+/** The flags of `notify-keyspace-events`, as in Redis. */
 export interface KeyEventsOption extends OptionBase {
   readonly kind: "key-events";
   readonly default: "";
 }
 
-/** `http://` or `https://`, a host, and perhaps a port and a path. */
+/** `http://` or `https://`, a host, and an optional port and path. */
 export interface UrlOption extends OptionBase {
   readonly kind: "url";
   readonly default: "";
@@ -148,7 +148,7 @@ export interface SecretOption extends OptionBase {
   readonly bytesMax: number;
 }
 
-/** A path; a relative one counts from the working directory. */
+/** A path; a relative path starts at the working directory. */
 export interface PathOption extends OptionBase {
   readonly kind: "path";
   readonly default: string;
@@ -174,13 +174,13 @@ const KB = 1024;
 const MB = 1024 * KB;
 const GB = 1024 * MB;
 
-/** The largest number of seconds Redis takes for a time-out. */
+/** The longest timeout that Redis accepts. */
 const SECONDS_MAX = 2_147_483_647;
 
-/** The cluster that nodes with peers belong to when no other name is given. */
+/** The default cluster name of nodes with peers. */
 export const DEFAULT_CLUSTER_ID = "paxlock";
 
-/** Levels of the log, from most to least talkative. */
+/** Log levels, from most to least verbose. */
 export const LOG_LEVELS = ["trace", "debug", "info", "warn", "error", "fatal", "silent"] as const;
 
 export const LOG_FORMATS = ["auto", "json", "pretty"] as const;
@@ -195,9 +195,9 @@ function announcedPort<const Listener extends string>(listener: Listener, where:
     default: 0,
     min: 0,
     max: 65_535,
-    meaning: `Port that is advertised for ${listener} in ${where}, for a node behind NAT or a published container port.`,
-    zero: "the port that the node listens on",
-    danger: "Clients that are sent to a port that is not forwarded to this node cannot connect.",
+    meaning: `Port advertised for ${listener} in ${where}.`,
+    zero: "the listening port",
+    danger: "NAT must forward it to this node.",
   } as const;
 }
 
@@ -211,8 +211,8 @@ export const OPTIONS = [
     min: 0,
     max: 65_535,
     meaning: "TCP port for Redis clients.",
-    zero: "any free port; the line that says the node is ready names it",
-    danger: "Clients that know only the old port find nothing, or another server.",
+    zero: "any free port, which is printed at startup",
+    danger: "If you change it, update all clients.",
   },
   {
     name: "bind",
@@ -221,11 +221,9 @@ export const OPTIONS = [
     placeholder: "addresses",
     default: ["127.0.0.1"],
     countMax: 16,
-    meaning:
-      "Addresses to listen on, with spaces or commas between them; * is every address of the machine.",
+    meaning: "Addresses to listen on, separated by spaces or commas. * means all addresses.",
     zero: null,
-    danger:
-      "Beyond loopback anyone who can reach the port can take and free locks: set requirepass first.",
+    danger: "Set a password before you listen on a non-loopback address.",
   },
   {
     name: "redlock-port",
@@ -236,10 +234,9 @@ export const OPTIONS = [
     min: 0,
     max: 65_535,
     meaning:
-      "TCP port for Redlock clients, which take several servers for independent ones: give them this port of each node. Each node has keys of its own there, as safe as all others.",
-    zero: "no such port",
-    danger:
-      "Locks taken there and locks taken at the other ports do not know of each other: all users of a lock go the same way.",
+      "TCP port for Redlock clients. Each node serves a separate, replicated database on it. Give clients this port of every node.",
+    zero: "disabled",
+    danger: "Locks on this port do not exclude locks on the other ports.",
   },
   {
     name: "sentinel-port",
@@ -250,10 +247,9 @@ export const OPTIONS = [
     min: 0,
     max: 65_535,
     meaning:
-      "TCP port for clients that ask Redis Sentinel for the master. Under any name it is the node that leads.",
-    zero: "no such port",
-    danger:
-      "Clients that are given it as a server for keys are told that it knows no such command.",
+      "TCP port for Redis Sentinel clients. It reports the leader as the master, under any name.",
+    zero: "disabled",
+    danger: "This port does not serve key commands.",
   },
   {
     name: "sentinel-master",
@@ -262,10 +258,9 @@ export const OPTIONS = [
     placeholder: "name",
     default: "mymaster",
     lengthMax: 253,
-    meaning:
-      "Name of the master for clients of sentinel-port that look it up in the list of all masters, as redis-py does.",
+    meaning: "Master name for clients that search the list of all masters, such as redis-py.",
     zero: null,
-    danger: "Those clients find no master under another name. Give all nodes the same.",
+    danger: "Use the same name on all nodes.",
   },
   {
     name: "sentinel-auth",
@@ -274,10 +269,9 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: true,
     meaning:
-      "Whether address discovery on sentinel-port needs a login. Set it to no for clients that send their password only to the master. The port then serves SENTINEL and +switch-master to everyone, and its subscribers receive no other messages.",
+      "Whether address discovery on sentinel-port requires a login. Use no for clients that send their password only to the master. Subscribers on that port then receive only +switch-master.",
     zero: null,
-    danger:
-      "With no, whoever reaches the port learns the addresses of the nodes and the master names in use, but has no access to locks.",
+    danger: "With no, anyone can read the node addresses and master names.",
   },
   {
     name: "cluster-port",
@@ -288,10 +282,10 @@ export const OPTIONS = [
     min: 0,
     max: 65_535,
     meaning:
-      "TCP port for clients in cluster mode: they are told of all nodes that have such a port, which share the hash slots.",
-    zero: "no such port",
+      "TCP port for Redis Cluster clients. The nodes that have this port divide the hash slots among themselves.",
+    zero: "disabled",
     danger:
-      "Clients that are not in cluster mode can use it with database 0 only. They see only this node's hash slots in DBSIZE, KEYS, SCAN, PUBSUB and keyspace notifications.",
+      "Other clients can use only database 0 on it, and see only this node's slots in DBSIZE, KEYS, SCAN, PUBSUB and keyspace notifications.",
   },
   {
     name: "tls-port",
@@ -301,11 +295,9 @@ export const OPTIONS = [
     default: 0,
     min: 0,
     max: 65_535,
-    meaning:
-      "TCP port for Redis clients over TLS, beside port. With port 0 there is no other: every Redis client has to speak TLS.",
-    zero: "no such port",
-    danger:
-      "As long as there is a port without TLS, passwords and keys can be read on the way by those who use it.",
+    meaning: "TCP port for Redis clients over TLS.",
+    zero: "disabled",
+    danger: "The plaintext port stays open unless you set port to 0.",
   },
   {
     name: "tls-cert-file",
@@ -314,9 +306,9 @@ export const OPTIONS = [
     placeholder: "file",
     default: "",
     meaning:
-      "PEM or DER file with the certificate that the node presents to clients, and its chain. It may also contain the key. A changed file is used from the next connection on; if it is invalid or does not match the key, the previous certificate stays in use.",
+      "PEM or DER file with the certificate chain that the node presents to clients. It may also contain the key. New connections use a changed file if it is valid.",
     zero: "empty: no TLS for clients",
-    danger: "Clients refuse a certificate that has expired, or is not for the host they ask for.",
+    danger: "The certificate must name the host that clients connect to.",
   },
   {
     name: "tls-key-file",
@@ -326,7 +318,7 @@ export const OPTIONS = [
     default: "",
     meaning: "PEM or DER file with the private key of tls-cert-file.",
     zero: "empty: no TLS for clients",
-    danger: "Whoever can read the file can pass for this node.",
+    danger: "Anyone who can read it can impersonate this node.",
   },
   {
     name: "tls-key-file-pass",
@@ -337,7 +329,7 @@ export const OPTIONS = [
     bytesMax: 1_023,
     meaning: "Passphrase of an encrypted tls-key-file.",
     zero: "empty: the key is not encrypted",
-    danger: "Other users can read a command line; use the configuration file or the environment.",
+    danger: "Command-line arguments are visible in the process list.",
   },
   {
     name: "tls-ca-cert-file",
@@ -346,9 +338,9 @@ export const OPTIONS = [
     placeholder: "file",
     default: "",
     meaning:
-      "PEM or DER file with the certificate authorities that verify client certificates. Commands such as paxlock status use it to verify the node.",
-    zero: "empty: none, so tls-auth-clients has to be no",
-    danger: "Every certificate of such an authority is let in.",
+      "PEM or DER file with the CA certificates that verify clients. The command-line tools use it to verify the node.",
+    zero: "empty: tls-auth-clients must be no",
+    danger: "Every certificate signed by these CAs is accepted.",
   },
   {
     name: "tls-auth-clients",
@@ -358,9 +350,9 @@ export const OPTIONS = [
     default: "yes",
     choices: ["yes", "no", "optional"],
     meaning:
-      "Whether Redis clients over TLS have to show a certificate; optional checks one that is shown.",
+      "Whether Redis clients must present a TLS certificate. With optional, a certificate is verified if present.",
     zero: null,
-    danger: "With no, the password alone keeps strangers out.",
+    danger: "With no, only the password protects the node.",
   },
   {
     name: "tls-cluster",
@@ -370,10 +362,9 @@ export const OPTIONS = [
     default: "auto",
     choices: ["auto", "yes", "no"],
     meaning:
-      "Whether redlock-port, sentinel-port and cluster-port speak TLS as tls-port does, and Sentinel names tls-port as the master's. auto: yes where port is 0 and there is a tls-port. Give all nodes the same.",
+      "Enables TLS on redlock-port, sentinel-port and cluster-port, and makes Sentinel report tls-port. With auto, it is on if port is 0 and tls-port is set.",
     zero: null,
-    danger:
-      "Clients check certificates for the host that they are told, see announce-host. Links between nodes stay as they are: for TLS there, give peer-tls-cert.",
+    danger: "Use the same value on all nodes. It does not affect peer connections.",
   },
   {
     name: "tls-replication",
@@ -381,10 +372,9 @@ export const OPTIONS = [
     kind: "boolean",
     placeholder: "yes|no",
     default: false,
-    meaning:
-      "Requires TLS between nodes: with yes, a node that has peers but no peer-tls-cert does not start.",
+    meaning: "Requires TLS between nodes: a node with peers does not start without peer-tls-cert.",
     zero: null,
-    danger: "With no and without peer-tls-cert, nodes replicate locks and users in clear text.",
+    danger: "Without peer-tls-cert, locks and users are replicated in plaintext.",
   },
   {
     name: "tls-protocols",
@@ -394,9 +384,9 @@ export const OPTIONS = [
     placeholder: "versions",
     default: "",
     meaning:
-      "TLS versions that are allowed on all TLS connections: clients, HTTPS and peers. TLSv1 and TLSv1.1 may be listed, but are never enabled.",
+      "TLS versions allowed for clients, HTTPS and peers. TLSv1 and TLSv1.1 are accepted but never enabled.",
     zero: "empty: TLSv1.2 and TLSv1.3",
-    danger: "Clients and peers that support none of these versions cannot connect.",
+    danger: "Clients and peers must support one of them.",
   },
   {
     name: "tls-ciphers",
@@ -405,9 +395,9 @@ export const OPTIONS = [
     syntax: TLS_CIPHERS,
     placeholder: "list",
     default: "",
-    meaning: "Ciphers that are allowed with TLS 1.2 on all TLS connections, in OpenSSL's syntax.",
-    zero: "empty: the default ciphers of Node.js",
-    danger: "TLS 1.2 handshakes fail if no cipher fits the client and the certificate's key type.",
+    meaning: "Allowed TLS 1.2 ciphers, in OpenSSL syntax.",
+    zero: "empty: the Node.js defaults",
+    danger: "One must suit both the client and the certificate's key type.",
   },
   {
     name: "tls-ciphersuites",
@@ -416,9 +406,9 @@ export const OPTIONS = [
     syntax: TLS_CIPHERSUITES,
     placeholder: "list",
     default: "",
-    meaning: "Cipher suites that are allowed with TLS 1.3 on all TLS connections.",
-    zero: "empty: the default cipher suites of Node.js",
-    danger: "Clients and peers that support none of these suites cannot connect with TLS 1.3.",
+    meaning: "Allowed TLS 1.3 cipher suites, separated by colons.",
+    zero: "empty: the Node.js defaults",
+    danger: "Clients and peers must support one of them.",
   },
   {
     name: "tls-prefer-server-ciphers",
@@ -426,9 +416,9 @@ export const OPTIONS = [
     kind: "boolean",
     placeholder: "yes|no",
     default: true,
-    meaning: "Chooses the cipher by the node's order of preference instead of the client's.",
+    meaning: "Selects the cipher by the node's order of preference.",
     zero: null,
-    danger: "With no, a client can choose the weakest cipher that is allowed.",
+    danger: "With no, a client can choose the weakest allowed cipher.",
   },
   {
     name: "tls-dh-params-file",
@@ -436,9 +426,9 @@ export const OPTIONS = [
     kind: "path",
     placeholder: "file",
     default: "",
-    meaning: "PEM or DER file with Diffie-Hellman parameters for the DHE ciphers of TLS 1.2.",
-    zero: "empty: DHE is used only if tls-ciphers allows it, with parameters chosen by OpenSSL",
-    danger: "Parameters of fewer than 2048 bits are weak.",
+    meaning: "PEM or DER file with Diffie-Hellman parameters for TLS 1.2.",
+    zero: "empty: OpenSSL chooses them if tls-ciphers allows DHE",
+    danger: "Use at least 2048 bits.",
   },
   {
     name: "tls-session-caching",
@@ -446,9 +436,9 @@ export const OPTIONS = [
     kind: "boolean",
     placeholder: "yes|no",
     default: true,
-    meaning: "Allows clients to resume a TLS session, which makes reconnecting cheaper.",
+    meaning: "Allows clients to resume TLS sessions.",
     zero: null,
-    danger: "With no, every connection costs a full handshake.",
+    danger: "With no, every connection needs a full handshake.",
   },
   {
     name: "tls-session-cache-timeout",
@@ -460,8 +450,8 @@ export const OPTIONS = [
     min: 0,
     max: SECONDS_MAX,
     meaning: "How long a TLS session can be resumed.",
-    zero: "sessions are not resumed",
-    danger: "A stolen session ticket stays usable for this long.",
+    zero: "no resumption",
+    danger: "A stolen session ticket stays usable this long.",
   },
   {
     name: "http-port",
@@ -471,11 +461,9 @@ export const OPTIONS = [
     default: 0,
     min: 0,
     max: 65_535,
-    meaning:
-      "TCP port for HTTP: the dashboard, /livez and /readyz for orchestrators and load balancers, /metrics for Prometheus, locks below /v1.",
-    zero: "no such port",
-    danger:
-      "Whoever reaches it sees whether the node serves; all else needs the password, as Redis clients do.",
+    meaning: "TCP port for the HTTP API, the dashboard, /metrics, /livez and /readyz.",
+    zero: "disabled",
+    danger: "The health checks need no password.",
   },
   {
     name: "https-port",
@@ -485,9 +473,9 @@ export const OPTIONS = [
     default: 0,
     min: 0,
     max: 65_535,
-    meaning: "TCP port for the same over TLS, with tls-cert-file and tls-key-file.",
-    zero: "no such port",
-    danger: "Probes and monitoring have to know the authority of the certificate.",
+    meaning: "TCP port for HTTPS, using tls-cert-file and tls-key-file.",
+    zero: "disabled",
+    danger: "Probes and monitoring must trust the certificate's CA.",
   },
   {
     name: "https-auth-clients",
@@ -497,9 +485,9 @@ export const OPTIONS = [
     default: "no",
     choices: ["yes", "no", "optional"],
     meaning:
-      "Whether clients of https-port have to show a certificate, which tls-ca-cert-file checks; optional checks one that is shown.",
+      "Whether HTTPS clients must present a certificate signed by tls-ca-cert-file. With optional, a certificate is verified if present.",
     zero: null,
-    danger: "With yes, probes and browsers need a certificate, too.",
+    danger: "With yes, probes and browsers also need certificates.",
   },
   {
     name: "announce-host",
@@ -508,10 +496,9 @@ export const OPTIONS = [
     syntax: HOST,
     placeholder: "host",
     default: "",
-    meaning:
-      "Host name, IPv4 address or IPv6 address that is advertised for this node to Sentinel and Cluster clients.",
-    zero: "empty: that of peers; of a node on its own the address at which the client has come",
-    danger: "Clients that cannot reach it find no server, or wait for one.",
+    meaning: "Host name or IP address advertised to Sentinel and Cluster clients.",
+    zero: "empty: the host in peers or, on a single node, the address that the client connected to",
+    danger: "Clients must be able to reach it.",
   },
   announcedPort("port", "Sentinel replies"),
   announcedPort("tls-port", "Sentinel replies if tls-cluster is on"),
@@ -527,11 +514,9 @@ export const OPTIONS = [
     default: 300,
     min: 0,
     max: SECONDS_MAX,
-    meaning:
-      "Silence after which the system probes whether a client's machine is still there (SO_KEEPALIVE).",
-    zero: "never probe",
-    danger:
-      "Without probes, connections of clients that lost power stay open and count as clients.",
+    meaning: "Idle time before TCP keepalive probes are sent to a client.",
+    zero: "no probes",
+    danger: "Without probes, connections from dead machines stay open.",
   },
   {
     name: "timeout",
@@ -542,9 +527,9 @@ export const OPTIONS = [
     default: 0,
     min: 0,
     max: SECONDS_MAX,
-    meaning: "Closes a client that has sent nothing for this long.",
-    zero: "never close an idle client",
-    danger: "Shorter than a pool keeps idle connections, it makes the pool's next command fail.",
+    meaning: "Idle time after which a client connection is closed.",
+    zero: "never",
+    danger: "Keep it above the idle time of your connection pools.",
   },
   {
     name: "notify-keyspace-events",
@@ -553,20 +538,19 @@ export const OPTIONS = [
     placeholder: "letters",
     default: "",
     meaning:
-      "Events of keys that subscribers of this node are told of: K on __keyspace@0__:key, E on __keyevent@0__:event, with x for keys whose time is over, g for deleted ones and others of any type, $ l s h z for one type, A for all.",
+      "Keyspace notifications that this node publishes, as in Redis. K and E select the channels. The other letters select events: x expired, g generic, $ l s h z by data type, A all.",
     zero: "empty: none",
-    danger: "Each write makes up to two messages, which are held against all patterns.",
+    danger: "Each write produces up to two messages.",
   },
   {
     name: "dir",
     section: "Data",
     kind: "path",
-    placeholder: "folder",
+    placeholder: "directory",
     default: "./paxlock-data",
-    meaning: "The data folder: log and state of this node. Made if it is not there.",
+    meaning: "Data directory for this node's log and state. It is created if missing.",
     zero: null,
-    danger:
-      "Another folder means other locks. A network file system may lie about what is on disk; use a local one.",
+    danger: "Use a local disk, because network file systems may not honour fsync.",
   },
   {
     name: "groups",
@@ -577,9 +561,9 @@ export const OPTIONS = [
     min: 1,
     max: GROUPS_MAX,
     meaning:
-      "Paxos groups that a new cluster begins with, among which keys are shared out by hash slot; each may be led by another node. PAXOS.GROUPS changes the number later. A node that joins is given the number that the cluster began with; for a data folder that exists it may be left away, and another number keeps the node from starting.",
+      "Number of Paxos groups in a new cluster. Change it later with PAXOS.GROUPS. A joining node needs the cluster's initial number. On a restart, omit it or keep it unchanged.",
     zero: null,
-    danger: "With several, each lock costs more processor time.",
+    danger: "More groups cost more CPU time per lock.",
   },
   {
     name: "ties",
@@ -588,9 +572,9 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: true,
     meaning:
-      "For a command, script or transaction with keys of several groups, moves their hash slots to the lowest of these groups. With no, clients of this node get CROSSSLOT for it.",
+      "Whether a command, script or transaction with keys in several groups moves their hash slots to the lowest of those groups. With no, it fails with CROSSSLOT.",
     zero: null,
-    danger: "Programs that combine keys at random end with all of them in group 0.",
+    danger: "Programs that combine arbitrary keys eventually move all slots to group 0.",
   },
   {
     name: "node-id",
@@ -601,9 +585,9 @@ export const OPTIONS = [
     min: 1,
     max: NODE_ID_MAX,
     meaning:
-      "Number of this node in its cluster; with peers it must be given. Fixed when the data folder is made: later it may be left away, and another number keeps the node from starting.",
+      "ID of this node, required with peers. It is stored in the data directory and cannot change.",
     zero: null,
-    danger: "Two nodes of one cluster with the same number would break every promise.",
+    danger: "Two nodes with the same ID break all guarantees.",
   },
   {
     name: "cluster-id",
@@ -613,10 +597,9 @@ export const OPTIONS = [
     default: "",
     lengthMax: 64,
     meaning:
-      "Cluster that the data folder must belong to; a new folder is made for it. The node refuses to start on a folder of another cluster.",
-    zero: `empty: with peers ${DEFAULT_CLUSTER_ID}, so that all nodes agree; without, take the folder as it is, and a new one draws a random name`,
-    danger:
-      "A wrong name keeps the node from starting; no data is touched. Two clusters with one name and one network should have names of their own: nodes tell each other apart by it.",
+      "Cluster name, stored in the data directory. A node rejects directories and peers that have another name.",
+    zero: `empty: ${DEFAULT_CLUSTER_ID} if peers is set, otherwise the stored name or a random one`,
+    danger: "Give clusters on the same network different names.",
   },
   {
     name: "peers",
@@ -626,10 +609,10 @@ export const OPTIONS = [
     default: [],
     countMax: CLUSTER_NODES_MAX,
     meaning:
-      "All nodes of the cluster with the addresses at which they reach one another, this node too: 1=host:port,2=host:port,3=host:port. The same list on every node. Host names are looked up at each connection. The list founds the cluster; later members come and go by PAXOS.ADDNODE and PAXOS.REMOVENODE.",
-    zero: "empty: a node on its own",
+      "Peer addresses of all initial members, including this node: 1=host:port,2=host:port,3=host:port. Host names are resolved at each connection. Change members later with PAXOS.ADDNODE and PAXOS.REMOVENODE.",
+    zero: "empty: a single node",
     danger:
-      "Nodes founded with different lists refuse one another. An even number of nodes survives no more failures than one less; without peer-tls-cert whoever reaches these ports can read and change every lock.",
+      "All initial members need the same list. Use an odd number of nodes. Without peer-tls-cert, anyone who can reach these ports can change every lock.",
   },
   {
     name: "join",
@@ -638,10 +621,10 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: false,
     meaning:
-      "A new data folder founds no cluster but waits until PAXOS.ADDNODE, sent to the running cluster, adds this node; peers names the running nodes and this one.",
+      "Makes a node with an empty data directory wait for PAXOS.ADDNODE instead of bootstrapping a cluster. List the running nodes and this node in peers.",
     zero: null,
     danger:
-      "Without it, a node with an empty folder that takes the number of one that lost its data is refused: it would have forgotten its promises. Give it a new number, and yes here.",
+      "A node that has lost its data must join under a new ID, because it has forgotten its Paxos promises.",
   },
   {
     name: "bootstrap",
@@ -650,10 +633,10 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: true,
     meaning:
-      "Whether a node with an empty data directory may start a new cluster. With no, such a node exits instead, unless join is yes. In production, set it to no once every initial node has connected to the cluster.",
+      "Whether a node with an empty data directory may start a new cluster. With no, it exits unless join is yes. In production, set it to no once every initial member has connected.",
     zero: null,
     danger:
-      "With yes, nodes that have lost their data and cannot reach any node that knew them start a second cluster, which grants the same locks again.",
+      "With yes, nodes that lose their data while isolated can start a second cluster and grant the same locks again.",
   },
   {
     name: "bootstrap-wait",
@@ -666,10 +649,10 @@ export const OPTIONS = [
     min: 0,
     max: 600_000,
     meaning:
-      "How long a node with peers and an empty data directory waits for an existing cluster to dial it before it bootstraps. It waits a third of this time if all other nodes in peers have answered.",
-    zero: "only the nodes in peers are asked",
+      "How long a node with peers and an empty data directory waits for an existing cluster to contact it. It waits a third of this time if all peers have answered.",
+    zero: "ask only the nodes in peers",
     danger:
-      "If it is shorter than the cluster needs to reach a restarted node, DNS caching included, a node that has lost its data may grant locks until it is reached.",
+      "If it is too short, for example because of DNS caching, a node that has lost its data may grant locks.",
   },
   {
     name: "peer-bind",
@@ -677,11 +660,10 @@ export const OPTIONS = [
     kind: "listen-address",
     placeholder: "address",
     default: "",
-    meaning:
-      "Address and port to listen on for the other nodes, *:port for every address of the machine.",
-    zero: "empty: this node's own entry in peers",
+    meaning: "Address to listen on for peers, as host:port or *:port.",
+    zero: "empty: this node's entry in peers",
     danger:
-      "Behind NAT or a published container port the entry in peers is no address of this machine and must be given here as it is inside. A host name that this machine takes for loopback (127.0.1.1 on Debian) cannot be reached from others: give *:port.",
+      "Set it behind NAT or a published container port, or if the host name resolves to a loopback address, as on Debian.",
   },
   {
     name: "peer-tls-cert",
@@ -690,10 +672,9 @@ export const OPTIONS = [
     placeholder: "file",
     default: "",
     meaning:
-      "PEM or DER file with this node's certificate and its chain. With peer-tls-key and peer-tls-ca, nodes speak only TLS with one another and each checks the other's certificate. It must name the host in peers, and allow both serverAuth and clientAuth. A changed file is used from the next connection on.",
+      "PEM or DER file with the certificate chain for mutual TLS between nodes. It must name the host in peers and allow serverAuth and clientAuth. New connections use a changed file.",
     zero: "empty: no TLS between nodes",
-    danger:
-      "An expired certificate keeps nodes apart at their next connection. All nodes switch to TLS together: one with and one without refuse one another.",
+    danger: "Enable it on all nodes together. Nodes cannot reconnect once it expires.",
   },
   {
     name: "peer-tls-key",
@@ -701,9 +682,9 @@ export const OPTIONS = [
     kind: "path",
     placeholder: "file",
     default: "",
-    meaning: "PEM or DER file with the private key of peer-tls-cert, without a passphrase.",
+    meaning: "PEM or DER file with the unencrypted private key of peer-tls-cert.",
     zero: "empty: no TLS between nodes",
-    danger: "Whoever can read the file can pass for this node.",
+    danger: "Anyone who can read it can impersonate this node.",
   },
   {
     name: "peer-tls-ca",
@@ -711,10 +692,9 @@ export const OPTIONS = [
     kind: "path",
     placeholder: "file",
     default: "",
-    meaning: "PEM or DER file with the certificates of the authorities whose nodes are let in.",
+    meaning: "PEM or DER file with the CA certificates that verify peers.",
     zero: "empty: no TLS between nodes",
-    danger:
-      "Every certificate of such an authority is let in as a node: use one that signs for this cluster only.",
+    danger: "Any certificate from these CAs is accepted as a node, so use a dedicated CA.",
   },
   {
     name: "request-timeout",
@@ -726,10 +706,10 @@ export const OPTIONS = [
     min: 100,
     max: 600_000,
     meaning:
-      "How long a command may wait for its group to decide before the client gets an error: CLUSTERDOWN or TRYAGAIN when nothing has been done, UNKNOWN when it may have been.",
+      "How long a command waits for its group before it fails with CLUSTERDOWN, TRYAGAIN or UNKNOWN.",
     zero: null,
     danger:
-      "Shorter than a failover, some election-timeout times three, each failover reaches clients as errors; longer than the clients' own time-outs, they give up without a reason.",
+      "Keep it above the failover time (about three times election-timeout) and below client timeouts.",
   },
   {
     name: "session-grace",
@@ -741,10 +721,9 @@ export const OPTIONS = [
     min: 0,
     max: 600_000,
     meaning:
-      "How long the session of a client whose connection has closed lives on: its locks taken with BIND stay, and a client that comes back with LOCK.SESSION RESUME, on any node, keeps them and its place in the queues.",
-    zero: "everything ends with the connection",
-    danger:
-      "Longer, locks of clients that died stay held for longer; shorter than a client takes to reconnect, it loses its locks with each broken connection.",
+      "How long a session outlives its connection. Until then, LOCK.SESSION RESUME on any node recovers its bound locks and queue positions.",
+    zero: "the session ends with the connection",
+    danger: "Allow enough time to reconnect. Locks of dead clients stay held this long.",
   },
   {
     name: "session-timeout",
@@ -756,10 +735,10 @@ export const OPTIONS = [
     min: 500,
     max: 600_000,
     meaning:
-      "Silence of a node after which the sessions of its clients end, and with them their places in queues and their locks taken with BIND. Give all nodes the same.",
+      "How long a node may be silent before its clients lose their sessions, bound locks and queue positions.",
     zero: null,
     danger:
-      "Shorter than a failover or a pause of a node, clients that are well lose their locks; longer, those who wait behind the clients of a dead node wait for longer.",
+      "Use the same value on all nodes. Keep it above failover times and node pauses. A longer timeout delays the release of a dead node's locks.",
   },
   {
     name: "heartbeat-interval",
@@ -771,10 +750,10 @@ export const OPTIONS = [
     min: 10,
     max: 10_000,
     meaning:
-      "How often a leader tells the others that it is there, and renews its lease. Some round trips of the network, as in etcd.",
+      "How often a leader sends heartbeats, which renew its lease. Allow a few network round trips.",
     zero: null,
     danger:
-      "leader-lease must be at least three times as long, so that two lost heartbeats in a row do no harm. Short, it costs processor time in every group.",
+      "It must be at most a third of leader-lease, so that two heartbeats can be lost. Short intervals cost CPU time in every group.",
   },
   {
     name: "election-timeout",
@@ -786,10 +765,10 @@ export const OPTIONS = [
     min: 50,
     max: 60_000,
     meaning:
-      "Silence of a leader after which another node seeks to lead: each time a time between this and two thirds more is drawn.",
+      "How long a leader may be silent before another node starts an election. Each node adds a random delay of up to two thirds.",
     zero: null,
     danger:
-      "Short, a busy machine costs needless elections; long, a failed leader is missed for longer. It may not be shorter than leader-lease, for until that is over nobody can be elected.",
+      "It must be at least leader-lease. Low values cause needless elections under load, and high values slow failover.",
   },
   {
     name: "leader-lease",
@@ -801,10 +780,10 @@ export const OPTIONS = [
     min: 30,
     max: 60_000,
     meaning:
-      "How long the nodes that answered a heartbeat follow nobody else: the leader answers reads alone for as long. A restarted node waits for one lease before it votes.",
+      "How long followers promise not to elect another leader after a heartbeat. During the lease, the leader serves reads locally. A restarted node waits one lease before voting.",
     zero: null,
     danger:
-      "Nodes with different leases could have two leaders, so they refuse one another: to change it, stop all nodes. A failover takes at least what is left of it.",
+      "Failover waits for the lease to expire. Nodes with different values reject each other, so stop all nodes to change it.",
   },
   {
     name: "peer-queue-bytes",
@@ -815,10 +794,9 @@ export const OPTIONS = [
     min: MB,
     max: 4 * GB,
     meaning:
-      "Bytes that may wait for each other node; past them messages to it are dropped and sent again later. A single message is never too large.",
+      "Size of the send queue for each peer. When it is full, messages are dropped and resent later. A single message always fits.",
     zero: null,
-    danger:
-      "Low, a short stall costs repeats; high, a node that does not read costs as much memory.",
+    danger: "A stalled peer uses this much memory.",
   },
   {
     name: "requirepass",
@@ -827,10 +805,10 @@ export const OPTIONS = [
     placeholder: "password",
     default: "",
     bytesMax: 512,
-    meaning: "Password that clients must give with AUTH or HELLO.",
+    meaning: "Password of the default user.",
     zero: "empty: no password",
     danger:
-      "On the command line every user of the machine can read it in the list of processes: prefer requirepass-file.",
+      "Prefer requirepass-file, because command-line arguments are visible in the process list.",
   },
   {
     name: "requirepass-file",
@@ -839,9 +817,9 @@ export const OPTIONS = [
     placeholder: "file",
     default: "",
     meaning:
-      "File that holds the password and nothing else (one line end is cut off); read once, at start.",
-    zero: "empty: no such file",
-    danger: "Whoever can read the file can take and free locks.",
+      "File with the default user's password, read at startup. One trailing newline is ignored.",
+    zero: "empty: no file",
+    danger: "Make it readable only by the node.",
   },
   {
     name: "rescue-default-user",
@@ -850,9 +828,9 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: false,
     meaning:
-      "At this node the user default may do everything, with the password of requirepass, whatever ACL SETUSER has made of it: for when nobody can log in any more.",
+      "Gives the default user all permissions and the password from requirepass, on this node only. Use it when nobody can log in.",
     zero: null,
-    danger: "Leave it out again once the users are as they should be.",
+    danger: "Remove it once the users are repaired.",
   },
   {
     name: "protected-mode",
@@ -860,9 +838,9 @@ export const OPTIONS = [
     kind: "boolean",
     placeholder: "yes|no",
     default: true,
-    meaning: "Without a password, refuses clients that do not come from this machine.",
+    meaning: "Rejects clients from other machines while no password is set.",
     zero: null,
-    danger: "With no, and no password, anyone who can reach the port can take and free locks.",
+    danger: "With no and without a password, anyone can acquire and release locks.",
   },
   {
     name: "http-allowed-hosts",
@@ -872,10 +850,9 @@ export const OPTIONS = [
     default: [],
     countMax: 64,
     meaning:
-      "Host names that HTTP requests without a password may use for this node, in addition to localhost and IP addresses; * allows any name. This stops web pages from reaching the node through DNS rebinding.",
-    zero: "empty: no other names; with protected-mode no, only requests with an Origin header are checked",
-    danger:
-      "With * and no password, a web page can break locks through any browser that can reach the port.",
+      "Host names allowed in HTTP requests without a password, besides localhost and IP addresses. This prevents DNS rebinding.",
+    zero: "empty: none, but with protected-mode no, only requests with an Origin header are checked",
+    danger: "With * (any name) and no password, a web page can break locks.",
   },
   {
     name: "maxclients",
@@ -886,10 +863,9 @@ export const OPTIONS = [
     min: 1,
     max: 1_000_000,
     meaning:
-      "Maximum number of client connections. A full node closes the oldest connection that has not logged in, or else rejects the new one. One tenant can use half of the connections that others leave free. A tenth, at most 64, is reserved for users without a tenant.",
+      "Maximum number of Redis client connections. A full node closes the oldest unauthenticated connection, or else rejects the new one. One tenant can use half of the connections that others leave free.",
     zero: null,
-    danger:
-      "Each client costs memory and a file descriptor: the limit of open files (ulimit -n) must be higher.",
+    danger: "The open file limit (ulimit -n) must be higher.",
   },
   {
     name: "proto-max-bulk-len",
@@ -899,10 +875,9 @@ export const OPTIONS = [
     default: REQUEST_BULK_BYTES_MAX,
     min: MB,
     max: REQUEST_BULK_BYTES_MAX,
-    meaning:
-      "Largest size that one argument of a command may announce; a larger one is a protocol error.",
+    meaning: "Maximum declared length of one argument. A longer one is a protocol error.",
     zero: null,
-    danger: `Above client-query-buffer-limit it has no effect; values have a bound of their own, ${VALUE_BYTES_MAX / MB}mb.`,
+    danger: `Values are separately limited to ${VALUE_BYTES_MAX / MB}mb, and requests to client-query-buffer-limit.`,
   },
   {
     name: "client-query-buffer-limit",
@@ -912,9 +887,9 @@ export const OPTIONS = [
     default: REQUEST_BYTES_MAX,
     min: MB,
     max: 256 * MB,
-    meaning: "Bytes of one unfinished request held for a client; past them the client is closed.",
+    meaning: "Maximum size of one request. A client that exceeds it is disconnected.",
     zero: null,
-    danger: `High, a few clients can use up the memory; below ${(2 * OPERATION_BYTES_MAX) / MB}mb, a command somewhat too big is cut off instead of answered.`,
+    danger: `Each client can use this much memory. Below ${(2 * OPERATION_BYTES_MAX) / MB}mb, a slightly oversized command causes a disconnect instead of an error.`,
   },
   {
     name: "output-buffer-limit",
@@ -925,9 +900,9 @@ export const OPTIONS = [
     min: 0,
     max: 64 * GB,
     meaning:
-      "Bytes held for a client that does not read: replies, and what it sends meanwhile; past them it is closed at once.",
+      "Maximum unread replies and pending input for one client. A client that exceeds it is disconnected.",
     zero: "no limit",
-    danger: "Without a limit one client that does not read can use up the memory.",
+    danger: "Without a limit, one client can exhaust memory.",
   },
   {
     name: "output-buffer-soft-limit",
@@ -937,10 +912,9 @@ export const OPTIONS = [
     default: 64 * MB,
     min: 0,
     max: 64 * GB,
-    meaning:
-      "Bytes of replies held for a client that may not be exceeded for longer than output-buffer-soft-time.",
-    zero: "no soft limit",
-    danger: "Low, it cuts off slow clients that would have caught up.",
+    meaning: "Size of unread replies that a client may exceed only for output-buffer-soft-time.",
+    zero: "no limit",
+    danger: "Low values disconnect slow clients.",
   },
   {
     name: "output-buffer-soft-time",
@@ -951,9 +925,9 @@ export const OPTIONS = [
     default: 60,
     min: 0,
     max: SECONDS_MAX,
-    meaning: "How long a client may stay above output-buffer-soft-limit before it is closed.",
-    zero: "not at all: the soft limit closes at once",
-    danger: "Long, slow clients hold memory for longer.",
+    meaning: "How long a client may exceed output-buffer-soft-limit.",
+    zero: "disconnect immediately",
+    danger: "Slow clients hold memory this long.",
   },
   {
     name: "pubsub-output-buffer-limit",
@@ -964,9 +938,9 @@ export const OPTIONS = [
     min: 0,
     max: 64 * GB,
     meaning:
-      "Bytes of messages and replies held for a subscriber that does not read; past them it is closed at once.",
+      "Maximum unread messages and replies for one subscriber. A subscriber that exceeds it is disconnected.",
     zero: "no limit",
-    danger: "Without a limit one subscriber that does not read can use up the memory.",
+    danger: "Without a limit, one subscriber can exhaust memory.",
   },
   {
     name: "pubsub-output-buffer-soft-limit",
@@ -977,9 +951,9 @@ export const OPTIONS = [
     min: 0,
     max: 64 * GB,
     meaning:
-      "Bytes held for a subscriber that may not be exceeded for longer than pubsub-output-buffer-soft-time.",
-    zero: "no soft limit",
-    danger: "Low, it cuts off slow subscribers that would have caught up.",
+      "Size of unread messages that a subscriber may exceed only for pubsub-output-buffer-soft-time.",
+    zero: "no limit",
+    danger: "Low values disconnect slow subscribers.",
   },
   {
     name: "pubsub-output-buffer-soft-time",
@@ -990,10 +964,9 @@ export const OPTIONS = [
     default: 60,
     min: 0,
     max: SECONDS_MAX,
-    meaning:
-      "How long a subscriber may stay above pubsub-output-buffer-soft-limit before it is closed.",
-    zero: "not at all: the soft limit closes at once",
-    danger: "Long, slow subscribers hold memory for longer.",
+    meaning: "How long a subscriber may exceed pubsub-output-buffer-soft-limit.",
+    zero: "disconnect immediately",
+    danger: "Slow subscribers hold memory this long.",
   },
   {
     name: "slowlog-log-slower-than",
@@ -1005,9 +978,9 @@ export const OPTIONS = [
     min: -1,
     max: SECONDS_MAX * 1_000_000,
     minusOne: "log nothing",
-    meaning: "Commands that took longer are kept for SLOWLOG.",
+    meaning: "Commands that take longer than this are recorded in SLOWLOG.",
     zero: "log every command",
-    danger: "Low, it fills the log with ordinary commands and costs time for each.",
+    danger: "Low values slow down ordinary commands.",
   },
   {
     name: "slowlog-max-len",
@@ -1017,9 +990,9 @@ export const OPTIONS = [
     default: 128,
     min: 0,
     max: 1_000_000,
-    meaning: "Entries that SLOWLOG keeps; the oldest go first.",
-    zero: "keep none",
-    danger: "Each entry holds its command's arguments in memory.",
+    meaning: "Number of recent entries that SLOWLOG keeps.",
+    zero: "none",
+    danger: "Each entry keeps its arguments in memory.",
   },
   {
     name: "log-lock-waits-longer-than",
@@ -1031,9 +1004,9 @@ export const OPTIONS = [
     min: 0,
     max: SECONDS_MAX,
     meaning:
-      "The log tells of a client of this node that has waited for a lock for this long, with its name and address.",
-    zero: "tell of none",
-    danger: "Where long queues are meant, it tells of each client in them, up to 20 a second.",
+      "Logs the name and address of any client of this node that waits this long for a lock.",
+    zero: "disabled",
+    danger: "Long queues produce up to 20 lines per second.",
   },
   {
     name: "log-lock-holds-longer-than",
@@ -1045,10 +1018,9 @@ export const OPTIONS = [
     min: 0,
     max: SECONDS_MAX,
     meaning:
-      "The log tells of a lock that a client of this node has held for this long, with its name and address, and again when that ends. What SET writes without NX is no lock here.",
-    zero: "tell of none",
-    danger:
-      "Each lock costs a little processor time and memory; of 100,000 held at once, later ones are passed over.",
+      "Logs when a client of this node has held a lock this long, and again when the hold ends. SET without NX is ignored.",
+    zero: "disabled",
+    danger: "Tracking costs CPU time and memory, and covers at most 100,000 locks.",
   },
   {
     name: "log-level",
@@ -1057,9 +1029,9 @@ export const OPTIONS = [
     placeholder: "level",
     default: "info",
     choices: LOG_LEVELS,
-    meaning: "Least important messages to log.",
+    meaning: "Lowest severity that is logged.",
     zero: null,
-    danger: "Above warn, failures that need a person pass unseen; trace and debug are slow.",
+    danger: "Levels above warn hide failures. The levels trace and debug are slow.",
   },
   {
     name: "log-format",
@@ -1068,10 +1040,9 @@ export const OPTIONS = [
     placeholder: "format",
     default: "auto",
     choices: LOG_FORMATS,
-    meaning:
-      "json: one object per line. pretty: for people. auto: pretty on a terminal, json elsewhere.",
+    meaning: "Log format. With auto, it is pretty on a terminal and json otherwise.",
     zero: null,
-    danger: "Programs that collect logs cannot read pretty.",
+    danger: "Log collectors need json.",
   },
   {
     name: "otlp-endpoint",
@@ -1080,9 +1051,9 @@ export const OPTIONS = [
     placeholder: "url",
     default: "",
     meaning:
-      "OpenTelemetry collector that is sent traces (OTLP over HTTP, as JSON; /v1/traces is added), such as http://localhost:4318: spans of each request over HTTP that has a traceparent.",
-    zero: "empty: no traces",
-    danger: "The collector learns the names of locks. One that is away costs traces, nothing else.",
+      "OpenTelemetry collector (OTLP over HTTP, JSON), such as http://localhost:4318. The node appends /v1/traces, and traces HTTP requests that have a traceparent header.",
+    zero: "empty: no tracing",
+    danger: "Traces contain lock names. A collector outage loses only traces.",
   },
   {
     name: "trace-slow-commands",
@@ -1091,9 +1062,9 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: false,
     meaning:
-      "Sends a span to otlp-endpoint, too, for each command that slowlog-log-slower-than takes for slow, up to 100 a second.",
+      "Also sends spans for commands slower than slowlog-log-slower-than, up to 100 per second.",
     zero: null,
-    danger: "With a low threshold it costs time for ordinary commands.",
+    danger: "A low threshold slows down ordinary commands.",
   },
   {
     name: "config",
@@ -1103,13 +1074,13 @@ export const OPTIONS = [
     default: "",
     notInFile: true,
     meaning:
-      "File with one option per line, as in redis.conf: a name, a space, the value; # begins a comment line; values with spaces stand in quotes.",
+      "Configuration file in redis.conf format: one name and value per line. Quote values that contain spaces. Lines starting with # are comments.",
     zero: "empty: no file",
-    danger: "It may hold a password: let only the node's user read it.",
+    danger: "If it contains a password, make it readable only by the node.",
   },
 ] as const satisfies readonly Option[];
 
-/** Variables that `paxlock exec` sets for its command, which may well be `paxlock` again. These are no options. */
+/** Variables that `paxlock exec` sets for its command, which may be `paxlock` itself. They are not options. */
 export const EXEC_VARIABLES = ["PAXLOCK_KEY", "PAXLOCK_OWNER", "PAXLOCK_TOKEN"] as const;
 
 export type OptionName = (typeof OPTIONS)[number]["name"];
@@ -1123,7 +1094,7 @@ export function findOption(name: string): (Option & { readonly name: OptionName 
   return rows.get(name);
 }
 
-/** The environment variable of an option: `PAXLOCK_` and the name in capitals. */
+/** The environment variable of an option: `PAXLOCK_` and the name in upper case. */
 export function environmentName(option: Pick<Option, "name">): string {
   return `PAXLOCK_${option.name.replaceAll("-", "_").toUpperCase()}`;
 }

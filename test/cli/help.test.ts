@@ -38,7 +38,7 @@ suite("cli/help", (test) => {
         option.kind === "duration" && option.minusOne !== undefined
           ? `-1: ${option.minusOne}.`
           : "",
-        `Danger: ${option.danger}`,
+        `Caution: ${option.danger}`,
       ];
       for (const part of parts) assert.ok(text.includes(part), `${option.name}: ${part}`);
     }
