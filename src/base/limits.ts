@@ -734,6 +734,21 @@ export const SUBSCRIPTIONS_BYTES_MAX = 128 * 1024 * 1024;
 export const PATTERNS_MAX = 4_096;
 
 /**
+ * Master names that a node remembers for `+switch-master`, besides `sentinel-master`. Each leader change sends one
+ * message per name to each subscriber. The least recently requested name is dropped first.
+ */
+export const SENTINEL_NAMES_MAX = 128;
+
+/** Bytes of a master name that is remembered for `+switch-master`. Longer names still resolve to the master. */
+export const SENTINEL_NAME_BYTES_MAX = 253;
+
+/**
+ * Memory for all subscriptions on a Sentinel port that needs no login. It is separate from the limit for the other
+ * ports, so that anonymous clients cannot exhaust that one.
+ */
+export const SENTINEL_SUBSCRIPTIONS_BYTES_MAX = 16 * 1024 * 1024;
+
+/**
  * Bytes that a node's clients may publish to other nodes in one tick, counted once for each node. At
  * 50 ms a tick some 80 MB a second: they share the links with the groups' consensus.
  */

@@ -2,12 +2,7 @@
  * The master names that Sentinel clients have asked this node for. Every name leads to the same master, but clients
  * such as Jedis follow `+switch-master` only if it carries the name that they use.
  */
-
-/** Each leader change sends one message per name to each subscriber. */
-export const SENTINEL_NAMES_MAX = 128;
-
-/** As for `sentinel-master`. Longer names still resolve to the master. */
-export const SENTINEL_NAME_BYTES_MAX = 253;
+import { SENTINEL_NAME_BYTES_MAX, SENTINEL_NAMES_MAX } from "../base/limits.ts";
 
 export class MasterNames {
   /** By database, because a tenant must not learn the names of others. Least recently used first. */

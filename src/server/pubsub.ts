@@ -15,6 +15,7 @@ import { isInRange } from "../base/hash-slot.ts";
 import { isWithinShare } from "../base/fair-share.ts";
 import {
   PATTERNS_MAX,
+  SENTINEL_SUBSCRIPTIONS_BYTES_MAX,
   SUBSCRIPTION_OVERHEAD_BYTES,
   SUBSCRIPTIONS_BYTES_MAX,
 } from "../base/limits.ts";
@@ -71,9 +72,6 @@ export interface Audience {
   appeared(kind: SubscriptionKind, name: string): void;
   vanished(kind: SubscriptionKind, name: string): void;
 }
-
-/** Anonymous subscribers have a budget of their own, so that they cannot exhaust that of the other ports. */
-const SENTINEL_SUBSCRIPTIONS_BYTES_MAX = SUBSCRIPTIONS_BYTES_MAX / 8;
 
 type Index = Map<string, Set<Subscriber>>;
 
