@@ -6,6 +6,7 @@
 import { parseEndpoint } from "../base/address.ts";
 import { GROUPS_MAX, NODE_ID_MAX } from "../base/limits.ts";
 import { OK, type ErrorReply } from "../base/reply.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import { parseInteger } from "./arguments.ts";
 import type { CommandSpec, Plan } from "./contract.ts";
 import * as errors from "./error-replies.ts";
@@ -72,7 +73,7 @@ export const paxosHealthSpec = {
     "Returns OK if this node knows a leader of every group and accepts writes, otherwise an error; needs no login",
   complexity: "O(N) in the number of groups",
   since: "0.2.0",
-  level: 5,
+  level: FEATURES.healthCommand,
   plan: (_args, _session, server) => {
     const groups = server.groupStatistics();
     // Checked first, because failing disks also prevent an election.

@@ -79,6 +79,8 @@ export const FEATURES = {
   sharedWhileAway: 4,
 
   // Level 5.
+  /** PAXOS.HEALTH exists: a script that calls it gets "not allowed" instead of "unknown command". */
+  healthCommand: 5,
   /** ACL SETUSER merges `%R~p` and `%W~p`, and accepts rules that deny a subcommand of CLUSTER or SENTINEL. */
   redisAclRules: 5,
   /** Scripts may call LOCK.TOKEN with OWNER. */
