@@ -37,6 +37,9 @@ const MOVES = ["--moves", "--short"] as const;
 /** Small runs in which nodes restart with an empty disk. */
 const EMPTY_DISKS = ["--empty-disks", "--clients=2", "--groups=1"] as const;
 
+/** The same, with pipelines of scripts that use undeclared keys. */
+const SCRIPTS = [...MOVES, "--scripts", "--faults=none", "--clients=1", "--element-clients=0"];
+
 export const MUTANTS: readonly Mutant[] = [
   {
     title: "a feature is used before all nodes know it",
@@ -674,6 +677,20 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (isKnown) {",
     flags: [...MOVES, "--faults=none"],
     known: "mutant-3",
+  },
+  {
+    title: "a script that is run again overtakes a later command on a key that it did not declare",
+    file: "replica/routing/lane.ts",
+    find: "return [ANY_SLOT, ...slots].some((slot) => (this.#ranEarly",
+    replace: "return slots.slice(0, 1).some((slot) => (this.#ranEarly",
+    flags: SCRIPTS,
+  },
+  {
+    title: "a group lets a confined script touch any of its keys",
+    file: "machine/running-script.ts",
+    find: "if (isAllowed && this.#keyspace.ownership.owns(this.#db, key)) return true;",
+    replace: "if (this.#keyspace.ownership.owns(this.#db, key)) return true;",
+    flags: SCRIPTS,
   },
   {
     title: "a read that is sent again sees what a later script wrote to an undeclared key",

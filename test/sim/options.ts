@@ -38,6 +38,7 @@ export const USAGE = `npm run sim -- [flags]
   --no-moves         none does
   --empty-disks      nodes restart with an empty disk, as in a sixth of all runs
   --no-empty-disks   none does
+  --scripts          pipelines have scripts that use undeclared keys
   --short            a second under faults, with few clients
   --faults=A,B       of network, disk, clock, crash, pause, handover, members; or none
   --without=N,N      leave out planned faults by number
@@ -70,6 +71,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         "no-moves": { type: "boolean" },
         "empty-disks": { type: "boolean" },
         "no-empty-disks": { type: "boolean" },
+        scripts: { type: "boolean" },
         short: { type: "boolean" },
         faults: { type: "string" },
         without: { type: "string" },
@@ -117,7 +119,7 @@ class Reader {
       const value = numbers[name];
       if (value !== null) given[name] = value;
     }
-    for (const flag of ["cycles", "short"] as const) {
+    for (const flag of ["cycles", "scripts", "short"] as const) {
       if (this.#values[flag] !== true) continue;
       given[flag] = true;
       this.#overrides.push(`--${flag}`);
