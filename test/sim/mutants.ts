@@ -62,6 +62,20 @@ export const MUTANTS: readonly Mutant[] = [
     flags: [...EMPTY_DISKS, "--nodes=3"],
   },
   {
+    title: "a script that a limit rejects keeps its earlier writes",
+    file: "machine/running-script.ts",
+    find: "if (isLimitError(reply)) this.limitError ??= reply;",
+    replace: "if (isLimitError(reply)) this.limitError ??= null;",
+    flags: ["--tenant", "--short"],
+  },
+  {
+    title: "a restart forgets what tenants owe",
+    file: "machine/machine.ts",
+    find: "this.#tenantWork.restore(meta.tenantDebts ?? []);",
+    replace: "this.#tenantWork.restore([]);",
+    flags: ["--tenant", "--faults=crash"],
+  },
+  {
     title: "a transaction is done though a watched key has changed",
     file: "machine/transaction.ts",
     find: "if (watched.some(hasChanged)) return NIL_ARRAY;",

@@ -39,6 +39,7 @@ export const USAGE = `npm run sim -- [flags]
   --empty-disks      nodes restart with an empty disk, as in a sixth of all runs
   --no-empty-disks   none does
   --scripts          pipelines have scripts that use undeclared keys
+  --tenant           a tenant runs into its limits
   --short            a second under faults, with few clients
   --faults=A,B       of network, disk, clock, crash, pause, handover, members; or none
   --without=N,N      leave out planned faults by number
@@ -72,6 +73,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         "empty-disks": { type: "boolean" },
         "no-empty-disks": { type: "boolean" },
         scripts: { type: "boolean" },
+        tenant: { type: "boolean" },
         short: { type: "boolean" },
         faults: { type: "string" },
         without: { type: "string" },
@@ -123,6 +125,10 @@ class Reader {
       if (this.#values[flag] !== true) continue;
       given[flag] = true;
       this.#overrides.push(`--${flag}`);
+    }
+    if (this.#values["tenant"] === true) {
+      given.tenant = true;
+      this.#overrides.push("--tenant");
     }
     for (const flag of ["moves", "no-moves"]) {
       if (this.#values[flag] !== true) continue;

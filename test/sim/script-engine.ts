@@ -41,6 +41,20 @@ function call({ args, level }: ScriptRun, host: ScriptHost): ScriptOutcome {
   return { kind: "done", reply };
 }
 
+/** Takes a lock in two steps, as Redisson does, with a lease of ARGV[1] ms. Then it spends ARGV[2] steps. */
+export const TAKE = `redis.call("hset", KEYS[1], "me", 1)
+redis.pcall("pexpire", KEYS[1], ARGV[1])
+for step = 1, ARGV[2] do end`;
+export const TAKE_SHA = sha1Hex(TAKE);
+
+function take({ keys: [key = ""], args: [leaseMs = "", steps] }: ScriptRun, host: ScriptHost): ScriptOutcome {
+  const taken = host.call(["hset", key, "me", "1"]);
+  if (isError(taken)) return { kind: "done", reply: taken };
+  host.call(["pexpire", key, leaseMs]);
+  host.spent?.(Number(steps));
+  return { kind: "done", reply: null };
+}
+
 const known = new Map<string, NativeScript | null>();
 
 function native(sha: string, body: string): NativeScript | null {
@@ -50,11 +64,11 @@ function native(sha: string, body: string): NativeScript | null {
 }
 
 export const nativeScripts: ScriptEngine = {
-  compile: (sha, body) =>
-    sha === PUT_SHA || body.startsWith(CALL) || native(sha, body) !== null ? null : NO_LUA,
+  compile: (sha, body) => sha === TAKE_SHA || sha === PUT_SHA || body.startsWith(CALL) || native(sha, body) !== null ? null : NO_LUA,
   run: (run, host) => {
     if (run.sha === PUT_SHA) return put(run, host);
     if (run.body.startsWith(CALL)) return call(run, host);
+    if (run.sha === TAKE_SHA) return take(run, host);
     const script = native(run.sha, run.body);
     const reply =
       script === null ? LEAVE_TO_LUA : script.program(new NativeCall(run, host, script.callLines));

@@ -60,6 +60,7 @@ import { Operator } from "./operator.ts";
 import type { NodeWitness, World } from "./sim-node.ts";
 import { SimNode } from "./sim-node.ts";
 import { SOLE_KEYS, SoleClient } from "./sole-client.ts";
+import { TenantClient } from "./tenant-client.ts";
 import type { Swarm } from "./swarm.ts";
 import { drawSwarm, groupsMaxOf } from "./swarm.ts";
 import { Tally } from "./tally.ts";
@@ -114,6 +115,7 @@ export class Simulation implements World, FaultyWorld {
   readonly lockClients: LockClients;
   readonly elementClients: ElementClients;
   readonly #soleClient: SoleClient;
+  readonly #tenantClient: TenantClient;
   readonly #operator: Operator;
   readonly #aim: Prng;
   readonly #aimHoles: Prng;
@@ -253,6 +255,7 @@ export class Simulation implements World, FaultyWorld {
     this.#injector = new FaultInjector(this, this.#root.split("injector"));
     this.#emptyDisks = new EmptyDisks(this, this.#root.split("empty disks"));
     this.#soleClient = new SoleClient(this, this.#root.split("sole client"));
+    this.#tenantClient = new TenantClient(this, this.#root.split("tenant client"));
     const inUse = [
       ...[...Object.values({ ...this.clients.keys }).flat(2), ...SOLE_KEYS],
       ...(swarm.lockClients === 0 ? [] : [...LOCK_KEYS, ...LOCK_KEYS]),
@@ -342,6 +345,7 @@ export class Simulation implements World, FaultyWorld {
     this.clients.start();
     this.lockClients.start();
     this.elementClients.start();
+    if (this.swarm.tenant) this.#tenantClient.start();
     if (this.swarm.moves || this.swarm.scripts) this.#soleClient.start();
     if (this.swarm.moves) this.#operator.start();
     this.events.runUntil(this.swarm.ticks * 1000);
@@ -351,6 +355,7 @@ export class Simulation implements World, FaultyWorld {
     this.lockClients.stop();
     this.elementClients.stopped = true;
     this.#soleClient.stopped = true;
+    this.#tenantClient.stopped = true;
     this.#operator.stop();
     this.#awaitRest();
     this.clients.readEverything();

@@ -44,6 +44,11 @@ suite(
       assert.ok(total.of("keys judged") > 10 * total.of("keys left unjudged"));
     });
 
+    test("a tenant that runs into its limits leaves no lock without a lease, under faults and moves", () => {
+      const { tally } = passed("tenant", { faults: FAULT_KINDS, tenant: true, moves: true, groups: 2 });
+      for (const kind of ["rolled back", "over rate"] as const) assert.ok(tally.of(kind) > 0, kind);
+    });
+
     test("a cluster without faults answers every call", () => {
       const { tally } = passed("calm", { faults: [], nodes: 3, groups: 4, lockClients: 0 });
       assert.is(tally.of("unknown") + tally.of("timed out"), 0);

@@ -27,6 +27,8 @@ export interface Swarm {
   readonly groups: number;
   /** An operator moves slots and founds groups, and clients use keys of several groups together. */
   readonly moves: boolean;
+  /** A tenant with limits takes locks too, see `tenant-client.ts`. */
+  readonly tenant: boolean;
   /** The client with a database of its own also sends scripts that use keys which they do not declare. */
   readonly scripts: boolean;
   /** The run is small, for many of them: see {@link shortened}. */
@@ -127,6 +129,7 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
     moves,
     // Only where moves were drawn: a seed that is run with or without `--moves` keeps its meaning.
     scripts: given.moves === undefined && moves && random.split("scripts").chance(1, 2),
+    tenant: false,
     short: false,
     moveEveryMs: moving.pick([30, 100, 300]),
     aftermathMs: 1_500,

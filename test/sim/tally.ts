@@ -62,6 +62,8 @@ const KINDS = [
   "undeclared keys used",
   "flushes",
   "scans",
+  "rolled back",
+  "over rate",
   "bodies sent",
   "bodies dropped",
   "bodies doubled",
