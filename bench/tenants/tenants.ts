@@ -11,8 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { ManagedProcess } from "../../test/support/managed-process.ts";
 import { PaxlockCluster } from "../../test/support/paxlock-cluster.ts";
-import type { RespClient } from "../../test/support/resp-client.ts";
-import { encodeCommand } from "../../test/support/resp-client.ts";
+import { encodeCommand, RespClient } from "../../test/support/resp-client.ts";
 import { RespError } from "../../test/support/resp3-reader.ts";
 import { processorSeconds } from "../machine.ts";
 import { loadTable, reached, type LoadRow, type Unit } from "../report.ts";
@@ -36,6 +35,8 @@ const LIMITS = ["LOCKS", 80_000, "WAITERS", 100, "BYTES", 80_000_000, "LEASE", 6
 const RATE = 500;
 const MAX_CLIENTS = 1_000;
 const INTERVAL_MS = 4;
+/** A long stall is a result to report, not a reason to give up. */
+const TIMEOUT_MS = 120_000;
 
 /** With several groups, only the workloads whose burst grows with the number of groups are repeated. */
 const CLUSTERS = [
@@ -44,6 +45,8 @@ const CLUSTERS = [
 ];
 
 export async function measureTenants(run: TenantsRun): Promise<LoadRow[]> {
+  // The nodes run from the build, as in production.
+  process.env["PAXLOCK_TEST_BUILT"] = "1";
   const rows: LoadRow[] = [];
   for (const { groups, workloads } of run.short ? CLUSTERS.slice(0, 1) : CLUSTERS) {
     const scratch = join(run.directory, `tenants-${groups}`);
@@ -160,7 +163,7 @@ async function addTenant(admin: RespClient, name: string): Promise<void> {
 }
 
 async function logIn(cluster: PaxlockCluster, id: number, user: string): Promise<RespClient> {
-  const client = await cluster.node(id).client();
+  const client = await RespClient.connect({ port: cluster.clientPort(id), timeoutMs: TIMEOUT_MS });
   await command(client, "AUTH", user, user);
   return client;
 }

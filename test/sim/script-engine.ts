@@ -47,7 +47,10 @@ redis.pcall("pexpire", KEYS[1], ARGV[1])
 for step = 1, ARGV[2] do end`;
 export const TAKE_SHA = sha1Hex(TAKE);
 
-function take({ keys: [key = ""], args: [leaseMs = "", steps] }: ScriptRun, host: ScriptHost): ScriptOutcome {
+function take(
+  { keys: [key = ""], args: [leaseMs = "", steps] }: ScriptRun,
+  host: ScriptHost,
+): ScriptOutcome {
   const taken = host.call(["hset", key, "me", "1"]);
   if (isError(taken)) return { kind: "done", reply: taken };
   host.call(["pexpire", key, leaseMs]);
@@ -64,7 +67,10 @@ function native(sha: string, body: string): NativeScript | null {
 }
 
 export const nativeScripts: ScriptEngine = {
-  compile: (sha, body) => sha === TAKE_SHA || sha === PUT_SHA || body.startsWith(CALL) || native(sha, body) !== null ? null : NO_LUA,
+  compile: (sha, body) =>
+    sha === TAKE_SHA || sha === PUT_SHA || body.startsWith(CALL) || native(sha, body) !== null
+      ? null
+      : NO_LUA,
   run: (run, host) => {
     if (run.sha === PUT_SHA) return put(run, host);
     if (run.body.startsWith(CALL)) return call(run, host);

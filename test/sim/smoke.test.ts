@@ -45,7 +45,12 @@ suite(
     });
 
     test("a tenant that runs into its limits leaves no lock without a lease, under faults and moves", () => {
-      const { tally } = passed("tenant", { faults: FAULT_KINDS, tenant: true, moves: true, groups: 2 });
+      const { tally } = passed("tenant", {
+        faults: FAULT_KINDS,
+        tenant: true,
+        moves: true,
+        groups: 2,
+      });
       for (const kind of ["rolled back", "over rate"] as const) assert.ok(tally.of(kind) > 0, kind);
     });
 

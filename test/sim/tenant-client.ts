@@ -86,7 +86,9 @@ export class TenantClient {
   #send(ask: Ask, resolve: (reply: Reply) => void): void {
     const ready = this.#world.nodes.filter(
       ({ up, retired, replica }) =>
-        up && !retired && replica?.groups.every(({ machine }) => machine.level >= FEATURES.limitRollback) === true,
+        up &&
+        !retired &&
+        replica?.groups.every(({ machine }) => machine.level >= FEATURES.limitRollback) === true,
     );
     if (ready.length === 0 || this.stopped) return;
     const later = (reply: Reply): void => {
