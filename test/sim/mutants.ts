@@ -53,6 +53,8 @@ export const MUTANTS: readonly Mutant[] = [
     find: "this.#leftMs = options.joins ? 0 : options.waitMs;",
     replace: "this.#leftMs = 0;",
     flags: [...EMPTY_DISKS, "--nodes=1"],
+    runs: 200,
+    known: "mutant-27",
   },
   {
     title: "an emptied node ignores a peer that knew its earlier disk",
