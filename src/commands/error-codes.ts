@@ -1,7 +1,7 @@
 /**
- * The codes of all errors: the first word of each, on which clients branch. When you add one: a row
- * here; a test compares the rows with the table of this folder's README and asks each to be returned
- * by some test. The texts stand in the `error-replies.ts` of the layer that answers them.
+ * The registry of error codes. The code is the first word of an error, and clients branch on it. Add a row for each
+ * new code: `docs/reference/errors.md` is generated from the rows, and a test rejects unregistered codes. The messages
+ * are in the `error-replies.ts` of the layer that returns them.
  */
 
 /** The meaning of an error code, and advice for the client that gets it. */
@@ -10,8 +10,8 @@ export interface ErrorCode {
   readonly code: string;
   readonly meaning: string;
   /**
-   * `never`: the same request fails again · `after-change`: once something outside the request has
-   * changed, as the advice says · `safe`: the request had no effect, send it again after a pause.
+   * `never`: the same request fails again. `after-change`: retry after following the advice. `safe`: the request had
+   * no effect, so retry after a delay.
    */
   readonly retry: "never" | "after-change" | "safe";
   readonly advice: string;
@@ -20,142 +20,146 @@ export interface ErrorCode {
 export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "ERR",
-    meaning: "The request is not understood: unknown command, wrong arguments, wrong syntax.",
+    meaning:
+      'The command or an argument is invalid, or a script failed. After "internal error", the node logs a stack trace and closes the connection.',
     retry: "never",
-    advice: "Correct the request; the text names the argument.",
+    advice: "Correct the request as the message says.",
   },
   {
     code: "WRONGTYPE",
     meaning:
-      "The key is a lock with several holders and the command is for strings, or it counts permits and the request does not, or the reverse.",
+      "The key has a type that the command does not support: string, hash, list, set, sorted set, or shared lock or semaphore. It is also returned for mixing PERMITS with another mode.",
     retry: "after-change",
-    advice: "Use another key, or wait until the lock is free.",
+    advice: "Check the key with TYPE or LOCK.INFO. Use another key, or wait until it is free.",
   },
   {
     code: "NOAUTH",
     meaning: "The connection has not logged in.",
     retry: "after-change",
-    advice: "Send AUTH or HELLO … AUTH first.",
+    advice: "Send AUTH, or HELLO with AUTH.",
   },
   {
     code: "WRONGPASS",
-    meaning: "User name or password are wrong.",
+    meaning: "The user name or password is wrong, or the user is disabled.",
     retry: "after-change",
-    advice:
-      "Check both: --requirepass has the password of the user default, ACL LIST shows who else there is.",
+    advice: "Check the credentials. ACL LIST shows the users.",
   },
   {
     code: "NOPERM",
-    meaning: "The user of the connection may not run the command, or not with this key or channel.",
+    meaning:
+      "The user lacks permission for the command, key or channel. A blocked command also ends with this error if its user loses the permission.",
     retry: "after-change",
-    advice: "Use another user, or allow it with ACL SETUSER; ACL LOG names what was refused.",
+    advice: "Find the denial in ACL LOG, and grant the permission with ACL SETUSER.",
   },
   {
     code: "NOPROTO",
-    meaning: "HELLO asked for a protocol other than 2 or 3.",
+    meaning: "HELLO requested an unsupported protocol version.",
     retry: "never",
-    advice: "Ask for 2 or 3.",
+    advice: "Request version 2 or 3.",
   },
   {
     code: "DENIED",
-    meaning: "Protected mode: no password is set and the client is not on the same machine.",
+    meaning: "Protected mode rejected a client from another machine, because no password is set.",
     retry: "after-change",
-    advice: "Set a password, or bind to the loopback address only.",
+    advice: "Set a password.",
   },
   {
     code: "EXECABORT",
     meaning:
-      "A command since MULTI was refused, and told why; nothing of the transaction was done.",
+      "The transaction had no effect, because a queued command was invalid or a limit was reached.",
     retry: "after-change",
-    advice: "Mend that command, and begin again with MULTI.",
+    advice: "Fix the cause, and start again with MULTI.",
   },
   {
     code: "NOSCRIPT",
-    meaning: "No script with this SHA-1 is loaded.",
+    meaning: "No script with this SHA-1 is cached.",
     retry: "after-change",
-    advice: "Send EVAL or SCRIPT LOAD with the script; client libraries do it by themselves.",
+    advice: "Send the script with EVAL or SCRIPT LOAD. Most libraries do this automatically.",
   },
   {
     code: "NOTBUSY",
-    meaning: "There is no script to kill.",
+    meaning: "SCRIPT KILL found no running script.",
     retry: "never",
-    advice: "None needed: a script that passes its bounds ends by itself, without effects.",
+    advice: "Nothing. A script is rolled back automatically at its limits.",
   },
   {
     code: "QUEUEFULL",
-    meaning: "As many requests wait for the lock as may.",
+    meaning: "The lock has its maximum number of waiters.",
     retry: "safe",
-    advice: "Retry after a pause, or raise the lock's MAXWAITERS with LOCK.SETOPTIONS.",
+    advice: "Retry later, or raise MAXWAITERS with LOCK.SETOPTIONS.",
   },
   {
     code: "DEADLOCK",
     meaning:
-      "The owner would wait for itself: it waits for an owner that waits for it, as the text shows.",
+      "The request would complete a cycle of owners that wait for each other. The message shows the cycle.",
     retry: "after-change",
-    advice: "Release the locks that the owner holds, then acquire them again in one order for all.",
+    advice: "Release the owner's locks and retry. Acquire locks in the same order everywhere.",
   },
   {
     code: "LIMITDIFFERS",
-    meaning: "PERMITS n OF m names another limit m than the lock goes by.",
+    meaning: "The limit in PERMITS n OF limit differs from the semaphore's limit.",
     retry: "after-change",
-    advice: "Name the same limit in all clients; LOCK.SETOPTIONS … LIMIT changes it for good.",
+    advice: "Use the same limit in all clients, or change it with LOCK.SETOPTIONS.",
   },
   {
     code: "UNBLOCKED",
-    meaning: "The command was waiting, and CLIENT UNBLOCK with ERROR has ended that.",
+    meaning: "CLIENT UNBLOCK with ERROR interrupted the blocked command.",
     retry: "safe",
-    advice: "Ask the one who has done it, then wait again.",
+    advice: "Retry if the command is still needed.",
   },
   {
     code: "CROSSSLOT",
-    meaning: "The keys of one request belong to different groups, and cannot be tied.",
+    meaning: "The keys belong to different groups and cannot be moved into one.",
     retry: "never",
-    advice: "Give keys that belong together one hash tag: {order7}:a and {order7}:b.",
+    advice: "Give related keys the same hash tag, as in {order7}:a and {order7}:b.",
   },
   {
     code: "LIMIT",
-    meaning: "A key, a value, a whole request or its reply is larger than this server takes.",
+    meaning:
+      "The request or its reply exceeds a fixed limit, or the tenant's limit on lease time or work per request.",
     retry: "never",
-    advice: "Send less or ask for less; the text names the bound.",
+    advice: "Send or request less. The message names the limit.",
   },
   {
     code: "OOM",
     meaning:
-      "A bound on the memory of keys, values, scripts or subscriptions is reached; what frees memory still works.",
+      "The memory limit for keys, scripts or subscriptions is reached. Commands that free memory still work.",
     retry: "safe",
-    advice: "Wait until locks are freed; where scripts are too many, SCRIPT FLUSH makes room.",
+    advice: "Release locks, delete keys, unsubscribe or run SCRIPT FLUSH.",
   },
   {
     code: "QUOTA",
-    meaning: "The tenant of the user is at one of its limits, which the text names.",
+    meaning:
+      "The tenant has reached one of its limits, or its share of the node's subscriptions or waiting HTTP requests.",
     retry: "safe",
-    advice:
-      "Come back when the text says; TENANT SET changes limits, TENANT USAGE shows what is used.",
+    advice: "Wait as the message says. Check TENANT USAGE, and raise limits with TENANT SET.",
   },
   {
     code: "MISCONF",
-    meaning: "The disk does not take writes; the text says why. Nothing was changed.",
+    meaning: "The disk rejects writes. The command had no effect.",
     retry: "safe",
-    advice: "Free space or repair the disk; the node goes on by itself.",
+    advice: "Free disk space or repair the disk. The node recovers automatically.",
   },
   {
     code: "TRYAGAIN",
-    meaning: "The request was not taken, for a reason that will pass. It had no effect.",
+    meaning:
+      "A temporary condition, such as overload or a slot move, prevented the command from running.",
     retry: "safe",
-    advice: "Retry after a short pause.",
+    advice: "Retry after a short delay.",
   },
   {
     code: "UNKNOWN",
     meaning:
-      "Nobody knows yet whether the request took effect: the disk, or the leader that it was sent to, has not answered in time, and it may still happen. Or it is for all groups, and some have done it.",
+      "The leader or the disk did not respond in time, or a cluster-wide command ran in only some groups. The command may have taken effect, or may still do so.",
     retry: "after-change",
     advice:
-      "Read the key first: it tells. Clients do not retry this code by themselves, as they do TRYAGAIN.",
+      "Read the key, or retry only if the command is idempotent. Libraries do not retry this error automatically.",
   },
   {
     code: "CLUSTERDOWN",
-    meaning: "No node leads the group of the key, so it cannot be read or written now.",
+    meaning:
+      "The key's group has no reachable leader, or this node is not a cluster member. The command did not run.",
     retry: "safe",
-    advice: "Retry after a pause; the request was not taken.",
+    advice: "Retry after a delay, or at another node.",
   },
 ];

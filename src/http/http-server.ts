@@ -5,7 +5,7 @@ import { Server as TlsServer } from "node:tls";
 import swagger from "@fastify/swagger";
 import fastify, { type FastifyError, type FastifyInstance, type FastifyRequest } from "fastify";
 import { isLoopback } from "../base/address.ts";
-import { HTTP_HEAD_BYTES_MAX, KEY_BYTES_MAX } from "../base/limits.ts";
+import { HTTP_BODY_BYTES_MAX, HTTP_HEAD_BYTES_MAX, KEY_BYTES_MAX } from "../base/limits.ts";
 import { infoSpec } from "../commands/info.ts";
 import type { Settings } from "../config/settings.ts";
 import { VERSION } from "../config/version.ts";
@@ -27,7 +27,6 @@ import { convertFields, VALIDATION_OPTIONS } from "./validation.ts";
 
 /** Time allowed for the headers and body of a request to arrive. */
 const REQUEST_TIMEOUT_MS = 10_000;
-const BODY_BYTES_MAX = 64 * 1024;
 /** Time for a client that is still sending to read the error response. */
 const LINGER_MS = 1_000;
 
@@ -139,7 +138,7 @@ export class HttpServer {
     };
     const routes = fastify({
       ...(tls === null ? { http: head } : { https: { ...listenerOptions(tls), ...head } }),
-      bodyLimit: BODY_BYTES_MAX,
+      bodyLimit: HTTP_BODY_BYTES_MAX,
       requestTimeout,
       forceCloseConnections: true,
       // Each byte of a key may take three characters.
@@ -277,7 +276,7 @@ function problemOfError(error: FastifyError, request: FastifyRequest): Problem {
   if (status === undefined) return { status: 500, code: "BUG", detail };
   if (status === 415) return unsupportedMediaType(request);
   if (status !== 413) return { status, code: "ERR", detail };
-  return { status, code: "ERR", detail: `the request body exceeds ${BODY_BYTES_MAX} bytes` };
+  return { status, code: "ERR", detail: `the request body exceeds ${HTTP_BODY_BYTES_MAX} bytes` };
 }
 
 /** Early Node 20 releases accept unescaped bytes in a URL as latin-1: `ü` and `%C3%BC` would name different locks. */

@@ -1,7 +1,7 @@
 /**
  * Lock libraries as teams have them. A language has a file, `*.clients.ts`, which brings the libraries from
  * their registry into an ignored cache, and runs their own tests, or programs beside the file, on three
- * nodes: calm, and while leaders are killed. Each run is a test, and a row in `docs/reference/libraries.md`.
+ * nodes: calm, and while leaders are killed. Each run is a test, and a row in `results.tsv`.
  */
 import { mkdir } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -12,11 +12,10 @@ import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-clus
 import type { Program } from "../support/programs.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { writeResult, type Mode } from "./results.ts";
 import { until } from "./support.ts";
-import { writeRow } from "./table.ts";
 
-/** Which ports the library is given: one node's plain one, or those made for clients of several servers. */
-export type Mode = "one address" | "Redlock" | "Sentinel" | "cluster";
+export type { Mode };
 
 export interface Place {
   /** Where `install` has put the libraries; stays from run to run. */
@@ -83,10 +82,10 @@ export function language({ name, needs, install, runs }: Language): void {
         const { library, version, mode } = run;
         const row = { library, language: name, version, mode, what: titleOf(run) };
         test(`${library} ${version}, ${mode}: ${row.what}`, async () => {
-          writeRow({ ...row, result: "fails" });
+          writeResult({ ...row, passed: null });
           await withLibraries();
           const passed = await runLibrary(run, cache);
-          writeRow({ ...row, result: `${passed} passed` });
+          writeResult({ ...row, passed });
         });
       }
     },

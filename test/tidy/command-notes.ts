@@ -1,111 +1,112 @@
 /**
- * How the commands stand beside Redis 7.2: what differs on purpose, in a few words for the table of
- * `docs/reference/commands.md`. A command that is not named here does what it does there.
- *
- * What the differential test allows stands in `test/differential/meant-differences.ts`; here is
- * what a reader who looks up one command should know.
+ * Notes for `docs/reference/commands.md` on how individual commands differ from Redis 7.2. The differences that the
+ * differential tests allow are listed in `test/differential/meant-differences.ts`.
  */
 
-const SPLIT = "with keys of several groups, not at one moment";
-const GROUP_BY_GROUP = "several groups one after the other, not at one moment";
-const ONE_PORT = "on the port of `--cluster-port`; elsewhere as with cluster mode off";
-const AGAIN = "with a count below 0 no more than 100,000 at once";
-const SCRIPT = "bounded, and past a bound all its effects are undone";
+export interface CommandNote {
+  readonly commands: readonly string[];
+  /** Markdown. */
+  readonly note: string;
+}
 
-/** By the command's name. */
-export const COMMAND_NOTES: ReadonlyMap<string, string> = new Map([
-  ["set", "`IFEQ` and `IFNE` are those of Redis 8.4"],
-  ["delex", "Redis 8.4, without `IFDEQ` and `IFDNE`"],
-  ["delifeq", "Valkey 9"],
-  ["mget", SPLIT],
-  ["del", SPLIT],
-  ["exists", SPLIT],
-  ["touch", `${SPLIT}; reads leave no trace`],
-  ["unlink", SPLIT],
-  ["keys", GROUP_BY_GROUP],
-  ["scan", "cursors are numbers of our own"],
-  ["randomkey", GROUP_BY_GROUP],
-  ["dbsize", `${GROUP_BY_GROUP}; counts due keys that are not taken away yet`],
-  ["flushall", `${GROUP_BY_GROUP}; \`ASYNC\` and \`SYNC\` are the same`],
-  ["flushdb", `${GROUP_BY_GROUP}; \`ASYNC\` and \`SYNC\` are the same`],
-  ["object", "`IDLETIME` counts from the last write"],
-  ["hrandfield", AGAIN],
-  ["srandmember", AGAIN],
-  ["zrandmember", AGAIN],
-  ["wait", "0 at once: there are no Redis replicas"],
-  ["waitaof", "1 and 0 at once: what is answered is on disk"],
-  ["eval", SCRIPT],
-  ["evalsha", SCRIPT],
-  ["eval_ro", SCRIPT],
-  ["evalsha_ro", SCRIPT],
-  [
-    "script",
-    "no debugger; `KILL` never finds one, for a script ends at its bounds; in a transaction `EXISTS` " +
-      "tells what the node has applied, which may be a moment behind what another node has answered",
-  ],
-  ["subscribe", "`__lock@<db>__:<key>` tells what happens to a lock"],
-  ["psubscribe", "of 4,096 patterns a node at most"],
-  [
-    "publish",
-    "reaches subscribers of all nodes and counts those of this one, as in a Redis cluster; a script is " +
-      "answered 0; channels that begin with `__lock@` are the server's",
-  ],
-  [
-    "spublish",
-    "reaches subscribers of all nodes and counts those of this one; a script is answered 0",
-  ],
-  ["pubsub", "of all nodes: an error where one does not answer"],
-  ["client", "no `PAUSE`, `UNPAUSE`"],
-  [
-    "exec",
-    "4,096 commands, and answers of 8 MB; what waits is answered at once; what " +
-      "cannot be part of it, `SUBSCRIBE` say, is an error in its place; `PUBLISH` answers 0",
-  ],
-  ["acl", "[users](../security.md#users) of the whole cluster; no `LOAD` and `SAVE`, no selectors"],
-  [
-    "tenant",
-    "[tenants](../security.md#tenants) share the cluster, each with keys and limits of its own",
-  ],
-  ["config", "parameters that Paxlock has; `REWRITE` is refused"],
-  ["info", "fields with something to tell, and a section `Paxlock`"],
-  ["lastsave", "the time of the last checkpoint"],
-  [
-    "monitor",
-    "a script is one line, without its commands; a monitor is not shown its own; of a long command the first megabyte is shown",
-  ],
-  ["slowlog", "times hold the wait for the disk"],
-  [
-    "shutdown",
-    "its options make no difference: all is on disk already; the connection may close before the process has ended",
-  ],
-  ["asking", ONE_PORT],
-  ["cluster", `${ONE_PORT}; what tells of the nodes, and \`KEYSLOT\``],
-  ["readonly", ONE_PORT],
-  ["readwrite", ONE_PORT],
-  [
-    "sentinel",
-    "on the port of `--sentinel-port`, which knows little else; what asks for the master",
-  ],
-]);
+export const COMMAND_NOTES: readonly CommandNote[] = [
+  { commands: ["set"], note: "Accepts `IFEQ value` and `IFNE value` from Redis 8.4." },
+  {
+    commands: ["delex"],
+    note: "`DELEX key IFEQ value` deletes a key if its value matches, as in Redis 8.4. `IFNE` is supported, but `IFDEQ` and `IFDNE` are not.",
+  },
+  {
+    commands: ["delifeq"],
+    note: "`DELIFEQ key value` deletes a key if its value matches, as in Valkey 9.",
+  },
+  {
+    commands: ["mget", "del", "unlink", "exists", "touch"],
+    note: "Not atomic across groups. `TOUCH` only counts keys.",
+  },
+  {
+    commands: ["keys", "randomkey", "dbsize", "flushall", "flushdb"],
+    note: "Run in one group after another, so they are not atomic across groups. `ASYNC` and `SYNC` behave the same.",
+  },
+  { commands: ["scan"], note: "Cursors have a different format." },
+  { commands: ["hscan", "sscan", "zscan"], note: "Return the whole collection in one call." },
+  { commands: ["object"], note: "`IDLETIME` counts from the last write." },
+  {
+    commands: ["hrandfield", "srandmember", "zrandmember"],
+    note: "A negative count can request at most 100,000 elements.",
+  },
+  {
+    commands: ["wait", "waitaof"],
+    note: "Return immediately, because acknowledged writes are already on disk. `WAIT` returns 0, and `WAITAOF` returns 1 and 0.",
+  },
+  {
+    commands: ["eval", "evalsha", "eval_ro", "evalsha_ro"],
+    note: "Scripts are [deterministic and limited](redis-differences.md#scripts-and-transactions).",
+  },
+  {
+    commands: ["script"],
+    note: "There is no debugger, and `KILL` always returns `NOTBUSY`. In a transaction, `EXISTS` reads this node's state, which can lag briefly.",
+  },
+  {
+    commands: ["exec"],
+    note: "A transaction is [rolled back at a limit](redis-differences.md#scripts-and-transactions). Blocking commands in it return immediately, and `PUBLISH` returns 0. A command that cannot run in it, such as `SUBSCRIBE`, returns an error as its result.",
+  },
+  {
+    commands: ["subscribe", "psubscribe"],
+    note: "The channel `__lock@<db>__:<key>` carries [lock events](../locks.md#events).",
+  },
+  {
+    commands: ["publish", "spublish"],
+    note: "Deliver to subscribers on all nodes, but count only those on this node, as in Redis Cluster.",
+  },
+  { commands: ["pubsub"], note: "Covers all nodes, and fails if one does not reply." },
+  {
+    commands: ["acl"],
+    note: "[Users](../security.md#users) are replicated. Rules for Redis commands that Paxlock lacks are accepted and have no effect.",
+  },
+  { commands: ["config"], note: "Covers only Paxlock's parameters. `REWRITE` returns an error." },
+  { commands: ["info"], note: "Omits fields that do not apply, and adds a `Paxlock` section." },
+  { commands: ["lastsave"], note: "Returns the time of the last checkpoint." },
+  {
+    commands: ["role"],
+    note: "Reports a master while the node can serve, and a replica while it knows no leader.",
+  },
+  {
+    commands: ["monitor"],
+    note: "Shows only this node's clients, without the monitor's own commands or the commands inside scripts. Commands are truncated at 1 MB.",
+  },
+  { commands: ["slowlog"], note: "Durations include the wait for the disk." },
+  {
+    commands: ["shutdown"],
+    note: "Options have no effect, because all data is already on disk. The connection may close before the process exits.",
+  },
+  {
+    commands: ["cluster", "asking", "readonly", "readwrite"],
+    note: "Work only on `--cluster-port`. `CLUSTER` supports `INFO`, `KEYSLOT`, `MYID`, `NODES`, `SHARDS` and `SLOTS`.",
+  },
+  {
+    commands: ["sentinel"],
+    note: "Works only on `--sentinel-port`. It supports `CKQUORUM`, `GET-MASTER-ADDR-BY-NAME`, `MASTER`, `MASTERS`, `REPLICAS` and `SENTINELS`.",
+  },
+];
 
 /** Groups whose commands Redis does not have. */
 export const OWN_GROUPS: ReadonlySet<string> = new Set(["lock", "paxos"]);
 
-/** The groups of commands, in order, by what `group` in their spec says. */
+/** The title of each `group` of the command specs, in order. */
 export const COMMAND_GROUPS: ReadonlyMap<string, string> = new Map([
-  ["string", "Strings, which are exclusive locks"],
+  ["string", "Strings"],
   ["generic", "Keys"],
   ["hash", "Hashes"],
   ["list", "Lists"],
   ["set", "Sets"],
   ["sorted-set", "Sorted sets"],
-  ["lock", "Locks"],
+  ["lock", "Lock commands"],
   ["scripting", "Scripts"],
-  ["pubsub", "Publish and subscribe"],
+  ["pubsub", "Pub/Sub"],
   ["connection", "Connections"],
   ["transactions", "Transactions"],
   ["server", "Server"],
-  ["paxos", "Cluster"],
+  ["paxos", "Cluster and tenant commands"],
   ["cluster", "Redis Cluster"],
   ["sentinel", "Redis Sentinel"],
 ]);

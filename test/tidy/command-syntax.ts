@@ -3,7 +3,7 @@ import type { ArgumentSpec, CommandSpec } from "../../src/commands/contract.ts";
 
 /** Name and arguments; of a command with subcommands, their names. */
 export function commandSyntax(spec: CommandSpec): string {
-  const name = spec.name.toUpperCase();
+  const name = spec.name.replace("|", " ").toUpperCase();
   if (spec.subcommands !== undefined) {
     const names = spec.subcommands.map((sub) =>
       sub.name.slice(sub.name.indexOf("|") + 1).toUpperCase(),

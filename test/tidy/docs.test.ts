@@ -9,6 +9,7 @@ import * as assert from "uvu/assert";
 import { ERROR_CODES } from "../../src/commands/error-codes.ts";
 import { ALL } from "../../src/commands/table.ts";
 import { environmentName, EXEC_VARIABLES, OPTIONS } from "../../src/config/options.ts";
+import type { Result } from "../clients/results.ts";
 import { suite } from "../support/suite.ts";
 import { COMMAND_GROUPS, COMMAND_NOTES } from "./command-notes.ts";
 import { commandSyntax } from "./command-syntax.ts";
@@ -21,6 +22,7 @@ import {
   documentedLimits,
   errorTable,
   librarySentence,
+  libraryTable,
   limitValue,
   markdownTable,
   optionTables,
@@ -163,14 +165,17 @@ suite("tidy/docs: generated parts", (test) => {
     const options = optionTables(OPTIONS);
 
     for (const spec of ALL) {
-      assert.ok(commands.includes(`| \`${spec.name.toUpperCase()}`), spec.name);
-      for (const { name } of spec.subcommands ?? []) {
-        const word = name.slice(name.indexOf("|") + 1).toUpperCase();
-        assert.ok(commandSyntax(spec).split(" ").includes(word), name);
+      const name = spec.name.toUpperCase();
+      const listed = commands.split("## Notes")[0] ?? "";
+      assert.ok(listed.includes(`\`${name}\``) || listed.includes(`\`${name} `), name);
+      const subcommands = listed.split(`\`${name}\` (`)[1]?.split(")")[0]?.split(", ") ?? [];
+      for (const sub of spec.subcommands ?? []) {
+        const word = sub.name.slice(name.length + 1).toUpperCase();
+        assert.ok(subcommands.includes(word) || listed.includes(`\`${name} ${word}`), sub.name);
       }
     }
     for (const { code } of ERROR_CODES) assert.ok(errors.includes(`| \`${code}\` |`), code);
-    for (const { name } of OPTIONS) assert.ok(options.includes(`| \`--${name}\` |`), name);
+    for (const { name } of OPTIONS) assert.ok(options.includes(`| \`--${name}\` `), name);
   });
 
   test("every lock command appears in a transcript that tests execute", () => {
@@ -188,20 +193,23 @@ suite("tidy/docs: generated parts", (test) => {
   });
 
   test("a library with a failed run does not count as tested", () => {
-    const rows = [
-      "| a | Go | 1 | one address | its own tests | 3 passed |",
-      "| a | Java | 1 | one address | its own tests | 3 passed |",
-      "| a | Java | 1 | cluster | its own tests | fails |",
-      "| b | C | 1 | cluster | its own tests | 2 passed |",
+    const run = { version: "1", mode: "one address", what: "its own tests", passed: 3 } as const;
+    const results: Result[] = [
+      { ...run, library: "a", language: "Go" },
+      { ...run, library: "a", language: "Java" },
+      { ...run, library: "a", language: "Java", what: "contention", passed: null },
+      { ...run, library: "b", language: "C", mode: "cluster" },
     ];
-    assert.match(librarySentence(rows.join("\n")), "2 unmodified Redis libraries for C and Go");
+
+    assert.match(librarySentence(results), "2 unmodified Redis libraries for C and Go");
+    assert.match(libraryTable(results), "| a 1 | Java | main | **contention failed**, upstream |");
   });
 
   test("notes are about commands that are there, and every group has a title", () => {
     const names = new Set<string>(ALL.map(({ name }) => name));
 
     assert.equal(
-      [...COMMAND_NOTES.keys()].filter((name) => !names.has(name)),
+      COMMAND_NOTES.flatMap(({ commands }) => commands).filter((name) => !names.has(name)),
       [],
     );
     assert.equal([...COMMAND_GROUPS.keys()], [...new Set(ALL.map(({ group }) => group))]);
@@ -238,9 +246,11 @@ suite("tidy/docs: generated parts", (test) => {
 
   test("limits are read with their reasons, and their values with the unit of the name", () => {
     const source =
-      "/** One {@link TWO}. */\nexport const A_BYTES_MAX = 1;\n/** No. */\nconst b = 1;\n";
+      "/**\n * One. Two\n * three. Four.\n *\n * Internal.\n */\nexport const A_BYTES_MAX = 1;\n/** No. */\nconst b = 1;\n";
 
-    assert.equal(documentedLimits(source), [{ name: "A_BYTES_MAX", reason: "One `TWO`." }]);
+    assert.equal(documentedLimits(source), [
+      { name: "A_BYTES_MAX", subject: "One", reason: "Two three. Four." },
+    ]);
     assert.is(limitValue("A_BYTES_MAX", 65_536), "64 KB");
     assert.is(limitValue("BYTES_MAX", 2 * 1024 * 1024), "2 MB");
     assert.is(limitValue("BYTES_MAX", 2 ** 30), "1 GB");

@@ -1,7 +1,6 @@
 /**
- * The commands of Redis 7.0 that Paxlock did not begin with, by what they are for. Those of them that are
- * in our table by now are left out, so a new command needs no change here. With our own they are all of
- * Redis's, which `test/commands/table.e2e.ts` compares with a real one.
+ * The Redis 7.0 commands that Paxlock lacks, by purpose. Implemented commands are filtered out, so adding a command
+ * needs no change here. `test/commands/table.e2e.ts` checks against a real Redis that the list is complete.
  */
 import { commandNamed } from "../../src/commands/table.ts";
 
@@ -9,7 +8,7 @@ export interface MissingCommands {
   readonly what: string;
   /** In lower case; subcommands as `parent|sub`. */
   readonly names: readonly string[];
-  /** What serves the purpose here, or an empty string. */
+  /** The alternative in Paxlock, or an empty string. */
   readonly instead: string;
 }
 
@@ -22,7 +21,7 @@ const LATER_COMMANDS = [
     instead: "",
   },
   {
-    what: "Bits, places, estimates",
+    what: "Bitmaps, geospatial indexes, HyperLogLog",
     names:
       "bitcount bitfield bitfield_ro bitop bitpos getbit setbit geoadd geodist geohash geopos " +
       "georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore pfadd " +
@@ -36,12 +35,11 @@ const LATER_COMMANDS = [
   },
   { what: "Functions", names: "fcall fcall_ro function", instead: "`EVALSHA`" },
   {
-    what: "Operation",
+    what: "Administration",
     names:
       "acl|load acl|save bgrewriteaof bgsave save debug latency lolwut memory module monitor client|pause " +
       "client|unpause",
-    instead:
-      "users are replicated, with no file to load; every write is on disk, with nothing to save; `SLOWLOG`, `INFO`",
+    instead: "Users and data are always saved. For diagnostics, use `SLOWLOG` and `INFO`.",
   },
   {
     what: "Replication",

@@ -15,7 +15,8 @@ import type { CommandSpec } from "../../src/commands/contract.ts";
 import { ALL } from "../../src/commands/table.ts";
 import { OPTIONS, SECTIONS as OPTION_SECTIONS } from "../../src/config/options.ts";
 import type { Option } from "../../src/config/options.ts";
-import { describeBounds, describeDefault, describeUnit } from "../../src/config/values.ts";
+import { describeBounds, describeDefault } from "../../src/config/values.ts";
+import { kindOf, readResults, type Result } from "../clients/results.ts";
 import { MEANT_DIFFERENCES } from "../differential/meant-differences.ts";
 import { COMMAND_GROUPS, COMMAND_NOTES, OWN_GROUPS } from "./command-notes.ts";
 import { commandSyntax } from "./command-syntax.ts";
@@ -23,11 +24,12 @@ import { DEPENDENCY_REASONS, DEV_DEPENDENCY_REASONS } from "./dependency-reasons
 import { layers, mermaid } from "./layers.cjs";
 import { MISSING_COMMANDS } from "./missing-commands.ts";
 import type { Pages } from "./pages.ts";
+import { USER_LIMITS, type LimitRow } from "./user-limits.ts";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 
-/** The generated parts by name, in Markdown; some are taken from what stands in the documents. */
-export const SECTIONS: ReadonlyMap<string, (pages: Pages) => string> = new Map([
+/** The generators of the parts, by name. Each returns Markdown. */
+export const SECTIONS: ReadonlyMap<string, () => string> = new Map([
   ["commands", () => commandTables(ALL)],
   ["missing-commands", missingTable],
   ["differences", differenceTable],
@@ -36,12 +38,10 @@ export const SECTIONS: ReadonlyMap<string, (pages: Pages) => string> = new Map([
   ["layers-drawing", () => fenced("mermaid", mermaid())],
   ["layers", layerTable],
   ["dependencies", dependencyTable],
-  ["limits", limitTable],
-  ["libraries", (pages: Pages) => librarySentence(pages.get(LIBRARIES) ?? "")],
+  ["limits", limitTables],
+  ["libraries", () => librarySentence(readResults())],
+  ["library-results", () => libraryTable(readResults())],
 ]);
-
-/** The page with a row for each run of a lock library, which `npm run test:clients` writes. */
-const LIBRARIES = "docs/reference/libraries.md";
 
 /** The documents with all generated parts as they have to be; marks that do not fit are problems. */
 export function withSections(before: Pages): {
@@ -57,7 +57,7 @@ export function withSections(before: Pages): {
       const make = SECTIONS.get(name);
       seen.push(name);
       if (end !== name) problems.push(`${path}: the part ${name} ends as ${end}`);
-      if (make !== undefined && end === name) return section(name, make(before));
+      if (make !== undefined && end === name) return section(name, make());
       if (make === undefined) problems.push(`${path}: nothing makes the part ${name}`);
       return whole;
     });
@@ -99,64 +99,102 @@ function fenced(language: string, text: string): string {
 
 function missingTable(): string {
   const rows = MISSING_COMMANDS.map(({ what, names, instead }) => {
-    const commands = names.map((name) => name.replace("|", " ").toUpperCase());
-    return `| ${what} | \`${commands.join("` `")}\` | ${instead} |`;
+    return [what, names.map(commandName).join(" "), instead];
   });
-  return ["| not there | commands | instead |", "|---|---|---|", ...rows].join("\n");
+  return markdownTable(["category", "commands", "alternative"], rows);
 }
 
-/** One table for each group of commands. */
+/** Paxlock's own commands with their syntax, then the names of the Redis commands, then notes on those. */
 export function commandTables(specs: readonly CommandSpec[]): string {
-  return [...COMMAND_GROUPS]
-    .map(([group, title]) => {
-      const rows = specs
-        .filter((spec) => spec.group === group)
-        .map((spec) => [
-          `\`${commandSyntax(spec)}\``,
-          spec.summary,
-          COMMAND_NOTES.get(spec.name) ?? (OWN_GROUPS.has(group) ? "Paxlock's own" : "the same"),
-        ]);
-      return markdownTable([title, "what it does", "beside Redis 7.2"], rows);
-    })
-    .join("\n");
+  const groups = [...COMMAND_GROUPS].map(([group, title]) => ({
+    title,
+    isOwn: OWN_GROUPS.has(group),
+    members: specs.filter((spec) => spec.group === group),
+  }));
+  const own = groups
+    .filter(({ isOwn }) => isOwn)
+    .map(({ title, members }) => {
+      const rows = members
+        .flatMap((spec) => spec.subcommands ?? [spec])
+        .map((spec) => [`\`${commandSyntax(spec)}\``, `${spec.summary}.`]);
+      return `## ${title}\n\n${markdownTable(["command", "description"], rows)}`;
+    });
+  const supported = groups
+    .filter(({ isOwn }) => !isOwn)
+    .map(({ title, members }) => [
+      title,
+      [...members]
+        .sort((one, other) => (one.name < other.name ? -1 : 1))
+        .map(nameWithSubcommands)
+        .join(" "),
+    ]);
+  const notes = COMMAND_NOTES.map(({ commands, note }) => [
+    commands.map(commandName).join(" "),
+    note,
+  ]);
+  return [
+    ...own,
+    `## Redis commands\n\n${markdownTable(["category", "supported commands"], supported)}`,
+    `## Notes on Redis commands\n\n${markdownTable(["command", "difference from Redis 7.2"], notes)}`,
+  ].join("\n");
 }
 
-/** The sum of the table of libraries; those with a failure are left out. */
-export function librarySentence(page: string): string {
-  const rows = [...page.matchAll(/^\| ([^|]+) \| ([^|]+) \|[^|]+\|[^|]+\|[^|]+\| ([^|]+) \|$/gm)]
-    .map(([, library = "", language = "", result = ""]) => ({ library, language, result }))
-    .filter(({ result }) => /passed|fails/.test(result));
-  const failed = new Set(rows.filter(({ result }) => result === "fails").map(keyOfLibrary));
-  const passed = rows.filter((row) => !failed.has(keyOfLibrary(row)));
+function commandName(name: string): string {
+  return `\`${name.replace("|", " ").toUpperCase()}\``;
+}
+
+function nameWithSubcommands({ name, subcommands }: CommandSpec): string {
+  if (subcommands === undefined) return commandName(name);
+  const words = subcommands.map((sub) => sub.name.slice(name.length + 1).toUpperCase());
+  return `${commandName(name)} (${words.join(", ")})`;
+}
+
+/** Counts the libraries of which every run passed. */
+export function librarySentence(results: readonly Result[]): string {
+  const failed = new Set(results.filter(({ passed }) => passed === null).map(keyOfLibrary));
+  const passed = results.filter((result) => !failed.has(keyOfLibrary(result)));
   const libraries = new Set(passed.map(keyOfLibrary)).size;
   const languages = [...new Set(passed.map(({ language }) => language))].sort();
   const last = languages.pop() ?? "";
-  return `Paxlock is tested with ${libraries} unmodified Redis libraries for ${languages.join(", ")} and ${last} ([list](${LIBRARIES})).\n`;
+  return `Paxlock is tested with ${libraries} unmodified Redis libraries for ${languages.join(", ")} and ${last} ([list](docs/reference/libraries.md)).\n`;
 }
 
-function keyOfLibrary(row: { readonly library: string; readonly language: string }): string {
-  return `${row.language} ${row.library}`;
+function keyOfLibrary({ language, library }: Result): string {
+  return `${language} ${library}`;
 }
 
-function differenceTable(): string {
+/** One row for each library version and mode. A kind of test is marked as failed if any of its runs failed. */
+export function libraryTable(results: readonly Result[]): string {
+  const rows = new Map<string, Result[]>();
+  for (const result of results) {
+    const key = `${keyOfLibrary(result)} ${result.version} ${result.mode}`;
+    rows.set(key, [...(rows.get(key) ?? []), result]);
+  }
   return markdownTable(
-    ["difference", "why", "example"],
-    MEANT_DIFFERENCES.map(({ title, reason, example }) => [
-      title,
-      reason,
-      example.map((args) => `\`${args.map(shown).join(" ")}\``).join(", then "),
-    ]),
+    ["library", "language", "port", "tests"],
+    [...rows.values()].map((runs) => {
+      const [{ library, version, language, mode }] = runs as [Result];
+      const kinds = [...new Set(runs.map(kindOf))].sort().map((kind) => {
+        const hasFailed = runs.some((run) => kindOf(run) === kind && run.passed === null);
+        return hasFailed ? `**${kind} failed**` : kind;
+      });
+      return [`${library} ${version}`, language, PORTS[mode], kinds.join(", ")];
+    }),
   );
 }
 
-/** An argument as one would type it, cut where it is long. */
-function shown(argument: string): string {
-  const text = argument.length > 60 ? `${argument.slice(0, 50)}…` : argument;
-  return /^[^\s"'`\\\x00-\x1f\x7f-\xff]+$/.test(text)
-    ? text
-    : JSON.stringify(text).replace(/[`\x7f-\xff]/g, (byte) => {
-        return `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`;
-      });
+const PORTS: Readonly<Record<Result["mode"], string>> = {
+  "one address": "main",
+  Redlock: "Redlock",
+  Sentinel: "Sentinel",
+  cluster: "Cluster",
+};
+
+function differenceTable(): string {
+  return markdownTable(
+    ["difference", "reason"],
+    MEANT_DIFFERENCES.map(({ title, reason }) => [title, reason]),
+  );
 }
 
 const RETRY: Readonly<Record<ErrorCode["retry"], string>> = {
@@ -177,24 +215,37 @@ export function errorTable(codes: readonly ErrorCode[]): string {
 export function optionTables(options: readonly Option[]): string {
   return OPTION_SECTIONS.map((title) => {
     const rows = options.filter(({ section: of }) => of === title).map(optionRow);
-    return markdownTable(
-      [title, "meaning", "unit", "default", "value", "zero or empty", "danger"],
-      rows,
-    );
+    return `## ${title}\n\n${markdownTable(["option", "default", "description"], rows)}`;
   }).join("\n");
 }
 
 function optionRow(option: Option): string[] {
   const minusOne = option.kind === "duration" ? option.minusOne : undefined;
-  return [
-    `\`--${option.name}\``,
+  const sentences = [
     option.meaning,
-    describeUnit(option) ?? "",
-    describeDefault(option) ?? "empty",
-    describeBounds(option) + (minusOne === undefined ? "" : `; -1: ${minusOne}`),
-    (option.zero ?? "").replace(/^empty: /, ""),
     option.danger,
-  ].map((cell) => cell.replaceAll("*", "\\*"));
+    allowedValues(option),
+    option.zero === null ? null : `${specialValue(option.zero)}.`,
+    minusOne === undefined ? null : `-1: ${minusOne}.`,
+  ];
+  const unit = option.kind === "duration" ? ` (${option.unit})` : "";
+  return [
+    `\`--${option.name}\`${unit}`,
+    describeDefault(option) ?? "",
+    sentences.filter((sentence) => sentence !== null).join(" "),
+  ].map((cell) => cell.replace(/[*$]/g, "\\$&"));
+}
+
+/** Null where the values are obvious, as for a port or a path, or practically unlimited. */
+function allowedValues(option: Option): string | null {
+  if (option.kind === "choice") return `Values: ${option.choices.join(", ")}.`;
+  if (!("min" in option) || option.placeholder === "port") return null;
+  if (option.kind === "duration" && option.max >= 2 ** 31 - 1) return null;
+  return `Range: ${describeBounds(option).replace(/^.*? from |, or -1$/g, "")}.`;
+}
+
+function specialValue(zero: string): string {
+  return zero.startsWith("empty: ") ? zero.replace("empty", "If empty") : `0: ${zero}`;
 }
 
 function layerTable(): string {
@@ -228,50 +279,51 @@ function dependencyTable(): string {
 
 // --- limits ---------------------------------------------------------------------------------------
 
-/** A bound with the reason that stands above it in the source. */
+/** A constant with the first paragraph of its comment, split after the first sentence. */
 interface Limit {
   readonly name: string;
+  readonly subject: string;
   readonly reason: string;
 }
 
 /** The documented constants of a file, in order. */
 export function documentedLimits(source: string): Limit[] {
   const pattern = /\/\*\*((?:(?!\*\/)[^])*)\*\/\nexport const ([A-Z][A-Z0-9_]*)\b/g;
-  return [...source.matchAll(pattern)].map(([, comment = "", name = ""]) => ({
-    name,
-    reason: comment
+  return [...source.matchAll(pattern)].map(([, comment = "", name = ""]) => {
+    const [paragraph = ""] = comment.split("\n *\n");
+    const [subject = "", ...rest] = paragraph
       .replace(/^\s*\* ?/gm, "")
-      .replace(/\{@link (\w+)\}/g, "`$1`")
       .replace(/\s+/g, " ")
-      .trim(),
-  }));
+      .trim()
+      .split(". ");
+    return { name, subject, reason: rest.join(". ") };
+  });
 }
 
-function limitTable(): string {
+function limitTables(): string {
   const source = readFileSync(join(root, "src/base/limits.ts"), "utf8");
-  const values = new Map<string, number>();
-  for (const [name, value] of Object.entries(limits)) {
-    // A bound that depends on the configuration is a function; its comment explains it.
-    if (typeof value === "number") values.set(name, value);
-  }
-  const documented = documentedLimits(source);
-  const undocumented = [...values.keys()].filter(
-    (name) => !documented.some((limit) => limit.name === name),
-  );
+  const documented = new Map(documentedLimits(source).map((limit) => [limit.name, limit]));
+  const undocumented = Object.keys(limits).filter((name) => !documented.has(name));
   if (undocumented.length > 0) throw new Error(`no comment above ${undocumented.join(", ")}`);
-  return markdownTable(
-    ["bound", "value", "what, and why"],
-    documented.map(({ name, reason }) => [
-      `\`${name}\``,
-      limitValue(name, values.get(name) ?? NaN),
-      reason,
-    ]),
-  );
+  const values = new Map(Object.entries(limits));
+  const cells = (row: LimitRow): string[] => {
+    const names = typeof row === "string" ? ([row] as const) : row;
+    const { subject = "", reason = "" } = documented.get(names[0]) ?? {};
+    if (reason === "") throw new Error(`the comment above ${names[0]} gives no reason`);
+    const shown = names.map((name) => limitValue(name, values.get(name) ?? NaN));
+    return [subject, shown.join(", and in total "), reason];
+  };
+  return [...USER_LIMITS]
+    .map(
+      ([title, rows]) =>
+        `## ${title}\n\n${markdownTable(["limit", "value", "reason"], rows.map(cells))}`,
+    )
+    .join("\n");
 }
 
 const KILOBYTE = 1024;
 
-/** With the unit its name tells. */
+/** Formats a value in the unit that the constant's name implies. */
 export function limitValue(name: string, value: number): string {
   if (/(^|_)MS(_|$)/.test(name)) return `${withPowers(value)} ms`;
   if (!/(^|_)BYTES(_|$)/.test(name)) return withPowers(value);
