@@ -154,7 +154,7 @@ export const clusterSpec = {
   arity: -2,
   flags: [],
   categories: [],
-  summary: "Tells clients in cluster mode of the nodes, which share the hash slots",
+  summary: "Reports the nodes and their hash slots to clients in cluster mode",
   arguments: [
     { name: "subcommand", type: "string" },
     { name: "arg", type: "string", optional: true, multiple: true },
@@ -173,7 +173,7 @@ export const readwriteSpec = {
   ...shape,
   name: "readwrite",
   flags: ["loading", "stale", "fast"],
-  summary: "Takes READONLY back",
+  summary: "Reverses READONLY",
 } as const satisfies CommandSpec;
 
 export const askingSpec = {

@@ -122,7 +122,7 @@ function planKeys(args: readonly string[], catalog: Catalog, withFlags: boolean)
 
 const HELP_LINES = [
   "(no subcommand)",
-  "    Return facts about all commands.",
+  "    Return details of all commands.",
   "COUNT",
   "    Count the commands.",
   "DOCS [<command-name> ...]",
@@ -132,7 +132,7 @@ const HELP_LINES = [
   "GETKEYSANDFLAGS <full-command>",
   "    Return the keys of a full command and what it does with them.",
   "INFO [<command-name> ...]",
-  "    Return facts about the given commands, or about all.",
+  "    Return details of the given commands, or of all commands.",
   "LIST [FILTERBY (MODULE <name>|ACLCAT <category>|PATTERN <pattern>)]",
   "    Return the names of commands.",
 ];

@@ -58,11 +58,11 @@ const HELP_LINES = [
   "GET <pattern> [<pattern> ...]",
   "    Return the parameters that match a glob-like <pattern>, and their values.",
   "SET <parameter> <value> [<parameter> <value> ...]",
-  "    Change parameters until the server stops: all of them, or none.",
+  "    Change parameters atomically. The change lasts until the node stops.",
   "RESETSTAT",
   "    Set the counters of INFO to zero.",
   "REWRITE",
-  "    Not supported: the configuration file is changed by hand.",
+  "    Not supported. Edit the configuration file instead.",
 ];
 
 const shape = {

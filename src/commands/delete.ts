@@ -44,7 +44,7 @@ export const unlinkSpec = {
   ...several,
   name: "unlink",
   flags: ["write", "fast"],
-  summary: "Deletes keys, as DEL does: freeing memory never blocks here",
+  summary: "Deletes keys in the same way as DEL",
   since: "4.0.0",
   parse: (args, db) => ({ kind: "delete", db, keys: args.slice(1) }),
 } as const satisfies CommandSpec;
@@ -57,7 +57,7 @@ export const delexSpec = {
   keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RW", "access", "delete"])],
   group: "string",
-  summary: "Deletes a key if its value is, or is not, the given one: releases a lock",
+  summary: "Deletes a key, optionally only if its value equals or differs from the given one",
   since: "8.4.0",
   complexity: "O(1)",
   arguments: [
@@ -82,7 +82,7 @@ export const delifeqSpec = {
   keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RW", "access", "delete"])],
   group: "string",
-  summary: "Deletes a key if its value is the given one: releases a lock (from Valkey 9)",
+  summary: "Deletes a key if its value equals the given one, as in Valkey 9",
   since: "0.1.0",
   complexity: "O(1)",
   arguments: [KEY, { name: "value", type: "string" }],

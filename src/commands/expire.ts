@@ -91,7 +91,7 @@ export const pexpireSpec = {
 export const expireatSpec = {
   ...shape,
   name: "expireat",
-  summary: "Lets a key end at a Unix time in seconds",
+  summary: "Sets the expiry of a key to a Unix time in seconds",
   since: "1.2.0",
   arguments: [KEY, { name: "unix-time-seconds", type: "unix-time" }, CONDITION],
   parse: (args, db) => parseExpire(args, db, { name: "expireat", unit: "s", mode: "at" }),
@@ -100,7 +100,7 @@ export const expireatSpec = {
 export const pexpireatSpec = {
   ...shape,
   name: "pexpireat",
-  summary: "Lets a key end at a Unix time in milliseconds",
+  summary: "Sets the expiry of a key to a Unix time in milliseconds",
   since: "2.6.0",
   arguments: [KEY, { name: "unix-time-milliseconds", type: "unix-time" }, CONDITION],
   parse: (args, db) => parseExpire(args, db, { name: "pexpireat", unit: "ms", mode: "at" }),
@@ -114,7 +114,7 @@ export const persistSpec = {
   keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RW", "update"])],
   group: "generic",
-  summary: "Takes the lease from a key, which then lives until it is deleted",
+  summary: "Removes the lease of a key, so that it never expires",
   since: "2.2.0",
   complexity: "O(1)",
   arguments: [KEY],

@@ -10,7 +10,7 @@ export const getSpec = {
   keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RO", "access"])],
   group: "string",
-  summary: "Returns the string of a key: of a lock, its owner",
+  summary: "Returns the value of a string, which for a lock is its owner",
   since: "1.0.0",
   complexity: "O(1)",
   arguments: [KEY],

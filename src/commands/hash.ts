@@ -229,7 +229,7 @@ export const hashSpecs: readonly CommandSpec[] = [
     flags: ["readonly"],
     keySpecs: [keyAt(1, ["RO", "access"])],
     tips: ["nondeterministic_output"],
-    summary: "Returns some fields of a hash by chance",
+    summary: "Returns random fields of a hash",
     since: "6.2.0",
     complexity: "O(N) in the number of fields",
     level: FEATURES.moreOfContents,

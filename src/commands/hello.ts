@@ -213,7 +213,7 @@ export const authSpec = {
   ...shape,
   name: "auth",
   arity: -2,
-  summary: "Gives the password of a user, the default one if none is named",
+  summary: "Authenticates as a user, or as the default user if none is named",
   since: "1.0.0",
   history: [["6.0.0", "A user name before the password."]],
   arguments: [
@@ -228,7 +228,7 @@ export const helloSpec = {
   name: "hello",
   arity: -1,
   summary:
-    "Chooses the protocol, gives user and password, names the connection; tells about the server",
+    "Selects the protocol version, optionally authenticates and names the connection, and returns server details",
   history: [["6.2.0", "The version is optional."]],
   arguments: [
     {

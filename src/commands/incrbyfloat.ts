@@ -30,7 +30,7 @@ export const incrbyfloatSpec = {
   keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RW", "access", "update"])],
   group: "string",
-  summary: "Adds to the number a key holds, which may have a fraction",
+  summary: "Adds a floating-point amount to the number in a key",
   since: "2.6.0",
   complexity: "O(1)",
   arguments: [KEY, { name: "increment", type: "double" }],

@@ -29,7 +29,7 @@ export const incrSpec = {
   ...shape,
   name: "incr",
   arity: 2,
-  summary: "Adds one to the number a key holds",
+  summary: "Increments the integer in a key by one",
   arguments: [KEY],
   parse: (args, db) => ({ kind: "increment", db, key: args[1] ?? "", by: 1n }),
 } as const satisfies CommandSpec;
@@ -38,7 +38,7 @@ export const decrSpec = {
   ...shape,
   name: "decr",
   arity: 2,
-  summary: "Takes one from the number a key holds",
+  summary: "Decrements the integer in a key by one",
   arguments: [KEY],
   parse: (args, db) => ({ kind: "increment", db, key: args[1] ?? "", by: -1n }),
 } as const satisfies CommandSpec;
@@ -47,7 +47,7 @@ export const incrbySpec = {
   ...shape,
   name: "incrby",
   arity: 3,
-  summary: "Adds an integer to the number a key holds",
+  summary: "Adds an amount to the integer in a key",
   arguments: [KEY, { name: "increment", type: "integer" }],
   parse: (args, db) => parseBy(args, db, 1n),
 } as const satisfies CommandSpec;
@@ -56,7 +56,7 @@ export const decrbySpec = {
   ...shape,
   name: "decrby",
   arity: 3,
-  summary: "Takes an integer from the number a key holds",
+  summary: "Subtracts an amount from the integer in a key",
   arguments: [KEY, { name: "decrement", type: "integer" }],
   parse: (args, db) => parseBy(args, db, -1n),
 } as const satisfies CommandSpec;
@@ -66,7 +66,7 @@ export const appendSpec = {
   name: "append",
   arity: 3,
   keySpecs: [keyAt(1, ["RW", "insert"])],
-  summary: "Appends to a string, or makes one",
+  summary: "Appends to a string, creating the key if it is missing",
   since: "2.0.0",
   arguments: [KEY, { name: "value", type: "string" }],
   parse: (args, db) => ({ kind: "append", db, key: args[1] ?? "", value: args[2] ?? "" }),

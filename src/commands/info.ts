@@ -277,7 +277,7 @@ export const infoSpec = {
   keys: NO_KEYS,
   tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
   group: "server",
-  summary: "Returns figures of the server, by sections",
+  summary: "Returns server information and metrics by section",
   since: "1.0.0",
   complexity: "O(N) in the number of connections and groups",
   history: [["7.0.0", "Takes several sections."]],

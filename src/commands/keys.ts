@@ -19,7 +19,7 @@ const counting = {
 export const existsSpec = {
   ...counting,
   name: "exists",
-  summary: "Counts those of the given keys that exist; a key given twice counts twice",
+  summary: "Counts how many of the keys exist. A repeated key counts each time",
   since: "1.0.0",
   history: [["3.0.3", "Takes several keys."]],
   parse: (args, db) => ({ kind: "exists", db, keys: args.slice(1) }),
@@ -41,7 +41,7 @@ export const typeSpec = {
   keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RO"])],
   group: "generic",
-  summary: "Returns the type of what a key holds",
+  summary: "Returns the data type of a key",
   since: "1.0.0",
   complexity: "O(1)",
   arguments: [KEY],
@@ -63,7 +63,7 @@ export const renameSpec = {
   name: "rename",
   flags: ["write"],
   keySpecs: [keyAt(1, ["RW", "access", "delete"]), keyAt(2, ["OW", "update"])],
-  summary: "Renames a key, over another if there is one",
+  summary: "Renames a key, replacing any key with the new name",
   parse: (args, db) => ({
     kind: "rename",
     db,
@@ -78,7 +78,7 @@ export const renamenxSpec = {
   name: "renamenx",
   flags: ["write", "fast"],
   keySpecs: [keyAt(1, ["RW", "access", "delete"]), keyAt(2, ["OW", "insert"])],
-  summary: "Renames a key if there is none of the new name",
+  summary: "Renames a key unless the new name exists",
   history: [["3.2.0", "No error where both names are the same."]],
   parse: (args, db) => ({
     kind: "rename",

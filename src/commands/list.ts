@@ -371,7 +371,7 @@ export const listSpecs: readonly CommandSpec[] = [
     run: position,
   },
   pushSpec("lpush", "left", "Puts elements in front of a list, one after the other"),
-  pushIfPresentSpec("lpushx", "left", "Puts elements in front of a list that is there"),
+  pushIfPresentSpec("lpushx", "left", "Prepends elements to a list if it exists"),
   {
     ...shape,
     name: "lrange",
@@ -408,7 +408,7 @@ export const listSpecs: readonly CommandSpec[] = [
     arity: 4,
     flags: ["write"],
     keySpecs: [keyAt(1, ["RW", "delete"])],
-    summary: "Leaves of a list the part from one index through another",
+    summary: "Trims a list to a range of indexes",
     arguments: [KEY, START, STOP],
     run: trim,
   },
@@ -427,5 +427,5 @@ export const listSpecs: readonly CommandSpec[] = [
     run: rotate,
   },
   pushSpec("rpush", "right", "Puts elements behind a list"),
-  pushIfPresentSpec("rpushx", "right", "Puts elements behind a list that is there"),
+  pushIfPresentSpec("rpushx", "right", "Appends elements to a list if it exists"),
 ];

@@ -52,7 +52,7 @@ export const lockAcquireAllSpec = {
   keySpecs: [countedKeys(1, ["RW", "access", "update"])],
   group: "lock",
   summary:
-    "Takes several locks, all or none; returns their fencing tokens and remaining milliseconds",
+    "Acquires all of the locks or none. Returns the keys with their tokens and the remaining lease, or nil",
   since: "0.1.0",
   complexity: "O(K log(N)) with K keys and N waiters",
   arguments: [{ name: "numkeys", type: "integer" }, KEYS, OWNER, TTL, ...CLAIM_ARGUMENTS, DATA],

@@ -52,7 +52,7 @@ export const lockAcquireSpec = {
   keySpecs: [keyAt(1, ["RW", "access", "update"])],
   group: "lock",
   summary:
-    "Takes a lock for an owner and a time; returns fencing token, remaining milliseconds and holds, or nil",
+    "Acquires a lock. Returns the fencing token, remaining lease and hold count, or nil if it is not granted. With ASYNC, returns a ticket",
   since: "0.1.0",
   complexity: "O(log(N)) with N waiters",
   arguments: [

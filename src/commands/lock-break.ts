@@ -47,7 +47,7 @@ export const lockRevokeSpec = {
   ...shape,
   name: "lock.revoke",
   keySpecs: [keyAt(1, ["RW", "access", "update"])],
-  summary: "Asks the holders of a lock to let go; returns how many there are",
+  summary: "Asks the holders to release a lock. Returns the number of holders",
   plan: (args, session) => planBreak(args, session, "lock-revoke"),
   script: (args, db) => inScript(args, db, "lock-revoke"),
 } as const satisfies CommandSpec;
@@ -56,7 +56,7 @@ export const lockBreakSpec = {
   ...shape,
   name: "lock.break",
   keySpecs: [keyAt(1, ["RW", "access", "delete"])],
-  summary: "Takes a lock away from its holders; returns how many there were",
+  summary: "Releases a lock by force. Returns the number of former holders",
   plan: (args, session) => planBreak(args, session, "lock-break"),
   script: (args, db) => inScript(args, db, "lock-break"),
 } as const satisfies CommandSpec;

@@ -68,7 +68,8 @@ export const lockSetOptionsSpec = {
   keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RW", "update"])],
   group: "lock",
-  summary: "Sets options of a lock, effective at once; 0 takes one away",
+  summary:
+    "Sets options of a lock, effective immediately. A value of 0 removes an option. Returns OK",
   since: "0.1.0",
   complexity: "O(1), with a new POLICY O(N log(N)) with N waiters",
   arguments: [
@@ -90,7 +91,7 @@ export const lockGetOptionsSpec = {
   keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RO", "access"])],
   group: "lock",
-  summary: "Returns the options of a lock",
+  summary: "Returns a map with the options of a lock",
   since: "0.1.0",
   complexity: "O(1)",
   arguments: [KEY],

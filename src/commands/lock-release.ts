@@ -61,7 +61,8 @@ export const lockReleaseSpec = {
   name: "lock.release",
   arity: -3,
   keySpecs: [keyAt(1, ["RW", "access", "delete"])],
-  summary: "Releases a lock of an owner, or one hold of it; the next in the queue gets it",
+  summary:
+    "Releases one hold, or every hold with ALL. Returns 1, or 0 if the owner does not hold the lock or the token differs",
   complexity: "O(log(N)) with N waiters",
   arguments: [KEY, OWNER, TOKEN, token("ALL", { optional: true })],
   parse: parseRelease,
@@ -72,7 +73,8 @@ export const lockRenewSpec = {
   name: "lock.renew",
   arity: -4,
   keySpecs: [keyAt(1, ["RW", "access", "update"])],
-  summary: "Sets the lease of a lock that an owner holds; returns nil when it holds it no more",
+  summary:
+    "Sets a new lease. Returns the token and remaining lease, or nil if the owner no longer holds the lock",
   complexity: "O(1)",
   arguments: [KEY, OWNER, TTL, TOKEN],
   parse: parseRenew,

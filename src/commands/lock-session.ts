@@ -22,7 +22,7 @@ export const lockSessionSpec = {
   tips: ["nondeterministic_output"],
   group: "lock",
   summary:
-    "Returns the id of the connection's session, or resumes the session of a closed connection on any node; nil if that session has lost a bound lock or has nothing left",
+    "Returns the connection's session ID. RESUME attaches to an earlier session at any node, and returns nil if that session has lost a bound lock or has nothing left",
   since: "0.1.0",
   complexity: "O(N) with N groups where a session is resumed",
   arguments: [{ name: "session-id", type: "string", token: "RESUME", optional: true }],

@@ -119,7 +119,8 @@ export const lockTicketSpec = {
   name: "lock.ticket",
   arity: -2,
   flags: ["write", "noscript", "blocking"],
-  summary: "Returns what has become of an asynchronous request, and claims what was granted to it",
+  summary:
+    "Returns a map with the state of a ticket, and claims the lock if it was granted. Returns nil for an unknown ticket",
   arguments: [TICKET_ARGUMENT, WAIT],
   level: 0,
   run: runKeyOf,
@@ -139,7 +140,8 @@ export const lockCancelSpec = {
   name: "lock.cancel",
   arity: 2,
   flags: ["write", "noscript"],
-  summary: "Ends an asynchronous request, or gives back what was granted and not claimed yet",
+  summary:
+    "Cancels a ticket and releases any unclaimed grant. Returns a map with its state, or nil for an unknown ticket",
   arguments: [TICKET_ARGUMENT],
   plan: planCancel,
 } as const satisfies CommandSpec;

@@ -17,13 +17,13 @@ function parseFrequency(args: readonly string[], db: number): Parsed {
 
 const HELP_LINES = [
   "ENCODING <key>",
-  "    Tell how the value of the key is kept.",
+  "    Return the encoding of the value.",
   "FREQ <key>",
-  "    Not kept: no eviction policy counts accesses.",
+  "    Not supported, because access frequency is not tracked.",
   "IDLETIME <key>",
-  "    Tell the seconds since the key was last written.",
+  "    Return the seconds since the key was last written.",
   "REFCOUNT <key>",
-  "    Tell how many references to the value there are.",
+  "    Return the reference count of the value.",
 ];
 
 const shape = {
@@ -46,7 +46,7 @@ export const objectSpec = {
   categories: [],
   keys: NO_KEYS,
   group: "generic",
-  summary: "Commands that tell how values are kept",
+  summary: "Commands that inspect how values are stored",
   since: "2.2.3",
   complexity: "Depends on subcommand.",
   subcommands: [

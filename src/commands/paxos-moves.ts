@@ -245,7 +245,7 @@ export const paxosGroupsSpec = {
   name: "paxos.groups",
   arity: -1,
   summary:
-    "Returns the groups with their hash slots; or founds groups, or empties and closes the last ones",
+    "Lists the groups and their hash slots. With a count, adds groups, or empties and closes the last ones. SPREAD also distributes the slots evenly",
   arguments: [
     { name: "count", type: "integer", optional: true },
     { ...token("SPREAD"), optional: true },
@@ -258,7 +258,7 @@ export const paxosMoveSpec = {
   name: "paxos.move",
   arity: -3,
   summary:
-    "Begins to move hash slots, keys or a tenant to another group; returns the number of the move",
+    "Starts moving hash slots, keys or a tenant to another group. Returns the number of the move",
   arguments: [
     { name: "name", type: "string", token: "KEY", optional: true },
     { name: "first-last", type: "string", token: "SLOTS", optional: true },
@@ -272,7 +272,7 @@ export const paxosMovesSpec = {
   ...shape,
   name: "paxos.moves",
   arity: 1,
-  summary: "Returns the open moves and the last that have ended, with their progress",
+  summary: "Lists active and recent moves with their progress",
   plan: (_args, _session, server) => planMoves(server),
 } as const satisfies CommandSpec;
 
@@ -280,7 +280,7 @@ export const paxosCancelSpec = {
   ...shape,
   name: "paxos.cancel",
   arity: 2,
-  summary: "Ends a move; slots that have arrived stay in their new group",
+  summary: "Cancels a move. Slots that have already moved stay in their new group",
   arguments: [{ name: "move", type: "integer" }],
   plan: planCancel,
 } as const satisfies CommandSpec;

@@ -54,7 +54,7 @@ export const paxosStatusSpec = {
   name: "paxos.status",
   arity: -1,
   summary:
-    "Returns what a node knows of the cluster: nodes, and of each group leader, ballot, slots, lag, lease",
+    "Returns a node's view of the cluster: members, feature levels, and each group's leader, ballot, log indexes, lag and lease",
   complexity: "O(N) in the number of groups and nodes",
   arguments: [{ ...NODE_ID, optional: true }],
   plan: (args) => {
@@ -70,7 +70,7 @@ export const paxosHealthSpec = {
   arity: 1,
   flags: ["noscript", "loading", "stale", "fast", "no_auth"],
   summary:
-    "Returns OK if this node knows a leader of every group and accepts writes, otherwise an error; needs no login",
+    "Returns OK if this node knows a leader of every group and accepts writes, and otherwise CLUSTERDOWN or MISCONF. Needs no login",
   complexity: "O(N) in the number of groups",
   since: "0.2.0",
   level: FEATURES.healthCommand,
@@ -86,7 +86,7 @@ export const paxosHandoverSpec = {
   ...shape,
   name: "paxos.handover",
   arity: 3,
-  summary: "Lets another node lead a group, without a pause",
+  summary: "Transfers the leadership of a group to another node without a pause",
   arguments: [{ name: "group", type: "integer" }, NODE_ID],
   plan: (args, _session, server) =>
     planUnless(groupError(args[1] ?? "", server.groups) ?? nodeIdError(args[2] ?? ""), args),
@@ -96,8 +96,7 @@ export const paxosAddNodeSpec = {
   ...shape,
   name: "paxos.addnode",
   arity: 3,
-  summary:
-    "Adds a node to the cluster: it learns all groups, and votes in each once it has caught up",
+  summary: "Adds a node. It starts voting in each group once it has caught up",
   arguments: [NODE_ID, { name: "host:port", type: "string" }],
   plan: (args) => planUnless(nodeIdError(args[1] ?? "") ?? addressError(args[2] ?? ""), args),
 } as const satisfies CommandSpec;
@@ -106,8 +105,7 @@ export const paxosRemoveNodeSpec = {
   ...shape,
   name: "paxos.removenode",
   arity: 2,
-  summary:
-    "Removes a node from the cluster; an empty node that takes its place has an id of its own",
+  summary: "Removes a node. Its replacement must use a new ID",
   arguments: [NODE_ID],
   plan: (args) => planUnless(nodeIdError(args[1] ?? ""), args),
 } as const satisfies CommandSpec;

@@ -83,17 +83,17 @@ const TOLD: Readonly<Record<string, { readonly needsName: boolean; readonly tell
 
 const HELP = [
   "CKQUORUM <master-name>",
-  "    Tell how many nodes answer.",
+  "    Return the number of reachable nodes.",
   "GET-MASTER-ADDR-BY-NAME <master-name>",
-  "    Return host and port of the node that leads.",
+  "    Return the host and port of the leader.",
   "MASTER <master-name>",
-  "    Return the same with more fields.",
+  "    Return the address and state of the leader.",
   "MASTERS",
-  "    Return it in a list.",
+  "    Return a list with one master, the leader.",
   "REPLICAS <master-name>",
-  "    Return an empty list: each node serves all.",
+  "    Return an empty list, because every node serves reads and writes.",
   "SENTINELS <master-name>",
-  "    Return the ports of the other nodes that answer SENTINEL.",
+  "    Return the Sentinel addresses of the other nodes.",
 ];
 
 function planSentinel(args: readonly string[], { door, db }: Session, server: ServerPort): Plan {
@@ -124,7 +124,7 @@ export const sentinelSpec = {
   categories: [],
   keys: NO_KEYS,
   group: "sentinel",
-  summary: "Tells clients that ask for the master which node leads",
+  summary: "Reports the leader as the master to Sentinel clients",
   since: "2.8.4",
   level: FEATURES.serverCommands,
   complexity: "O(N) in the number of nodes",

@@ -108,7 +108,7 @@ export const roleSpec = {
   arity: 1,
   flags: ["noscript", "loading", "stale", "fast"],
   categories: ["admin", "dangerous"],
-  summary: "Tells that this node serves, as a master, or hears no leader, as a replica without one",
+  summary: "Reports a master while this node can serve, and a replica while it knows no leader",
   since: "2.8.12",
   plan: (_args, _session, server) => planRole(server),
 } as const satisfies CommandSpec;
@@ -118,7 +118,7 @@ export const waitSpec = {
   name: "wait",
   arity: 3,
   tips: ["request_policy:all_shards", "response_policy:agg_min"],
-  summary: "Counts the Redis replicas that have this connection's writes: none, at once",
+  summary: "Returns 0 immediately, because there are no Redis replicas",
   since: "3.0.0",
   arguments: [
     { name: "numreplicas", type: "integer" },
@@ -132,7 +132,7 @@ export const waitaofSpec = {
   name: "waitaof",
   arity: 4,
   tips: ["request_policy:all_shards", "response_policy:agg_min"],
-  summary: "Tells that this connection's writes are on the local disk",
+  summary: "Confirms that this connection's writes are on disk",
   since: "7.2.0",
   arguments: [
     { name: "numlocal", type: "integer" },
@@ -147,7 +147,7 @@ export const shutdownSpec = {
   name: "shutdown",
   arity: -1,
   flags: ["admin", "noscript", "loading", "stale", "no_multi", "allow_busy"],
-  summary: "Stops the node in order: in-flight requests are answered, everything is on disk",
+  summary: "Stops the node gracefully after answering the requests in progress",
   since: "1.0.0",
   history: [["7.0.0", "Options NOW, FORCE and ABORT."]],
   arguments: [

@@ -86,7 +86,7 @@ export const getsetSpec = {
   arity: 3,
   flags: ["write", "denyoom", "fast"],
   keySpecs: [keyAt(1, ["RW", "access", "update"])],
-  summary: "Sets a string and returns the one before",
+  summary: "Sets a string and returns its previous value",
   since: "1.0.0",
   deprecatedSince: "6.2.0",
   replacedBy: "`SET` with the `GET` argument",

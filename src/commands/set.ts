@@ -118,7 +118,8 @@ export const setSpec = {
   ],
   keyFlags: keyFlagsOf,
   group: "string",
-  summary: "Sets a string, on a condition and with a lease if asked; the usual way to take a lock",
+  summary:
+    "Sets a string, optionally with a condition and a lease. This is the usual way to acquire a lock",
   since: "1.0.0",
   complexity: "O(1)",
   history: [

@@ -38,7 +38,7 @@ export const setrangeSpec = {
   keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RW", "update"])],
   group: "string",
-  summary: "Writes over a part of the string of a key, from a place on",
+  summary: "Overwrites part of a string, starting at an offset",
   since: "2.2.0",
   complexity: "O(N) with N bytes of the string",
   arguments: [KEY, { name: "offset", type: "integer" }, { name: "value", type: "string" }],

@@ -32,7 +32,7 @@ const HELP_LINES = [
   "LEN",
   "    Count the entries.",
   "RESET",
-  "    Forget all entries.",
+  "    Delete all entries.",
 ];
 
 const shape = {

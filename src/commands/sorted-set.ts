@@ -465,7 +465,7 @@ export const sortedSetSpecs: readonly CommandSpec[] = [
     name: "zrandmember",
     arity: -2,
     tips: ["nondeterministic_output"],
-    summary: "Returns some members of a sorted set by chance",
+    summary: "Returns random members of a sorted set",
     since: "6.2.0",
     complexity: "O(N) in the number of members",
     level: FEATURES.moreOfContents,

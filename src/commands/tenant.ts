@@ -191,16 +191,16 @@ function planShow(
 
 const HELP_LINES = [
   "DEL <name>",
-  "    Remove a tenant that no user belongs to, with all its keys.",
+  "    Delete a tenant and all its keys. The tenant must have no users.",
   "GET <name>",
   "    Return the limits of a tenant.",
   "LIST",
   "    Return the limits of all tenants.",
   "SET <name> [RATE <requests-per-second>] [LOCKS <count>] [WAITERS <count>]",
   "           [LEASE <milliseconds>] [BYTES <bytes>]",
-  "    Create a tenant, or change limits of one; 0 takes a limit away.",
+  "    Create a tenant or change its limits. A value of 0 removes a limit.",
   "USAGE [<name>]",
-  "    Return what tenants use of their limits.",
+  "    Return the current usage of one tenant, or of all tenants.",
 ];
 
 const shape = {
@@ -221,14 +221,14 @@ export const tenantSpec = {
   name: "tenant",
   arity: -2,
   flags: [],
-  summary: "Commands for teams that share the cluster, each with keys and limits of its own",
+  summary: "Manages tenants, which have their own keys and limits",
   complexity: "Depends on subcommand.",
   subcommands: [
     {
       ...ofAdmins,
       name: "tenant|del",
       arity: 3,
-      summary: "Removes a tenant that no user belongs to, with all its keys",
+      summary: "Deletes a tenant and all its keys. The tenant must have no users",
       complexity: "O(N) in the number of users",
       arguments: [NAME],
       run: runDelete,
@@ -255,7 +255,7 @@ export const tenantSpec = {
       ...ofAdmins,
       name: "tenant|set",
       arity: -3,
-      summary: "Creates a tenant, or changes limits of one; 0 takes a limit away",
+      summary: "Creates a tenant or changes its limits. A value of 0 removes a limit",
       arguments: [
         NAME,
         { name: "requests-per-second", type: "integer", token: "RATE", optional: true },
@@ -271,8 +271,7 @@ export const tenantSpec = {
       ...ofAdmins,
       name: "tenant|usage",
       arity: -2,
-      summary:
-        "Returns what tenants use of their limits: requests per second, locks, waiters, bytes",
+      summary: "Returns the requests per second, locks, waiters and bytes that tenants use",
       arguments: [{ ...NAME, optional: true }],
       plan: ([, , name, ...rest], _, server) =>
         rest.length > 0

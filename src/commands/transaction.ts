@@ -260,7 +260,7 @@ export function transactionSpecs(commands: Commands): readonly CommandSpec[] {
       name: "discard",
       arity: 1,
       flags: always,
-      summary: "Forgets what was sent since MULTI",
+      summary: "Discards the commands queued since MULTI",
       since: "2.0.0",
       plan: (_, session) =>
         end(session) === null ? answer(errors.DISCARD_WITHOUT_MULTI) : answer(OK),
@@ -270,7 +270,7 @@ export function transactionSpecs(commands: Commands): readonly CommandSpec[] {
       name: "exec",
       arity: 1,
       flags: ["noscript", "loading", "stale", "skip_slowlog"],
-      summary: "Executes what was sent since MULTI, with nothing of others in between",
+      summary: "Runs the commands queued since MULTI atomically",
       since: "1.2.0",
       complexity: "Depends on commands in the transaction",
       plan: (_, session, server) => ({
@@ -283,7 +283,7 @@ export function transactionSpecs(commands: Commands): readonly CommandSpec[] {
       name: "multi",
       arity: 1,
       flags: always,
-      summary: "Keeps the commands that follow for EXEC",
+      summary: "Starts a transaction, queuing commands until EXEC",
       since: "1.2.0",
       plan: (_, session) => {
         if (session.transaction !== null) return answer(errors.NESTED_MULTI);
@@ -296,7 +296,7 @@ export function transactionSpecs(commands: Commands): readonly CommandSpec[] {
       name: "unwatch",
       arity: 1,
       flags: always,
-      summary: "Forgets what WATCH has noted",
+      summary: "Stops watching all keys",
       since: "2.2.0",
       plan: (_, session) => {
         session.watched = null;
@@ -310,7 +310,7 @@ export function transactionSpecs(commands: Commands): readonly CommandSpec[] {
       flags: always,
       keys: ALL_KEYS,
       keySpecs: [keysToEnd(["RO"])],
-      summary: "Lets the next EXEC do nothing if one of the keys has been written until then",
+      summary: "Aborts the next EXEC if any of the keys is written before it",
       since: "2.2.0",
       complexity: "O(1) for each key",
       arguments: [KEYS],

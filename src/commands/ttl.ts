@@ -36,7 +36,7 @@ export const pttlSpec = {
 export const expiretimeSpec = {
   ...shape,
   name: "expiretime",
-  summary: "Returns the Unix time in seconds at which a key ends",
+  summary: "Returns the expiry of a key as a Unix time in seconds",
   since: "7.0.0",
   parse: (args, db) => ({ kind: "ttl", db, key: args[1] ?? "", unit: "s", absolute: true }),
 } as const satisfies CommandSpec;
@@ -44,7 +44,7 @@ export const expiretimeSpec = {
 export const pexpiretimeSpec = {
   ...shape,
   name: "pexpiretime",
-  summary: "Returns the Unix time in milliseconds at which a key ends",
+  summary: "Returns the expiry of a key as a Unix time in milliseconds",
   since: "7.0.0",
   parse: (args, db) => ({ kind: "ttl", db, key: args[1] ?? "", unit: "ms", absolute: true }),
 } as const satisfies CommandSpec;

@@ -49,7 +49,7 @@ suite("cli/own-options", (test) => {
     assert.is(refusal(LOCAL_COMMAND, "--nodes"), "--nodes needs a value: --nodes <number>");
     assert.is(
       refusal(LOCAL_COMMAND, "--dir", "--nodes", "3"),
-      "--dir needs a value: --dir <folder>",
+      "--dir needs a value: --dir <directory>",
     );
     assert.is(refusal(STATUS_COMMAND, "--json=yes"), "--json takes no value");
     assert.is(

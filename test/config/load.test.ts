@@ -221,7 +221,7 @@ suite("config/load", (test) => {
       [{ argv: ["--appendonly", "yes"] }, 'unknown option --appendonly; see "paxlock help serve"'],
       [{ argv: ["-p", "1"] }, 'unknown option -p; see "paxlock help serve"'],
       [{ argv: ["--port"] }, "--port needs a value: --port <port>"],
-      [{ argv: ["--dir", "--port", "1"] }, "--dir needs a value: --dir <folder>"],
+      [{ argv: ["--dir", "--port", "1"] }, "--dir needs a value: --dir <directory>"],
       [
         { argv: ["redis.conf"] },
         'unexpected argument "redis.conf": options are written --name value; see "paxlock help serve"',
