@@ -23,7 +23,6 @@ import {
 } from "./locks/lock-rows.ts";
 import { REPLY_WINDOW_ROW } from "./reply-window.ts";
 import { SCRIPT_ROW, TENANT_SCRIPT_ROW } from "./script-cache.ts";
-import type { TenantDebt } from "./tenant-work.ts";
 
 export type { StoredReply } from "./reply-content.ts";
 
@@ -85,4 +84,11 @@ export interface Checkpoint {
   readonly changed: readonly StateRow[];
   /** Row ids that were checkpointed before and are gone now. */
   readonly removed: readonly number[];
+}
+
+/** The steps that a tenant owed at a point of group time. */
+export interface TenantDebt {
+  readonly db: number;
+  readonly steps: number;
+  readonly atMs: Millis;
 }

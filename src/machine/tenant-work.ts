@@ -30,13 +30,7 @@ import { SCANNED_STEPS, stepsOfBytes } from "./keyspace/work-counter.ts";
 import { isTenantDatabase } from "./namespace.ts";
 import type { Operation } from "./operation.ts";
 import { replyBytes } from "./reply-content.ts";
-
-/** The steps that a tenant owed at a point of group time. */
-export interface TenantDebt {
-  readonly db: number;
-  readonly steps: number;
-  readonly atMs: Millis;
-}
+import type { TenantDebt } from "./state.ts";
 
 /** Kinds of operation that can cost far more than their own size. Taking, renewing and releasing a lock is not among them. */
 const COSTLY: ReadonlySet<Operation["kind"]> = new Set([
