@@ -657,8 +657,8 @@ export interface RefusedIfPresent {
 }
 
 /**
- * A command or subcommand as data; dispatch, COMMAND, help and README come from it. It may run
- * before AUTH when its flags say `no_auth`, in scripts unless they say `noscript`.
+ * A command or subcommand as data; dispatch, COMMAND, help and the command reference are derived from it.
+ * It may run before AUTH if it has the flag `no_auth`, and in scripts unless it has `noscript`.
  */
 export interface CommandSpec {
   /** Lower case; a subcommand is named `parent|sub`. */

@@ -117,7 +117,7 @@ const CATALOG: Catalog = {
   hasArity: (spec, length) => hasArity(spec, length),
 };
 
-/** All commands, by group and name; COMMAND and this folder's README list them in this order. */
+/** All commands, by group and name; COMMAND and `docs/reference/commands.md` use this order. */
 export const ALL: readonly CommandSpec[] = [
   appendSpec,
   decrSpec,

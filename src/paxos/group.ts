@@ -11,9 +11,9 @@
  * Nothing here reads a clock, draws unseeded randomness or calls outward. The parts:
  * `acceptor` (promises, accepts), `log` (slots), `candidacy` (phase 1), `leadership` (phase 2),
  * `lease` (both sides), `catch-up` (missing values), `outbox` (effects, own messages),
- * `membership` (quorums). The README of this folder numbers the invariants.
+ * `membership` (quorums). `README.md` in this directory lists the invariants.
  *
- * When you add a message: `messages.ts`, `#dispatch` here, the table of the README, the codec in
+ * When you add a message: `messages.ts`, `#dispatch` here, the diagram in its header, the codec in
  * `wire`, the simulator's checkers.
  */
 import { assert, unreachable } from "../base/assert.ts";

@@ -13,7 +13,7 @@
  *      │◀──────────── learned ───│
  *
  * Any of probe, prepare, accept and heartbeat may be answered by nack instead. `*disk*` is a record
- * that must be durable before the answer leaves. The README of this folder has the full table.
+ * that must be durable before the answer leaves.
  */
 import type { Ballot, Millis, Slot } from "../base/ids.ts";
 import type { AcceptedEntry } from "./records.ts";

@@ -1,7 +1,7 @@
 /**
  * The data folder: the tables of its state, and the bytes in them.
  *
- * The folder and its files, which `README.md` lists, are readable by their owner only.
+ * Only the owner can read the directory and its files. `README.md` lists the files.
  *
  * | table | row | bytes |
  * |---|---|---|

@@ -15,37 +15,37 @@
  * @property {boolean} [ports] Not pure in style, but reaches the outside through ports only.
  * @property {readonly string[]} [only] Folders below that it may import. All of them by default.
  * @property {readonly string[]} [packages] npm packages this folder may import, type imports included.
- * @property {string} holds One line for the reader.
+ * @property {string} holds The description in `src/README.md`.
  */
 
 /** @type {readonly Layer[]} */
 const layers = [
-  { folder: "base", rank: 0, pure: true, holds: "assert, limits, ids, ports, bytes, containers" },
-  { folder: "resp", rank: 1, pure: true, holds: "RESP2 and RESP3 decoding and encoding" },
+  { folder: "base", rank: 0, pure: true, holds: "limits, ports, containers" },
+  { folder: "resp", rank: 1, pure: true, holds: "RESP2 and RESP3 codecs" },
   { folder: "paxos", rank: 1, pure: true, holds: "Multi-Paxos for one group" },
-  { folder: "machine", rank: 1, pure: true, holds: "the replicated state of one lock group" },
-  { folder: "cluster", rank: 1, pure: true, holds: "the replicated state of group 0" },
-  { folder: "wire", rank: 2, pure: true, holds: "codecs for peers, log entries, snapshots" },
-  { folder: "commands", rank: 2, pure: true, holds: "one file per command or family" },
-  { folder: "transport", rank: 2, pure: false, holds: "frames between nodes, TLS" },
-  { folder: "config", rank: 2, pure: false, holds: "one table of options" },
-  { folder: "storage", rank: 3, pure: false, holds: "durable log and state in files" },
-  { folder: "replica", rank: 3, pure: false, ports: true, holds: "runs effects in order" },
-  { folder: "server", rank: 4, pure: false, holds: "the RESP front door" },
+  { folder: "machine", rank: 1, pure: true, holds: "replicated state machine" },
+  { folder: "cluster", rank: 1, pure: true, holds: "cluster map" },
+  { folder: "wire", rank: 2, pure: true, holds: "message, log and snapshot codecs" },
+  { folder: "commands", rank: 2, pure: true, holds: "command definitions" },
+  { folder: "transport", rank: 2, pure: false, holds: "peer connections, TLS" },
+  { folder: "config", rank: 2, pure: false, holds: "options" },
+  { folder: "storage", rank: 3, pure: false, holds: "log and checkpoint files" },
+  { folder: "replica", rank: 3, pure: false, ports: true, holds: "runs groups, routes requests" },
+  { folder: "server", rank: 4, pure: false, holds: "RESP server" },
   {
     folder: "http",
     rank: 4,
     pure: false,
     packages: ["@fastify/swagger", "fastify", "prom-client"],
-    holds: "locks, health and metrics over HTTP",
+    holds: "HTTP API, metrics, dashboard",
   },
-  { folder: "history", rank: 4, pure: false, holds: "audit sinks" },
+  { folder: "history", rank: 4, pure: false, holds: "audit export" },
   {
     folder: "node",
     rank: 5,
     pure: false,
     packages: ["@opentelemetry", "pino", "pino-pretty", "wasmoon-lua5.1"],
-    holds: "composition root",
+    holds: "startup and wiring",
   },
   {
     folder: "client",
@@ -53,14 +53,14 @@ const layers = [
     pure: false,
     packages: ["ioredis"],
     only: ["base"],
-    holds: "TypeScript SDK over ioredis",
+    holds: "TypeScript client",
   },
   {
     folder: "cli",
     rank: 7,
     pure: false,
     packages: ["pino", "pino-pretty"],
-    holds: "the paxlock command",
+    holds: "command-line interface",
   },
 ];
 
@@ -190,17 +190,17 @@ function cruiserOptions() {
 }
 
 /**
- * The drawing for `src/README.md`: each box may import what stands in lower boxes; round is pure. What
- * `ends` names is imported by nobody.
+ * The diagram in `src/README.md`. A directory may import the directories below it, and pure directories
+ * have rounded boxes.
  */
 function mermaid() {
   const ranks = [...new Set(layers.map(({ rank }) => rank))].sort((one, other) => other - one);
   const lines = ["flowchart TD"];
   for (const rank of ranks) {
-    lines.push(`  subgraph rank${rank} [" "]`);
+    lines.push(`  subgraph rank${rank}`);
     for (const layer of layers.filter((candidate) => candidate.rank === rank)) {
       const [open, close] = layer.pure ? ["([", "])"] : ["[", "]"];
-      lines.push(`    ${layer.folder}${open}"${layer.folder}: ${layer.holds}"${close}`);
+      lines.push(`    ${layer.folder}${open}"${layer.folder}"${close}`);
     }
     lines.push("  end");
   }

@@ -195,7 +195,7 @@ suite(
     });
 
     test("the drawing names every folder", () => {
-      for (const { folder } of layers) assert.match(mermaid(), `${folder}: `);
+      for (const { folder } of layers) assert.match(mermaid(), `"${folder}"`);
     });
   },
   { timeoutMs: 20_000 },
