@@ -197,7 +197,7 @@ function mermaid() {
   const ranks = [...new Set(layers.map(({ rank }) => rank))].sort((one, other) => other - one);
   const lines = ["flowchart TD"];
   for (const rank of ranks) {
-    lines.push(`  subgraph rank${rank}`);
+    lines.push(`  subgraph rank${rank} [" "]`);
     for (const layer of layers.filter((candidate) => candidate.rank === rank)) {
       const [open, close] = layer.pure ? ["([", "])"] : ["[", "]"];
       lines.push(`    ${layer.folder}${open}"${layer.folder}"${close}`);

@@ -252,11 +252,10 @@ function layerTable(): string {
   const ranks = [...layers].sort((one, other) => one.rank - other.rank);
   const absent = ranks.filter(({ folder }) => !existsSync(join(root, "src", folder)));
   const table = markdownTable(
-    ["rank", "folder", "holds", "pure", "packages"],
+    ["directory", "contents", "pure", "packages"],
     ranks
       .filter((layer) => !absent.includes(layer))
-      .map(({ rank, folder, holds, pure, ports, packages = [] }) => [
-        String(rank),
+      .map(({ folder, holds, pure, ports, packages = [] }) => [
         `[\`${folder}\`](${folder})`,
         holds,
         pure ? "yes" : ports === true ? "ports only" : "no",
@@ -265,15 +264,15 @@ function layerTable(): string {
   );
   if (absent.length === 0) return table;
   const names = absent.map(({ folder }) => `\`${folder}\``).join(", ");
-  return `${table}\nThese have a place in the drawing and no code yet: ${names}.\n`;
+  return `${table}\nPlanned, without code yet: ${names}.\n`;
 }
 
 function dependencyTable(): string {
   const rows = (reasons: ReadonlyMap<string, string>): string[][] =>
     [...reasons].map(([name, reason]) => [`\`${name}\``, reason]);
   return [
-    markdownTable(["to run", "why"], rows(DEPENDENCY_REASONS)),
-    markdownTable(["to build and test", "why"], rows(DEV_DEPENDENCY_REASONS)),
+    markdownTable(["runtime package", "purpose"], rows(DEPENDENCY_REASONS)),
+    markdownTable(["development package", "purpose"], rows(DEV_DEPENDENCY_REASONS)),
   ].join("\n");
 }
 
