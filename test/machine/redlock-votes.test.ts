@@ -216,6 +216,43 @@ suite("machine/redlock-votes", (test) => {
     assert.equal(next.vote("bob", [3, 4, 5]), []);
   });
 
+  test("the vote of a single-node cluster still counts after growth and a move", () => {
+    const rig = cluster("set-nx", [1]);
+    rig.vote("alice", [1]);
+    rig.add(2);
+    rig.add(3);
+    const next = new Cluster(1);
+    rig.move(next);
+
+    assert.equal(next.vote("bob", [2, 3]), []);
+    next.pass(LEASE_MS + 2);
+    assert.equal(next.vote("bob", [1, 2, 3]), [1, 2, 3]);
+  });
+
+  test("the vote of a single-node cluster still counts if the cluster grows during a move", () => {
+    const rig = cluster("set-nx", [1]);
+    const next = Object.assign(new Cluster(1), { members: [1] });
+    rig.vote("alice", [1]);
+    rig.leave(next);
+    next.add(2);
+    next.add(3);
+    next.enter(rig);
+
+    assert.equal(next.vote("bob", [2, 3]), []);
+  });
+
+  for (const style of STYLES) {
+    test(`${style}: a group that is created during a replacement applies the rules too`, () => {
+      const rig = cluster(style);
+      rig.add(4);
+      const next = Object.assign(new Cluster(1), { style });
+      rig.move(next);
+      assert.equal(next.vote("alice", [1, 2]), [1, 2]);
+
+      assert.ok(next.vote("bob", [4, 3]).length < 2);
+    });
+  }
+
   test("the stored form of the fence is pinned", () => {
     const rig = cluster("set-nx", [1]);
     rig.vote("alice", [1]);

@@ -7,6 +7,7 @@
  */
 import { present } from "../../src/base/assert.ts";
 import { KeySlots, keySlot } from "../../src/base/key-slots.ts";
+import { DATABASES } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { changeMapOperation, READ_MAP } from "../../src/commands/map-operations.ts";
 import type { ElementRequest } from "../../src/machine/locks/elements.ts";
@@ -31,7 +32,7 @@ import {
   WAIT,
   withOptions,
 } from "../machine/locks/lock-rig.ts";
-import { bodyOf, database, scan } from "../machine/machine-fixture.ts";
+import { bodyOf, database, lock, scan } from "../machine/machine-fixture.ts";
 import type { Recorder } from "./transcript.ts";
 
 export interface Scenario {
@@ -294,6 +295,16 @@ function memoryLimit(log: Recorder): void {
   log.run(READ_MAP);
 }
 
+/** The first move gives group 1 a fence for Redlock votes, and its packet carries that fence back. */
+function movedVotes(log: Recorder): void {
+  log.run({ ...lock("vote", "holder", 10_000), db: DATABASES });
+  move(log, slotOf("vote"));
+  const slots = slotOf("vote").bounds;
+  log.run(moveOperation({ step: "leave", slots, to: 0, move: 8, groups: 2 }), 1);
+  const packet = present(log.groups[1], "there is group 1").document("packet");
+  log.run(moveOperation({ step: "enter", from: 1, number: 1 }, packet));
+}
+
 export const SCENARIOS: readonly Scenario[] = [
   { name: "lock-element", level: 4, run: elementWaits },
   { name: "lock-element-back", level: 4, run: elementsPutBack },
@@ -308,4 +319,5 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "users-and-tenants", level: 4, run: usersAndTenants },
   { name: "lock-session-clear", level: 5, run: lostSessions },
   { name: "cluster-map-memory", level: 5, run: memoryLimit },
+  { name: "slots-move-votes", level: 5, run: movedVotes },
 ];

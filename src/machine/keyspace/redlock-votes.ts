@@ -13,7 +13,7 @@
  *      their list. Two majorities of that list would need one vote more than this limit.
  * [V3] SET would create the key while two votes agree on another value. This also protects clients whose lists of
  *      addresses differ, as they do while a new list is rolled out. It cannot cover other types: Redisson, for example,
- *      names itself differently at each server.
+ *      names itself differently at each server. Nor can it cover a client with one address, which needs only one vote.
  */
 import type { Millis } from "../../base/ids.ts";
 import { DATABASES, REDLOCK_DATABASES } from "../../base/limits.ts";
@@ -45,11 +45,14 @@ interface VoteFence {
 }
 
 /** The stored form is the three numbers in this order, separated by spaces. It is empty until the first change. */
-function readFence({ documents }: VoteStore): VoteFence {
-  const text = documents.get("vote-fence");
+function parseFence(text: string): VoteFence {
   const numbers = text === "" ? [] : text.split(" ").map(Number);
   const [oldBelowRow = 0, soleBelowRow = 0, votesMax = REDLOCK_DATABASES] = numbers;
   return { oldBelowRow, soleBelowRow, votesMax };
+}
+
+function readFence({ documents }: VoteStore): VoteFence {
+  return parseFence(documents.get("vote-fence"));
 }
 
 function updateFence(keyspace: VoteStore, change: Partial<VoteFence>): void {
@@ -67,9 +70,32 @@ export function fenceVotes(keyspace: VoteStore, membersBefore: number, members: 
   updateFence(keyspace, { oldBelowRow: nextRow, votesMax, ...sole });
 }
 
-/** Votes that arrive from another group get new row ids, which hide their age. From here on they count as old. */
-export function fenceMovedVotes(keyspace: VoteStore): void {
-  updateFence(keyspace, { oldBelowRow: keyspace.nextRow });
+/** The fence for a packet that leaves this group; undefined if the group has none. */
+export function fenceForPacket({ documents }: VoteStore): string | undefined {
+  const text = documents.get("vote-fence");
+  return text === "" ? undefined : text;
+}
+
+/**
+ * Call after a packet has arrived. `sent` is the sender's {@link fenceForPacket}, and `firstRow` is the lowest id that
+ * a vote in the packet had at the sender, or Infinity.
+ */
+export function fenceMovedVotes(
+  keyspace: VoteStore,
+  sent: string | undefined,
+  firstRow: number,
+): void {
+  const theirs = parseFence(sent ?? "");
+  const ours = readFence(keyspace);
+  // A group that was created after the latest change has not seen that change.
+  if (sent !== undefined && ours.votesMax === REDLOCK_DATABASES) {
+    updateFence(keyspace, { votesMax: theirs.votesMax });
+  }
+  if (firstRow === Infinity) return;
+  // New row ids hide the age of the votes, so all votes count as old. The cluster may also have grown during the move.
+  const isSole = theirs.soleBelowRow > 0 ? firstRow < theirs.soleBelowRow : ours.soleBelowRow > 0;
+  const { nextRow } = keyspace;
+  updateFence(keyspace, { oldBelowRow: nextRow, ...(isSole ? { soleBelowRow: nextRow } : {}) });
 }
 
 /** True when `db` is a Redlock database that must not create `key`. Pass `value` for a string [V3]. */

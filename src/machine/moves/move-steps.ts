@@ -17,6 +17,7 @@ import { MOVES_PAUSE_MS } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
+import { fenceForPacket } from "../keyspace/redlock-votes.ts";
 import type { CommandOperation } from "../operation.ts";
 import { findTenant, tenantNames } from "../tenants.ts";
 import type { Packet } from "./packet.ts";
@@ -112,6 +113,7 @@ function leave(keyspace: Keyspace, { slots: asked, to, move, groups, tiedFor }: 
     lockVersion: keyspace.lockVersion,
     groups,
     tiedFor,
+    voteFence: fenceForPacket(keyspace),
     tenants: tenantNames(keyspace).map(
       (name) => [name, [...(findTenant(keyspace, name) ?? [])]] as const,
     ),

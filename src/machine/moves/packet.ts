@@ -37,6 +37,8 @@ export interface PacketHead {
   readonly groups: number;
   /** See `leave`. */
   readonly tiedFor?: number | undefined;
+  /** See `redlock-votes.ts`. Absent below its feature level. */
+  readonly voteFence?: string | undefined;
   /** Names and fields, for a group that has had no slots and may have missed changes. */
   readonly tenants: readonly (readonly [string, readonly (readonly [string, string])[]])[];
 }

@@ -25,6 +25,7 @@ export function putIn(keyspace: Keyspace, packet: Packet): void {
   keyspace.goOnAbove(packet);
   const shiftMs = keyspace.nowMs - packet.nowMs + ROUNDING_MS;
   const rows = [...packet.rows].sort((a, b) => a.row - b.row);
+  const firstVoteRow = rows.find(isVote)?.row ?? Infinity;
   const sessions = takeSessions(keyspace, rows, shiftMs);
   const ids = newIds(keyspace, rows);
   const restore = new LockRestore(keyspace, null);
@@ -39,7 +40,7 @@ export function putIn(keyspace: Keyspace, packet: Packet): void {
   }
   assert(restore.finish() === null, "the rows of a packet fit together");
   bindAllToLongest(keyspace, sessions);
-  if (rows.some((row) => "db" in row && isRedlockDatabase(row.db))) fenceMovedVotes(keyspace);
+  fenceMovedVotes(keyspace, packet.voteFence, firstVoteRow);
   const { version, versionBase } = ownership.facts;
   ownership.change({
     version: version + 1,
@@ -47,6 +48,11 @@ export function putIn(keyspace: Keyspace, packet: Packet): void {
     groups: packet.groups,
     versionBase: Math.max(versionBase, packet.lockVersion + 1 - locks.notifier.slot),
   });
+}
+
+function isVote(row: PacketRow): boolean {
+  const isKey = row.kind === "string" || row.kind === "content";
+  return isKey && row.deadlineMs !== 0 && isRedlockDatabase(row.db);
 }
 
 /** A node that changes a tenant asks all groups that own slots, and may not know of others. */
