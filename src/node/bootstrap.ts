@@ -6,6 +6,7 @@ import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeId } from "../base/ids.ts";
 import type { Configuration } from "../config/configuration.ts";
+import type { Member } from "../paxos/members.ts";
 import type { Replica } from "../replica/replica.ts";
 import { DATA_FILE, LMDB_FILE } from "../storage/format.ts";
 import { syncFolder } from "../storage/rewrite.ts";
@@ -46,12 +47,15 @@ export interface Bootstrap {
 export function prepareBootstrap(
   configuration: Configuration,
   { meta, recovery, storage }: DataFolder,
+  initialMembers: readonly Member[],
   log: Logger,
 ): Bootstrap {
   const { bootstrap, bootstrapWaitMs: waitMs } = configuration;
-  const peers = configuration.peers.map(({ id }) => id).filter((id) => id !== meta.nodeId);
   const isClustered = configuration.peers.length > 0;
   const joins = isClustered && meta.initialMembers === "";
+  // An initial member dials the members that its directory names, even if `--peers` has changed since.
+  const dialled: readonly { id: NodeId }[] = joins ? configuration.peers : initialMembers;
+  const peers = dialled.map(({ id }) => id).filter((id) => id !== meta.nodeId);
   const isEmpty = isEmptyDirectory(recovery, storage.peerStarts().size);
   // An interrupted first start leaves files, but no data.
   if (isEmpty && !joins && !bootstrap) throw forbidden(configuration);
@@ -125,7 +129,7 @@ function markEmptied(configuration: Configuration, peer: NodeId, log: Logger): S
 }
 
 function remedy({ directory }: Configuration): string {
-  return `Serving could grant a lock twice. If the original directory still exists, mount it or correct --dir. Otherwise ${REPLACE}, after deleting ${directory}. If the other node is left over from a cluster that is gone for good, stop it and delete ${EMPTIED_FILE}`;
+  return `Serving could grant a lock twice. If this is the original directory of this node, keep it: the other node belongs to a second or an earlier cluster, so stop that node and delete ${EMPTIED_FILE}. If the original directory is elsewhere, mount it or correct --dir. If it is lost, ${REPLACE}, after deleting ${directory}`;
 }
 
 const REPLACE =

@@ -14,10 +14,11 @@ import { machineCommands } from "../commands/machine-commands.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { Settings } from "../config/settings.ts";
 import { VERSION } from "../config/version.ts";
-import { FEATURE_LEVEL, FEATURES } from "../machine/feature-level.ts";
+import { FEATURE_LEVEL } from "../machine/feature-level.ts";
 import { createLuaEngine } from "../machine/script/engine.ts";
 import { missingHeapMb, nodeStateBytesMax } from "../machine/state-bytes.ts";
-import { askSlotOfNow, NOTHING } from "../replica/staleness-guard.ts";
+import { raiseRedlockLevel } from "../replica/redlock-level.ts";
+import { askSlotOfNow } from "../replica/staleness-guard.ts";
 import { Replica } from "../replica/replica.ts";
 import { ClientNodes } from "../server/client-nodes.ts";
 import { Dispatcher } from "../server/dispatcher.ts";
@@ -55,9 +56,6 @@ const STOP_GRACE_MS = 2_000;
 
 /** How long a node that starts without a majority waits for news of its users. */
 const USERS_WAIT_MS = 3_000;
-
-/** How often an entry is tried that raises the feature level. */
-const LEVEL_INTERVAL_MS = 1_000;
 
 /** A node that serves. */
 export interface RunningNode {
@@ -160,7 +158,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
   let bootstrap: Bootstrap;
   try {
     const members = foundingMembers(configuration, folder);
-    bootstrap = prepareBootstrap(configuration, folder, log);
+    bootstrap = prepareBootstrap(configuration, folder, members, log);
     if (peerListener !== null) {
       transport = createTransport({
         ...{ configuration, folder, listener: peerListener, bootstrap, log },
@@ -354,7 +352,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     connect: (user, trace) => new LocalClient(server, user, trace),
     traces,
   });
-  if (doors.has("redlock")) raiseLevel(replica, () => stopping);
+  if (doors.has("redlock")) raiseRedlockLevel(replica);
   return {
     address,
     port,
@@ -419,16 +417,6 @@ async function openTraces(
     warn: (text) => {
       log.warn({ endpoint }, `traces: ${text}`);
     },
-  });
-}
-
-/** Entries name what all nodes know: so there has to be one before the Redlock port may be used. */
-function raiseLevel(replica: Replica, isStopping: () => boolean): void {
-  const behind = replica.groups.filter(({ machine }) => machine.level < FEATURES.redlockDatabases);
-  if (behind.length === 0 || isStopping()) return;
-  for (const { id } of behind) replica.write(id, NOTHING, { resolve: () => undefined });
-  systemScheduler.after(LEVEL_INTERVAL_MS, () => {
-    raiseLevel(replica, isStopping);
   });
 }
 

@@ -102,6 +102,25 @@ suite(
       });
     });
 
+    test("the check ends although --peers has gained a node since an interrupted first start", async () => {
+      await withTemporaryDirectory(async (directory) => {
+        const [port, own, other] = [await freePort(), await freePort(), await freePort()];
+        const args = ["serve", "--node-id", "1", "--port", String(port), "--dir", directory];
+        const runUntil = async (more: readonly string[], line: RegExp): Promise<void> => {
+          const node = new ManagedProcess(paxlockCommand([...args, ...more]));
+          try {
+            await node.until(() => line.exec(node.stdout));
+          } finally {
+            await node.end("SIGKILL");
+          }
+        };
+
+        await runUntil([`--peers=1=127.0.0.1:${own}`, "--bootstrap-wait=60s"], /bootstrapping/);
+        const peers = `--peers=1=127.0.0.1:${own},2=127.0.0.1:${other}`;
+        await runUntil([peers, "--bootstrap-wait=0"], /"ready"/);
+      });
+    });
+
     test("--bootstrap no refuses an empty directory without creating it, and opens one with data", async () => {
       await withTemporaryDirectory(async (scratch) => {
         const directory = join(scratch, "data");

@@ -3,7 +3,10 @@ import * as assert from "uvu/assert";
 import { ReadFailure } from "../../src/base/ports.ts";
 import { OK } from "../../src/base/reply.ts";
 import { readStatus } from "../../src/commands/paxos-status.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { EvalOperation } from "../../src/machine/operation.ts";
+import { raiseRedlockLevel } from "../../src/replica/redlock-level.ts";
+import { redlockDatabase } from "../../src/server/server.ts";
 import { decodePeerBody } from "../../src/wire/peer-codec.ts";
 import { suite } from "../support/suite.ts";
 import { ClusterWorld, textOf } from "./cluster-world.ts";
@@ -212,6 +215,27 @@ suite("replica/members", (test) => {
     world.pass(3_000);
 
     assert.is(second.group(0).machine.digest(), first.group(0).machine.digest());
+  });
+
+  test("Redlock votes are protected in groups that have been idle since an upgrade", () => {
+    const options = { featureLevel: FEATURES.voteFence - 1 };
+    const world = ClusterWorld.ready(options);
+    const first = world.node(1);
+    raiseRedlockLevel(first.replica);
+    world.pass(1_500);
+    assert.is(first.group(0).machine.level, FEATURES.voteFence - 1);
+    options.featureLevel = FEATURES.voteFence;
+    world.pass(1_500);
+    const fourth = world.join(4);
+    assert.equal(world.answered(first.admin("PAXOS.ADDNODE", "4", "host:4")), OK);
+    world.until("node 4 votes", () => voters(fourth, 0).includes(4));
+    const vote = (owner: string, node: number) =>
+      world.answered(
+        world.node(node).write(0, { ...setNx("k", owner), db: redlockDatabase(node) }),
+      );
+
+    assert.equal([vote("alice", 1), vote("alice", 2)], [OK, OK]);
+    assert.equal([vote("bob", 3), vote("bob", 4)], [null, null]);
   });
 
   test("a dead node is replaced by an empty one, in every group, and the new one votes", () => {
