@@ -75,7 +75,7 @@ export class ChildCommand {
     this.#job = { pid, session: detached ? pid : ownSession(), mark };
     if (pid !== 0) guard.watch(this.#job);
     this.#killAlarm = new Alarm(BOOTTIME, () => {
-      process.stderr.write("paxlock: the command took too long to stop: SIGKILL\n");
+      process.stderr.write("paxlock: the command did not stop in time; sending SIGKILL\n");
       this.#killedMs = performance.now();
       this.#signal("SIGKILL");
     });
@@ -103,7 +103,7 @@ export class ChildCommand {
       });
       this.#child.once("error", (error: NodeJS.ErrnoException) => {
         if (this.#child.pid !== undefined) return;
-        process.stderr.write(`paxlock: ${program} cannot be run: ${error.message}\n`);
+        process.stderr.write(`paxlock: cannot run ${program}: ${error.message}\n`);
         end(error.code === "ENOENT" ? EXIT.notFound : EXIT.notExecutable);
       });
     });
@@ -174,7 +174,9 @@ export class ChildCommand {
       if (!jobRuns(this.#job)) return;
       const nowMs = performance.now();
       if (nowMs > this.#killedMs + KILLING_MS_MAX) {
-        process.stderr.write("paxlock: SIGKILL has not ended all that the command started\n");
+        process.stderr.write(
+          "paxlock: some processes that the command started are still running after SIGKILL\n",
+        );
         return;
       }
       // Among thousands of processes a look takes a while, and SIGKILL must not come late for it.

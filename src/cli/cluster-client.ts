@@ -61,7 +61,10 @@ function messageOf(error: PaxlockError): string {
   if (error instanceof NotAcquiredError) {
     const [key = ""] = error.keys;
     const waited = `${Math.round(error.waitedMs)} ms`;
-    return `${quote(key)} is not free (waited ${waited}): raise --wait, or see paxlock info ${quote(key)}`;
+    return (
+      `${quote(key)} could not be acquired (waited ${waited}): raise --wait, or see paxlock ` +
+      `info ${quote(key)}`
+    );
   }
   if (error instanceof UnavailableError) {
     const failure = tlsFailure(error.message);

@@ -20,7 +20,7 @@ process.stderr.on("error", () => undefined);
 const isTold = told === "yes";
 if (job !== null && (isTold || jobRuns(job))) {
   signalJob(job, "SIGTERM", isTold);
-  process.stderr.write("paxlock: ended by force; the command is being stopped\n");
+  process.stderr.write("paxlock: killed; the command is being stopped\n");
   for (;;) {
     const waitMs = Math.min(LOOK_MS, endMs - machineMs());
     if (waitMs <= 0 || !jobRuns(job)) break;

@@ -105,7 +105,7 @@ function readRequest({ own, operands, command }: Given): Request | string {
 function readMode(own: ReadonlyMap<string, string>): LockMode | { readonly problem: string } {
   const text = own.get("permits");
   if (text === undefined) return own.has("shared") ? "shared" : "exclusive";
-  if (own.has("shared")) return { problem: "--shared and --permits do not go together" };
+  if (own.has("shared")) return { problem: "--shared and --permits cannot be used together" };
   const [, permits, limit] = /^([1-9][0-9]{0,4})\/([1-9][0-9]{0,4})$/.exec(text) ?? [];
   if (permits !== undefined && limit !== undefined && Number(permits) <= Number(limit)) {
     return { permits: Number(permits), limit: Number(limit) };

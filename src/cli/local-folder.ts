@@ -37,7 +37,7 @@ export function readLocalCluster(directory: string): LocalCluster | null {
   } catch (thrown) {
     if ((thrown as NodeJS.ErrnoException).code === "ENOENT") return null;
     if ((thrown as NodeJS.ErrnoException).code === "ENOTDIR") {
-      throw new LocalFolderError(`${directory} is a file; give a folder with --dir`);
+      throw new LocalFolderError(`${directory} is a file; use --dir to name a directory`);
     }
     throw new LocalFolderError(`${path} cannot be read: ${messageOf(thrown)}`);
   }
@@ -48,7 +48,8 @@ export function readLocalCluster(directory: string): LocalCluster | null {
     // Told below.
   }
   throw new LocalFolderError(
-    `${path} is damaged; it should read {"nodes":3,"port":6379} with the numbers of this cluster`,
+    `${path} is damaged; it should look like {"nodes":3,"port":6379}, with this cluster's ` +
+      "node count and first port",
   );
 }
 
@@ -62,7 +63,8 @@ export function refuseLoneNode(directory: string): void {
   }
   if (!names.some((name) => NODE_FILE.test(name))) return;
   throw new LocalFolderError(
-    `${directory} holds the data of a single node; start that with --nodes 1, or give the cluster another folder with --dir (nothing was changed)`,
+    `${directory} holds the data of a single node; start it with --nodes 1, or choose ` +
+      "another --dir for the cluster (nothing was changed)",
   );
 }
 
@@ -71,7 +73,8 @@ export function refuseCluster(directory: string): void {
   const found = readLocalCluster(directory);
   if (found === null) return;
   throw new LocalFolderError(
-    `${directory} holds a cluster of ${found.nodes} nodes; start it with --nodes ${found.nodes}, or give the single node another folder with --dir (nothing was changed)`,
+    `${directory} holds a cluster of ${found.nodes} nodes; start it with --nodes ` +
+      `${found.nodes}, or choose another --dir for the single node (nothing was changed)`,
   );
 }
 
@@ -82,7 +85,9 @@ export function openLocalFolder(directory: string, cluster: LocalCluster): void 
   if (found !== null) {
     if (found.nodes === cluster.nodes && found.port === cluster.port) return;
     throw new LocalFolderError(
-      `${directory} holds a cluster of ${found.nodes} nodes from port ${found.port} on; start it with --nodes ${found.nodes} --port ${found.port}, or give another folder with --dir (nothing was changed)`,
+      `${directory} holds a cluster of ${found.nodes} nodes starting at port ${found.port}; ` +
+        `start it with --nodes ${found.nodes} --port ${found.port}, or choose another --dir ` +
+        "(nothing was changed)",
     );
   }
   try {
@@ -92,7 +97,7 @@ export function openLocalFolder(directory: string, cluster: LocalCluster): void 
       flush: true,
     });
   } catch (thrown) {
-    throw new LocalFolderError(`${directory} cannot be written to: ${messageOf(thrown)}`);
+    throw new LocalFolderError(`cannot write to ${directory}: ${messageOf(thrown)}`);
   }
 }
 

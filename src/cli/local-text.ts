@@ -108,13 +108,15 @@ export function changes(
     const { id } = node.options;
     switch (node.state) {
       case "starting":
-        lines.push(`node ${id} starts at ${formatEndpoint(node.options)}, pid ${node.pid ?? "-"}`);
+        lines.push(
+          `node ${id} is starting at ${formatEndpoint(node.options)}, pid ${node.pid ?? "-"}`,
+        );
         break;
       case "up":
         lines.push(`node ${id} is up at ${formatEndpoint(node.options)}, pid ${node.pid ?? "-"}`);
         break;
       case "silent":
-        lines.push(`node ${id} runs, pid ${node.pid ?? "-"}, and does not answer`);
+        lines.push(`node ${id} is running, pid ${node.pid ?? "-"}, but does not reply`);
         break;
       case "ended":
         lines.push(`node ${id} ${stateText(node)}`);
@@ -147,7 +149,7 @@ function stateText({ state, ending, complaint }: ShownNode): string {
     case "up":
       return "up";
     case "silent":
-      return "does not answer";
+      return "does not reply";
     case "ended":
       if (ending === STOPPED) return "stopped";
       return `down: ${ending}${complaint === "" ? "" : `, ${complaint}`}`;
@@ -160,7 +162,7 @@ function groupsText(
 ): string {
   const count = [...found.values()].reduce((sum, groups) => sum + groups.length, 0);
   const without = found.get(0) ?? [];
-  if (count === 0) return "groups         none answers yet";
+  if (count === 0) return "groups         no node has replied yet";
   if (without.length === 0) {
     return `groups         ${count}, ${count === 1 ? "" : "each "}with a leader`;
   }
@@ -170,8 +172,9 @@ function groupsText(
 }
 
 function hint({ stopping, enterStarts, nodes }: Shown): string {
-  if (stopping) return "Stopping all nodes in order; Ctrl-C again ends them at once.";
+  if (stopping)
+    return "Stopping all nodes gracefully; press Ctrl-C again to stop them immediately.";
   const ended = nodes.filter(({ state }) => state === "ended").map(({ options }) => options.id);
   if (ended.length === 0 || !enterStarts) return "Ctrl-C stops all nodes.";
-  return `Ctrl-C stops all nodes. Enter starts node ${ended.join(" and ")} again.`;
+  return `Ctrl-C stops all nodes. Enter restarts node ${ended.join(" and ")}.`;
 }

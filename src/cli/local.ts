@@ -96,7 +96,10 @@ interface ClusterOptions {
 function clusterProblem({ port, given }: Configuration, nodes: number): string | null {
   const set = SET_HERE.find((name) => given.has(name));
   if (set !== undefined) {
-    return `${set} is set by paxlock local for each node; leave it away, or start the nodes yourself with paxlock serve`;
+    return (
+      `${set} is set by paxlock local for each node; omit it, or start the nodes yourself with ` +
+      "paxlock serve"
+    );
   }
   const announced = [...given].find((name) => /^announce-.*port$/.test(name));
   if (announced !== undefined) {
@@ -104,7 +107,11 @@ function clusterProblem({ port, given }: Configuration, nodes: number): string |
   }
   const last = port + nodes - 1 + PEER_PORT_DISTANCE;
   if (port === 0 || last > PORT_MAX) {
-    return `--port: a cluster of ${nodes} nodes needs a port from 1 to ${PORT_MAX - PEER_PORT_DISTANCE - nodes + 1}, since the nodes also use the ports ${PEER_PORT_DISTANCE} above`;
+    return (
+      `--port: a cluster of ${nodes} nodes needs a port from 1 to ` +
+      `${PORT_MAX - PEER_PORT_DISTANCE - nodes + 1}, because each node's peer port is ` +
+      `${PEER_PORT_DISTANCE} higher`
+    );
   }
   return null;
 }
@@ -184,7 +191,7 @@ class Supervisor {
       this.#show();
       if (this.#stopSignal !== null || this.#unstarted !== null) break;
       if (this.#nodes.every(({ state }) => state === "ended")) {
-        complain("all nodes have ended", EXIT_FAILED);
+        complain("all nodes have exited", EXIT_FAILED);
         return EXIT_FAILED;
       }
       await this.#pause();
@@ -301,9 +308,10 @@ async function takenPort(bound: string, ports: readonly number[]): Promise<strin
     ] as const) {
       const code = await listenFailure(host, tried);
       if (code === null) continue;
-      const all = `${ports.join(", ")} and ${PEER_PORT_DISTANCE} above each`;
+      const all = `${ports.join(", ")}, and each of these plus ${PEER_PORT_DISTANCE}`;
       return code === "EADDRINUSE"
-        ? `port ${tried} is taken by another process; stop that one or choose another --port (this cluster uses ${all})`
+        ? `port ${tried} is in use by another process; stop that process or choose another --port ` +
+            `(this cluster uses ${all})`
         : `cannot listen on port ${tried} of ${host ?? "this machine"} (${code}); choose another --port or --bind`;
     }
   }

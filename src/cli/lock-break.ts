@@ -25,7 +25,10 @@ export async function breakLock(argv: readonly string[]): Promise<void> {
   try {
     if (!split.own.has("yes")) {
       if (!process.stdin.isTTY) {
-        complain("there is no terminal to ask on; add --yes to break the lock", EXIT.usage);
+        complain(
+          "cannot ask for confirmation without a terminal; add --yes to break the lock",
+          EXIT.usage,
+        );
         return;
       }
       if (!(await confirmed(client, key))) return;
@@ -48,7 +51,9 @@ async function confirmed(client: Client, key: string): Promise<boolean> {
     return false;
   }
   process.stdout.write(infoText(key, lock));
-  const question = `\nWhoever holds it may go on as if they had it. Take it from ${holders(lock.holders.length)}? [y/N] `;
+  const question =
+    "\nA holder may keep working as if it still had the lock. Take it from " +
+    `${holders(lock.holders.length)}? [y/N] `;
   const terminal = createInterface({ input: process.stdin, output: process.stdout });
   try {
     // Ctrl-C and Ctrl-D are a no.
@@ -62,7 +67,7 @@ async function confirmed(client: Client, key: string): Promise<boolean> {
   } finally {
     terminal.close();
   }
-  complain("nothing was broken", EXIT.failed);
+  complain("the lock was not broken", EXIT.failed);
   return false;
 }
 

@@ -56,10 +56,10 @@ export function locksSignature(locks: readonly ShownLock[]): string {
 
 /** All that is known of one lock. */
 export function infoText(key: string, lock: ShownLock | null): string {
-  if (lock === null) return `${shown(key)} is free: nobody holds it, and nobody waits.\n`;
+  if (lock === null) return `${shown(key)} is free: it has no holders and no waiters.\n`;
   const { holders, queue, waiters, revoke, lastBreak, delayMs } = lock;
   const lines = [`${shown(key)}: ${modeText(lock)}`];
-  if (holders.length === 0) lines.push("", "Nobody holds it.");
+  if (holders.length === 0) lines.push("", "No holders.");
   else {
     const head = ["holder", "token", "holds", "for", "left", "address", "session", "data"];
     lines.push(
@@ -71,14 +71,17 @@ export function infoText(key: string, lock: ShownLock | null): string {
     );
   }
   if (delayMs > 0) {
-    lines.push("", `Nobody gets it for another ${time(delayMs)}: its last holder ended uncleanly.`);
+    lines.push(
+      "",
+      `Not granted for another ${time(delayMs)}: the last holder did not release it (lock delay).`,
+    );
   }
   if (waiters > 0) {
     const head = ["waiter", "mode", "priority", "for", "left", "address", "ticket", "data"];
     lines.push("", ...table(head, queue.map(waiterCells)));
     if (queue.length < waiters) lines.push(`  and ${waiters - queue.length} more`);
-  } else lines.push("", "Nobody waits.");
-  if (revoke !== null) lines.push("", interventionText("Its holder was asked to let go", revoke));
+  } else lines.push("", "No waiters.");
+  if (revoke !== null) lines.push("", interventionText("It was revoked", revoke));
   if (lastBreak !== null) lines.push("", interventionText("It was broken", lastBreak));
   const options = optionTexts(lock.options);
   if (options.length > 0) lines.push("", `Options: ${options.join(", ")}.`);
@@ -123,7 +126,7 @@ function lockRows(lock: ShownLock): string[][] {
     ]),
   ];
   const hidden = lock.waiters - lock.queue.length;
-  if (hidden > 0) rows.push([`and ${hidden} more wait`, "", "", "", "", ""]);
+  if (hidden > 0) rows.push([`and ${hidden} more waiting`, "", "", "", "", ""]);
   if (rows.length === 0) rows.push(["nobody", "", "", "", "", ""]);
   return rows.map((row, index) =>
     index === 0 ? [shown(lock.key), modeText(lock), ...row] : ["", "", ...row],
@@ -181,7 +184,7 @@ function interventionText(what: string, { reason, agoMs, by }: LockIntervention)
 }
 
 function left(remainingMs: number): string {
-  return remainingMs < 0 ? "no end" : time(remainingMs);
+  return remainingMs < 0 ? "no expiry" : time(remainingMs);
 }
 
 function plural(count: number, noun: string): string {

@@ -67,7 +67,7 @@ export async function locks(argv: readonly string[]): Promise<void> {
 }
 
 function filterOf(own: ReadonlyMap<string, string>): ListOptions | string {
-  if (own.has("held") && own.has("queued")) return "--held and --queued do not go together";
+  if (own.has("held") && own.has("queued")) return "--held and --queued cannot be used together";
   const match = own.get("match");
   const owner = own.get("owner");
   return {

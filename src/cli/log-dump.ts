@@ -24,7 +24,7 @@ const CHUNK_LENGTH = 65_536;
 export async function log(argv: readonly string[]): Promise<void> {
   const [what, ...rest] = argv;
   if (what !== "dump") {
-    complain('say what of the log: paxlock log dump; see "paxlock help log"', EXIT_USAGE);
+    complain('missing subcommand: use paxlock log dump; see "paxlock help log"', EXIT_USAGE);
     return;
   }
   const split = splitOptions(rest, LOG_DUMP_COMMAND);
@@ -60,7 +60,7 @@ async function print(directory: string, range: DumpRange, json: boolean): Promis
     return (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0) > 0;
   });
   if (!hasData) {
-    complain(`${directory} is no Paxlock data folder: it has no ${DATA_FILE}`, EXIT_FAILED);
+    complain(`${directory} is not a Paxlock data directory: it has no ${DATA_FILE}`, EXIT_FAILED);
     return;
   }
   try {
@@ -81,7 +81,7 @@ async function print(directory: string, range: DumpRange, json: boolean): Promis
       const { recovery } = scan(folder);
       const { groups } = recovery;
       if (range.group !== null && range.group >= groups) {
-        complain(`--group: the folder has the groups 0 to ${groups - 1}`, EXIT_USAGE);
+        complain(`--group: the data directory has groups 0 to ${groups - 1}`, EXIT_USAGE);
         return;
       }
       const head = { kind: "folder", cluster: clusterId, node: nodeId, groups };

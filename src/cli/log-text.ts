@@ -154,10 +154,10 @@ export function lineText(line: DumpLine): string {
     return `group ${group}: promised ${promised}, ${checkpointText(checkpoint)}\n`;
   }
   const { slot, ballot, bytes, value } = line;
-  const head = `  slot ${slot} ballot ${ballot} (${bytes} bytes)`;
+  const head = `  index ${slot} ballot ${ballot} (${bytes} bytes)`;
   switch (value.kind) {
     case "no-op":
-      return `${head}: nothing, fills a gap\n`;
+      return `${head}: no-op, fills a gap\n`;
     case "members":
       return `${head}: members ${value.members.map(memberText).join(", ")}\n`;
     case "unreadable":
@@ -167,7 +167,7 @@ export function lineText(line: DumpLine): string {
       const level = value.level === 0 ? "" : `, feature level ${value.level}`;
       const stamps = `group time ${value.nowMs} ms, wall ${value.wall}${proposal}${level}`;
       const operations = value.operations.map((text) => `    ${text}\n`).join("");
-      return `${head}: ${stamps}\n${operations === "" ? "    carries time forward\n" : operations}`;
+      return `${head}: ${stamps}\n${operations === "" ? "    advances group time\n" : operations}`;
     }
     default:
       return unreachable(value);
@@ -178,11 +178,11 @@ function checkpointText(checkpoint: CheckpointLine | null): string {
   if (checkpoint === null) return "no checkpoint";
   const { slot, nowMs, rows, grants, members } = checkpoint;
   const facts = `group time ${nowMs} ms, ${rows} rows, ${grants} grants`;
-  return `checkpoint at slot ${slot}: ${facts}, members ${members.map(memberText).join(", ")}`;
+  return `checkpoint at index ${slot}: ${facts}, members ${members.map(memberText).join(", ")}`;
 }
 
 function memberText({ id, voter, address }: Member): string {
-  return `${id}${address === "" ? "" : `=${address}`}${voter ? "" : " (learns)"}`;
+  return `${id}${address === "" ? "" : `=${address}`}${voter ? "" : " (learner)"}`;
 }
 
 /** Fields that hold what clients sent; the others hold words and numbers of ours. */
@@ -232,7 +232,7 @@ function moveText({ args: [name, json = "", packet = ""] }: CommandOperation): s
   }
   if (name !== MOVE_STEP) return null;
   const { step, slots, ...rest } = JSON.parse(json) as { step: string; slots?: readonly number[] };
-  const bounds = slots === undefined ? "" : `, bounds of key slots ${shown(slots)}`;
+  const bounds = slots === undefined ? "" : `, key slot ranges ${shown(slots)}`;
   const size = packet === "" ? "" : `, packet of ${packet.length} bytes`;
   return `slots-${step}${fieldsText(rest)}${bounds}${size}`;
 }

@@ -68,12 +68,12 @@ export function orderOf(own: ReadonlyMap<string, string>): Order | string {
   );
   const [kind, other] = given;
   if (kind === "follow" || kind === "cancel") {
-    if (other !== undefined) return `--${kind} does not go with --${other}`;
+    if (other !== undefined) return `--${kind} cannot be used with --${other}`;
     const id = ownNumber(own.get(kind), { name: kind, min: 1, max: 1e15 - 1, otherwise: 0 });
     return typeof id === "string" ? id : { kind, id };
   }
   if (kind === undefined || kind === "to") {
-    return 'say what is to move: --key, --slots or --tenant; see "paxlock help move"';
+    return 'specify what to move with --key, --slots or --tenant; see "paxlock help move"';
   }
   const to = ownNumber(own.get("to"), { name: "to", min: 0, max: GROUPS_MAX - 1, otherwise: 0 });
   if (typeof to === "string") return to;
@@ -121,7 +121,7 @@ class MoveFollower {
 
   async #follow(id: number, wanted: "done" | "cancelled"): Promise<void> {
     const stop = stopSignal();
-    const goesOn = `move ${id} goes on: paxlock move --follow ${id} shows it, --cancel ${id} ends it`;
+    const goesOn = `move ${id} continues: use paxlock move --follow ${id} to watch it, or --cancel ${id} to stop it`;
     let heardMs = performance.now();
     while (!stop.aborted) {
       const answer = await unlessStopped(this.#askMoves(), stop);
@@ -159,7 +159,7 @@ class MoveFollower {
   ): boolean {
     const found = readMoves(reply).find((one) => one.id === id);
     if (found === undefined) {
-      const why = isErrorReply(reply) ? reply.text : "there is none, or it ended long ago";
+      const why = isErrorReply(reply) ? reply.text : "it does not exist, or it ended long ago";
       complain(`move ${id} cannot be shown: ${why}`, EXIT.failed);
       return true;
     }

@@ -100,7 +100,7 @@ export class NodeClient {
       const timer = setTimeout(() => {
         socket.destroy();
         reject(
-          new NodeUnreachable(`no answer from ${formatEndpoint(address)} within ${timeoutMs} ms`),
+          new NodeUnreachable(`no reply from ${formatEndpoint(address)} within ${timeoutMs} ms`),
         );
       }, timeoutMs);
       socket.once(tls === undefined ? "connect" : "secureConnect", () => {
@@ -140,7 +140,7 @@ export class NodeClient {
     try {
       return await new Promise<ClientReply>((resolve, reject) => {
         timer = setTimeout(() => {
-          this.#fail(new Error(`no answer within ${this.#timeoutMs} ms`));
+          this.#fail(new Error(`no reply within ${this.#timeoutMs} ms`));
         }, this.#timeoutMs);
         this.#waiting.push({ resolve, reject });
       });
@@ -163,14 +163,14 @@ export class NodeClient {
   #receive(text: string): void {
     this.#input += text;
     if (this.#input.length > CLIENT_REPLY_BYTES_MAX) {
-      this.#fail(new Error("the answer is too long for a Paxlock's"));
+      this.#fail(new Error("the reply is too long to come from a Paxlock node"));
       return;
     }
     while (this.#waiting.length > 0) {
       const parsed = parseReply(this.#input);
       if (parsed === null) return;
       if (parsed === "malformed") {
-        this.#fail(new Error("the answer is not RESP: this is no Paxlock"));
+        this.#fail(new Error("the reply is not RESP, so this is not a Paxlock node"));
         return;
       }
       this.#input = this.#input.slice(parsed.end);
@@ -189,10 +189,13 @@ export class NodeClient {
 function connectFailure(address: NodeAddress, error: NodeJS.ErrnoException): string {
   switch (String(error.code)) {
     case "ECONNREFUSED":
-      return `no node answers at ${formatEndpoint(address)}; is it running, and are --host and --port those of it?`;
+      return (
+        `no node answers at ${formatEndpoint(address)}; check that it is running and that --host ` +
+        "and --port are correct"
+      );
     case "ENOTFOUND":
     case "EAI_AGAIN":
-      return `the host ${address.host} is not known`;
+      return `cannot resolve the host name ${address.host}`;
     default:
       return `${formatEndpoint(address)} cannot be reached: ${tlsFailure(error.message) ?? errorMessage(error)}`;
   }

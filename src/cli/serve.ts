@@ -48,7 +48,7 @@ export async function serve(argv: readonly string[]): Promise<void> {
   const log = createLog({ ...output, level: configuration.logLevel, sink });
   if (configuration.ignoredLines.length > 0) {
     const { configFile: file, ignoredLines: lines } = configuration;
-    log.warn({ file, lines }, "lines of redis.conf that mean nothing here are passed over");
+    log.warn({ file, lines }, "ignoring redis.conf directives that do not apply to Paxlock");
   }
   process.on("uncaughtException", (thrown) => {
     endByBug(thrown, log);

@@ -64,7 +64,7 @@ function layoutChanges({ groups, moves }: Layout): string[] {
     return [`${those.length === 1 ? `group ${names} is` : `groups ${names} are`} being ${done}`];
   };
   return [
-    ...being("founding", "founded"),
+    ...being("founding", "created"),
     ...being("emptying", "emptied"),
     ...moves.filter(({ state }) => state === "moving").map(moveText),
   ];
@@ -78,7 +78,7 @@ function nodeRow(
     String(node),
     address === "" ? "-" : address,
     node === asked ? `${state}, asked` : state,
-    voter ? "yes" : "learns",
+    voter ? "yes" : "not yet",
     leads.length === 0 ? "-" : ranges(leads),
     version ?? "-",
     String(featureLevel ?? "-"),
@@ -122,13 +122,13 @@ function leaseText({ members }: ViewGroup, leaseMs: number | null): string {
   return `${leaseMs} ms`;
 }
 
-/** `n3 0`, or for one that learns how much of the log it has: `n4 learns, 1200 of 4800 (25 %)`. */
+/** `n3 0` for a voter, or the progress of a learner: `n4 catching up, 1200 of 4800 (25 %)`. */
 function memberText({ node, voter, chosenSlot, behind }: ViewMember, leaderSlot: number): string {
   if (voter) return `n${node} ${behind ?? "?"}`;
-  if (chosenSlot === null) return `n${node} learns, not heard of yet`;
+  if (chosenSlot === null) return `n${node} catching up, no progress reported yet`;
   const percent =
     leaderSlot === 0 ? 100 : Math.floor((Math.min(chosenSlot, leaderSlot) / leaderSlot) * 100);
-  return `n${node} learns, ${chosenSlot} of ${leaderSlot} (${percent} %)`;
+  return `n${node} catching up, ${chosenSlot} of ${leaderSlot} (${percent} %)`;
 }
 
 /** Ascending numbers with runs drawn together: `0-2, 5`. */

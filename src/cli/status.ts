@@ -91,12 +91,15 @@ export function cannotServe({ node, diskFailure, groups }: NodeStatus): string |
   // First, because it is also why nobody can be elected.
   const refusing = groups.filter(({ refusesWrites }) => refusesWrites);
   if (refusing.length > 0) {
-    const own = diskFailure === "" ? "" : ` (its own: ${diskFailure})`;
-    return `node ${node} refuses writes to group ${list(refusing)}: too few disks take them${own}`;
+    const own = diskFailure === "" ? "" : ` (this node's disk: ${diskFailure})`;
+    return `node ${node} rejects writes to group ${list(refusing)}: too few disks accept writes${own}`;
   }
   const leaderless = groups.filter(({ leader }) => leader === 0);
   if (leaderless.length === 0) return null;
-  return `node ${node} hears no leader of group ${list(leaderless)}: it is cut off, or too few nodes run`;
+  return (
+    `node ${node} cannot reach a leader of group ${list(leaderless)}: it is cut off, or too ` +
+    "few nodes are running"
+  );
 }
 
 async function once(asked: Asked): Promise<void> {
@@ -164,7 +167,7 @@ export async function askStatus(
 ): Promise<NodeStatus | string> {
   const reply = await client.call("PAXOS.STATUS", ...(node === null ? [] : [String(node)]));
   if (isErrorReply(reply)) return reply.text;
-  return readStatus(reply) ?? "the answer to PAXOS.STATUS is not one of this version";
+  return readStatus(reply) ?? "this version cannot parse the reply to PAXOS.STATUS";
 }
 
 function failed(thrown: unknown): void {

@@ -311,7 +311,7 @@ class Wait {
       return;
     }
     await settle();
-    this.#line.drop("is not waited at any more");
+    this.#line.drop("is no longer used for waiting");
     this.#tools.lines.give(this.#line);
   }
 
@@ -325,11 +325,11 @@ class Wait {
       // The line must not be used again before both have come: the next wait would be ended.
       const both = Promise.all([this.#pending, unblocked]).then(([answer]) => answer);
       const patienceMs = settings.attemptTimeoutMs / UNBLOCK_PART;
-      const silence = (): Error => new NoAnswer("the wait was not ended", true);
+      const silence = (): Error => new NoAnswer("the wait could not be cancelled", true);
       reply = await within(both, patienceMs, silence).catch(() => undefined);
     }
     // An answer that is still to come would be taken for that of the next request.
-    if (reply === undefined) this.#line.drop("is not waited at any more");
+    if (reply === undefined) this.#line.drop("is no longer used for waiting");
     lines.give(this.#line);
     // Nothing came of the last attempt, but one before it may still stand in the queue for a frozen node.
     return reply === null && this.#doubt ? undefined : reply;

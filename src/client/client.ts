@@ -165,7 +165,7 @@ export class Client implements AsyncDisposable {
   /** The first who wait for a lock, in the order in which they get it. `count` is 100 by default. */
   async queue(key: string, { count = QUEUE_COUNT } = {}): Promise<LockWaiter[]> {
     const args = ["LOCK.QUEUE", key, "COUNT", String(whole("count", count, { min: 1 }))];
-    return readQueue(await this.#ask("looking at", args));
+    return readQueue(await this.#ask("inspecting", args));
   }
 
   /**
@@ -204,7 +204,7 @@ export class Client implements AsyncDisposable {
 
   /** The options of a lock. */
   async options(key: string): Promise<LockOptions> {
-    const reply = await this.#ask("looking at", ["LOCK.GETOPTIONS", key]);
+    const reply = await this.#ask("inspecting", ["LOCK.GETOPTIONS", key]);
     return readOptions("LOCK.GETOPTIONS", reply);
   }
 

@@ -105,7 +105,7 @@ export class Connection {
     const connection = new Connection(endpoint, redis, closed);
     // ioredis bounds the connecting, not the greeting behind it: a frozen node takes connections.
     const timer = setTimeout(
-      () => connection.close(`no greeting within ${connectTimeoutMs} ms`),
+      () => connection.close(`no handshake reply within ${connectTimeoutMs} ms`),
       connectTimeoutMs,
     );
     const unlisten = whenAborted(giveUp, () => connection.close(CLOSED));
@@ -154,7 +154,7 @@ export class Connection {
       };
       answer.then(settled, settled);
     }
-    const silence = () => this.#noAnswer(`no answer within ${Math.round(timeoutMs)} ms`, true);
+    const silence = () => this.#noAnswer(`no reply within ${Math.round(timeoutMs)} ms`, true);
     try {
       return await within(answered, timeoutMs, silence);
     } catch (thrown) {

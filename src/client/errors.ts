@@ -87,10 +87,10 @@ export type LossReason =
   | "resigned";
 
 const LOSS_TEXT: Readonly<Record<LossReason, string>> = {
-  "lease-over": "no renewal got through before its lease ended",
-  broken: "it was taken away",
-  "not-holder": "it was broken, released, overwritten or has expired",
-  "session-over": "its connection was away for longer than the grace of its session",
+  "lease-over": "it could not be renewed before its lease ended",
+  broken: "it was broken",
+  "not-holder": "it was broken, released or overwritten, or it expired",
+  "session-over": "its connection was down for longer than the session's grace period",
   "client-closed": "the client was closed",
   resigned: "the leader resigned",
 };
@@ -108,7 +108,7 @@ export class LockLostError extends PaxlockError {
   constructor(keys: readonly string[], reason: LossReason, said = "", lateMs = 0) {
     super("LOCK_LOST", {
       message: `the lock on ${quoted(keys)} was lost: ${LOSS_TEXT[reason]}${inBrackets(said)}`,
-      advice: "stop the work that it protects at once, and acquire it again before going on",
+      advice: "stop the protected work immediately, and acquire the lock again before continuing",
     });
     this.keys = keys;
     this.reason = reason;
@@ -126,8 +126,8 @@ export class RevokedError extends PaxlockError {
 
   constructor(key: string, said: string) {
     super("REVOKED", {
-      message: `the lock on ${quoted([key])} is asked for back${inBrackets(said)}`,
-      advice: "bring the work that it protects to an end and release it; it is held until then",
+      message: `the lock on ${quoted([key])} was revoked${inBrackets(said)}`,
+      advice: "finish the protected work and release the lock; it is still held until then",
     });
     this.key = key;
     this.said = said;
@@ -142,8 +142,9 @@ export class DeadlockError extends PaxlockError {
 
   constructor(keys: readonly string[], cycle: readonly string[]) {
     super("DEADLOCK", {
-      message: `waiting for ${quoted(keys)} is a deadlock: ${cycle.join(" -> ")}`,
-      advice: "release what this owner holds and start over; take locks in one order to avoid it",
+      message: `waiting for ${quoted(keys)} would deadlock: ${cycle.join(" -> ")}`,
+      advice:
+        "release this owner's locks and retry; to avoid deadlocks, always acquire locks in the same order",
     });
     this.cycle = cycle;
   }
@@ -167,8 +168,8 @@ export class WrongModeError extends PaxlockError {
 
   constructor(keys: readonly string[], said: string) {
     super("WRONG_MODE", {
-      message: `${quoted(keys)} cannot be used like that (${said})`,
-      advice: "use one mode for one key: exclusive and shared, or permits",
+      message: `${quoted(keys)} cannot be used in this mode (${said})`,
+      advice: "use a key either for exclusive and shared locks or for permits, not both",
     });
   }
 }
@@ -179,8 +180,8 @@ export class LimitDiffersError extends PaxlockError {
 
   constructor(keys: readonly string[], said: string) {
     super("LIMIT_DIFFERS", {
-      message: `${quoted(keys)} has another limit (${said})`,
-      advice: "let all users of a semaphore give the same limit, or set it with setOptions",
+      message: `${quoted(keys)} has a different limit (${said})`,
+      advice: "use the same limit in all clients of the semaphore, or set it with setOptions",
     });
   }
 }
@@ -191,7 +192,7 @@ export class UnavailableError extends PaxlockError {
 
   constructor(doing: string, { said, cause }: { readonly said: string; readonly cause?: unknown }) {
     super("UNAVAILABLE", {
-      message: `${doing}: no node of the cluster could do it (${said})`,
+      message: `${doing}: no node could serve the request (${said})`,
       advice: "check that a majority of the nodes is up and that addresses names them; then retry",
       ...(cause === undefined ? {} : { cause }),
     });
@@ -206,7 +207,7 @@ export class RefusedError extends PaxlockError {
 
   constructor(doing: string, said: string) {
     super("REFUSED", {
-      message: `${doing} was refused: ${said}`,
+      message: `${doing} was rejected: ${said}`,
       advice: adviceFor(said),
     });
     this.serverCode = said.split(" ", 1)[0] ?? "";
@@ -222,7 +223,7 @@ export class TooManyWaitsError extends PaxlockError {
 
   constructor(bound: number) {
     super("TOO_MANY_WAITS", {
-      message: `all connections for waits are in use or waited for (${bound})`,
+      message: `too many concurrent waits: all wait connections are in use (limit ${bound})`,
       advice: "wait for, bind or watch fewer locks at once, or raise maxWaitConnections",
     });
   }
@@ -235,7 +236,7 @@ export class ClientClosedError extends PaxlockError {
   constructor() {
     super("CLIENT_CLOSED", {
       message: "the client is closed",
-      advice: "make a new one with createClient",
+      advice: "create a new client with createClient",
     });
   }
 }
@@ -250,9 +251,9 @@ function inBrackets(said: string): string {
 }
 
 function adviceFor(said: string): string {
-  if (/^(NOAUTH|WRONGPASS) /.test(said)) return "give the password of the cluster to createClient";
+  if (/^(NOAUTH|WRONGPASS) /.test(said)) return "pass the correct password to createClient";
   if (said.startsWith("OOM ")) return "wait until locks are freed";
   return /unknown command/i.test(said)
-    ? "let addresses name nodes of Paxlock of this version"
-    : "correct the request; the text says what is wrong";
+    ? "check that addresses lists Paxlock nodes of this version"
+    : "correct the request as the error describes";
 }

@@ -92,7 +92,7 @@ export class EventSubscription {
     } finally {
       this.#connection = null;
       for (const topic of this.#topics.values()) topic.isHeard = false;
-      connection.close("nothing is followed any more");
+      connection.close("there are no subscriptions left");
     }
   }
 
@@ -125,7 +125,7 @@ export class EventSubscription {
       await connection.call(["subscribe", channel], this.#dialer.settings.attemptTimeoutMs);
     } catch (thrown) {
       // Refused: renewals have to do. Silent: another connection may be better.
-      if (!(thrown instanceof ServerError)) connection.close("it does not answer");
+      if (!(thrown instanceof ServerError)) connection.close("it does not reply");
       return;
     }
     if (this.#connection !== connection) return;

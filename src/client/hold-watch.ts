@@ -96,7 +96,7 @@ export class HoldWatch {
       this.#state !== "listening" || isChanging() || token(key) !== known;
     if (!isAlone()) {
       // Thousands may share it; whether it is held is all that is asked, and a wish may be missed.
-      const { reply } = await requester.send("looking at", ["LOCK.CHECK", key, String(known)]);
+      const { reply } = await requester.send("inspecting", ["LOCK.CHECK", key, String(known)]);
       if (readNumber("LOCK.CHECK", reply) === 0 && !isOld()) lost("not-holder", "");
       return;
     }

@@ -260,10 +260,10 @@ export class Holding implements Kept {
     this.throwIfLost();
     if (this.#release !== null) throw new TypeError("the lock has been released");
     if (typeof this.#mode !== "string") {
-      throw new TypeError("permits have no other mode; release them and acquire what is needed");
+      throw new TypeError("permits cannot change mode; release them and acquire the lock again");
     }
     if (this.#keeper !== null) {
-      throw new TypeError("a bound lock keeps its mode; acquire it without bind to change it");
+      throw new TypeError("a bound lock cannot change mode; acquire it without bind to allow that");
     }
   }
 
@@ -320,7 +320,7 @@ export class Holding implements Kept {
       return answers.every(Boolean);
     } catch (thrown) {
       if (!(thrown instanceof UnavailableError)) throw thrown;
-      const said = "it is free at the latest when its lease ends";
+      const said = "the lock becomes free when its lease ends at the latest";
       throw new UnavailableError(`releasing ${quoted(this.keys)}`, { said, cause: thrown });
     } finally {
       answered();
@@ -365,7 +365,7 @@ export class Holding implements Kept {
     const { line } = this.#granted;
     if (line === null) return;
     // A session that lived on would go on holding what counts as lost.
-    if (this.#abort.signal.aborted) line.drop("has lost what it held");
+    if (this.#abort.signal.aborted) line.drop("holds a lock that counts as lost");
     this.#tools.lines.give(line);
   }
 }

@@ -19,7 +19,7 @@ export function parseNodeAddress(text: string): ParsedEndpoint & { readonly logi
   if (host === "") return parseEndpoint(text);
   const parsed = parseEndpoint(/:\d*$/.test(host) ? host : `${host}:${PORT_DEFAULT}`);
   if (!parsed.ok) return parsed;
-  if (!/^\d*$/.test(path)) return { ok: false, problem: "has a database that is no number" };
+  if (!/^\d*$/.test(path)) return { ok: false, problem: "has a database that is not a number" };
   const colon = login.indexOf(":");
   const [username, password] =
     colon < 0 ? [login, ""] : [login.slice(0, colon), login.slice(colon + 1)];
@@ -34,6 +34,6 @@ export function parseNodeAddress(text: string): ParsedEndpoint & { readonly logi
       },
     };
   } catch {
-    return { ok: false, problem: "has a % that begins no byte; write %25" };
+    return { ok: false, problem: "has an invalid percent-encoding; write % as %25" };
   }
 }

@@ -57,8 +57,8 @@ export class NodeWatch {
         this.#requester.probe(endpoint, ["LOCK.TOKEN", key]),
       ]);
       cutOff = read.status === "fulfilled" ? 0 : cutOff + 1;
-      if (pulse.status === "rejected") this.#leave(endpoint, "does not answer");
-      else if (cutOff >= CUT_OFF_AFTER) this.#leave(endpoint, "is cut off from the others");
+      if (pulse.status === "rejected") this.#leave(endpoint, "does not reply");
+      else if (cutOff >= CUT_OFF_AFTER) this.#leave(endpoint, "is cut off from the other nodes");
     }
   }
 

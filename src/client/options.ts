@@ -174,7 +174,7 @@ export function acquireSettings(options: AcquireOptions): AcquireSettings {
   const reentrant = options.reentrant ?? false;
   if (bind && reentrant) {
     throw new TypeError(
-      "reentrant and bind exclude each other: leave out bind, and the lock ends with its lease",
+      "reentrant and bind cannot be used together: omit bind, and the lock expires with its lease",
     );
   }
   const ttlMs = options.ttlMs ?? 10_000;
@@ -217,7 +217,7 @@ export function whole(
 ): number {
   if (Number.isInteger(value) && value >= min && value <= max) return value;
   throw new RangeError(
-    `${name} must be a whole number from ${min} to ${max === MS_MAX ? "2^52" : max}, and is ${value}`,
+    `${name} must be a whole number from ${min} to ${max === MS_MAX ? "2^52" : max}, but is ${value}`,
   );
 }
 
@@ -246,5 +246,5 @@ function nodeAddress(address: string): {
 
 function ratio(value: number): number {
   if (value >= 0 && value < 1) return value;
-  throw new RangeError(`driftRatio must be from 0 to below 1, and is ${value}`);
+  throw new RangeError(`driftRatio must be at least 0 and less than 1, but is ${value}`);
 }

@@ -20,7 +20,7 @@ export async function longestLease(
 ): Promise<number> {
   const times = hurried(tools, withinMs);
   const bounds = keys.map(async (key) => {
-    const { reply } = await tools.requester.send("looking at", ["LOCK.GETOPTIONS", key], times);
+    const { reply } = await tools.requester.send("inspecting", ["LOCK.GETOPTIONS", key], times);
     return readOptions("LOCK.GETOPTIONS", reply).maxTtlMs || Infinity;
   });
   return Math.min(...(await Promise.all(bounds)));

@@ -101,7 +101,7 @@ class UnreadableReply extends Error {
   override readonly name = "UnreadableReply";
 
   constructor(command: string) {
-    super(`the answer to ${command} is not one that this version of the client reads; update it`);
+    super(`this version of the client cannot parse the reply to ${command}; update the client`);
   }
 }
 

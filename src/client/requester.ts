@@ -63,7 +63,7 @@ export class Requester {
     } = options;
     const endMs = clock.nowMs() + (options.timeoutMs ?? settings.requestTimeoutMs);
     let doubt = false;
-    let said = "none was asked";
+    let said = "no node was tried";
     for (let attempt = 0; ; attempt += 1) {
       if (this.#dialer.closed.aborted) throw new ClientClosedError();
       const leftMs = endMs - clock.nowMs();
@@ -91,7 +91,7 @@ export class Requester {
 
   /** The state of a lock; null when nobody holds it or waits for it. */
   async info(key: string, options?: RequestOptions): Promise<LockInfo | null> {
-    const { reply } = await this.send("looking at", ["LOCK.INFO", key], options);
+    const { reply } = await this.send("inspecting", ["LOCK.INFO", key], options);
     return readInfo("LOCK.INFO", reply);
   }
 
@@ -130,7 +130,7 @@ export class Requester {
     const { clock, settings } = this.#dialer;
     if (connection.isOpen && clock.nowMs() - firstMs < settings.attemptTimeoutMs) return;
     this.#silentSinceMs.delete(connection);
-    connection.leave(`no answer within ${settings.attemptTimeoutMs} ms`);
+    connection.leave(`no reply within ${settings.attemptTimeoutMs} ms`);
   }
 
   #open(endpoint: Endpoint): Promise<Connection> {

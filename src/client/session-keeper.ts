@@ -94,7 +94,7 @@ export class SessionKeeper {
       const timeoutMs = Math.max(settings.sessionGraceMs / 3, 10);
       if (how === "same") {
         if (sentMs - this.#reachedMs >= settings.attemptTimeoutMs) {
-          line.turnAway("is cut off from the others");
+          line.turnAway("is cut off from the other nodes");
           return false;
         }
         void this.#reach();

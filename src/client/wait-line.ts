@@ -127,7 +127,7 @@ export class WaitLine {
     ]);
     this.#clientId = typeof id === "number" ? String(id) : "";
     const session = went ?? (await call("LOCK.SESSION"));
-    if (typeof session !== "string") throw new NoAnswer("LOCK.SESSION gave no session", false);
+    if (typeof session !== "string") throw new NoAnswer("LOCK.SESSION returned no session", false);
     this.#session = session;
     return went !== null && session === before ? "resumed" : "new";
   }

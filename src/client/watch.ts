@@ -68,7 +68,7 @@ export async function* watch(
     }
   } finally {
     // A request that still waits would block whatever is sent behind it.
-    if (!isIdle) line.drop("is not watched at any more");
+    if (!isIdle) line.drop("is no longer used for watching");
     lines.give(line);
   }
 }

@@ -40,7 +40,7 @@ export async function turn(
   // A request that changes the mode comes from a holder, so there is no withdrawal to wait for.
   if (request.settle !== undefined || !ledger.isTaken(owner, request.keys)) return;
   const stop = new LinkedAbort(signal);
-  const said = "the last request is not withdrawn";
+  const said = "the previous request has not been withdrawn";
   stop.abortAfter(settings.requestTimeoutMs, new UnavailableError(doing(request), { said }));
   try {
     await ledger.pass(owner, request.keys, stop.signal);

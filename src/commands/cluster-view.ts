@@ -197,11 +197,11 @@ function diskProblems(nodes: readonly ViewNode[], groups: readonly ViewGroup[]):
     ...nodes.flatMap(({ node, diskFailure }) =>
       diskFailure === null || diskFailure === ""
         ? []
-        : [`the disk of node ${node} takes no writes (${diskFailure})`],
+        : [`the disk of node ${node} does not accept writes (${diskFailure})`],
     ),
     ...(refusing.length === 0
       ? []
-      : [`${groupList(refusing)} too few disks that take writes: writes are refused`]),
+      : [`${groupList(refusing)} too few working disks: writes are rejected`]),
   ];
 }
 
@@ -217,11 +217,11 @@ function groupProblems(groups: readonly ViewGroup[], nodes: readonly ViewNode[])
   return [
     ...(leaderless.length === 0 ? [] : [`${groupList(leaderless)} no leader`]),
     ...unheard.map(
-      ({ group, leader }) => `group ${group} is led by node ${leader}, which does not answer`,
+      ({ group, leader }) => `group ${group} is led by node ${leader}, which does not reply`,
     ),
     ...without.map(
       ({ group, leader }) =>
-        `group ${group}: node ${leader} leads without a lease; it hears from no majority`,
+        `group ${group}: node ${leader} leads without a lease, because it cannot reach a majority`,
     ),
   ];
 }
@@ -241,7 +241,7 @@ function behindProblems(nodes: readonly ViewNode[], groups: readonly ViewGroup[]
       const most = Math.max(...behind.map((each) => each.behind ?? 0));
       return [
         `node ${node} is still catching up in ${behind.length} ` +
-          `${behind.length === 1 ? "group" : "groups"}, by up to ${most} slots`,
+          `${behind.length === 1 ? "group" : "groups"}, by up to ${most} log entries`,
       ];
     });
 }
@@ -266,18 +266,18 @@ function memberChanges(nodes: NodeStatus["nodes"], groups: readonly ViewGroup[])
         ? [
             ...change(
               id,
-              "is to join",
+              "is waiting to join",
               where((member) => member === undefined),
             ),
             ...change(
               id,
-              "learns",
+              "is catching up in",
               where((member) => member?.voter === false),
             ),
           ]
         : change(
             id,
-            "is to leave",
+            "is leaving",
             where((member) => member !== undefined),
           );
     });

@@ -69,7 +69,7 @@ export function parseConfigFile(bytes: string): ParsedFile {
       return {
         ok: false,
         number,
-        problem: "has a quote that is not closed, or text right after one",
+        problem: "has an unclosed quote, or text directly after a closing quote",
       };
     }
     const [name = "", ...values] = words;

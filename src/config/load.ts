@@ -172,14 +172,17 @@ class Loader {
       }
       const before = lineOf.get(option.name);
       if (before !== undefined) {
-        return new Problem(`${where} sets ${option.name} again; line ${before} did so already`);
+        return new Problem(
+          `${where} sets ${option.name} again; it is already set on line ${before}`,
+        );
       }
       if (line.values.length === 0) {
-        return new Problem(`${where} gives ${option.name} no value; an empty one is written ""`);
+        return new Problem(`${where} gives ${option.name} no value; write "" for an empty value`);
       }
       if (line.values.length > 1 && !isList(option) && option.name !== "tls-protocols") {
         return new Problem(
-          `${where} gives ${option.name} several values; one with spaces stands in quotes, and a comment on its own line`,
+          `${where} gives ${option.name} several values; quote a value that contains spaces, and ` +
+            "put comments on their own line",
         );
       }
       lineOf.set(option.name, line.number);
@@ -191,7 +194,8 @@ class Loader {
     }
     if (needed.length > 0) {
       return new Problem(
-        `${path} asks for what Paxlock has not and may not pass over: ${needed.join(", ")}; take these lines out if clients can do without`,
+        `${path} has directives that Paxlock does not support and cannot safely ignore: ` +
+          `${needed.join(", ")}; remove them if clients do not need them`,
       );
     }
     return parseAll(found.values());
@@ -204,7 +208,7 @@ class Loader {
     if (file === undefined || typeof file.value !== "string" || file.value === "") return password;
     if (direct !== undefined && password !== "") {
       return new Problem(
-        `the password is given twice, by ${direct.place} and by ${file.place}; take one away`,
+        `the password is given twice, by ${direct.place} and by ${file.place}; remove one`,
       );
     }
     const bytes = this.#read(file.value, "password file");
@@ -248,12 +252,16 @@ function checkRelations(values: ReadonlyMap<OptionName, OptionValue>): Problem |
     const soft = Number(values.get(`${prefix}output-buffer-soft-limit`));
     if (hard !== 0 && soft > hard) {
       return new Problem(
-        `${prefix}output-buffer-soft-limit (${showSize(soft)}) is above ${prefix}output-buffer-limit (${showSize(hard)}) and would never count; lower the one or raise the other`,
+        `${prefix}output-buffer-soft-limit (${showSize(soft)}) is above ` +
+          `${prefix}output-buffer-limit (${showSize(hard)}) and would never apply; lower the first ` +
+          "or raise the second",
       );
     }
   }
   if (values.get("tls-cluster") === "yes" && values.get("tls-port") === 0) {
-    return new Problem("tls-cluster does nothing without tls-port; give that too, or take it away");
+    return new Problem(
+      "tls-cluster has no effect without tls-port; set tls-port, or remove tls-cluster",
+    );
   }
   for (const kind of ["tls", "sentinel", "cluster", "redlock"] as const) {
     if (values.get(`announce-${kind}-port`) === 0 || values.get(`${kind}-port`) !== 0) continue;
@@ -268,13 +276,15 @@ function checkTraces(values: ReadonlyMap<OptionName, OptionValue>): Problem | nu
   const isSlowTraced = values.get("trace-slow-commands") === true;
   if (isSlowTraced && !isNamed) {
     return new Problem(
-      "trace-slow-commands does nothing without otlp-endpoint; name a collector, or take it away",
+      "trace-slow-commands has no effect without otlp-endpoint; set otlp-endpoint, or remove " +
+        "trace-slow-commands",
     );
   }
   const hasHttp = Number(values.get("http-port")) + Number(values.get("https-port")) > 0;
   if (isNamed && !isSlowTraced && !hasHttp) {
     return new Problem(
-      "otlp-endpoint does nothing without http-port, https-port or trace-slow-commands; give one of them, or take it away",
+      "otlp-endpoint has no effect without http-port, https-port or trace-slow-commands; set " +
+        "one of them, or remove otlp-endpoint",
     );
   }
   return null;
@@ -303,14 +313,12 @@ function checkPeers(
     for (const name of ["join", "peer-bind", "peer-tls-cert"] as const) {
       const value = values.get(name);
       if (value === "" || value === false) continue;
-      return new Problem(`${name} does nothing without peers; give peers too, or take it away`);
+      return new Problem(`${name} has no effect without peers; set peers, or remove ${name}`);
     }
     return null;
   }
   if (!settings.has("node-id")) {
-    return new Problem(
-      "peers needs node-id, which says which of them this node is: --node-id <number>",
-    );
+    return new Problem("peers needs node-id to identify this node in the list: --node-id <number>");
   }
   const self = Number(values.get("node-id"));
   if (!peers.some(({ id }) => id === self)) {
@@ -320,7 +328,7 @@ function checkPeers(
   }
   if (values.get("join") === true && peers.length === 1) {
     return new Problem(
-      "join needs the nodes of the running cluster in peers, not this node alone; add them",
+      "join needs peers to list the nodes of the running cluster, not only this node; add them",
     );
   }
   return null;
@@ -338,7 +346,8 @@ function checkTlsFiles(values: ReadonlyMap<OptionName, OptionValue>): Problem | 
   }
   if (given.length === 0 || missing.length === 0) return null;
   return new Problem(
-    `peer-tls-cert, peer-tls-key and peer-tls-ca go together; ${missing.join(" and ")} ${missing.length === 1 ? "is" : "are"} missing`,
+    "peer-tls-cert, peer-tls-key and peer-tls-ca must be set together; " +
+      `${missing.join(" and ")} ${missing.length === 1 ? "is" : "are"} missing`,
   );
 }
 
@@ -353,18 +362,23 @@ function checkTimes(values: ReadonlyMap<OptionName, OptionValue>): Problem | nul
   const show = (amount: number): string => showDuration(amount, "milliseconds");
   if (lease < 3 * heartbeat) {
     return new Problem(
-      `leader-lease (${show(lease)}) is less than three times heartbeat-interval (${show(heartbeat)}), so that two lost heartbeats would end it; raise the one or lower the other`,
+      `leader-lease (${show(lease)}) is less than three times heartbeat-interval ` +
+        `(${show(heartbeat)}), so two lost heartbeats would end the lease; raise the first or ` +
+        "lower the second",
     );
   }
   if (election < lease) {
     return new Problem(
-      `election-timeout (${show(election)}) is below leader-lease (${show(lease)}), before whose end nobody is elected; raise the one or lower the other`,
+      `election-timeout (${show(election)}) is below leader-lease (${show(lease)}), but no ` +
+        "leader can be elected before the lease ends; raise the first or lower the second",
     );
   }
   const session = Number(values.get("session-timeout"));
   if (session < 3 * heartbeat) {
     return new Problem(
-      `session-timeout (${show(session)}) is less than three times heartbeat-interval (${show(heartbeat)}), so that clients of nodes that are well would lose their locks; raise the one or lower the other`,
+      `session-timeout (${show(session)}) is less than three times heartbeat-interval ` +
+        `(${show(heartbeat)}), so clients of healthy nodes would lose their locks; raise the ` +
+        "first or lower the second",
     );
   }
   return null;
@@ -422,9 +436,9 @@ function readFailure(thrown: unknown): string {
       return "does not exist";
     case "EACCES":
     case "EPERM":
-      return "may not be read by this user";
+      return "is not readable by this user";
     case "EISDIR":
-      return "is a folder, not a file";
+      return "is a directory, not a file";
     default:
       return `cannot be read: ${thrown instanceof Error ? thrown.message : String(thrown)}`;
   }

@@ -45,14 +45,14 @@ export function parseValue(option: Option, bytes: string): Parsed {
     case "text":
       return /^[A-Za-z0-9._-]*$/.test(bytes) && bytes.length <= option.lengthMax
         ? good(bytes)
-        : bad(`is not up to ${option.lengthMax} letters, digits, dots, underscores and dashes`);
+        : bad(`must be at most ${option.lengthMax} letters, digits, dots, underscores and dashes`);
     case "syntax": {
       const value = bytes === "" ? "" : option.syntax.parse(bytes);
       return typeof value === "string" ? good(value) : bad(value.problem);
     }
     case "key-events": {
       const events = parseKeyEvents(bytes);
-      return typeof events === "string" ? bad(`is refused: ${events}`) : good(events.letters);
+      return typeof events === "string" ? bad(`is invalid: ${events}`) : good(events.letters);
     }
     case "url":
       return bytes === "" ? good("") : parseUrl(bytes);
@@ -93,9 +93,9 @@ export function describeBounds(option: Option): string {
     case "syntax":
       return option.syntax.description;
     case "key-events":
-      return "letters out of A g $ l s h z x K E";
+      return "any of the letters A g $ l s h z x K E";
     case "url":
-      return "http:// or https://, a host, and perhaps a port and a path";
+      return "http:// or https://, a host, and an optional port and path";
     case "secret":
       return `up to ${option.bytesMax} bytes`;
     case "path":
@@ -270,7 +270,7 @@ function inBounds(
     return bad(`is not a whole number of ${describeUnit(option) ?? "units"}`);
   }
   if (value < option.min || value > option.max) {
-    return bad(`is out of bounds; give ${describeBounds(option)}`);
+    return bad(`is out of range; give ${describeBounds(option)}`);
   }
   return good(value);
 }
@@ -306,12 +306,13 @@ function parseAddresses(text: string, countMax: number): Parsed {
   for (const given of addresses) {
     const address = given.replace(/^-(?=.)/, "");
     if (address !== "*" && isIP(address) === 0 && !isHostName(address)) {
-      return bad(`holds ${quote(address)}, which is neither an IP address nor a host name`);
+      return bad(`contains ${quote(address)}, which is neither an IP address nor a host name`);
     }
     if (seen.has(address)) return bad(`names ${address} twice`);
     seen.add(address);
   }
-  if (seen.has("*") && seen.size > 1) return bad("names * and other addresses; * alone is all");
+  if (seen.has("*") && seen.size > 1)
+    return bad("combines * with other addresses; * alone means all addresses");
   return good(Object.freeze(addresses));
 }
 
@@ -326,23 +327,23 @@ function parsePeers(text: string, countMax: number): Parsed {
     if (entry === "") continue;
     const equals = entry.indexOf("=");
     if (equals < 0) {
-      return bad(`holds ${quote(entry)} without a node's number; write it as 1=host:port`);
+      return bad(`contains ${quote(entry)} without a node id; write it as 1=host:port`);
     }
     const id = wholeNumber(entry.slice(0, equals));
     if (id === null || id < 1 || id > NODE_ID_MAX) {
       return bad(
-        `holds ${quote(entry)}, whose node number is not a whole number from 1 to ${NODE_ID_MAX}`,
+        `contains ${quote(entry)}, whose node id is not a whole number from 1 to ${NODE_ID_MAX}`,
       );
     }
     const parsed = parseEndpoint(entry.slice(equals + 1));
     if (!parsed.ok) return bad(`holds ${quote(entry)}, which ${parsed.problem}`);
     const address = formatEndpoint(parsed.endpoint);
     if (peers.some((peer) => peer.id === id)) {
-      return bad(`names node ${id} twice; every node has a number of its own`);
+      return bad(`names node ${id} twice; each node needs a unique id`);
     }
     const holder = byAddress.get(address);
     if (holder !== undefined) {
-      return bad(`gives nodes ${holder} and ${id} one address, ${address}`);
+      return bad(`gives nodes ${holder} and ${id} the same address, ${address}`);
     }
     byAddress.set(address, id);
     peers.push(Object.freeze({ id, address }));
@@ -365,10 +366,10 @@ function parseListenAddress(text: string): Parsed {
 function parseUrl(bytes: string): Parsed {
   const url = URL.canParse(bytes) ? new URL(bytes) : null;
   if (url === null || !/^https?:$/.test(url.protocol)) {
-    return bad("is no address of the kind http://host:port");
+    return bad("is not a URL of the form http://host:port");
   }
   if (url.username !== "" || url.password !== "") {
-    return bad("holds a password, which would be seen in logs");
+    return bad("contains a password, which would appear in logs");
   }
   if (url.search !== "" || url.hash !== "") return bad("has more than a host, a port and a path");
   return good(url.href);
@@ -377,7 +378,7 @@ function parseUrl(bytes: string): Parsed {
 function parsePath(bytes: string): Parsed {
   const text = fromBytes(bytes);
   if (text === null) return bad("is not UTF-8 text");
-  if (text.includes("\0")) return bad("holds a zero byte");
+  if (text.includes("\0")) return bad("contains a zero byte");
   return good(text);
 }
 

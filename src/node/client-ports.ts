@@ -81,7 +81,8 @@ export function loadTls(configuration: Configuration, log: Logger): ClientTls | 
     if (port === 0 || authClients === "no" || tlsFiles.ca !== "") continue;
     throw new StartError(
       "bad-option",
-      `${kind}-port asks clients for certificates: give tls-ca-cert-file to check them by, or ${kind}-auth-clients no`,
+      `${kind}-port requires client certificates: set tls-ca-cert-file to verify them, or set ` +
+        `${kind}-auth-clients no`,
     );
   }
   const loaded = loadClientTls(tlsFiles, configuration.tlsPolicy, configuration.tlsKeyPassphrase);
@@ -91,7 +92,9 @@ export function loadTls(configuration: Configuration, log: Logger): ClientTls | 
   };
   // In Redis, tls-cluster is about these links first of all.
   if (tlsCluster && peers.length > 0 && peerTls === null) {
-    warn("clients speak TLS, but nodes do not with one another: give all of them peer-tls-cert");
+    warn(
+      "clients use TLS, but traffic between nodes is not encrypted: set peer-tls-cert on all nodes",
+    );
   }
   return { identity: loaded.tls, authClients: tlsAuthClients, warn };
 }

@@ -24,7 +24,7 @@ export async function listenToPeers(
   if (peerBind === null) return null;
   try {
     return await listenForPeers(peerBind, (error) => {
-      log.warn({ err: error }, "a connection of another node could not be taken");
+      log.warn({ err: error }, "could not accept a connection from another node");
     });
   } catch (thrown) {
     throw listenError(thrown, {
@@ -105,7 +105,8 @@ export function foundingMembers(
     const names = meta.initialMembers === "" ? "other nodes" : meta.initialMembers;
     throw new StartError(
       "bad-option",
-      `the data folder ${directory} is of node ${meta.nodeId} of a cluster (${names}); give its nodes with --peers`,
+      `the data directory ${directory} belongs to node ${meta.nodeId} of a cluster (${names}); ` +
+        "list the cluster's nodes with --peers",
     );
   }
   if (meta.initialMembers !== "") {
@@ -114,7 +115,9 @@ export function foundingMembers(
   if (join || isClusters) return [];
   throw new StartError(
     "bad-option",
-    `the data folder ${directory} is of a node on its own; start it without --peers, choose an empty folder with --dir to found ${formatPeers(peers)}, or give --join yes to be added to a running cluster`,
+    `the data directory ${directory} belongs to a single node; start it without --peers, ` +
+      `choose an empty directory with --dir to bootstrap ${formatPeers(peers)}, or use --join ` +
+      "yes to join a running cluster",
   );
 }
 
@@ -141,30 +144,34 @@ export function logEvent(log: Logger, event: ReplicaEvent): void {
     }
     case "members": {
       const { group, members } = event;
-      log.info({ group, members }, "the group has other members");
+      log.info({ group, members }, "the group's membership changed");
       return;
     }
     case "bad-body":
-      log.warn({ from: event.from, reason: event.reason }, "a message of a node is not understood");
+      log.warn(
+        { from: event.from, reason: event.reason },
+        "cannot decode a message from another node",
+      );
       return;
     case "redlock":
       log.warn(
-        "a Redlock client asks several nodes of this cluster for one lock: they are one lock together, so it " +
-          "never gets a majority; give the client the address of one node, or that of the Redlock port of each " +
-          "(--redlock-port; see Lock clients, in the page on commands)",
+        "a Redlock client is requesting one lock from several nodes of this cluster: the nodes " +
+          "share their locks, so it never gets a majority; configure the client with the address " +
+          "of one node, or with the Redlock port of each node (--redlock-port; see " +
+          "docs/migrating-from-redis.md)",
       );
       return;
     case "unread-snapshot": {
       const { group, to, reason } = event;
       log.error(
         { group, to, reason },
-        "the state of the group cannot be read from the disk, to give it to another node; that asks again",
+        "cannot read the group's snapshot from disk for another node; that node will retry",
       );
       return;
     }
     case "snapshot": {
       const { group, from, state, detail } = event;
-      log.info({ group, from, detail }, `a snapshot of the group is ${state}`);
+      log.info({ group, from, detail }, `snapshot transfer: ${state}`);
     }
   }
 }

@@ -108,19 +108,25 @@ export function logLock(log: Logger, line: LockLogLine): void {
   const about = { db, key, owner, client, address };
   switch (event) {
     case "waits":
-      log.warn({ ...about, waitedMs: milliseconds }, "a client has waited long for a lock");
+      log.warn(
+        { ...about, waitedMs: milliseconds },
+        "a client has been waiting for a lock for a long time",
+      );
       return;
     case "holds":
-      log.warn({ ...about, heldMs: milliseconds }, "a lock is held for long");
+      log.warn({ ...about, heldMs: milliseconds }, "a lock has been held for a long time");
       return;
     case "ended":
-      log.info({ ...about, heldMs: milliseconds, end }, "a lock was held for long, and is no more");
+      log.info(
+        { ...about, heldMs: milliseconds, end },
+        "a lock that was held for a long time is no longer held",
+      );
   }
 }
 
 /** A line in pino's form that says how many are missing. */
 function dropNotice(lines: number): string {
   const time = new Date().toISOString();
-  const msg = "log lines were dropped because nobody read them in time";
+  const msg = "log lines were dropped because the log output was not read fast enough";
   return `${JSON.stringify({ level: "warn", time, dropped: lines, msg })}\n`;
 }

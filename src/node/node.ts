@@ -128,15 +128,14 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
   const { storage, meta } = folder;
   const groups = meta.groups;
   const stateBytesMax = nodeStateBytesMax(memory);
-  log.info(
-    { ...memory, stateBytesMax },
-    "memory: what this node has, and what keys may take of it",
-  );
+  log.info({ ...memory, stateBytesMax }, "memory available to this node, and the limit for keys");
   const missingMb = missingHeapMb(folder.stored, memory.heapBytes);
   if (missingMb !== null) {
     log.warn(
       { ...folder.stored, heapBytes: memory.heapBytes },
-      `the data folder holds more than this heap may have room for: if the node runs out of memory, start it with NODE_OPTIONS=--max-old-space-size=${missingMb}, on a machine or in a container with more memory than these ${missingMb} MB`,
+      "the data may not fit in the heap: if the node runs out of memory, start it with " +
+        `NODE_OPTIONS=--max-old-space-size=${missingMb}, on a machine or in a container with ` +
+        `more than ${missingMb} MB of memory`,
     );
   }
   const scripts = createLuaEngine(await loadLua(), { redisVersion: REDIS_VERSION });
@@ -198,8 +197,12 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
         server.flush();
       },
       onStorage: (reason) => {
-        if (reason === null) log.info("the disk takes writes again");
-        else log.error({ err: reason }, "a disk write failed; writes are refused until it works");
+        if (reason === null) log.info("the disk accepts writes again");
+        else
+          log.error(
+            { err: reason },
+            "a disk write failed; writes are rejected until the disk recovers",
+          );
       },
       onEvent: (event) => {
         logEvent(log, event);

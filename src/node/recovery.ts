@@ -74,7 +74,10 @@ export function recoverGroups(options: Omit<RecoveryOptions, "id">): readonly Re
   const map = decodeMap(first.machine.document("cluster-map"), options.machine.groups);
   const count = foundedGroups(map);
   if (options.recovery.groups > count) {
-    throw options.recovery.damage(`group ${options.recovery.groups - 1}`, "it was never founded");
+    throw options.recovery.damage(
+      `group ${options.recovery.groups - 1}`,
+      "it was never initialized",
+    );
   }
   return Array.from({ length: count }, (_, id) => {
     if (id === 0) return first;
@@ -149,7 +152,7 @@ export function recoverGroup(options: RecoveryOptions): Recovered {
 /** A release that is too old for the folder must not begin: it would apply entries in another way. */
 function checkLevel(level: number, { featureLevel }: Machine): void {
   if (level <= featureLevel) return;
-  const message = levelRefusal("the data folder", level, featureLevel);
+  const message = levelRefusal("the data directory", level, featureLevel);
   throw new StartError("folder-has-newer-format", message);
 }
 
@@ -164,7 +167,7 @@ function checkGapless(
 ): void {
   for (let slot = appliedSlot + 1; slot <= appliedSlot + accepted.size; slot += 1) {
     if (accepted.has(slot)) continue;
-    throw recovery.damage(`the log of group ${id}`, `slot ${slot} is missing`);
+    throw recovery.damage(`the log of group ${id}`, `log index ${slot} is missing`);
   }
 }
 

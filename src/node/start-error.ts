@@ -64,7 +64,8 @@ export function listenError(
     case "EADDRINUSE":
       return new StartError(
         "port-taken",
-        `${where} is taken: another server, perhaps Redis or another Paxlock, listens there; stop it or choose another port with ${portOption}`,
+        `${where} is in use by another server, perhaps Redis or another Paxlock node; stop it or ` +
+          `choose another port with ${portOption}`,
         options,
       );
     case "EACCES":
@@ -79,14 +80,14 @@ export function listenError(
     case "EINVAL":
       return new StartError(
         "address-not-available",
-        `${address} is no address of this machine; choose another with ${addressOption}`,
+        `${address} is not an address of this machine; choose another with ${addressOption}`,
         options,
       );
     case "ENOTFOUND":
     case "EAI_AGAIN":
       return new StartError(
         "address-not-available",
-        `the host name ${address} has no address; give an IP address with ${addressOption}`,
+        `cannot resolve the host name ${address}; give an IP address with ${addressOption}`,
         options,
       );
     default:
@@ -110,21 +111,24 @@ export function folderError(thrown: unknown, directory: string): unknown {
     case "ENAMETOOLONG":
       return new StartError(
         "folder-unwritable",
-        `the data folder ${directory} cannot be written (${code}); give this user the right to write there or choose another folder with --dir`,
+        `the data directory ${directory} is not writable (${code}); give this user write ` +
+          "permission or choose another directory with --dir",
         options,
       );
     case "ENOTDIR":
     case "EEXIST":
       return new StartError(
         "folder-unwritable",
-        `the data folder ${directory} cannot be made: there is a file in its place (${code}); choose another folder with --dir`,
+        `the data directory ${directory} cannot be created: a file is in its place (${code}); ` +
+          "choose another directory with --dir",
         options,
       );
     case "ENOSPC":
     case "EDQUOT":
       return new StartError(
         "folder-full",
-        `no space is left for the data folder ${directory} (${code}); free some, or move the folder to a larger disk and name it with --dir`,
+        `no space is left for the data directory ${directory} (${code}); free some space, or ` +
+          "move the directory to a larger disk and update --dir",
         options,
       );
     default:
@@ -143,7 +147,8 @@ function failedAddress(thrown: unknown): string | undefined {
 export function folderRefusesWrites(directory: string, reason: Error): StartError {
   return new StartError(
     "folder-unwritable",
-    `the data folder ${directory} does not take writes (${reason.message}); free space or repair the disk, or choose another folder with --dir`,
+    `cannot write to the data directory ${directory} (${reason.message}); free space or ` +
+      "repair the disk, or choose another directory with --dir",
     { cause: reason },
   );
 }

@@ -62,7 +62,7 @@ export class Traces implements HttpTraces {
       this.#warnRarely(text);
     };
     setGlobalErrorHandler((failure) => {
-      tell(typeof failure === "string" ? failure : (failure.message ?? "they cannot be sent"));
+      tell(typeof failure === "string" ? failure : (failure.message ?? "traces cannot be sent"));
     });
     const quiet = (): void => undefined;
     const logger = { error: tell, warn: tell, info: quiet, debug: quiet, verbose: quiet };

@@ -82,12 +82,12 @@ export function changed(
       return added(members, change);
     case "promote":
       if (known === undefined) return unknown(change.id);
-      if (known.voter) return `node ${change.id} votes already`;
+      if (known.voter) return `node ${change.id} is already a voter`;
       return members.map((member) => (member === known ? { ...known, voter: true } : member));
     case "remove":
       if (known === undefined) return unknown(change.id);
       if (known.voter && members.filter(({ voter }) => voter).length === 1) {
-        return `node ${change.id} is the last one that votes; add another node first`;
+        return `node ${change.id} is the last voter; add another node first`;
       }
       return members.filter((member) => member !== known);
   }
@@ -100,12 +100,12 @@ function added(
   if (!Number.isInteger(id) || id < 1 || id > NODE_ID_MAX) {
     return `a node id is a whole number from 1 to ${NODE_ID_MAX}`;
   }
-  if (members.some((member) => member.id === id)) return `node ${id} is a member already`;
+  if (members.some((member) => member.id === id)) return `node ${id} is already a member`;
   if (!/^[\x20-\x7e]*$/.test(address) || address.length > ADDRESS_BYTES_MAX) {
     return `an address is at most ${ADDRESS_BYTES_MAX} printable ASCII characters`;
   }
   const clash = members.find((member) => address !== "" && member.address === address);
-  if (clash !== undefined) return `node ${clash.id} has the address ${address} already`;
+  if (clash !== undefined) return `node ${clash.id} already has the address ${address}`;
   if (members.length >= MEMBERS_MAX) {
     return `a group has at most ${MEMBERS_MAX} members; remove one first`;
   }

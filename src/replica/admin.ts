@@ -160,9 +160,11 @@ export class Admin {
     const group = this.#context.groups[groupId];
     if (group === undefined) return refuse(`there is no group ${groupId}`);
     const member = group.members.find(({ id }) => id === node);
-    if (member === undefined) return refuse(`node ${node} is no member of group ${groupId}`);
+    if (member === undefined) return refuse(`node ${node} is not a member of group ${groupId}`);
     if (!member.voter) {
-      return refuse(`node ${node} still learns group ${groupId}; it may lead once it votes`);
+      return refuse(
+        `node ${node} is still catching up in group ${groupId}; it can lead once it is a voter`,
+      );
     }
     if (group.leader === node) return OK;
     if (task.begun) return WAIT;
@@ -170,8 +172,8 @@ export class Admin {
     if (this.#leadership.mayHaveJustStarted(node, group)) return WAIT;
     if (!group.handOver(node)) {
       return refuse(
-        `node ${node} cannot take group ${groupId} over now: it does not answer, lacks too much of ` +
-          "the log, or a handover is under way; PAXOS.STATUS shows its lag",
+        `node ${node} cannot take over group ${groupId} now: it does not reply, is too far ` +
+          "behind, or a leadership transfer is in progress; PAXOS.STATUS shows its lag",
       );
     }
     return this.#begun(task, group);
@@ -228,8 +230,8 @@ export class Admin {
     if (behind.length === 0 && learns === undefined) return null;
     const groups = behind.length === 0 ? "0" : behind.map(({ id }) => id).join(", ");
     return (
-      `an earlier change of members is still under way in group ${groups}; ` +
-      "wait until PAXOS.STATUS shows the same voters in every group, then retry"
+      `an earlier membership change is still in progress in group ${groups}; wait until ` +
+      "PAXOS.STATUS shows the same voters in every group, then retry"
     );
   }
 
@@ -239,13 +241,12 @@ export class Admin {
     for (const group of this.#context.groups) {
       if (!group.members.some(({ id, voter }) => id === node && voter)) continue;
       const voters = group.members.filter(({ id, voter }) => voter && id !== node);
-      if (voters.length === 0)
-        return `node ${node} is the last one that votes; add another node first`;
+      if (voters.length === 0) return `node ${node} is the last voter; add another node first`;
       const live = voters.filter(({ id }) => id === self || outbound.isConnected(id));
       if (live.length > voters.length / 2) continue;
       return (
-        `without node ${node} only ${live.length} of ${voters.length} voters can be reached, which ` +
-        "is no majority; start the others or add a node first"
+        `without node ${node} only ${live.length} of ${voters.length} voters can be reached, ` +
+        "which is not a majority; start the other nodes or add a node first"
       );
     }
     return null;

@@ -106,7 +106,7 @@ export class DiskQueue {
   /** Why it is {@link sick}, in words; empty while it is not. */
   get complaint(): string {
     if (this.failure !== null) return this.failure.message;
-    return this.#slow ? "it does not answer in time" : "";
+    return this.#slow ? "it does not respond in time" : "";
   }
 
   get #slow(): boolean {

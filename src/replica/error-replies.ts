@@ -19,19 +19,23 @@ export const NOT_LEADING = errorReply(
 );
 
 export const NOT_ARRIVED_IN_TIME = errorReply(
-  "TRYAGAIN the keys of this command have not come to one group in time: a group has no leader, or a node has been away since an upgrade; nothing was done, retry in a moment",
+  "TRYAGAIN the keys of this command could not be moved to one group in time: a group has " +
+    "no leader, or a node has been down since an upgrade; nothing was done, retry in a moment",
 );
 
 export const TOO_LARGE_TO_TIE = errorReply(
-  "CROSSSLOT the keys of this command are in several groups, and the hash slot of one has too many keys, holders or waiters to be moved; use one {hash tag} in all of them",
+  "CROSSSLOT the keys of this command are in several groups, and one of their hash slots " +
+    "has too many keys, holders or waiters to be moved; use one {hash tag} in all of them",
 );
 
 export const NO_ROOM_TO_TIE = errorReply(
-  "OOM the keys of this command are in several groups, and the lowest of these has no room for the hash slots of the others, in its memory or in its share of a tenant's limits",
+  "OOM the keys of this command are in several groups, and the lowest-numbered group has " +
+    "no room for the other hash slots, in its memory or in its share of a tenant's limits",
 );
 
 export const TOO_MANY_FOREIGN_KEYS = errorReply(
-  `CROSSSLOT Script attempted to access more than ${SCRIPT_RERUNS_MAX} keys of other groups that it has not named; nothing was done: name them in KEYS`,
+  `CROSSSLOT Script attempted to access more than ${SCRIPT_RERUNS_MAX} undeclared keys in ` +
+    "other groups; nothing was done: declare them in KEYS",
 );
 
 export const STOPPING = errorReply(
@@ -40,14 +44,14 @@ export const STOPPING = errorReply(
 
 /** The deadline passed before the operation was handed to anybody. */
 export const NO_LEADER_IN_TIME = errorReply(
-  "CLUSTERDOWN no node led the group of this key within the request's time: " +
-    "less than a majority of its nodes can be reached; nothing was changed, retry in a moment",
+  "CLUSTERDOWN the group of this key had no leader before the request timed out: a " +
+    "majority of its nodes cannot be reached; nothing was changed, retry in a moment",
 );
 
 /** The deadline passed and the operation may be on its way still. */
 export const UNDECIDED_IN_TIME = errorReply(
-  "UNKNOWN the outcome is not known: the leader of the group did not answer within the request's " +
-    "time; the command may still take effect, so read before you retry",
+  "UNKNOWN the outcome is not known: the leader of the group did not reply before the " +
+    "request timed out; the command may still take effect, so read before you retry",
 );
 
 /** The client closed its side while the operation waited for a leader. */
@@ -58,25 +62,25 @@ export const GIVEN_UP = errorReply(
 
 /** A node that nobody has added yet, or that was removed. */
 export const NO_MEMBER = errorReply(
-  "CLUSTERDOWN this node is no member of the cluster: it waits for PAXOS.ADDNODE or was removed; " +
-    "use another node",
+  "CLUSTERDOWN this node is not a member of the cluster: it is waiting for PAXOS.ADDNODE " +
+    "or was removed; use another node",
 );
 
 /** A node that was added and has not got so far in the log that it knows. */
 export const STILL_JOINING = errorReply(
-  "CLUSTERDOWN this node was added to the cluster and is still learning its state; " +
-    "nothing was changed, retry in a moment or use another node",
+  "CLUSTERDOWN this node was added to the cluster and is still catching up; nothing was " +
+    "changed, retry in a moment or use another node",
 );
 
 /** As many clients of this node wait for locks as may, or too much of what they left is to be ended. */
 export const TOO_MANY_LOCK_REQUESTS = errorReply(
-  "TRYAGAIN too many clients of this node wait for locks; retry in a moment, or on another node",
+  "TRYAGAIN too many clients of this node are waiting for locks; retry in a moment, or on another node",
 );
 
 /** A wait that the log has not decided in its time, and the time of a request. */
 export const WAIT_UNKNOWN = errorReply(
-  "UNKNOWN the outcome is not known: the group did not decide about the wait within its time; " +
-    "a grant that still comes is given back at once, ask again",
+  "UNKNOWN the outcome is not known: the group did not decide the lock request in time; a " +
+    "late grant is released immediately, so retry",
 );
 
 /** The same for a blocking pop. */
@@ -87,64 +91,66 @@ export const POP_UNKNOWN = errorReply(
 
 /** A wait for an element has ended, and what the node missed of it is in a snapshot. */
 export const ELEMENT_LOST = errorReply(
-  "UNKNOWN the wait ended while this node was catching up with the others; " +
-    "an element may have been taken for it, and be lost",
+  "UNKNOWN the wait ended while this node was catching up with the cluster; an element may " +
+    "have been popped and lost",
 );
 
 /** A wait ended in entries that a snapshot has replaced, and the snapshot does not have the request. */
 export const WAIT_LOST = errorReply(
-  "TRYAGAIN the wait ended while this node was catching up with the others; " +
-    "nothing is held for it, ask again",
+  "TRYAGAIN the wait ended while this node was catching up with the cluster; nothing was " +
+    "acquired, retry",
 );
 
 /** Nobody could be asked whether a grant that the node heard of late is one still. */
 export const WAIT_DOUBTFUL = errorReply(
-  "TRYAGAIN the lock was granted while this node was behind the others, and may be somebody else's by " +
-    "now; it is given back, ask again",
+  "TRYAGAIN the lock was granted while this node was lagging, and may have another holder " +
+    "by now; the grant is released, retry",
 );
 
 /** The node stops while a client waits. */
 export const WAIT_STOPPED = errorReply(
-  "TRYAGAIN the node is stopping; ask another node, where a session that is resumed in time keeps its place",
+  "TRYAGAIN the node is stopping; retry on another node, where a session that is resumed " +
+    "in time keeps its place in the queue",
 );
 
 /** The deadline of a node on its own passed before the write was handed to the disk. */
 export const DISK_TOO_SLOW = errorReply(
-  "TRYAGAIN the disk did not take the writes before this one in time; nothing was changed, retry",
+  "TRYAGAIN the disk did not complete earlier writes in time; nothing was changed, retry",
 );
 
 /** A read whose place in a pipeline was lost with the leader, or with the link to it. */
 export const READ_LOST = errorReply(
-  "TRYAGAIN the leader of the group changed, or its answer was lost, while this read waited; " +
-    "it had no effect, retry",
+  "TRYAGAIN the leader of the group changed, or its reply was lost, while this read " +
+    "waited; it had no effect, retry",
 );
 
 /** The reply to a write that never left this process. */
 export function diskRefusal(reason: string): ErrorReply {
   return errorReply(
-    `MISCONF the disk does not take writes (${reason}); ` +
-      "nothing was changed; free space or repair the disk, then retry",
+    `MISCONF the disk does not accept writes (${reason}); nothing was changed; free space or ` +
+      "repair the disk, then retry",
   );
 }
 
 /** The reply to a write when the leader knows that no majority can store it. */
 export function disksRefusal(nodes: readonly NodeId[], reason: string): ErrorReply {
   return errorReply(
-    `MISCONF the disks of nodes ${nodes.join(", ")} do not take writes (${reason}), ` +
-      "and the rest is no majority; nothing was changed; free space or repair them, then retry",
+    `MISCONF the disks of nodes ${nodes.join(", ")} do not accept writes (${reason}), and ` +
+      "the other nodes are not a majority; nothing was changed; free space or repair the " +
+      "disks, then retry",
   );
 }
 
 /** The deadline passed of a write that no majority of disks has taken. */
 export const UNSTORED_IN_TIME = errorReply(
-  "UNKNOWN the outcome is not known: no majority of the nodes' disks has taken the write yet; " +
+  "UNKNOWN the outcome is not known: the write is not yet on disk on a majority of nodes; " +
     "it may still take effect, so read before you retry",
 );
 
 /** The reply to a write that the disk may still take. */
 export function diskUnknown(reason: string): ErrorReply {
   return errorReply(
-    `UNKNOWN the outcome is not known: the disk has not taken the write yet (${reason}); ` +
+    `UNKNOWN the outcome is not known: the disk has not completed the write yet (${reason}); ` +
       "it may still take effect, so read before you retry",
   );
 }
@@ -153,13 +159,13 @@ export function diskUnknown(reason: string): ErrorReply {
 
 /** A node that was added a moment ago may have subscribers, and the asking node know nothing of it. */
 export const MEMBERS_DIFFER = errorReply(
-  "TRYAGAIN the nodes of the cluster are changing, and the subscribers of all must be counted; retry",
+  "TRYAGAIN the cluster's membership is changing, so subscribers cannot be counted on all nodes; retry",
 );
 
 export function subscribersUnknown(node: NodeId, self: NodeId): ErrorReply {
   return errorReply(
-    `TRYAGAIN node ${node} does not answer node ${self}, and clients may be ` +
-      "subscribed there; retry when it is back, or if it is gone for good, after PAXOS.REMOVENODE",
+    `TRYAGAIN node ${node} does not reply to node ${self}, and clients may be subscribed ` +
+      "there; retry when it is back, or if it is gone for good, after PAXOS.REMOVENODE",
   );
 }
 
@@ -173,16 +179,16 @@ export const TOO_MANY_ADMIN_REQUESTS = errorReply(
   "TRYAGAIN too many PAXOS commands are waiting; retry in a moment",
 );
 export const CHANGE_UNFINISHED = errorReply(
-  "UNKNOWN the change was begun and is not in force yet; see PAXOS.STATUS for what is so",
+  "UNKNOWN the change has started but is not in effect yet; check PAXOS.STATUS",
 );
 export const NO_LEADER_FOR_CHANGE = errorReply(
-  "CLUSTERDOWN no node leads the group that decides this; nothing was changed, retry",
+  "CLUSTERDOWN the group that decides this change has no leader; nothing was changed, retry",
 );
 
 export function linkBroke(node: NodeId): ErrorReply {
-  return errorReply(`ERR the link to node ${node} broke before it answered; retry`);
+  return errorReply(`ERR the link to node ${node} broke before it replied; retry`);
 }
 
 export function noAnswerInTime(node: NodeId): ErrorReply {
-  return errorReply(`ERR node ${node} did not answer in time`);
+  return errorReply(`ERR node ${node} did not reply in time`);
 }

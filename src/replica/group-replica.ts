@@ -379,7 +379,10 @@ export class GroupReplica {
     const after = changed(this.paxos.members, change);
     const missed = typeof after === "string" ? null : disksMissed(this.#context, after);
     if (missed !== null) {
-      return `the disks of nodes ${missed.nodes.join(", ")} take no writes (${missed.reason}); the rest would be no majority`;
+      return (
+        `the disks of nodes ${missed.nodes.join(", ")} do not accept writes (${missed.reason}); ` +
+        "the other nodes would not be a majority"
+      );
     }
     // A node on its own has no use for ticks; with others to come the time begins to matter.
     if (this.#alone) this.paxos.tick(this.#context.clock.monotonicMs());

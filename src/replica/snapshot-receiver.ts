@@ -41,7 +41,7 @@ interface Intake {
   writing: "rows" | "swap" | null;
 }
 
-const NOT_NEEDED = "it is not needed any more";
+const NOT_NEEDED = "it is no longer needed";
 
 type IntakeState = Extract<ReplicaEvent, { kind: "snapshot" }>["state"];
 
@@ -73,7 +73,7 @@ export class SnapshotReceiver {
     };
     this.#intakes.set(group.id, intake);
     this.#context.outbound.add(from, { kind: "snapshot-request", group: group.id, slot });
-    this.#tell(intake, "begun", `from slot ${group.machine.appliedSlot}`);
+    this.#tell(intake, "begun", `from log index ${group.machine.appliedSlot}`);
   }
 
   received(from: NodeId, chunk: SnapshotChunkMessage): void {
@@ -100,7 +100,7 @@ export class SnapshotReceiver {
 
   disconnected(peer: NodeId): void {
     for (const intake of [...this.#intakes.values()]) {
-      if (intake.from === peer) this.#giveUp(intake, "the link is gone");
+      if (intake.from === peer) this.#giveUp(intake, "the connection was lost");
     }
   }
 
@@ -111,20 +111,20 @@ export class SnapshotReceiver {
     for (const intake of [...this.#intakes.values()]) {
       // A disk that takes its time is no silence.
       if (intake.progressTick < late && intake.writing === null)
-        this.#giveUp(intake, "nothing came");
+        this.#giveUp(intake, "no data arrived in time");
     }
   }
 
   /** Clears away what is half there; the caller reports no need from then on. */
   close(): void {
-    for (const intake of [...this.#intakes.values()]) this.#giveUp(intake, "the node stops");
+    for (const intake of [...this.#intakes.values()]) this.#giveUp(intake, "the node is stopping");
   }
 
   /** The snapshot that a first chunk begins, or why it is of no use. */
   #begin(group: GroupReplica, chunk: SnapshotChunkMessage): Snapshot | string {
     const { transfer, appliedSlot, meta } = chunk;
     const head = decodeGroupMeta(meta);
-    if (head === null || head.members.length === 0) return "its head is not whole";
+    if (head === null || head.members.length === 0) return "its header is incomplete";
     const { level } = head.machine;
     const { featureLevel } = group.machine;
     if (level > featureLevel) return levelRefusal("the state", level, featureLevel);
@@ -144,7 +144,7 @@ export class SnapshotReceiver {
     for (const { row, bytes } of chunk.rows) {
       const stateRow = decodeStateRow(bytes);
       if (stateRow === null || stateRow.row !== row || !snapshot.machine.restoreRow(stateRow)) {
-        this.#giveUp(intake, `row ${row} is not whole`);
+        this.#giveUp(intake, `row ${row} is incomplete`);
         return;
       }
     }
@@ -193,7 +193,7 @@ export class SnapshotReceiver {
       if (failure === null) {
         this.#checkpoints.unblock(group.id);
         group.install(machine, snapshot.members);
-        this.#tell(intake, "installed", `slot ${appliedSlot}`);
+        this.#tell(intake, "installed", `log index ${appliedSlot}`);
       } else {
         this.#abort(intake);
         group.goOn();

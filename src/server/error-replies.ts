@@ -20,8 +20,8 @@ export const PROTECTED_MODE = errorReply(
 
 /** A command that was read late, see `StaleInput`. */
 export const CLIENT_LEFT = errorReply(
-  "TRYAGAIN this node stood still, and its client closed the connection meanwhile: nothing was done; " +
-    "send it again, and keep the connection open for the answer",
+  "TRYAGAIN this node was paused, and the client closed the connection meanwhile: nothing " +
+    "was done; send the command again, and keep the connection open for the reply",
 );
 
 export const INTERNAL_ERROR = errorReply(
@@ -39,11 +39,12 @@ export const NOT_IN_FORCE_YET = errorReply(
 export const UNBLOCKED = errorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 
 export const TOO_MANY_WATCHERS = errorReply(
-  "TRYAGAIN too many clients of this node wait for news of locks; retry in a moment, or on another node",
+  "TRYAGAIN too many clients of this node are watching locks; retry in a moment, or on another node",
 );
 
 export const TOO_MANY_PATTERNS = errorReply(
-  `OOM this node has ${PATTERNS_MAX} patterns that connections are subscribed to, the most it takes; subscribe to channels, or share patterns`,
+  `OOM this node has reached its limit of ${PATTERNS_MAX} subscribed patterns; subscribe ` +
+    "to channels, or share patterns",
 );
 
 export const TENANT_SUBSCRIPTIONS_FULL = errorReply(
@@ -51,5 +52,6 @@ export const TENANT_SUBSCRIPTIONS_FULL = errorReply(
 );
 
 export const SUBSCRIPTIONS_FULL = errorReply(
-  `OOM the subscriptions of this node take ${SUBSCRIPTIONS_BYTES_MAX} bytes, the most there is room for; unsubscribe from some, or use another node`,
+  "OOM the subscriptions of this node have reached their limit of " +
+    `${SUBSCRIPTIONS_BYTES_MAX} bytes; unsubscribe from some, or use another node`,
 );

@@ -153,7 +153,9 @@ export class Server {
         const now = this.#clock.monotonicMs();
         if (now - this.#warnedAtMs < WARNING_INTERVAL_MS) return;
         this.#warnedAtMs = now;
-        const text = `disconnected a client that sends on without reading its replies, with ${bytes} bytes held for it`;
+        const text =
+          `disconnected a client that kept sending without reading its replies, with ${bytes} ` +
+          "bytes buffered for it";
         this.#warn(`${text}; see --output-buffer-limit`, connection.session.address);
       },
       inputCame: (connection, bytes) => {

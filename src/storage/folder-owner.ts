@@ -167,8 +167,9 @@ async function refuseLiveOwner(directory: string, record: string): Promise<void>
   if (owner === null || !(await lives(directory, owner))) return;
   throw new StorageOpenError(
     "locked",
-    `the data folder ${directory} is in use by process ${owner.pid}; stop that one or choose another --dir ` +
-      `(if ${owner.pid} is not a Paxlock of this folder, delete owner*.json in it)`,
+    `the data directory ${directory} is in use by process ${owner.pid}; stop that process or ` +
+      `choose another --dir (if ${owner.pid} is not a Paxlock node using this directory, ` +
+      "delete owner*.json in it)",
   );
 }
 

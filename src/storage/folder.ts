@@ -124,7 +124,7 @@ function checkNames(directory: string): void {
   }
   const strange = names.find((name) => !OWN_FILES.test(name));
   if (strange === undefined) return;
-  throw notOurs(directory, `it has no ${DATA_FILE}, but other files, such as ${strange}`);
+  throw notOurs(directory, `it has no ${DATA_FILE}, but contains other files, such as ${strange}`);
 }
 
 async function openOwned(options: StorageOptions): Promise<OpenFolder> {
@@ -170,7 +170,8 @@ function openState({ directory, create }: StorageOptions): StateFile {
   if (isOld && !isLmdb(old)) {
     throw notOurs(
       directory,
-      `its ${LMDB_FILE} is not a Paxlock data file, or its beginning is damaged: then restore it from a backup`,
+      `its ${LMDB_FILE} is not a Paxlock data file, or has a damaged header (in that case, ` +
+        "restore it from a backup)",
     );
   }
   // Also if the directory existed: an operator or an interrupted start may have just created it.
@@ -208,23 +209,24 @@ function check(bytes: Uint8Array | undefined, options: StorageOptions): FolderMe
   if (bytes === undefined) {
     throw notOurs(
       directory,
-      "its data belongs to another program, or is damaged: then restore it from a backup",
+      "its data belongs to another program, or is damaged (in that case, restore it from a backup)",
     );
   }
   const decoded = decodeFolderMeta(bytes);
-  if (decoded === null) throw corrupt(directory, "its identity", "it cannot be read");
+  if (decoded === null) throw corrupt(directory, "its identity record", "it cannot be read");
   if (decoded.kind === "newer") {
     throw new StorageOpenError(
       "newer-format",
-      `the data folder ${directory} has format ${decoded.format}, this version of Paxlock reads ` +
-        `up to ${FOLDER_FORMAT}; use the newer version that wrote it`,
+      `the data directory ${directory} has format ${decoded.format}, but this version of ` +
+        `Paxlock reads up to ${FOLDER_FORMAT}; use the newer version that wrote it`,
     );
   }
   if (decoded.kind !== "meta") {
     throw new StorageOpenError(
       "older-format",
-      `the data folder ${directory} has format ${decoded.format} of a Paxlock that was never released; ` +
-        "start with a new or an empty folder, or use the version that wrote it",
+      `the data directory ${directory} has format ${decoded.format}, from an unreleased ` +
+        "version of Paxlock; start with a new or empty directory, or use the version that wrote " +
+        "it",
     );
   }
   checkExpected(decoded.meta, options);
@@ -236,20 +238,22 @@ function checkExpected(meta: FolderMeta, { directory, expect = {} }: StorageOpti
   if (clusterId !== meta.clusterId) {
     throw new StorageOpenError(
       "other-cluster",
-      `the data folder ${directory} belongs to cluster ${meta.clusterId}, not ${clusterId}; choose another --dir`,
+      `the data directory ${directory} belongs to cluster ${meta.clusterId}, not ${clusterId}; ` +
+        "choose another --dir",
     );
   }
   if (nodeId !== meta.nodeId) {
     throw new StorageOpenError(
       "other-node",
-      `the data folder ${directory} belongs to node ${meta.nodeId}, not ${nodeId}; choose another --dir`,
+      `the data directory ${directory} belongs to node ${meta.nodeId}, not ${nodeId}; choose another --dir`,
     );
   }
   if (groups !== meta.groups) {
     throw new StorageOpenError(
       "other-groups",
-      `the data folder ${directory} was created with ${meta.groups} groups, not ${groups}; ` +
-        `start with --groups ${meta.groups} or choose another --dir, and change the number with PAXOS.GROUPS`,
+      `the data directory ${directory} was created with ${meta.groups} groups, not ${groups}; ` +
+        `start with --groups ${meta.groups} or choose another --dir, and change the number with ` +
+        "PAXOS.GROUPS",
     );
   }
 }
@@ -265,7 +269,7 @@ function removeIfEmpty(directory: string): void {
 function notOurs(directory: string, reason: string): StorageOpenError {
   return new StorageOpenError(
     "not-ours",
-    `the folder ${directory} is no Paxlock data folder: ${reason}; choose a new or an empty folder with --dir`,
+    `${directory} is not a Paxlock data directory: ${reason}; choose a new or empty directory with --dir`,
   );
 }
 
@@ -273,7 +277,8 @@ function unwritable(directory: string, thrown: unknown): StorageOpenError {
   const reason = thrown instanceof Error ? thrown.message : String(thrown);
   return new StorageOpenError(
     "unwritable",
-    `the data folder ${directory} cannot be used (${reason}); make it a folder that this user may write, or choose another --dir`,
+    `the data directory ${directory} cannot be used (${reason}); make it a directory that ` +
+      "this user can write to, or choose another --dir",
   );
 }
 

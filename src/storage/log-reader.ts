@@ -77,7 +77,7 @@ export function readLog(
     throw corrupt(
       directory,
       place,
-      `the log ends with turn ${lastSequence}, turn ${head.lastSequence} was written`,
+      `the log ends with write batch ${lastSequence}, but batch ${head.lastSequence} was written`,
     );
   }
   return { ...end, preparedThrough, lastSequence, firstSequences };

@@ -157,13 +157,13 @@ export function readSegment(
   let nextSequence = source.sequence;
   let position = hasSegmentHead(bytes, segment) ? SEGMENT_HEAD_BYTES : 0;
   let lastWrite = position;
-  let reason = "the head of the segment is damaged";
+  let reason = "the segment header is damaged";
   const frameEnd = (at: number): number | null =>
     frameEndAt(bytes, { seed, segment, position: at });
   while (position > 0) {
     const next = frameEnd(position);
     if (next === null) {
-      reason = "the head of a turn is damaged";
+      reason = "the header of a write batch is damaged";
       break;
     }
     const frame = decodeFrame(bytes, position, next);
@@ -172,7 +172,7 @@ export function readSegment(
       break;
     }
     if (frame.sequence !== nextSequence) {
-      reason = `turn ${nextSequence} is missing, turn ${frame.sequence} is there instead`;
+      reason = `expected write batch ${nextSequence}, but found batch ${frame.sequence}`;
       return { position, lastWrite, nextSequence, rest: { kind: "damaged", reason } };
     }
     visit(frame);
@@ -206,8 +206,8 @@ function frameEndAt(bytes: Uint8Array, place: Place): number | null {
 }
 
 function decodeFrame(bytes: Uint8Array, position: number, end: number): FrameContent | string {
-  if (end > bytes.length) return "a turn is cut off";
-  if (bytes[end - FRAME_END_BYTES] !== END_MARK) return "the end of a turn is damaged";
+  if (end > bytes.length) return "a write batch is truncated";
+  if (bytes[end - FRAME_END_BYTES] !== END_MARK) return "the end of a write batch is damaged";
   const reader = new ByteReader(bytes.subarray(position + FRAME_HEAD_BYTES, end - FRAME_END_BYTES));
   const turn = decodeTurn(reader.bytes(reader.u32()));
   if (typeof turn === "string") return turn;
@@ -217,7 +217,7 @@ function decodeFrame(bytes: Uint8Array, position: number, end: number): FrameCon
     if (typeof promise === "string") return promise;
     promises.push(promise);
   }
-  if (reader.failed()) return "a part of a turn is cut off";
+  if (reader.failed()) return "a part of a write batch is truncated";
   return { sequence: turn.sequence, records: turn.records, promises };
 }
 

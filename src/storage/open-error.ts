@@ -35,7 +35,8 @@ export class StorageOpenError extends Error {
 export function corrupt(directory: string, place: string, reason: string): StorageOpenError {
   return new StorageOpenError(
     "corrupt",
-    `the data folder ${directory} is damaged at ${place}: ${reason}; ` +
-      "restore the folder from a backup, and check the disk",
+    `the data directory ${directory} is damaged at ${place}: ${reason}; check the disk, then ` +
+      "replace the node or, if it is a single node, restore it from a backup (see " +
+      "docs/operations.md)",
   );
 }

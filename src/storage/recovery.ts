@@ -131,7 +131,7 @@ export function scan(folder: OpenFolder): Scan {
       while (groups.length <= group && group < GROUPS_MAX) groups.push(emptyGroup(null));
       const found = groups[group];
       if (found !== undefined) return found;
-      const place = `turn ${sequence} in ${segmentName(segment)}`;
+      const place = `write batch ${sequence} in ${segmentName(segment)}`;
       throw corrupt(directory, place, `it names group ${group}`);
     };
     for (const { group, ballot } of promises) of(group).promise = ballot;
@@ -176,11 +176,11 @@ function readFolderValues({
   };
   const peers = new Map<NodeId, PeerStart>();
   for (const row of [...values.keys()].filter(isPeerRow)) {
-    const { node, ...start } = read(row, "what is known of a peer", decodePeer);
+    const { node, ...start } = read(row, "a peer record", decodePeer);
     peers.set(node, start);
   }
-  const boot = read(BOOT_ROW, "the number of starts", decodeBoot);
-  return { boot, logHead: read(LOG_ROW, "the extent of the log", decodeLogHead), peers };
+  const boot = read(BOOT_ROW, "the boot counter", decodeBoot);
+  return { boot, logHead: read(LOG_ROW, "the record of the log's extent", decodeLogHead), peers };
 }
 
 function readCheckpoint({ values, directory }: OpenFolder, group: GroupId): Checkpoint {

@@ -287,7 +287,7 @@ export class StateFile {
    */
   *merge(): Generator<void, void, void> {
     if (this.#free < Math.max(this.#amount(1).bytes, this.#liveBytesMin) + MERGE_BYTES) {
-      const message = "ENOSPC: no space left on device for a merge of the state";
+      const message = "ENOSPC: no space left on device to compact the state file";
       throw Object.assign(new Error(message), { code: "ENOSPC" });
     }
     // One that finds damage is not tried again at once.
@@ -361,7 +361,7 @@ export class StateFile {
     this.#seed = reader.u32();
     const isHead = reader.u32() === crc32c(head, 0, MAGIC.length + 8) && version === VERSION;
     if (!isHead || MAGIC.some((byte, at) => head[at] !== byte)) {
-      throw new StateDamage("its beginning is damaged");
+      throw new StateDamage("its header is damaged");
     }
     while (through === null || this.#sequence < through) {
       const frame = readFrame(this.#placeAt(this.#end), size);

@@ -102,10 +102,10 @@ export class WorkThread {
       this.#finish(message === null ? null : new Error(message));
     });
     worker.on("error", (error) => {
-      this.#die(new Error(`the ${this.#name} of the storage has died: ${error.message}`));
+      this.#die(new Error(`the storage ${this.#name} has crashed: ${error.message}`));
     });
     worker.on("exit", () => {
-      this.#die(new Error(`the ${this.#name} of the storage has ended`));
+      this.#die(new Error(`the storage ${this.#name} has exited`));
     });
     return { worker, buffers: port1 };
   }
@@ -135,7 +135,8 @@ export class WorkThread {
     Atomics.notify(control, REQUEST_WORD);
     if (Atomics.wait(control, BUSY_WORD, 1, exitWaitMs) !== "timed-out") return;
     onKill?.(
-      `the disk holds up the exit with code ${exitCode}: the process ends by SIGKILL; acknowledged locks are safe on disk`,
+      `a stalled disk blocks the exit with code ${exitCode}, so the process ends with SIGKILL; ` +
+        "acknowledged locks are safe on disk",
     );
     process.kill(process.pid, "SIGKILL");
   };

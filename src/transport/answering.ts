@@ -98,14 +98,16 @@ export class Answer {
       this.#socket.write(this.#refusalBytes(plainOnly(self.node), 0));
       this.#end({ kind: "refused-here", node: 0, refusal: plainOnly(self.node) });
     } else if (chunk[0] !== OWN_BYTE) {
-      this.#strange("something else");
+      this.#strange("other data");
     } else if (tls === null) {
       this.#socket.on("data", this.#take);
       this.#take(chunk);
     } else {
       this.#refuse(0, {
         code: "tls",
-        reason: `node ${self.node} speaks only TLS with other nodes; give all nodes --peer-tls-cert, --peer-tls-key and --peer-tls-ca, or none of them`,
+        reason:
+          `node ${self.node} requires TLS between nodes; give all nodes --peer-tls-cert, ` +
+          "--peer-tls-key and --peer-tls-ca, or none of them",
       });
     }
   }
@@ -116,7 +118,7 @@ export class Answer {
       return;
     }
     if (typeof secured === "string") {
-      this.#end({ kind: "strange", problem: `failed in TLS (${secured})` });
+      this.#end({ kind: "strange", problem: `failed the TLS handshake (${secured})` });
       return;
     }
     this.#socket = secured;
@@ -162,7 +164,7 @@ export class Answer {
       // Meanwhile the caller may have been removed, or another may have come in its name.
       this.#verifyAgain(caller);
     } else {
-      this.#strange("a handshake out of turn");
+      this.#strange("an out-of-order message");
     }
   }
 
@@ -219,7 +221,7 @@ export class Answer {
     if (this.#over) return;
     // A Redis client that has the wrong port shows this to its user.
     this.#socket.write(
-      "-ERR this port is for other Paxlock nodes; connect to the one of --port\r\n",
+      "-ERR this port is for other Paxlock nodes; connect to the client port (--port)\r\n",
     );
     this.#end({ kind: "strange", problem: `sent ${what} instead of a handshake` });
   }
@@ -227,7 +229,7 @@ export class Answer {
   readonly #gone = (): void => {
     if (this.#isKnock && this.#caller !== null) this.#end({ kind: "knocked", other: this.#caller });
     else if (!this.#heard || this.#caller !== null) this.#end({ kind: "silent" });
-    else this.#end({ kind: "strange", problem: "left during the handshake" });
+    else this.#end({ kind: "strange", problem: "disconnected during the handshake" });
   };
 
   #timedOut(): void {
@@ -260,7 +262,9 @@ export class Answer {
 function plainOnly(self: NodeId): Refusal {
   return {
     code: "tls",
-    reason: `the caller speaks TLS and node ${self} does not; give all nodes --peer-tls-cert, --peer-tls-key and --peer-tls-ca, or none of them`,
+    reason:
+      `the caller uses TLS and node ${self} does not; give all nodes --peer-tls-cert, ` +
+      "--peer-tls-key and --peer-tls-ca, or none of them",
   };
 }
 

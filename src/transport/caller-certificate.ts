@@ -28,6 +28,6 @@ export function peerCertificateRemedy(code: string): string {
     case "CERT_NOT_YET_VALID":
       return "the certificate or its issuer is not valid now, so renew it or correct the clock";
     default:
-      return "have it signed by an authority in --peer-tls-ca there";
+      return "have it signed by a CA in that node's --peer-tls-ca";
   }
 }

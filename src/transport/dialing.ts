@@ -101,7 +101,7 @@ export class Dial {
 
   readonly #onClose = (): void => {
     const problem =
-      "it closed the connection during the handshake; it is starting, or its log says why";
+      "it closed the connection during the handshake; it may be starting, otherwise check its log";
     this.#end({ kind: "unreachable", problem });
   };
 
@@ -119,7 +119,9 @@ export class Dial {
       case "garbage":
         this.#end({
           kind: "strange",
-          problem: `does not answer as a Paxlock node (${read.problem}); give the node's port for other nodes in --peers, not the one for clients`,
+          problem:
+            `does not reply as a Paxlock node (${read.problem}); --peers must list the node's peer ` +
+            "port, not its client port",
         });
         return;
       case "message":
@@ -136,7 +138,10 @@ export class Dial {
         return;
       case "hello":
       case "confirm":
-        this.#end({ kind: "strange", problem: "answers out of turn; is it Paxlock?" });
+        this.#end({
+          kind: "strange",
+          problem: "sent an out-of-order handshake message; is it a Paxlock node?",
+        });
     }
   }
 
@@ -189,8 +194,10 @@ export class Dial {
   #timedOut(): string {
     const seconds = this.#options.handshakeMs / 1000;
     return this.#connected
-      ? `it takes connections but has not answered for ${seconds} s; is it overloaded, stopped, or no Paxlock node?`
-      : `no answer for ${seconds} s; is its machine up, and does a firewall let port ${this.#endpoint.port} through?`;
+      ? `it accepts connections but has not replied for ${seconds} s; is it overloaded, stopped, ` +
+          "or not a Paxlock node?"
+      : `no reply for ${seconds} s; is its machine up, and does a firewall let port ` +
+          `${this.#endpoint.port} through?`;
   }
 }
 
@@ -202,27 +209,29 @@ export function describeDialError(error: Error, { host, port }: Endpoint): DialO
       return unreachable("connection refused; is it running, and is its address in --peers right?");
     case "ENOTFOUND":
     case "EAI_AGAIN":
-      return unreachable(`the name ${host} has no address (${code}); correct --peers, or the DNS`);
+      return unreachable(
+        `cannot resolve the host name ${host} (${code}); correct --peers or the DNS record`,
+      );
     case "ETIMEDOUT":
     case "EHOSTUNREACH":
     case "ENETUNREACH":
     case "EHOSTDOWN":
       return unreachable(
-        `no way there (${code}); is its machine up, and does a firewall let port ${port} through?`,
+        `no route to the host (${code}); is its machine up, and does a firewall let port ${port} through?`,
       );
     case "ECONNRESET":
     case "EPIPE":
       return unreachable(
-        "it reset the connection during the handshake; it is starting, or its log says why",
+        "it reset the connection during the handshake; it may be starting, otherwise check its log",
       );
     case "ERR_TLS_CERT_ALTNAME_INVALID":
       return strange(
-        `has a certificate that is not for ${host}; make one that names it (subjectAltName)`,
+        `has a certificate that is not valid for ${host}; issue one with that name in subjectAltName`,
       );
     case "CERT_HAS_EXPIRED":
     case "CERT_NOT_YET_VALID":
       return strange(
-        `has a certificate that is not valid now (${code}); renew it, or set the clock`,
+        `has a certificate that is not valid now (${code}); renew it, or correct the clock`,
       );
     default:
       return describeTlsError(code);
@@ -245,12 +254,13 @@ function describeTlsError(code: string): DialOutcome {
   }
   if (/ALERT/.test(code)) {
     return strange(
-      `does not accept the certificate of this node (${code}); have it signed by an authority in its --peer-tls-ca`,
+      `does not accept the certificate of this node (${code}); have it signed by a CA in its --peer-tls-ca`,
     );
   }
   if (/^(UNABLE_TO|SELF_SIGNED|DEPTH_ZERO|CERT_|INVALID_|CRL_|ERROR_IN_CERT)/.test(code)) {
     return strange(
-      `has a certificate that no authority in --peer-tls-ca has signed (${code}); have it signed by one, or add its authority`,
+      `has a certificate that is not signed by a CA in --peer-tls-ca (${code}); have it signed ` +
+        "by one, or add its CA",
     );
   }
   return unreachable(`${code}; is it running, and is its address in --peers right?`);

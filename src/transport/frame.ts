@@ -94,9 +94,9 @@ export class FrameReader {
     this.#length = readU32(this.#header, 0);
     const version = this.#header[4] as number;
     if (version !== FRAME_VERSION) {
-      this.#problem = `a frame of version ${version}, and this node knows version ${FRAME_VERSION}`;
+      this.#problem = `a frame of version ${version}, but this node supports version ${FRAME_VERSION}`;
     } else if (this.#length > PEER_BODY_BYTES_MAX) {
-      this.#problem = `a frame of ${this.#length} bytes, and ${PEER_BODY_BYTES_MAX} are the most`;
+      this.#problem = `a frame of ${this.#length} bytes, above the limit of ${PEER_BODY_BYTES_MAX}`;
     }
     return this.#problem === null;
   }

@@ -164,7 +164,7 @@ export class HandshakeReader {
   next(): HandshakeRead {
     const bytes = this.#bytes;
     for (let index = 0; index < Math.min(MAGIC.length, bytes.length); index += 1) {
-      if (bytes[index] !== MAGIC.charCodeAt(index)) return garbage("something else");
+      if (bytes[index] !== MAGIC.charCodeAt(index)) return garbage("other data");
     }
     if (bytes.length < HEADER_BYTES) return { state: "more" };
     const version = bytes[VERSION_PLACE] as number;
@@ -183,7 +183,7 @@ export class HandshakeReader {
       return garbage("a handshake with a wrong checksum");
     }
     const message = kind === undefined ? null : decodeBody(kind, bytes.subarray(HEADER_BYTES, end));
-    if (message === null) return garbage("a handshake that makes no sense");
+    if (message === null) return garbage("a malformed handshake");
     this.#bytes = bytes.subarray(end + CHECKSUM_BYTES);
     if (message.kind === "refusal" || message.kind === "confirm") {
       return { state: "message", message };
@@ -326,7 +326,7 @@ function refuseNumber(
   if (self.node === other.node) {
     return {
       code: "same-id",
-      reason: `two nodes run as node ${self.node}; give each a --node-id of its own`,
+      reason: `two nodes run as node ${self.node}; give each a unique --node-id`,
     };
   }
   return null;
@@ -336,15 +336,19 @@ function refuseLevel(self: Identity, other: Identity, inUse: number): Refusal | 
   if (other.featureLevel >= inUse) return null;
   return {
     code: "level",
-    reason: `node ${other.node} runs release ${other.release}, which knows feature levels up to ${other.featureLevel}, and the cluster uses level ${inUse}; start the release of node ${self.node} there, ${self.release}`,
+    reason:
+      `node ${other.node} runs release ${other.release}, which supports feature levels up to ` +
+      `${other.featureLevel}, but the cluster uses level ${inUse}; upgrade it to the release ` +
+      `of node ${self.node}, ${self.release}`,
   };
 }
 
 /** Why `self` does not talk with a node of another version of the handshake; continues its name. */
 export function versionProblem(self: NodeId, version: number): string {
-  const versions = `speaks version ${version} of the protocol between nodes, node ${self} version ${HANDSHAKE_VERSION}`;
+  const versions = `speaks version ${version} of the peer protocol, but node ${self} speaks version ${HANDSHAKE_VERSION}`;
   return version === UNLEVELLED_VERSION
-    ? `${versions}; its release cannot run beside newer ones: stop all nodes, then start each with the new release on its data folder`
+    ? `${versions}; its release cannot run in a cluster with newer ones: stop all nodes, then ` +
+        "start each with the new release on its data directory"
     : `${versions}; run the same release on both`;
 }
 
@@ -352,20 +356,27 @@ function refuseSettings(self: Identity, other: Identity): Refusal | null {
   if (self.groups !== other.groups) {
     return {
       code: "groups",
-      reason: `node ${other.node} has ${other.groups} groups, node ${self.node} has ${self.groups}; make a new data folder with the same --groups as the cluster`,
+      reason:
+        `node ${other.node} has ${other.groups} groups, node ${self.node} has ${self.groups}; ` +
+        "create a new data directory with the same --groups as the cluster",
     };
   }
   if (self.leaseMs !== other.leaseMs) {
     return {
       code: "lease",
-      reason: `node ${other.node} has --leader-lease ${other.leaseMs}ms, node ${self.node} ${self.leaseMs}ms; give all nodes the same, with all of them stopped`,
+      reason:
+        `node ${other.node} has --leader-lease ${other.leaseMs}ms, node ${self.node} ` +
+        `${self.leaseMs}ms; stop all nodes, then start them with the same value`,
     };
   }
   const founded = self.initialMembers !== "" && other.initialMembers !== "";
   if (founded && self.initialMembers !== other.initialMembers) {
     return {
       code: "peers",
-      reason: `node ${other.node} was founded with --peers ${other.initialMembers}, node ${self.node} with ${self.initialMembers}; start the wrong one with an empty data folder and the right list, or with --join yes to be added`,
+      reason:
+        `node ${other.node} was bootstrapped with --peers ${other.initialMembers}, node ` +
+        `${self.node} with ${self.initialMembers}; start the misconfigured node with an empty ` +
+        "data directory and either the correct list or --join yes",
     };
   }
   return null;
@@ -375,13 +386,17 @@ function refuseMember(self: Identity, other: Identity, known: Acquaintance): Ref
   if (known.removed) {
     return {
       code: "removed",
-      reason: `node ${other.node} has been removed from the cluster of node ${self.node}; stop it, or add it under a new number with an empty data folder, --join yes and PAXOS.ADDNODE`,
+      reason:
+        `node ${other.node} has been removed from the cluster of node ${self.node}; stop it, or ` +
+        "add it under a new node id with an empty data directory, --join yes and PAXOS.ADDNODE",
     };
   }
   if (known.member || other.initialMembers === "" || self.initialMembers === "") return null;
   return {
     code: "unknown",
-    reason: `node ${self.node} knows of no node ${other.node} in its cluster; start new nodes with an empty data folder and --join yes, and add them with PAXOS.ADDNODE`,
+    reason:
+      `node ${self.node} has no node ${other.node} in its cluster; start new nodes with an ` +
+      "empty data directory and --join yes, and add them with PAXOS.ADDNODE",
   };
 }
 
@@ -390,19 +405,26 @@ function refusePast(other: Identity, known: Acquaintance): Refusal | null {
   if (known.incarnation !== other.incarnation) {
     return {
       code: "incarnation",
-      reason: `node ${other.node} comes with an empty or other data folder and may have forgotten promises; if two nodes run as node ${other.node}, stop one, and if its data is lost, add it under a new number with --join yes and PAXOS.ADDNODE and remove node ${other.node}`,
+      reason:
+        `node ${other.node} has an empty or different data directory and may have forgotten ` +
+        `promises; if two nodes run as node ${other.node}, stop one; if its data is lost, add it ` +
+        `under a new node id with --join yes and PAXOS.ADDNODE, and remove node ${other.node}`,
     };
   }
   if (other.boot < known.boot) {
     return {
       code: "older-state",
-      reason: `node ${other.node} comes with start ${other.boot} of its data folder, and start ${known.boot} was met before: ${twoPasts(other.node)}`,
+      reason:
+        `node ${other.node} has boot counter ${other.boot}, but was seen earlier with ` +
+        `${known.boot}: ${twoPasts(other.node)}`,
     };
   }
   if (other.boot === known.boot && other.session !== known.session && known.session !== "") {
     return {
       code: "copy",
-      reason: `node ${other.node} comes with start ${other.boot} of its data folder, and another process was met with the same start: ${twoPasts(other.node)}`,
+      reason:
+        `node ${other.node} has boot counter ${other.boot}, and another process was seen with ` +
+        `the same value: ${twoPasts(other.node)}`,
     };
   }
   return null;
@@ -410,5 +432,10 @@ function refusePast(other: Identity, known: Acquaintance): Refusal | null {
 
 /** How a folder comes to have two pasts, and what to do. */
 function twoPasts(node: NodeId): string {
-  return `an older copy of the folder was restored, which may have forgotten promises, or two processes run from copies of it; if there are two, stop the one with the older copy; if not, stop node ${node}, empty its folder, add it under a new number with --join yes and PAXOS.ADDNODE, and remove node ${node} with PAXOS.REMOVENODE`;
+  return (
+    "an older copy of the data directory was restored, which may have forgotten promises, or " +
+    "two processes run from copies of it; if there are two, stop the one with the older " +
+    `copy; if not, stop node ${node}, empty its data directory, add it under a new node id ` +
+    `with --join yes and PAXOS.ADDNODE, and remove node ${node} with PAXOS.REMOVENODE`
+  );
 }

@@ -129,7 +129,7 @@ export class Link {
     this.#silentTicks += 1;
     if (this.#silentTicks > this.#options.silentTicks) {
       const seconds = (this.#options.silentTicks * this.#options.tickMs) / 1000;
-      this.#fail(`nothing has come from it for ${seconds} s`);
+      this.#fail(`nothing was received from it for ${seconds} s`);
       return;
     }
     // Bytes that still wait in the socket's queue will be sign enough.
@@ -173,5 +173,5 @@ export class Link {
 export function describeSocketError(error: Error): string {
   const code = "code" in error && typeof error.code === "string" ? error.code : null;
   if (code === "ECONNRESET" || code === "EPIPE") return "it reset the connection";
-  return code === "ETIMEDOUT" ? "it no longer answers" : (code ?? error.message);
+  return code === "ETIMEDOUT" ? "it no longer responds" : (code ?? error.message);
 }

@@ -416,7 +416,7 @@ export class PeerTransport implements Transport {
         this.#linked(peer, outcome, address);
         return;
       case "knocked":
-        peer.problem = "waiting for its call";
+        peer.problem = "waiting for it to connect";
         break;
       case "refused-there":
         peer.problem = `refused: ${outcome.reason}`;
@@ -424,7 +424,7 @@ export class PeerTransport implements Transport {
         break;
       case "refused-here":
         peer.problem = `refused: ${outcome.refusal.reason}`;
-        this.#problems.warn(node, `refused ${node} at ${address}: ${outcome.refusal.reason}`);
+        this.#problems.warn(node, `rejected ${node} at ${address}: ${outcome.refusal.reason}`);
         break;
       case "strange":
         peer.problem = outcome.problem;
@@ -455,7 +455,8 @@ export class PeerTransport implements Transport {
     if (this.#closing !== null || this.#answers.size >= PEER_HANDSHAKES_MAX) {
       this.#problems.warn(
         "calls",
-        `more than ${PEER_HANDSHAKES_MAX} connections are in the handshake; further ones are closed, until some are done`,
+        `more than ${PEER_HANDSHAKES_MAX} connections are in the handshake; new connections are ` +
+          "closed until some finish",
       );
       socket.destroy();
       return;
@@ -494,7 +495,7 @@ export class PeerTransport implements Transport {
       case "refused-here": {
         const who = outcome.node === 0 ? "a connection" : `node ${outcome.node}`;
         const subject = outcome.node === 0 ? `caller ${host}` : `caller ${outcome.node}`;
-        this.#problems.warn(subject, `refused ${who} from ${host}: ${outcome.refusal.reason}`);
+        this.#problems.warn(subject, `rejected ${who} from ${host}: ${outcome.refusal.reason}`);
         return;
       }
       case "refused-there": {
@@ -509,7 +510,7 @@ export class PeerTransport implements Transport {
       case "strange":
         this.#problems.warn(
           `caller ${host}`,
-          `closed a connection from ${host} to the port for nodes: it ${outcome.problem}`,
+          `closed a connection from ${host} to the peer port: it ${outcome.problem}`,
         );
         return;
       case "silent":
@@ -566,7 +567,9 @@ export class PeerTransport implements Transport {
         done(null);
         return;
       }
-      const reason = `node ${this.#self.node} cannot write down which data folder node ${other.node} has (${failure}); free space or repair the disk of node ${this.#self.node}`;
+      const reason =
+        `node ${this.#self.node} cannot record the data directory id of node ${other.node} ` +
+        `(${failure}); free space or repair the disk of node ${this.#self.node}`;
       done({ code: "storage", reason });
     });
   };
@@ -595,7 +598,7 @@ export class PeerTransport implements Transport {
     if (before !== undefined) {
       // Its own call and ours come at once as a rule. Of two nodes, only one may be the first.
       if (isSame(before.start, start)) before.waiters.push(done);
-      else done("another start of it is just being written down");
+      else done("another boot of that node is being recorded");
       return;
     }
     const known = acquaintances.get(node);

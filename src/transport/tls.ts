@@ -90,7 +90,7 @@ export class TlsIdentity {
       const read = readFiles(this.#source);
       this.#next = read.ok ? read : null;
       const problem = read.ok ? this.#notYetValid(read) : read.message;
-      if (problem !== null) warn(`${problem}; the certificate read before stays in use`);
+      if (problem !== null) warn(`${problem}; the previous certificate stays in use`);
     }
     if (this.#next !== null && this.#notYetValid(this.#next) === null) {
       this.#read = this.#next;
@@ -103,7 +103,10 @@ export class TlsIdentity {
   #notYetValid({ validFromMs }: ReadFiles): string | null {
     if (validFromMs <= Math.max(Date.now(), this.#read.validFromMs)) return null;
     const { options, files } = this.#source;
-    return `--${options.cert} ${files.cert} is not valid before ${new Date(validFromMs).toISOString()}, and is used from then on`;
+    return (
+      `--${options.cert} ${files.cert} is not valid before ` +
+      `${new Date(validFromMs).toISOString()}, and will be used from then on`
+    );
   }
 }
 

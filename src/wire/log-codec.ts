@@ -84,7 +84,7 @@ export function decodeTurn(bytes: Uint8Array): Turn | string {
     const place = `record ${index + 1} of ${count}`;
     if (reader.failed()) return `${place} is cut off or malformed`;
     if (recordCheck !== crc32c(bytes, start, reader.position)) {
-      return `the checksum of ${place} (group ${group}, slot ${slot}) does not match`;
+      return `the checksum of ${place} (group ${group}, log index ${slot}) does not match`;
     }
     records.push({ group, slot, ballot, value });
   }

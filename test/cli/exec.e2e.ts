@@ -222,10 +222,13 @@ suite(
           codes[what] = code;
           return stderr;
         };
-        assert.match(await run("not there", "a", "no-such-program"), "cannot be run");
-        assert.match(await run("no program", "a", "/"), "cannot be run");
+        assert.match(await run("not there", "a", "no-such-program"), "cannot run");
+        assert.match(await run("no program", "a", "/"), "cannot run");
         cluster.occupy("taken");
-        assert.match(await run("once", "--wait", "0", "taken", "echo"), '"taken" is not free');
+        assert.match(
+          await run("once", "--wait", "0", "taken", "echo"),
+          '"taken" could not be acquired',
+        );
         assert.match(await run("waited", "--wait", "50ms", "taken", "echo"), "raise --wait");
         assert.match(await run("permits", "--permits", "3/2", "a", "echo"), "is not n/m");
         cluster.fate = ({ args }) =>
@@ -248,7 +251,7 @@ suite(
       const { code, stdout, stderr } = await runPaxlock(execArgs([address], "a", "echo", "ran"));
 
       assert.equal({ code, stdout }, { code: 69, stdout: "" });
-      assert.match(stderr, /^paxlock: .*no node of the cluster.*--address.*\n$/);
+      assert.match(stderr, /^paxlock: .*no node could serve.*--address.*\n$/);
     });
 
     test("no signal ends or stops paxlock alone: the command gets each, and decides", async () => {
@@ -325,7 +328,7 @@ suite(
 
           assert.is((await child.exited).signal, "SIGKILL");
           assert.is(child.stdout, "");
-          assert.match(child.stderr, "ended by force");
+          assert.match(child.stderr, "paxlock: killed");
         });
       });
     });
@@ -339,7 +342,7 @@ suite(
           const child = startExec(cluster, ...times, "a", "--", ...pipeline(file));
           await until(child, () => child.stdout === "on\n" && cluster.listeners("a") === 1);
           cluster.tell("a", { event: "revoked", token: "1", reason: "maintenance" });
-          await until(child, () => child.stderr.includes("asked for back (maintenance)"));
+          await until(child, () => child.stderr.includes("was revoked (maintenance)"));
           await sleep(300);
           assert.is(existsSync(file), false, "it goes on");
           cluster.breakLock("a", "we need it");
@@ -348,7 +351,7 @@ suite(
           await sleep(300);
 
           assert.is(code, 75, child.describe());
-          assert.match(child.stderr, "taken away (we need it)");
+          assert.match(child.stderr, "it was broken (we need it)");
           assert.match(written, /^term\n(x\n){3,}$/);
           assert.is(readFileSync(file, "utf8"), written);
         });
@@ -703,7 +706,7 @@ suite(
             writeFileSync(join(cwd, "end"), "");
             await untilFree(cluster);
             await terminal.waitForExit(10_000);
-            assert.match(terminal.stdout, "asked for back (maintenance)");
+            assert.match(terminal.stdout, "was revoked (maintenance)");
           } finally {
             if (stateOf(pid) !== "") process.kill(-pid, "SIGKILL");
           }

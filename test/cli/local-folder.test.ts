@@ -39,7 +39,7 @@ suite("cli/local-folder", (test) => {
           refusal(() => {
             openLocalFolder(directory, other);
           }),
-          "holds a cluster of 3 nodes from port 7000 on; start it with --nodes 3 --port 7000, or",
+          "holds a cluster of 3 nodes starting at port 7000; start it with --nodes 3 --port 7000, or",
         );
       }
       assert.match(
@@ -60,7 +60,7 @@ suite("cli/local-folder", (test) => {
         refusal(() => {
           openLocalFolder(directory, { nodes: 3, port: 7_000 });
         }),
-        "holds the data of a single node; start that with --nodes 1, or",
+        "holds the data of a single node; start it with --nodes 1, or",
       );
       assert.equal(readdirSync(directory), ["data.mdb"]);
     });

@@ -105,7 +105,7 @@ Paxlock 1.2.3: 3 nodes on this machine.
     assert.match(text, "down: SIGKILL, no space");
     assert.match(text, "redis-cli -p 6380 SET my-lock");
     assert.match(text, "redis-cli -p 6381 GET my-lock");
-    assert.match(text, "Ctrl-C stops all nodes. Enter starts node 1 again.");
+    assert.match(text, "Ctrl-C stops all nodes. Enter restarts node 1.");
     assert.not.match(localScreen({ ...about, nodes, enterStarts: false }), "Enter");
   });
 
@@ -118,7 +118,10 @@ Paxlock 1.2.3: 3 nodes on this machine.
       localScreen({ ...about, nodes: one }),
       "3; no leader: 0-2; too few nodes are up to elect one\n",
     );
-    assert.match(localScreen({ ...about, nodes: [node(1, [], starting)] }), "none answers yet");
+    assert.match(
+      localScreen({ ...about, nodes: [node(1, [], starting)] }),
+      "no node has replied yet",
+    );
   });
 
   test("with a password the lines to try ask for it", () => {
@@ -149,8 +152,8 @@ Paxlock 1.2.3: 3 nodes on this machine.
     const down = [node(1, [0, 1, 2]), node(2, [], ended)];
 
     assert.equal(changes([], before, false), [
-      "node 1 starts at 127.0.0.1:6379, pid 101",
-      "node 2 starts at 127.0.0.1:6380, pid 102",
+      "node 1 is starting at 127.0.0.1:6379, pid 101",
+      "node 2 is starting at 127.0.0.1:6380, pid 102",
     ]);
     assert.equal(changes(before, up, false), [
       "node 1 is up at 127.0.0.1:6379, pid 101",

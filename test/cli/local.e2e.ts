@@ -156,7 +156,7 @@ suite(
           assert.match(stderr, /^paxlock: [^\n]+\n$/);
           assert.match(
             stderr,
-            `port ${taken} is taken by another process; stop that one or choose`,
+            `port ${taken} is in use by another process; stop that process or choose`,
           );
           assert.equal(readdirSync(cwd), []);
         }
@@ -194,10 +194,7 @@ suite(
         const asCluster = await runPaxlock(common, { cwd });
 
         assert.is(asCluster.code, 1);
-        assert.match(
-          asCluster.stderr,
-          "holds the data of a single node; start that with --nodes 1",
-        );
+        assert.match(asCluster.stderr, "holds the data of a single node; start it with --nodes 1");
         assert.equal(readdirSync(join(cwd, "data")).sort(), before);
         mkdirSync(join(cwd, "other"));
         writeFileSync(join(cwd, "other/local.json"), '{"nodes":3,"port":7000}\n');
@@ -218,7 +215,7 @@ suite(
             ["--prot", "1"],
             /unknown option --prot \(did you mean --port\?\); see "paxlock help local"/,
           ],
-          [["--groups", "0"], /--groups: "0" is out of bounds/],
+          [["--groups", "0"], /--groups: "0" is out of range/],
         ];
         for (const [args, expected] of cases) {
           const { code, stdout, stderr } = await runPaxlock(["local", ...args], { cwd });
@@ -251,7 +248,7 @@ suite(
           // Two nodes elect a leader while the third still starts.
           'for id in 1 2 3; do see "^ +$id .* up +[0-9]+ "; done',
           "kill -9 $(sed -nE 's/^ +3 .* up +([0-9]+) .*/\\1/p' screen | tail -n 1)",
-          "see 'Enter starts node 3 again'; printf '\\n'",
+          "see 'Enter restarts node 3'; printf '\\n'",
           "see '^ +3 .* up +[0-9]+ '; printf '\\003'",
           "until grep -q COMMAND_EXIT_CODE screen; do sleep 0.1; done",
         ].join("; ");
@@ -273,7 +270,7 @@ suite(
         assert.match(screen, new RegExp(`1 +127\\.0\\.0\\.1:${port} +up +\\d+ +[-0]`));
         assert.match(screen, "\u001b[0J");
         assert.match(screen, /3 +127\.0\.0\.1:\d+ +down: SIGKILL/);
-        assert.match(screen, "Stopping all nodes in order");
+        assert.match(screen, "Stopping all nodes gracefully");
         assert.match(screen, /COMMAND_EXIT_CODE="0"/);
         const shown = [...screen.matchAll(/127\.0\.0\.1:\d+ +up +(\d+)/g)];
         const pids = new Set(shown.map(([, pid]) => Number(pid)));

@@ -89,13 +89,13 @@ suite("cli/locks-text", (test) => {
     assert.is(
       text,
       [
-        "  key   mode         who              state      token  for     left    data",
-        "  a     exclusive    alice            holds      7      3.0 s   12.3 s",
-        "                     bob              waits, 1.         250 ms  59.0 s",
-        "                     carol            waits, 2.         250 ms  59.0 s",
-        "                     and 5 more wait",
-        "  pool  permits 3/5  x                holds      7      3.0 s   12.3 s  host 1: make",
-        "                     y                holds      8      3.0 s   no end",
+        "  key   mode         who                 state      token  for     left       data",
+        "  a     exclusive    alice               holds      7      3.0 s   12.3 s",
+        "                     bob                 waits, 1.         250 ms  59.0 s",
+        "                     carol               waits, 2.         250 ms  59.0 s",
+        "                     and 5 more waiting",
+        "  pool  permits 3/5  x                   holds      7      3.0 s   12.3 s     host 1: make",
+        "                     y                   holds      8      3.0 s   no expiry",
         "",
         "2 locks, 7 waiting",
         "",
@@ -156,15 +156,15 @@ suite("cli/locks-text", (test) => {
       /^a: exclusive\n/,
       /\n {2}alice +7 +1 +3\.0 s +12\.3 s +127\.0\.0\.1:5000 +- +-\n/,
       /\n {2}1\. bob +exclusive +9 +250 ms +59\.0 s +127\.0\.0\.1:5001 +2-17 +build 7\n {2}and 2 more\n/,
-      /Nobody gets it for another 1\.5 s/,
-      /asked to let go 1 min 1 s ago from 10\.0\.0\.1:77: maintenance\./,
+      /Not granted for another 1\.5 s/,
+      /was revoked 1 min 1 s ago from 10\.0\.0\.1:77: maintenance\./,
       /It was broken 2 h 0 min ago\./,
       /Options: limit 3, by priority, leases up to 1 min 0 s, delay 5 ms, up to 1 waiter\./,
     ]) {
       assert.match(text, part);
     }
     assert.match(infoText("a", null), "a is free");
-    assert.match(infoText("a", lock({ mode: "free", holders: [] })), "Nobody holds it.");
+    assert.match(infoText("a", lock({ mode: "free", holders: [] })), "No holders.");
   });
 
   test("as JSON tokens are texts, and nothing else is changed", () => {

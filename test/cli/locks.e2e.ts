@@ -132,7 +132,7 @@ suite(
         const info = await runPaxlock(["info", "a", ...at]);
         assert.equal(
           [info.code, info.stdout],
-          [0, "a is free: nobody holds it, and nobody waits.\n"],
+          [0, "a is free: it has no holders and no waiters.\n"],
         );
         assert.is((await runPaxlock(["info", "a", "--json", ...at])).stdout, "null\n");
         const broken = await runPaxlock(["break", "a", "--yes", ...at]);

@@ -47,7 +47,7 @@ suite(
         }
         assert.match(
           text,
-          /^ {2}slot \d+ ballot 1\.1 \(\d+ bytes\): group time \d+ ms, wall 20\d\d-/m,
+          /^ {2}index \d+ ballot 1\.1 \(\d+ bytes\): group time \d+ ms, wall 20\d\d-/m,
         );
         assert.is(all.filter(({ kind }) => kind === "group").length, 2);
         const last = Math.max(
@@ -65,7 +65,7 @@ suite(
         await paxlock.stop();
         assert.match(
           await dump(paxlock, "--group", "1"),
-          /group 1: promised \d+\.1, checkpoint at slot \d+: group time \d+ ms, [1-6] rows, [1-6] grants, members 1\n/,
+          /group 1: promised \d+\.1, checkpoint at index \d+: group time \d+ ms, [1-6] rows, [1-6] grants, members 1\n/,
         );
       });
     });
@@ -88,7 +88,7 @@ suite(
         for (const directory of [".", "nowhere"]) {
           const { code, stderr } = await runPaxlock(["log", "dump", "--dir", directory], { cwd });
           assert.is(code, 1);
-          assert.match(stderr, /^paxlock: [^\n]* is no Paxlock data folder[^\n]*\n$/);
+          assert.match(stderr, /^paxlock: [^\n]* is not a Paxlock data directory[^\n]*\n$/);
         }
         assert.equal(readdirSync(cwd), ["thesis.txt"]);
       });
@@ -96,8 +96,8 @@ suite(
 
     test("wrong words and numbers are one line with exit code 2", async () => {
       const cases: [string[], string][] = [
-        [["log"], 'say what of the log: paxlock log dump; see "paxlock help log"'],
-        [["log", "cut"], 'say what of the log: paxlock log dump; see "paxlock help log"'],
+        [["log"], 'missing subcommand: use paxlock log dump; see "paxlock help log"'],
+        [["log", "cut"], 'missing subcommand: use paxlock log dump; see "paxlock help log"'],
         [["log", "dump", "--group", "x"], '--group: "x" is not a whole number from 0 to 1023'],
         [
           ["log", "dump", "--form", "1"],

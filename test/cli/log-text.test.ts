@@ -112,7 +112,7 @@ suite("cli/log-text", (test) => {
     dump({ ...RECOVERY, log }, { group: 1, from: 1 }, (line) => found.push(lineText(line)));
 
     assert.equal(found.join("").split("\n").slice(2, -1), [
-      "    slots-leave to 2, move 3, groups 4, bounds of key slots [0 8192]",
+      "    slots-leave to 2, move 3, groups 4, key slot ranges [0 8192]",
       "    slots-enter from 0, number 7, packet of 2000000 bytes",
       '    if the group has slot 12: get db 0, key "\\u001b[2J"',
     ]);
@@ -123,15 +123,15 @@ suite("cli/log-text", (test) => {
       lines().map(lineText).join(""),
       `group 0: promised -, no checkpoint
 group 1: promised 8.3, no checkpoint
-  slot 5 ballot 7.2 (0 bytes): nothing, fills a gap
-  slot 6 ballot 7.2 (${ENTRY.length} bytes): group time 1234 ms, wall 2026-01-02T00:00:00.000Z, proposal 2.5.77, feature level 1
+  index 5 ballot 7.2 (0 bytes): no-op, fills a gap
+  index 6 ballot 7.2 (${ENTRY.length} bytes): group time 1234 ms, wall 2026-01-02T00:00:00.000Z, proposal 2.5.77, feature level 1
     get db 0, key "a"
     delete db 3, keys ["\\xff\\n" "${"k".repeat(64)}"… (100 bytes)]; from node 3, start 4, number 9
-  slot 7 ballot 7.2 (${MEMBERS.length} bytes): members 1=10.0.0.1:16379, 4=10.0.0.4:16379 (learns)
-  slot 8 ballot 7.2 (${NOTHING.length} bytes): group time 1 ms, wall 1970-01-01T00:00:00.000Z
-    carries time forward
-  slot 9 ballot 7.2 (3 bytes): unreadable, the entry has format 99, this version of Paxlock reads 1 to 3
-  slot 10 ballot 7.2 (4 bytes): unreadable, the membership is malformed
+  index 7 ballot 7.2 (${MEMBERS.length} bytes): members 1=10.0.0.1:16379, 4=10.0.0.4:16379 (learner)
+  index 8 ballot 7.2 (${NOTHING.length} bytes): group time 1 ms, wall 1970-01-01T00:00:00.000Z
+    advances group time
+  index 9 ballot 7.2 (3 bytes): unreadable, the entry has format 99, this version of Paxlock reads 1 to 3
+  index 10 ballot 7.2 (4 bytes): unreadable, the membership is malformed
 `,
     );
   });

@@ -58,7 +58,7 @@ suite(
         ],
         [
           ["serve", "--port", "99999"],
-          '--port: "99999" is out of bounds; give a whole number from 0 to 65535',
+          '--port: "99999" is out of range; give a whole number from 0 to 65535',
         ],
       ];
       for (const [args, message] of cases) {

@@ -76,7 +76,7 @@ suite("cli/move-text", (test) => {
     assert.match(text, /^ {2}0 .* serving +8,192 \(0-8191\); tenant b 16,384$/m);
     assert.match(text, /^ {2}1 .* emptying +4 \(4 ranges\)$/m);
     assert.equal(text.match(/(?<=^~ under way: ).*/gm), [
-      "group 2 is being founded",
+      "group 2 is being created",
       "group 1 is being emptied",
       moveText(MOVE),
     ]);
@@ -96,10 +96,10 @@ suite("cli/move-text", (test) => {
       words: ["KEY", "\xc3\xa9,", "SLOTS", "0-9", "SLOTS", "20", "TENANT", "t", "TO", "2"],
     });
     assert.equal(order({ cancel: "4", json: "" }), { kind: "cancel", id: 4 });
-    assert.match(String(order({})), "say what is to move");
-    assert.match(String(order({ to: "1" })), "say what is to move");
+    assert.match(String(order({})), "specify what to move");
+    assert.match(String(order({ to: "1" })), "specify what to move");
     assert.match(String(order({ key: "k", to: "1024" })), "from 0 to 1023");
     assert.match(String(order({ follow: "0" })), "--follow");
-    assert.is(order({ cancel: "4", key: "k" }), "--cancel does not go with --key");
+    assert.is(order({ cancel: "4", key: "k" }), "--cancel cannot be used with --key");
   });
 });

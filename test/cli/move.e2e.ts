@@ -89,7 +89,7 @@ suite(
 
         assert.equal(await begun.end("SIGINT"), { code: 130, signal: null });
         assert.match(begun.stdout, /^moving 16,384 slots from group 0 to 1: \d+ %/);
-        assert.match(begun.stderr, /^paxlock: move 1 goes on: .*--cancel 1 ends it\n$/);
+        assert.match(begun.stderr, /^paxlock: move 1 continues: .*--cancel 1 to stop it\n$/);
         await eventually("status shows the move", async () => {
           const { stdout } = await runPaxlock(["status", ...port]);
           return /^~ under way: moving 16,384 slots .* s left/m.test(stdout) ? true : null;

@@ -105,10 +105,10 @@ suite("cli/node-client", (test) => {
         port = open;
         const address = { host: "127.0.0.1", port, password: "" };
         const silent = await NodeClient.open(address, 50);
-        assert.is(await refused(silent.call("PING")), "no answer within 50 ms");
+        assert.is(await refused(silent.call("PING")), "no reply within 50 ms");
         assert.is(silent.isOpen, false);
         const other = await NodeClient.open(address, 2_000);
-        assert.match(await refused(other.call("SPEAK")), "this is no Paxlock");
+        assert.match(await refused(other.call("SPEAK")), "this is not a Paxlock node");
       },
     );
     assert.match(

@@ -25,7 +25,7 @@ suite("cli/ready", (test) => {
 
   test("address, data folder, version, groups and the line to try are shown", () => {
     const text = readyText({ ...ready, address: "::1" });
-    for (const part of ["1.2.3", "[::1]:6379", ready.directory, "groups       8"]) {
+    for (const part of ["1.2.3", "[::1]:6379", ready.directory, "groups          8"]) {
       assert.ok(text.includes(part), part);
     }
     assert.ok(text.includes(tryLine({ ...ready, address: "::1" })));

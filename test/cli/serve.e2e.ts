@@ -216,7 +216,7 @@ suite(
         const end = await refused(["--port", String(port)], cwd);
         other.close();
 
-        assert.match(end, `127.0.0.1:${port} is taken: `);
+        assert.match(end, `127.0.0.1:${port} is in use `);
         assert.match(end, "--port");
         assert.equal(await contents(cwd), []);
       });
@@ -226,10 +226,10 @@ suite(
       await withTemporaryDirectory(async (cwd) => {
         const end = await refused(["--port", "0", "--bind", "192.0.2.1"], cwd);
 
-        assert.match(end, "192.0.2.1 is no address of this machine");
+        assert.match(end, "192.0.2.1 is not an address of this machine");
         // As in Redis, the minus sign lets it be missing, but some other must be there.
         const none = await refused(["--port", "0", "--bind=-192.0.2.1"], cwd);
-        assert.match(none, "192.0.2.1 is no address of this machine");
+        assert.match(none, "192.0.2.1 is not an address of this machine");
         assert.equal(await contents(cwd), []);
       });
     });
@@ -257,7 +257,7 @@ suite(
 
         const end = await refused(["--port", "0", "--dir", "data"], cwd);
 
-        assert.match(end, `the folder ${join(cwd, "data")} is no Paxlock data folder`);
+        assert.match(end, `${join(cwd, "data")} is not a Paxlock data directory`);
         assert.match(end, "thesis.txt");
         assert.equal(await contents(cwd), ["data/thesis.txt: mine"]);
       });

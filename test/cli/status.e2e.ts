@@ -92,7 +92,7 @@ suite(
         );
         const quick = await runPaxlock(["status", "--quick", "--port", port]);
         assert.is(quick.code, 1);
-        assert.match(quick.stderr, /^paxlock: node 1 hears no leader of group 0, 1, 2, 3: /);
+        assert.match(quick.stderr, /^paxlock: node 1 cannot reach a leader of group 0, 1, 2, 3: /);
       });
     });
 

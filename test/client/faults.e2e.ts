@@ -243,7 +243,7 @@ suite("client/lock", (test) => {
       }
       const both = await rejection(client.acquire("a", { reentrant: true, bind: true }));
       assert.instance(both, TypeError);
-      assert.match((both as Error).message, /leave out bind/);
+      assert.match((both as Error).message, /omit bind/);
       assert.throws(() => new Client({ addresses: [] }), /at least one node/);
       assert.throws(() => new Client({ addresses: ["::1"] }), /brackets|host:port/);
       assert.throws(() => client.semaphore("a", 0), RangeError);
@@ -544,7 +544,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
 
   test("a wait leaves a node that is no member, or cut off, and says so", async () => {
     await withClient({ nodes: 2 }, async ({ cluster, client }) => {
-      const refused = { error: "CLUSTERDOWN this node is no member of the cluster" };
+      const refused = { error: "CLUSTERDOWN this node is not a member of the cluster" };
       cluster.fate = ({ node, args }) =>
         node === 0 && args[0] === "LOCK.ACQUIRE" ? refused : "answered";
       for (const key of ["a", "b"]) {
@@ -558,7 +558,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
   test("a bound lock that no node can give is refused in time", async () => {
     await withClient({ nodes: 2 }, async ({ cluster, client }) => {
       cluster.fate = ({ args }) =>
-        args[0] === "LOCK.ACQUIRE" ? { error: "CLUSTERDOWN no node led the group" } : "answered";
+        args[0] === "LOCK.ACQUIRE" ? { error: "CLUSTERDOWN the group had no leader" } : "answered";
       const startMs = performance.now();
 
       const thrown = await rejection(client.acquire("a", { bind: true, ttlMs: 5_000 }));
@@ -1112,7 +1112,7 @@ suite("client/lock: bound to the connection", (test) => {
       assert.is(lock.remainingMs, 0);
       assert.throws(() => {
         lock.throwIfLost();
-      }, /grace of its session/);
+      }, /session's grace period/);
       assert.is(lock.signal.reason?.reason, "session-over");
       await client.close();
     });

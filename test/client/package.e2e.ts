@@ -186,7 +186,7 @@ suite(
               );
               await other.close();
               assert.instance(thrown, RefusedError, String(thrown));
-              assert.match((thrown as Error).message, "give the password");
+              assert.match((thrown as Error).message, "pass the correct password");
             }
           }
           const at = ["--port", String(port)];

@@ -208,7 +208,7 @@ suite(
 
         for (const told of await Promise.all([answer, poll, watch])) {
           assert.ok(told instanceof RespError);
-          assert.match(told.message, /^TRYAGAIN the node is stopping; ask another node/);
+          assert.match(told.message, /^TRYAGAIN the node is stopping; retry on another node/);
         }
         assert.is(await waiters(holder, "k"), 1, "the ticket");
       });

@@ -163,10 +163,10 @@ suite(
         assert.is(await client.call("SET", "b", "me", "NX", "PX", 60_000), "OK");
         const log = (): string => [1, 2, 3].map((id) => cluster.node(id).stdout).join("");
         const endMs = performance.now() + 20_000;
-        while (!log().includes("add it under a new number") && performance.now() < endMs) {
+        while (!log().includes("add it under a new node id") && performance.now() < endMs) {
           await sleep(50);
         }
-        assert.match(log(), "add it under a new number");
+        assert.match(log(), "add it under a new node id");
         await eventually(() => cluster.node(2).exit !== null, "node 2 exits", 20_000);
         assert.is(cluster.node(2).exit?.code, 1);
         assert.match(cluster.node(2).stderr, "node 2 has lost its data");

@@ -97,23 +97,23 @@ suite("cli/cluster-view", (test) => {
 
     const { problems } = viewCluster(said(1, [leader]), others);
 
-    assert.equal(problems, ["node 3 is still catching up in 1 group, by up to 500 slots"]);
+    assert.equal(problems, ["node 3 is still catching up in 1 group, by up to 500 log entries"]);
   });
 
   test("a disk that takes no writes is told, and so are the groups that refuse them", () => {
     const full = { diskFailure: "no space left on device" };
     const others = [{ ...said(2), ...full }, said(3)];
-    const one = "the disk of node 2 takes no writes (no space left on device)";
+    const one = "the disk of node 2 does not accept writes (no space left on device)";
     assert.equal(viewCluster(said(1), others).problems, [one]);
 
     const refusing = said(1, [group(1, { refusesWrites: true })]);
     const most = viewCluster({ ...refusing, ...full }, others);
     assert.equal(most.problems, [
-      "the disk of node 1 takes no writes (no space left on device)",
+      "the disk of node 1 does not accept writes (no space left on device)",
       one,
-      "group 0 has too few disks that take writes: writes are refused",
+      "group 0 has too few working disks: writes are rejected",
     ]);
-    assert.match(statusText(most), /\n! the disk of node 1 takes no writes /);
+    assert.match(statusText(most), /\n! the disk of node 1 does not accept writes /);
   });
 
   test("a node can serve while its groups have leaders and take writes", () => {
@@ -122,11 +122,11 @@ suite("cli/cluster-view", (test) => {
     assert.is(cannotServe({ ...said(2), diskFailure: "full" }), null);
     assert.match(
       cannotServe(said(2, [group(2, { leader: 0 })])) ?? "",
-      /hears no leader of group 0:/,
+      /cannot reach a leader of group 0:/,
     );
     assert.is(
       cannotServe({ ...said(2, [group(2, refuses)]), diskFailure: "full" }),
-      "node 2 refuses writes to group 0: too few disks take them (its own: full)",
+      "node 2 rejects writes to group 0: too few disks accept writes (this node's disk: full)",
     );
   });
 
@@ -135,7 +135,7 @@ suite("cli/cluster-view", (test) => {
 
     assert.equal(problems, [
       "node 1 (10.0.0.1:16379) is down or cut off",
-      "group 0 is led by node 1, which does not answer",
+      "group 0 is led by node 1, which does not reply",
     ]);
     assert.is(groups[0]?.leaseMs, null);
   });
@@ -161,7 +161,7 @@ suite("cli/cluster-view", (test) => {
   test("a leader without a lease hears from no majority; a node alone needs none", () => {
     const without = said(1, [group(1, { leaseMs: 0 })]);
     assert.equal(viewCluster(without, [said(2), said(3)]).problems, [
-      "group 0: node 1 leads without a lease; it hears from no majority",
+      "group 0: node 1 leads without a lease, because it cannot reach a majority",
     ]);
 
     const members = [{ node: 1, voter: true, chosenSlot: 100 }];
@@ -194,18 +194,18 @@ suite("cli/cluster-view", (test) => {
       [
         "cluster blue, as seen from node 1",
         "",
-        "  node  peer address    state      votes   leads  version  feature level",
-        "  1     10.0.0.1:16379  up, asked  yes     0      0.2.0    5",
-        "  2     10.0.0.2:16379  up         yes     -      0.2.0    5",
-        "  3     10.0.0.3:16379  down       yes     -      -        5",
-        "  4     10.0.0.4:16379  down       learns  -      -        5",
+        "  node  peer address    state      votes    leads  version  feature level",
+        "  1     10.0.0.1:16379  up, asked  yes      0      0.2.0    5",
+        "  2     10.0.0.2:16379  up         yes      -      0.2.0    5",
+        "  3     10.0.0.3:16379  down       yes      -      -        5",
+        "  4     10.0.0.4:16379  down       not yet  -      -        5",
         "",
         "  feature level in use: 5",
         "",
         "  group  leader  ballot  chosen  applied  lease   behind",
-        "  0      1       7.1     100     100      550 ms  n2 2, n3 ?, n4 learns, 25 of 100 (25 %)",
+        "  0      1       7.1     100     100      550 ms  n2 2, n3 ?, n4 catching up, 25 of 100 (25 %)",
         "",
-        "~ under way: node 4 learns group 0",
+        "~ under way: node 4 is catching up in group 0",
         "! node 3 (10.0.0.3:16379) is down or cut off",
         "! node 4 (10.0.0.4:16379) is down or cut off",
         "",
@@ -242,13 +242,13 @@ suite("cli/cluster-view", (test) => {
     const [three, four] = [said(1, [group(1), others]), said(4)];
 
     assert.equal(viewCluster(three, [said(2), said(3), four]).changes, [
-      "node 1 is to join group 1",
-      "node 4 is to leave group 1",
+      "node 1 is waiting to join group 1",
+      "node 4 is leaving group 1",
     ]);
     const learning = group(1, { members: [member(1), member(2, false), member(3)] });
     const all = [0, 1, 2].map((id) => ({ ...learning, group: id }));
     assert.equal(viewCluster(said(1, all), [said(2), said(3)]).changes, [
-      "node 2 learns groups 0, 1, 2",
+      "node 2 is catching up in groups 0, 1, 2",
     ]);
     assert.equal(viewCluster(said(1), [said(2), said(3)]).changes, []);
   });

@@ -228,7 +228,7 @@ suite("config/load", (test) => {
       ],
       [
         { argv: ["--port", "70000"] },
-        '--port: "70000" is out of bounds; give a whole number from 0 to 65535',
+        '--port: "70000" is out of range; give a whole number from 0 to 65535',
       ],
       [
         { env: { PAXLOCK_PORT: "" } },
@@ -245,31 +245,34 @@ suite("config/load", (test) => {
       [{ argv: ["--config", "c"] }, "the configuration file c does not exist"],
       [
         { argv: ["--config", "c"], files: { "/srv/c": "EACCES" } },
-        "the configuration file c may not be read by this user",
+        "the configuration file c is not readable by this user",
       ],
       [
         { argv: ["--config", "c"], files: { "/srv/c": "EISDIR" } },
-        "the configuration file c is a folder, not a file",
+        "the configuration file c is a directory, not a file",
       ],
       [
         withFile("\nprot 7000"),
         'unknown option in line 2 of c: prot (did you mean port?); see "paxlock help serve"',
       ],
       [withFile("config other"), 'unknown option in line 1 of c: config; see "paxlock help serve"'],
-      [withFile("port"), 'line 1 of c gives port no value; an empty one is written ""'],
+      [withFile("port"), 'line 1 of c gives port no value; write "" for an empty value'],
       [
         withFile("port 1 # one"),
-        "line 1 of c gives port several values; one with spaces stands in quotes, and a comment on its own line",
+        "line 1 of c gives port several values; quote a value that contains spaces, and put comments on their own line",
       ],
-      [withFile("port 1\n\nport 1"), "line 3 of c sets port again; line 1 did so already"],
-      [withFile('dir "x'), "line 1 of c has a quote that is not closed, or text right after one"],
+      [withFile("port 1\n\nport 1"), "line 3 of c sets port again; it is already set on line 1"],
+      [
+        withFile('dir "x'),
+        "line 1 of c has an unclosed quote, or text directly after a closing quote",
+      ],
       [
         withFile("maxclients 0"),
-        'maxclients in line 1 of c: "0" is out of bounds; give a whole number from 1 to 1000000',
+        'maxclients in line 1 of c: "0" is out of range; give a whole number from 1 to 1000000',
       ],
       [
         { argv: ["--requirepass", "a", "--requirepass-file", "b"] },
-        "the password is given twice, by --requirepass and by --requirepass-file; take one away",
+        "the password is given twice, by --requirepass and by --requirepass-file; remove one",
       ],
       [{ argv: ["--requirepass-file", "b"] }, "the password file b does not exist"],
       [
@@ -282,11 +285,11 @@ suite("config/load", (test) => {
       ],
       [
         { argv: ["--output-buffer-limit", "1mb"] },
-        "output-buffer-soft-limit (64mb) is above output-buffer-limit (1mb) and would never count; lower the one or raise the other",
+        "output-buffer-soft-limit (64mb) is above output-buffer-limit (1mb) and would never apply; lower the first or raise the second",
       ],
       [
         { argv: ["--pubsub-output-buffer-soft-limit", "33mb"] },
-        "pubsub-output-buffer-soft-limit (33mb) is above pubsub-output-buffer-limit (32mb) and would never count; lower the one or raise the other",
+        "pubsub-output-buffer-soft-limit (33mb) is above pubsub-output-buffer-limit (32mb) and would never apply; lower the first or raise the second",
       ],
     ];
     for (const [input, message] of cases) assert.is(complaint(input), message);
@@ -360,7 +363,7 @@ suite("config/load", (test) => {
     const cases: [readonly string[], string][] = [
       [
         ["--peers", peers],
-        "peers needs node-id, which says which of them this node is: --node-id <number>",
+        "peers needs node-id to identify this node in the list: --node-id <number>",
       ],
       [
         ["--peers", peers, "--node-id", "3"],
@@ -368,20 +371,23 @@ suite("config/load", (test) => {
       ],
       [
         ["--peers", "1=a:1,1=b:2"],
-        '--peers: "1=a:1,1=b:2" names node 1 twice; every node has a number of its own',
+        '--peers: "1=a:1,1=b:2" names node 1 twice; each node needs a unique id',
       ],
-      [["--peers", "1=a:1,2=A:1"], '--peers: "1=a:1,2=A:1" gives nodes 1 and 2 one address, a:1'],
+      [
+        ["--peers", "1=a:1,2=A:1"],
+        '--peers: "1=a:1,2=A:1" gives nodes 1 and 2 the same address, a:1',
+      ],
       [
         ["--peers", "a:1"],
-        '--peers: "a:1" holds "a:1" without a node\'s number; write it as 1=host:port',
+        '--peers: "a:1" contains "a:1" without a node id; write it as 1=host:port',
       ],
       [
         ["--peers", "256=a:1"],
-        '--peers: "256=a:1" holds "256=a:1", whose node number is not a whole number from 1 to 255',
+        '--peers: "256=a:1" contains "256=a:1", whose node id is not a whole number from 1 to 255',
       ],
       [
         ["--peers", "0=a:1"],
-        '--peers: "0=a:1" holds "0=a:1", whose node number is not a whole number from 1 to 255',
+        '--peers: "0=a:1" contains "0=a:1", whose node id is not a whole number from 1 to 255',
       ],
       [
         ["--peers", "1=::1:7379"],
@@ -391,47 +397,47 @@ suite("config/load", (test) => {
         ["--peers", "1=a:99999"],
         '--peers: "1=a:99999" holds "1=a:99999", which has a port that is not from 1 to 65535',
       ],
-      [["--join", "yes"], "join does nothing without peers; give peers too, or take it away"],
+      [["--join", "yes"], "join has no effect without peers; set peers, or remove join"],
       [
         ["--peer-bind", "*:1"],
-        "peer-bind does nothing without peers; give peers too, or take it away",
+        "peer-bind has no effect without peers; set peers, or remove peer-bind",
       ],
       [
         ["--otlp-endpoint", "http://a:4318"],
-        "otlp-endpoint does nothing without http-port, https-port or trace-slow-commands; give one of them, or take it away",
+        "otlp-endpoint has no effect without http-port, https-port or trace-slow-commands; set one of them, or remove otlp-endpoint",
       ],
       [
         ["--trace-slow-commands", "yes"],
-        "trace-slow-commands does nothing without otlp-endpoint; name a collector, or take it away",
+        "trace-slow-commands has no effect without otlp-endpoint; set otlp-endpoint, or remove trace-slow-commands",
       ],
       [
         ["--tls-cluster", "yes"],
-        "tls-cluster does nothing without tls-port; give that too, or take it away",
+        "tls-cluster has no effect without tls-port; set tls-port, or remove tls-cluster",
       ],
       [["--peer-bind", "*:0"], '--peer-bind: "*:0" has a port that is not from 1 to 65535'],
       [
         ["--node-id", "1", "--peers", "1=a:1", "--join", "yes"],
-        "join needs the nodes of the running cluster in peers, not this node alone; add them",
+        "join needs peers to list the nodes of the running cluster, not only this node; add them",
       ],
       [
         [...PEERS, "--peer-tls-key", "k"],
-        "peer-tls-cert, peer-tls-key and peer-tls-ca go together; peer-tls-cert and peer-tls-ca are missing",
+        "peer-tls-cert, peer-tls-key and peer-tls-ca must be set together; peer-tls-cert and peer-tls-ca are missing",
       ],
       [
         ["--peer-tls-cert", "c", "--peer-tls-key", "k", "--peer-tls-ca", "a"],
-        "peer-tls-cert does nothing without peers; give peers too, or take it away",
+        "peer-tls-cert has no effect without peers; set peers, or remove peer-tls-cert",
       ],
       [
         ["--leader-lease", "299"],
-        "leader-lease (299ms) is less than three times heartbeat-interval (100ms), so that two lost heartbeats would end it; raise the one or lower the other",
+        "leader-lease (299ms) is less than three times heartbeat-interval (100ms), so two lost heartbeats would end the lease; raise the first or lower the second",
       ],
       [
         ["--election-timeout", "500"],
-        "election-timeout (500ms) is below leader-lease (600ms), before whose end nobody is elected; raise the one or lower the other",
+        "election-timeout (500ms) is below leader-lease (600ms), but no leader can be elected before the lease ends; raise the first or lower the second",
       ],
       [
         ["--session-timeout", "500", "--heartbeat-interval", "200"],
-        "session-timeout (500ms) is less than three times heartbeat-interval (200ms), so that clients of nodes that are well would lose their locks; raise the one or lower the other",
+        "session-timeout (500ms) is less than three times heartbeat-interval (200ms), so clients of healthy nodes would lose their locks; raise the first or lower the second",
       ],
     ];
     for (const [argv, message] of cases) assert.is(complaint({ argv }), message);

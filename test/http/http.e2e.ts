@@ -290,7 +290,7 @@ suite(
             throw new Error("two servers on one port");
           },
           (error: unknown) => {
-            assert.match(String(error), /is taken.*--http-port/);
+            assert.match(String(error), /is in use.*--http-port/);
           },
         );
       });

@@ -89,7 +89,7 @@ suite("node/recovery", (test) => {
     const level = FEATURE_LEVEL + 1;
     const value = encodeEntry(localEntry({ level, nowMs: 5_000, wallMs: 0, operations: [] }));
     const refusal = new RegExp(
-      `^the data folder has feature level ${level}, .* up to ${FEATURE_LEVEL}; start the newest release`,
+      `^the data directory has feature level ${level}, .* up to ${FEATURE_LEVEL}; start the newest release`,
     );
 
     for (const { slot } of log) {
@@ -136,11 +136,11 @@ suite("node/recovery", (test) => {
 
     assert.throws(
       () => recover({ disk, log: log.slice(1) }),
-      "the log of group 0: slot 3 is missing",
+      "the log of group 0: log index 3 is missing",
     );
     assert.throws(
       () => recover({ disk, log: log.filter(({ slot }) => slot !== 4) }),
-      "the log of group 0: slot 4 is missing",
+      "the log of group 0: log index 4 is missing",
     );
   });
 
@@ -154,6 +154,6 @@ suite("node/recovery", (test) => {
   test("a checkpoint that is missing leaves a log that does not begin with the first slot", () => {
     const { log } = written();
 
-    assert.throws(() => recover({ disk: new Disk(), log }), "slot 1 is missing");
+    assert.throws(() => recover({ disk: new Disk(), log }), "log index 1 is missing");
   });
 });

@@ -7,10 +7,10 @@ import { suite } from "../support/suite.ts";
 suite("node/start-error", (test) => {
   test("an address that cannot be had is one line that names the option to change", () => {
     const codes: [string, string, RegExp][] = [
-      ["EADDRINUSE", "port-taken", /:6379 is taken: .*--port/],
+      ["EADDRINUSE", "port-taken", /:6379 is in use .*--port/],
       ["EACCES", "port-forbidden", /may not listen on .*--port/],
-      ["EADDRNOTAVAIL", "address-not-available", /no address of this machine; .*--bind/],
-      ["ENOTFOUND", "address-not-available", /has no address; .*--bind/],
+      ["EADDRNOTAVAIL", "address-not-available", /not an address of this machine; .*--bind/],
+      ["ENOTFOUND", "address-not-available", /cannot resolve .*; .*--bind/],
     ];
     for (const [code, expected, message] of codes) {
       const error = listening({ code });
@@ -50,7 +50,7 @@ suite("node/start-error", (test) => {
     const taken = listening({ code: "EADDRINUSE", address: "::1" });
 
     assert.instance(taken, StartError);
-    assert.match(String(taken), /\[::1\]:6379 is taken/);
+    assert.match(String(taken), /\[::1\]:6379 is in use/);
     assert.match(
       String(listening({ code: "ENOTFOUND", hostname: "nowhere" })),
       /host name nowhere/,

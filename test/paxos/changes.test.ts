@@ -130,14 +130,14 @@ suite("paxos/changes: the value of a membership", (test) => {
     ];
 
     assert.equal(refusals, [
-      "node 2 is a member already",
-      "node 7 has the address a:1 already",
+      "node 2 is already a member",
+      "node 7 already has the address a:1",
       "a node id is a whole number from 1 to 255",
       "an address is at most 300 printable ASCII characters",
-      "node 1 votes already",
+      "node 1 is already a voter",
       "node 9 is no member",
       "node 9 is no member",
-      "node 1 is the last one that votes; add another node first",
+      "node 1 is the last voter; add another node first",
     ]);
     assert.equal(changed(members("1 2?"), { kind: "promote", id: 2 }), members("1 2"));
     assert.equal(changed(members("1 2?"), { kind: "remove", id: 2 }), members("1"));
@@ -261,7 +261,7 @@ suite("paxos/changes: a leader", (test) => {
     assert.equal(refusals, [
       "this node does not lead the group; ask the leader",
       "node 1 leads the group; hand it over to another node first",
-      "node 4 is a member already",
+      "node 4 is already a member",
       `of the voters 1, 2 only 1 answered lately, ${silence}`,
       `of the voters 1, 2, 3, 4 only 1 answered lately, ${silence}`,
       "the group is being handed over to node 2; ask that one",

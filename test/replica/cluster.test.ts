@@ -471,7 +471,7 @@ suite("replica/leadership", (test) => {
     dead?.kill();
     world.pass(1_000);
     const reply = world.answered(follower.admin("paxos.handover", "0", String(dead?.id)));
-    assert.match(textOf(reply), /^ERR node \d cannot take group 0 over now/);
+    assert.match(textOf(reply), /^ERR node \d cannot take over group 0 now/);
   });
 
   test("a node that stops hands over first, and what is in flight is answered", () => {

@@ -247,7 +247,10 @@ suite("replica/members", (test) => {
     const asked = world.node(1);
 
     const joining = world.join(4);
-    assert.match(textOf(world.answered(joining.write(0, setNx("a", "me")))), /no member .*ADDNODE/);
+    assert.match(
+      textOf(world.answered(joining.write(0, setNx("a", "me")))),
+      /not a member .*ADDNODE/,
+    );
     assert.equal(world.answered(asked.admin("PAXOS.ADDNODE", "4", "host:4")), OK);
     const votesEverywhere = (): boolean =>
       joining.replica.groups.every((group) => voters(world.node(1), group.id).includes(4));
@@ -306,7 +309,7 @@ suite("replica/members", (test) => {
     const began = world.clock.monotonic;
     const reply = world.answered(joining.read(0, get("k7")));
 
-    assert.match(textOf(reply), /^CLUSTERDOWN this node was added .* is still learning/);
+    assert.match(textOf(reply), /^CLUSTERDOWN this node was added .* is still catching up/);
     assert.ok(world.clock.monotonic - began >= 4_900, `${world.clock.monotonic - began} ms`);
   });
 
@@ -319,7 +322,7 @@ suite("replica/members", (test) => {
     const began = world.clock.monotonic;
     const reply = world.answered(world.node(4).read(0, get("k7")));
 
-    assert.match(textOf(reply), /no member .*ADDNODE/);
+    assert.match(textOf(reply), /not a member .*ADDNODE/);
     assert.ok(world.clock.monotonic - began <= 1_100);
   });
 
@@ -442,12 +445,15 @@ suite("replica/members", (test) => {
     const node = world.node(1);
     const refused = (...args: string[]): string => textOf(world.answered(node.admin(...args)));
 
-    assert.match(refused("PAXOS.ADDNODE", "2", "host:9"), /^ERR node 2 is a member already/);
-    assert.match(refused("PAXOS.ADDNODE", "4", "host:2"), /^ERR node 2 has the address host:2/);
+    assert.match(refused("PAXOS.ADDNODE", "2", "host:9"), /^ERR node 2 is already a member/);
+    assert.match(
+      refused("PAXOS.ADDNODE", "4", "host:2"),
+      /^ERR node 2 already has the address host:2/,
+    );
     assert.match(refused("PAXOS.REMOVENODE", "7"), /^ERR node 7 is no member/);
     world.node(3).kill();
     world.pass(2_000);
-    assert.match(refused("PAXOS.REMOVENODE", "2"), /^ERR .*no majority/);
+    assert.match(refused("PAXOS.REMOVENODE", "2"), /^ERR .*not a majority/);
     assert.equal(voters(node, 0), [1, 2, 3]);
   });
 
@@ -480,7 +486,7 @@ suite("replica/members", (test) => {
       assert.equal(world.answered(stays.write(group, setNx(`a${group}`, "me"))), OK);
     }
     const late = world.join(9);
-    assert.match(textOf(world.answered(late.admin("PAXOS.REMOVENODE", "1"))), /is no member/);
+    assert.match(textOf(world.answered(late.admin("PAXOS.REMOVENODE", "1"))), /is not a member/);
   });
 
   test("nobody is removed while another change is under way in any group", () => {
@@ -506,7 +512,7 @@ suite("replica/members", (test) => {
     );
 
     assert.ok(refusals.length > 0);
-    for (const text of refusals) assert.match(text, /^ERR an earlier change of members is still/);
+    for (const text of refusals) assert.match(text, /^ERR an earlier membership change is still/);
     for (const group of asked.replica.groups) assert.ok(voters(asked, group.id).includes(4));
     const isGone = (): boolean =>
       asked.replica.groups.every((group) => !voters(asked, group.id).includes(3));
@@ -522,7 +528,7 @@ suite("replica/members", (test) => {
     assert.equal(world.answered(asked.admin("PAXOS.ADDNODE", "5", "host:5")), OK);
     assert.match(
       textOf(world.answered(asked.admin("PAXOS.REMOVENODE", "3"))),
-      /^ERR an earlier change of members/,
+      /^ERR an earlier membership change/,
     );
 
     assert.equal(world.answered(asked.admin("PAXOS.REMOVENODE", "5")), OK);

@@ -14,7 +14,7 @@ function bodyOf(message: PeerMessage): Uint8Array {
   return writer.take();
 }
 
-const SILENT = /^TRYAGAIN node 3 does not answer node 1, .* PAXOS\.REMOVENODE$/;
+const SILENT = /^TRYAGAIN node 3 does not reply to node 1, .* PAXOS\.REMOVENODE$/;
 
 suite("replica/subscription-queries", (test) => {
   test("all nodes are asked, when the question comes", () => {
@@ -74,7 +74,7 @@ suite("replica/subscription-queries", (test) => {
     );
     assert.equal(world.answered(world.node(1).askSubscriptions()), [0, 0]);
     world.until("it knows", () =>
-      /no member/.test(textOf(world.answered(world.node(3).askSubscriptions()))),
+      /not a member/.test(textOf(world.answered(world.node(3).askSubscriptions()))),
     );
   });
 
@@ -93,7 +93,7 @@ suite("replica/subscription-queries", (test) => {
       .sent.flatMap(({ messages }) => messages)
       .filter(({ kind }) => kind === "subscriptions-reply");
     assert.is(replies.length, 1);
-    assert.match(JSON.stringify(replies[0]), /TRYAGAIN the nodes of the cluster are changing/);
+    assert.match(JSON.stringify(replies[0]), /TRYAGAIN the cluster's membership is changing/);
   });
 
   test("questions that wait for an answer are bounded", () => {

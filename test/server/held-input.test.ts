@@ -39,7 +39,7 @@ suite("server/held input", (test) => {
     client.write(encodeCommand(["GET", "k"]).repeat((32 * MB) / 22));
     await closed;
 
-    const held = Number(/with (\d+) bytes held/.exec(warnings.join())?.[1]) / MB;
+    const held = Number(/with (\d+) bytes buffered/.exec(warnings.join())?.[1]) / MB;
     // An eighth, and what the client has not read of its replies.
     assert.ok(held >= 8 && held < 24, `${held} MB`);
     await server.stopAccepting();

@@ -7,9 +7,9 @@ import { suite } from "../support/suite.ts";
 
 const TAKE = "return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2])";
 
-const HELD = "a lock is held for long";
-const WAITED = "a client has waited long for a lock";
-const ENDED = "a lock was held for long, and is no more";
+const HELD = "a lock has been held for a long time";
+const WAITED = "a client has been waiting for a lock for a long time";
+const ENDED = "a lock that was held for a long time is no longer held";
 
 function lines(node: Paxlock, text: string): LogLine[] {
   return node.log.filter(({ msg }) => msg === text);

@@ -214,7 +214,7 @@ suite("server/pubsub", (test) => {
 
     assert.match(
       String(change(pubsub, new Listener(), "psubscribe", "other")),
-      /^OOM .* 4096 patterns/,
+      /^OOM .* 4096 subscribed patterns/,
     );
     // A pattern that is there already costs the messages nothing.
     assert.equal(change(pubsub, new Listener(), "psubscribe", "p0"), [["psubscribe", "p0", 1]]);

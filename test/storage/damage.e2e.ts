@@ -40,7 +40,7 @@ const ROUNDS = Number(process.env["DAMAGE_ROUNDS"] ?? 40);
 const STARTS = Number(process.env["DAMAGE_STARTS"] ?? 30);
 const SEED = process.env["DAMAGE_SEED"] ?? "1";
 const LIMIT_MS = 30_000;
-const REFUSED = /folder .* is (damaged|no Paxlock data folder).* restore .* backup/;
+const REFUSED = / is (damaged|not a Paxlock data directory).* restore .* backup/;
 
 /** All that a folder holds, by place. */
 type Contents = ReadonlyMap<string, string>;

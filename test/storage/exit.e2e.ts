@@ -36,7 +36,7 @@ suite(
 
         assert.is(signal, "SIGKILL", child.describe());
         assert.is(child.stdout, "exiting\n");
-        assert.match(child.stderr, /holds up the exit with code 7/);
+        assert.match(child.stderr, /blocks the exit with code 7/);
       }));
   },
   { timeoutMs: 60_000 },

@@ -230,7 +230,7 @@ suite(
         for (let times = 0; times < 2; times++) {
           const { code, message } = await refusal(directory);
           assert.is(code, "corrupt");
-          assert.match(message, /log-0000000001\.plx, byte 32: .*group 2, slot 41.* restore/);
+          assert.match(message, /log-0000000001\.plx, byte 32: .*group 2, log index 41.* restore/);
         }
         assert.equal(readFileSync(path), bytes);
       }));
@@ -265,7 +265,7 @@ suite(
         tamper(directory, checkpointRow(1));
         assert.match((await refusal(directory)).message, /the checkpoint of group 1/);
         tamper(directory, BOOT_ROW);
-        assert.match((await refusal(directory)).message, /the number of starts/);
+        assert.match((await refusal(directory)).message, /the boot counter/);
       }));
   },
   { timeoutMs: 20_000 },

@@ -134,7 +134,7 @@ suite(
         const { code, message } = await refusal(directory);
 
         assert.is(code, "older-format");
-        assert.match(message, /has format 1 .* start with a new or an empty folder/);
+        assert.match(message, /has format 1, .* start with a new or empty directory/);
       }));
 
     test("segments of a log without the data file are damage, not another's files", () =>

@@ -186,7 +186,10 @@ suite("storage/log-segment", (test) => {
 
     assert.is(found.length, 1);
     assert.is(end.rest.kind, "damaged");
-    assert.match("reason" in end.rest ? end.rest.reason : "", /turn 101 is missing, turn 102/);
+    assert.match(
+      "reason" in end.rest ? end.rest.reason : "",
+      /write batch 101, but found batch 102/,
+    );
   });
 
   test("names of segments tell their numbers, and sort as they do", () => {

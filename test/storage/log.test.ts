@@ -256,7 +256,7 @@ suite(
         const { code, message } = await refusal(directory);
 
         assert.is(code, "corrupt");
-        assert.match(message, /the log ends with turn 1, turn 2 was written/);
+        assert.match(message, /the log ends with write batch 1, but batch 2 was written/);
       }));
 
     test("a flipped bit anywhere in the log refuses the start, names the file, and changes nothing", () =>
@@ -406,7 +406,7 @@ suite(
             await (await started).terminate();
 
             assert.is(deaths.length, 1);
-            assert.match(deaths[0] ?? "", /the log-thread of the storage has ended/);
+            assert.match(deaths[0] ?? "", /the storage log-thread has exited/);
             const failure = await commit(storage, { log: [accepted(0, 2)] }).then(
               () => null,
               (thrown: unknown) => thrown,

@@ -28,10 +28,7 @@ suite(
         const exit = await node.waitForExit(20_000);
 
         assert.is(exit.code, 1, node.describe());
-        assert.match(
-          node.stderr,
-          /the node failed: the (log|state)-thread of the storage has ended/,
-        );
+        assert.match(node.stderr, /the node failed: the storage (log|state)-thread has exited/);
         client.close();
 
         const again = new ManagedProcess(paxlockCommand(options));

@@ -82,11 +82,11 @@ suite("transport/frame", (test) => {
     const cases: [Uint8Array, string][] = [
       [
         Uint8Array.of(1, 0, 0, 0, 2, 0, 0, 0, 0),
-        "a frame of version 2, and this node knows version 1",
+        "a frame of version 2, but this node supports version 1",
       ],
       [
         Uint8Array.of(1, 0, 0, 4, 1, 0, 0, 0, 0),
-        "a frame of 67108865 bytes, and 67108864 are the most",
+        "a frame of 67108865 bytes, above the limit of 67108864",
       ],
       [Uint8Array.of(1, 0, 0, 0, 1, 0, 0, 0, 0, 65), "a frame with a wrong checksum"],
     ];

@@ -20,7 +20,7 @@ suite("transport/network", (test) => {
       assert.equal(two.events, ["connected 1", "disconnected 1", "connected 1"]);
       assert.match(
         one.logged(/^lost/)[0] ?? "",
-        /^lost the link to node 2 at \S+: nothing has come from it for 1.6 s$/,
+        /^lost the link to node 2 at \S+: nothing was received from it for 1.6 s$/,
       );
     });
   });

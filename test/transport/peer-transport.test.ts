@@ -86,7 +86,7 @@ suite("transport/peer-transport", (test) => {
 
       assert.match(
         one.lines[0] ?? "",
-        /(closed|reset) the connection during the handshake; it is starting, or its log says why$/,
+        /(closed|reset) the connection during the handshake; it may be starting, otherwise check its log$/,
       );
     });
   });
@@ -384,7 +384,7 @@ suite("transport/peer-transport", (test) => {
 
       assert.match(
         one.logged(/^cannot reach node 3/)[0] ?? "",
-        /: the name no-such-host.invalid has no address \((ENOTFOUND|EAI_AGAIN)\); correct --peers, or the DNS$/,
+        /: cannot resolve the host name no-such-host.invalid \((ENOTFOUND|EAI_AGAIN)\); correct --peers or the DNS record$/,
       );
     });
   });

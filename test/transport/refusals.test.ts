@@ -36,28 +36,28 @@ suite("transport/refusals", (test) => {
     test,
     "a node with another number of groups",
     { identity: { groups: 16 } },
-    "node 2 has 16 groups, node 1 has 8; make a new data folder with the same --groups as the cluster",
-    "node 1 has 8 groups, node 2 has 16; make a new data folder with the same --groups as the cluster",
+    "node 2 has 16 groups, node 1 has 8; create a new data directory with the same --groups as the cluster",
+    "node 1 has 8 groups, node 2 has 16; create a new data directory with the same --groups as the cluster",
   );
   refused(
     test,
     "a node with another lease",
     { identity: { leaseMs: 900 } },
-    "node 2 has --leader-lease 900ms, node 1 600ms; give all nodes the same, with all of them stopped",
-    "node 1 has --leader-lease 600ms, node 2 900ms; give all nodes the same, with all of them stopped",
+    "node 2 has --leader-lease 900ms, node 1 600ms; stop all nodes, then start them with the same value",
+    "node 1 has --leader-lease 600ms, node 2 900ms; stop all nodes, then start them with the same value",
   );
   refused(
     test,
     "a node founded with another list of peers",
     { identity: { initialMembers: "1=a:1,2=b:2" } },
-    "node 2 was founded with --peers 1=a:1,2=b:2, node 1 with founded; start the wrong one with an empty data folder and the right list, or with --join yes to be added",
-    "node 1 was founded with --peers founded, node 2 with 1=a:1,2=b:2; start the wrong one with an empty data folder and the right list, or with --join yes to be added",
+    "node 2 was bootstrapped with --peers 1=a:1,2=b:2, node 1 with founded; start the misconfigured node with an empty data directory and either the correct list or --join yes",
+    "node 1 was bootstrapped with --peers founded, node 2 with 1=a:1,2=b:2; start the misconfigured node with an empty data directory and either the correct list or --join yes",
   );
   refused(
     test,
     "a node whose folder is not the remembered one",
     { identity: { incarnation: "a new folder" } },
-    "node 2 comes with an empty or other data folder and may have forgotten promises; if two nodes run as node 2, stop one, and if its data is lost, add it under a new number with --join yes and PAXOS.ADDNODE and remove node 2",
+    "node 2 has an empty or different data directory and may have forgotten promises; if two nodes run as node 2, stop one; if its data is lost, add it under a new node id with --join yes and PAXOS.ADDNODE, and remove node 2",
     null,
     new Map([[2, { incarnation: "folder 2", boot: 0, session: "" }]]),
   );
@@ -74,7 +74,7 @@ suite("transport/refusals", (test) => {
       const refused = `node 2 at ${three.address.address} refuses this node: ${reason}`;
       await eventually(() => one.lines.includes(refused), "node 1 is told");
       await eventually(
-        () => three.lines.includes(`refused node 1 from 127.0.0.1: ${reason}`),
+        () => three.lines.includes(`rejected node 1 from 127.0.0.1: ${reason}`),
         "node 3 says so",
       );
       assert.not.ok(one.transport.isConnected(2));
@@ -89,7 +89,7 @@ suite("transport/refusals", (test) => {
       await eventually(() => one.lines.length > 0, "said");
 
       const reason = "the address of node 2 leads back to node 1 itself; correct it in --peers";
-      assert.ok(one.lines.includes(`refused node 1 from 127.0.0.1: ${reason}`), one.lines.join());
+      assert.ok(one.lines.includes(`rejected node 1 from 127.0.0.1: ${reason}`), one.lines.join());
     });
   });
 
@@ -101,9 +101,9 @@ suite("transport/refusals", (test) => {
       await eventually(() => three.lines.length > 0, "said");
 
       const reason =
-        "node 1 knows of no node 3 in its cluster; start new nodes with an empty data folder and --join yes, and add them with PAXOS.ADDNODE";
+        "node 1 has no node 3 in its cluster; start new nodes with an empty data directory and --join yes, and add them with PAXOS.ADDNODE";
       assert.equal(three.lines, [`node 1 at ${one.address.address} refuses this node: ${reason}`]);
-      assert.equal(one.logged(/^refused/), [`refused node 3 from 127.0.0.1: ${reason}`]);
+      assert.equal(one.logged(/^rejected/), [`rejected node 3 from 127.0.0.1: ${reason}`]);
     });
   });
 
@@ -141,8 +141,8 @@ suite("transport/refusals", (test) => {
       }
 
       assert.match(
-        one.logged(/^refused node 2/)[0] ?? "",
-        /node 2 comes with start 4 of its data folder, and start 5 was met before: an older copy/,
+        one.logged(/^rejected node 2/)[0] ?? "",
+        /node 2 has boot counter 4, but was seen earlier with 5: an older copy/,
       );
       assert.equal(old.events, []);
     });
@@ -174,7 +174,7 @@ suite("transport/refusals", (test) => {
           assert.match(
             one.lines.join("\n"),
             new RegExp(
-              `node 2 comes with start ${boot} of its data folder, and .*: an older copy of the folder was restored, .*empty its folder, .*PAXOS.ADDNODE`,
+              `node 2 has boot counter ${boot}, .*: an older copy of the data directory was restored, .*empty its data directory, .*PAXOS.ADDNODE`,
             ),
           );
           assert.equal([...one.events, ...two.events], []);
@@ -228,7 +228,7 @@ suite("transport/refusals", (test) => {
 
       assert.match(
         copy.lines[0] ?? "",
-        /comes with start 1 .*, and another process was met with the same start: .* two processes run/,
+        /has boot counter 1, and another process was seen with the same value: .* two processes run/,
       );
       assert.ok(allLinked(nodes));
     });
@@ -244,7 +244,7 @@ suite("transport/refusals", (test) => {
 
       assert.match(
         one.lines[0] ?? "",
-        /^refused node 2 .*: node 1 cannot write down which data folder node 2 has \(disk full\); free space or repair the disk of node 1$/,
+        /^rejected node 2 .*: node 1 cannot record the data directory id of node 2 \(disk full\); free space or repair the disk of node 1$/,
       );
       assert.equal([...one.events, ...two.events], []);
     });
@@ -259,15 +259,15 @@ suite("transport/refusals", (test) => {
       const answer = await exchange(one, hello);
 
       const reason =
-        "node 2 speaks version 7 of the protocol between nodes, node 1 version 2; run the same release on both";
+        "node 2 speaks version 7 of the peer protocol, but node 1 speaks version 2; run the same release on both";
       assert.equal(answer, { kind: "refusal", code: "version", reason });
-      assert.ok(one.lines.includes(`refused node 2 from 127.0.0.1: ${reason}`));
+      assert.ok(one.lines.includes(`rejected node 2 from 127.0.0.1: ${reason}`));
     });
   });
 
   test("a node from before feature levels is told that all nodes must be stopped first", async () => {
     const advice =
-      "speaks version 1 of the protocol between nodes, node 1 version 2; its release cannot run beside newer ones: stop all nodes, then start each with the new release on its data folder";
+      "speaks version 1 of the peer protocol, but node 1 speaks version 2; its release cannot run in a cluster with newer ones: stop all nodes, then start each with the new release on its data directory";
     await withNodes([{ id: 1 }], async (nodes) => {
       const [one] = nodes as [TestNode];
       one.start([]);
@@ -293,7 +293,7 @@ suite("transport/refusals", (test) => {
         await eventually(() => one.lines.length > 0 && two.lines.length > 0, "told");
 
         const reason =
-          "node 2 runs release 1.1.0, which knows feature levels up to 2, and the cluster uses level 3; start the release of node 1 there, 1.2.3";
+          "node 2 runs release 1.1.0, which supports feature levels up to 2, but the cluster uses level 3; upgrade it to the release of node 1, 1.2.3";
         for (const node of nodes) assert.ok(node.lines.some((line) => line.endsWith(reason)));
         assert.equal([...one.events, ...two.events], []);
       },
@@ -319,7 +319,7 @@ suite("transport/refusals", (test) => {
 
     assert.match(
       line,
-      /^node 2 at \S+ speaks version 7 of the protocol between nodes, node 1 version 2; run the same release on both$/,
+      /^node 2 at \S+ speaks version 7 of the peer protocol, but node 1 speaks version 2; run the same release on both$/,
     );
   });
 
@@ -328,7 +328,7 @@ suite("transport/refusals", (test) => {
 
     assert.match(
       line,
-      /^node 2 at \S+ does not answer as a Paxlock node \(something else\); give the node's port for other nodes in --peers, not the one for clients$/,
+      /^node 2 at \S+ does not reply as a Paxlock node \(other data\); --peers must list the node's peer port, not its client port$/,
     );
   });
 
@@ -337,7 +337,7 @@ suite("transport/refusals", (test) => {
 
     assert.match(
       line,
-      /^cannot reach node 2 at \S+: it takes connections but has not answered for 0.4 s; is it overloaded, stopped, or no Paxlock node\?$/,
+      /^cannot reach node 2 at \S+: it accepts connections but has not replied for 0.4 s; is it overloaded, stopped, or not a Paxlock node\?$/,
     );
   });
 
@@ -349,10 +349,10 @@ suite("transport/refusals", (test) => {
 
       assert.is(
         answer,
-        "-ERR this port is for other Paxlock nodes; connect to the one of --port\r\n",
+        "-ERR this port is for other Paxlock nodes; connect to the client port (--port)\r\n",
       );
       assert.equal(one.lines, [
-        "closed a connection from 127.0.0.1 to the port for nodes: it sent something else instead of a handshake",
+        "closed a connection from 127.0.0.1 to the peer port: it sent other data instead of a handshake",
       ]);
     });
   });
@@ -396,7 +396,7 @@ suite("transport/refusals", (test) => {
       const tookMs = performance.now() - beganMs;
       assert.ok(tookMs > 300 && tookMs < 1_500, String(tookMs));
       assert.equal(one.logged(/^closed/), [
-        "closed a connection from 127.0.0.1 to the port for nodes: it did not finish the handshake within 0.4 s",
+        "closed a connection from 127.0.0.1 to the peer port: it did not finish the handshake within 0.4 s",
       ]);
     });
   });
@@ -490,8 +490,8 @@ function refused(
 
         // Node 1 refuses the call of node 2, and hears why its own call is refused.
         const allowed = [
-          `refused node 2 from 127.0.0.1: ${seenByOne}`,
-          `refused node 2 at ${two.address.address}: ${seenByOne}`,
+          `rejected node 2 from 127.0.0.1: ${seenByOne}`,
+          `rejected node 2 at ${two.address.address}: ${seenByOne}`,
           `node 2 at ${two.address.address} refuses this node: ${seenByTwo ?? ""}`,
           `node 2 from 127.0.0.1 refuses this node: ${seenByTwo ?? ""}`,
         ];

@@ -35,7 +35,9 @@ suite(
           cluster
             .node(id)
             .log.some(({ msg = "" }) =>
-              /node 3 comes with start 2 .*: an older copy of the folder was restored/.test(msg),
+              /node 3 has boot counter 2, .*: an older copy of the data directory was restored/.test(
+                msg,
+              ),
             );
         await eventually(() => told(1) && told(3), "both say why", 30_000);
         await pause(1_000);

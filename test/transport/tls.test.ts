@@ -62,9 +62,12 @@ suite(
         ([one, two]) => {
           assert.match(
             one.lines.join("\n"),
-            /^node 2 at \S+ has a certificate that no authority in --peer-tls-ca has signed \([A-Z_]+\); have it signed by one, or add its authority$/m,
+            /^node 2 at \S+ has a certificate that is not signed by a CA in --peer-tls-ca \([A-Z_]+\); have it signed by one, or add its CA$/m,
           );
-          assert.match(two.lines.join("\n"), /^node 1 at \S+ has a certificate that no authority/m);
+          assert.match(
+            two.lines.join("\n"),
+            /^node 1 at \S+ has a certificate that is not signed by a CA/m,
+          );
         },
       );
     });
@@ -80,11 +83,11 @@ suite(
         ([one, two]) => {
           assert.match(
             two.lines.join("\n"),
-            /^node 1 at \S+ refuses this node: node 1 does not accept the caller's certificate \([A-Z_]+\); have it signed by an authority in --peer-tls-ca there$/m,
+            /^node 1 at \S+ refuses this node: node 1 does not accept the caller's certificate \([A-Z_]+\); have it signed by a CA in that node's --peer-tls-ca$/m,
           );
           assert.match(
             one.lines.join("\n"),
-            /^refused a connection from 127.0.0.1: node 1 does not accept/m,
+            /^rejected a connection from 127.0.0.1: node 1 does not accept/m,
           );
         },
       );
@@ -98,7 +101,7 @@ suite(
         ([one]) => {
           assert.match(
             one.lines.join("\n"),
-            /^node 2 at \S+ has a certificate that is not for 127.0.0.1; make one that names it \(subjectAltName\)$/m,
+            /^node 2 at \S+ has a certificate that is not valid for 127.0.0.1; issue one with that name in subjectAltName$/m,
           );
         },
       );
@@ -113,7 +116,7 @@ suite(
         ([one]) => {
           assert.match(
             one.lines.join("\n"),
-            /^node 2 at \S+ has a certificate that is not valid now \(CERT_HAS_EXPIRED\); renew it, or set the clock$/m,
+            /^node 2 at \S+ has a certificate that is not valid now \(CERT_HAS_EXPIRED\); renew it, or correct the clock$/m,
           );
         },
       );
@@ -134,21 +137,18 @@ suite(
           assert.match(
             oneSays,
             new RegExp(
-              `^refused a connection from 127.0.0.1: node 1 speaks only TLS .*; ${both}$`,
+              `^rejected a connection from 127.0.0.1: node 1 requires TLS .*; ${both}$`,
               "m",
             ),
           );
           assert.match(
             twoSays,
-            new RegExp(
-              `^node 1 at \\S+ refuses this node: node 1 speaks only TLS .*; ${both}$`,
-              "m",
-            ),
+            new RegExp(`^node 1 at \\S+ refuses this node: node 1 requires TLS .*; ${both}$`, "m"),
           );
           assert.match(
             twoSays,
             new RegExp(
-              `^refused a connection from 127.0.0.1: the caller speaks TLS .*; ${both}$`,
+              `^rejected a connection from 127.0.0.1: the caller uses TLS .*; ${both}$`,
               "m",
             ),
           );
@@ -199,7 +199,7 @@ suite(
           tls.current((line) => void lines.push(line)),
           before,
         );
-        assert.match(lines.join(), /contains no certificate.*; the certificate read before stays/);
+        assert.match(lines.join(), /contains no certificate.*; the previous certificate stays/);
         assert.is(await readFile(files.cert, "utf8"), "half a fi");
       });
     });

@@ -84,7 +84,7 @@ suite("wire/log-codec", (test) => {
     const bytes = pack(5, small).slice();
     bytes[bytes.indexOf(9)] = 10;
 
-    assert.match(String(decodeTurn(bytes)), /record 1 of 2 \(group 3, slot 300\)/);
+    assert.match(String(decodeTurn(bytes)), /record 1 of 2 \(group 3, log index 300\)/);
   });
 
   test("a newer format is refused by its number", () => {
