@@ -364,10 +364,16 @@ export const TENANT_REQUEST_STEPS_LEAST = 1_000_000;
 export const TENANT_FREE_STEPS = 2_000;
 
 /**
- * Steps by which a tenant may exceed its `RATE` in a group. This is a few milliseconds of work. Beyond it, scripts,
+ * Steps by which a tenant may exceed its `RATE` in a group. This is a few milliseconds of work. Beyond it, long scripts,
  * transactions, scans and value reads receive `QUOTA`.
  */
 export const TENANT_BURST_STEPS = 500_000;
+
+/**
+ * Steps in a script of a tenant that is beyond {@link TENANT_BURST_STEPS}. Lock libraries release and extend locks by
+ * script, and need about 1,000.
+ */
+export const TENANT_DEBTOR_STEPS = 5_000;
 
 /**
  * A request longer than {@link TENANT_BURST_STEPS} is paid off at this RATE at most. Such requests then take less than
@@ -600,7 +606,10 @@ export const LOCK_TICKET_KEPT_MS = 60_000;
  */
 export const ELEMENT_ANSWER_KEPT_MS = 30_000;
 
-/** Total size of these replies in one group, enough for about 40,000 short elements. The oldest are dropped. */
+/**
+ * Total size of these replies in one group, enough for about 40,000 short elements. The oldest are dropped, and sooner
+ * if the group has little free memory.
+ */
 export const ELEMENT_ANSWERS_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
@@ -614,6 +623,13 @@ export const LOST_SESSION_KEPT_MS = 3_600_000;
  * dropped. This covers all clients of several failed nodes.
  */
 export const LOST_SESSIONS_MAX = 50_000;
+
+/**
+ * The share of a group's memory that lost sessions may take, and the same for replies to blocking pops that waited. No
+ * command frees them, and they count against no tenant. A session with a lock takes several times as much memory as its
+ * tombstone, so this covers about as many sessions as the group can hold.
+ */
+export const KEPT_RECORDS_MEMORY_SHARE = 0.25;
 
 /** Finished tickets per group. The oldest are dropped to save memory. */
 export const LOCK_TICKETS_KEPT_MAX = 100_000;

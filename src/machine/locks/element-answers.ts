@@ -7,6 +7,7 @@ import type { Millis, NodeId } from "../../base/ids.ts";
 import {
   ELEMENT_ANSWER_KEPT_MS,
   ELEMENT_ANSWERS_BYTES_MAX,
+  KEPT_RECORDS_MEMORY_SHARE,
   LOCK_WAITER_OVERHEAD_BYTES,
 } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
@@ -63,8 +64,24 @@ export class ElementAnswers {
     answer.deadlineMs = times.nowMs + ELEMENT_ANSWER_KEPT_MS;
     this.#ledger.markDirty(answer);
     this.#add(answer);
+    this.#dropAbove(ELEMENT_ANSWERS_BYTES_MAX);
+  }
+
+  /** Drops the oldest replies until they take no more memory than stays free. `freeBytes` is what is free now. */
+  leaveRoom(freeBytes: number): void {
+    this.#dropAbove((this.#bytes + freeBytes) / 2);
+  }
+
+  /** Drops the oldest replies until they are within their share of the group's memory. The newest one stays. */
+  keepToShare(groupBytesMax: number): void {
+    this.#dropAbove(groupBytesMax * KEPT_RECORDS_MEMORY_SHARE, 1);
+  }
+
+  #dropAbove(bytesMax: number, countLeast = 0): void {
+    // Even starting an iteration takes time after many deletions.
+    if (this.#bytes <= bytesMax) return;
     for (const oldest of this.#byRequest.values()) {
-      if (this.#bytes <= ELEMENT_ANSWERS_BYTES_MAX) break;
+      if (this.#bytes <= bytesMax || this.#byRequest.size <= countLeast) return;
       this.forget(oldest);
     }
   }

@@ -49,6 +49,7 @@ export class ElementQueues {
   answered(waiter: Waiter, reply: Reply, endsMs: Millis): void {
     const { level, nowMs } = this.#host;
     if (level >= FEATURES.leaderAnswers) this.answers.keep(waiter, reply, { endsMs, nowMs });
+    if (level >= FEATURES.keptImmediatePops) this.answers.keepToShare(this.#host.entryBytesMax);
   }
 
   /** A key has come to have elements. */

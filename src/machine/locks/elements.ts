@@ -168,7 +168,10 @@ function takeOrWait(
     const reply = take(keyspace, { db, key }, taking, commands);
     // If the reply is lost, the client's node finds the element here, as after a wait.
     if (asker !== null && keyspace.level >= FEATURES.keptImmediatePops) {
-      keyspace.locks.elements.answers.keep(asker, reply, { endsMs, nowMs: keyspace.nowMs });
+      const { answers } = keyspace.locks.elements;
+      answers.keep(asker, reply, { endsMs, nowMs: keyspace.nowMs });
+      // A reply takes more memory than its element did, and a busy consumer must not fill the group.
+      answers.leaveRoom(keyspace.entryBytesMax - keyspace.stateBytes);
     }
     return reply;
   }

@@ -12,6 +12,8 @@ export interface KeyspacePort {
   readonly level: number;
   readonly nowMs: Millis;
   readonly reading: boolean;
+  /** The memory limit of the group for this entry. */
+  readonly entryBytesMax: number;
   /** Changes of the running script so far; null outside of one. */
   readonly undoRecords: UndoRecord[] | null;
   database(db: number): Database;

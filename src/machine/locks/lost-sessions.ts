@@ -6,6 +6,7 @@
  */
 import type { Millis } from "../../base/ids.ts";
 import {
+  KEPT_RECORDS_MEMORY_SHARE,
   LOCK_SESSION_OVERHEAD_BYTES,
   LOST_SESSION_KEPT_MS,
   LOST_SESSIONS_MAX,
@@ -42,16 +43,21 @@ export class LostSessions {
     return this.#bySession.get(session) ?? null;
   }
 
-  /** Replaces an earlier tombstone of the session, so that each loss has its own row id. */
-  record(session: string, nowMs: Millis): void {
+  /**
+   * Replaces an earlier tombstone of the session, so that each loss has its own row id. `groupBytesMax` is the memory
+   * limit of the group.
+   */
+  record(session: string, nowMs: Millis, groupBytesMax: number): void {
     const earlier = this.find(session);
     if (earlier !== null) this.forget(earlier);
     const lost = new LostSession(this.#ledger.takeNumber(), session, nowMs + LOST_SESSION_KEPT_MS);
     this.#ledger.markDirty(lost);
     this.#add(lost);
-    if (this.#bySession.size <= LOST_SESSIONS_MAX) return;
-    const [oldest = lost] = this.#bySession.values();
-    this.forget(oldest);
+    const fitting = (groupBytesMax * KEPT_RECORDS_MEMORY_SHARE) / bytesOf(lost);
+    for (const oldest of this.#bySession.values()) {
+      if (oldest === lost || this.#bySession.size <= Math.min(fitting, LOST_SESSIONS_MAX)) return;
+      this.forget(oldest);
+    }
   }
 
   forget(lost: LostSession): void {
