@@ -778,7 +778,7 @@ export class Machine {
     if (this.#keyspace.reading || this.level < FEATURES.limitRollback) return run();
     const newScripts = new Map<string, { readonly db: number; readonly body: string }>();
     this.#newScripts = newScripts;
-    this.#beginUndo();
+    this.#beginUndo(transaction);
     const reply = run();
     this.#keepOrUndo({ kind: isError(reply) ? "aborted" : "done", reply });
     this.#newScripts = null;
@@ -853,7 +853,7 @@ export class Machine {
     const { reading } = keyspace;
     // Inside a transaction, an aborted script is rolled back together with the transaction.
     const ownsJournal = !reading && this.#newScripts === null;
-    if (ownsJournal) this.#beginUndo();
+    if (ownsJournal) this.#beginUndo(operation);
     if (!reading) this.#publications.beginScript();
     keyspace.inScript = !reading;
     let outcome = this.#engine.run(run, host);
@@ -873,8 +873,8 @@ export class Machine {
     return ownsJournal ? this.#keepOrUndo(outcome) : outcome.reply;
   }
 
-  #beginUndo(): void {
-    this.#keyspace.beginUndo();
+  #beginUndo(operation: EvalOperation | TransactionOperation): void {
+    this.#keyspace.beginUndo(payerOf(operation));
     this.#publications.beginUndo();
   }
 

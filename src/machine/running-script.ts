@@ -24,6 +24,7 @@ import type { EvalOperation, Operation } from "./operation.ts";
 import { isWrite, operationKeys } from "./operation.ts";
 import type { Publications } from "./publications.ts";
 import type { DirectCommands, MachineCommands, ScriptHost } from "./script/port.ts";
+import { isAffordableInDebt } from "./tenant-work.ts";
 
 export class RunningScript implements ScriptHost, DirectCommands {
   readonly #keyspace: Keyspace;
@@ -186,6 +187,11 @@ export class RunningScript implements ScriptHost, DirectCommands {
   #run(operation: Operation): Reply {
     const keys = operationKeys(operation);
     for (const key of keys) if (!this.#owns(key)) return FOREIGN_KEY;
+    const { work } = this.#keyspace;
+    if (work.isForDebtor && !isAffordableInDebt(this.#keyspace, this.#db, { operation, keys })) {
+      work.cutShort();
+      return TOO_MUCH_WORK;
+    }
     this.#keyspace.tellLook(operation);
     if (operation.kind === "command")
       return executeCommand(this.#keyspace, operation, this.#commands);

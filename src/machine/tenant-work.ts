@@ -4,6 +4,7 @@
  * Nobody knows the cost of a script or a scan before it has run, and by then a tenant can have sent hundreds more over
  * many connections and nodes. All of them pass through the group one by one, so the group keeps the account: after an
  * expensive operation the tenant is in debt, and its next costly operations are rejected until RATE has paid it off.
+ * Short scripts still run, because lock libraries need them to release and extend locks.
  *
  * Work is counted in script steps and not in time, so replicas agree, and a pause of the process costs no tenant
  * anything. The prices decide what a log entry does: they can change only with a feature level.
@@ -14,6 +15,7 @@ import {
   SCRIPT_STEPS_MAX,
   TENANT_BURST_STEPS,
   TENANT_DEBT_MS_MAX,
+  TENANT_DEBTOR_STEPS,
   TENANT_FREE_STEPS,
   TENANT_LONG_RATE_MAX,
   TENANT_REQUEST_MS_MAX,
@@ -21,9 +23,11 @@ import {
   TENANT_REQUEST_STEPS_LEAST,
 } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
+import { isLimitError } from "../base/reply.ts";
 import type { Digest } from "./digest.ts";
 import { tenantInDebt, TOO_MUCH_WORK } from "./error-replies.ts";
 import { FEATURES } from "./feature-level.ts";
+import { sizeOf } from "./keyspace/item.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import type { TenantBounds } from "./keyspace/tenant-bounds.ts";
 import { SCANNED_STEPS, stepsOfBytes } from "./keyspace/work-counter.ts";
@@ -35,6 +39,14 @@ import type { TenantDebt } from "./state.ts";
 /** Kinds of operation that can cost far more than their own size. Taking, renewing and releasing a lock is not among them. */
 const COSTLY: ReadonlySet<Operation["kind"]> = new Set([
   ...(["eval", "get", "getex", "mget", "append", "copy", "scan"] as const),
+]);
+
+/** Commands whose work depends on a number among their arguments, and not on the size of their keys. */
+const COSTLY_BY_NUMBER: ReadonlySet<string> = new Set([
+  "setrange",
+  "hrandfield",
+  "srandmember",
+  "zrandmember",
 ]);
 
 export class TenantWork {
@@ -83,20 +95,22 @@ export class TenantWork {
     const debts = reading ? this.#readDebts : this.#writeDebts;
     const owed = owedAt(nowMs, debts.get(db), bounds);
     const isPaid = reading && this.#paidReads.has(sent);
-    if (owed > TENANT_BURST_STEPS && !isPaid) {
-      const retryMs = Math.ceil((owed - TENANT_BURST_STEPS) / stepsPerMs(bounds));
-      return tenantInDebt(bounds, Math.min(retryMs, TENANT_DEBT_MS_MAX));
-    }
+    const isInDebt = owed > TENANT_BURST_STEPS && !isPaid;
+    if (isInDebt && (reading || operation.kind !== "eval")) return debtError(owed, bounds);
     const bytesBefore = keyspace.database(db).bytes;
     keyspace.scanned = 0;
-    const stepsMax = requestStepsMax(bounds);
-    work.begin(stepsMax);
+    const stepsMax = isInDebt ? TENANT_DEBTOR_STEPS : requestStepsMax(bounds);
+    work.begin(stepsMax, isInDebt);
     const reply = execute();
     const isCutShort = work.isCutShort;
     const written = Math.max(0, keyspace.database(db).bytes - bytesBefore);
     // The client's node charges for the size of a listing.
     const returned = operation.kind === "lock-list" ? 0 : replyBytes(reply, REPLY_BYTES_MAX);
     const steps = work.end() + SCANNED_STEPS * keyspace.scanned + stepsOfBytes(written + returned);
+    // The script was rolled back. It is not charged, so that retries do not prolong the debt.
+    if (isInDebt && isLimitError(reply) && (isCutShort || steps >= stepsMax)) {
+      return debtError(owed, bounds);
+    }
     if (steps > TENANT_FREE_STEPS && !isPaid) {
       const most = TENANT_BURST_STEPS + Math.floor(TENANT_DEBT_MS_MAX * stepsPerMs(bounds));
       debts.set(db, { db, steps: Math.min(owed + priceOf(steps, bounds), most), atMs: nowMs });
@@ -118,6 +132,27 @@ export function payerOf(operation: Operation): number | null {
   }
   const { db = null } = operation as { readonly db?: number | null };
   return db !== null && isTenantDatabase(db) && isCostly(operation) ? db : null;
+}
+
+/** True if a command of a script is known to be cheap before it runs: it names keys, and their values are small. */
+export function isAffordableInDebt(
+  keyspace: Keyspace,
+  db: number,
+  { operation, keys }: { readonly operation: Operation; readonly keys: readonly string[] },
+): boolean {
+  const name = operation.kind === "command" ? (operation.args[0] ?? "") : "";
+  if (keys.length === 0 || COSTLY_BY_NUMBER.has(name.toLowerCase())) return false;
+  let bytes = 0;
+  for (const key of keys) {
+    const item = keyspace.database(db).get(key);
+    if (item !== undefined) bytes += sizeOf(item);
+  }
+  return stepsOfBytes(bytes) <= TENANT_DEBTOR_STEPS;
+}
+
+function debtError(owed: number, bounds: TenantBounds): Reply {
+  const retryMs = Math.ceil((owed - TENANT_BURST_STEPS) / stepsPerMs(bounds));
+  return tenantInDebt(bounds, Math.min(retryMs, TENANT_DEBT_MS_MAX));
 }
 
 function isCostly(operation: Operation): boolean {

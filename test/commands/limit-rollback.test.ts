@@ -1,7 +1,10 @@
 /** A script or transaction has no effect when one of Paxlock's own limits rejects one of its commands. */
 import * as assert from "uvu/assert";
 import { isError } from "../../src/base/reply.ts";
+import { sha1Hex } from "../../src/base/sha1.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
+import type { Operation } from "../../src/machine/operation.ts";
+import { localEntry } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import type { FakeSession } from "./fakes.ts";
 import { fakeSession } from "./fakes.ts";
@@ -26,6 +29,10 @@ const LIMITS: readonly (readonly [command: string, limits: string, error: RegExp
   ["'setrange', 'other', 2000000, 'x'", "", /^ERR string exceeds/],
   ["'pexpire', 'job', '9007199254740993'", "", /^ERR invalid expire time/],
 ];
+
+function evaluation(body: string, keys: readonly string[], argument: string): Operation {
+  return { kind: "eval", db: 0, sha: sha1Hex(body), body, keys, args: [argument], readOnly: false };
+}
 
 function exec(cluster: Cluster, session: FakeSession, ...commands: (string | string[])[]): string {
   cluster.run("MULTI", session);
@@ -66,6 +73,33 @@ suite("commands/limit-rollback", (test) => {
     assert.match(cluster.text(take(script)), /^OOM /);
     assert.equal(cluster.machine.takePublished(), []);
     assert.is(cluster.run("DBSIZE"), 0);
+  });
+
+  test("a release that leaves a marker key works above a limit, but nothing may grow there", () => {
+    const release = "redis.call('del', KEYS[1]) return redis.call('set', KEYS[2], ARGV[1])";
+    const run = (marker: string): string[] => ["EVAL", release, "2", "job", "released", marker];
+    for (const limit of ["LOCKS 1", "BYTES 300"]) {
+      const cluster = new Cluster();
+      const team = cluster.tenant("team");
+      for (const key of ["job", "other"]) cluster.run(`HSET ${key} me 1`, team);
+      cluster.run(`TENANT SET team ${limit}`);
+      assert.is(cluster.text(run("1"), team), "OK");
+      assert.match(cluster.text(run("1").with(4, "third"), team), /^QUOTA/);
+    }
+    for (const level of [FEATURES.limitRollback, BEFORE.level]) {
+      const cluster = new Cluster({ level });
+      for (const key of ["job", "other"]) cluster.run(`HSET ${key} me 1`);
+      const { machine, nowMs, wallMs } = cluster;
+      const aboveLimit = (marker: string): string => {
+        const operation = evaluation(release, ["job", "released"], marker);
+        const entry = localEntry({ level, nowMs, wallMs, operations: [operation] });
+        return JSON.stringify(
+          machine.apply({ ...entry, stateBytesMax: 300 }, machine.appliedSlot + 1),
+        );
+      };
+      assert.match(aboveLimit("x".repeat(500)), "OOM");
+      assert.match(aboveLimit("1"), level === BEFORE.level ? "OOM" : "OK");
+    }
   });
 
   test("an error that Redis has too keeps the earlier writes, whatever its text", () => {

@@ -8,11 +8,13 @@ import {
 } from "../../src/base/limits.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
+import { clientScripts } from "../script/client-scripts.ts";
 import { suite } from "../support/suite.ts";
 import { Cluster } from "./tenant-fixture.ts";
 
 const ENDLESS = ["EVAL", "while true do end", "0"];
-const SHORT = ["EVAL", "return 1", "0"];
+/** Too long for a tenant in debt. */
+const MEDIUM = ["EVAL", "for step = 1, 10000 do end return 1", "0"];
 const IN_DEBT = /^QUOTA tenant loud has used up its limit RATE of \d+ .* come back in (\d+) ms$/;
 const MEGABYTE = "x".repeat(1_000_000);
 
@@ -66,7 +68,7 @@ suite("commands/tenant script cache", (test) => {
 });
 
 suite("commands/tenant work", (test) => {
-  test("after an endless script, a tenant's scripts are rejected until RATE has paid for it", () => {
+  test("after an endless script, a tenant's longer scripts are rejected until RATE has paid for it", () => {
     let cluster = new Cluster();
     const [loud, quiet] = [cluster.tenant("loud", "RATE 500"), cluster.tenant("quiet", "RATE 500")];
     assert.match(
@@ -76,12 +78,49 @@ suite("commands/tenant work", (test) => {
     cluster = cluster.restarted();
     const waitMs = retryMs(cluster.text(ENDLESS, loud));
     assert.is(waitMs, 997);
-    assert.is(cluster.run(SHORT, quiet), 1);
+    assert.is(cluster.run(MEDIUM, quiet), 1);
     // Locks can still be taken and released without scripts.
     assert.is(cluster.text("SET lock me NX PX 1000", loud), "OK");
     assert.is(cluster.run("DELEX lock IFEQ me", loud), 1);
-    assert.is(retryMs(cluster.pass(waitMs - 1).text(SHORT, loud)), 1);
-    assert.is(cluster.pass(1).run(SHORT, loud), 1);
+    assert.is(retryMs(cluster.pass(waitMs - 1).text(MEDIUM, loud)), 1);
+    assert.is(cluster.pass(1).run(MEDIUM, loud), 1);
+  });
+
+  test("a tenant in debt can still run the scripts of all lock libraries", () => {
+    const cluster = new Cluster();
+    const [loud, free] = [cluster.tenant("loud", "RATE 1"), cluster.tenant("free")];
+    cluster.run(ENDLESS, loud);
+    for (const { client, body } of clientScripts) {
+      const [inDebt, expected] = [loud, free].map((session) =>
+        ["DEL lock other", "SET lock 7 PX 1000"].map((before) => {
+          cluster.run(before, session);
+          const script = ["EVAL", body, "2", "lock", "other", "7", "5000", "1", "1", "1"];
+          return [cluster.text(script, session), cluster.run("PTTL lock", session)];
+        }),
+      );
+      assert.equal(inDebt, expected, client);
+    }
+    retryMs(cluster.text(MEDIUM, loud));
+  });
+
+  test("a script of a tenant in debt is rolled back before any expensive command, at no charge", () => {
+    const cluster = new Cluster();
+    const loud = cluster.tenant("loud", "RATE 500");
+    cluster.run(["SET", "large", MEGABYTE], loud);
+    cluster.run("SADD small member", loud);
+    cluster.run(ENDLESS, loud);
+    const waitMs = retryMs(cluster.text(MEDIUM, loud));
+    const commands = [
+      "'append', 'large', 'x'",
+      "'keys', '*'",
+      "'SRANDMEMBER', 'small', -2",
+      "'setrange', 'new', 1000000, 'x'",
+    ];
+    for (const command of commands) {
+      const script = ["EVAL", `redis.call('incr', 'n') redis.pcall(${command})`, "0"];
+      assert.is(retryMs(cluster.text(script, loud)), waitMs, command);
+      assert.is(cluster.run("EXISTS n", loud), 0);
+    }
   });
 
   test("a high RATE does not make long scripts cheaper, and a low one does not block for hours", () => {
@@ -89,9 +128,9 @@ suite("commands/tenant work", (test) => {
       const cluster = new Cluster();
       const loud = cluster.tenant("loud", `RATE ${rate}`);
       cluster.run(ENDLESS, loud);
-      const waitMs = retryMs(cluster.text(SHORT, loud));
+      const waitMs = retryMs(cluster.text(MEDIUM, loud));
       cluster.run("TENANT SET loud RATE 0");
-      assert.is(cluster.run(SHORT, loud), 1, "removing the limit ends the wait");
+      assert.is(cluster.run(MEDIUM, loud), 1, "removing the limit ends the wait");
       return Math.round(waitMs / 1000) * 1000;
     });
     assert.equal(waitsMs, [10_000, TENANT_DEBT_MS_MAX]);
@@ -166,6 +205,6 @@ suite("commands/tenant work", (test) => {
     const cluster = new Cluster({ level: FEATURES.tenantWork - 1 });
     const loud = cluster.tenant("loud", "RATE 500");
     cluster.run(ENDLESS, loud);
-    assert.is(cluster.run(SHORT, loud), 1);
+    assert.is(cluster.run(MEDIUM, loud), 1);
   });
 });

@@ -75,6 +75,8 @@ import { WorkCounter } from "./work-counter.ts";
 /** Where the grant counter ends: its 48 bits last 8.9 years at a million grants per second. */
 const TOKEN_COUNTER_MAX = 2 ** 48 - 1;
 
+const NO_USAGE: UndoJournal["before"] = { stateBytes: 0, tenantKeys: 0, tenantBytes: 0 };
+
 export class Keyspace implements KeyspacePort {
   /** The feature level, which decides how operations behave, see `feature-level.ts`. */
   level = 0;
@@ -315,10 +317,12 @@ export class Keyspace implements KeyspacePort {
     const bounds = this.tenantBounds(db);
     if (bounds === null) return TENANT_GONE;
     const { size, bytes } = this.database(db);
-    if (more.keys > 0 && size + more.keys > bounds.locks) {
+    const { tenantKeys, tenantBytes } = this.#reusable;
+    if (more.keys > 0 && size + more.keys > Math.max(bounds.locks, tenantKeys)) {
       return tenantHasLocks(bounds);
     }
-    return more.bytes > 0 && bytes + more.bytes > bounds.bytes ? tenantHasBytes(bounds) : null;
+    const isOver = more.bytes > 0 && bytes + more.bytes > Math.max(bounds.bytes, tenantBytes);
+    return isOver ? tenantHasBytes(bounds) : null;
   }
 
   /** Why the tenant of a database may not have so many more waiters, or null; so for everybody else. */
@@ -380,8 +384,18 @@ export class Keyspace implements KeyspacePort {
 
   /** Why the state may not grow by so many bytes, or null. */
   growthRefusal(growth: number, promised = 0): ErrorReply | null {
-    if (growth <= 0 || this.stateBytes + promised + growth <= this.#entryBytesMax) return null;
+    const bytesMax = Math.max(this.#entryBytesMax, this.#reusable.stateBytes);
+    if (growth <= 0 || this.stateBytes + promised + growth <= bytesMax) return null;
     return STATE_TOO_LARGE;
+  }
+
+  /**
+   * A script or transaction may use again what it has freed, even above a limit. Otherwise a release that leaves a
+   * marker key, as Redisson's does, would be rolled back for as long as the limit is exceeded.
+   */
+  get #reusable(): UndoJournal["before"] {
+    const journal = this.#journal;
+    return journal === null || this.level < FEATURES.limitRollback ? NO_USAGE : journal.before;
   }
 
   /** The bytes of all keys of the group, as the bound counts them [K5]. */
@@ -617,12 +631,18 @@ export class Keyspace implements KeyspacePort {
 
   // --- undo ---
 
-  /** Starts to note changes. Ended by {@link keep} or {@link undo}. */
-  beginUndo(): void {
+  /** Starts to note changes. Ended by {@link keep} or {@link undo}. `tenantDb` is null for clients without a tenant. */
+  beginUndo(tenantDb: number | null): void {
     assert(this.#journal === null, "journals do not nest");
+    const tenant = tenantDb === null ? null : this.database(tenantDb);
     this.#journal = {
       records: [],
       bytes: 0,
+      before: {
+        stateBytes: this.stateBytes,
+        tenantKeys: tenant?.size ?? 0,
+        tenantBytes: tenant?.bytes ?? 0,
+      },
       nextRow: this.#rows.next,
       tokenCounter: this.#tokenCounter,
       expired: this.expired,

@@ -34,6 +34,12 @@ export interface UndoJournal {
   readonly records: UndoRecord[];
   /** Of the values that it keeps. */
   bytes: number;
+  /** The usage at the start: of the group, and of the tenant if there is one. */
+  readonly before: {
+    readonly stateBytes: number;
+    readonly tenantKeys: number;
+    readonly tenantBytes: number;
+  };
   readonly nextRow: number;
   readonly tokenCounter: number;
   readonly expired: number;

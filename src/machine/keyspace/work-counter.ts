@@ -16,6 +16,12 @@ export class WorkCounter {
   /** Infinity while no operation is metered. */
   #stepsMax = Infinity;
   #isCutShort = false;
+  #isForDebtor = false;
+
+  /** True while a script of a tenant in debt runs. Its work must be small, because no further charge deters it. */
+  get isForDebtor(): boolean {
+    return this.#isForDebtor;
+  }
 
   /** True if some work was left out, so the result of the operation is incomplete and must not be used. */
   get isCutShort(): boolean {
@@ -27,7 +33,8 @@ export class WorkCounter {
     return this.#stepsMax === Infinity ? null : this.#stepsMax;
   }
 
-  begin(stepsMax: number): void {
+  begin(stepsMax: number, isForDebtor: boolean): void {
+    this.#isForDebtor = isForDebtor;
     this.#steps = 0;
     this.#stepsMax = stepsMax;
   }
@@ -36,7 +43,13 @@ export class WorkCounter {
   end(): number {
     this.#stepsMax = Infinity;
     this.#isCutShort = false;
+    this.#isForDebtor = false;
     return this.#steps;
+  }
+
+  /** Notes that work was left out. */
+  cutShort(): void {
+    this.#isCutShort = true;
   }
 
   add(steps: number): void {
