@@ -130,7 +130,7 @@ export class LockCleanups {
 const AGAIN = ["UNKNOWN", "TRYAGAIN", "CLUSTERDOWN", "MISCONF"];
 
 /** True when an answer does not tell that the operation was executed. */
-function mayHaveFailed(reply: Reply): boolean {
+export function mayHaveFailed(reply: Reply): boolean {
   if (!isError(reply)) return false;
   const [code = ""] = reply.text.split(" ", 1);
   return AGAIN.includes(code);

@@ -85,6 +85,21 @@ suite("replica/script-order", (test) => {
     assert.equal(replies, ["1", '"1"', "OK"]);
   });
 
+  test("a pipeline of scripts that run alone may take longer than the request timeout, unless it is stuck", () => {
+    const world = ready({ timings: { requestTimeoutMs: 500 } });
+    run(world, script("b", "set f v"));
+    const pipeline = Array.from({ length: 400 }, () => script("b", "append {b}k x"));
+    const beganMs = world.clock.monotonic;
+
+    assert.is(run(world, ...pipeline).at(-1), "400");
+
+    assert.ok(world.clock.monotonic - beganMs > 500);
+    for (const id of [2, 3]) world.node(id).kill();
+    const stuck = send(world.node(1), pipeline);
+    world.pass(1_100);
+    assert.ok(stuck.every((answer) => answer.replies.length === 1));
+  });
+
   test("below the feature level of confinement, scripts keep their order by running alone", () => {
     const world = ready({ featureLevel: FEATURES.confinedScripts - 1 });
 

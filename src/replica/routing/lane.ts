@@ -63,6 +63,8 @@ export class Lane {
   linked: Set<KeySlot> | null = null;
   /** True while the request in flight must be the only one. */
   isExclusive = false;
+  /** The tick in which such a request last ran. The timeout of the requests that wait behind it starts again then. */
+  progressTick = 0;
   isAdvancing = false;
   /** How often requests were sent, how many replies have come, and the highest `sendIndex` among those. */
   #sent = 0;

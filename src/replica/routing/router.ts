@@ -30,6 +30,7 @@ import { sizeOf } from "../batch.ts";
 import type { NodeContext } from "../node-context.ts";
 import * as errors from "../error-replies.ts";
 import { InFlightLimit } from "../in-flight-limit.ts";
+import { mayHaveFailed } from "../lock-cleanups.ts";
 import type { Departures } from "./departures.ts";
 import type { EveryGroup } from "./every-group.ts";
 import type { Lane, RoutedSink, Way } from "./lane.ts";
@@ -101,7 +102,9 @@ export class Router {
   tick(): void {
     this.#everyGroup.goOn();
     const lateTick = this.#context.tick - this.#context.requestTicks;
-    this.#refuse(({ sinceTick }) => sinceTick <= lateTick, errors.NOT_ARRIVED_IN_TIME);
+    const isLate = ({ sinceTick, lane }: RoutedRequest): boolean =>
+      Math.max(sinceTick, lane.progressTick) <= lateTick;
+    this.#refuse(isLate, errors.NOT_ARRIVED_IN_TIME);
     this.#advanceAll();
   }
 
@@ -169,6 +172,7 @@ export class Router {
   readonly #answered = (request: RoutedRequest, reply: Reply): void => {
     const { lane } = request;
     const hasComeBack = isMoved(reply);
+    if (lane.isExclusive && !mayHaveFailed(reply)) lane.progressTick = this.#context.tick;
     lane.noteReplied(request, !hasComeBack);
     if (hasComeBack) this.#cameBack(request, reply);
     else request.sink.resolve(reply);
