@@ -1,5 +1,12 @@
 /** Route schemas, used to validate requests and to generate `/openapi.json`. */
-import { LOCK_LIST_COUNT_MAX, LOCK_PRIORITY_MAX, LOCK_WAIT_MS_MAX } from "../base/limits.ts";
+import {
+  EXPIRE_MS_MAX,
+  LOCK_LIST_COUNT_MAX,
+  LOCK_PERMITS_MAX,
+  LOCK_PRIORITY_MAX,
+  LOCK_WAIT_MS_MAX,
+  LOCK_WAITERS_MAX,
+} from "../base/limits.ts";
 import * as answers from "./answers.ts";
 
 /** Validated by {@link list}. */
@@ -16,6 +23,7 @@ const text = { type: "string" } as const;
 const lease = {
   type: "integer",
   minimum: 1,
+  maximum: EXPIRE_MS_MAX,
   description: "The lease in milliseconds. The lock is released when the lease expires.",
 } as const;
 const wait = {
@@ -24,6 +32,7 @@ const wait = {
   maximum: LOCK_WAIT_MS_MAX,
   description: "How long to wait for the lock, in milliseconds",
 } as const;
+const permits = { type: "integer", minimum: 1, maximum: LOCK_PERMITS_MAX } as const;
 const owner = {
   ...text,
   minLength: 1,
@@ -123,12 +132,11 @@ export const acquire = {
       ttlMs: lease,
       waitMs: wait,
       mode: { ...text, enum: ["exclusive", "shared", "permits"] },
-      permits: { type: "integer", minimum: 1, description: "The number of permits to acquire" },
-      limit: { type: "integer", minimum: 1, description: "The total number of permits" },
+      permits: { ...permits, description: "The number of permits to acquire" },
+      limit: { ...permits, description: "The total number of permits" },
       priority: { type: "integer", minimum: 0, maximum: LOCK_PRIORITY_MAX },
       delayMs: {
-        type: "integer",
-        minimum: 0,
+        ...wait,
         description: "Milliseconds for which the lock stays unavailable if this lease expires",
       },
       data: { ...text, description: "A note that is shown with the holder or waiter" },
@@ -203,16 +211,25 @@ export const setOptions = {
     properties: {
       limit: {
         ...setting,
+        maximum: LOCK_PERMITS_MAX,
         description: "The total number of permits; overrides the limit in requests",
       },
       policy: { ...text, enum: ["fifo", "priority"] },
-      maxttl: { ...setting, description: "The maximum lease, in milliseconds" },
-      delay: {
+      maxttl: {
         ...setting,
+        maximum: EXPIRE_MS_MAX,
+        description: "The maximum lease, in milliseconds",
+      },
+      delay: {
+        ...wait,
         description:
           "Milliseconds for which the lock stays unavailable after a lease expires or a session is lost",
       },
-      maxwaiters: { ...setting, description: "The maximum length of the queue" },
+      maxwaiters: {
+        ...setting,
+        maximum: LOCK_WAITERS_MAX,
+        description: "The maximum length of the queue",
+      },
     },
   },
   response: answers.optionsSet,

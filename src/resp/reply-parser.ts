@@ -89,6 +89,7 @@ export function isErrorReply(reply: ClientReply): reply is ErrorReply {
   return typeof reply === "object" && reply !== null && "kind" in reply && reply.kind === "error";
 }
 
+/** RESP integers have 64 bits. Values above 2^53 are rounded, but leases and counts stay below that. */
 function integer(line: string): number | null {
-  return /^-?[0-9]{1,15}$/.test(line) ? Number(line) : null;
+  return /^-?[0-9]{1,19}$/.test(line) ? Number(line) : null;
 }

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import fc from "fast-check";
 import * as assert from "uvu/assert";
+import { EXPIRE_MS_MAX } from "../../src/base/limits.ts";
 import { toBytes } from "../../src/config/values.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
@@ -93,6 +94,11 @@ suite(
           assert.equal([body["owner"], body["remainingMs"]], [owner, 50_000], fields);
           assert.is(await redis.call("GETDEL", "job"), toBytes(owner));
         }
+        // The longest lease has 16 digits, in the grant and in every list of locks.
+        const longest = await take(`"owner":"a","ttlMs":${EXPIRE_MS_MAX}`);
+        assert.is(longest.body["remainingMs"], EXPIRE_MS_MAX);
+        assert.is((await send("GET /v1/locks")).status, 200);
+        await redis.call("DEL", "job");
         await send("PATCH /v1/locks/set/options", '{"maxttl":"7","delay":5}');
         await send("PATCH /v1/locks/set/options", '{"delay":null}');
         const { body: options } = await send("GET /v1/locks/set/options");
@@ -105,6 +111,15 @@ suite(
         const leases = ["true", "null", "[5]", "0", "1.5", '" "', '"5s"', "9007199254740993"];
         for (const lease of [...leases, "1.00000000000000000001"]) {
           assertError(await take(`"owner":"a","ttlMs":${lease}`), 400, 'field "ttlMs"');
+        }
+        for (const field of ["ttlMs", "delayMs", "permits", "limit"]) {
+          const fields = { owner: "a", ttlMs: 1, mode: "permits", [field]: 1e21 };
+          const response = await send("POST /v1/locks/job", JSON.stringify(fields));
+          assertError(response, 400, `field "${field}" must be <=`);
+        }
+        for (const field of ["limit", "maxttl", "delay", "maxwaiters"]) {
+          const response = await send("PATCH /v1/locks/set/options", `{"${field}":1e21}`);
+          assertError(response, 400, `field "${field}" must be <=`);
         }
         assertError(await take('"owner":"a","ttlMs":1,"waitMs":false'), 400, 'field "waitMs"');
         assertError(await take('"owner":"a","ttlMs":1,"mode":"read"'), 400, "exclusive, shared");
