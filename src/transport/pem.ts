@@ -10,8 +10,7 @@ export interface PemBlock {
   readonly pem: string | null;
 }
 
-/** Captures the text before the BEGIN marker on its line, and the label. */
-const BEGIN = /-----BEGIN (?<=(.{0,256})-----BEGIN )([A-Z0-9 ]+)-----/g;
+const BEGIN = /-----BEGIN ([A-Z0-9 ]+)-----/g;
 
 /** Traditional encrypted keys have these headers before the base64 text. */
 const ENCRYPTION_HEADERS = /^\s*Proc-Type: ?4,ENCRYPTED\s+DEK-Info: ?([\w-]+,[0-9A-Fa-f]+)/;
@@ -43,7 +42,8 @@ function textBlocks(file: Buffer): PemBlock[] | null {
   const markers = [...text.matchAll(BEGIN)];
   if (markers.length === 0) return null;
   return markers.flatMap((marker, index) => {
-    const [{ length }, before = "", label = ""] = marker;
+    const [{ length }, label = ""] = marker;
+    const before = text.slice(text.lastIndexOf("\n", marker.index) + 1, marker.index);
     // A certificate authority that was commented out must not be trusted again.
     if (/^\s*(#|;|\/\/)|\w$/.test(before)) return [];
     const rest = text.slice(marker.index + length, markers[index + 1]?.index);

@@ -105,7 +105,13 @@ suite(
     test("an authority that is commented out is not trusted", async () => {
       await withFixture(({ files, save }) => {
         const other = text(files.cert);
-        for (const off of [`# ${other}`, other.replace(/^(?=.)/gm, "#"), `OLD${other}`]) {
+        const twoOnOneLine = `# ${(other + other).replaceAll("\n", " ")}\n`;
+        for (const off of [
+          `# ${other}`,
+          twoOnOneLine,
+          other.replace(/^(?=.)/gm, "#"),
+          `OLD${other}`,
+        ]) {
           const ca = save(off + text(files.ca));
           assert.is(material(loadPeerTls({ ...files, ca })).ca, text(files.ca));
         }
