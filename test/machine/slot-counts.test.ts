@@ -3,6 +3,7 @@ import * as fc from "fast-check";
 import * as assert from "uvu/assert";
 import { isInRange } from "../../src/base/hash-slot.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
+import { SlotCounts } from "../../src/machine/keyspace/slot-counts.ts";
 import { CommandRig } from "../commands/command-rig.ts";
 import { suite } from "../support/suite.ts";
 
@@ -40,5 +41,17 @@ suite("machine/slot-counts", (test) => {
       }
     });
     fc.assert(property);
+  });
+
+  test("the counts of a small database take little memory", () => {
+    const usedBytes = (): number => {
+      const { arrayBuffers, heapUsed } = process.memoryUsage();
+      return arrayBuffers + heapUsed;
+    };
+    const before = usedBytes();
+    // As with 200 tenants in 16 groups.
+    const all = Array.from({ length: 3_200 }, () => new SlotCounts());
+    for (const counts of all) counts.add("a", 1, 1);
+    assert.ok(usedBytes() - before < all.length * 10_000);
   });
 });

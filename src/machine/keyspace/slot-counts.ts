@@ -1,6 +1,6 @@
 /** The number of keys in each hash slot of one database. Not part of the state. */
 import type { SlotRange } from "../../base/hash-slot.ts";
-import { HASH_SLOTS, hashSlot } from "../../base/hash-slot.ts";
+import { hashSlot } from "../../base/hash-slot.ts";
 
 export interface KeyCounts {
   readonly keys: number;
@@ -8,24 +8,27 @@ export interface KeyCounts {
   readonly withDeadline: number;
 }
 
+/** Stores only the slots that have keys, because there is one instance for each database of each group. */
 export class SlotCounts {
-  readonly #keys = new Int32Array(HASH_SLOTS);
-  readonly #withDeadline = new Int32Array(HASH_SLOTS);
+  readonly #slots = new Map<number, { keys: number; withDeadline: number }>();
 
   /** Adds to both counts of the key's slot; the numbers may be negative. */
   add(key: string, keys: number, withDeadline: number): void {
     const slot = hashSlot(key);
-    this.#keys[slot] = (this.#keys[slot] ?? 0) + keys;
-    this.#withDeadline[slot] = (this.#withDeadline[slot] ?? 0) + withDeadline;
+    const counts = this.#slots.get(slot) ?? { keys: 0, withDeadline: 0 };
+    counts.keys += keys;
+    counts.withDeadline += withDeadline;
+    if (counts.keys === 0 && counts.withDeadline === 0) this.#slots.delete(slot);
+    else this.#slots.set(slot, counts);
   }
 
-  in(range: SlotRange): KeyCounts {
-    return { keys: sum(this.#keys, range), withDeadline: sum(this.#withDeadline, range) };
+  in({ first, last }: SlotRange): KeyCounts {
+    const total = { keys: 0, withDeadline: 0 };
+    for (const [slot, { keys, withDeadline }] of this.#slots) {
+      if (slot < first || slot > last) continue;
+      total.keys += keys;
+      total.withDeadline += withDeadline;
+    }
+    return total;
   }
-}
-
-function sum(counts: Int32Array, { first, last }: SlotRange): number {
-  let total = 0;
-  for (let slot = first; slot <= last; slot += 1) total += counts[slot] ?? 0;
-  return total;
 }
