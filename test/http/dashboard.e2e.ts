@@ -35,6 +35,16 @@ async function withPage(
   }
 }
 
+/** Finds and measures an element in one step. `boundingBox()` takes two, and returns null if a refresh falls between them. */
+async function boxOf(
+  page: Page,
+  selector: string,
+): Promise<Record<"x" | "y" | "width" | "height", number>> {
+  return page.evaluate(
+    `document.querySelector(${JSON.stringify(selector)}).getBoundingClientRect().toJSON()`,
+  );
+}
+
 suite(
   "http/dashboard",
   (test) => {
@@ -125,10 +135,16 @@ suite(
           await row.getByRole("button", { name: "Show all" }).last().click();
           while ((await text.inputValue()) !== owner) await page.waitForTimeout(50);
           await page.getByRole("button", { name: "Close" }).click();
-          assert.ok(((await row.boundingBox())?.height ?? 1e9) < 200);
+          assert.ok((await boxOf(page, "#locks tbody tr")).height < 200);
           assert.ok(await page.evaluate("document.body.scrollWidth <= innerWidth"));
 
-          await row.getByRole("button", { name: "Break", exact: true }).click();
+          // The click counts although the list is refreshed between press and release.
+          const { x, y, width, height } = await boxOf(page, "#locks button.danger");
+          await page.mouse.move(x + width / 2, y + height / 2);
+          await page.mouse.down();
+          await page.waitForResponse("**/v1/locks?*");
+          await page.waitForRequest("**/v1/locks?*");
+          await page.mouse.up();
           await page.getByRole("button", { name: "Break lock" }).click();
           await row.waitFor({ state: "detached" });
           assert.is(await redis.call("EXISTS", key), 0);
@@ -236,8 +252,8 @@ suite(
           await page.keyboard.press("Enter");
           await page.locator("#locks li", { hasText: "worker-2" }).waitFor();
           await tabTo("Break");
-          const place = await focused.boundingBox();
-          assert.ok(place !== null && place.x >= 0 && place.x + place.width <= 360);
+          const place = await boxOf(page, ":focus");
+          assert.ok(place.x >= 0 && place.x + place.width <= 360);
           assert.ok(await page.evaluate("document.documentElement.scrollWidth <= innerWidth"));
           const colors = "const { color, backgroundColor } = getComputedStyle(document.body);";
           const [text, back] = (await page.evaluate(

@@ -351,7 +351,8 @@ async function showLocks(): Promise<void> {
 function showRows(locks: readonly Lock[], queue: readonly Waiter[], more: string): void {
   const rows = locks.map((lock) => row(lock, lock.key === open ? queue : null));
   const body = find("#locks tbody");
-  // A button that is being used stays where it is.
+  // Replacing a button between press and release would lose the click. The next refresh updates the rows.
+  if (body.querySelector("button:active") !== null) return;
   if (body.contains(document.activeElement)) {
     const focused = document.activeElement?.getAttribute("data-of") ?? "";
     body.replaceChildren(...rows);
