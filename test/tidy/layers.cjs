@@ -20,17 +20,23 @@
 
 /** @type {readonly Layer[]} */
 const layers = [
-  { folder: "base", rank: 0, pure: true, holds: "limits, ports, containers" },
+  { folder: "base", rank: 0, pure: true, holds: "limits, I/O interfaces, data structures" },
   { folder: "resp", rank: 1, pure: true, holds: "RESP2 and RESP3 codecs" },
   { folder: "paxos", rank: 1, pure: true, holds: "Multi-Paxos for one group" },
   { folder: "machine", rank: 1, pure: true, holds: "replicated state machine" },
-  { folder: "cluster", rank: 1, pure: true, holds: "cluster map" },
+  { folder: "cluster", rank: 1, pure: true, holds: "list of Paxos groups and slot moves" },
   { folder: "wire", rank: 2, pure: true, holds: "message, log and snapshot codecs" },
   { folder: "commands", rank: 2, pure: true, holds: "command definitions" },
   { folder: "transport", rank: 2, pure: false, holds: "peer connections, TLS" },
-  { folder: "config", rank: 2, pure: false, holds: "options" },
+  { folder: "config", rank: 2, pure: false, holds: "configuration options" },
   { folder: "storage", rank: 3, pure: false, holds: "log and checkpoint files" },
-  { folder: "replica", rank: 3, pure: false, ports: true, holds: "runs groups, routes requests" },
+  {
+    folder: "replica",
+    rank: 3,
+    pure: false,
+    ports: true,
+    holds: "runs Paxos groups, routes requests",
+  },
   { folder: "server", rank: 4, pure: false, holds: "RESP server" },
   {
     folder: "http",
@@ -45,7 +51,7 @@ const layers = [
     rank: 5,
     pure: false,
     packages: ["@opentelemetry", "pino", "pino-pretty", "wasmoon-lua5.1"],
-    holds: "startup and wiring",
+    holds: "node startup and shutdown",
   },
   {
     folder: "client",

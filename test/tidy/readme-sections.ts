@@ -264,7 +264,7 @@ function layerTable(): string {
   );
   if (absent.length === 0) return table;
   const names = absent.map(({ folder }) => `\`${folder}\``).join(", ");
-  return `${table}\nPlanned, without code yet: ${names}.\n`;
+  return `${table}\nThe diagram also shows planned directories that have no code yet: ${names}.\n`;
 }
 
 function dependencyTable(): string {
