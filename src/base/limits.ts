@@ -14,7 +14,7 @@ import { assert } from "./assert.ts";
 /** Estimated size at which a batch is closed. This keeps each apply and each frame short. */
 export const ENTRY_BYTES_MAX = 1024 * 1024;
 
-/** Commands in one transaction or log entry. Applying them blocks the node for about 5 ms. */
+/** Commands in one transaction or log entry. Running this many commands blocks the node for about 5 ms. */
 export const ENTRY_OPERATIONS_MAX = 4096;
 
 /**
@@ -52,23 +52,27 @@ export const UNHURRIED_LOG_BYTES_MAX = 256 * 1024;
 export const LONE_WINDOW_SLOTS = 2;
 
 /**
- * HTTP connections. A new connection replaces the least recently used one of the tenant that has the most. Users
- * without a tenant count as one tenant, and so do unauthenticated connections.
+ * HTTP connections. At the limit, the node makes room by closing the least recently used connection of the tenant with
+ * the most connections. When the node picks a connection to close, it treats all users without a tenant as one tenant,
+ * and all unauthenticated clients as another.
  */
 export const HTTP_CONNECTIONS_MAX = 1_024;
 
-/** HTTP requests waiting for locks. The remaining connections stay available for probes and releases. */
+/**
+ * HTTP requests waiting for locks. The limit keeps some of the 1,024 HTTP connections free for health checks and lock
+ * releases.
+ */
 export const HTTP_WAITS_MAX = 768;
 
 /**
- * HTTP request line and headers. The longest key fits when percent-encoded.
+ * HTTP request line and headers. The limit leaves room for the longest key, percent-encoded, in the URL.
  *
- * Each byte of a key can take three characters, which leaves 16 KB for the rest. All connections together can hold
- * 208 MB.
+ * Each byte of a key can take three characters, which leaves 16 KB for the rest. All connections together can hold 208
+ * MB.
  */
 export const HTTP_HEAD_BYTES_MAX = 208 * 1024;
 
-/** Size of an HTTP request body. It holds only short fields, such as the owner and `data`. */
+/** Size of an HTTP request body. A request body holds only short fields, such as the owner and `data`. */
 export const HTTP_BODY_BYTES_MAX = 64 * 1024;
 
 /** Writes in progress. Further writes receive `TRYAGAIN`, which protects memory. */
@@ -82,7 +86,7 @@ export const BYTES_IN_FLIGHT_MAX = 256 * 1024 * 1024;
 // --- groups ---------------------------------------------------------------------------------------
 
 /**
- * Groups. Each has its own log and leader lease.
+ * Groups. Each group adds overhead, because it has its own Paxos log and leader.
  *
  * A SCAN cursor also encodes the group.
  */
@@ -95,7 +99,8 @@ export const PACKET_ROWS = 1_000;
 export const PACKET_BYTES = 512 * 1024;
 
 /**
- * Records in a hash slot that is moved. The slot must fit into one log entry, so a larger slot stays in its group.
+ * Records in a hash slot that is moved. A hash slot is moved in one log entry, so a slot with more keys, waiters and
+ * other records cannot be moved.
  *
  * This includes the rows that must move with the slot, and allows 16,000 waiters with their sessions.
  */
@@ -107,16 +112,25 @@ export const PACKET_BYTES_MAX = 7 * 1024 * 1024;
 /** How long a group sends no hash slots after a cluster-wide command has found a packet in transit. */
 export const MOVES_PAUSE_MS = 100;
 
-/** Concurrent moves. The cluster map lists them all and is written as a whole. */
+/**
+ * Concurrent moves of hash slots between groups. All active moves are stored in one record, which is rewritten on every
+ * change.
+ */
 export const MOVES_OPEN_MAX = 64;
 
-/** Keys, ranges and options in one `PAXOS.MOVE`. Each move is stored in the cluster map. */
+/**
+ * Keys, ranges and options in one `PAXOS.MOVE`. The arguments of a move are stored in the cluster's metadata, which
+ * must stay small.
+ */
 export const MOVE_PARTS_MAX = 64;
 
 /** Finished moves that PAXOS.MOVES still lists. */
 export const MOVES_KEPT_MAX = 32;
 
-/** Undeclared keys from other groups that a script can use. The script is rolled back and run again for each one. */
+/**
+ * Keys that a script uses without listing them in `KEYS`, if they are in other groups. For each such key, Paxlock rolls
+ * the script back, moves the keys into one group and runs the script again.
+ */
 export const SCRIPT_RERUNS_MAX = 16;
 
 /**
@@ -127,10 +141,13 @@ export const TOKEN_EPOCH_MAX = 31;
 
 // --- nodes ----------------------------------------------------------------------------------------
 
-/** Highest node ID. Ballots and handshakes store it in one byte. */
+/** Highest node ID. Messages between nodes store the node ID in one byte. */
 export const NODE_ID_MAX = 255;
 
-/** Nodes. Every node connects to all others, and larger majorities slow down writes. Use at most seven. */
+/**
+ * Nodes. Every node connects to all others, and larger majorities slow down writes. Use at most seven nodes in
+ * practice.
+ */
 export const CLUSTER_NODES_MAX = 16;
 
 /**
@@ -148,7 +165,8 @@ export const PEER_HANDSHAKES_MAX = 64;
 // --- between nodes -------------------------------------------------------------------------------
 
 /**
- * Requests forwarded to the leader of one group. The group keeps their replies in case one is lost.
+ * Requests forwarded to the leader of one group. The number is limited because each reply is stored, so that it can be
+ * sent again if it is lost.
  *
  * The count runs from the oldest unanswered operation to the newest, and allows ten thousand clients of one node.
  * Further requests receive TRYAGAIN.
@@ -219,7 +237,7 @@ export const SNAPSHOTS_SENT_MAX = 4;
 /** Snapshots that a node receives at once. Each holds a second copy of a group's state in memory. */
 export const SNAPSHOTS_RECEIVED_MAX = 2;
 
-/** `PAXOS.*` commands in progress. Each waits for other nodes or for a change to take effect. */
+/** `PAXOS.*` commands in progress. These commands can stay open for a long time while they wait for other nodes. */
 export const ADMIN_REQUESTS_MAX = 256;
 
 /** Nesting depth of replies between nodes: that of script replies, plus their envelopes. The decoder is recursive. */
@@ -286,7 +304,7 @@ export const STORAGE_RETRY_MS = 500;
 
 // --- commands and databases ----------------------------------------------------------------------
 
-/** Databases. This is the Redis default. */
+/** Databases. Redis has the same number by default. */
 export const DATABASES = 16;
 
 /**
@@ -305,21 +323,21 @@ export const TENANTS_DATABASE = USERS_DATABASE + 1;
 export const FIRST_TENANT_DATABASE = TENANTS_DATABASE + 1;
 
 /**
- * Tenants. Each has a database, and the log stores database numbers in one byte.
+ * Tenants. The number is limited because each tenant has its own database, and database numbers are stored in one byte.
  *
  * The number 255 means all databases, which leaves room for 221 tenants. The rest is reserved.
  */
 export const TENANTS_MAX = 200;
 
-/** Length of a tenant name. Error messages include it. */
+/** Length of a tenant name. Tenant names must be short, because error messages include them. */
 export const TENANT_NAME_BYTES_MAX = 64;
 
-/** Highest value of a tenant limit. Sums of such values stay exact. */
+/** Highest value of a tenant limit. Sums of larger values might not be exact in JavaScript. */
 export const TENANT_LIMIT_MAX = 1_000_000_000_000;
 
 /**
- * Connections reserved for users without a tenant. Administrators and monitoring can then always log in. At most a
- * tenth of `maxclients` is reserved.
+ * Connections reserved for users without a tenant. The reserve lets administrators and monitoring log in even when
+ * tenants use all other connections. At most a tenth of `maxclients` is reserved.
  *
  * See {@link RESERVED_CLIENTS_PARTS}.
  */
@@ -328,22 +346,32 @@ export const RESERVED_CLIENTS_MAX = 64;
 /** At most one in this many connections is reserved, so that a small node still has room for its tenants. */
 export const RESERVED_CLIENTS_PARTS = 10;
 
-/** Request or reply size that counts as one more request against `RATE`. Lock commands are far smaller. */
+/**
+ * Request or reply size that counts as one more request against `RATE`. Ordinary lock commands are far smaller, so each
+ * counts as one request.
+ */
 export const TENANT_REQUEST_BYTES = 4096;
 
-/** Time for which one expensive request can throttle a tenant. One mistake must not lock it out for hours. */
+/**
+ * Time for which one expensive request can throttle a tenant. The time is capped so that one mistake cannot lock a
+ * tenant out for hours.
+ */
 export const TENANT_DEBT_MS_MAX = 30_000;
 
 /** A node reads a tenant's requests at this multiple of its RATE at most, plus {@link TENANT_PACE_EXTRA}. */
 export const TENANT_PACE_FACTOR = 2;
 
 /**
- * Requests per second that a node reads from a tenant beyond twice its `RATE`. Rejecting them costs a few percent of
- * a core. Further requests wait in their connections.
+ * Requests per second that a node reads from a tenant, in addition to twice its `RATE`. A node reads at most 2 × `RATE`
+ * + 2,000 requests per second from a tenant, because even rejecting a request costs CPU time. If the tenant sends
+ * faster, its requests wait unread in its TCP connections.
  */
 export const TENANT_PACE_EXTRA = 2_000;
 
-/** Script steps that count as one more request against `RATE`. They take about as much CPU time. */
+/**
+ * Script steps that count as one more request against `RATE`. A step is about one Lua instruction, and 1,000 steps take
+ * about as much CPU time as one simple request.
+ */
 export const TENANT_REQUEST_STEPS = 1_000;
 
 /**
@@ -353,25 +381,30 @@ export const TENANT_REQUEST_STEPS = 1_000;
 export const TENANT_REQUEST_MS_MAX = 2_000;
 
 /**
- * Steps in one request of a tenant that has a `RATE`. Long requests delay other tenants. Above a `RATE` of 500 per
- * group, the limit rises in proportion, up to five times. Four bytes allocated or returned count as one step.
+ * Script steps (Lua instructions) in one request of a tenant that has a `RATE`. Long requests are limited because they
+ * delay other tenants. The limit is 1 million steps up to a `RATE` of 500 per group, and grows in proportion to the
+ * rate, up to 5 million steps. Every four bytes that a request allocates or returns also count as one step.
  *
  * This is about 10 ms, or thousands of commands in a script.
  */
 export const TENANT_REQUEST_STEPS_LEAST = 1_000_000;
 
-/** Steps per request that do not count against `RATE`. The scripts of lock libraries need fewer. */
+/**
+ * Script steps (Lua instructions) per request that do not count against `RATE`. The scripts of lock libraries stay
+ * below this number, so each counts as one request.
+ */
 export const TENANT_FREE_STEPS = 2_000;
 
 /**
- * Steps by which a tenant may exceed its `RATE` in a group. This is a few milliseconds of work. Beyond it, long scripts,
+ * Script steps (Lua instructions) that a tenant may run in a burst above its `RATE`, per group. The burst allowance
+ * equals a few milliseconds of CPU time. A tenant that exceeds the allowance is throttled: its long scripts,
  * transactions, scans and value reads receive `QUOTA`.
  */
 export const TENANT_BURST_STEPS = 500_000;
 
 /**
- * Steps in a script of a tenant that is beyond {@link TENANT_BURST_STEPS}. Lock libraries release and extend locks by
- * script, and need about 1,000.
+ * Script steps (Lua instructions) in one script of a throttled tenant. A throttled tenant can still release and extend
+ * locks, because the scripts of lock libraries need only about 1,000 steps.
  */
 export const TENANT_DEBTOR_STEPS = 5_000;
 
@@ -382,7 +415,8 @@ export const TENANT_DEBTOR_STEPS = 5_000;
 export const TENANT_LONG_RATE_MAX = 500;
 
 /**
- * Scripts from a tenant's `SCRIPT LOAD`. The oldest is evicted, because tenants cannot run `SCRIPT FLUSH`.
+ * Scripts from a tenant's `SCRIPT LOAD`. At the limit, the oldest script is evicted, because tenants cannot run `SCRIPT
+ * FLUSH`.
  *
  * The limit applies per group. Redisson has a few hundred scripts in all.
  */
@@ -392,7 +426,7 @@ export const TENANT_LOADED_SCRIPTS_MAX = 1_024;
 export const TENANT_LOADED_SCRIPT_BYTES_MAX = 1024 * 1024;
 
 /**
- * Cached scripts from a tenant's `EVAL`. The oldest is evicted.
+ * Cached scripts from a tenant's `EVAL`. At the limit, the tenant's oldest script is evicted.
  *
  * The limit applies per group.
  */
@@ -407,17 +441,18 @@ export const STATE_DATABASES = FIRST_TENANT_DATABASE + TENANTS_MAX;
 /** Bits of a password from ACL GENPASS, as in Redis. */
 export const PASSWORD_BITS_MAX = 4096;
 
-/** Users. Every node keeps them in memory and scans them after each change. */
+/** Users. Every node keeps all users in memory and scans them whenever a user changes. */
 export const USERS_MAX = 4096;
 
 /**
- * Name, passwords and rules of a user. Each script carries the rules through the log.
+ * Name, passwords and rules of a user. The user's ACL rules are written to the replicated log with every script that
+ * the user runs.
  *
  * Every command of the script is checked against them.
  */
 export const USER_BYTES_MAX = 8 * 1024;
 
-/** Key length. Keys are repeated in the log, the state and `SCAN` replies. */
+/** Key length. Long keys are costly, because the log, the state and `SCAN` replies all repeat them. */
 export const KEY_BYTES_MAX = 64 * 1024;
 
 /**
@@ -427,14 +462,18 @@ export const KEY_BYTES_MAX = 64 * 1024;
  */
 export const PATTERN_BYTES_MAX = 1024;
 
-/** Length of a client or library name. Each connection stores it, and `CLIENT LIST` repeats it. */
+/** Length of a client or library name. Names must be short, because `CLIENT LIST` returns them for every connection. */
 export const CLIENT_NAME_BYTES_MAX = 1024;
 
-/** Values replaced or deleted by a script or transaction. They are kept for a rollback. */
+/**
+ * Values replaced or deleted by a script or transaction. The old values stay in memory in case the changes must be
+ * rolled back.
+ */
 export const SCRIPT_REPLACED_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Elements that one command combines or samples, as in `SUNION` or `SRANDMEMBER`. The command blocks the node.
+ * Elements that one command combines or samples, as in `SUNION` or `SRANDMEMBER`. The node serves no other client while
+ * such a command runs.
  *
  * A key that is named twice counts twice.
  */
@@ -443,12 +482,12 @@ export const COMBINED_ELEMENTS_MAX = 100_000;
 /** Memory overhead that is counted for each hash field and each list or set element. */
 export const ELEMENT_OVERHEAD_BYTES = 100;
 
-/** Size of a value, collection or script. A large log entry delays every lock in its group. */
+/** Size of a value, collection or script. Replicating a larger value would delay other lock requests. */
 export const VALUE_BYTES_MAX = 1024 * 1024;
 
 /**
- * Elements in a list. A checkpoint rewrites the whole list after any change, so only one list per database may exceed
- * 10,485 elements.
+ * Elements in a list. Only one list per database may exceed 10,485 elements, because a changed list is saved to disk as
+ * a whole.
  *
  * See `LIST_SCANNED_MAX`. Only the elements' own bytes count towards `VALUE_BYTES_MAX`. `redis-benchmark` pushes
  * 200,000 elements.
@@ -462,14 +501,14 @@ export const LIST_ELEMENTS_MAX = 250_000;
 export const LIST_SCANNED_MAX = Math.floor(VALUE_BYTES_MAX / ELEMENT_OVERHEAD_BYTES);
 
 /**
- * All keys and values of one command. They must fit into one log entry.
+ * All keys and values of one command. A command must fit into one entry of the replicated log.
  *
  * They also travel between nodes in one frame.
  */
 export const OPERATION_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
- * Lease or expiry time. A deadline is the sum of two times and must be an exact integer in JavaScript.
+ * Lease or expiry time. The current time plus the lease must still be an exact integer in JavaScript.
  *
  * This is about 142,000 years.
  */
@@ -484,8 +523,8 @@ export const EXPIRE_MS_MAX = 2 ** 52;
 export const ITEM_OVERHEAD_BYTES = 256;
 
 /**
- * Memory for keys and values. This holds about three million locks. The limit is lower if it exceeds about 40% of the
- * smallest node's heap, because receiving a snapshot needs a second copy.
+ * Memory for keys and values. One gigabyte holds about three million locks. Keys and values are also limited to about
+ * 40% of the smallest node's heap, because a node needs room for a second copy while it receives a snapshot.
  *
  * Each key counts with its value and {@link ITEM_OVERHEAD_BYTES}. The leader records the lowest limit of all nodes in
  * the log.
@@ -509,7 +548,7 @@ export const HEAP_BASE_BYTES = 64 * 1024 * 1024;
 export const OUTSIDE_HEAP_BYTES = 128 * 1024 * 1024;
 
 /**
- * Keys in one database of one group. The indexes are sized for this number.
+ * Keys in one database of one group. The in-memory key indexes cannot hold more keys.
  *
  * The memory limit is reached first, unless there is one group and the keys are short.
  */
@@ -523,7 +562,7 @@ export const DATABASE_KEYS_MAX = 4 * 1024 * 1024;
 export const EXPIRED_PER_ENTRY_MAX = 1_000;
 
 /**
- * Cached scripts from `EVAL`. The oldest is evicted, as in Redis 7.4.
+ * Cached scripts from `EVAL`. When the cache is full, the oldest script is evicted, as in Redis 7.4.
  *
  * Redis keeps 500.
  */
@@ -532,26 +571,26 @@ export const EVALUATED_SCRIPTS_MAX = 512;
 /** Total size of the cached scripts from EVAL. */
 export const EVALUATED_SCRIPT_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Scripts from `SCRIPT LOAD`. They are never evicted, and every group stores a copy. */
+/** Scripts from `SCRIPT LOAD`. Loaded scripts stay in memory until `SCRIPT FLUSH`, and every group stores a copy. */
 export const LOADED_SCRIPTS_MAX = 4_096;
 
 /** Total size of the scripts from SCRIPT LOAD in one group. */
 export const LOADED_SCRIPT_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Owner length in `LOCK.*` commands. Every waiter stores its owner, and `LOCK.QUEUE` repeats it.
+ * Owner length in `LOCK.*` commands. Owner names must be short, because one is stored with every queued request.
  *
  * SET accepts any value.
  */
 export const LOCK_OWNER_BYTES_MAX = 1024;
 
-/** Size of `DATA`. It is meant for a short note, such as a host name. */
+/** Size of `DATA`. The `DATA` option of a lock is meant for a short note, such as a host name. */
 export const LOCK_DATA_BYTES_MAX = 4096;
 
-/** Size of `REASON`. It is stored with the lock and sent to all subscribers. */
+/** Size of `REASON`. The reason for a break or revoke is stored with the lock and sent to all subscribers. */
 export const LOCK_REASON_BYTES_MAX = 1024;
 
-/** `WAIT`, `DELAY` or `CLAIM`. This is the longest Node.js timer, about 24 days. */
+/** `WAIT`, `DELAY` or `CLAIM`. Node.js timers cannot run for longer than about 24 days. */
 export const LOCK_WAIT_MS_MAX = 2 ** 31 - 1;
 
 /** Default time for claiming a granted ticket. */
@@ -566,7 +605,7 @@ export const LOCK_PRIORITY_MAX = 9;
 /** Permits of a semaphore. Each permit can have a separate holder, and `LOCK.INFO` lists them all. */
 export const LOCK_PERMITS_MAX = 65_536;
 
-/** Keys in `LOCK.ACQUIREALL`. The request joins every queue and is granted in one step. */
+/** Keys in `LOCK.ACQUIREALL`. The number is limited because all of the locks are granted in one atomic operation. */
 export const LOCK_KEYS_MAX = 1_024;
 
 /**
@@ -576,7 +615,10 @@ export const LOCK_KEYS_MAX = 1_024;
  */
 export const LOCK_WAITERS_MAX = 262_144;
 
-/** Holders of a shared lock or semaphore. Commands such as `LOCK.INFO` and `DEL` process them all. */
+/**
+ * Holders of a shared lock or semaphore. More holders would slow down `LOCK.INFO` and `DEL`, which process every
+ * holder.
+ */
 export const LOCK_HOLDERS_MAX = 10_000;
 
 /**
@@ -619,8 +661,9 @@ export const ELEMENT_ANSWERS_BYTES_MAX = 16 * 1024 * 1024;
 export const LOST_SESSION_KEPT_MS = 3_600_000;
 
 /**
- * Lost sessions that a group remembers for `LOCK.SESSION RESUME`. Each is kept for up to an hour, and the oldest are
- * dropped. This covers all clients of several failed nodes.
+ * Lost sessions that a group remembers for `LOCK.SESSION RESUME`. An ended session is remembered for up to an hour, so
+ * that a returning client learns that it lost its locks. The limit is large enough for all clients of several failed
+ * nodes. The oldest records are dropped at the limit, or when they fill a quarter of the group's memory.
  */
 export const LOST_SESSIONS_MAX = 50_000;
 
@@ -631,7 +674,9 @@ export const LOST_SESSIONS_MAX = 50_000;
  */
 export const KEPT_RECORDS_MEMORY_SHARE = 0.25;
 
-/** Finished tickets per group. The oldest are dropped to save memory. */
+/**
+ * Stored results of finished `ASYNC` lock requests (tickets), per group. The oldest results are dropped to save memory.
+ */
 export const LOCK_TICKETS_KEPT_MAX = 100_000;
 
 /** How long, in group time, LOCK.INFO shows the last LOCK.BREAK. */
@@ -641,7 +686,8 @@ export const LOCK_BREAK_KEPT_MS = 3_600_000;
 export const LOCK_DEADLOCKS_KEPT_MAX = 16;
 
 /**
- * Lock events from one flush, per database and group. The rest are dropped, because a flush can free a million locks.
+ * Lock events from one `FLUSHDB` or `FLUSHALL`, per database and group. Further events are dropped, because one flush
+ * can free a million locks.
  */
 export const LOCK_FLUSH_EVENTS_MAX = 10_000;
 
@@ -669,18 +715,18 @@ export const LOCK_TICKET_OVERHEAD_BYTES = 256;
 /** Default COUNT of LOCK.QUEUE. */
 export const LOCK_QUEUE_COUNT_DEFAULT = 100;
 
-/** `COUNT` of `LOCK.QUEUE`. Such a reply blocks the node for about 100 ms. */
+/** `COUNT` of `LOCK.QUEUE`. Listing this many waiters blocks the node for about 100 ms. */
 export const LOCK_QUEUE_COUNT_MAX = 10_000;
 
 /** Default COUNT of LOCK.LIST. */
 export const LOCK_LIST_COUNT_DEFAULT = 100;
 
-/** `COUNT` of `LOCK.LIST`. As in `SCAN`, it is only a hint. */
+/** `COUNT` of `LOCK.LIST`. As in `SCAN`, `COUNT` is only a hint for the page size. */
 export const LOCK_LIST_COUNT_MAX = 10_000;
 
 /**
- * Locks and holders that one `LOCK.LIST` call examines. They take about 3 ms, during which other clients wait.
- * Continue with the cursor.
+ * Locks and holders that one `LOCK.LIST` call examines. Examining this many takes about 3 ms, during which other
+ * clients wait. Call `LOCK.LIST` again with the returned cursor to get the rest.
  *
  * Each lock has more than fifty fields, and 10,000 locks take over 100 ms. A lock with one holder counts once.
  */
@@ -692,7 +738,10 @@ export const LOCK_LIST_LOOKED_MAX = 250;
  */
 export const LOCK_SHOWN_BYTES = 1_024;
 
-/** Waiting lock requests. Each uses about 500 bytes in addition to its queue entry. */
+/**
+ * Waiting lock requests. Each waiting request uses about 500 bytes on the client's node, in addition to its entry in
+ * the lock's queue.
+ */
 export const LOCK_REQUESTS_MAX = 200_000;
 
 /**
@@ -710,7 +759,7 @@ export const LOCK_REQUESTS_CONNECTION_MAX = 10_000;
  */
 export const LOCK_CLEANUPS_MAX = 400_000;
 
-/** Waiting `LOCK.WATCH` and `LOCK.TICKET` commands. Further ones receive `TRYAGAIN`, which protects memory. */
+/** Waiting `LOCK.WATCH` and `LOCK.TICKET` commands. Further commands receive `TRYAGAIN`, which protects memory. */
 export const LOCK_WATCHERS_MAX = 100_000;
 
 /**
@@ -720,8 +769,8 @@ export const LOCK_WATCHERS_MAX = 100_000;
 export const LOCK_CHANGES_KEPT_MAX = 16_384;
 
 /**
- * Waits per group that one deadlock search examines. The search blocks the node. Deadlocks among the remaining waits
- * are found once the queues shrink.
+ * Waits per group that one deadlock search examines. The node serves no clients while it searches for deadlocks. A
+ * deadlock among waiting requests beyond this limit is found only once the queues shrink.
  */
 export const LOCK_EDGES_LOOKED_MAX = 20_000;
 
@@ -738,7 +787,7 @@ export const DEADLOCK_ANSWER_MS = 500;
  */
 export const DEADLOCK_EARLY_CREDIT_MS = 10;
 
-/** Waits per group that `LOCK.DEADLOCKS` lists. The rest are omitted to keep the reply readable. */
+/** Waits per group that `LOCK.DEADLOCKS` lists. Further waiting requests are omitted to keep the reply readable. */
 export const LOCK_EDGES_SHOWN_MAX = 1_000;
 
 /**
@@ -749,11 +798,11 @@ export const CHECKPOINT_LEFTOVERS_MAX = CHECKPOINT_ROWS;
 
 // --- publish and subscribe ------------------------------------------------------------------------
 
-/** Length of a channel name. This fits the event channel of the longest key. */
+/** Length of a channel name. The limit leaves room for the channel `__lock@<db>__:<key>` of the longest key. */
 export const CHANNEL_BYTES_MAX = KEY_BYTES_MAX + 16;
 
 /**
- * Subscriptions of one connection. `UNSUBSCRIBE` sends a reply for each.
+ * Subscriptions of one connection. The number is limited because `UNSUBSCRIBE` sends one reply per subscription.
  *
  * Redisson uses 5 per connection, and a client with many locks uses a few hundred.
  */
@@ -763,16 +812,16 @@ export const CONNECTION_SUBSCRIPTIONS_MAX = 16_384;
 export const SUBSCRIPTION_OVERHEAD_BYTES = 256;
 
 /**
- * Memory for a node's subscriptions. This holds about 400,000. A tenant may use half of what other clients leave
- * free.
+ * Memory for a node's subscriptions. The limit is enough for about 400,000 subscriptions. A tenant may use half of what
+ * other clients leave free.
  *
  * The estimate assumes names of 64 bytes, plus {@link SUBSCRIPTION_OVERHEAD_BYTES} each.
  */
 export const SUBSCRIPTIONS_BYTES_MAX = 128 * 1024 * 1024;
 
 /**
- * Distinct subscription patterns on a node. Every message is matched against all of them. A tenant may use half of
- * what other clients leave free.
+ * Distinct subscription patterns on a node. Every published message is matched against every pattern. A tenant may use
+ * half of what other clients leave free.
  *
  * A short pattern takes about 120 ns, and matching blocks the node.
  */
@@ -784,7 +833,10 @@ export const PATTERNS_MAX = 4_096;
  */
 export const SENTINEL_NAMES_MAX = 128;
 
-/** Length of a master name in `+switch-master`. Longer names are not remembered, but still resolve to the master. */
+/**
+ * Length of a master name in `+switch-master`. Sentinel clients can look up a longer master name, but receive no
+ * failover messages for it.
+ */
 export const SENTINEL_NAME_BYTES_MAX = 253;
 
 /**
@@ -794,20 +846,24 @@ export const SENTINEL_NAME_BYTES_MAX = 253;
 export const SENTINEL_SUBSCRIPTIONS_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Data that a node publishes to its peers per 50 ms. Messages share the links with replication.
+ * Data that a node publishes to its peers per 50 ms. Pub/Sub traffic is limited because it uses the same connections as
+ * replication.
  *
  * A message counts once for each peer. This is about 80 MB per second.
  */
 export const PUBLISHED_BYTES_PER_TICK_MAX = 4 * 1024 * 1024;
 
-/** `PUBSUB` queries waiting for other nodes. They share the links with replication. */
+/**
+ * `PUBSUB` queries waiting for other nodes. The queries are limited because they use the same connections as
+ * replication.
+ */
 export const SUBSCRIPTION_QUERIES_MAX = 65_536;
 
 /** Total size of these queries. */
 export const SUBSCRIPTION_QUERIES_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
- * Messages published by a script. The group waits while they are matched against patterns.
+ * Messages published by a script. Other requests wait while the messages are matched against subscription patterns.
  *
  * A script that releases a lock publishes one.
  */
@@ -826,7 +882,8 @@ export const SCRIPT_MESSAGE_OVERHEAD_BYTES = 256;
 export const ENTRY_MESSAGES_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
- * Keyspace notifications from one log entry. The rest are dropped, because sending them blocks the node.
+ * Keyspace notifications from one log entry. Further notifications are dropped, because sending them would block the
+ * node.
  *
  * Most events produce two messages, and one command can delete a million keys.
  */
@@ -835,7 +892,8 @@ export const ENTRY_KEY_EVENTS_MAX = 65_536;
 // --- client side caching --------------------------------------------------------------------------
 
 /**
- * Keys that a node tracks for client-side caching. The oldest are invalidated to save memory.
+ * Keys that a node tracks for client-side caching. At the limit, the node invalidates the oldest tracked keys to save
+ * memory.
  *
  * A key counts once per client and takes about 400 bytes. Redis does the same at `tracking-table-max-keys`.
  */
@@ -845,7 +903,7 @@ export const TRACKED_KEYS_MAX = 262_144;
 export const TRACKED_NAMES_BYTES_MAX = 64 * 1024 * 1024;
 
 /**
- * Tracking prefixes of one connection. The node keeps them in memory.
+ * `CLIENT TRACKING` prefixes of one connection. The size is limited because the node keeps all prefixes in memory.
  *
  * Each counts with {@link SUBSCRIPTION_OVERHEAD_BYTES}.
  */
@@ -859,14 +917,20 @@ export const TRACKED_PREFIXES_BYTES_MAX = 256 * 1024;
  */
 export const REQUEST_BULK_BYTES_MAX = 512 * 1024 * 1024;
 
-/** Total size of a transaction's replies. They are all built in memory. Further replies are replaced by errors. */
+/**
+ * Total size of a transaction's replies. All replies of a transaction are built in memory. Replies beyond the limit are
+ * replaced by errors.
+ */
 export const TRANSACTION_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Total length of the keys that one connection watches. `EXEC` writes them to the log. */
+/**
+ * Total length of the keys that one connection watches. `EXEC` writes the names of all watched keys to the replicated
+ * log.
+ */
 export const WATCHED_BYTES_MAX = 1024 * 1024;
 
 /**
- * Arguments of one request. Even empty arguments use memory. Redis 6 has the same limit.
+ * Arguments of one request. The count is limited because even empty arguments use memory. Redis 6 has the same limit.
  *
  * Redis 7 accepts any `int`.
  */
@@ -889,7 +953,7 @@ export const UNAUTHENTICATED_ARGUMENTS_MAX = 10;
 export const UNAUTHENTICATED_BULK_BYTES_MAX = 16 * 1024;
 
 /**
- * Reply size of a command such as `MGET` or `KEYS`. The whole reply is built in memory.
+ * Reply size of a command such as `MGET` or `KEYS`. The size is limited because the whole reply is built in memory.
  *
  * A key that is named a thousand times is sent a thousand times.
  */
@@ -902,7 +966,8 @@ export const REPLY_BYTES_MAX = 64 * 1024 * 1024;
 export const CONNECTION_INPUT_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Script and scan replies queued behind an earlier command. The connection is closed to protect memory.
+ * Script and scan replies queued behind an earlier command. A connection that exceeds the limit is closed to protect
+ * memory.
  *
  * Other replies do not count, because they share memory with the keys.
  */
@@ -910,7 +975,7 @@ export const CONNECTION_REPLY_BYTES_MAX = 256 * 1024 * 1024;
 
 /**
  * Buffered input of all clients that are not reading their replies. To protect memory, the client with the most input
- * is disconnected. The limit is at most an eighth of the node's memory.
+ * is disconnected. On a small node, the limit is lowered to an eighth of the node's memory.
  *
  * This is about four million short commands. See {@link HELD_INPUT_PARTS}.
  */
@@ -925,8 +990,8 @@ export const STRING_BYTES_MAX = 2 ** 29 - 24;
 // --- scripts -------------------------------------------------------------------------------------
 
 /**
- * Steps of a script. A step is one Lua instruction, and library calls and commands cost extra. This many steps block
- * the group for about 50 ms.
+ * Steps of a script. A step is one Lua instruction, and library calls and commands cost extra. A script of the maximum
+ * length blocks other requests for about 50 ms.
  */
 export const SCRIPT_STEPS_MAX = 5_000_000;
 
@@ -937,8 +1002,8 @@ export const SCRIPT_STEPS_MAX = 5_000_000;
 export const SCRIPT_COMMAND_STEPS = 100;
 
 /**
- * Total memory that a script allocates. This limits the time spent copying strings. At most 12 MB can be in use at
- * once.
+ * Total memory that a script allocates. The total is limited so that a script cannot spend a long time copying strings.
+ * A script can have at most 12 MB in use at once.
  *
  * Copying takes few instructions, so steps do not limit it.
  */
@@ -948,7 +1013,7 @@ export const SCRIPT_ALLOCATED_BYTES_MAX = 256 * 1024 * 1024;
 export const SCRIPT_REPLY_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Nesting depth of a script's reply. A Lua table can contain itself.
+ * Nesting depth of a script's reply. Without a limit, a Lua table that contains itself would produce an endless reply.
  *
  * Redis stops near the end of its C stack.
  */

@@ -28,7 +28,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "WRONGTYPE",
     meaning:
-      "The key has a type that the command does not support: string, hash, list, set, sorted set, or shared lock or semaphore. It is also returned for mixing PERMITS with another mode.",
+      "The command does not support the key's type, as with GET on a hash or a shared lock. WRONGTYPE is also returned if one lock is used both as a semaphore (PERMITS) and in another mode.",
     retry: "after-change",
     advice: "Check the key with TYPE or LOCK.INFO. Use another key, or wait until it is free.",
   },
@@ -68,7 +68,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     meaning:
       "The transaction had no effect, because a queued command was invalid or a limit was reached.",
     retry: "after-change",
-    advice: "Fix the cause, and start again with MULTI.",
+    advice: "Fix the cause that the message names, and send the whole transaction again.",
   },
   {
     code: "NOSCRIPT",
@@ -80,7 +80,8 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     code: "NOTBUSY",
     meaning: "SCRIPT KILL found no running script.",
     retry: "never",
-    advice: "Nothing. A script is rolled back automatically at its limits.",
+    advice:
+      "No action is needed, because a script that runs too long is stopped and rolled back automatically.",
   },
   {
     code: "QUEUEFULL",
@@ -118,7 +119,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     meaning:
       "The request or its reply exceeds a fixed limit, or the tenant's limit on lease time or work per request.",
     retry: "never",
-    advice: "Send or request less. The message names the limit.",
+    advice: "Send a smaller request, or ask for less data. The message names the limit.",
   },
   {
     code: "OOM",
@@ -130,9 +131,10 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "QUOTA",
     meaning:
-      "The tenant has reached one of its limits, or its share of the node's subscriptions or waiting HTTP requests.",
+      "The tenant has reached one of its limits, or has as many subscriptions or waiting HTTP requests as one tenant may have on this node.",
     retry: "safe",
-    advice: "Wait as the message says. Check TENANT USAGE, and raise limits with TENANT SET.",
+    advice:
+      "If the error message gives a time, wait that long before you retry. Check TENANT USAGE, and raise limits with TENANT SET.",
   },
   {
     code: "MISCONF",
@@ -153,7 +155,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
       "The leader or the disk did not respond in time, or a cluster-wide command ran in only some groups. The command may have taken effect, or may still do so.",
     retry: "after-change",
     advice:
-      "Read the key, or retry only if the command is idempotent. Libraries do not retry this error automatically.",
+      "Read the key to see whether the command ran, or retry only if the command is idempotent. Libraries do not retry this error automatically.",
   },
   {
     code: "CLUSTERDOWN",

@@ -87,7 +87,7 @@ export const lockDeadlocksSpec = {
   shownKeys: () => "*",
   tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
   group: "lock",
-  summary: "Returns a map with the current waits between owners and the recent deadlocks",
+  summary: "Returns a map that lists which owners are waiting for which, and the recent deadlocks",
   since: "0.1.0",
   complexity: "O(N) with N waiters, in all groups",
   plan: () => PLAN,

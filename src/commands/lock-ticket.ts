@@ -141,7 +141,7 @@ export const lockCancelSpec = {
   arity: 2,
   flags: ["write", "noscript"],
   summary:
-    "Cancels a ticket and releases any unclaimed grant. Returns a map with its state, or nil for an unknown ticket",
+    "Cancels an ASYNC lock request, and releases the lock if it was granted but not yet claimed. Returns a map with the ticket's state, or nil for an unknown ticket",
   arguments: [TICKET_ARGUMENT],
   plan: planCancel,
 } as const satisfies CommandSpec;

@@ -245,7 +245,7 @@ export const paxosGroupsSpec = {
   name: "paxos.groups",
   arity: -1,
   summary:
-    "Lists the groups and their hash slots. With a count, adds groups, or empties and closes the last ones. SPREAD also distributes the slots evenly",
+    "Lists the groups and their hash slots. With a count, changes the number of groups, moving all keys out of any groups that are removed. SPREAD also distributes the slots evenly",
   arguments: [
     { name: "count", type: "integer", optional: true },
     { ...token("SPREAD"), optional: true },
@@ -258,7 +258,7 @@ export const paxosMoveSpec = {
   name: "paxos.move",
   arity: -3,
   summary:
-    "Starts moving hash slots, keys or a tenant to another group. Returns the number of the move",
+    "Starts moving hash slots, keys or a tenant to another group. Returns a number that identifies the move",
   arguments: [
     { name: "name", type: "string", token: "KEY", optional: true },
     { name: "first-last", type: "string", token: "SLOTS", optional: true },
@@ -272,7 +272,7 @@ export const paxosMovesSpec = {
   ...shape,
   name: "paxos.moves",
   arity: 1,
-  summary: "Lists active and recent moves with their progress",
+  summary: "Lists active and recent moves of hash slots between groups, with their progress",
   plan: (_args, _session, server) => planMoves(server),
 } as const satisfies CommandSpec;
 
@@ -280,7 +280,8 @@ export const paxosCancelSpec = {
   ...shape,
   name: "paxos.cancel",
   arity: 2,
-  summary: "Cancels a move. Slots that have already moved stay in their new group",
+  summary:
+    "Cancels a move of hash slots between groups. Slots that have already moved stay in their new group",
   arguments: [{ name: "move", type: "integer" }],
   plan: planCancel,
 } as const satisfies CommandSpec;

@@ -96,7 +96,7 @@ export const paxosAddNodeSpec = {
   ...shape,
   name: "paxos.addnode",
   arity: 3,
-  summary: "Adds a node. It starts voting in each group once it has caught up",
+  summary: "Adds a node. The new node counts towards majorities once it has copied the data",
   arguments: [NODE_ID, { name: "host:port", type: "string" }],
   plan: (args) => planUnless(nodeIdError(args[1] ?? "") ?? addressError(args[2] ?? ""), args),
 } as const satisfies CommandSpec;
@@ -105,7 +105,7 @@ export const paxosRemoveNodeSpec = {
   ...shape,
   name: "paxos.removenode",
   arity: 2,
-  summary: "Removes a node. Its replacement must use a new ID",
+  summary: "Removes a node. A node that replaces the removed one must use a new ID",
   arguments: [NODE_ID],
   plan: (args) => planUnless(nodeIdError(args[1] ?? ""), args),
 } as const satisfies CommandSpec;

@@ -195,9 +195,9 @@ function announcedPort<const Listener extends string>(listener: Listener, where:
     default: 0,
     min: 0,
     max: 65_535,
-    meaning: `Port advertised for ${listener} in ${where}.`,
-    zero: "the listening port",
-    danger: "NAT must forward it to this node.",
+    meaning: `Port number that clients are given instead of --${listener} in ${where}.`,
+    zero: "advertise the port that the node listens on",
+    danger: "Your NAT or proxy must forward the advertised port to this node.",
   } as const;
 }
 
@@ -234,7 +234,7 @@ export const OPTIONS = [
     min: 0,
     max: 65_535,
     meaning:
-      "TCP port for Redlock clients. Each node serves a separate, replicated database on it. Give clients this port of every node.",
+      "TCP port for Redlock clients. On this port, each node acts as an independent Redis server with its own replicated database. Give Redlock clients the address of this port on every node.",
     zero: "disabled",
     danger: "Locks on this port do not exclude locks on the other ports.",
   },
@@ -247,9 +247,9 @@ export const OPTIONS = [
     min: 0,
     max: 65_535,
     meaning:
-      "TCP port for Redis Sentinel clients. It reports the leader as the master, under any name.",
+      "TCP port for Redis Sentinel clients. The port reports the current leader as the master, whichever master name a client asks for.",
     zero: "disabled",
-    danger: "This port does not serve key commands.",
+    danger: "This port does not serve data commands such as GET and SET.",
   },
   {
     name: "sentinel-master",
@@ -269,7 +269,7 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: true,
     meaning:
-      "Whether address discovery on sentinel-port requires a login. Use no for clients that send their password only to the master. Subscribers on that port then receive only +switch-master.",
+      "Whether address discovery on sentinel-port requires a login. Set it to no if your clients send their password only to the master. With no, subscribers on sentinel-port receive only +switch-master messages.",
     zero: null,
     danger: "With no, anyone can read the node addresses and master names.",
   },
@@ -285,7 +285,7 @@ export const OPTIONS = [
       "TCP port for Redis Cluster clients. The nodes that have this port divide the hash slots among themselves.",
     zero: "disabled",
     danger:
-      "Other clients can use only database 0 on it, and see only this node's slots in DBSIZE, KEYS, SCAN, PUBSUB and keyspace notifications.",
+      "Every client of this port can use only database 0, and sees only this node's slots in DBSIZE, KEYS, SCAN, PUBSUB and keyspace notifications.",
   },
   {
     name: "tls-port",
@@ -306,7 +306,7 @@ export const OPTIONS = [
     placeholder: "file",
     default: "",
     meaning:
-      "PEM or DER file with the certificate chain that the node presents to clients. It may also contain the key. New connections use a changed file if it is valid.",
+      "PEM or DER file with the certificate chain that the node presents to clients. The file may also contain the private key. If you replace the file with a valid one, new connections use it without a restart.",
     zero: "empty: no TLS for clients",
     danger: "The certificate must name the host that clients connect to.",
   },
@@ -318,7 +318,7 @@ export const OPTIONS = [
     default: "",
     meaning: "PEM or DER file with the private key of tls-cert-file.",
     zero: "empty: no TLS for clients",
-    danger: "Anyone who can read it can impersonate this node.",
+    danger: "Anyone who can read the key file can impersonate this node.",
   },
   {
     name: "tls-key-file-pass",
@@ -329,7 +329,7 @@ export const OPTIONS = [
     bytesMax: 1_023,
     meaning: "Passphrase of an encrypted tls-key-file.",
     zero: "empty: the key is not encrypted",
-    danger: "Command-line arguments are visible in the process list.",
+    danger: "A passphrase on the command line is visible in the process list.",
   },
   {
     name: "tls-ca-cert-file",
@@ -338,7 +338,7 @@ export const OPTIONS = [
     placeholder: "file",
     default: "",
     meaning:
-      "PEM or DER file with the CA certificates that verify clients. The command-line tools use it to verify the node.",
+      "PEM or DER file with the CA certificates that verify clients. The paxlock command-line tools use the same file to verify the node's certificate.",
     zero: "empty: tls-auth-clients must be no",
     danger: "Every certificate signed by these CAs is accepted.",
   },
@@ -350,7 +350,7 @@ export const OPTIONS = [
     default: "yes",
     choices: ["yes", "no", "optional"],
     meaning:
-      "Whether Redis clients must present a TLS certificate. With optional, a certificate is verified if present.",
+      "Whether Redis clients must present a TLS certificate. With optional, a client may connect without a certificate, but any certificate that it sends is verified.",
     zero: null,
     danger: "With no, only the password protects the node.",
   },
@@ -362,9 +362,10 @@ export const OPTIONS = [
     default: "auto",
     choices: ["auto", "yes", "no"],
     meaning:
-      "Enables TLS on redlock-port, sentinel-port and cluster-port, and makes Sentinel report tls-port. With auto, it is on if port is 0 and tls-port is set.",
+      "Enables TLS on redlock-port, sentinel-port and cluster-port, and makes Sentinel report tls-port. With auto, these ports use TLS if the node has a tls-port and no plaintext port (port 0).",
     zero: null,
-    danger: "Use the same value on all nodes. It does not affect peer connections.",
+    danger:
+      "Use the same value on all nodes. The option does not affect connections between nodes.",
   },
   {
     name: "tls-replication",
@@ -384,9 +385,9 @@ export const OPTIONS = [
     placeholder: "versions",
     default: "",
     meaning:
-      "TLS versions allowed for clients, HTTPS and peers. TLSv1 and TLSv1.1 are accepted but never enabled.",
+      "TLS versions allowed for clients, HTTPS and peers. TLSv1 and TLSv1.1 may be listed, but are never enabled.",
     zero: "empty: TLSv1.2 and TLSv1.3",
-    danger: "Clients and peers must support one of them.",
+    danger: "Clients and peers must support at least one entry in the list.",
   },
   {
     name: "tls-ciphers",
@@ -397,7 +398,8 @@ export const OPTIONS = [
     default: "",
     meaning: "Allowed TLS 1.2 ciphers, in OpenSSL syntax.",
     zero: "empty: the Node.js defaults",
-    danger: "One must suit both the client and the certificate's key type.",
+    danger:
+      "At least one listed cipher must be supported by the client and match the certificate's key type.",
   },
   {
     name: "tls-ciphersuites",
@@ -408,7 +410,7 @@ export const OPTIONS = [
     default: "",
     meaning: "Allowed TLS 1.3 cipher suites, separated by colons.",
     zero: "empty: the Node.js defaults",
-    danger: "Clients and peers must support one of them.",
+    danger: "Clients and peers must support at least one entry in the list.",
   },
   {
     name: "tls-prefer-server-ciphers",
@@ -427,7 +429,7 @@ export const OPTIONS = [
     placeholder: "file",
     default: "",
     meaning: "PEM or DER file with Diffie-Hellman parameters for TLS 1.2.",
-    zero: "empty: OpenSSL chooses them if tls-ciphers allows DHE",
+    zero: "empty: OpenSSL chooses the parameters if tls-ciphers allows DHE",
     danger: "Use at least 2048 bits.",
   },
   {
@@ -451,7 +453,7 @@ export const OPTIONS = [
     max: SECONDS_MAX,
     meaning: "How long a TLS session can be resumed.",
     zero: "no resumption",
-    danger: "A stolen session ticket stays usable this long.",
+    danger: "A stolen session ticket stays usable for the same time.",
   },
   {
     name: "http-port",
@@ -485,7 +487,7 @@ export const OPTIONS = [
     default: "no",
     choices: ["yes", "no", "optional"],
     meaning:
-      "Whether HTTPS clients must present a certificate signed by tls-ca-cert-file. With optional, a certificate is verified if present.",
+      "Whether HTTPS clients must present a certificate signed by tls-ca-cert-file. With optional, a client may connect without a certificate, but any certificate that it sends is verified.",
     zero: null,
     danger: "With yes, probes and browsers also need certificates.",
   },
@@ -498,7 +500,7 @@ export const OPTIONS = [
     default: "",
     meaning: "Host name or IP address advertised to Sentinel and Cluster clients.",
     zero: "empty: the host in peers or, on a single node, the address that the client connected to",
-    danger: "Clients must be able to reach it.",
+    danger: "Clients must be able to reach this host.",
   },
   announcedPort("port", "Sentinel replies"),
   announcedPort("tls-port", "Sentinel replies if tls-cluster is on"),
@@ -529,7 +531,7 @@ export const OPTIONS = [
     max: SECONDS_MAX,
     meaning: "Idle time after which a client connection is closed.",
     zero: "never",
-    danger: "Keep it above the idle time of your connection pools.",
+    danger: "Keep the timeout above the idle time of your connection pools.",
   },
   {
     name: "notify-keyspace-events",
@@ -538,7 +540,7 @@ export const OPTIONS = [
     placeholder: "letters",
     default: "",
     meaning:
-      "Keyspace notifications that this node publishes, as in Redis. K and E select the channels. The other letters select events: x expired, g generic, $ l s h z by data type, A all.",
+      "Keyspace notifications that this node publishes, as in Redis. The letter K enables the __keyspace channels, and E enables the __keyevent channels. The other letters select events: x expired, g generic, $ l s h z by data type, A all.",
     zero: "empty: none",
     danger: "Each write produces up to two messages.",
   },
@@ -548,7 +550,8 @@ export const OPTIONS = [
     kind: "path",
     placeholder: "directory",
     default: "./paxlock-data",
-    meaning: "Data directory for this node's log and state. It is created if missing.",
+    meaning:
+      "Data directory for this node's log and state. The directory is created if it is missing.",
     zero: null,
     danger: "Use a local disk, because network file systems may not honour fsync.",
   },
@@ -561,7 +564,7 @@ export const OPTIONS = [
     min: 1,
     max: GROUPS_MAX,
     meaning:
-      "Number of Paxos groups in a new cluster. Change it later with PAXOS.GROUPS. A joining node needs the cluster's initial number. On a restart, omit it or keep it unchanged.",
+      "Number of Paxos groups in a new cluster. To change the number in a running cluster, use PAXOS.GROUPS. A node that joins later must be given the number that the cluster was created with. On a restart, omit the option or keep its original value.",
     zero: null,
     danger: "More groups cost more CPU time per lock.",
   },
@@ -572,9 +575,10 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: true,
     meaning:
-      "Whether a command, script or transaction with keys in several groups moves their hash slots to the lowest of those groups. With no, it fails with CROSSSLOT.",
+      "Whether a command, script or transaction with keys in several groups first moves those keys' hash slots into the lowest-numbered of the groups. With no, a command with keys in several groups fails with CROSSSLOT.",
     zero: null,
-    danger: "Programs that combine arbitrary keys eventually move all slots to group 0.",
+    danger:
+      "With yes, programs that combine arbitrary keys in one command eventually move all slots to group 0.",
   },
   {
     name: "node-id",
@@ -585,7 +589,7 @@ export const OPTIONS = [
     min: 1,
     max: NODE_ID_MAX,
     meaning:
-      "ID of this node, required with peers. It is stored in the data directory and cannot change.",
+      "ID of this node, required if --peers is set. The ID is stored in the data directory and cannot change.",
     zero: null,
     danger: "Two nodes with the same ID break all guarantees.",
   },
@@ -597,7 +601,7 @@ export const OPTIONS = [
     default: "",
     lengthMax: 64,
     meaning:
-      "Cluster name, stored in the data directory. A node rejects directories and peers that have another name.",
+      "Cluster name, stored in the data directory. A node rejects data directories and peers that belong to a cluster with another name.",
     zero: `empty: ${DEFAULT_CLUSTER_ID} if peers is set, otherwise the stored name or a random one`,
     danger: "Give clusters on the same network different names.",
   },
@@ -621,7 +625,7 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: false,
     meaning:
-      "Makes a node with an empty data directory wait for PAXOS.ADDNODE instead of bootstrapping a cluster. List the running nodes and this node in peers.",
+      "Makes a node with an empty data directory wait for PAXOS.ADDNODE instead of bootstrapping a cluster. On the joining node, set --peers to the running nodes and the node itself.",
     zero: null,
     danger:
       "A node that has lost its data must join under a new ID, because it has forgotten its Paxos promises.",
@@ -633,7 +637,7 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: true,
     meaning:
-      "Whether a node with an empty data directory may start a new cluster. With no, it exits unless join is yes. In production, set it to no once every initial member has connected.",
+      "Whether a node with an empty data directory may start a new cluster. With no, a node with an empty data directory exits, unless it has --join yes. In production, set bootstrap to no once every initial member has connected.",
     zero: null,
     danger:
       "With yes, nodes that lose their data while isolated can start a second cluster and grant the same locks again.",
@@ -649,10 +653,10 @@ export const OPTIONS = [
     min: 0,
     max: 600_000,
     meaning:
-      "How long a node with peers and an empty data directory waits for an existing cluster to contact it. It waits a third of this time if all peers have answered.",
+      "How long a node with peers and an empty data directory waits for an existing cluster to contact it. If all of its peers have answered, the node waits only a third of this time.",
     zero: "ask only the nodes in peers",
     danger:
-      "If it is too short, for example because of DNS caching, a node that has lost its data may grant locks.",
+      "If the wait ends before the existing cluster finds the node, for example because of DNS caching, a node that has lost its data may start a second cluster.",
   },
   {
     name: "peer-bind",
@@ -663,7 +667,7 @@ export const OPTIONS = [
     meaning: "Address to listen on for peers, as host:port or *:port.",
     zero: "empty: this node's entry in peers",
     danger:
-      "Set it behind NAT or a published container port, or if the host name resolves to a loopback address, as on Debian.",
+      "Set this option if the node is behind NAT or a published container port, or if its host name resolves to a loopback address, as on Debian.",
   },
   {
     name: "peer-tls-cert",
@@ -672,9 +676,10 @@ export const OPTIONS = [
     placeholder: "file",
     default: "",
     meaning:
-      "PEM or DER file with the certificate chain for mutual TLS between nodes. It must name the host in peers and allow serverAuth and clientAuth. New connections use a changed file.",
+      "PEM or DER file with the certificate chain for mutual TLS between nodes. The certificate must name this node's host from --peers, and allow the usages serverAuth and clientAuth. If you replace the file, new connections use it without a restart.",
     zero: "empty: no TLS between nodes",
-    danger: "Enable it on all nodes together. Nodes cannot reconnect once it expires.",
+    danger:
+      "Enable peer TLS on all nodes at the same time. Nodes cannot reconnect to each other once the certificate expires.",
   },
   {
     name: "peer-tls-key",
@@ -684,7 +689,7 @@ export const OPTIONS = [
     default: "",
     meaning: "PEM or DER file with the unencrypted private key of peer-tls-cert.",
     zero: "empty: no TLS between nodes",
-    danger: "Anyone who can read it can impersonate this node.",
+    danger: "Anyone who can read the key file can impersonate this node.",
   },
   {
     name: "peer-tls-ca",
@@ -706,10 +711,10 @@ export const OPTIONS = [
     min: 100,
     max: 600_000,
     meaning:
-      "How long a command waits for its group before it fails with CLUSTERDOWN, TRYAGAIN or UNKNOWN.",
+      "How long a command waits for the leader and a majority of nodes before it fails with CLUSTERDOWN, TRYAGAIN or UNKNOWN.",
     zero: null,
     danger:
-      "Keep it above the failover time (about three times election-timeout) and below client timeouts.",
+      "Keep this timeout above the failover time (about three times election-timeout) and below client timeouts.",
   },
   {
     name: "session-grace",
@@ -721,9 +726,10 @@ export const OPTIONS = [
     min: 0,
     max: 600_000,
     meaning:
-      "How long a session outlives its connection. Until then, LOCK.SESSION RESUME on any node recovers its bound locks and queue positions.",
+      "How long a client's session survives after its connection closes. During the grace period, the client can send LOCK.SESSION RESUME to any node to keep its queue positions and the locks that it acquired with BIND.",
     zero: "the session ends with the connection",
-    danger: "Allow enough time to reconnect. Locks of dead clients stay held this long.",
+    danger:
+      "Allow enough time for a client to reconnect. The BIND locks of a crashed client stay held for the whole grace period.",
   },
   {
     name: "session-timeout",
@@ -735,10 +741,10 @@ export const OPTIONS = [
     min: 500,
     max: 600_000,
     meaning:
-      "How long a node may be silent before its clients lose their sessions, bound locks and queue positions.",
+      "How long a node may be silent before its clients lose their sessions, their queue positions and the locks that they acquired with BIND.",
     zero: null,
     danger:
-      "Use the same value on all nodes. Keep it above failover times and node pauses. A longer timeout delays the release of a dead node's locks.",
+      "Use the same value on all nodes. Keep the timeout longer than a failover or a pause of a node. A longer timeout delays the release of BIND locks after their client's node dies.",
   },
   {
     name: "heartbeat-interval",
@@ -750,10 +756,10 @@ export const OPTIONS = [
     min: 10,
     max: 10_000,
     meaning:
-      "How often a leader sends heartbeats, which renew its lease. Allow a few network round trips.",
+      "How often a leader sends heartbeats, which renew its lease. Choose an interval of a few network round trips.",
     zero: null,
     danger:
-      "It must be at most a third of leader-lease, so that two heartbeats can be lost. Short intervals cost CPU time in every group.",
+      "The interval must be at most a third of leader-lease, so that the lease survives two lost heartbeats. Short intervals cost CPU time in every group.",
   },
   {
     name: "election-timeout",
@@ -765,10 +771,10 @@ export const OPTIONS = [
     min: 50,
     max: 60_000,
     meaning:
-      "How long a leader may be silent before another node starts an election. Each node adds a random delay of up to two thirds.",
+      "How long a leader may be silent before another node starts an election. Each node adds a random delay of up to two thirds of this timeout, so that nodes rarely start elections at the same time.",
     zero: null,
     danger:
-      "It must be at least leader-lease. Low values cause needless elections under load, and high values slow failover.",
+      "The timeout must be at least as long as leader-lease. Low values cause needless elections under load, and high values slow failover.",
   },
   {
     name: "leader-lease",
@@ -780,10 +786,10 @@ export const OPTIONS = [
     min: 30,
     max: 60_000,
     meaning:
-      "How long followers promise not to elect another leader after a heartbeat. During the lease, the leader serves reads locally. A restarted node waits one lease before voting.",
+      "How long followers promise not to elect another leader after a heartbeat. During the lease, the leader answers reads without contacting the followers. A restarted node waits for this long before it votes in an election.",
     zero: null,
     danger:
-      "Failover waits for the lease to expire. Nodes with different values reject each other, so stop all nodes to change it.",
+      "Failover waits for the lease to expire. Nodes with different values reject each other, so stop all nodes before you change the value.",
   },
   {
     name: "peer-queue-bytes",
@@ -794,9 +800,9 @@ export const OPTIONS = [
     min: MB,
     max: 4 * GB,
     meaning:
-      "Size of the send queue for each peer. When it is full, messages are dropped and resent later. A single message always fits.",
+      "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. An empty queue accepts one message of any size.",
     zero: null,
-    danger: "A stalled peer uses this much memory.",
+    danger: "Each peer that stops reading can tie up this much memory on this node.",
   },
   {
     name: "requirepass",
@@ -819,7 +825,7 @@ export const OPTIONS = [
     meaning:
       "File with the default user's password, read at startup. One trailing newline is ignored.",
     zero: "empty: no file",
-    danger: "Make it readable only by the node.",
+    danger: "Make the file readable only by the user that runs the node.",
   },
   {
     name: "rescue-default-user",
@@ -828,9 +834,9 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: false,
     meaning:
-      "Gives the default user all permissions and the password from requirepass, on this node only. Use it when nobody can log in.",
+      "Gives the default user all permissions and the password from requirepass, on this node only. Use this option when nobody can log in.",
     zero: null,
-    danger: "Remove it once the users are repaired.",
+    danger: "Remove the option once you have repaired the users with ACL SETUSER.",
   },
   {
     name: "protected-mode",
@@ -850,9 +856,10 @@ export const OPTIONS = [
     default: [],
     countMax: 64,
     meaning:
-      "Host names allowed in HTTP requests without a password, besides localhost and IP addresses. This prevents DNS rebinding.",
-    zero: "empty: none, but with protected-mode no, only requests with an Origin header are checked",
-    danger: "With * (any name) and no password, a web page can break locks.",
+      "Names that the HTTP Host header may contain while no password is set, besides localhost and IP addresses. Checking the Host header prevents DNS rebinding attacks.",
+    zero: "empty: no other names are allowed, but with protected-mode no, the Host header is checked only in requests that have an Origin header",
+    danger:
+      "With * (any name) and no password, a malicious web page can release locks through a visitor's browser.",
   },
   {
     name: "maxclients",
@@ -863,9 +870,9 @@ export const OPTIONS = [
     min: 1,
     max: 1_000_000,
     meaning:
-      "Maximum number of Redis client connections. A full node closes the oldest unauthenticated connection, or else rejects the new one. One tenant can use half of the connections that others leave free.",
+      "Maximum number of Redis client connections. At the limit, the node closes the oldest unauthenticated connection to make room, or rejects the new connection if all are authenticated. One tenant can use half of the connections that others leave free.",
     zero: null,
-    danger: "The open file limit (ulimit -n) must be higher.",
+    danger: "The open file limit (ulimit -n) must be higher than maxclients.",
   },
   {
     name: "proto-max-bulk-len",
@@ -875,7 +882,7 @@ export const OPTIONS = [
     default: REQUEST_BULK_BYTES_MAX,
     min: MB,
     max: REQUEST_BULK_BYTES_MAX,
-    meaning: "Maximum declared length of one argument. A longer one is a protocol error.",
+    meaning: "Maximum declared length of one argument. A longer argument causes a protocol error.",
     zero: null,
     danger: `Values are separately limited to ${VALUE_BYTES_MAX / MB}mb, and requests to client-query-buffer-limit.`,
   },
@@ -887,9 +894,9 @@ export const OPTIONS = [
     default: REQUEST_BYTES_MAX,
     min: MB,
     max: 256 * MB,
-    meaning: "Maximum size of one request. A client that exceeds it is disconnected.",
+    meaning: "Maximum size of one request. A client that exceeds the limit is disconnected.",
     zero: null,
-    danger: `Each client can use this much memory. Below ${(2 * OPERATION_BYTES_MAX) / MB}mb, a slightly oversized command causes a disconnect instead of an error.`,
+    danger: `Each client can make the node buffer this much input. If the limit is below ${(2 * OPERATION_BYTES_MAX) / MB}mb, a slightly oversized command causes a disconnect instead of an error.`,
   },
   {
     name: "output-buffer-limit",
@@ -900,7 +907,7 @@ export const OPTIONS = [
     min: 0,
     max: 64 * GB,
     meaning:
-      "Maximum unread replies and pending input for one client. A client that exceeds it is disconnected.",
+      "Maximum unread replies and pending input for one client. A client that exceeds the limit is disconnected.",
     zero: "no limit",
     danger: "Without a limit, one client can exhaust memory.",
   },
@@ -912,7 +919,8 @@ export const OPTIONS = [
     default: 64 * MB,
     min: 0,
     max: 64 * GB,
-    meaning: "Size of unread replies that a client may exceed only for output-buffer-soft-time.",
+    meaning:
+      "A client is disconnected if its unread replies exceed this size for longer than output-buffer-soft-time.",
     zero: "no limit",
     danger: "Low values disconnect slow clients.",
   },
@@ -927,7 +935,7 @@ export const OPTIONS = [
     max: SECONDS_MAX,
     meaning: "How long a client may exceed output-buffer-soft-limit.",
     zero: "disconnect immediately",
-    danger: "Slow clients hold memory this long.",
+    danger: "A longer time lets slow clients tie up memory for longer.",
   },
   {
     name: "pubsub-output-buffer-limit",
@@ -938,7 +946,7 @@ export const OPTIONS = [
     min: 0,
     max: 64 * GB,
     meaning:
-      "Maximum unread messages and replies for one subscriber. A subscriber that exceeds it is disconnected.",
+      "Maximum unread messages and replies for one subscriber. A subscriber that exceeds the limit is disconnected.",
     zero: "no limit",
     danger: "Without a limit, one subscriber can exhaust memory.",
   },
@@ -951,7 +959,7 @@ export const OPTIONS = [
     min: 0,
     max: 64 * GB,
     meaning:
-      "Size of unread messages that a subscriber may exceed only for pubsub-output-buffer-soft-time.",
+      "A subscriber is disconnected if its unread messages exceed this size for longer than pubsub-output-buffer-soft-time.",
     zero: "no limit",
     danger: "Low values disconnect slow subscribers.",
   },
@@ -966,7 +974,7 @@ export const OPTIONS = [
     max: SECONDS_MAX,
     meaning: "How long a subscriber may exceed pubsub-output-buffer-soft-limit.",
     zero: "disconnect immediately",
-    danger: "Slow subscribers hold memory this long.",
+    danger: "A longer time lets slow subscribers tie up memory for longer.",
   },
   {
     name: "slowlog-log-slower-than",
@@ -1006,7 +1014,7 @@ export const OPTIONS = [
     meaning:
       "Logs the name and address of any client of this node that waits this long for a lock.",
     zero: "disabled",
-    danger: "Long queues produce up to 20 lines per second.",
+    danger: "With many waiting clients, the node logs up to 20 such lines per second.",
   },
   {
     name: "log-lock-holds-longer-than",
@@ -1018,9 +1026,9 @@ export const OPTIONS = [
     min: 0,
     max: SECONDS_MAX,
     meaning:
-      "Logs when a client of this node has held a lock this long, and again when the hold ends. SET without NX is ignored.",
+      "Logs when a client of this node has held a lock this long, and again when the hold ends. Keys written by SET without NX do not count as locks.",
     zero: "disabled",
-    danger: "Tracking costs CPU time and memory, and covers at most 100,000 locks.",
+    danger: "Timing the locks costs CPU time and memory, and covers at most 100,000 locks.",
   },
   {
     name: "log-level",
@@ -1040,7 +1048,8 @@ export const OPTIONS = [
     placeholder: "format",
     default: "auto",
     choices: LOG_FORMATS,
-    meaning: "Log format. With auto, it is pretty on a terminal and json otherwise.",
+    meaning:
+      "Log format. With auto, the node uses the pretty format on a terminal and json otherwise.",
     zero: null,
     danger: "Log collectors need json.",
   },
@@ -1051,9 +1060,10 @@ export const OPTIONS = [
     placeholder: "url",
     default: "",
     meaning:
-      "OpenTelemetry collector (OTLP over HTTP, JSON), such as http://localhost:4318. The node appends /v1/traces, and traces HTTP requests that have a traceparent header.",
+      "OpenTelemetry collector (OTLP over HTTP, JSON), such as http://localhost:4318. The node appends /v1/traces to the URL, and traces HTTP requests that have a traceparent header.",
     zero: "empty: no tracing",
-    danger: "Traces contain lock names. A collector outage loses only traces.",
+    danger:
+      "Traces contain lock names. If the collector is down, traces are lost but requests are not affected.",
   },
   {
     name: "trace-slow-commands",
@@ -1062,7 +1072,7 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: false,
     meaning:
-      "Also sends spans for commands slower than slowlog-log-slower-than, up to 100 per second.",
+      "Sends an OpenTelemetry span for each Redis command slower than slowlog-log-slower-than, up to 100 per second.",
     zero: null,
     danger: "A low threshold slows down ordinary commands.",
   },
@@ -1076,7 +1086,7 @@ export const OPTIONS = [
     meaning:
       "Configuration file in redis.conf format: one name and value per line. Quote values that contain spaces. Lines starting with # are comments.",
     zero: "empty: no file",
-    danger: "If it contains a password, make it readable only by the node.",
+    danger: "If the file contains a password, make it readable only by the node.",
   },
 ] as const satisfies readonly Option[];
 

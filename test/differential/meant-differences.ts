@@ -19,7 +19,8 @@ export interface MeantDifference {
 /** Checked by the runner, because there is no reply to compare. */
 export const CLOSED_FOR_STRANGERS: MeantDifference = {
   title: "An unauthenticated client with many unread replies is not disconnected.",
-  reason: "The node stops reading from it instead. Redis disconnects it at 1 KB.",
+  reason:
+    "The node stops reading from the client instead. Redis disconnects such a client at 1 KB of unread replies.",
   applies: () => false,
   example: [],
 };
@@ -53,13 +54,13 @@ function isSameNumber({ theirs, ours }: Pair): boolean {
 const NEWER: readonly MeantDifference[] = [
   {
     title: "`CLIENT SETINFO`, `CLIENT NO-TOUCH` and `WAITAOF` exist.",
-    reason: "As in Redis 7.2.",
+    reason: "Redis 7.2 behaves the same way.",
     applies: (pair) => isCalled(pair, "waitaof") || isCalled(pair, "client", "setinfo", "no-touch"),
     example: [["CLIENT", "SETINFO", "LIB-NAME", "redlock"]],
   },
   {
     title: "`ZRANK` and `ZREVRANK` accept `WITHSCORE`.",
-    reason: "As in Redis 7.2.",
+    reason: "Redis 7.2 behaves the same way.",
     applies: (pair) =>
       (isCalled(pair, "zrank") || isCalled(pair, "zrevrank")) &&
       /^-ERR wrong number/.test(pair.theirs),
@@ -67,34 +68,36 @@ const NEWER: readonly MeantDifference[] = [
   },
   {
     title: "`SET` accepts `IFEQ` and `IFNE`, and `DELEX` and `DELIFEQ` exist.",
-    reason: "As in Redis 8.4 and Valkey 9, they renew or release a lock in one command.",
+    reason:
+      "As in Redis 8.4 and Valkey 9, these let a client renew or release a lock in one command.",
     applies: ({ args, theirs }) =>
       theirs === "-ERR syntax error\r\n" && args.some((arg) => /^if(eq|ne)$/i.test(arg)),
     example: [["SET", "k", "v", "IFNE", "w"]],
   },
   {
     title: "`HELLO` and `INFO` report version 8.4.0.",
-    reason: "Libraries then use `IFEQ` and `DELEX` instead of slower transactions.",
+    reason:
+      "Libraries that see this version use `IFEQ` and `DELEX` instead of slower transactions.",
     applies: NEVER,
     example: [],
   },
   {
     title: "Scripts pass fractions to commands in their shortest exact form.",
-    reason: "As in Redis 7.2. Redis 7.0 writes 17 digits.",
+    reason: "Redis 7.2 behaves the same way. Redis 7.0 writes fractions with 17 digits.",
     applies: (pair) =>
       pair.args[0]?.toLowerCase().startsWith("eval") === true && isSameNumber(pair),
     example: [["EVAL", "return redis.call('echo', 0.1)", "0"]],
   },
   {
     title: "`HELLO` checks all its options before it authenticates.",
-    reason: "As in Redis 7.2.",
+    reason: "Redis 7.2 behaves the same way.",
     applies: (pair) => isCalled(pair, "hello") && pair.theirs.startsWith("-WRONGPASS "),
     example: [["HELLO", "2", "AUTH", "nobody", "x", "nosuch"]],
   },
   {
     title:
       "`ACL LIST` and `ACL GETUSER` show command rules as entered. `ACL LOG` has IDs and timestamps.",
-    reason: "As in Redis 7.2.",
+    reason: "Redis 7.2 behaves the same way.",
     applies: (pair) => isCalled(pair, "acl", "getuser", "list", "log"),
     example: [
       ["ACL", "SETUSER", "ann", "+@all", "+get"],
@@ -103,7 +106,7 @@ const NEWER: readonly MeantDifference[] = [
   },
   {
     title: "The `NOAUTH` message of `HELLO` mentions the protocol argument.",
-    reason: "As in Redis 7.2.",
+    reason: "Redis 7.2 behaves the same way.",
     applies: (pair) => isCalled(pair, "hello") && /^-NOAUTH .*<proto>/.test(pair.ours),
     example: [],
   },
@@ -113,7 +116,8 @@ const NEWER: readonly MeantDifference[] = [
 const NARROWER: readonly MeantDifference[] = [
   {
     title: "`EXEC` succeeds if a watched key that did not exist was created and deleted again.",
-    reason: "`WATCH` compares versions, and only existing keys have one.",
+    reason:
+      "`WATCH` detects changes by comparing version numbers, and a missing key has no version.",
     applies: (pair) => isCalled(pair, "exec") && /^(\*-1|_)\r\n$/.test(pair.theirs),
     example: [],
   },
@@ -126,14 +130,16 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "The error for an unknown command in a script names the command.",
-    reason: "Library scripts often have many commands on one line.",
+    reason:
+      "A line number alone would not identify the command, because library scripts often have many on one line.",
     applies: ({ theirs, ours }) =>
       theirs === ours.replace(/(Unknown Redis command called from script): '[^']*'/, "$1"),
     example: [["EVAL", "return redis.call('nosuch')", "0"]],
   },
   {
     title: "`ACL SETUSER` rejects selectors and the names of module commands.",
-    reason: "Use a second user instead of a selector. Unknown names are treated as typos.",
+    reason:
+      "Use a second user instead of a selector. Unknown command names are rejected because they are probably typos.",
     applies: (pair) =>
       isCalled(pair, "acl", "setuser") &&
       /^-ERR .*(selectors are not supported|Unknown command)/.test(pair.ours),
@@ -149,7 +155,7 @@ const NARROWER: readonly MeantDifference[] = [
   {
     title: "`PUBLISH` and `SPUBLISH` return 0 in a script.",
     reason:
-      "Each node delivers the messages after the script ends. A rolled-back script publishes nothing.",
+      "The number of receivers is unknown, because messages are delivered only after the script ends. A rolled-back script publishes nothing.",
     applies: ({ args, theirs, ours }) =>
       /^eval/i.test(args[0] ?? "") &&
       /publish/i.test(args[1] ?? "") &&
@@ -160,7 +166,8 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "Scripts cannot call `PUBSUB`.",
-    reason: "A script must give the same result on every node, and their subscribers differ.",
+    reason:
+      "A script must give the same result on every node, but each node has different subscribers.",
     applies: ({ args, ours }) =>
       /^eval/i.test(args[0] ?? "") &&
       /pubsub/i.test(args[1] ?? "") &&
@@ -169,13 +176,15 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "`PSUBSCRIBE *` also receives all lock events.",
-    reason: "They are published on `__lock@` channels. Use a narrower pattern.",
+    reason:
+      "Lock events are ordinary messages on `__lock@` channels. Use a narrower pattern to avoid them.",
     applies: NEVER,
     example: [],
   },
   {
     title: "A write that changes neither a string's value nor its expiry sends no invalidation.",
-    reason: "rueidislock renews after each invalidation, and would loop forever.",
+    reason:
+      "The rueidislock library renews its lock after each invalidation, and would otherwise loop forever.",
     applies: NEVER,
     example: [],
   },
@@ -188,13 +197,13 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "`CONFIG` covers only Paxlock's settings, and rejects changes to fixed ones.",
-    reason: "Other settings would have no effect. `appendonly` is always `yes`.",
+    reason: "Other Redis settings would have no effect in Paxlock. `appendonly` is always `yes`.",
     applies: (pair) => isCalled(pair, "config", "get", "set") && pair.args[2] === "appendonly",
     example: [["CONFIG", "GET", "appendonly"]],
   },
   {
     title: "`COMMAND` and the `HELP` subcommands have their own texts.",
-    reason: "They describe only the supported commands.",
+    reason: "The texts describe only the commands that Paxlock supports.",
     applies: (pair) =>
       pair.args.length === 2 &&
       (isCalled(pair, "command", "count", "list", "docs", "info") ||
@@ -203,13 +212,13 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "Keys are limited to 64 KB, values and scripts to 1 MB, and requests to 2^20 arguments.",
-    reason: "A large log entry delays every lock in its group.",
+    reason: "Replicating a larger request would delay other lock requests.",
     applies: ({ ours }) => ours.startsWith("-LIMIT "),
     example: [["SET", "k", "x".repeat(VALUE_BYTES_MAX + 1)]],
   },
   {
     title: "Expiry times above 2^52 ms are rejected.",
-    reason: "Deadlines must be exact integers. Redis accepts up to 2^63 ms.",
+    reason: "Larger times are not exact integers in JavaScript. Redis accepts up to 2^63 ms.",
     applies: ({ args, theirs, ours }) =>
       !theirs.includes(INVALID_LEASE) && ours.includes(INVALID_LEASE) && hasLongLease(args),
     example: [["SET", "k", "v", "PXAT", "9223372036854775807"]],
@@ -217,7 +226,7 @@ const NARROWER: readonly MeantDifference[] = [
   {
     title:
       "With several groups, scripts and transactions cannot run whole-database commands such as `DBSIZE`.",
-    reason: "They run in one group, which has only some of the keys.",
+    reason: "A script or transaction runs in one Paxos group, which has only some of the keys.",
     applies: ({ ours }) =>
       /CROSSSLOT (Script attempted to access all keys|a transaction runs)/.test(ours),
     severalGroups: true,
@@ -226,7 +235,8 @@ const NARROWER: readonly MeantDifference[] = [
   CLOSED_FOR_STRANGERS,
   {
     title: "A zero byte in an inline command is ordinary data.",
-    reason: "Redis stops parsing at it and waits for 64 KB of input.",
+    reason:
+      "Redis stops parsing at a zero byte, and replies only once 64 KB of input have arrived.",
     applies: NEVER,
     example: [],
   },
@@ -237,13 +247,14 @@ const TIMES: readonly MeantDifference[] = [
   {
     title:
       "An expired key is listed and counted for [about 10 ms](../guarantees.md#leases-and-time).",
-    reason: "Its removal must be committed first, so that a new leader cannot revive it.",
+    reason:
+      "The key's removal must be replicated first, so that a new leader cannot bring the key back.",
     applies: NEVER,
     example: [],
   },
   {
     title: "`DBSIZE` does not count a key written with an expiry in the past.",
-    reason: "It is deleted immediately, whereas Redis deletes it lazily.",
+    reason: "Paxlock deletes such a key immediately, whereas Redis deletes it lazily.",
     applies: (pair) =>
       isCalled(pair, "dbsize") && Number(pair.ours.slice(1)) < Number(pair.theirs.slice(1)),
     example: [["SET", "k", "v", "PXAT", "1"], ["DBSIZE"]],
@@ -251,7 +262,7 @@ const TIMES: readonly MeantDifference[] = [
   {
     title:
       "`OBJECT ENCODING` and `REFCOUNT` depend only on the value, and `IDLETIME` on the last write.",
-    reason: "Reads and the history of a value are not recorded.",
+    reason: "Paxlock does not record when a key was read, or which values it had before.",
     applies: (pair) =>
       (isCalled(pair, "object", "encoding") && pair.theirs === "$3\r\nraw\r\n") ||
       (isCalled(pair, "object", "refcount") && pair.theirs === ":1\r\n"),
@@ -269,7 +280,7 @@ const TIMES: readonly MeantDifference[] = [
   },
   {
     title: "`QUIT` closes the connection after `CLIENT REPLY OFF`.",
-    reason: "Redis would leave it hanging.",
+    reason: "Redis leaves the connection open in this case.",
     applies: NEVER,
     example: [],
   },
@@ -285,25 +296,26 @@ const SCRIPTS: readonly MeantDifference[] = [
   },
   {
     title: "`tostring` shows a zero address for tables and functions.",
-    reason: "Addresses differ between nodes.",
+    reason: "Real memory addresses would make a script's result differ between nodes.",
     applies: ({ theirs, ours }) => ADDRESS.test(theirs) && ours.includes(": 0x000000000000"),
     example: [["EVAL", "return tostring({})", "0"]],
   },
   {
     title: "A table whose keys are tables or functions cannot be iterated or packed.",
-    reason: "Its order would depend on addresses.",
+    reason: "The iteration order would depend on memory addresses, which differ between nodes.",
     applies: ({ ours }) => ours.includes("is not deterministic"),
     example: [["EVAL", "return cmsgpack.pack({[{}] = 1})", "0"]],
   },
   {
     title: "A script that exceeds a limit is rolled back.",
-    reason: "It blocks its group. Redis lets it run until `SCRIPT KILL`.",
+    reason:
+      "A long script would block other requests. Redis lets a long script run until `SCRIPT KILL`.",
     applies: NEVER,
     example: [],
   },
   {
     title: "If both arguments of `math.pow` or `math.fmod` are invalid, the error names the first.",
-    reason: "In Redis, the order depends on the C compiler.",
+    reason: "In Redis, which argument is named depends on the C compiler.",
     applies: ({ theirs, ours }) =>
       /bad argument #2 to '(pow|fmod)'/.test(theirs) &&
       /bad argument #1 to '(pow|fmod)'/.test(ours),
@@ -311,7 +323,8 @@ const SCRIPTS: readonly MeantDifference[] = [
   },
   {
     title: "`select` and `math.ldexp` do not truncate arguments above 32 bits as Redis does.",
-    reason: "Lua runs in a 32-bit virtual machine.",
+    reason:
+      "Paxlock runs Lua in a 32-bit virtual machine, which converts large numbers differently.",
     applies: ({ args }) => /(select|ldexp)\([^)]*2\^32/.test(args[1] ?? ""),
     example: [["EVAL", "return select(2^32 + 1, 'a')", "0"]],
   },

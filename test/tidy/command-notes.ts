@@ -21,15 +21,15 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["mget", "del", "unlink", "exists", "touch"],
-    note: "Not atomic across groups. `TOUCH` only counts keys.",
+    note: "These commands are not atomic if their keys belong to different Paxos groups. `TOUCH` only counts the keys that exist.",
   },
   {
     commands: ["keys", "randomkey", "dbsize", "flushall", "flushdb"],
-    note: "Run in one group after another, so they are not atomic across groups. `ASYNC` and `SYNC` behave the same.",
+    note: "These commands visit one Paxos group after another, so they are not atomic if there are several groups. The flush options `ASYNC` and `SYNC` behave the same.",
   },
-  { commands: ["scan"], note: "Cursors have a different format." },
+  { commands: ["scan"], note: "Cursor values have a different format than in Redis." },
   { commands: ["hscan", "sscan", "zscan"], note: "Return the whole collection in one call." },
-  { commands: ["object"], note: "`IDLETIME` counts from the last write." },
+  { commands: ["object"], note: "`IDLETIME` counts from the last write, not the last read." },
   {
     commands: ["hrandfield", "srandmember", "zrandmember"],
     note: "A negative count can request at most 100,000 elements.",
@@ -44,11 +44,11 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["script"],
-    note: "There is no debugger, and `KILL` always returns `NOTBUSY`. In a transaction, `EXISTS` reads this node's state, which can lag briefly.",
+    note: "There is no debugger, and `KILL` always returns `NOTBUSY`. Inside a transaction, `SCRIPT EXISTS` may miss a script that was just loaded through another node.",
   },
   {
     commands: ["exec"],
-    note: "A transaction is [rolled back at a limit](redis-differences.md#scripts-and-transactions). Blocking commands in it return immediately, and `PUBLISH` returns 0. A command that cannot run in it, such as `SUBSCRIBE`, returns an error as its result.",
+    note: "A transaction is [rolled back if it exceeds one of Paxlock's limits](redis-differences.md#scripts-and-transactions). In a transaction, blocking commands return immediately, and `PUBLISH` returns 0. A command that cannot run in a transaction, such as `SUBSCRIBE`, returns an error as its result.",
   },
   {
     commands: ["subscribe", "psubscribe"],
@@ -56,23 +56,29 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["publish", "spublish"],
-    note: "Deliver to subscribers on all nodes, but count only those on this node, as in Redis Cluster.",
+    note: "Deliver to subscribers on all nodes, but the reply counts only the subscribers on this node, as in Redis Cluster.",
   },
-  { commands: ["pubsub"], note: "Covers all nodes, and fails if one does not reply." },
+  {
+    commands: ["pubsub"],
+    note: "Reports the subscriptions on all nodes, and fails if any node does not reply.",
+  },
   {
     commands: ["acl"],
     note: "[Users](../security.md#users) are replicated. Rules for Redis commands that Paxlock lacks are accepted and have no effect.",
   },
   { commands: ["config"], note: "Covers only Paxlock's parameters. `REWRITE` returns an error." },
   { commands: ["info"], note: "Omits fields that do not apply, and adds a `Paxlock` section." },
-  { commands: ["lastsave"], note: "Returns the time of the last checkpoint." },
+  {
+    commands: ["lastsave"],
+    note: "Returns the time at which the node last saved a checkpoint of its state.",
+  },
   {
     commands: ["role"],
-    note: "Reports a master while the node can serve, and a replica while it knows no leader.",
+    note: "Reports the node as a master while it can serve requests, and as a replica while it knows no leader.",
   },
   {
     commands: ["monitor"],
-    note: "Shows only this node's clients, without the monitor's own commands or the commands inside scripts. Commands are truncated at 1 MB.",
+    note: "Shows only this node's clients, without the monitor's own commands or the commands inside scripts. Commands longer than 1 MB are truncated in the output.",
   },
   { commands: ["slowlog"], note: "Durations include the wait for the disk." },
   {
@@ -85,7 +91,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["sentinel"],
-    note: "Works only on `--sentinel-port`. It supports `CKQUORUM`, `GET-MASTER-ADDR-BY-NAME`, `MASTER`, `MASTERS`, `REPLICAS` and `SENTINELS`.",
+    note: "Works only on `--sentinel-port`. The supported subcommands are `CKQUORUM`, `GET-MASTER-ADDR-BY-NAME`, `MASTER`, `MASTERS`, `REPLICAS` and `SENTINELS`.",
   },
 ];
 

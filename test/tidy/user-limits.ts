@@ -112,6 +112,7 @@ export const USER_LIMITS: ReadonlyMap<string, readonly LimitRow[]> = new Map<str
       "TENANT_FREE_STEPS",
       "TENANT_BURST_STEPS",
       "TENANT_DEBT_MS_MAX",
+      "TENANT_DEBTOR_STEPS",
       "TENANT_REQUEST_STEPS_LEAST",
       "TENANT_PACE_EXTRA",
       ["TENANT_LOADED_SCRIPTS_MAX", "TENANT_LOADED_SCRIPT_BYTES_MAX"],
