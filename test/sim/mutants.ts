@@ -40,7 +40,18 @@ const EMPTY_DISKS = ["--empty-disks", "--clients=2", "--groups=1"] as const;
 /** The same, with pipelines of scripts that use undeclared keys. */
 const SCRIPTS = [...MOVES, "--scripts", "--faults=none", "--clients=1", "--element-clients=0"];
 
+/** Small runs in which Redlock clients vote while members change. */
+const REDLOCK = ["--redlock", "--clients=1", "--groups=1", "--nodes=3", "--faults=none"] as const;
+
 export const MUTANTS: readonly Mutant[] = [
+  {
+    title: "Redlock votes do not count after a membership change",
+    file: "machine/machine.ts",
+    find: "if (now.length !== before.length) fenceVotes(this.#keyspace, before.length, now.length);",
+    replace: "",
+    known: "mutant-3",
+    flags: REDLOCK,
+  },
   {
     title: "a feature is used before all nodes know it",
     file: "replica/group-replica.ts",

@@ -71,6 +71,7 @@ async function search(
   if (!given.some((flag) => flag.startsWith("--lock-clients"))) flags.push("--lock-clients=0");
   if (!given.includes("--moves")) flags.push("--no-moves");
   if (!given.includes("--empty-disks")) flags.push("--no-empty-disks");
+  if (!given.includes("--redlock")) flags.push("--no-redlock");
   const startedMs = performance.now();
   const { exit, stdout, stderr } = await execute([program, ...flags]);
   const seconds = ((performance.now() - startedMs) / 1000).toFixed(0);

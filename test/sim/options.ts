@@ -38,6 +38,8 @@ export const USAGE = `npm run sim -- [flags]
   --no-moves         none does
   --empty-disks      nodes restart with an empty disk, as in a sixth of all runs
   --no-empty-disks   none does
+  --redlock          Redlock clients vote while members change, as in a sixth of all runs
+  --no-redlock       none does
   --scripts          pipelines have scripts that use undeclared keys
   --tenant           a tenant runs into its limits
   --short            a second under faults, with few clients
@@ -72,6 +74,8 @@ export function readFlags(args: readonly string[]): Flags | string {
         "no-moves": { type: "boolean" },
         "empty-disks": { type: "boolean" },
         "no-empty-disks": { type: "boolean" },
+        redlock: { type: "boolean" },
+        "no-redlock": { type: "boolean" },
         scripts: { type: "boolean" },
         tenant: { type: "boolean" },
         short: { type: "boolean" },
@@ -130,15 +134,13 @@ class Reader {
       given.tenant = true;
       this.#overrides.push("--tenant");
     }
-    for (const flag of ["moves", "no-moves"]) {
-      if (this.#values[flag] !== true) continue;
-      given.moves = flag === "moves";
-      this.#overrides.push(`--${flag}`);
-    }
-    for (const flag of ["empty-disks", "no-empty-disks"]) {
-      if (this.#values[flag] !== true) continue;
-      given.emptyDisks = flag === "empty-disks";
-      this.#overrides.push(`--${flag}`);
+    const switches = { moves: "moves", emptyDisks: "empty-disks", redlock: "redlock" } as const;
+    for (const name of ["moves", "emptyDisks", "redlock"] as const) {
+      for (const flag of [switches[name], `no-${switches[name]}`]) {
+        if (this.#values[flag] !== true) continue;
+        given[name] = flag === switches[name];
+        this.#overrides.push(`--${flag}`);
+      }
     }
     const faults = this.#faults();
     if (faults !== null) given.faults = faults;

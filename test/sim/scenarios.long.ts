@@ -13,7 +13,7 @@ function passed(seed: string, given: Partial<Swarm>): Tally {
   const outcome = runOnce({
     ...{
       seed,
-      given: { moves: false, emptyDisks: false, ...given },
+      given: { moves: false, emptyDisks: false, redlock: false, ...given },
       without: new Set<number>(),
       trace: "off",
     },

@@ -57,6 +57,7 @@ import { LOCK_KEYS, LockClients } from "./lock-clients.ts";
 import { claimOf } from "./lock-history.ts";
 import { Network } from "./network.ts";
 import { Operator } from "./operator.ts";
+import { REDLOCK_KEYS, RedlockClients } from "./redlock-clients.ts";
 import type { NodeWitness, World } from "./sim-node.ts";
 import { SimNode } from "./sim-node.ts";
 import { SOLE_KEYS, SoleClient } from "./sole-client.ts";
@@ -116,6 +117,7 @@ export class Simulation implements World, FaultyWorld {
   readonly elementClients: ElementClients;
   readonly #soleClient: SoleClient;
   readonly #tenantClient: TenantClient;
+  readonly #redlock: RedlockClients;
   readonly #operator: Operator;
   readonly #aim: Prng;
   readonly #aimHoles: Prng;
@@ -256,7 +258,9 @@ export class Simulation implements World, FaultyWorld {
     this.#emptyDisks = new EmptyDisks(this, this.#root.split("empty disks"));
     this.#soleClient = new SoleClient(this, this.#root.split("sole client"));
     this.#tenantClient = new TenantClient(this, this.#root.split("tenant client"));
+    this.#redlock = new RedlockClients(this, this.#root.split("redlock"), this.#injector);
     const inUse = [
+      ...(swarm.redlock ? Array.from({ length: 8 }, () => REDLOCK_KEYS).flat() : []),
       ...[...Object.values({ ...this.clients.keys }).flat(2), ...SOLE_KEYS],
       ...(swarm.lockClients === 0 ? [] : [...LOCK_KEYS, ...LOCK_KEYS]),
       ...(swarm.elementClients === 0 ? [] : Array.from({ length: 8 }, () => elementKeys).flat()),
@@ -275,7 +279,7 @@ export class Simulation implements World, FaultyWorld {
 
   /** Whether nothing ever breaks. */
   get #isCalm(): boolean {
-    return this.swarm.faults.length === 0;
+    return this.swarm.faults.length === 0 && !this.swarm.redlock;
   }
 
   /** A machine with an empty disk. */
@@ -347,6 +351,7 @@ export class Simulation implements World, FaultyWorld {
     this.elementClients.start();
     if (this.swarm.tenant) this.#tenantClient.start();
     if (this.swarm.moves || this.swarm.scripts) this.#soleClient.start();
+    if (this.swarm.redlock) this.#redlock.start();
     if (this.swarm.moves) this.#operator.start();
     this.events.runUntil(this.swarm.ticks * 1000);
     this.#heal();
@@ -356,6 +361,7 @@ export class Simulation implements World, FaultyWorld {
     this.elementClients.stopped = true;
     this.#soleClient.stopped = true;
     this.#tenantClient.stopped = true;
+    this.#redlock.stopped = true;
     this.#operator.stop();
     this.#awaitRest();
     this.clients.readEverything();
@@ -685,6 +691,7 @@ export class Simulation implements World, FaultyWorld {
     this.#beginCalm();
     this.line("heal", NONE, NONE, NONE, NONE);
     this.network.heal();
+    this.#redlock.healed = true;
     this.#emptyDisks.heal();
     this.#injector.heal();
   }

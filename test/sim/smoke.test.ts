@@ -13,7 +13,7 @@ import { suite } from "../support/suite.ts";
 
 const options = (seed: string, given: Partial<Swarm> = {}): RunOptions => ({
   seed,
-  given: { ticks: 2_000, clients: 8, moves: false, emptyDisks: false, ...given },
+  given: { ticks: 2_000, clients: 8, moves: false, emptyDisks: false, redlock: false, ...given },
   without: new Set(),
   trace: "off",
   write: () => undefined,
@@ -25,6 +25,7 @@ function passed(seed: string, given: Partial<Swarm> = {}): Passed {
   throw new Error(
     `${outcome.reason}\n${outcome.stack}\n` +
       `replay: npm run sim -- --seed=${seed} --ticks=2000 --clients=8 --no-moves ` +
+      (given.redlock === true ? "--redlock " : "--no-redlock ") +
       (given.emptyDisks === true ? "--empty-disks" : "--no-empty-disks"),
   );
 }
@@ -120,6 +121,13 @@ suite(
         assert.ok(tally.of("emptied majorities") > 0, `${nodes} + ${addedNodes} nodes`);
         assert.ok(tally.of("emptied nodes stopped") > 0, `${nodes} + ${addedNodes} nodes`);
       }
+    });
+
+    test("Redlock clients exclude each other while nodes are added and replaced", () => {
+      const given = { redlock: true, ticks: 4_000, clients: 1, groups: 2, nodes: 3, thinkMs: 30 };
+      const { tally } = passed("votes", { ...given, faults: ["clock"], lockClients: 0 });
+      assert.ok(tally.of("member changes") > 0);
+      assert.ok(tally.of("Redlock lists changed") > 0);
     });
 
     test("one node alone survives its crashes and its disk", () => {

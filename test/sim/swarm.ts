@@ -23,6 +23,8 @@ export interface Swarm {
   readonly addedNodes: number;
   /** Nodes restart with an empty disk, see `empty-disks.ts`. */
   readonly emptyDisks: boolean;
+  /** Redlock clients vote while members change, see `redlock-clients.ts`. */
+  readonly redlock: boolean;
   /** Those that the cluster is founded with. */
   readonly groups: number;
   /** An operator moves slots and founds groups, and clients use keys of several groups together. */
@@ -125,6 +127,7 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
     nodes: random.pick([3, 3, 3, 5]),
     addedNodes: 0,
     emptyDisks: false,
+    redlock: random.split("redlock").chance(1, 4) && noisy.includes("members"),
     groups: random.pick([1, 2, 4, 4]),
     moves,
     // Only where moves were drawn: a seed that is run with or without `--moves` keeps its meaning.

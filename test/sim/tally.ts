@@ -62,6 +62,8 @@ const KINDS = [
   "undeclared keys used",
   "flushes",
   "scans",
+  "Redlock grants",
+  "Redlock lists changed",
   "rolled back",
   "over rate",
   "bodies sent",
