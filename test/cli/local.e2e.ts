@@ -138,7 +138,7 @@ suite(
 
         const { code } = await child.end("SIGTERM", STOP_LIMIT_MS);
         assert.is(code, 0);
-        assert.is(child.stdout.split(`node ${dead} starts`).length, 2);
+        assert.is(child.stdout.split(`node ${dead} is starting`).length, 2);
       });
     });
 
