@@ -76,7 +76,8 @@ export class TenantClient {
       return { kind: "eval", db, sha: TAKE_SHA, body: TAKE, keys: [key], args, readOnly: false };
     }
     const operations: Operation[] = [
-      { kind: "command", db, args: ["hset", key, "me", "1"], keys: [key], write: true },
+      // Not a number: the checker of acknowledged writes would take that for the id of an increment.
+      { kind: "command", db, args: ["hset", key, "me", "x"], keys: [key], write: true },
       { kind: "expire", db, key, expireMode: "after", expireMs, condition: "always" },
     ];
     return { kind: "transaction", watched: [], operations };
