@@ -55,6 +55,12 @@ export async function measureTenants(run: TenantsRun): Promise<LoadRow[]> {
     const cluster = await PaxlockCluster.prepare({ args }, scratch);
     try {
       await cluster.startAll();
+      // Planned handovers after the first election would count as leader changes.
+      await cluster.until("each group has its preferred leader", (view) =>
+        view.groups.every(({ group, leader }) => leader === cluster.ids[group % cluster.ids.length])
+          ? null
+          : "not yet",
+      );
       const title = groups === 1 ? "1 group" : `${groups} groups`;
       rows.push(...(await measureCluster(run, cluster, { title, workloads })));
     } finally {
