@@ -8,10 +8,10 @@
 import type { GroupId } from "../base/ids.ts";
 import { LOCK_CLEANUPS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
-import { isError } from "../base/reply.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { LockContext } from "./lock-context.ts";
 import type { LockSession } from "./lock-session.ts";
+import { isUnknown, mayHaveFailed } from "./reply-outcome.ts";
 import type { Anchor, RoutedSink } from "./routing/lane.ts";
 
 export interface CleanupOptions {
@@ -125,18 +125,4 @@ export class LockCleanups {
     if (due === undefined) this.#due.set(tick, [send]);
     else due.push(send);
   }
-}
-
-const AGAIN = ["UNKNOWN", "TRYAGAIN", "CLUSTERDOWN", "MISCONF"];
-
-/** True when an answer does not tell that the operation was executed. */
-export function mayHaveFailed(reply: Reply): boolean {
-  if (!isError(reply)) return false;
-  const [code = ""] = reply.text.split(" ", 1);
-  return AGAIN.includes(code);
-}
-
-/** True when an answer says that nobody knows whether the operation was, or will be, executed. */
-export function isUnknown(reply: Reply): boolean {
-  return isError(reply) && reply.text.startsWith("UNKNOWN ");
 }

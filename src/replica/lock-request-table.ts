@@ -43,7 +43,7 @@ import type { LockContext } from "./lock-context.ts";
 import * as errors from "./error-replies.ts";
 import { groupBy } from "./group-by.ts";
 import type { LockCleanups } from "./lock-cleanups.ts";
-import { isUnknown } from "./lock-cleanups.ts";
+import { isUnknown } from "./reply-outcome.ts";
 import type { LockRequestOperation } from "./lock-request.ts";
 import { isWait, LockRequest } from "./lock-request.ts";
 import type { LockSession } from "./lock-session.ts";

@@ -30,7 +30,7 @@ import { sizeOf } from "../batch.ts";
 import type { NodeContext } from "../node-context.ts";
 import * as errors from "../error-replies.ts";
 import { InFlightLimit } from "../in-flight-limit.ts";
-import { mayHaveFailed } from "../lock-cleanups.ts";
+import { mayHaveFailed } from "../reply-outcome.ts";
 import type { Departures } from "./departures.ts";
 import type { EveryGroup } from "./every-group.ts";
 import type { Lane, RoutedSink, Way } from "./lane.ts";
