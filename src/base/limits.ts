@@ -52,9 +52,8 @@ export const UNHURRIED_LOG_BYTES_MAX = 256 * 1024;
 export const LONE_WINDOW_SLOTS = 2;
 
 /**
- * HTTP connections. At the limit, the node makes room by closing the least recently used connection of the tenant with
- * the most connections. When the node picks a connection to close, it treats all users without a tenant as one tenant,
- * and all unauthenticated clients as another.
+ * HTTP connections. At the limit, the node closes the least recently used connection of the tenant with the most
+ * connections. For this limit, users without a tenant count as one tenant, and unauthenticated clients as another.
  */
 export const HTTP_CONNECTIONS_MAX = 1_024;
 
@@ -65,7 +64,7 @@ export const HTTP_CONNECTIONS_MAX = 1_024;
 export const HTTP_WAITS_MAX = 768;
 
 /**
- * HTTP request line and headers. The limit leaves room for the longest key, percent-encoded, in the URL.
+ * HTTP request line and headers. The longest key fits when percent-encoded.
  *
  * Each byte of a key can take three characters, which leaves 16 KB for the rest. All connections together can hold 208
  * MB.
@@ -86,7 +85,7 @@ export const BYTES_IN_FLIGHT_MAX = 256 * 1024 * 1024;
 // --- groups ---------------------------------------------------------------------------------------
 
 /**
- * Groups. Each group adds overhead, because it has its own Paxos log and leader.
+ * Groups. Each has its own log and leader lease.
  *
  * A SCAN cursor also encodes the group.
  */
@@ -165,8 +164,8 @@ export const PEER_HANDSHAKES_MAX = 64;
 // --- between nodes -------------------------------------------------------------------------------
 
 /**
- * Requests forwarded to the leader of one group. The number is limited because each reply is stored, so that it can be
- * sent again if it is lost.
+ * Requests forwarded to the leader of one group. The reply to each forwarded request is stored, so that it can be sent
+ * again if it is lost.
  *
  * The count runs from the oldest unanswered operation to the newest, and allows ten thousand clients of one node.
  * Further requests receive TRYAGAIN.
@@ -323,13 +322,13 @@ export const TENANTS_DATABASE = USERS_DATABASE + 1;
 export const FIRST_TENANT_DATABASE = TENANTS_DATABASE + 1;
 
 /**
- * Tenants. The number is limited because each tenant has its own database, and database numbers are stored in one byte.
+ * Tenants. Each tenant has its own database, and database numbers are stored in one byte.
  *
  * The number 255 means all databases, which leaves room for 221 tenants. The rest is reserved.
  */
 export const TENANTS_MAX = 200;
 
-/** Length of a tenant name. Tenant names must be short, because error messages include them. */
+/** Length of a tenant name. Error messages include it. */
 export const TENANT_NAME_BYTES_MAX = 64;
 
 /** Highest value of a tenant limit. Sums of larger values might not be exact in JavaScript. */
@@ -426,7 +425,7 @@ export const TENANT_LOADED_SCRIPTS_MAX = 1_024;
 export const TENANT_LOADED_SCRIPT_BYTES_MAX = 1024 * 1024;
 
 /**
- * Cached scripts from a tenant's `EVAL`. At the limit, the tenant's oldest script is evicted.
+ * Cached scripts from a tenant's `EVAL`. The oldest is evicted.
  *
  * The limit applies per group.
  */
@@ -562,7 +561,7 @@ export const DATABASE_KEYS_MAX = 4 * 1024 * 1024;
 export const EXPIRED_PER_ENTRY_MAX = 1_000;
 
 /**
- * Cached scripts from `EVAL`. When the cache is full, the oldest script is evicted, as in Redis 7.4.
+ * Cached scripts from `EVAL`. The oldest is evicted, as in Redis 7.4.
  *
  * Redis keeps 500.
  */
@@ -584,7 +583,7 @@ export const LOADED_SCRIPT_BYTES_MAX = 16 * 1024 * 1024;
  */
 export const LOCK_OWNER_BYTES_MAX = 1024;
 
-/** Size of `DATA`. The `DATA` option of a lock is meant for a short note, such as a host name. */
+/** Size of `DATA`. It is meant for a short note, such as a host name. */
 export const LOCK_DATA_BYTES_MAX = 4096;
 
 /** Size of `REASON`. The reason for a break or revoke is stored with the lock and sent to all subscribers. */
@@ -605,7 +604,7 @@ export const LOCK_PRIORITY_MAX = 9;
 /** Permits of a semaphore. Each permit can have a separate holder, and `LOCK.INFO` lists them all. */
 export const LOCK_PERMITS_MAX = 65_536;
 
-/** Keys in `LOCK.ACQUIREALL`. The number is limited because all of the locks are granted in one atomic operation. */
+/** Keys in `LOCK.ACQUIREALL`. All of the locks are granted in one atomic operation. */
 export const LOCK_KEYS_MAX = 1_024;
 
 /**
@@ -661,9 +660,8 @@ export const ELEMENT_ANSWERS_BYTES_MAX = 16 * 1024 * 1024;
 export const LOST_SESSION_KEPT_MS = 3_600_000;
 
 /**
- * Lost sessions that a group remembers for `LOCK.SESSION RESUME`. An ended session is remembered for up to an hour, so
- * that a returning client learns that it lost its locks. The limit is large enough for all clients of several failed
- * nodes. The oldest records are dropped at the limit, or when they fill a quarter of the group's memory.
+ * Lost sessions that a group remembers for `LOCK.SESSION RESUME`. A lost session is remembered for up to an hour, in at
+ * most a quarter of the group's memory. The limit is large enough for all clients of several failed nodes.
  */
 export const LOST_SESSIONS_MAX = 50_000;
 
@@ -738,10 +736,7 @@ export const LOCK_LIST_LOOKED_MAX = 250;
  */
 export const LOCK_SHOWN_BYTES = 1_024;
 
-/**
- * Waiting lock requests. Each waiting request uses about 500 bytes on the client's node, in addition to its entry in
- * the lock's queue.
- */
+/** Waiting lock requests. Each uses about 500 bytes in addition to its queue entry. */
 export const LOCK_REQUESTS_MAX = 200_000;
 
 /**
@@ -802,7 +797,7 @@ export const CHECKPOINT_LEFTOVERS_MAX = CHECKPOINT_ROWS;
 export const CHANNEL_BYTES_MAX = KEY_BYTES_MAX + 16;
 
 /**
- * Subscriptions of one connection. The number is limited because `UNSUBSCRIBE` sends one reply per subscription.
+ * Subscriptions of one connection. `UNSUBSCRIBE` sends a reply for each.
  *
  * Redisson uses 5 per connection, and a client with many locks uses a few hundred.
  */
@@ -846,17 +841,13 @@ export const SENTINEL_NAME_BYTES_MAX = 253;
 export const SENTINEL_SUBSCRIPTIONS_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Data that a node publishes to its peers per 50 ms. Pub/Sub traffic is limited because it uses the same connections as
- * replication.
+ * Data that a node publishes to its peers per 50 ms. Pub/Sub messages use the same connections as replication.
  *
  * A message counts once for each peer. This is about 80 MB per second.
  */
 export const PUBLISHED_BYTES_PER_TICK_MAX = 4 * 1024 * 1024;
 
-/**
- * `PUBSUB` queries waiting for other nodes. The queries are limited because they use the same connections as
- * replication.
- */
+/** `PUBSUB` queries waiting for other nodes. The queries use the same connections as replication. */
 export const SUBSCRIPTION_QUERIES_MAX = 65_536;
 
 /** Total size of these queries. */
@@ -892,8 +883,7 @@ export const ENTRY_KEY_EVENTS_MAX = 65_536;
 // --- client side caching --------------------------------------------------------------------------
 
 /**
- * Keys that a node tracks for client-side caching. At the limit, the node invalidates the oldest tracked keys to save
- * memory.
+ * Keys that a node tracks for client-side caching. The oldest are invalidated to save memory.
  *
  * A key counts once per client and takes about 400 bytes. Redis does the same at `tracking-table-max-keys`.
  */
@@ -903,7 +893,7 @@ export const TRACKED_KEYS_MAX = 262_144;
 export const TRACKED_NAMES_BYTES_MAX = 64 * 1024 * 1024;
 
 /**
- * `CLIENT TRACKING` prefixes of one connection. The size is limited because the node keeps all prefixes in memory.
+ * Tracking prefixes of one connection. The node keeps them in memory.
  *
  * Each counts with {@link SUBSCRIPTION_OVERHEAD_BYTES}.
  */
@@ -917,20 +907,14 @@ export const TRACKED_PREFIXES_BYTES_MAX = 256 * 1024;
  */
 export const REQUEST_BULK_BYTES_MAX = 512 * 1024 * 1024;
 
-/**
- * Total size of a transaction's replies. All replies of a transaction are built in memory. Replies beyond the limit are
- * replaced by errors.
- */
+/** Total size of a transaction's replies. They are all built in memory. Further replies are replaced by errors. */
 export const TRANSACTION_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
-/**
- * Total length of the keys that one connection watches. `EXEC` writes the names of all watched keys to the replicated
- * log.
- */
+/** Total length of the keys that one connection watches. `EXEC` writes them to the log. */
 export const WATCHED_BYTES_MAX = 1024 * 1024;
 
 /**
- * Arguments of one request. The count is limited because even empty arguments use memory. Redis 6 has the same limit.
+ * Arguments of one request. Even empty arguments use memory. Redis 6 has the same limit.
  *
  * Redis 7 accepts any `int`.
  */
@@ -953,7 +937,7 @@ export const UNAUTHENTICATED_ARGUMENTS_MAX = 10;
 export const UNAUTHENTICATED_BULK_BYTES_MAX = 16 * 1024;
 
 /**
- * Reply size of a command such as `MGET` or `KEYS`. The size is limited because the whole reply is built in memory.
+ * Reply size of a command such as `MGET` or `KEYS`. The whole reply is built in memory.
  *
  * A key that is named a thousand times is sent a thousand times.
  */
@@ -1002,8 +986,8 @@ export const SCRIPT_STEPS_MAX = 5_000_000;
 export const SCRIPT_COMMAND_STEPS = 100;
 
 /**
- * Total memory that a script allocates. The total is limited so that a script cannot spend a long time copying strings.
- * A script can have at most 12 MB in use at once.
+ * Total memory that a script allocates. The limit caps the time that a script spends copying strings. A script can have
+ * at most 12 MB in use at once.
  *
  * Copying takes few instructions, so steps do not limit it.
  */

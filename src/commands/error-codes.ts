@@ -68,7 +68,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     meaning:
       "The transaction had no effect, because a queued command was invalid or a limit was reached.",
     retry: "after-change",
-    advice: "Fix the cause that the message names, and send the whole transaction again.",
+    advice: "Fix the cause, and start again with MULTI.",
   },
   {
     code: "NOSCRIPT",
@@ -119,7 +119,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     meaning:
       "The request or its reply exceeds a fixed limit, or the tenant's limit on lease time or work per request.",
     retry: "never",
-    advice: "Send a smaller request, or ask for less data. The message names the limit.",
+    advice: "Send or request less. The message names the limit.",
   },
   {
     code: "OOM",
@@ -134,7 +134,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
       "The tenant has reached one of its limits, or has as many subscriptions or waiting HTTP requests as one tenant may have on this node.",
     retry: "safe",
     advice:
-      "If the error message gives a time, wait that long before you retry. Check TENANT USAGE, and raise limits with TENANT SET.",
+      "Wait as the message says. Check TENANT USAGE, and raise limits with TENANT SET.",
   },
   {
     code: "MISCONF",
@@ -155,7 +155,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
       "The leader or the disk did not respond in time, or a cluster-wide command ran in only some groups. The command may have taken effect, or may still do so.",
     retry: "after-change",
     advice:
-      "Read the key to see whether the command ran, or retry only if the command is idempotent. Libraries do not retry this error automatically.",
+      "Read the key, or retry only if the command is idempotent. Libraries do not retry this error automatically.",
   },
   {
     code: "CLUSTERDOWN",

@@ -272,7 +272,7 @@ export const paxosMovesSpec = {
   ...shape,
   name: "paxos.moves",
   arity: 1,
-  summary: "Lists active and recent moves of hash slots between groups, with their progress",
+  summary: "Lists active and recent moves with their progress",
   plan: (_args, _session, server) => planMoves(server),
 } as const satisfies CommandSpec;
 
@@ -281,7 +281,7 @@ export const paxosCancelSpec = {
   name: "paxos.cancel",
   arity: 2,
   summary:
-    "Cancels a move of hash slots between groups. Slots that have already moved stay in their new group",
+    "Cancels a move. Slots that have already moved stay in their new group",
   arguments: [{ name: "move", type: "integer" }],
   plan: planCancel,
 } as const satisfies CommandSpec;

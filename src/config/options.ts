@@ -195,9 +195,9 @@ function announcedPort<const Listener extends string>(listener: Listener, where:
     default: 0,
     min: 0,
     max: 65_535,
-    meaning: `Port number that clients are given instead of --${listener} in ${where}.`,
-    zero: "advertise the port that the node listens on",
-    danger: "Your NAT or proxy must forward the advertised port to this node.",
+    meaning: `Port advertised for ${listener} in ${where}.`,
+    zero: "the listening port",
+    danger: "NAT must forward that port to this node.",
   } as const;
 }
 
@@ -247,9 +247,9 @@ export const OPTIONS = [
     min: 0,
     max: 65_535,
     meaning:
-      "TCP port for Redis Sentinel clients. The port reports the current leader as the master, whichever master name a client asks for.",
+      "TCP port for Redis Sentinel clients. It reports the leader as the master, under any name.",
     zero: "disabled",
-    danger: "This port does not serve data commands such as GET and SET.",
+    danger: "This port does not serve key commands.",
   },
   {
     name: "sentinel-master",
@@ -350,7 +350,7 @@ export const OPTIONS = [
     default: "yes",
     choices: ["yes", "no", "optional"],
     meaning:
-      "Whether Redis clients must present a TLS certificate. With optional, a client may connect without a certificate, but any certificate that it sends is verified.",
+      "Whether Redis clients must present a TLS certificate. With optional, a certificate is verified if present.",
     zero: null,
     danger: "With no, only the password protects the node.",
   },
@@ -399,7 +399,7 @@ export const OPTIONS = [
     meaning: "Allowed TLS 1.2 ciphers, in OpenSSL syntax.",
     zero: "empty: the Node.js defaults",
     danger:
-      "At least one listed cipher must be supported by the client and match the certificate's key type.",
+      "One must suit both the client and the certificate's key type.",
   },
   {
     name: "tls-ciphersuites",
@@ -487,7 +487,7 @@ export const OPTIONS = [
     default: "no",
     choices: ["yes", "no", "optional"],
     meaning:
-      "Whether HTTPS clients must present a certificate signed by tls-ca-cert-file. With optional, a client may connect without a certificate, but any certificate that it sends is verified.",
+      "Whether HTTPS clients must present a certificate signed by tls-ca-cert-file. With optional, a certificate is verified if present.",
     zero: null,
     danger: "With yes, probes and browsers also need certificates.",
   },
@@ -540,7 +540,7 @@ export const OPTIONS = [
     placeholder: "letters",
     default: "",
     meaning:
-      "Keyspace notifications that this node publishes, as in Redis. The letter K enables the __keyspace channels, and E enables the __keyevent channels. The other letters select events: x expired, g generic, $ l s h z by data type, A all.",
+      "Keyspace notifications that this node publishes, as in Redis. K and E select the channels. The other letters select events: x expired, g generic, $ l s h z by data type, A all.",
     zero: "empty: none",
     danger: "Each write produces up to two messages.",
   },
@@ -564,7 +564,7 @@ export const OPTIONS = [
     min: 1,
     max: GROUPS_MAX,
     meaning:
-      "Number of Paxos groups in a new cluster. To change the number in a running cluster, use PAXOS.GROUPS. A node that joins later must be given the number that the cluster was created with. On a restart, omit the option or keep its original value.",
+      "Number of Paxos groups in a new cluster. Add or remove groups later with PAXOS.GROUPS. A joining node must be given the cluster's original number of groups. On a restart, omit the option or keep its original value.",
     zero: null,
     danger: "More groups cost more CPU time per lock.",
   },
@@ -578,7 +578,7 @@ export const OPTIONS = [
       "Whether a command, script or transaction with keys in several groups first moves those keys' hash slots into the lowest-numbered of the groups. With no, a command with keys in several groups fails with CROSSSLOT.",
     zero: null,
     danger:
-      "With yes, programs that combine arbitrary keys in one command eventually move all slots to group 0.",
+      "Programs that combine arbitrary keys eventually move all slots to group 0.",
   },
   {
     name: "node-id",
@@ -601,7 +601,7 @@ export const OPTIONS = [
     default: "",
     lengthMax: 64,
     meaning:
-      "Cluster name, stored in the data directory. A node rejects data directories and peers that belong to a cluster with another name.",
+      "Cluster name, stored in the data directory. A node rejects directories and peers that have another name.",
     zero: `empty: ${DEFAULT_CLUSTER_ID} if peers is set, otherwise the stored name or a random one`,
     danger: "Give clusters on the same network different names.",
   },
@@ -625,7 +625,7 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: false,
     meaning:
-      "Makes a node with an empty data directory wait for PAXOS.ADDNODE instead of bootstrapping a cluster. On the joining node, set --peers to the running nodes and the node itself.",
+      "Makes a node with an empty data directory wait for PAXOS.ADDNODE instead of bootstrapping a cluster. List the running nodes and this node in peers.",
     zero: null,
     danger:
       "A node that has lost its data must join under a new ID, because it has forgotten its Paxos promises.",
@@ -711,7 +711,7 @@ export const OPTIONS = [
     min: 100,
     max: 600_000,
     meaning:
-      "How long a command waits for the leader and a majority of nodes before it fails with CLUSTERDOWN, TRYAGAIN or UNKNOWN.",
+      "How long a command waits for its group before it fails with CLUSTERDOWN, TRYAGAIN or UNKNOWN.",
     zero: null,
     danger:
       "Keep this timeout above the failover time (about three times election-timeout) and below client timeouts.",
@@ -741,7 +741,7 @@ export const OPTIONS = [
     min: 500,
     max: 600_000,
     meaning:
-      "How long a node may be silent before its clients lose their sessions, their queue positions and the locks that they acquired with BIND.",
+      "How long a node may be silent before its clients lose their sessions, bound locks and queue positions.",
     zero: null,
     danger:
       "Use the same value on all nodes. Keep the timeout longer than a failover or a pause of a node. A longer timeout delays the release of BIND locks after their client's node dies.",
@@ -800,9 +800,9 @@ export const OPTIONS = [
     min: MB,
     max: 4 * GB,
     meaning:
-      "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. An empty queue accepts one message of any size.",
+      "Size of the send queue for each peer. When it is full, messages are dropped and resent later. A single message always fits.",
     zero: null,
-    danger: "Each peer that stops reading can tie up this much memory on this node.",
+    danger: "A stalled peer uses this much memory.",
   },
   {
     name: "requirepass",
@@ -825,7 +825,7 @@ export const OPTIONS = [
     meaning:
       "File with the default user's password, read at startup. One trailing newline is ignored.",
     zero: "empty: no file",
-    danger: "Make the file readable only by the user that runs the node.",
+    danger: "Make it readable only by the node.",
   },
   {
     name: "rescue-default-user",
@@ -836,7 +836,7 @@ export const OPTIONS = [
     meaning:
       "Gives the default user all permissions and the password from requirepass, on this node only. Use this option when nobody can log in.",
     zero: null,
-    danger: "Remove the option once you have repaired the users with ACL SETUSER.",
+    danger: "Remove it once the users are repaired.",
   },
   {
     name: "protected-mode",
@@ -859,7 +859,7 @@ export const OPTIONS = [
       "Names that the HTTP Host header may contain while no password is set, besides localhost and IP addresses. Checking the Host header prevents DNS rebinding attacks.",
     zero: "empty: no other names are allowed, but with protected-mode no, the Host header is checked only in requests that have an Origin header",
     danger:
-      "With * (any name) and no password, a malicious web page can release locks through a visitor's browser.",
+      "With * (any name) and no password, a web page can break locks.",
   },
   {
     name: "maxclients",
@@ -870,7 +870,7 @@ export const OPTIONS = [
     min: 1,
     max: 1_000_000,
     meaning:
-      "Maximum number of Redis client connections. At the limit, the node closes the oldest unauthenticated connection to make room, or rejects the new connection if all are authenticated. One tenant can use half of the connections that others leave free.",
+      "Maximum number of Redis client connections. A full node closes the oldest unauthenticated connection, or else rejects the new one. One tenant can use half of the connections that others leave free.",
     zero: null,
     danger: "The open file limit (ulimit -n) must be higher than maxclients.",
   },
@@ -896,7 +896,7 @@ export const OPTIONS = [
     max: 256 * MB,
     meaning: "Maximum size of one request. A client that exceeds the limit is disconnected.",
     zero: null,
-    danger: `Each client can make the node buffer this much input. If the limit is below ${(2 * OPERATION_BYTES_MAX) / MB}mb, a slightly oversized command causes a disconnect instead of an error.`,
+    danger: `Each client can use this much memory. Below ${(2 * OPERATION_BYTES_MAX) / MB}mb, a slightly oversized command causes a disconnect instead of an error.`,
   },
   {
     name: "output-buffer-limit",
@@ -935,7 +935,7 @@ export const OPTIONS = [
     max: SECONDS_MAX,
     meaning: "How long a client may exceed output-buffer-soft-limit.",
     zero: "disconnect immediately",
-    danger: "A longer time lets slow clients tie up memory for longer.",
+    danger: "Slow clients hold memory this long.",
   },
   {
     name: "pubsub-output-buffer-limit",
@@ -974,7 +974,7 @@ export const OPTIONS = [
     max: SECONDS_MAX,
     meaning: "How long a subscriber may exceed pubsub-output-buffer-soft-limit.",
     zero: "disconnect immediately",
-    danger: "A longer time lets slow subscribers tie up memory for longer.",
+    danger: "Slow subscribers hold memory this long.",
   },
   {
     name: "slowlog-log-slower-than",
@@ -1014,7 +1014,7 @@ export const OPTIONS = [
     meaning:
       "Logs the name and address of any client of this node that waits this long for a lock.",
     zero: "disabled",
-    danger: "With many waiting clients, the node logs up to 20 such lines per second.",
+    danger: "Long queues produce up to 20 lines per second.",
   },
   {
     name: "log-lock-holds-longer-than",
@@ -1026,7 +1026,7 @@ export const OPTIONS = [
     min: 0,
     max: SECONDS_MAX,
     meaning:
-      "Logs when a client of this node has held a lock this long, and again when the hold ends. Keys written by SET without NX do not count as locks.",
+      "Logs when a client of this node has held a lock this long, and again when the hold ends. SET without NX is ignored.",
     zero: "disabled",
     danger: "Timing the locks costs CPU time and memory, and covers at most 100,000 locks.",
   },
@@ -1063,7 +1063,7 @@ export const OPTIONS = [
       "OpenTelemetry collector (OTLP over HTTP, JSON), such as http://localhost:4318. The node appends /v1/traces to the URL, and traces HTTP requests that have a traceparent header.",
     zero: "empty: no tracing",
     danger:
-      "Traces contain lock names. If the collector is down, traces are lost but requests are not affected.",
+      "Traces contain lock names. A collector outage loses only traces.",
   },
   {
     name: "trace-slow-commands",

@@ -177,7 +177,7 @@ const NARROWER: readonly MeantDifference[] = [
   {
     title: "`PSUBSCRIBE *` also receives all lock events.",
     reason:
-      "Lock events are ordinary messages on `__lock@` channels. Use a narrower pattern to avoid them.",
+      "They are published on `__lock@` channels. Use a narrower pattern.",
     applies: NEVER,
     example: [],
   },
@@ -262,7 +262,7 @@ const TIMES: readonly MeantDifference[] = [
   {
     title:
       "`OBJECT ENCODING` and `REFCOUNT` depend only on the value, and `IDLETIME` on the last write.",
-    reason: "Paxlock does not record when a key was read, or which values it had before.",
+    reason: "Reads and the history of a value are not recorded.",
     applies: (pair) =>
       (isCalled(pair, "object", "encoding") && pair.theirs === "$3\r\nraw\r\n") ||
       (isCalled(pair, "object", "refcount") && pair.theirs === ":1\r\n"),
@@ -324,7 +324,7 @@ const SCRIPTS: readonly MeantDifference[] = [
   {
     title: "`select` and `math.ldexp` do not truncate arguments above 32 bits as Redis does.",
     reason:
-      "Paxlock runs Lua in a 32-bit virtual machine, which converts large numbers differently.",
+      "Lua runs in a 32-bit virtual machine.",
     applies: ({ args }) => /(select|ldexp)\([^)]*2\^32/.test(args[1] ?? ""),
     example: [["EVAL", "return select(2^32 + 1, 'a')", "0"]],
   },

@@ -25,7 +25,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["keys", "randomkey", "dbsize", "flushall", "flushdb"],
-    note: "These commands visit one Paxos group after another, so they are not atomic if there are several groups. The flush options `ASYNC` and `SYNC` behave the same.",
+    note: "Run in one group after another, so they are not atomic across groups. `ASYNC` and `SYNC` behave the same.",
   },
   { commands: ["scan"], note: "Cursor values have a different format than in Redis." },
   { commands: ["hscan", "sscan", "zscan"], note: "Return the whole collection in one call." },
@@ -70,7 +70,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   { commands: ["info"], note: "Omits fields that do not apply, and adds a `Paxlock` section." },
   {
     commands: ["lastsave"],
-    note: "Returns the time at which the node last saved a checkpoint of its state.",
+    note: "Returns the time of the last checkpoint.",
   },
   {
     commands: ["role"],
