@@ -133,8 +133,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     meaning:
       "The tenant has reached one of its limits, or has as many subscriptions or waiting HTTP requests as one tenant may have on this node.",
     retry: "safe",
-    advice:
-      "Wait as the message says. Check TENANT USAGE, and raise limits with TENANT SET.",
+    advice: "Wait as the message says. Check TENANT USAGE, and raise limits with TENANT SET.",
   },
   {
     code: "MISCONF",

@@ -280,8 +280,7 @@ export const paxosCancelSpec = {
   ...shape,
   name: "paxos.cancel",
   arity: 2,
-  summary:
-    "Cancels a move. Slots that have already moved stay in their new group",
+  summary: "Cancels a move. Slots that have already moved stay in their new group",
   arguments: [{ name: "move", type: "integer" }],
   plan: planCancel,
 } as const satisfies CommandSpec;

@@ -195,7 +195,7 @@ function announcedPort<const Listener extends string>(listener: Listener, where:
     default: 0,
     min: 0,
     max: 65_535,
-    meaning: `Port advertised for ${listener} in ${where}.`,
+    meaning: `Port advertised instead of --${listener} in ${where}.`,
     zero: "the listening port",
     danger: "NAT must forward that port to this node.",
   } as const;
@@ -398,8 +398,7 @@ export const OPTIONS = [
     default: "",
     meaning: "Allowed TLS 1.2 ciphers, in OpenSSL syntax.",
     zero: "empty: the Node.js defaults",
-    danger:
-      "One must suit both the client and the certificate's key type.",
+    danger: "One must suit both the client and the certificate's key type.",
   },
   {
     name: "tls-ciphersuites",
@@ -577,8 +576,7 @@ export const OPTIONS = [
     meaning:
       "Whether a command, script or transaction with keys in several groups first moves those keys' hash slots into the lowest-numbered of the groups. With no, a command with keys in several groups fails with CROSSSLOT.",
     zero: null,
-    danger:
-      "Programs that combine arbitrary keys eventually move all slots to group 0.",
+    danger: "Programs that combine arbitrary keys eventually move all slots to group 0.",
   },
   {
     name: "node-id",
@@ -858,8 +856,7 @@ export const OPTIONS = [
     meaning:
       "Names that the HTTP Host header may contain while no password is set, besides localhost and IP addresses. Checking the Host header prevents DNS rebinding attacks.",
     zero: "empty: no other names are allowed, but with protected-mode no, the Host header is checked only in requests that have an Origin header",
-    danger:
-      "With * (any name) and no password, a web page can break locks.",
+    danger: "With * (any name) and no password, a web page can break locks.",
   },
   {
     name: "maxclients",
@@ -1062,8 +1059,7 @@ export const OPTIONS = [
     meaning:
       "OpenTelemetry collector (OTLP over HTTP, JSON), such as http://localhost:4318. The node appends /v1/traces to the URL, and traces HTTP requests that have a traceparent header.",
     zero: "empty: no tracing",
-    danger:
-      "Traces contain lock names. A collector outage loses only traces.",
+    danger: "Traces contain lock names. A collector outage loses only traces.",
   },
   {
     name: "trace-slow-commands",

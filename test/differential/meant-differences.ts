@@ -176,8 +176,7 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "`PSUBSCRIBE *` also receives all lock events.",
-    reason:
-      "They are published on `__lock@` channels. Use a narrower pattern.",
+    reason: "They are published on `__lock@` channels. Use a narrower pattern.",
     applies: NEVER,
     example: [],
   },
@@ -323,8 +322,7 @@ const SCRIPTS: readonly MeantDifference[] = [
   },
   {
     title: "`select` and `math.ldexp` do not truncate arguments above 32 bits as Redis does.",
-    reason:
-      "Lua runs in a 32-bit virtual machine.",
+    reason: "Lua runs in a 32-bit virtual machine.",
     applies: ({ args }) => /(select|ldexp)\([^)]*2\^32/.test(args[1] ?? ""),
     example: [["EVAL", "return select(2^32 + 1, 'a')", "0"]],
   },
