@@ -53,7 +53,7 @@ export const LONE_WINDOW_SLOTS = 2;
 
 /**
  * HTTP connections. At the limit, the node closes the least recently used connection of the tenant with the most
- * connections. For this limit, users without a tenant count as one tenant, and unauthenticated clients as another.
+ * connections. All users without a tenant share one connection count, and all unauthenticated clients share another.
  */
 export const HTTP_CONNECTIONS_MAX = 1_024;
 
@@ -71,10 +71,10 @@ export const HTTP_WAITS_MAX = 768;
  */
 export const HTTP_HEAD_BYTES_MAX = 208 * 1024;
 
-/** Size of an HTTP request body. A request body holds only short fields, such as the owner and `data`. */
+/** Size of an HTTP request body. Bodies hold only short fields, such as `owner` and `data`. */
 export const HTTP_BODY_BYTES_MAX = 64 * 1024;
 
-/** Writes in progress. Further writes receive `TRYAGAIN`, which protects memory. */
+/** Writes in progress. To limit memory use, further writes receive `TRYAGAIN`. */
 export const OPERATIONS_IN_FLIGHT_MAX = 1_000_000;
 
 /**
@@ -85,7 +85,7 @@ export const BYTES_IN_FLIGHT_MAX = 256 * 1024 * 1024;
 // --- groups ---------------------------------------------------------------------------------------
 
 /**
- * Groups. Each has its own log and leader lease.
+ * Groups. Each Paxos group has its own log and leader lease.
  *
  * A SCAN cursor also encodes the group.
  */
@@ -98,8 +98,8 @@ export const PACKET_ROWS = 1_000;
 export const PACKET_BYTES = 512 * 1024;
 
 /**
- * Records in a hash slot that is moved. A hash slot is moved in one log entry, so a slot with more keys, waiters and
- * other records cannot be moved.
+ * Records (such as keys and waiters) per hash slot when moving it between groups. A hash slot must fit into one log
+ * entry to be moved.
  *
  * This includes the rows that must move with the slot, and allows 16,000 waiters with their sessions.
  */
@@ -127,8 +127,8 @@ export const MOVE_PARTS_MAX = 64;
 export const MOVES_KEPT_MAX = 32;
 
 /**
- * Keys that a script uses without listing them in `KEYS`, if they are in other groups. For each such key, Paxlock rolls
- * the script back, moves the keys into one group and runs the script again.
+ * Undeclared keys (not in `KEYS`) that a script accesses in other Paxos groups. Each undeclared key makes Paxlock roll
+ * the script back, move its keys into one group and rerun it.
  */
 export const SCRIPT_RERUNS_MAX = 16;
 
@@ -203,10 +203,7 @@ export const PEER_REPLY_BYTES_MAX = 48 * 1024 * 1024;
 /** Total size of a node's operations that are forwarded or waiting for a leader. */
 export const FORWARDED_BYTES_MAX = 128 * 1024 * 1024;
 
-/**
- * Requests forwarded or waiting for a leader, in all groups. Further requests receive `TRYAGAIN`, which protects
- * memory.
- */
+/** Requests forwarded to a leader or awaiting an election. To limit memory use, further requests receive `TRYAGAIN`. */
 export const FORWARDED_NODE_OPERATIONS_MAX = 131_072;
 
 /**
@@ -335,8 +332,8 @@ export const TENANT_NAME_BYTES_MAX = 64;
 export const TENANT_LIMIT_MAX = 1_000_000_000_000;
 
 /**
- * Connections reserved for users without a tenant. The reserve lets administrators and monitoring log in even when
- * tenants use all other connections. At most a tenth of `maxclients` is reserved.
+ * Connections reserved for users without a tenant. Administrators and monitoring can log in even when tenants use all
+ * other connections. At most a tenth of `maxclients` is reserved.
  *
  * See {@link RESERVED_CLIENTS_PARTS}.
  */
@@ -346,30 +343,26 @@ export const RESERVED_CLIENTS_MAX = 64;
 export const RESERVED_CLIENTS_PARTS = 10;
 
 /**
- * Request or reply size that counts as one more request against `RATE`. Ordinary lock commands are far smaller, so each
- * counts as one request.
+ * Request or reply size charged as one extra request against a tenant's `RATE` limit. Ordinary lock commands are too
+ * small to be charged extra.
  */
 export const TENANT_REQUEST_BYTES = 4096;
 
-/**
- * Time for which one expensive request can throttle a tenant. The time is capped so that one mistake cannot lock a
- * tenant out for hours.
- */
+/** How long a tenant stays throttled after one expensive request. One mistake must not lock a tenant out for hours. */
 export const TENANT_DEBT_MS_MAX = 30_000;
 
 /** A node reads a tenant's requests at this multiple of its RATE at most, plus {@link TENANT_PACE_EXTRA}. */
 export const TENANT_PACE_FACTOR = 2;
 
 /**
- * Requests per second that a node reads from a tenant, in addition to twice its `RATE`. A node reads at most 2 × `RATE`
- * + 2,000 requests per second from a tenant, because even rejecting a request costs CPU time. If the tenant sends
- * faster, its requests wait unread in its TCP connections.
+ * Margin for reading a rate-limited tenant's requests, per second. Because even rejecting a request costs CPU time, a
+ * node reads at most 2 × `RATE` + 2,000 requests per second from a tenant, and leaves the rest in the TCP buffers.
  */
 export const TENANT_PACE_EXTRA = 2_000;
 
 /**
- * Script steps that count as one more request against `RATE`. A step is about one Lua instruction, and 1,000 steps take
- * about as much CPU time as one simple request.
+ * Lua instructions (steps) charged as one extra request against a tenant's `RATE` limit. 1,000 steps take about as much
+ * CPU time as one simple request.
  */
 export const TENANT_REQUEST_STEPS = 1_000;
 
@@ -380,29 +373,29 @@ export const TENANT_REQUEST_STEPS = 1_000;
 export const TENANT_REQUEST_MS_MAX = 2_000;
 
 /**
- * Script steps (Lua instructions) in one request of a tenant that has a `RATE`. Long requests are limited because they
- * delay other tenants. The limit is 1 million steps up to a `RATE` of 500 per group, and grows in proportion to the
- * rate, up to 5 million steps. Every four bytes that a request allocates or returns also count as one step.
+ * Lua instructions (steps) per request for a rate-limited tenant. Long requests delay other tenants. If the tenant's
+ * `RATE` exceeds 500 requests per second per group, the limit grows proportionally, up to 5 million steps. Every four
+ * bytes that a request allocates or returns also count as one step.
  *
  * This is about 10 ms, or thousands of commands in a script.
  */
 export const TENANT_REQUEST_STEPS_LEAST = 1_000_000;
 
 /**
- * Script steps (Lua instructions) per request that do not count against `RATE`. The scripts of lock libraries stay
- * below this number, so each counts as one request.
+ * Lua instructions (steps) per request that are not charged against a tenant's `RATE` limit. Lock libraries' scripts
+ * stay below this number, so each counts as one request.
  */
 export const TENANT_FREE_STEPS = 2_000;
 
 /**
- * Script steps (Lua instructions) that a tenant may run in a burst above its `RATE`, per group. The burst allowance
- * equals a few milliseconds of CPU time. A tenant that exceeds the allowance is throttled: its long scripts,
- * transactions, scans and value reads receive `QUOTA`.
+ * Lua instructions (steps) that a tenant may run in a burst above its `RATE`, per group. The burst allowance equals a
+ * few milliseconds of CPU time. A tenant that exceeds the allowance is throttled: its expensive requests (scripts,
+ * transactions, scans and value reads) receive `QUOTA`.
  */
 export const TENANT_BURST_STEPS = 500_000;
 
 /**
- * Script steps (Lua instructions) in one script of a throttled tenant. A throttled tenant can still release and extend
+ * Lua instructions (steps) per script while a tenant is throttled. A throttled tenant can still release and extend
  * locks, because the scripts of lock libraries need only about 1,000 steps.
  */
 export const TENANT_DEBTOR_STEPS = 5_000;
@@ -444,14 +437,14 @@ export const PASSWORD_BITS_MAX = 4096;
 export const USERS_MAX = 4096;
 
 /**
- * Name, passwords and rules of a user. The user's ACL rules are written to the replicated log with every script that
- * the user runs.
+ * Total size of a user's name, passwords and ACL rules. The user's ACL rules are written to the replicated log with
+ * every script that the user runs.
  *
  * Every command of the script is checked against them.
  */
 export const USER_BYTES_MAX = 8 * 1024;
 
-/** Key length. Long keys are costly, because the log, the state and `SCAN` replies all repeat them. */
+/** Key length. Keys are copied into the log, the stored data and `SCAN` replies. */
 export const KEY_BYTES_MAX = 64 * 1024;
 
 /**
@@ -461,7 +454,7 @@ export const KEY_BYTES_MAX = 64 * 1024;
  */
 export const PATTERN_BYTES_MAX = 1024;
 
-/** Length of a client or library name. Names must be short, because `CLIENT LIST` returns them for every connection. */
+/** Length of a client or library name. `CLIENT LIST` returns these names for every connection. */
 export const CLIENT_NAME_BYTES_MAX = 1024;
 
 /**
@@ -481,12 +474,12 @@ export const COMBINED_ELEMENTS_MAX = 100_000;
 /** Memory overhead that is counted for each hash field and each list or set element. */
 export const ELEMENT_OVERHEAD_BYTES = 100;
 
-/** Size of a value, collection or script. Replicating a larger value would delay other lock requests. */
+/** Size of a value, collection or script. Replicating larger values would delay lock requests. */
 export const VALUE_BYTES_MAX = 1024 * 1024;
 
 /**
- * Elements in a list. Only one list per database may exceed 10,485 elements, because a changed list is saved to disk as
- * a whole.
+ * Elements in a list. Only one list per database may exceed 10,485 elements, because saving a changed list rewrites the
+ * entire list on disk.
  *
  * See `LIST_SCANNED_MAX`. Only the elements' own bytes count towards `VALUE_BYTES_MAX`. `redis-benchmark` pushes
  * 200,000 elements.
@@ -561,7 +554,7 @@ export const DATABASE_KEYS_MAX = 4 * 1024 * 1024;
 export const EXPIRED_PER_ENTRY_MAX = 1_000;
 
 /**
- * Cached scripts from `EVAL`. The oldest is evicted, as in Redis 7.4.
+ * Cached scripts from `EVAL`. The oldest script is evicted, as in Redis 7.4.
  *
  * Redis keeps 500.
  */
@@ -577,16 +570,16 @@ export const LOADED_SCRIPTS_MAX = 4_096;
 export const LOADED_SCRIPT_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Owner length in `LOCK.*` commands. Owner names must be short, because one is stored with every queued request.
+ * Owner length in `LOCK.*` commands. Every queued request stores its owner's name.
  *
  * SET accepts any value.
  */
 export const LOCK_OWNER_BYTES_MAX = 1024;
 
-/** Size of `DATA`. It is meant for a short note, such as a host name. */
+/** Size of `DATA`. `DATA` holds a short note, such as a host name. */
 export const LOCK_DATA_BYTES_MAX = 4096;
 
-/** Size of `REASON`. The reason for a break or revoke is stored with the lock and sent to all subscribers. */
+/** Size of `REASON`. The reason for `LOCK.BREAK` or `LOCK.REVOKE` is stored with the lock and sent to subscribers. */
 export const LOCK_REASON_BYTES_MAX = 1024;
 
 /** `WAIT`, `DELAY` or `CLAIM`. Node.js timers cannot run for longer than about 24 days. */
@@ -660,8 +653,9 @@ export const ELEMENT_ANSWERS_BYTES_MAX = 16 * 1024 * 1024;
 export const LOST_SESSION_KEPT_MS = 3_600_000;
 
 /**
- * Lost sessions that a group remembers for `LOCK.SESSION RESUME`. A lost session is remembered for up to an hour, in at
- * most a quarter of the group's memory. The limit is large enough for all clients of several failed nodes.
+ * Ended client sessions that a group remembers so that `LOCK.SESSION RESUME` can report lost locks. Each record is kept
+ * for up to an hour, and together they use at most a quarter of the group's memory. The limit is large enough for all
+ * clients of several failed nodes.
  */
 export const LOST_SESSIONS_MAX = 50_000;
 
@@ -736,7 +730,7 @@ export const LOCK_LIST_LOOKED_MAX = 250;
  */
 export const LOCK_SHOWN_BYTES = 1_024;
 
-/** Waiting lock requests. Each uses about 500 bytes in addition to its queue entry. */
+/** Waiting lock requests. Each request uses about 500 bytes, plus its entry in the lock's queue. */
 export const LOCK_REQUESTS_MAX = 200_000;
 
 /**
@@ -754,7 +748,7 @@ export const LOCK_REQUESTS_CONNECTION_MAX = 10_000;
  */
 export const LOCK_CLEANUPS_MAX = 400_000;
 
-/** Waiting `LOCK.WATCH` and `LOCK.TICKET` commands. Further commands receive `TRYAGAIN`, which protects memory. */
+/** Waiting `LOCK.WATCH` and `LOCK.TICKET` commands. To limit memory use, further commands receive `TRYAGAIN`. */
 export const LOCK_WATCHERS_MAX = 100_000;
 
 /**
@@ -764,8 +758,8 @@ export const LOCK_WATCHERS_MAX = 100_000;
 export const LOCK_CHANGES_KEPT_MAX = 16_384;
 
 /**
- * Waits per group that one deadlock search examines. The node serves no clients while it searches for deadlocks. A
- * deadlock among waiting requests beyond this limit is found only once the queues shrink.
+ * Waiting lock requests per group that one deadlock search examines. The node serves no clients while it searches for
+ * deadlocks. If more requests are waiting, a deadlock may go undetected until the queues shrink.
  */
 export const LOCK_EDGES_LOOKED_MAX = 20_000;
 
@@ -782,7 +776,7 @@ export const DEADLOCK_ANSWER_MS = 500;
  */
 export const DEADLOCK_EARLY_CREDIT_MS = 10;
 
-/** Waits per group that `LOCK.DEADLOCKS` lists. Further waiting requests are omitted to keep the reply readable. */
+/** Waiting lock requests per group that `LOCK.DEADLOCKS` lists. The rest are omitted to keep the reply readable. */
 export const LOCK_EDGES_SHOWN_MAX = 1_000;
 
 /**
@@ -797,7 +791,7 @@ export const CHECKPOINT_LEFTOVERS_MAX = CHECKPOINT_ROWS;
 export const CHANNEL_BYTES_MAX = KEY_BYTES_MAX + 16;
 
 /**
- * Subscriptions of one connection. `UNSUBSCRIBE` sends a reply for each.
+ * Subscriptions of one connection. `UNSUBSCRIBE` sends one reply per subscription.
  *
  * Redisson uses 5 per connection, and a client with many locks uses a few hundred.
  */
@@ -807,24 +801,24 @@ export const CONNECTION_SUBSCRIPTIONS_MAX = 16_384;
 export const SUBSCRIPTION_OVERHEAD_BYTES = 256;
 
 /**
- * Memory for a node's subscriptions. The limit is enough for about 400,000 subscriptions. A tenant may use half of what
- * other clients leave free.
+ * Memory for a node's subscriptions. The limit is enough for about 400,000 subscriptions. One tenant may use at most
+ * half of the capacity not used by other clients.
  *
  * The estimate assumes names of 64 bytes, plus {@link SUBSCRIPTION_OVERHEAD_BYTES} each.
  */
 export const SUBSCRIPTIONS_BYTES_MAX = 128 * 1024 * 1024;
 
 /**
- * Distinct subscription patterns on a node. Every published message is matched against every pattern. A tenant may use
- * half of what other clients leave free.
+ * Distinct subscription patterns on a node. Every published message is matched against every pattern. One tenant may
+ * use at most half of the capacity not used by other clients.
  *
  * A short pattern takes about 120 ns, and matching blocks the node.
  */
 export const PATTERNS_MAX = 4_096;
 
 /**
- * Master names for which a node publishes `+switch-master`, besides `sentinel-master`. Each failover sends one
- * message per name. The least recently requested name is dropped first.
+ * Sentinel master names, besides `sentinel-master`, that get `+switch-master` failover messages. Each failover sends
+ * one message per name. At the limit, the node forgets the least recently queried name.
  */
 export const SENTINEL_NAMES_MAX = 128;
 
@@ -841,7 +835,8 @@ export const SENTINEL_NAME_BYTES_MAX = 253;
 export const SENTINEL_SUBSCRIPTIONS_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Data that a node publishes to its peers per 50 ms. Pub/Sub messages use the same connections as replication.
+ * Pub/Sub data that a node forwards to other nodes per 50 ms. More Pub/Sub traffic would delay replication, which
+ * shares the connections.
  *
  * A message counts once for each peer. This is about 80 MB per second.
  */
@@ -883,7 +878,7 @@ export const ENTRY_KEY_EVENTS_MAX = 65_536;
 // --- client side caching --------------------------------------------------------------------------
 
 /**
- * Keys that a node tracks for client-side caching. The oldest are invalidated to save memory.
+ * Keys that a node tracks for client-side caching. At the limit, the oldest keys are invalidated.
  *
  * A key counts once per client and takes about 400 bytes. Redis does the same at `tracking-table-max-keys`.
  */
@@ -907,10 +902,13 @@ export const TRACKED_PREFIXES_BYTES_MAX = 256 * 1024;
  */
 export const REQUEST_BULK_BYTES_MAX = 512 * 1024 * 1024;
 
-/** Total size of a transaction's replies. They are all built in memory. Further replies are replaced by errors. */
+/**
+ * Total size of a transaction's replies. Replies are buffered in memory, so those beyond the limit are replaced by
+ * errors.
+ */
 export const TRANSACTION_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Total length of the keys that one connection watches. `EXEC` writes them to the log. */
+/** Total length of the keys that one connection watches. `EXEC` replicates the watched keys' names. */
 export const WATCHED_BYTES_MAX = 1024 * 1024;
 
 /**
@@ -950,16 +948,16 @@ export const REPLY_BYTES_MAX = 64 * 1024 * 1024;
 export const CONNECTION_INPUT_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Script and scan replies queued behind an earlier command. A connection that exceeds the limit is closed to protect
- * memory.
+ * Script and scan replies waiting for an earlier pipelined command to finish. A connection that exceeds the limit is
+ * closed to protect memory.
  *
  * Other replies do not count, because they share memory with the keys.
  */
 export const CONNECTION_REPLY_BYTES_MAX = 256 * 1024 * 1024;
 
 /**
- * Buffered input of all clients that are not reading their replies. To protect memory, the client with the most input
- * is disconnected. On a small node, the limit is lowered to an eighth of the node's memory.
+ * Buffered input of all clients that are not reading their replies. At the limit, the client with the most buffered
+ * input is disconnected. The limit never exceeds an eighth of the node's memory.
  *
  * This is about four million short commands. See {@link HELD_INPUT_PARTS}.
  */
@@ -974,8 +972,8 @@ export const STRING_BYTES_MAX = 2 ** 29 - 24;
 // --- scripts -------------------------------------------------------------------------------------
 
 /**
- * Steps of a script. A step is one Lua instruction, and library calls and commands cost extra. A script of the maximum
- * length blocks other requests for about 50 ms.
+ * Steps of a script. Each Lua instruction counts as one step, and library calls and Redis commands add more steps. A
+ * script that reaches the limit blocks other requests for about 50 ms.
  */
 export const SCRIPT_STEPS_MAX = 5_000_000;
 

@@ -21,16 +21,17 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "ERR",
     meaning:
-      'The command or an argument is invalid, or a script failed. After "internal error", the node logs a stack trace and closes the connection.',
+      'The command or an argument is invalid, or a script failed. If the message says "internal error", the node logs a stack trace and closes the connection.',
     retry: "never",
-    advice: "Correct the request as the message says.",
+    advice: "Correct the request.",
   },
   {
     code: "WRONGTYPE",
     meaning:
-      "The command does not support the key's type, as with GET on a hash or a shared lock. WRONGTYPE is also returned if one lock is used both as a semaphore (PERMITS) and in another mode.",
+      "The command does not support the key's type, as with GET on a hash or a shared lock. Mixing semaphore (PERMITS) and non-semaphore requests on one lock also returns WRONGTYPE.",
     retry: "after-change",
-    advice: "Check the key with TYPE or LOCK.INFO. Use another key, or wait until it is free.",
+    advice:
+      "Check the key with TYPE or LOCK.INFO. Use another key, or wait until this key is released.",
   },
   {
     code: "NOAUTH",
@@ -80,8 +81,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     code: "NOTBUSY",
     meaning: "SCRIPT KILL found no running script.",
     retry: "never",
-    advice:
-      "No action is needed, because a script that runs too long is stopped and rolled back automatically.",
+    advice: "Nothing: scripts that run too long are stopped and rolled back automatically.",
   },
   {
     code: "QUEUEFULL",
@@ -98,7 +98,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   },
   {
     code: "LIMITDIFFERS",
-    meaning: "The limit in PERMITS n OF limit differs from the semaphore's limit.",
+    meaning: "The request's permit total (after OF) differs from the existing semaphore's limit.",
     retry: "after-change",
     advice: "Use the same limit in all clients, or change it with LOCK.SETOPTIONS.",
   },
@@ -117,7 +117,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "LIMIT",
     meaning:
-      "The request or its reply exceeds a fixed limit, or the tenant's limit on lease time or work per request.",
+      "The request or its reply exceeds a fixed limit. Tenants also receive LIMIT if a lease is too long or a request is too expensive.",
     retry: "never",
     advice: "Send or request less. The message names the limit.",
   },
@@ -131,7 +131,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "QUOTA",
     meaning:
-      "The tenant has reached one of its limits, or has as many subscriptions or waiting HTTP requests as one tenant may have on this node.",
+      "The tenant has reached a configured limit, or its share of this node's subscriptions or waiting HTTP requests.",
     retry: "safe",
     advice: "Wait as the message says. Check TENANT USAGE, and raise limits with TENANT SET.",
   },
@@ -154,7 +154,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
       "The leader or the disk did not respond in time, or a cluster-wide command ran in only some groups. The command may have taken effect, or may still do so.",
     retry: "after-change",
     advice:
-      "Read the key, or retry only if the command is idempotent. Libraries do not retry this error automatically.",
+      "Read the key to learn the outcome, or retry if the command is idempotent. Libraries do not retry this error automatically.",
   },
   {
     code: "CLUSTERDOWN",

@@ -197,7 +197,7 @@ function announcedPort<const Listener extends string>(listener: Listener, where:
     max: 65_535,
     meaning: `Port advertised instead of --${listener} in ${where}.`,
     zero: "the listening port",
-    danger: "NAT must forward that port to this node.",
+    danger: "Connections to the advertised port must reach this node.",
   } as const;
 }
 
@@ -212,7 +212,7 @@ export const OPTIONS = [
     max: 65_535,
     meaning: "TCP port for Redis clients.",
     zero: "any free port, which is printed at startup",
-    danger: "If you change it, update all clients.",
+    danger: "Clients must use this port.",
   },
   {
     name: "bind",
@@ -247,9 +247,9 @@ export const OPTIONS = [
     min: 0,
     max: 65_535,
     meaning:
-      "TCP port for Redis Sentinel clients. It reports the leader as the master, under any name.",
+      "TCP port for Redis Sentinel clients. For any master name, Sentinel replies point to the current leader.",
     zero: "disabled",
-    danger: "This port does not serve key commands.",
+    danger: "Commands such as GET are unavailable on this port.",
   },
   {
     name: "sentinel-master",
@@ -258,7 +258,7 @@ export const OPTIONS = [
     placeholder: "name",
     default: "mymaster",
     lengthMax: 253,
-    meaning: "Master name for clients that search the list of all masters, such as redis-py.",
+    meaning: "Master name listed by SENTINEL MASTERS, which clients such as redis-py search.",
     zero: null,
     danger: "Use the same name on all nodes.",
   },
@@ -269,7 +269,7 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: true,
     meaning:
-      "Whether address discovery on sentinel-port requires a login. Set it to no if your clients send their password only to the master. With no, subscribers on sentinel-port receive only +switch-master messages.",
+      "Whether address discovery on sentinel-port requires a login. Choose no if your clients send no password to Sentinel. With no, subscribers on sentinel-port receive only +switch-master messages.",
     zero: null,
     danger: "With no, anyone can read the node addresses and master names.",
   },
@@ -285,7 +285,7 @@ export const OPTIONS = [
       "TCP port for Redis Cluster clients. The nodes that have this port divide the hash slots among themselves.",
     zero: "disabled",
     danger:
-      "Every client of this port can use only database 0, and sees only this node's slots in DBSIZE, KEYS, SCAN, PUBSUB and keyspace notifications.",
+      "On this port, only database 0 exists, and DBSIZE, KEYS, SCAN, PUBSUB and keyspace notifications cover only this node's hash slots.",
   },
   {
     name: "tls-port",
@@ -297,7 +297,7 @@ export const OPTIONS = [
     max: 65_535,
     meaning: "TCP port for Redis clients over TLS.",
     zero: "disabled",
-    danger: "The plaintext port stays open unless you set port to 0.",
+    danger: "The plaintext port stays open unless you set --port 0.",
   },
   {
     name: "tls-cert-file",
@@ -362,7 +362,7 @@ export const OPTIONS = [
     default: "auto",
     choices: ["auto", "yes", "no"],
     meaning:
-      "Enables TLS on redlock-port, sentinel-port and cluster-port, and makes Sentinel report tls-port. With auto, these ports use TLS if the node has a tls-port and no plaintext port (port 0).",
+      "Enables TLS on redlock-port, sentinel-port and cluster-port, and makes Sentinel replies advertise tls-port. The value auto means yes if --tls-port is set and --port is 0.",
     zero: null,
     danger:
       "Use the same value on all nodes. The option does not affect connections between nodes.",
@@ -398,7 +398,7 @@ export const OPTIONS = [
     default: "",
     meaning: "Allowed TLS 1.2 ciphers, in OpenSSL syntax.",
     zero: "empty: the Node.js defaults",
-    danger: "One must suit both the client and the certificate's key type.",
+    danger: "At least one listed cipher must suit both the client and the certificate's key type.",
   },
   {
     name: "tls-ciphersuites",
@@ -417,7 +417,7 @@ export const OPTIONS = [
     kind: "boolean",
     placeholder: "yes|no",
     default: true,
-    meaning: "Selects the cipher by the node's order of preference.",
+    meaning: "Uses the node's cipher preference instead of the client's.",
     zero: null,
     danger: "With no, a client can choose the weakest allowed cipher.",
   },
@@ -428,7 +428,7 @@ export const OPTIONS = [
     placeholder: "file",
     default: "",
     meaning: "PEM or DER file with Diffie-Hellman parameters for TLS 1.2.",
-    zero: "empty: OpenSSL chooses the parameters if tls-ciphers allows DHE",
+    zero: "empty: OpenSSL chooses the parameters for DHE ciphers",
     danger: "Use at least 2048 bits.",
   },
   {
@@ -452,7 +452,7 @@ export const OPTIONS = [
     max: SECONDS_MAX,
     meaning: "How long a TLS session can be resumed.",
     zero: "no resumption",
-    danger: "A stolen session ticket stays usable for the same time.",
+    danger: "A stolen session ticket stays usable until this timeout.",
   },
   {
     name: "http-port",
@@ -488,7 +488,7 @@ export const OPTIONS = [
     meaning:
       "Whether HTTPS clients must present a certificate signed by tls-ca-cert-file. With optional, a certificate is verified if present.",
     zero: null,
-    danger: "With yes, probes and browsers also need certificates.",
+    danger: "With yes, even health probes and browsers need certificates.",
   },
   {
     name: "announce-host",
@@ -498,7 +498,7 @@ export const OPTIONS = [
     placeholder: "host",
     default: "",
     meaning: "Host name or IP address advertised to Sentinel and Cluster clients.",
-    zero: "empty: the host in peers or, on a single node, the address that the client connected to",
+    zero: "empty: this node's host in --peers or, without --peers, the address that the client connected to",
     danger: "Clients must be able to reach this host.",
   },
   announcedPort("port", "Sentinel replies"),
@@ -539,9 +539,9 @@ export const OPTIONS = [
     placeholder: "letters",
     default: "",
     meaning:
-      "Keyspace notifications that this node publishes, as in Redis. K and E select the channels. The other letters select events: x expired, g generic, $ l s h z by data type, A all.",
+      "Keyspace notifications that this node publishes, as in Redis. K enables keyspace channels, and E keyevent channels. Event classes are x (expired), g (generic), $ l s h z (data types) and A (all).",
     zero: "empty: none",
-    danger: "Each write produces up to two messages.",
+    danger: "Each write publishes up to two notifications.",
   },
   {
     name: "dir",
@@ -549,8 +549,7 @@ export const OPTIONS = [
     kind: "path",
     placeholder: "directory",
     default: "./paxlock-data",
-    meaning:
-      "Data directory for this node's log and state. The directory is created if it is missing.",
+    meaning: "Directory for this node's log and state, created if missing.",
     zero: null,
     danger: "Use a local disk, because network file systems may not honour fsync.",
   },
@@ -563,7 +562,7 @@ export const OPTIONS = [
     min: 1,
     max: GROUPS_MAX,
     meaning:
-      "Number of Paxos groups in a new cluster. Add or remove groups later with PAXOS.GROUPS. A joining node must be given the cluster's original number of groups. On a restart, omit the option or keep its original value.",
+      "Number of Paxos groups in a new cluster. Add or remove groups later with PAXOS.GROUPS. A node that joins later must set --groups to the value that the cluster was created with. On a restart, omit the option or keep its original value.",
     zero: null,
     danger: "More groups cost more CPU time per lock.",
   },
@@ -574,9 +573,10 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: true,
     meaning:
-      "Whether a command, script or transaction with keys in several groups first moves those keys' hash slots into the lowest-numbered of the groups. With no, a command with keys in several groups fails with CROSSSLOT.",
+      "Allows commands, scripts and transactions whose keys are in several Paxos groups. Paxlock first moves the keys' hash slots into the lowest-numbered group involved. With no, multi-group commands fail with CROSSSLOT.",
     zero: null,
-    danger: "Programs that combine arbitrary keys eventually move all slots to group 0.",
+    danger:
+      "If multi-key commands combine arbitrary keys, all hash slots eventually end up in group 0.",
   },
   {
     name: "node-id",
@@ -599,8 +599,8 @@ export const OPTIONS = [
     default: "",
     lengthMax: 64,
     meaning:
-      "Cluster name, stored in the data directory. A node rejects directories and peers that have another name.",
-    zero: `empty: ${DEFAULT_CLUSTER_ID} if peers is set, otherwise the stored name or a random one`,
+      "Cluster name, stored in the data directory. A node rejects data directories and peers with a different cluster name.",
+    zero: `empty: ${DEFAULT_CLUSTER_ID} with --peers, otherwise the data directory's stored name or a random name`,
     danger: "Give clusters on the same network different names.",
   },
   {
@@ -611,10 +611,10 @@ export const OPTIONS = [
     default: [],
     countMax: CLUSTER_NODES_MAX,
     meaning:
-      "Peer addresses of all initial members, including this node: 1=host:port,2=host:port,3=host:port. Host names are resolved at each connection. Change members later with PAXOS.ADDNODE and PAXOS.REMOVENODE.",
+      "Peer addresses of all initial members, including this node: 1=host:port,2=host:port,3=host:port. Host names are resolved on every connection attempt. Change members later with PAXOS.ADDNODE and PAXOS.REMOVENODE.",
     zero: "empty: a single node",
     danger:
-      "All initial members need the same list. Use an odd number of nodes. Without peer-tls-cert, anyone who can reach these ports can change every lock.",
+      "All initial members need the same list. Use an odd number of nodes. Without peer-tls-cert, anyone who can reach the peer ports can change every lock.",
   },
   {
     name: "join",
@@ -623,7 +623,7 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: false,
     meaning:
-      "Makes a node with an empty data directory wait for PAXOS.ADDNODE instead of bootstrapping a cluster. List the running nodes and this node in peers.",
+      "Makes a node with an empty data directory wait for PAXOS.ADDNODE instead of bootstrapping a cluster. In --peers, list the running nodes and this node.",
     zero: null,
     danger:
       "A node that has lost its data must join under a new ID, because it has forgotten its Paxos promises.",
@@ -635,7 +635,7 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: true,
     meaning:
-      "Whether a node with an empty data directory may start a new cluster. With no, a node with an empty data directory exits, unless it has --join yes. In production, set bootstrap to no once every initial member has connected.",
+      "Whether a node with an empty data directory may start a new cluster. With no, a node without data exits unless it has --join yes. In production, set bootstrap to no once every initial member has connected.",
     zero: null,
     danger:
       "With yes, nodes that lose their data while isolated can start a second cluster and grant the same locks again.",
@@ -651,10 +651,10 @@ export const OPTIONS = [
     min: 0,
     max: 600_000,
     meaning:
-      "How long a node with peers and an empty data directory waits for an existing cluster to contact it. If all of its peers have answered, the node waits only a third of this time.",
-    zero: "ask only the nodes in peers",
+      "Before starting a new cluster, a node with --peers and no data waits this long for an existing cluster to contact it. The wait is cut to a third if all nodes in --peers have answered.",
+    zero: "only ask the nodes in --peers whether a cluster exists",
     danger:
-      "If the wait ends before the existing cluster finds the node, for example because of DNS caching, a node that has lost its data may start a second cluster.",
+      "A node that lost its data may start a second cluster if its old cluster cannot reach it in time, for example because of DNS caching.",
   },
   {
     name: "peer-bind",
@@ -663,7 +663,7 @@ export const OPTIONS = [
     placeholder: "address",
     default: "",
     meaning: "Address to listen on for peers, as host:port or *:port.",
-    zero: "empty: this node's entry in peers",
+    zero: "empty: this node's address in --peers",
     danger:
       "Set this option if the node is behind NAT or a published container port, or if its host name resolves to a loopback address, as on Debian.",
   },
@@ -709,7 +709,7 @@ export const OPTIONS = [
     min: 100,
     max: 600_000,
     meaning:
-      "How long a command waits for its group before it fails with CLUSTERDOWN, TRYAGAIN or UNKNOWN.",
+      "How long a command waits for its Paxos group before it fails with CLUSTERDOWN, TRYAGAIN or UNKNOWN.",
     zero: null,
     danger:
       "Keep this timeout above the failover time (about three times election-timeout) and below client timeouts.",
@@ -727,7 +727,7 @@ export const OPTIONS = [
       "How long a client's session survives after its connection closes. During the grace period, the client can send LOCK.SESSION RESUME to any node to keep its queue positions and the locks that it acquired with BIND.",
     zero: "the session ends with the connection",
     danger:
-      "Allow enough time for a client to reconnect. The BIND locks of a crashed client stay held for the whole grace period.",
+      "Allow enough time for a client to reconnect. Locks that a crashed client acquired with BIND stay held for the grace period.",
   },
   {
     name: "session-timeout",
@@ -739,10 +739,10 @@ export const OPTIONS = [
     min: 500,
     max: 600_000,
     meaning:
-      "How long a node may be silent before its clients lose their sessions, bound locks and queue positions.",
+      "How long a node may be silent before its clients lose their sessions, BIND locks and queue positions.",
     zero: null,
     danger:
-      "Use the same value on all nodes. Keep the timeout longer than a failover or a pause of a node. A longer timeout delays the release of BIND locks after their client's node dies.",
+      "Use the same value on all nodes. The timeout should outlast a failover or process pause. When a node dies, locks that its clients acquired with BIND stay held until this timeout.",
   },
   {
     name: "heartbeat-interval",
@@ -754,7 +754,7 @@ export const OPTIONS = [
     min: 10,
     max: 10_000,
     meaning:
-      "How often a leader sends heartbeats, which renew its lease. Choose an interval of a few network round trips.",
+      "How often a leader sends heartbeats, which renew its lease. Choose a few times the network round-trip time.",
     zero: null,
     danger:
       "The interval must be at most a third of leader-lease, so that the lease survives two lost heartbeats. Short intervals cost CPU time in every group.",
@@ -772,7 +772,7 @@ export const OPTIONS = [
       "How long a leader may be silent before another node starts an election. Each node adds a random delay of up to two thirds of this timeout, so that nodes rarely start elections at the same time.",
     zero: null,
     danger:
-      "The timeout must be at least as long as leader-lease. Low values cause needless elections under load, and high values slow failover.",
+      "The timeout must be at least leader-lease. Low values cause needless elections under load, and high values slow failover.",
   },
   {
     name: "leader-lease",
@@ -798,9 +798,9 @@ export const OPTIONS = [
     min: MB,
     max: 4 * GB,
     meaning:
-      "Size of the send queue for each peer. When it is full, messages are dropped and resent later. A single message always fits.",
+      "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. A single message always fits.",
     zero: null,
-    danger: "A stalled peer uses this much memory.",
+    danger: "Each stalled peer's queue can use this much memory.",
   },
   {
     name: "requirepass",
@@ -823,7 +823,7 @@ export const OPTIONS = [
     meaning:
       "File with the default user's password, read at startup. One trailing newline is ignored.",
     zero: "empty: no file",
-    danger: "Make it readable only by the node.",
+    danger: "Only the node's user should have read access.",
   },
   {
     name: "rescue-default-user",
@@ -834,7 +834,7 @@ export const OPTIONS = [
     meaning:
       "Gives the default user all permissions and the password from requirepass, on this node only. Use this option when nobody can log in.",
     zero: null,
-    danger: "Remove it once the users are repaired.",
+    danger: "Remove the option after repairing the ACL users.",
   },
   {
     name: "protected-mode",
@@ -854,8 +854,8 @@ export const OPTIONS = [
     default: [],
     countMax: 64,
     meaning:
-      "Names that the HTTP Host header may contain while no password is set, besides localhost and IP addresses. Checking the Host header prevents DNS rebinding attacks.",
-    zero: "empty: no other names are allowed, but with protected-mode no, the Host header is checked only in requests that have an Origin header",
+      "To prevent DNS rebinding attacks, a node without a password accepts an HTTP request only if its Host header is localhost, an IP address or a name in this list. If this list is empty and protected-mode is no, requests without an Origin header may use any host name.",
+    zero: "empty: no extra names",
     danger: "With * (any name) and no password, a web page can break locks.",
   },
   {
@@ -867,7 +867,7 @@ export const OPTIONS = [
     min: 1,
     max: 1_000_000,
     meaning:
-      "Maximum number of Redis client connections. A full node closes the oldest unauthenticated connection, or else rejects the new one. One tenant can use half of the connections that others leave free.",
+      "Maximum number of Redis client connections. At the limit, a new connection replaces the oldest unauthenticated one, or is rejected if there is none. One tenant can use at most half of the connections not used by other clients.",
     zero: null,
     danger: "The open file limit (ulimit -n) must be higher than maxclients.",
   },
@@ -879,9 +879,10 @@ export const OPTIONS = [
     default: REQUEST_BULK_BYTES_MAX,
     min: MB,
     max: REQUEST_BULK_BYTES_MAX,
-    meaning: "Maximum declared length of one argument. A longer argument causes a protocol error.",
+    meaning:
+      "Maximum length of one command argument. Exceeding this length causes a protocol error.",
     zero: null,
-    danger: `Values are separately limited to ${VALUE_BYTES_MAX / MB}mb, and requests to client-query-buffer-limit.`,
+    danger: `Regardless of this option, stored values are limited to ${VALUE_BYTES_MAX / MB}mb, and requests by client-query-buffer-limit.`,
   },
   {
     name: "client-query-buffer-limit",
@@ -891,9 +892,9 @@ export const OPTIONS = [
     default: REQUEST_BYTES_MAX,
     min: MB,
     max: 256 * MB,
-    meaning: "Maximum size of one request. A client that exceeds the limit is disconnected.",
+    meaning: "A client is disconnected if one request exceeds this size.",
     zero: null,
-    danger: `Each client can use this much memory. Below ${(2 * OPERATION_BYTES_MAX) / MB}mb, a slightly oversized command causes a disconnect instead of an error.`,
+    danger: `Each client can use this much memory. Keep at least ${(2 * OPERATION_BYTES_MAX) / MB}mb, so that commands slightly above the ${OPERATION_BYTES_MAX / MB}mb command limit get an error instead of a disconnect.`,
   },
   {
     name: "output-buffer-limit",
@@ -904,7 +905,7 @@ export const OPTIONS = [
     min: 0,
     max: 64 * GB,
     meaning:
-      "Maximum unread replies and pending input for one client. A client that exceeds the limit is disconnected.",
+      "A client is disconnected if its unread replies and unprocessed requests exceed this size.",
     zero: "no limit",
     danger: "Without a limit, one client can exhaust memory.",
   },
@@ -932,7 +933,7 @@ export const OPTIONS = [
     max: SECONDS_MAX,
     meaning: "How long a client may exceed output-buffer-soft-limit.",
     zero: "disconnect immediately",
-    danger: "Slow clients hold memory this long.",
+    danger: "High values cost memory.",
   },
   {
     name: "pubsub-output-buffer-limit",
@@ -942,8 +943,7 @@ export const OPTIONS = [
     default: 32 * MB,
     min: 0,
     max: 64 * GB,
-    meaning:
-      "Maximum unread messages and replies for one subscriber. A subscriber that exceeds the limit is disconnected.",
+    meaning: "A subscriber is disconnected if its unread messages and replies exceed this size.",
     zero: "no limit",
     danger: "Without a limit, one subscriber can exhaust memory.",
   },
@@ -971,7 +971,7 @@ export const OPTIONS = [
     max: SECONDS_MAX,
     meaning: "How long a subscriber may exceed pubsub-output-buffer-soft-limit.",
     zero: "disconnect immediately",
-    danger: "Slow subscribers hold memory this long.",
+    danger: "High values cost memory.",
   },
   {
     name: "slowlog-log-slower-than",
@@ -985,7 +985,7 @@ export const OPTIONS = [
     minusOne: "log nothing",
     meaning: "Commands that take longer than this are recorded in SLOWLOG.",
     zero: "log every command",
-    danger: "Low values slow down ordinary commands.",
+    danger: "Recording many commands slows the node.",
   },
   {
     name: "slowlog-max-len",
@@ -1011,7 +1011,7 @@ export const OPTIONS = [
     meaning:
       "Logs the name and address of any client of this node that waits this long for a lock.",
     zero: "disabled",
-    danger: "Long queues produce up to 20 lines per second.",
+    danger: "At most 20 lines per second are logged.",
   },
   {
     name: "log-lock-holds-longer-than",
@@ -1025,7 +1025,7 @@ export const OPTIONS = [
     meaning:
       "Logs when a client of this node has held a lock this long, and again when the hold ends. SET without NX is ignored.",
     zero: "disabled",
-    danger: "Timing the locks costs CPU time and memory, and covers at most 100,000 locks.",
+    danger: "Tracking hold times costs CPU and memory, and is limited to 100,000 locks.",
   },
   {
     name: "log-level",
@@ -1036,7 +1036,7 @@ export const OPTIONS = [
     choices: LOG_LEVELS,
     meaning: "Lowest severity that is logged.",
     zero: null,
-    danger: "Levels above warn hide failures. The levels trace and debug are slow.",
+    danger: "Levels above warn hide failures. Trace and debug logging slow the node.",
   },
   {
     name: "log-format",
@@ -1059,7 +1059,7 @@ export const OPTIONS = [
     meaning:
       "OpenTelemetry collector (OTLP over HTTP, JSON), such as http://localhost:4318. The node appends /v1/traces to the URL, and traces HTTP requests that have a traceparent header.",
     zero: "empty: no tracing",
-    danger: "Traces contain lock names. A collector outage loses only traces.",
+    danger: "Traces contain lock names. A collector outage does not affect locks.",
   },
   {
     name: "trace-slow-commands",
@@ -1070,7 +1070,7 @@ export const OPTIONS = [
     meaning:
       "Sends an OpenTelemetry span for each Redis command slower than slowlog-log-slower-than, up to 100 per second.",
     zero: null,
-    danger: "A low threshold slows down ordinary commands.",
+    danger: "Tracing many commands slows the node.",
   },
   {
     name: "config",

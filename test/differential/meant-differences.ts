@@ -20,7 +20,7 @@ export interface MeantDifference {
 export const CLOSED_FOR_STRANGERS: MeantDifference = {
   title: "An unauthenticated client with many unread replies is not disconnected.",
   reason:
-    "The node stops reading from the client instead. Redis disconnects such a client at 1 KB of unread replies.",
+    "The node stops reading that client's requests. Redis disconnects such a client at 1 KB of unread replies.",
   applies: () => false,
   example: [],
 };
@@ -54,13 +54,13 @@ function isSameNumber({ theirs, ours }: Pair): boolean {
 const NEWER: readonly MeantDifference[] = [
   {
     title: "`CLIENT SETINFO`, `CLIENT NO-TOUCH` and `WAITAOF` exist.",
-    reason: "Redis 7.2 behaves the same way.",
+    reason: "As in Redis 7.2.",
     applies: (pair) => isCalled(pair, "waitaof") || isCalled(pair, "client", "setinfo", "no-touch"),
     example: [["CLIENT", "SETINFO", "LIB-NAME", "redlock"]],
   },
   {
     title: "`ZRANK` and `ZREVRANK` accept `WITHSCORE`.",
-    reason: "Redis 7.2 behaves the same way.",
+    reason: "As in Redis 7.2.",
     applies: (pair) =>
       (isCalled(pair, "zrank") || isCalled(pair, "zrevrank")) &&
       /^-ERR wrong number/.test(pair.theirs),
@@ -68,8 +68,7 @@ const NEWER: readonly MeantDifference[] = [
   },
   {
     title: "`SET` accepts `IFEQ` and `IFNE`, and `DELEX` and `DELIFEQ` exist.",
-    reason:
-      "As in Redis 8.4 and Valkey 9, these let a client renew or release a lock in one command.",
+    reason: "As in Redis 8.4 and Valkey 9, one conditional command can renew or release a lock.",
     applies: ({ args, theirs }) =>
       theirs === "-ERR syntax error\r\n" && args.some((arg) => /^if(eq|ne)$/i.test(arg)),
     example: [["SET", "k", "v", "IFNE", "w"]],
@@ -82,22 +81,23 @@ const NEWER: readonly MeantDifference[] = [
     example: [],
   },
   {
-    title: "Scripts pass fractions to commands in their shortest exact form.",
-    reason: "Redis 7.2 behaves the same way. Redis 7.0 writes fractions with 17 digits.",
+    title:
+      "`redis.call` converts floating-point arguments to their shortest exact string, such as `0.1`.",
+    reason: "As in Redis 7.2. Redis 7.0 uses 17 significant digits.",
     applies: (pair) =>
       pair.args[0]?.toLowerCase().startsWith("eval") === true && isSameNumber(pair),
     example: [["EVAL", "return redis.call('echo', 0.1)", "0"]],
   },
   {
     title: "`HELLO` checks all its options before it authenticates.",
-    reason: "Redis 7.2 behaves the same way.",
+    reason: "As in Redis 7.2.",
     applies: (pair) => isCalled(pair, "hello") && pair.theirs.startsWith("-WRONGPASS "),
     example: [["HELLO", "2", "AUTH", "nobody", "x", "nosuch"]],
   },
   {
     title:
       "`ACL LIST` and `ACL GETUSER` show command rules as entered. `ACL LOG` has IDs and timestamps.",
-    reason: "Redis 7.2 behaves the same way.",
+    reason: "As in Redis 7.2.",
     applies: (pair) => isCalled(pair, "acl", "getuser", "list", "log"),
     example: [
       ["ACL", "SETUSER", "ann", "+@all", "+get"],
@@ -105,8 +105,8 @@ const NEWER: readonly MeantDifference[] = [
     ],
   },
   {
-    title: "The `NOAUTH` message of `HELLO` mentions the protocol argument.",
-    reason: "Redis 7.2 behaves the same way.",
+    title: "The `NOAUTH` error text of `HELLO` includes `<proto>`.",
+    reason: "As in Redis 7.2.",
     applies: (pair) => isCalled(pair, "hello") && /^-NOAUTH .*<proto>/.test(pair.ours),
     example: [],
   },
@@ -122,7 +122,7 @@ const NARROWER: readonly MeantDifference[] = [
     example: [],
   },
   {
-    title: "Stream commands are unknown, also in scripts.",
+    title: "Stream commands return an unknown-command error, including in scripts.",
     reason: "Streams are not implemented.",
     applies: ({ args, ours }) =>
       /^xadd$/i.test(args[0] ?? "") && ours.startsWith("-ERR unknown command '"),
@@ -130,8 +130,7 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "The error for an unknown command in a script names the command.",
-    reason:
-      "A line number alone would not identify the command, because library scripts often have many on one line.",
+    reason: "A line number is not enough, because scripts often call several commands on one line.",
     applies: ({ theirs, ours }) =>
       theirs === ours.replace(/(Unknown Redis command called from script): '[^']*'/, "$1"),
     example: [["EVAL", "return redis.call('nosuch')", "0"]],
@@ -139,7 +138,7 @@ const NARROWER: readonly MeantDifference[] = [
   {
     title: "`ACL SETUSER` rejects selectors and the names of module commands.",
     reason:
-      "Use a second user instead of a selector. Unknown command names are rejected because they are probably typos.",
+      "Instead of an ACL selector, create a second user. Unknown command names are rejected because they are probably typos.",
     applies: (pair) =>
       isCalled(pair, "acl", "setuser") &&
       /^-ERR .*(selectors are not supported|Unknown command)/.test(pair.ours),
@@ -176,12 +175,13 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "`PSUBSCRIBE *` also receives all lock events.",
-    reason: "They are published on `__lock@` channels. Use a narrower pattern.",
+    reason: "The pattern `*` matches the `__lock@` event channels. Use a narrower pattern.",
     applies: NEVER,
     example: [],
   },
   {
-    title: "A write that changes neither a string's value nor its expiry sends no invalidation.",
+    title:
+      "A write that changes neither a string's value nor its expiry does not invalidate client-side caches.",
     reason:
       "The rueidislock library renews its lock after each invalidation, and would otherwise loop forever.",
     applies: NEVER,
@@ -195,13 +195,13 @@ const NARROWER: readonly MeantDifference[] = [
     example: [["CLUSTER", "NOSUCH"]],
   },
   {
-    title: "`CONFIG` covers only Paxlock's settings, and rejects changes to fixed ones.",
+    title: "`CONFIG` covers only Paxlock's settings, some of which are read-only.",
     reason: "Other Redis settings would have no effect in Paxlock. `appendonly` is always `yes`.",
     applies: (pair) => isCalled(pair, "config", "get", "set") && pair.args[2] === "appendonly",
     example: [["CONFIG", "GET", "appendonly"]],
   },
   {
-    title: "`COMMAND` and the `HELP` subcommands have their own texts.",
+    title: "The help texts of `COMMAND` and `HELP` subcommands differ from Redis's.",
     reason: "The texts describe only the commands that Paxlock supports.",
     applies: (pair) =>
       pair.args.length === 2 &&
@@ -211,7 +211,7 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "Keys are limited to 64 KB, values and scripts to 1 MB, and requests to 2^20 arguments.",
-    reason: "Replicating a larger request would delay other lock requests.",
+    reason: "Replicating larger requests would delay lock requests.",
     applies: ({ ours }) => ours.startsWith("-LIMIT "),
     example: [["SET", "k", "x".repeat(VALUE_BYTES_MAX + 1)]],
   },
@@ -245,7 +245,7 @@ const NARROWER: readonly MeantDifference[] = [
 const TIMES: readonly MeantDifference[] = [
   {
     title:
-      "An expired key is listed and counted for [about 10 ms](../guarantees.md#leases-and-time).",
+      "`KEYS` and `DBSIZE` still include an expired key for [about 10 ms](../guarantees.md#leases-and-time).",
     reason:
       "The key's removal must be replicated first, so that a new leader cannot bring the key back.",
     applies: NEVER,
@@ -261,7 +261,7 @@ const TIMES: readonly MeantDifference[] = [
   {
     title:
       "`OBJECT ENCODING` and `REFCOUNT` depend only on the value, and `IDLETIME` on the last write.",
-    reason: "Reads and the history of a value are not recorded.",
+    reason: "Paxlock records neither read times nor earlier encodings.",
     applies: (pair) =>
       (isCalled(pair, "object", "encoding") && pair.theirs === "$3\r\nraw\r\n") ||
       (isCalled(pair, "object", "refcount") && pair.theirs === ":1\r\n"),
@@ -294,21 +294,21 @@ const SCRIPTS: readonly MeantDifference[] = [
     example: [["EVAL", "return math.random(1)", "0"]],
   },
   {
-    title: "`tostring` shows a zero address for tables and functions.",
+    title: "Lua's `tostring` prints the address of any table or function as zero.",
     reason: "Real memory addresses would make a script's result differ between nodes.",
     applies: ({ theirs, ours }) => ADDRESS.test(theirs) && ours.includes(": 0x000000000000"),
     example: [["EVAL", "return tostring({})", "0"]],
   },
   {
-    title: "A table whose keys are tables or functions cannot be iterated or packed.",
+    title:
+      "Scripts cannot iterate over or serialise a Lua table whose keys are tables or functions.",
     reason: "The iteration order would depend on memory addresses, which differ between nodes.",
     applies: ({ ours }) => ours.includes("is not deterministic"),
     example: [["EVAL", "return cmsgpack.pack({[{}] = 1})", "0"]],
   },
   {
     title: "A script that exceeds a limit is rolled back.",
-    reason:
-      "A long script would block other requests. Redis lets a long script run until `SCRIPT KILL`.",
+    reason: "Redis lets a long script block other requests until `SCRIPT KILL`.",
     applies: NEVER,
     example: [],
   },
@@ -321,7 +321,8 @@ const SCRIPTS: readonly MeantDifference[] = [
     example: [["EVAL", "return math.pow('x', 'y')", "0"]],
   },
   {
-    title: "`select` and `math.ldexp` do not truncate arguments above 32 bits as Redis does.",
+    title:
+      "Unlike in Redis, Lua's `select` and `math.ldexp` do not truncate integer arguments to 32 bits.",
     reason: "Lua runs in a 32-bit virtual machine.",
     applies: ({ args }) => /(select|ldexp)\([^)]*2\^32/.test(args[1] ?? ""),
     example: [["EVAL", "return select(2^32 + 1, 'a')", "0"]],

@@ -25,7 +25,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["keys", "randomkey", "dbsize", "flushall", "flushdb"],
-    note: "Run in one group after another, so they are not atomic across groups. `ASYNC` and `SYNC` behave the same.",
+    note: "These commands run on one Paxos group at a time, so they are not atomic. `ASYNC` and `SYNC` behave the same.",
   },
   { commands: ["scan"], note: "Cursor values have a different format than in Redis." },
   { commands: ["hscan", "sscan", "zscan"], note: "Return the whole collection in one call." },
@@ -36,7 +36,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["wait", "waitaof"],
-    note: "Return immediately, because acknowledged writes are already on disk. `WAIT` returns 0, and `WAITAOF` returns 1 and 0.",
+    note: "Return immediately, because acknowledged writes are already on disk. `WAIT` returns 0, and `WAITAOF` returns `[1, 0]`.",
   },
   {
     commands: ["eval", "evalsha", "eval_ro", "evalsha_ro"],
@@ -48,7 +48,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["exec"],
-    note: "A transaction is [rolled back if it exceeds one of Paxlock's limits](redis-differences.md#scripts-and-transactions). In a transaction, blocking commands return immediately, and `PUBLISH` returns 0. A command that cannot run in a transaction, such as `SUBSCRIBE`, returns an error as its result.",
+    note: "A transaction is [rolled back if it exceeds one of Paxlock's limits](redis-differences.md#scripts-and-transactions). In a transaction, blocking commands return immediately, and `PUBLISH` returns 0. A command that cannot run in a transaction, such as `SUBSCRIBE`, yields an error in the `EXEC` reply.",
   },
   {
     commands: ["subscribe", "psubscribe"],
@@ -64,13 +64,13 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["acl"],
-    note: "[Users](../security.md#users) are replicated. Rules for Redis commands that Paxlock lacks are accepted and have no effect.",
+    note: "[Users](../security.md#users) are replicated. Rules that name unsupported Redis commands are accepted but ignored.",
   },
   { commands: ["config"], note: "Covers only Paxlock's parameters. `REWRITE` returns an error." },
   { commands: ["info"], note: "Omits fields that do not apply, and adds a `Paxlock` section." },
   {
     commands: ["lastsave"],
-    note: "Returns the time of the last checkpoint.",
+    note: "Returns when the node last wrote a checkpoint to disk.",
   },
   {
     commands: ["role"],
@@ -78,9 +78,9 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["monitor"],
-    note: "Shows only this node's clients, without the monitor's own commands or the commands inside scripts. Commands longer than 1 MB are truncated in the output.",
+    note: "Shows only commands from this node's other clients, and omits commands inside scripts. Commands longer than 1 MB are truncated in the output.",
   },
-  { commands: ["slowlog"], note: "Durations include the wait for the disk." },
+  { commands: ["slowlog"], note: "Logged durations include waiting for disk writes." },
   {
     commands: ["shutdown"],
     note: "Options have no effect, because all data is already on disk. The connection may close before the process exits.",
