@@ -41,7 +41,7 @@ export const USAGE = `npm run sim -- [flags]
   --redlock          Redlock clients vote while members change, as in a sixth of all runs
   --no-redlock       none does
   --scripts          pipelines have scripts that use undeclared keys
-  --tenant           a tenant runs into its limits
+  --tenant           a tenant runs into its limits, as in an eighth of all runs
   --short            a second under faults, with few clients
   --faults=A,B       of network, disk, clock, crash, pause, handover, members; or none
   --without=N,N      leave out planned faults by number

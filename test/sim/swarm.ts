@@ -132,7 +132,7 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
     moves,
     // Only where moves were drawn: a seed that is run with or without `--moves` keeps its meaning.
     scripts: given.moves === undefined && moves && random.split("scripts").chance(1, 2),
-    tenant: false,
+    tenant: given.moves === undefined && random.split("tenant").chance(1, 8),
     short: false,
     moveEveryMs: moving.pick([30, 100, 300]),
     aftermathMs: 1_500,
