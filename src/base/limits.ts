@@ -14,7 +14,7 @@ import { assert } from "./assert.ts";
 /** Estimated size at which a batch is closed. This keeps each apply and each frame short. */
 export const ENTRY_BYTES_MAX = 1024 * 1024;
 
-/** Commands in one transaction or log entry. Running this many commands blocks the node for about 5 ms. */
+/** Commands in one transaction or log entry. Running 4,096 commands blocks the node for about 5 ms. */
 export const ENTRY_OPERATIONS_MAX = 4096;
 
 /**
@@ -53,7 +53,7 @@ export const LONE_WINDOW_SLOTS = 2;
 
 /**
  * HTTP connections. At the limit, the node closes the least recently used connection of the tenant with the most
- * connections. All users without a tenant share one connection count, and all unauthenticated clients share another.
+ * connections. For this limit, users without a tenant count as one tenant, and unauthenticated clients as another.
  */
 export const HTTP_CONNECTIONS_MAX = 1_024;
 
@@ -98,8 +98,8 @@ export const PACKET_ROWS = 1_000;
 export const PACKET_BYTES = 512 * 1024;
 
 /**
- * Records (such as keys and waiters) per hash slot when moving it between groups. A hash slot must fit into one log
- * entry to be moved.
+ * Records (such as keys and waiters) in a hash slot that moves between groups. A hash slot must fit into one log entry
+ * to be moved.
  *
  * This includes the rows that must move with the slot, and allows 16,000 waiters with their sessions.
  */
@@ -127,8 +127,8 @@ export const MOVE_PARTS_MAX = 64;
 export const MOVES_KEPT_MAX = 32;
 
 /**
- * Undeclared keys (not in `KEYS`) that a script accesses in other Paxos groups. Each undeclared key makes Paxlock roll
- * the script back, move its keys into one group and rerun it.
+ * Undeclared keys (not in `KEYS`) that a script accesses in other Paxos groups. Whenever a script accesses a key in
+ * another group, Paxlock rolls the script back, moves its keys into one group and reruns it.
  */
 export const SCRIPT_RERUNS_MAX = 16;
 
@@ -325,7 +325,7 @@ export const FIRST_TENANT_DATABASE = TENANTS_DATABASE + 1;
  */
 export const TENANTS_MAX = 200;
 
-/** Length of a tenant name. Error messages include it. */
+/** Length of a tenant name. Tenant names appear in error messages. */
 export const TENANT_NAME_BYTES_MAX = 64;
 
 /** Highest value of a tenant limit. Sums of larger values might not be exact in JavaScript. */
@@ -348,15 +348,18 @@ export const RESERVED_CLIENTS_PARTS = 10;
  */
 export const TENANT_REQUEST_BYTES = 4096;
 
-/** How long a tenant stays throttled after one expensive request. One mistake must not lock a tenant out for hours. */
+/**
+ * Longest time that a tenant stays throttled after one expensive request. One costly script must not lock a tenant out
+ * for hours.
+ */
 export const TENANT_DEBT_MS_MAX = 30_000;
 
 /** A node reads a tenant's requests at this multiple of its RATE at most, plus {@link TENANT_PACE_EXTRA}. */
 export const TENANT_PACE_FACTOR = 2;
 
 /**
- * Margin for reading a rate-limited tenant's requests, per second. Because even rejecting a request costs CPU time, a
- * node reads at most 2 × `RATE` + 2,000 requests per second from a tenant, and leaves the rest in the TCP buffers.
+ * Requests per second that a node reads from a tenant in addition to twice the tenant's `RATE` limit. Even rejecting a
+ * request costs CPU time, so requests beyond 2 × `RATE` + 2,000 per second wait unread in the TCP buffers.
  */
 export const TENANT_PACE_EXTRA = 2_000;
 
@@ -373,9 +376,9 @@ export const TENANT_REQUEST_STEPS = 1_000;
 export const TENANT_REQUEST_MS_MAX = 2_000;
 
 /**
- * Lua instructions (steps) per request for a rate-limited tenant. Long requests delay other tenants. If the tenant's
- * `RATE` exceeds 500 requests per second per group, the limit grows proportionally, up to 5 million steps. Every four
- * bytes that a request allocates or returns also count as one step.
+ * Lua instructions (steps) per request for a rate-limited tenant. Long requests delay other tenants. A request may use
+ * 2,000 × `RATE` ÷ (number of groups) steps, but the limit stays between 1,000,000 and 5,000,000. Every four bytes that
+ * a request allocates or returns also count as one step.
  *
  * This is about 10 ms, or thousands of commands in a script.
  */
@@ -383,7 +386,7 @@ export const TENANT_REQUEST_STEPS_LEAST = 1_000_000;
 
 /**
  * Lua instructions (steps) per request that are not charged against a tenant's `RATE` limit. Lock libraries' scripts
- * stay below this number, so each counts as one request.
+ * need fewer than 2,000 steps, so each counts as one request.
  */
 export const TENANT_FREE_STEPS = 2_000;
 
@@ -458,8 +461,8 @@ export const PATTERN_BYTES_MAX = 1024;
 export const CLIENT_NAME_BYTES_MAX = 1024;
 
 /**
- * Values replaced or deleted by a script or transaction. The old values stay in memory in case the changes must be
- * rolled back.
+ * Total size of the values that a script or transaction replaces or deletes. The old values stay in memory in case the
+ * changes must be rolled back.
  */
 export const SCRIPT_REPLACED_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -493,7 +496,7 @@ export const LIST_ELEMENTS_MAX = 250_000;
 export const LIST_SCANNED_MAX = Math.floor(VALUE_BYTES_MAX / ELEMENT_OVERHEAD_BYTES);
 
 /**
- * All keys and values of one command. A command must fit into one entry of the replicated log.
+ * Total size of one command's keys and values. A command must fit into one entry of the replicated log.
  *
  * They also travel between nodes in one frame.
  */
@@ -582,7 +585,7 @@ export const LOCK_DATA_BYTES_MAX = 4096;
 /** Size of `REASON`. The reason for `LOCK.BREAK` or `LOCK.REVOKE` is stored with the lock and sent to subscribers. */
 export const LOCK_REASON_BYTES_MAX = 1024;
 
-/** `WAIT`, `DELAY` or `CLAIM`. Node.js timers cannot run for longer than about 24 days. */
+/** Duration of a lock's `WAIT`, `DELAY` or `CLAIM` option. Node.js timers cannot run for longer than about 24 days. */
 export const LOCK_WAIT_MS_MAX = 2 ** 31 - 1;
 
 /** Default time for claiming a granted ticket. */
@@ -653,9 +656,9 @@ export const ELEMENT_ANSWERS_BYTES_MAX = 16 * 1024 * 1024;
 export const LOST_SESSION_KEPT_MS = 3_600_000;
 
 /**
- * Ended client sessions that a group remembers so that `LOCK.SESSION RESUME` can report lost locks. Each record is kept
- * for up to an hour, and together they use at most a quarter of the group's memory. The limit is large enough for all
- * clients of several failed nodes.
+ * Records of ended client sessions, per group. `LOCK.SESSION RESUME` uses these records to tell a client that it lost
+ * locks. Session records are kept for up to an hour, and use at most a quarter of the group's memory. The limit is
+ * large enough for all clients of several failed nodes.
  */
 export const LOST_SESSIONS_MAX = 50_000;
 
@@ -707,13 +710,13 @@ export const LOCK_TICKET_OVERHEAD_BYTES = 256;
 /** Default COUNT of LOCK.QUEUE. */
 export const LOCK_QUEUE_COUNT_DEFAULT = 100;
 
-/** `COUNT` of `LOCK.QUEUE`. Listing this many waiters blocks the node for about 100 ms. */
+/** Waiters that one `LOCK.QUEUE` call returns (`COUNT`). Listing 10,000 waiters blocks the node for about 100 ms. */
 export const LOCK_QUEUE_COUNT_MAX = 10_000;
 
 /** Default COUNT of LOCK.LIST. */
 export const LOCK_LIST_COUNT_DEFAULT = 100;
 
-/** `COUNT` of `LOCK.LIST`. As in `SCAN`, `COUNT` is only a hint for the page size. */
+/** Page size (`COUNT`) of `LOCK.LIST`. As in `SCAN`, `COUNT` is only a hint for the page size. */
 export const LOCK_LIST_COUNT_MAX = 10_000;
 
 /**
@@ -776,7 +779,9 @@ export const DEADLOCK_ANSWER_MS = 500;
  */
 export const DEADLOCK_EARLY_CREDIT_MS = 10;
 
-/** Waiting lock requests per group that `LOCK.DEADLOCKS` lists. The rest are omitted to keep the reply readable. */
+/**
+ * Waiting lock requests per group that `LOCK.DEADLOCKS` lists. Further requests are omitted to keep the reply readable.
+ */
 export const LOCK_EDGES_SHOWN_MAX = 1_000;
 
 /**
@@ -791,7 +796,7 @@ export const CHECKPOINT_LEFTOVERS_MAX = CHECKPOINT_ROWS;
 export const CHANNEL_BYTES_MAX = KEY_BYTES_MAX + 16;
 
 /**
- * Subscriptions of one connection. `UNSUBSCRIBE` sends one reply per subscription.
+ * Subscriptions of one connection. The limit caps the output of `UNSUBSCRIBE`, which sends one reply per subscription.
  *
  * Redisson uses 5 per connection, and a client with many locks uses a few hundred.
  */
@@ -817,8 +822,8 @@ export const SUBSCRIPTIONS_BYTES_MAX = 128 * 1024 * 1024;
 export const PATTERNS_MAX = 4_096;
 
 /**
- * Sentinel master names, besides `sentinel-master`, that get `+switch-master` failover messages. Each failover sends
- * one message per name. At the limit, the node forgets the least recently queried name.
+ * Master names that a node remembers from Sentinel clients' queries, to announce failovers (`+switch-master`). Each
+ * failover publishes one message per master name. At the limit, the node forgets the least recently queried name.
  */
 export const SENTINEL_NAMES_MAX = 128;
 
@@ -835,8 +840,8 @@ export const SENTINEL_NAME_BYTES_MAX = 253;
 export const SENTINEL_SUBSCRIPTIONS_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Pub/Sub data that a node forwards to other nodes per 50 ms. More Pub/Sub traffic would delay replication, which
- * shares the connections.
+ * Pub/Sub data that a node forwards to other nodes per 50 ms. Pub/Sub and replication share the connections between
+ * nodes, so more messages would delay replication.
  *
  * A message counts once for each peer. This is about 80 MB per second.
  */
@@ -908,7 +913,7 @@ export const REQUEST_BULK_BYTES_MAX = 512 * 1024 * 1024;
  */
 export const TRANSACTION_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Total length of the keys that one connection watches. `EXEC` replicates the watched keys' names. */
+/** Memory for the keys that one connection watches. `EXEC` writes the watched keys' names to the replicated log. */
 export const WATCHED_BYTES_MAX = 1024 * 1024;
 
 /**
@@ -948,8 +953,8 @@ export const REPLY_BYTES_MAX = 64 * 1024 * 1024;
 export const CONNECTION_INPUT_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Script and scan replies waiting for an earlier pipelined command to finish. A connection that exceeds the limit is
- * closed to protect memory.
+ * Size of one connection's script and scan replies that are queued behind an unfinished pipelined command. A connection
+ * that exceeds the limit is closed to protect memory.
  *
  * Other replies do not count, because they share memory with the keys.
  */

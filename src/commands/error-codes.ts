@@ -133,7 +133,8 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     meaning:
       "The tenant has reached a configured limit, or its share of this node's subscriptions or waiting HTTP requests.",
     retry: "safe",
-    advice: "Wait as the message says. Check TENANT USAGE, and raise limits with TENANT SET.",
+    advice:
+      "The error message says when to retry. Check TENANT USAGE, and raise limits with TENANT SET.",
   },
   {
     code: "MISCONF",

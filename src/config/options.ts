@@ -236,7 +236,7 @@ export const OPTIONS = [
     meaning:
       "TCP port for Redlock clients. On this port, each node acts as an independent Redis server with its own replicated database. Give Redlock clients the address of this port on every node.",
     zero: "disabled",
-    danger: "Locks on this port do not exclude locks on the other ports.",
+    danger: "Redlock locks are independent of same-named locks on other ports.",
   },
   {
     name: "sentinel-port",
@@ -398,7 +398,8 @@ export const OPTIONS = [
     default: "",
     meaning: "Allowed TLS 1.2 ciphers, in OpenSSL syntax.",
     zero: "empty: the Node.js defaults",
-    danger: "At least one listed cipher must suit both the client and the certificate's key type.",
+    danger:
+      "At least one listed cipher must be supported by the client and match the certificate's key type.",
   },
   {
     name: "tls-ciphersuites",
@@ -573,7 +574,7 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: true,
     meaning:
-      "Allows commands, scripts and transactions whose keys are in several Paxos groups. Paxlock first moves the keys' hash slots into the lowest-numbered group involved. With no, multi-group commands fail with CROSSSLOT.",
+      "Allows commands, scripts and transactions whose keys are in several Paxos groups. Before running a multi-group command, Paxlock moves its keys' hash slots into the lowest-numbered group involved. With no, multi-group commands fail with CROSSSLOT.",
     zero: null,
     danger:
       "If multi-key commands combine arbitrary keys, all hash slots eventually end up in group 0.",
@@ -651,7 +652,7 @@ export const OPTIONS = [
     min: 0,
     max: 600_000,
     meaning:
-      "Before starting a new cluster, a node with --peers and no data waits this long for an existing cluster to contact it. The wait is cut to a third if all nodes in --peers have answered.",
+      "Before starting a new cluster, a node with --peers and no data waits this long for an existing cluster to contact it. If all nodes in --peers have answered, the node waits only a third of bootstrap-wait.",
     zero: "only ask the nodes in --peers whether a cluster exists",
     danger:
       "A node that lost its data may start a second cluster if its old cluster cannot reach it in time, for example because of DNS caching.",
@@ -724,7 +725,7 @@ export const OPTIONS = [
     min: 0,
     max: 600_000,
     meaning:
-      "How long a client's session survives after its connection closes. During the grace period, the client can send LOCK.SESSION RESUME to any node to keep its queue positions and the locks that it acquired with BIND.",
+      "How long a client's session survives after its connection closes. A client that sends LOCK.SESSION RESUME to any node within the grace period keeps its queue positions and BIND locks.",
     zero: "the session ends with the connection",
     danger:
       "Allow enough time for a client to reconnect. Locks that a crashed client acquired with BIND stay held for the grace period.",
@@ -784,7 +785,7 @@ export const OPTIONS = [
     min: 30,
     max: 60_000,
     meaning:
-      "How long followers promise not to elect another leader after a heartbeat. During the lease, the leader answers reads without contacting the followers. A restarted node waits for this long before it votes in an election.",
+      "How long followers promise not to elect another leader after a heartbeat. During the lease, the leader answers reads without contacting the followers. A restarted node waits one lease period before it votes in an election.",
     zero: null,
     danger:
       "Failover waits for the lease to expire. Nodes with different values reject each other, so stop all nodes before you change the value.",
@@ -798,9 +799,9 @@ export const OPTIONS = [
     min: MB,
     max: 4 * GB,
     meaning:
-      "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. A single message always fits.",
+      "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. An empty queue accepts a message of any size.",
     zero: null,
-    danger: "Each stalled peer's queue can use this much memory.",
+    danger: "A higher limit costs memory whenever a peer stops reading.",
   },
   {
     name: "requirepass",
@@ -882,7 +883,7 @@ export const OPTIONS = [
     meaning:
       "Maximum length of one command argument. Exceeding this length causes a protocol error.",
     zero: null,
-    danger: `Regardless of this option, stored values are limited to ${VALUE_BYTES_MAX / MB}mb, and requests by client-query-buffer-limit.`,
+    danger: `Regardless of this option, stored values are limited to ${VALUE_BYTES_MAX / MB}mb, and whole requests to the size in client-query-buffer-limit.`,
   },
   {
     name: "client-query-buffer-limit",
@@ -894,7 +895,7 @@ export const OPTIONS = [
     max: 256 * MB,
     meaning: "A client is disconnected if one request exceeds this size.",
     zero: null,
-    danger: `Each client can use this much memory. Keep at least ${(2 * OPERATION_BYTES_MAX) / MB}mb, so that commands slightly above the ${OPERATION_BYTES_MAX / MB}mb command limit get an error instead of a disconnect.`,
+    danger: `A higher limit lets each client's buffered request use more memory. Keep at least ${(2 * OPERATION_BYTES_MAX) / MB}mb, so that commands slightly above the ${OPERATION_BYTES_MAX / MB}mb command limit get an error instead of a disconnect.`,
   },
   {
     name: "output-buffer-limit",
@@ -983,7 +984,7 @@ export const OPTIONS = [
     min: -1,
     max: SECONDS_MAX * 1_000_000,
     minusOne: "log nothing",
-    meaning: "Commands that take longer than this are recorded in SLOWLOG.",
+    meaning: "Commands slower than this threshold are recorded in SLOWLOG.",
     zero: "log every command",
     danger: "Recording many commands slows the node.",
   },
@@ -1009,7 +1010,7 @@ export const OPTIONS = [
     min: 0,
     max: SECONDS_MAX,
     meaning:
-      "Logs the name and address of any client of this node that waits this long for a lock.",
+      "Logs the name and address of any client of this node whose wait for a lock exceeds this threshold.",
     zero: "disabled",
     danger: "At most 20 lines per second are logged.",
   },
@@ -1023,7 +1024,7 @@ export const OPTIONS = [
     min: 0,
     max: SECONDS_MAX,
     meaning:
-      "Logs when a client of this node has held a lock this long, and again when the hold ends. SET without NX is ignored.",
+      "Logs when a client of this node holds a lock beyond this threshold, and again when the hold ends. SET without NX is not tracked.",
     zero: "disabled",
     danger: "Tracking hold times costs CPU and memory, and is limited to 100,000 locks.",
   },
@@ -1036,7 +1037,8 @@ export const OPTIONS = [
     choices: LOG_LEVELS,
     meaning: "Lowest severity that is logged.",
     zero: null,
-    danger: "Levels above warn hide failures. Trace and debug logging slow the node.",
+    danger:
+      "The levels error, fatal and silent hide some failures. Trace and debug logging slow the node.",
   },
   {
     name: "log-format",

@@ -76,7 +76,7 @@ const NEWER: readonly MeantDifference[] = [
   {
     title: "`HELLO` and `INFO` report version 8.4.0.",
     reason:
-      "Libraries that see this version use `IFEQ` and `DELEX` instead of slower transactions.",
+      "Libraries that detect Redis 8.4 use `IFEQ` and `DELEX` instead of slower transactions.",
     applies: NEVER,
     example: [],
   },
@@ -154,7 +154,7 @@ const NARROWER: readonly MeantDifference[] = [
   {
     title: "`PUBLISH` and `SPUBLISH` return 0 in a script.",
     reason:
-      "The number of receivers is unknown, because messages are delivered only after the script ends. A rolled-back script publishes nothing.",
+      "A script's messages are delivered only after it ends, so the script cannot know the number of receivers. A rolled-back script publishes nothing.",
     applies: ({ args, theirs, ours }) =>
       /^eval/i.test(args[0] ?? "") &&
       /publish/i.test(args[1] ?? "") &&
@@ -183,7 +183,7 @@ const NARROWER: readonly MeantDifference[] = [
     title:
       "A write that changes neither a string's value nor its expiry does not invalidate client-side caches.",
     reason:
-      "The rueidislock library renews its lock after each invalidation, and would otherwise loop forever.",
+      "The rueidislock library renews its lock after each invalidation, so a renewal that caused another invalidation would loop forever.",
     applies: NEVER,
     example: [],
   },
@@ -247,7 +247,7 @@ const TIMES: readonly MeantDifference[] = [
     title:
       "`KEYS` and `DBSIZE` still include an expired key for [about 10 ms](../guarantees.md#leases-and-time).",
     reason:
-      "The key's removal must be replicated first, so that a new leader cannot bring the key back.",
+      "An expired key disappears only once its deletion is replicated, so that a new leader cannot bring it back.",
     applies: NEVER,
     example: [],
   },
@@ -279,7 +279,7 @@ const TIMES: readonly MeantDifference[] = [
   },
   {
     title: "`QUIT` closes the connection after `CLIENT REPLY OFF`.",
-    reason: "Redis leaves the connection open in this case.",
+    reason: "Redis leaves the connection open if replies are off.",
     applies: NEVER,
     example: [],
   },
