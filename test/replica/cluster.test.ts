@@ -465,7 +465,7 @@ suite("replica/leadership", (test) => {
     );
     assert.match(
       textOf(world.answered(follower.admin("paxos.handover", "0", "9"))),
-      /^ERR node 9 is no member/,
+      /^ERR node 9 is not a member of group 0/,
     );
     const dead = world.nodes.find((node) => node !== follower && !node.group(0).isLeader);
     dead?.kill();
