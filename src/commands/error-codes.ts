@@ -28,10 +28,10 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "WRONGTYPE",
     meaning:
-      "The command does not support the key's type, as with GET on a hash or a shared lock. Mixing semaphore (PERMITS) and non-semaphore requests on one lock also returns WRONGTYPE.",
+      "The command does not support the key's type, for example GET on a hash or on a shared lock. Mixing semaphore (PERMITS) and non-semaphore requests on one lock also returns WRONGTYPE.",
     retry: "after-change",
     advice:
-      "Check the key with TYPE or LOCK.INFO. Use another key, or wait until this key is released.",
+      "Check the key with TYPE or LOCK.INFO, then use another key or wait until the conflicting lock is released.",
   },
   {
     code: "NOAUTH",
@@ -43,7 +43,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     code: "WRONGPASS",
     meaning: "The user name or password is wrong, or the user is disabled.",
     retry: "after-change",
-    advice: "Check the credentials. ACL LIST shows the users.",
+    advice: "Check the credentials.",
   },
   {
     code: "NOPERM",
@@ -67,7 +67,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "EXECABORT",
     meaning:
-      "The transaction had no effect, because a queued command was invalid or a limit was reached.",
+      "The transaction had no effect, because a queued command was invalid or exceeded a Paxlock limit.",
     retry: "after-change",
     advice: "Fix the cause, and start again with MULTI.",
   },
@@ -81,7 +81,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     code: "NOTBUSY",
     meaning: "SCRIPT KILL found no running script.",
     retry: "never",
-    advice: "Nothing: scripts that run too long are stopped and rolled back automatically.",
+    advice: "Scripts that run too long are stopped and rolled back automatically.",
   },
   {
     code: "QUEUEFULL",
@@ -94,13 +94,14 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     meaning:
       "The request would complete a cycle of owners that wait for each other. The message shows the cycle.",
     retry: "after-change",
-    advice: "Release the owner's locks and retry. Acquire locks in the same order everywhere.",
+    advice:
+      "Release the locks that you hold, and retry. To prevent deadlocks, acquire locks in a fixed order.",
   },
   {
     code: "LIMITDIFFERS",
-    meaning: "The request's permit total (after OF) differs from the existing semaphore's limit.",
+    meaning: "The limit in PERMITS n OF limit differs from the existing semaphore's limit.",
     retry: "after-change",
-    advice: "Use the same limit in all clients, or change it with LOCK.SETOPTIONS.",
+    advice: "Use the same semaphore limit in all clients, or change it with LOCK.SETOPTIONS.",
   },
   {
     code: "UNBLOCKED",
@@ -110,7 +111,8 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   },
   {
     code: "CROSSSLOT",
-    meaning: "The keys belong to different groups and cannot be moved into one.",
+    meaning:
+      "The command's keys belong to different Paxos groups, and Paxlock cannot move them into one group.",
     retry: "never",
     advice: "Give related keys the same hash tag, as in {order7}:a and {order7}:b.",
   },
@@ -131,7 +133,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "QUOTA",
     meaning:
-      "The tenant has reached a configured limit, or its share of this node's subscriptions or waiting HTTP requests.",
+      "The tenant has reached a TENANT SET limit, or has too many subscriptions or waiting HTTP requests on this node.",
     retry: "safe",
     advice:
       "The error message says when to retry. Check TENANT USAGE, and raise limits with TENANT SET.",
@@ -152,15 +154,15 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "UNKNOWN",
     meaning:
-      "The leader or the disk did not respond in time, or a cluster-wide command ran in only some groups. The command may have taken effect, or may still do so.",
+      "The leader or the disk did not respond in time, or a whole-database command ran in only some Paxos groups. The command may have taken effect, or may still do so.",
     retry: "after-change",
     advice:
-      "Read the key to learn the outcome, or retry if the command is idempotent. Libraries do not retry this error automatically.",
+      "Read the key to learn the outcome, or retry if the command is idempotent. Paxlock's own client retries automatically, but Redis libraries do not.",
   },
   {
     code: "CLUSTERDOWN",
     meaning:
-      "The key's group has no reachable leader, or this node is not a cluster member. The command did not run.",
+      "The key's Paxos group has no reachable leader, or this node is not a cluster member. The command did not run.",
     retry: "safe",
     advice: "Retry after a delay, or at another node.",
   },

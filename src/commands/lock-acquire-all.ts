@@ -52,7 +52,7 @@ export const lockAcquireAllSpec = {
   keySpecs: [countedKeys(1, ["RW", "access", "update"])],
   group: "lock",
   summary:
-    "Acquires all of the locks or none. Returns the keys with their tokens and the remaining lease, or nil",
+    "Acquires all of the locks or none. Returns each key's fencing token and the remaining lease, or nil if the locks are not granted",
   since: "0.1.0",
   complexity: "O(K log(N)) with K keys and N waiters",
   arguments: [{ name: "numkeys", type: "integer" }, KEYS, OWNER, TTL, ...CLAIM_ARGUMENTS, DATA],

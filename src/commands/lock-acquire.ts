@@ -52,7 +52,7 @@ export const lockAcquireSpec = {
   keySpecs: [keyAt(1, ["RW", "access", "update"])],
   group: "lock",
   summary:
-    "Acquires a lock. Returns the fencing token, remaining lease and hold count, or nil if it is not granted. With ASYNC, returns a ticket ID to poll with LOCK.TICKET",
+    "Acquires a lock. Returns the fencing token, remaining lease and hold count, or nil if the lock is not granted. With ASYNC, returns a ticket ID to poll with LOCK.TICKET",
   since: "0.1.0",
   complexity: "O(log(N)) with N waiters",
   arguments: [

@@ -70,7 +70,7 @@ export const lockTokenSpec = {
   arity: -2,
   arityBelow: { level: FEATURES.tokenOfOwner, arity: 2 },
   summary:
-    "Returns the owner's fencing token, or nil unless that owner holds the lock. Without OWNER, returns the newest token of any holder, which is not safe to use for fencing",
+    "Returns the owner's fencing token, or nil if that owner does not hold the lock. Without OWNER, returns the lock's newest token, which may be another client's and is unsafe for fencing",
   since: "0.1.0",
   history: [["0.2.0", "Added the `OWNER` option."]],
   complexity: "O(N) with N holders",

@@ -62,7 +62,7 @@ export const lockReleaseSpec = {
   arity: -3,
   keySpecs: [keyAt(1, ["RW", "access", "delete"])],
   summary:
-    "Releases one hold, or every hold with ALL. Returns 1, or 0 if the owner does not hold the lock or the token differs",
+    "Releases a lock. A reentrant lock needs one release per acquisition, unless ALL is given. Returns 1, or 0 if the owner does not hold the lock or TOKEN does not match",
   complexity: "O(log(N)) with N waiters",
   arguments: [KEY, OWNER, TOKEN, token("ALL", { optional: true })],
   parse: parseRelease,

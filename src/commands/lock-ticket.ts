@@ -120,7 +120,7 @@ export const lockTicketSpec = {
   arity: -2,
   flags: ["write", "noscript", "blocking"],
   summary:
-    "Returns a map with the state of a ticket, and claims the lock if it was granted. Returns nil for an unknown ticket",
+    "Returns a map with the state of an ASYNC lock request, or nil for an unknown ticket. If the lock was granted, LOCK.TICKET claims it, so that it does not pass to the next waiter",
   arguments: [TICKET_ARGUMENT, WAIT],
   level: 0,
   run: runKeyOf,

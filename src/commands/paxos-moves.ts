@@ -245,7 +245,7 @@ export const paxosGroupsSpec = {
   name: "paxos.groups",
   arity: -1,
   summary:
-    "Lists the groups and their hash slots. With a count, changes the number of groups, moving all keys out of any groups that are removed. SPREAD also distributes the slots evenly",
+    "Lists the groups and their hash slots. With a count, changes the number of groups and moves all keys out of removed groups. SPREAD distributes the hash slots evenly across the groups",
   arguments: [
     { name: "count", type: "integer", optional: true },
     { ...token("SPREAD"), optional: true },
@@ -257,8 +257,7 @@ export const paxosMoveSpec = {
   ...shape,
   name: "paxos.move",
   arity: -3,
-  summary:
-    "Starts moving hash slots, keys or a tenant to another group. Returns a number that identifies the move",
+  summary: "Starts moving hash slots, keys or a tenant to another group. Returns the move's ID",
   arguments: [
     { name: "name", type: "string", token: "KEY", optional: true },
     { name: "first-last", type: "string", token: "SLOTS", optional: true },

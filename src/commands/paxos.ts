@@ -86,7 +86,8 @@ export const paxosHandoverSpec = {
   ...shape,
   name: "paxos.handover",
   arity: 3,
-  summary: "Transfers the leadership of a group to another node without a pause",
+  summary:
+    "Transfers the leadership of a group to another node without waiting for an election timeout",
   arguments: [{ name: "group", type: "integer" }, NODE_ID],
   plan: (args, _session, server) =>
     planUnless(groupError(args[1] ?? "", server.groups) ?? nodeIdError(args[2] ?? ""), args),
@@ -105,7 +106,7 @@ export const paxosRemoveNodeSpec = {
   ...shape,
   name: "paxos.removenode",
   arity: 2,
-  summary: "Removes a node. Its replacement must use a new ID",
+  summary: "Removes a node, whose ID cannot be reused",
   arguments: [NODE_ID],
   plan: (args) => planUnless(nodeIdError(args[1] ?? ""), args),
 } as const satisfies CommandSpec;

@@ -20,7 +20,7 @@ export interface MeantDifference {
 export const CLOSED_FOR_STRANGERS: MeantDifference = {
   title: "An unauthenticated client with many unread replies is not disconnected.",
   reason:
-    "The node stops reading that client's requests. Redis disconnects such a client at 1 KB of unread replies.",
+    "Paxlock stops reading the client's requests, whereas Redis disconnects the client at 1 KB of unread replies.",
   applies: () => false,
   example: [],
 };
@@ -68,7 +68,8 @@ const NEWER: readonly MeantDifference[] = [
   },
   {
     title: "`SET` accepts `IFEQ` and `IFNE`, and `DELEX` and `DELIFEQ` exist.",
-    reason: "As in Redis 8.4 and Valkey 9, one conditional command can renew or release a lock.",
+    reason:
+      "These Redis 8.4 and Valkey 9 features let clients renew or release a lock without a script.",
     applies: ({ args, theirs }) =>
       theirs === "-ERR syntax error\r\n" && args.some((arg) => /^if(eq|ne)$/i.test(arg)),
     example: [["SET", "k", "v", "IFNE", "w"]],
@@ -83,7 +84,7 @@ const NEWER: readonly MeantDifference[] = [
   {
     title:
       "`redis.call` converts floating-point arguments to their shortest exact string, such as `0.1`.",
-    reason: "As in Redis 7.2. Redis 7.0 uses 17 significant digits.",
+    reason: "Paxlock follows Redis 7.2, whereas Redis 7.0 prints 17 significant digits.",
     applies: (pair) =>
       pair.args[0]?.toLowerCase().startsWith("eval") === true && isSameNumber(pair),
     example: [["EVAL", "return redis.call('echo', 0.1)", "0"]],
@@ -138,7 +139,7 @@ const NARROWER: readonly MeantDifference[] = [
   {
     title: "`ACL SETUSER` rejects selectors and the names of module commands.",
     reason:
-      "Instead of an ACL selector, create a second user. Unknown command names are rejected because they are probably typos.",
+      "Instead of an ACL selector, create a second user. Paxlock has no modules, so unknown command names are probably typos.",
     applies: (pair) =>
       isCalled(pair, "acl", "setuser") &&
       /^-ERR .*(selectors are not supported|Unknown command)/.test(pair.ours),
@@ -154,7 +155,7 @@ const NARROWER: readonly MeantDifference[] = [
   {
     title: "`PUBLISH` and `SPUBLISH` return 0 in a script.",
     reason:
-      "A script's messages are delivered only after it ends, so the script cannot know the number of receivers. A rolled-back script publishes nothing.",
+      "A script's messages are delivered only after it ends, so the script cannot know the number of receivers.",
     applies: ({ args, theirs, ours }) =>
       /^eval/i.test(args[0] ?? "") &&
       /publish/i.test(args[1] ?? "") &&
@@ -175,7 +176,7 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "`PSUBSCRIBE *` also receives all lock events.",
-    reason: "The pattern `*` matches the `__lock@` event channels. Use a narrower pattern.",
+    reason: "The pattern `*` matches the `__lock@` event channels.",
     applies: NEVER,
     example: [],
   },
@@ -189,7 +190,7 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "Except on the Cluster port, every `CLUSTER` subcommand returns the same error.",
-    reason: "Cluster mode is off on the other ports.",
+    reason: "Only the Cluster port emulates Redis Cluster.",
     applies: (pair) =>
       isCalled(pair, "cluster") && /^-ERR (unknown subcommand|wrong number)/.test(pair.theirs),
     example: [["CLUSTER", "NOSUCH"]],
@@ -202,7 +203,7 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "The help texts of `COMMAND` and `HELP` subcommands differ from Redis's.",
-    reason: "The texts describe only the commands that Paxlock supports.",
+    reason: "Paxlock's help describes only supported commands.",
     applies: (pair) =>
       pair.args.length === 2 &&
       (isCalled(pair, "command", "count", "list", "docs", "info") ||
@@ -211,13 +212,14 @@ const NARROWER: readonly MeantDifference[] = [
   },
   {
     title: "Keys are limited to 64 KB, values and scripts to 1 MB, and requests to 2^20 arguments.",
-    reason: "Replicating larger requests would delay lock requests.",
+    reason: "Replicating requests above these limits would delay lock commands.",
     applies: ({ ours }) => ours.startsWith("-LIMIT "),
     example: [["SET", "k", "x".repeat(VALUE_BYTES_MAX + 1)]],
   },
   {
     title: "Expiry times above 2^52 ms are rejected.",
-    reason: "Larger times are not exact integers in JavaScript. Redis accepts up to 2^63 ms.",
+    reason:
+      "Paxlock stores times as JavaScript numbers, which cannot represent Redis's range (2^63 ms) exactly.",
     applies: ({ args, theirs, ours }) =>
       !theirs.includes(INVALID_LEASE) && ours.includes(INVALID_LEASE) && hasLongLease(args),
     example: [["SET", "k", "v", "PXAT", "9223372036854775807"]],
@@ -253,15 +255,15 @@ const TIMES: readonly MeantDifference[] = [
   },
   {
     title: "`DBSIZE` does not count a key written with an expiry in the past.",
-    reason: "Paxlock deletes such a key immediately, whereas Redis deletes it lazily.",
+    reason: "Paxlock deletes an already expired key immediately, whereas Redis deletes it lazily.",
     applies: (pair) =>
       isCalled(pair, "dbsize") && Number(pair.ours.slice(1)) < Number(pair.theirs.slice(1)),
     example: [["SET", "k", "v", "PXAT", "1"], ["DBSIZE"]],
   },
   {
     title:
-      "`OBJECT ENCODING` and `REFCOUNT` depend only on the value, and `IDLETIME` on the last write.",
-    reason: "Paxlock records neither read times nor earlier encodings.",
+      "`OBJECT ENCODING` and `OBJECT REFCOUNT` depend only on the current value, and `OBJECT IDLETIME` counts from the last write.",
+    reason: "Paxlock does not record a key's reads or earlier encodings.",
     applies: (pair) =>
       (isCalled(pair, "object", "encoding") && pair.theirs === "$3\r\nraw\r\n") ||
       (isCalled(pair, "object", "refcount") && pair.theirs === ":1\r\n"),
@@ -273,7 +275,7 @@ const TIMES: readonly MeantDifference[] = [
   },
   {
     title: "`WAIT` returns 0 immediately.",
-    reason: "There are no Redis replicas, and acknowledged writes are already durable.",
+    reason: "Acknowledged writes are already on a majority of nodes.",
     applies: NEVER,
     example: [],
   },
@@ -308,7 +310,8 @@ const SCRIPTS: readonly MeantDifference[] = [
   },
   {
     title: "A script that exceeds a limit is rolled back.",
-    reason: "Redis lets a long script block other requests until `SCRIPT KILL`.",
+    reason:
+      "Without limits, a long script would block other requests, as it does in Redis until `SCRIPT KILL`.",
     applies: NEVER,
     example: [],
   },
@@ -322,8 +325,9 @@ const SCRIPTS: readonly MeantDifference[] = [
   },
   {
     title:
-      "Unlike in Redis, Lua's `select` and `math.ldexp` do not truncate integer arguments to 32 bits.",
-    reason: "Lua runs in a 32-bit virtual machine.",
+      "Lua's `select` and `math.ldexp` treat integer arguments beyond 32 bits differently than in Redis.",
+    reason:
+      "Paxlock runs both functions unmodified in a 32-bit Lua build, which does not wrap out-of-range arguments as Redis's 64-bit build does.",
     applies: ({ args }) => /(select|ldexp)\([^)]*2\^32/.test(args[1] ?? ""),
     example: [["EVAL", "return select(2^32 + 1, 'a')", "0"]],
   },

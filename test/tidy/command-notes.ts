@@ -10,18 +10,14 @@ export interface CommandNote {
 }
 
 export const COMMAND_NOTES: readonly CommandNote[] = [
-  { commands: ["set"], note: "Accepts `IFEQ value` and `IFNE value` from Redis 8.4." },
   {
     commands: ["delex"],
     note: "`DELEX key IFEQ value` deletes a key if its value matches, as in Redis 8.4. `IFNE` is supported, but `IFDEQ` and `IFDNE` are not.",
   },
-  {
-    commands: ["delifeq"],
-    note: "`DELIFEQ key value` deletes a key if its value matches, as in Valkey 9.",
-  },
+  { commands: ["delifeq"], note: "`DELIFEQ key value` equals `DELEX key IFEQ value`." },
   {
     commands: ["mget", "del", "unlink", "exists", "touch"],
-    note: "These commands are not atomic if their keys belong to different Paxos groups. `TOUCH` only counts the keys that exist.",
+    note: "These commands are not atomic if their keys belong to different Paxos groups.",
   },
   {
     commands: ["keys", "randomkey", "dbsize", "flushall", "flushdb"],
@@ -29,14 +25,13 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   { commands: ["scan"], note: "Cursor values have a different format than in Redis." },
   { commands: ["hscan", "sscan", "zscan"], note: "Return the whole collection in one call." },
-  { commands: ["object"], note: "`IDLETIME` counts from the last write, not the last read." },
   {
     commands: ["hrandfield", "srandmember", "zrandmember"],
     note: "A negative count can request at most 100,000 elements.",
   },
   {
     commands: ["wait", "waitaof"],
-    note: "Return immediately, because acknowledged writes are already on disk. `WAIT` returns 0, and `WAITAOF` returns `[1, 0]`.",
+    note: "`WAIT` immediately returns 0 and `WAITAOF` returns `[1, 0]`, because acknowledged writes are already on disk.",
   },
   {
     commands: ["eval", "evalsha", "eval_ro", "evalsha_ro"],
@@ -48,7 +43,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["exec"],
-    note: "A transaction is [rolled back if it exceeds one of Paxlock's limits](redis-differences.md#scripts-and-transactions). In a transaction, blocking commands return immediately, and `PUBLISH` returns 0. A command that cannot run in a transaction, such as `SUBSCRIBE`, yields an error in the `EXEC` reply.",
+    note: "In a transaction, blocking commands return immediately, and `PUBLISH` returns 0. A command that cannot run in a transaction, such as `SUBSCRIBE`, yields an error in the `EXEC` reply.",
   },
   {
     commands: ["subscribe", "psubscribe"],
@@ -56,7 +51,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["publish", "spublish"],
-    note: "Deliver to subscribers on all nodes, but the reply counts only the subscribers on this node, as in Redis Cluster.",
+    note: "Messages reach subscribers on all nodes, but the reply counts only this node's subscribers, as in Redis Cluster.",
   },
   {
     commands: ["pubsub"],
@@ -66,7 +61,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
     commands: ["acl"],
     note: "[Users](../security.md#users) are replicated. Rules that name unsupported Redis commands are accepted but ignored.",
   },
-  { commands: ["config"], note: "Covers only Paxlock's parameters. `REWRITE` returns an error." },
+  { commands: ["config"], note: "`REWRITE` returns an error." },
   { commands: ["info"], note: "Omits fields that do not apply, and adds a `Paxlock` section." },
   {
     commands: ["lastsave"],
@@ -83,7 +78,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   { commands: ["slowlog"], note: "Logged durations include waiting for disk writes." },
   {
     commands: ["shutdown"],
-    note: "Options have no effect, because all data is already on disk. The connection may close before the process exits.",
+    note: "`SHUTDOWN` ignores its options, because all data is already on disk. The connection may close before the process exits.",
   },
   {
     commands: ["cluster", "asking", "readonly", "readwrite"],

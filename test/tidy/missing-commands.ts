@@ -39,7 +39,8 @@ const LATER_COMMANDS = [
     names:
       "acl|load acl|save bgrewriteaof bgsave save debug latency lolwut memory module monitor client|pause " +
       "client|unpause",
-    instead: "Users and data are always saved. For diagnostics, use `SLOWLOG` and `INFO`.",
+    instead:
+      "Paxlock saves ACL users and data automatically. For diagnostics, use `SLOWLOG` and `INFO`.",
   },
   {
     what: "Replication",
