@@ -53,7 +53,8 @@ export const LONE_WINDOW_SLOTS = 2;
 
 /**
  * HTTP connections. At the limit, the node closes the least recently used connection of the tenant with the most
- * connections. For this limit, users without a tenant count as one tenant, and unauthenticated clients as another.
+ * connections. For this limit, all users without a tenant count as one tenant, and all unauthenticated clients as
+ * another.
  */
 export const HTTP_CONNECTIONS_MAX = 1_024;
 
@@ -71,7 +72,7 @@ export const HTTP_WAITS_MAX = 768;
  */
 export const HTTP_HEAD_BYTES_MAX = 208 * 1024;
 
-/** Size of an HTTP request body. Bodies hold only short fields, such as `owner` and `data`. */
+/** Size of an HTTP request body. Request bodies need only short fields, such as `owner` and `data`. */
 export const HTTP_BODY_BYTES_MAX = 64 * 1024;
 
 /** Writes in progress. To limit memory use, further writes receive `TRYAGAIN`. */
@@ -85,7 +86,7 @@ export const BYTES_IN_FLIGHT_MAX = 256 * 1024 * 1024;
 // --- groups ---------------------------------------------------------------------------------------
 
 /**
- * Groups. Each Paxos group has its own log and leader lease.
+ * Paxos groups. Each group adds the overhead of a log and a leader lease.
  *
  * A SCAN cursor also encodes the group.
  */
@@ -118,8 +119,8 @@ export const MOVES_PAUSE_MS = 100;
 export const MOVES_OPEN_MAX = 64;
 
 /**
- * Keys, ranges and options in one `PAXOS.MOVE`. The arguments of a move are stored in the cluster's metadata, which
- * must stay small.
+ * Keys, ranges and options in one `PAXOS.MOVE`. The arguments are stored in the cluster's metadata, which must stay
+ * small.
  */
 export const MOVE_PARTS_MAX = 64;
 
@@ -127,8 +128,8 @@ export const MOVE_PARTS_MAX = 64;
 export const MOVES_KEPT_MAX = 32;
 
 /**
- * Undeclared keys (not in `KEYS`) that a script accesses in other Paxos groups. Whenever a script accesses a key in
- * another group, Paxlock rolls the script back, moves its keys into one group and reruns it.
+ * Undeclared keys (not in `KEYS`) that a script accesses in other Paxos groups. For each undeclared key in another
+ * group, Paxlock rolls back the script, moves the script's keys into one group and reruns the script.
  */
 export const SCRIPT_RERUNS_MAX = 16;
 
@@ -143,10 +144,7 @@ export const TOKEN_EPOCH_MAX = 31;
 /** Highest node ID. Messages between nodes store the node ID in one byte. */
 export const NODE_ID_MAX = 255;
 
-/**
- * Nodes. Every node connects to all others, and larger majorities slow down writes. Use at most seven nodes in
- * practice.
- */
+/** Nodes. Every node connects to all others, and larger majorities slow down writes. Use at most seven nodes. */
 export const CLUSTER_NODES_MAX = 16;
 
 /**
@@ -332,8 +330,8 @@ export const TENANT_NAME_BYTES_MAX = 64;
 export const TENANT_LIMIT_MAX = 1_000_000_000_000;
 
 /**
- * Connections reserved for users without a tenant. Administrators and monitoring can log in even when tenants use all
- * other connections. At most a tenth of `maxclients` is reserved.
+ * Connections reserved for users without a tenant. The reserve lets administrators and monitoring log in even when
+ * tenants use all other connections. The reserve shrinks to a tenth of `maxclients` if that is smaller.
  *
  * See {@link RESERVED_CLIENTS_PARTS}.
  */
@@ -376,24 +374,24 @@ export const TENANT_REQUEST_STEPS = 1_000;
 export const TENANT_REQUEST_MS_MAX = 2_000;
 
 /**
- * Lua instructions (steps) per request for a rate-limited tenant. Long requests delay other tenants. A request may use
- * 2,000 × `RATE` ÷ (number of groups) steps, but the limit stays between 1,000,000 and 5,000,000. Every four bytes that
- * a request allocates or returns also count as one step.
+ * Lua instructions (steps) per request for a rate-limited tenant. Long requests delay other tenants. The limit is 2,000
+ * × `RATE` ÷ (number of groups), clamped between 1,000,000 and 5,000,000. Every four bytes that a request allocates or
+ * returns also count as one step.
  *
  * This is about 10 ms, or thousands of commands in a script.
  */
 export const TENANT_REQUEST_STEPS_LEAST = 1_000_000;
 
 /**
- * Lua instructions (steps) per request that are not charged against a tenant's `RATE` limit. Lock libraries' scripts
- * need fewer than 2,000 steps, so each counts as one request.
+ * Lua instructions (steps) per request that are not charged against a tenant's `RATE` limit. A lock library's script
+ * needs fewer than 2,000 steps, so it is charged as one request.
  */
 export const TENANT_FREE_STEPS = 2_000;
 
 /**
- * Lua instructions (steps) that a tenant may run in a burst above its `RATE`, per group. The burst allowance equals a
- * few milliseconds of CPU time. A tenant that exceeds the allowance is throttled: its expensive requests (scripts,
- * transactions, scans and value reads) receive `QUOTA`.
+ * Lua instructions (steps) that a tenant may run in a burst above its `RATE`, per group. These steps take a few
+ * milliseconds of CPU time. A tenant that runs more steps is throttled: its expensive requests (scripts, transactions,
+ * scans and value reads) receive a `QUOTA` error.
  */
 export const TENANT_BURST_STEPS = 500_000;
 
@@ -436,18 +434,18 @@ export const STATE_DATABASES = FIRST_TENANT_DATABASE + TENANTS_MAX;
 /** Bits of a password from ACL GENPASS, as in Redis. */
 export const PASSWORD_BITS_MAX = 4096;
 
-/** Users. Every node keeps all users in memory and scans them whenever a user changes. */
+/** Users. Whenever an ACL user is modified, every node scans all users in memory. */
 export const USERS_MAX = 4096;
 
 /**
- * Total size of a user's name, passwords and ACL rules. The user's ACL rules are written to the replicated log with
- * every script that the user runs.
+ * Total size of a user's name, passwords and ACL rules. Every script call copies the caller's ACL rules into the
+ * replicated log.
  *
  * Every command of the script is checked against them.
  */
 export const USER_BYTES_MAX = 8 * 1024;
 
-/** Key length. Keys are copied into the log, the stored data and `SCAN` replies. */
+/** Key length. Long keys enlarge the log, the stored data and `SCAN` replies. */
 export const KEY_BYTES_MAX = 64 * 1024;
 
 /**
@@ -467,8 +465,8 @@ export const CLIENT_NAME_BYTES_MAX = 1024;
 export const SCRIPT_REPLACED_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Elements that one command combines or samples, as in `SUNION` or `SRANDMEMBER`. The node serves no other client while
- * such a command runs.
+ * Elements that one command combines or samples, as in `SUNION` or `SRANDMEMBER`. Other clients wait while the command
+ * runs.
  *
  * A key that is named twice counts twice.
  */
@@ -481,8 +479,7 @@ export const ELEMENT_OVERHEAD_BYTES = 100;
 export const VALUE_BYTES_MAX = 1024 * 1024;
 
 /**
- * Elements in a list. Only one list per database may exceed 10,485 elements, because saving a changed list rewrites the
- * entire list on disk.
+ * Elements in a list. Long lists are slow to rewrite on disk, so only one list per database may exceed 10,485 elements.
  *
  * See `LIST_SCANNED_MAX`. Only the elements' own bytes count towards `VALUE_BYTES_MAX`. `redis-benchmark` pushes
  * 200,000 elements.
@@ -503,7 +500,7 @@ export const LIST_SCANNED_MAX = Math.floor(VALUE_BYTES_MAX / ELEMENT_OVERHEAD_BY
 export const OPERATION_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
- * Lease or expiry time. The current time plus the lease must still be an exact integer in JavaScript.
+ * Lease or expiry time. Longer times would produce deadlines that JavaScript cannot represent exactly.
  *
  * This is about 142,000 years.
  */
@@ -557,7 +554,7 @@ export const DATABASE_KEYS_MAX = 4 * 1024 * 1024;
 export const EXPIRED_PER_ENTRY_MAX = 1_000;
 
 /**
- * Cached scripts from `EVAL`. The oldest script is evicted, as in Redis 7.4.
+ * Cached scripts from `EVAL`. At the limit, the oldest script is evicted, as in Redis 7.4.
  *
  * Redis keeps 500.
  */
@@ -597,10 +594,10 @@ export const LOCK_WATCH_MS_DEFAULT = 30_000;
 /** Highest PRIORITY. The lowest is 0. */
 export const LOCK_PRIORITY_MAX = 9;
 
-/** Permits of a semaphore. Each permit can have a separate holder, and `LOCK.INFO` lists them all. */
+/** Permits of a semaphore. Each permit can add a holder that `LOCK.INFO` must list. */
 export const LOCK_PERMITS_MAX = 65_536;
 
-/** Keys in `LOCK.ACQUIREALL`. All of the locks are granted in one atomic operation. */
+/** Keys in `LOCK.ACQUIREALL`. One atomic operation must grant all the requested locks. */
 export const LOCK_KEYS_MAX = 1_024;
 
 /**
@@ -656,9 +653,8 @@ export const ELEMENT_ANSWERS_BYTES_MAX = 16 * 1024 * 1024;
 export const LOST_SESSION_KEPT_MS = 3_600_000;
 
 /**
- * Records of ended client sessions, per group. `LOCK.SESSION RESUME` uses these records to tell a client that it lost
- * locks. Session records are kept for up to an hour, and use at most a quarter of the group's memory. The limit is
- * large enough for all clients of several failed nodes.
+ * Records of ended client sessions, per group. The records let `LOCK.SESSION RESUME` report lost locks, even when
+ * several nodes fail. Session records are kept for up to an hour, and use at most a quarter of the group's memory.
  */
 export const LOST_SESSIONS_MAX = 50_000;
 
@@ -670,7 +666,7 @@ export const LOST_SESSIONS_MAX = 50_000;
 export const KEPT_RECORDS_MEMORY_SHARE = 0.25;
 
 /**
- * Stored results of finished `ASYNC` lock requests (tickets), per group. The oldest results are dropped to save memory.
+ * Stored results of finished `ASYNC` lock requests (tickets), per group. At the limit, the oldest results are dropped.
  */
 export const LOCK_TICKETS_KEPT_MAX = 100_000;
 
@@ -716,7 +712,7 @@ export const LOCK_QUEUE_COUNT_MAX = 10_000;
 /** Default COUNT of LOCK.LIST. */
 export const LOCK_LIST_COUNT_DEFAULT = 100;
 
-/** Page size (`COUNT`) of `LOCK.LIST`. As in `SCAN`, `COUNT` is only a hint for the page size. */
+/** Page size (`COUNT`) of `LOCK.LIST`. As in `SCAN`, `COUNT` is only a hint. */
 export const LOCK_LIST_COUNT_MAX = 10_000;
 
 /**
@@ -779,9 +775,7 @@ export const DEADLOCK_ANSWER_MS = 500;
  */
 export const DEADLOCK_EARLY_CREDIT_MS = 10;
 
-/**
- * Waiting lock requests per group that `LOCK.DEADLOCKS` lists. Further requests are omitted to keep the reply readable.
- */
+/** Waiting lock requests per group that `LOCK.DEADLOCKS` lists. Further requests are omitted for readability. */
 export const LOCK_EDGES_SHOWN_MAX = 1_000;
 
 /**
@@ -796,7 +790,8 @@ export const CHECKPOINT_LEFTOVERS_MAX = CHECKPOINT_ROWS;
 export const CHANNEL_BYTES_MAX = KEY_BYTES_MAX + 16;
 
 /**
- * Subscriptions of one connection. The limit caps the output of `UNSUBSCRIBE`, which sends one reply per subscription.
+ * Subscriptions of one connection. Without a limit, one `UNSUBSCRIBE` could flood the connection, because it sends one
+ * reply per subscription.
  *
  * Redisson uses 5 per connection, and a client with many locks uses a few hundred.
  */
@@ -807,15 +802,15 @@ export const SUBSCRIPTION_OVERHEAD_BYTES = 256;
 
 /**
  * Memory for a node's subscriptions. The limit is enough for about 400,000 subscriptions. One tenant may use at most
- * half of the capacity not used by other clients.
+ * half of the subscription memory that other clients leave free.
  *
  * The estimate assumes names of 64 bytes, plus {@link SUBSCRIPTION_OVERHEAD_BYTES} each.
  */
 export const SUBSCRIPTIONS_BYTES_MAX = 128 * 1024 * 1024;
 
 /**
- * Distinct subscription patterns on a node. Every published message is matched against every pattern. One tenant may
- * use at most half of the capacity not used by other clients.
+ * Distinct subscription patterns on a node. Every published message is matched against every pattern. If other clients
+ * use N patterns, one tenant may use at most (4,096 − N)/2.
  *
  * A short pattern takes about 120 ns, and matching blocks the node.
  */
@@ -913,7 +908,7 @@ export const REQUEST_BULK_BYTES_MAX = 512 * 1024 * 1024;
  */
 export const TRANSACTION_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Memory for the keys that one connection watches. `EXEC` writes the watched keys' names to the replicated log. */
+/** Memory for one connection's `WATCH` keys. `EXEC` writes the watched keys' names to the replicated log. */
 export const WATCHED_BYTES_MAX = 1024 * 1024;
 
 /**
@@ -954,7 +949,7 @@ export const CONNECTION_INPUT_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
  * Size of one connection's script and scan replies that are queued behind an unfinished pipelined command. A connection
- * that exceeds the limit is closed to protect memory.
+ * that exceeds the limit is closed to free memory.
  *
  * Other replies do not count, because they share memory with the keys.
  */
@@ -989,8 +984,8 @@ export const SCRIPT_STEPS_MAX = 5_000_000;
 export const SCRIPT_COMMAND_STEPS = 100;
 
 /**
- * Total memory that a script allocates. The limit caps the time that a script spends copying strings. A script can have
- * at most 12 MB in use at once.
+ * Total memory that a script allocates. Limiting allocations keeps a script from blocking the node with string copies.
+ * A separate 12 MB limit applies to a script's memory in use at any moment.
  *
  * Copying takes few instructions, so steps do not limit it.
  */

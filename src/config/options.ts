@@ -197,7 +197,7 @@ function announcedPort<const Listener extends string>(listener: Listener, where:
     max: 65_535,
     meaning: `Port advertised instead of --${listener} in ${where}.`,
     zero: "the listening port",
-    danger: "Connections to the advertised port must reach this node.",
+    danger: "The advertised port must reach this node.",
   } as const;
 }
 
@@ -234,9 +234,10 @@ export const OPTIONS = [
     min: 0,
     max: 65_535,
     meaning:
-      "TCP port for Redlock clients. On this port, each node acts as an independent Redis server with its own replicated database. Give Redlock clients the address of this port on every node.",
+      "TCP port for Redlock clients. Each node serves a separate replicated database on this port, so Redlock clients see independent Redis servers. Configure clients with every node's Redlock address.",
     zero: "disabled",
-    danger: "Redlock locks are independent of same-named locks on other ports.",
+    danger:
+      "Nodes whose IDs differ by a multiple of 16 share one Redlock database. Redlock locks never conflict with same-named locks on non-Redlock ports.",
   },
   {
     name: "sentinel-port",
@@ -247,7 +248,7 @@ export const OPTIONS = [
     min: 0,
     max: 65_535,
     meaning:
-      "TCP port for Redis Sentinel clients. For any master name, Sentinel replies point to the current leader.",
+      "TCP port for Redis Sentinel clients. Sentinel replies name the leader of group 0 as the master, whatever master name is requested.",
     zero: "disabled",
     danger: "Commands such as GET are unavailable on this port.",
   },
@@ -258,7 +259,8 @@ export const OPTIONS = [
     placeholder: "name",
     default: "mymaster",
     lengthMax: 253,
-    meaning: "Master name listed by SENTINEL MASTERS, which clients such as redis-py search.",
+    meaning:
+      "Master name returned by SENTINEL MASTERS. Clients such as redis-py must be configured with this name.",
     zero: null,
     danger: "Use the same name on all nodes.",
   },
@@ -339,7 +341,7 @@ export const OPTIONS = [
     default: "",
     meaning:
       "PEM or DER file with the CA certificates that verify clients. The paxlock command-line tools use the same file to verify the node's certificate.",
-    zero: "empty: tls-auth-clients must be no",
+    zero: "empty: tls-port requires --tls-auth-clients no",
     danger: "Every certificate signed by these CAs is accepted.",
   },
   {
@@ -352,7 +354,7 @@ export const OPTIONS = [
     meaning:
       "Whether Redis clients must present a TLS certificate. With optional, a certificate is verified if present.",
     zero: null,
-    danger: "With no, only the password protects the node.",
+    danger: "With no, only passwords authenticate clients.",
   },
   {
     name: "tls-cluster",
@@ -364,8 +366,7 @@ export const OPTIONS = [
     meaning:
       "Enables TLS on redlock-port, sentinel-port and cluster-port, and makes Sentinel replies advertise tls-port. The value auto means yes if --tls-port is set and --port is 0.",
     zero: null,
-    danger:
-      "Use the same value on all nodes. The option does not affect connections between nodes.",
+    danger: "Use the same value on all nodes. For TLS between nodes, see peer-tls-cert.",
   },
   {
     name: "tls-replication",
@@ -373,9 +374,9 @@ export const OPTIONS = [
     kind: "boolean",
     placeholder: "yes|no",
     default: false,
-    meaning: "Requires TLS between nodes: a node with peers does not start without peer-tls-cert.",
+    meaning: "With yes, a node with --peers refuses to start without peer-tls-cert.",
     zero: null,
-    danger: "Without peer-tls-cert, locks and users are replicated in plaintext.",
+    danger: "Without peer-tls-cert, replication traffic is unencrypted.",
   },
   {
     name: "tls-protocols",
@@ -387,7 +388,7 @@ export const OPTIONS = [
     meaning:
       "TLS versions allowed for clients, HTTPS and peers. TLSv1 and TLSv1.1 may be listed, but are never enabled.",
     zero: "empty: TLSv1.2 and TLSv1.3",
-    danger: "Clients and peers must support at least one entry in the list.",
+    danger: "Clients and peers must support a listed version.",
   },
   {
     name: "tls-ciphers",
@@ -410,7 +411,7 @@ export const OPTIONS = [
     default: "",
     meaning: "Allowed TLS 1.3 cipher suites, separated by colons.",
     zero: "empty: the Node.js defaults",
-    danger: "Clients and peers must support at least one entry in the list.",
+    danger: "Clients and peers must support a listed suite.",
   },
   {
     name: "tls-prefer-server-ciphers",
@@ -542,7 +543,7 @@ export const OPTIONS = [
     meaning:
       "Keyspace notifications that this node publishes, as in Redis. K enables keyspace channels, and E keyevent channels. Event classes are x (expired), g (generic), $ l s h z (data types) and A (all).",
     zero: "empty: none",
-    danger: "Each write publishes up to two notifications.",
+    danger: "Enabling both K and E doubles the notifications.",
   },
   {
     name: "dir",
@@ -563,9 +564,9 @@ export const OPTIONS = [
     min: 1,
     max: GROUPS_MAX,
     meaning:
-      "Number of Paxos groups in a new cluster. Add or remove groups later with PAXOS.GROUPS. A node that joins later must set --groups to the value that the cluster was created with. On a restart, omit the option or keep its original value.",
+      "Number of Paxos groups in a new cluster. Add or remove groups later with PAXOS.GROUPS. A joining node must set --groups to the cluster's original group count. On restart, omit --groups or keep its original value.",
     zero: null,
-    danger: "More groups cost more CPU time per lock.",
+    danger: "More groups increase CPU time per lock operation.",
   },
   {
     name: "ties",
@@ -574,10 +575,10 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: true,
     meaning:
-      "Allows commands, scripts and transactions whose keys are in several Paxos groups. Before running a multi-group command, Paxlock moves its keys' hash slots into the lowest-numbered group involved. With no, multi-group commands fail with CROSSSLOT.",
+      "Allows commands, scripts and transactions whose keys are in several Paxos groups. If a command's keys span groups, Paxlock first moves their hash slots into the lowest-numbered of those groups. With no, commands that span groups fail with CROSSSLOT.",
     zero: null,
     danger:
-      "If multi-key commands combine arbitrary keys, all hash slots eventually end up in group 0.",
+      "Because slots move to the lowest-numbered group, commands that combine arbitrary keys eventually move every slot to group 0.",
   },
   {
     name: "node-id",
@@ -601,7 +602,7 @@ export const OPTIONS = [
     lengthMax: 64,
     meaning:
       "Cluster name, stored in the data directory. A node rejects data directories and peers with a different cluster name.",
-    zero: `empty: ${DEFAULT_CLUSTER_ID} with --peers, otherwise the data directory's stored name or a random name`,
+    zero: `empty: the name is "${DEFAULT_CLUSTER_ID}" if --peers is set; otherwise the node keeps its stored name or generates one`,
     danger: "Give clusters on the same network different names.",
   },
   {
@@ -652,8 +653,8 @@ export const OPTIONS = [
     min: 0,
     max: 600_000,
     meaning:
-      "Before starting a new cluster, a node with --peers and no data waits this long for an existing cluster to contact it. If all nodes in --peers have answered, the node waits only a third of bootstrap-wait.",
-    zero: "only ask the nodes in --peers whether a cluster exists",
+      "Before starting a new cluster, a node with --peers and no data waits this long for an existing cluster to contact it. If all nodes in --peers accept the node, it waits only a third of bootstrap-wait.",
+    zero: "skip the wait, but still ask the nodes in --peers whether a cluster exists",
     danger:
       "A node that lost its data may start a second cluster if its old cluster cannot reach it in time, for example because of DNS caching.",
   },
@@ -740,10 +741,10 @@ export const OPTIONS = [
     min: 500,
     max: 600_000,
     meaning:
-      "How long a node may be silent before its clients lose their sessions, BIND locks and queue positions.",
+      "How long a node may be unreachable before its clients lose their sessions, BIND locks and queue positions.",
     zero: null,
     danger:
-      "Use the same value on all nodes. The timeout should outlast a failover or process pause. When a node dies, locks that its clients acquired with BIND stay held until this timeout.",
+      "Use the same value on all nodes. Choose a timeout longer than a failover or process pause. When a node dies, locks that its clients acquired with BIND stay held until this timeout.",
   },
   {
     name: "heartbeat-interval",
@@ -755,7 +756,7 @@ export const OPTIONS = [
     min: 10,
     max: 10_000,
     meaning:
-      "How often a leader sends heartbeats, which renew its lease. Choose a few times the network round-trip time.",
+      "How often a leader sends heartbeats, which renew its lease. Choose an interval of a few network round trips.",
     zero: null,
     danger:
       "The interval must be at most a third of leader-lease, so that the lease survives two lost heartbeats. Short intervals cost CPU time in every group.",
@@ -788,7 +789,7 @@ export const OPTIONS = [
       "How long followers promise not to elect another leader after a heartbeat. During the lease, the leader answers reads without contacting the followers. A restarted node waits one lease period before it votes in an election.",
     zero: null,
     danger:
-      "Failover waits for the lease to expire. Nodes with different values reject each other, so stop all nodes before you change the value.",
+      "A longer lease slows failover. Nodes with different values reject each other, so stop all nodes before changing leader-lease.",
   },
   {
     name: "peer-queue-bytes",
@@ -799,7 +800,7 @@ export const OPTIONS = [
     min: MB,
     max: 4 * GB,
     meaning:
-      "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. An empty queue accepts a message of any size.",
+      "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. An oversized message is accepted if the queue is empty.",
     zero: null,
     danger: "A higher limit costs memory whenever a peer stops reading.",
   },
@@ -857,7 +858,8 @@ export const OPTIONS = [
     meaning:
       "To prevent DNS rebinding attacks, a node without a password accepts an HTTP request only if its Host header is localhost, an IP address or a name in this list. If this list is empty and protected-mode is no, requests without an Origin header may use any host name.",
     zero: "empty: no extra names",
-    danger: "With * (any name) and no password, a web page can break locks.",
+    danger:
+      "With * (any name) and no password, a malicious web page can release locks through DNS rebinding.",
   },
   {
     name: "maxclients",
@@ -880,10 +882,9 @@ export const OPTIONS = [
     default: REQUEST_BULK_BYTES_MAX,
     min: MB,
     max: REQUEST_BULK_BYTES_MAX,
-    meaning:
-      "Maximum length of one command argument. Exceeding this length causes a protocol error.",
+    meaning: "Command arguments longer than this size cause a protocol error.",
     zero: null,
-    danger: `Regardless of this option, stored values are limited to ${VALUE_BYTES_MAX / MB}mb, and whole requests to the size in client-query-buffer-limit.`,
+    danger: `Stored values remain limited to ${VALUE_BYTES_MAX / MB}mb, and client-query-buffer-limit still limits whole requests.`,
   },
   {
     name: "client-query-buffer-limit",
@@ -895,7 +896,7 @@ export const OPTIONS = [
     max: 256 * MB,
     meaning: "A client is disconnected if one request exceeds this size.",
     zero: null,
-    danger: `A higher limit lets each client's buffered request use more memory. Keep at least ${(2 * OPERATION_BYTES_MAX) / MB}mb, so that commands slightly above the ${OPERATION_BYTES_MAX / MB}mb command limit get an error instead of a disconnect.`,
+    danger: `Higher limits allow more memory per client. Use at least ${(2 * OPERATION_BYTES_MAX) / MB}mb, so that commands slightly above the ${OPERATION_BYTES_MAX / MB}mb command limit get an error instead of a disconnect.`,
   },
   {
     name: "output-buffer-limit",
@@ -998,7 +999,7 @@ export const OPTIONS = [
     max: 1_000_000,
     meaning: "Number of recent entries that SLOWLOG keeps.",
     zero: "none",
-    danger: "Each entry keeps its arguments in memory.",
+    danger: "Each entry keeps a command's arguments in memory.",
   },
   {
     name: "log-lock-waits-longer-than",
@@ -1024,7 +1025,7 @@ export const OPTIONS = [
     min: 0,
     max: SECONDS_MAX,
     meaning:
-      "Logs when a client of this node holds a lock beyond this threshold, and again when the hold ends. SET without NX is not tracked.",
+      "Logs each lock that this node's clients hold longer than this threshold, and logs again when the hold ends. SET without NX does not count as a lock.",
     zero: "disabled",
     danger: "Tracking hold times costs CPU and memory, and is limited to 100,000 locks.",
   },
@@ -1047,8 +1048,7 @@ export const OPTIONS = [
     placeholder: "format",
     default: "auto",
     choices: LOG_FORMATS,
-    meaning:
-      "Log format. With auto, the node uses the pretty format on a terminal and json otherwise.",
+    meaning: "Log format. The value auto selects pretty on a terminal and json otherwise.",
     zero: null,
     danger: "Log collectors need json.",
   },
