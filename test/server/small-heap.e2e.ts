@@ -25,7 +25,7 @@ suite(
   (test) => {
     test("its log begins with the limits of its heap and of its container or machine", async () => {
       await withPaxlock({ env }, async (paxlock) => {
-        const line = paxlock.log.find(({ msg }) => msg?.startsWith("memory: ")) ?? {};
+        const line = paxlock.log.find(({ msg }) => msg?.startsWith("memory available")) ?? {};
         const heapMb = Number(line["heapBytes"]) / 1024 ** 2;
 
         // Node adds some for what is young.

@@ -217,7 +217,7 @@ suite(
         const port = ["--tls-port", String(await freePort())];
         assert.match(await start(...port), "tls-port needs tls-cert-file and tls-key-file");
         const files = ["--tls-cert-file", one.cert, "--tls-key-file"];
-        assert.match(await start(...port, ...files, one.key), "or tls-auth-clients no");
+        assert.match(await start(...port, ...files, one.key), "or set tls-auth-clients no");
         const open = ["--tls-auth-clients", "no"];
         const wrong = await start(...port, ...open, ...files, other.key);
         assert.match(wrong, /--tls-key-file .* does not match --tls-cert-file/);
@@ -225,7 +225,7 @@ suite(
         const expired = ["--tls-cert-file", old.cert, "--tls-key-file", old.key];
         assert.match(await start(...port, ...open, ...expired), /--tls-cert-file .* has expired/);
         const https = ["--https-port", String(await freePort()), "--https-auth-clients", "yes"];
-        assert.match(await start(...https, ...files, one.key), "or https-auth-clients no");
+        assert.match(await start(...https, ...files, one.key), "or set https-auth-clients no");
       });
     });
   },
