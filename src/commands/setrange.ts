@@ -1,6 +1,7 @@
 /** SETRANGE. */
 import { VALUE_BYTES_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
+import { errorReply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
 import { put } from "../machine/keyspace/string-operations.ts";
@@ -9,6 +10,9 @@ import { parseInteger } from "./arguments.ts";
 import type { CommandSpec } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
+
+/** Redis rejects longer strings too, so a script handles that error as in Redis and is not rolled back. */
+const REDIS_STRING_BYTES_MAX = 512 * 1024 * 1024;
 
 function run(
   keyspace: Keyspace,
@@ -24,6 +28,7 @@ function run(
   if (part === "") return present.length;
   const end = Number(start) + part.length;
   // Before there is a string of that length.
+  if (end > REDIS_STRING_BYTES_MAX) return errorReply(errors.VALUE_TOO_LONG.text);
   if (end > VALUE_BYTES_MAX) return errors.VALUE_TOO_LONG;
   const before = present.slice(0, Number(start)).padEnd(Number(start), "\0");
   const value = before + part + present.slice(end);
