@@ -10,7 +10,7 @@
  * - `clients`: a build, then every `*.clients.ts`, one at a time: libraries come from their registries.
  *
  * `*.test.ts` and `*.long.ts` run in a few worker processes that share the list of files, each
- * `*.e2e.ts` in one of its own: first those that measure time, one at a time, and beside them, at a low
+ * `*.e2e.ts` in one of its own: first those that measure time, one or two at a time, and beside them, at a low
  * priority, what computes for long; then the others, which mostly wait, three at a time.
  *
  * All of them are built first, as `bundle.ts` does, and run without tsx.
@@ -67,6 +67,16 @@ const BESIDE = new Set([
 
 /** Files of those folders that do measure time: that of a job to stop, and that of commits, for an alert. */
 const ALONE = new Set(["test/cli/exec.e2e.ts", "test/docker/operations.e2e.ts"]);
+
+/** Timed files that wait far more than they compute. Two of them together still leave a core free. */
+const MOSTLY_WAITING = new Set([
+  "test/cli/exec.e2e.ts",
+  "test/client/client.e2e.ts",
+  "test/client/faults.e2e.ts",
+  "test/cluster/late-requests.e2e.ts",
+  "test/cluster/lock-queue.e2e.ts",
+  "test/server/tracking.e2e.ts",
+]);
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const worker = fileURLToPath(new URL("unit-worker.ts", import.meta.url));
@@ -380,16 +390,22 @@ async function alone(file: string): Promise<void> {
 /** Runs files with real processes, and beside those that measure time what computes for long. */
 async function endToEnd(files: readonly string[], long: readonly string[]): Promise<void> {
   const besides = files.filter(mayRunBeside);
-  const lane = async (): Promise<void> => {
-    for (let next = besides.shift(); next !== undefined; next = besides.shift()) await alone(next);
-  };
+  const lane = async (): Promise<void> => runQueue(besides);
   const measuring = async (): Promise<void> => {
-    for (const file of files.filter((each) => !mayRunBeside(each))) await alone(file);
+    const timed = files.filter((file) => !mayRunBeside(file));
+    const paired = timed.filter((file) => MOSTLY_WAITING.has(name(file)));
+    await runQueue(timed.filter((file) => !paired.includes(file)));
+    await Promise.all([runQueue(paired), runQueue(paired)]);
   };
   const measured = measuring();
   const computed = compute({ checks: [], files: long }, { lanes: 1, yields: true });
   const waiting = [measured.then(lane), measured.then(lane)];
   await Promise.all([...waiting, Promise.all([measured, computed]).then(lane)]);
+}
+
+/** Runs files one after another until the queue is empty. Several calls may share a queue. */
+async function runQueue(queue: string[]): Promise<void> {
+  for (let next = queue.shift(); next !== undefined; next = queue.shift()) await alone(next);
 }
 
 function mayRunBeside(file: string): boolean {
