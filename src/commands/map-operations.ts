@@ -1,7 +1,7 @@
 /** The cluster map as group 0 executes changes of it and reads it, by a name that is none of a client's commands. */
 import type { Reply } from "../base/reply.ts";
-import type { ClusterMap, MapChange } from "../cluster/cluster-map.ts";
-import { changedMap, decodeMap } from "../cluster/cluster-map.ts";
+import type { ClusterMap, MapChange } from "../machine/cluster-map.ts";
+import { changedMap, decodeMap } from "../machine/cluster-map.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
 import type { CommandOperation } from "../machine/operation.ts";
 import * as errors from "./error-replies.ts";

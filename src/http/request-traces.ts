@@ -4,7 +4,7 @@
  */
 import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyInstance, FastifyRequest } from "fastify";
-import type { RequestTrace } from "../replica/request-trace.ts";
+import type { RequestTrace } from "../group/request-trace.ts";
 
 /** The data of a request that is known when its headers have arrived. */
 export interface HttpRequestInfo {

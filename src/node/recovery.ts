@@ -5,7 +5,7 @@ import type { GroupId, NodeId, Slot } from "../base/ids.ts";
 import { WINDOW_SLOTS } from "../base/limits.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";
 import type { Prng } from "../base/prng.ts";
-import { decodeMap, foundedGroups, foundersOf } from "../cluster/cluster-map.ts";
+import { decodeMap, foundedGroups, foundersOf } from "../machine/cluster-map.ts";
 import { FEATURE_LEVEL, levelRefusal } from "../machine/feature-level.ts";
 import type { MachineOptions } from "../machine/machine.ts";
 import { Machine } from "../machine/machine.ts";

@@ -24,7 +24,7 @@ import { resourceFromAttributes } from "@opentelemetry/resources";
 import { BatchSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
 import type { SlowEntry } from "../commands/contract.ts";
 import type { HttpRequestInfo, HttpTrace, HttpTraces } from "../http/request-traces.ts";
-import type { RequestStep } from "../replica/request-trace.ts";
+import type { RequestStep } from "../group/request-trace.ts";
 
 /** How long a node that stops waits for the collector. */
 const STOP_MS = 2_000;

@@ -10,8 +10,8 @@ import type { Reply } from "../base/reply.ts";
 import type { OperationOrigin } from "../machine/entry.ts";
 import type { PlacedRead } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
-import type { KeyWitness } from "./key-witness.ts";
-import type { RequestTrace } from "./request-trace.ts";
+import type { KeyWitness } from "../group/key-witness.ts";
+import type { RequestTrace } from "../group/request-trace.ts";
 
 /** Where the answer to one operation goes. Called exactly once. */
 export interface ReplySink {

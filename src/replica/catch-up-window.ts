@@ -5,7 +5,7 @@
  * whole state of the group.
  */
 import type { Slot } from "../base/ids.ts";
-import type { Weight } from "./in-flight-limit.ts";
+import type { Weight } from "../group/in-flight-limit.ts";
 
 export class CatchUpWindow {
   /** Bytes of the applied entries from the slot after {@link cut} on. */

@@ -4,7 +4,7 @@
  */
 import { EXPIRY_INTERVAL_MS, TIME_CARRIED_INTERVAL_MS } from "../base/limits.ts";
 import type { GroupReplica } from "./group-replica.ts";
-import type { NodeContext } from "./node-context.ts";
+import type { NodeContext } from "../router/node-context.ts";
 
 export class ExpiryTimer {
   readonly #context: NodeContext;

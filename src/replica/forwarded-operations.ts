@@ -12,8 +12,8 @@ import { SequenceMap } from "../base/sequence-map.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { ForwardMessage } from "../wire/peer-messages.ts";
 import type { OriginSink } from "./batch.ts";
-import type { ReplicaContext } from "./context.ts";
-import * as errors from "./error-replies.ts";
+import type { ReplicaContext } from "../group/context.ts";
+import * as errors from "../group/error-replies.ts";
 
 /** One node that sends operations, as of one of its starts. */
 interface Origin {

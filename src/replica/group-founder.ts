@@ -3,9 +3,9 @@
  * restart has to find: so it begins when the map that names its members is in a checkpoint on this node's disk.
  */
 import type { GroupId, Slot } from "../base/ids.ts";
-import type { ClusterMap } from "../cluster/cluster-map.ts";
-import { foundedGroups, foundersOf } from "../cluster/cluster-map.ts";
-import type { NodeContext } from "./node-context.ts";
+import type { ClusterMap } from "../machine/cluster-map.ts";
+import { foundedGroups, foundersOf } from "../machine/cluster-map.ts";
+import type { NodeContext } from "../router/node-context.ts";
 import type { RecoveredGroup } from "./options.ts";
 
 export class GroupFounder {

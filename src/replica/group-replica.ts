@@ -33,22 +33,22 @@ import { encodeGroupMeta, encodeRows } from "../wire/state-codec.ts";
 import type { Batch, BatchVisitor, OriginName, OriginSink, ReplySink } from "./batch.ts";
 import { isOriginSink } from "./batch.ts";
 import { CatchUpWindow } from "./catch-up-window.ts";
-import type { ReplicaContext } from "./context.ts";
-import * as errors from "./error-replies.ts";
-import type { ForwardRequest } from "./forwarding.ts";
-import { ForwardQueue } from "./forwarding.ts";
+import type { ReplicaContext } from "../group/context.ts";
+import * as errors from "../group/error-replies.ts";
+import type { ForwardRequest } from "../router/forwarding.ts";
+import { ForwardQueue } from "../router/forwarding.ts";
 import { GroupTime } from "./group-time.ts";
-import type { InFlightLimit } from "./in-flight-limit.ts";
+import type { InFlightLimit } from "../group/in-flight-limit.ts";
 import type { KeyFeedListener } from "./key-feed.ts";
 import { KeyFeed } from "./key-feed.ts";
 import type { RecoveredGroup } from "./options.ts";
-import { disksMissed } from "./peer-reports.ts";
+import { disksMissed } from "../group/peer-reports.ts";
 import type { InFlight } from "./proposals.ts";
 import { Proposals } from "./proposals.ts";
 import type { PendingRead } from "./read-index.ts";
 import { ReadIndexQueue } from "./read-index.ts";
 import { ForwardedOperations } from "./forwarded-operations.ts";
-import { tellTraces } from "./request-trace.ts";
+import { tellTraces } from "../group/request-trace.ts";
 
 /** A decided slot. */
 export interface Decided {

@@ -12,8 +12,8 @@ import type { NodeId } from "../base/ids.ts";
 import type { Entry } from "../machine/entry.ts";
 import type { KeyListener } from "../machine/keyspace/key-listener.ts";
 import type { Batch } from "./batch.ts";
-import type { ForwardQueue } from "./forwarding.ts";
-import type { KeyWitness } from "./key-witness.ts";
+import type { ForwardQueue } from "../router/forwarding.ts";
+import type { KeyWitness } from "../group/key-witness.ts";
 
 /** Hears what is nobody's doing, or that of clients of other nodes. */
 export interface KeyFeedListener extends KeyWitness {

@@ -31,9 +31,9 @@ import type { PaxosGroup } from "../paxos/group.ts";
 import { encodeEntry } from "../wire/entry-codec.ts";
 import type { OriginName } from "./batch.ts";
 import { Batch } from "./batch.ts";
-import type { ReplicaContext } from "./context.ts";
-import * as errors from "./error-replies.ts";
-import { tellTraces } from "./request-trace.ts";
+import type { ReplicaContext } from "../group/context.ts";
+import * as errors from "../group/error-replies.ts";
+import { tellTraces } from "../group/request-trace.ts";
 
 /** A proposed batch, kept as objects so that the proposer need not decode its own entry. */
 export interface InFlight {

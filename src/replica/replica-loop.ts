@@ -13,7 +13,7 @@ import type { DiskQueue, Marks } from "./disk-queue.ts";
 import type { ExpiryTimer } from "./expiry-timer.ts";
 import type { Decided, GroupReplica } from "./group-replica.ts";
 import type { ReplicaEvent } from "./options.ts";
-import type { Outbound } from "./outbound.ts";
+import type { Outbound } from "../group/outbound.ts";
 import type { SnapshotReceiver } from "./snapshot-receiver.ts";
 
 interface Chosen extends Decided {

@@ -33,23 +33,23 @@ import type { Operation } from "../machine/operation.ts";
 import { groupStateBytesMax, movedGroupBytesMax } from "../machine/state-bytes.ts";
 import type { Member } from "../paxos/members.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
-import { Admin } from "./admin.ts";
+import { Admin } from "../cluster/admin.ts";
 import type { ReplySink } from "./batch.ts";
-import { Broadcast } from "./broadcast.ts";
+import { Broadcast } from "../router/broadcast.ts";
 import { CheckpointSchedule } from "./checkpoint-schedule.ts";
-import type { Standing } from "./context.ts";
+import type { Standing } from "../group/context.ts";
 import { DiskQueue } from "./disk-queue.ts";
-import * as errors from "./error-replies.ts";
+import * as errors from "../group/error-replies.ts";
 import { ExpiryTimer } from "./expiry-timer.ts";
 import { GroupFounder } from "./group-founder.ts";
 import { GroupReplica } from "./group-replica.ts";
-import { Inbox } from "./inbox.ts";
+import { Inbox } from "../core/inbox.ts";
 import type { KeyFeedListener } from "./key-feed.ts";
-import { LeadershipPolicy } from "./leadership-policy.ts";
-import { InFlightLimit } from "./in-flight-limit.ts";
-import type { LockContext } from "./lock-context.ts";
-import { LockService } from "./lock-service.ts";
-import { advanceMemberships } from "./membership-policy.ts";
+import { LeadershipPolicy } from "../cluster/leadership-policy.ts";
+import { InFlightLimit } from "../group/in-flight-limit.ts";
+import type { LockContext } from "../router/lock-context.ts";
+import { LockService } from "../router/lock-service.ts";
+import { advanceMemberships } from "../cluster/membership-policy.ts";
 import type {
   Ended,
   OnPublished,
@@ -59,22 +59,22 @@ import type {
   ReplicaTimings,
 } from "./options.ts";
 import { DEFAULT_TIMINGS } from "./options.ts";
-import { Outbound } from "./outbound.ts";
-import { disksMissed, PeerReports, reportMessage } from "./peer-reports.ts";
-import { RedlockWatch } from "./redlock-watch.ts";
-import { clusterBytesMax } from "./memory-limit.ts";
-import { Departures } from "./routing/departures.ts";
-import { EveryGroup } from "./routing/every-group.ts";
-import type { Way } from "./routing/lane.ts";
-import { Mover } from "./routing/mover.ts";
-import { Router } from "./routing/router.ts";
-import { Routes } from "./routing/routes.ts";
-import { Scripts } from "./scripts.ts";
+import { Outbound } from "../group/outbound.ts";
+import { disksMissed, PeerReports, reportMessage } from "../group/peer-reports.ts";
+import { RedlockWatch } from "../cluster/redlock-watch.ts";
+import { clusterBytesMax } from "../cluster/memory-limit.ts";
+import { Departures } from "../router/departures.ts";
+import { EveryGroup } from "../router/every-group.ts";
+import type { Way } from "../router/lane.ts";
+import { Mover } from "../cluster/mover.ts";
+import { Router } from "../router/router.ts";
+import { Routes } from "../router/routes.ts";
+import { Scripts } from "../router/scripts.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
-import { nodeStatus } from "./status.ts";
-import { SubscriptionQueries } from "./subscription-queries.ts";
-import { startTicker } from "./ticker.ts";
+import { nodeStatus } from "../cluster/status.ts";
+import { SubscriptionQueries } from "../router/subscription-queries.ts";
+import { startTicker } from "../base/ticker.ts";
 import { ReplicaLoop } from "./replica-loop.ts";
 
 /** A node that is well reports with each fifth look at its policies, about once a second. */

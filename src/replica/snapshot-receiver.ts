@@ -17,7 +17,7 @@ import type { Member } from "../paxos/members.ts";
 import type { SnapshotChunkMessage } from "../wire/peer-messages.ts";
 import { decodeGroupMeta, decodeStateRow } from "../wire/state-codec.ts";
 import type { CheckpointSchedule } from "./checkpoint-schedule.ts";
-import type { NodeContext } from "./node-context.ts";
+import type { NodeContext } from "../router/node-context.ts";
 import type { GroupReplica } from "./group-replica.ts";
 import type { ReplicaEvent } from "./options.ts";
 

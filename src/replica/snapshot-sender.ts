@@ -11,7 +11,7 @@ import {
 } from "../base/limits.ts";
 import { ReadFailure, type SnapshotView, type StoredRow } from "../base/ports.ts";
 import type { SnapshotAckMessage, SnapshotRequestMessage } from "../wire/peer-messages.ts";
-import type { ReplicaContext } from "./context.ts";
+import type { ReplicaContext } from "../group/context.ts";
 
 interface Transfer {
   readonly group: GroupId;

@@ -6,8 +6,8 @@ import type { GroupId, Millis } from "../base/ids.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { Replica } from "../replica/replica.ts";
-import type { RoutedSink } from "../replica/routing/lane.ts";
-import { ANY_STATE, slotOf } from "../replica/staleness-guard.ts";
+import type { RoutedSink } from "../router/lane.ts";
+import { ANY_STATE, slotOf } from "../router/staleness-guard.ts";
 import * as errors from "./error-replies.ts";
 
 /** A follower is usually about a millisecond behind. The interval between checks doubles up to this limit. */

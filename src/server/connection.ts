@@ -24,7 +24,7 @@ import { isSubscriber } from "../commands/pubsub.ts";
 import { ReplyWriter } from "../resp/encoder.ts";
 import type { RequestDecoder } from "../resp/decoder.ts";
 import { replyBytes } from "../resp/reply-size.ts";
-import type { RequestTrace } from "../replica/request-trace.ts";
+import type { RequestTrace } from "../group/request-trace.ts";
 import * as errors from "./error-replies.ts";
 import type { Message, Subscriber } from "./pubsub.ts";
 import type { ReplyOwner } from "./reply-queue.ts";
@@ -33,7 +33,7 @@ import type { ClientSession } from "./session.ts";
 import type { SlowLog } from "./slow-log.ts";
 import type { Counters } from "./statistics.ts";
 import type { TrackedCommand } from "./tracker.ts";
-import { Lane } from "../replica/routing/lane.ts";
+import { Lane } from "../router/lane.ts";
 
 /** Commands of one connection in flight before its input waits. A deeper pipeline gains nothing. */
 const PIPELINE_MAX = 10_000;

@@ -5,7 +5,7 @@
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { parseReply, type ClientReply } from "../resp/reply-parser.ts";
-import type { RequestTrace } from "../replica/request-trace.ts";
+import type { RequestTrace } from "../group/request-trace.ts";
 import type { LocalUser, Server } from "./server.ts";
 
 /** The server's end of a connection that never leaves the process: what `Connection` uses of a socket. */

@@ -3,8 +3,8 @@
  * is one; the simulator has connections without sockets.
  */
 import type { Reply } from "../base/reply.ts";
-import type { LockSession } from "../replica/lock-session.ts";
-import type { RoutedSink } from "../replica/routing/lane.ts";
+import type { LockSession } from "../router/lock-session.ts";
+import type { RoutedSink } from "../router/lane.ts";
 import type { Blocker } from "./connection.ts";
 import type { Frame } from "./pubsub.ts";
 

@@ -12,8 +12,8 @@
  */
 import type { LockEvent } from "../machine/locks/lock-event.ts";
 import { shownDatabase } from "../machine/namespace.ts";
-import type { LockFeed } from "../replica/lock-feed.ts";
-import type { LockSession } from "../replica/lock-session.ts";
+import type { LockFeed } from "../router/lock-feed.ts";
+import type { LockSession } from "../router/lock-session.ts";
 import type { LockConnection } from "./lock-connection.ts";
 import { Frame } from "./pubsub.ts";
 

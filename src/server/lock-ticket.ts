@@ -5,10 +5,10 @@
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { LockPlan, TicketCheck } from "../commands/contract.ts";
 import { ticketId } from "../machine/locks/ticket-id.ts";
-import type { LockRequest } from "../replica/lock-request.ts";
-import type { LockSession } from "../replica/lock-session.ts";
+import type { LockRequest } from "../router/lock-request.ts";
+import type { LockSession } from "../router/lock-session.ts";
 import type { Replica } from "../replica/replica.ts";
-import type { RoutedSink } from "../replica/routing/lane.ts";
+import type { RoutedSink } from "../router/lane.ts";
 import type { Blocker } from "./connection.ts";
 import type { LockWaitParts } from "./lock-watch.ts";
 

@@ -12,10 +12,10 @@ import type { Scheduler } from "../base/ports.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { LockPlan } from "../commands/contract.ts";
-import { NOTHING, slotOf } from "../replica/staleness-guard.ts";
+import { NOTHING, slotOf } from "../router/staleness-guard.ts";
 import type { Replica } from "../replica/replica.ts";
-import type { RoutedSink } from "../replica/routing/lane.ts";
-import { NO_GROUP } from "../replica/routing/routes.ts";
+import type { RoutedSink } from "../router/lane.ts";
+import { NO_GROUP } from "../router/routes.ts";
 import type { Blocker } from "./connection.ts";
 
 export interface LockWaitParts {

@@ -6,8 +6,8 @@
  * connection that waits for nothing has an empty list and writes straight through.
  */
 import type { Reply } from "../base/reply.ts";
-import type { RequestTrace } from "../replica/request-trace.ts";
-import type { Lane, RoutedSink } from "../replica/routing/lane.ts";
+import type { RequestTrace } from "../group/request-trace.ts";
+import type { Lane, RoutedSink } from "../router/lane.ts";
 import type { TrackedCommand } from "./tracker.ts";
 
 /** The owner writes the replies that have come to the head of the queue. */

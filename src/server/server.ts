@@ -21,7 +21,7 @@ import type { Settings } from "../config/settings.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import type { UserRecord } from "../machine/users.ts";
 import { defaultDecoderLimits, RequestDecoder } from "../resp/decoder.ts";
-import type { RequestTrace } from "../replica/request-trace.ts";
+import type { RequestTrace } from "../group/request-trace.ts";
 import { ClientQuota } from "./client-quota.ts";
 import type { ConnectionHost, OutputLimits } from "./connection.ts";
 import { Connection } from "./connection.ts";

@@ -1,6 +1,6 @@
 /** The mutable state of one connection that commands see. */
 import type { Door, Session, SessionAccess, Transaction, Watched } from "../commands/contract.ts";
-import type { LockSession } from "../replica/lock-session.ts";
+import type { LockSession } from "../router/lock-session.ts";
 import type { Tracker } from "./tracker.ts";
 
 export class ClientSession implements Session {

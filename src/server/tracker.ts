@@ -3,7 +3,7 @@ import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { Session, SessionTracking, TrackingOptions } from "../commands/contract.ts";
 import { nameIn } from "../machine/namespace.ts";
-import type { KeyWitness } from "../replica/key-witness.ts";
+import type { KeyWitness } from "../group/key-witness.ts";
 import type { Frame } from "./pubsub.ts";
 
 /** A connection, as far as tracking concerns it. */

@@ -2,8 +2,8 @@
 import * as assert from "uvu/assert";
 import { PUBLISHED_BYTES_PER_TICK_MAX, VALUE_BYTES_MAX } from "../../src/base/limits.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
-import { Broadcast } from "../../src/replica/broadcast.ts";
-import type { ReplicaContext } from "../../src/replica/context.ts";
+import { Broadcast } from "../../src/router/broadcast.ts";
+import type { ReplicaContext } from "../../src/group/context.ts";
 import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import { suite } from "../support/suite.ts";
 

@@ -4,7 +4,7 @@ import { ByteWriter } from "../../src/base/bytes.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { SCRIPTS_KNOWN } from "../../src/machine/script-cache.ts";
-import { preferredLeader } from "../../src/replica/leadership-policy.ts";
+import { preferredLeader } from "../../src/cluster/leadership-policy.ts";
 import { encodePeerBody } from "../../src/wire/peer-codec.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./cluster-world.ts";

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { LOCK_CHANGES_KEPT_MAX } from "../../src/base/limits.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { LockChanges } from "../../src/replica/lock-changes.ts";
+import { LockChanges } from "../../src/router/lock-changes.ts";
 import { suite } from "../support/suite.ts";
 import { Disk, get, localEntry, lock, many, mset, Rig, set } from "../machine/machine-fixture.ts";
 

@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import type { LockEvent } from "../../src/machine/locks/lock-event.ts";
 import type { Machine } from "../../src/machine/machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { LockFeed } from "../../src/replica/lock-feed.ts";
+import { LockFeed } from "../../src/router/lock-feed.ts";
 import { suite } from "../support/suite.ts";
 import { Disk, lock, many, Rig, set } from "../machine/machine-fixture.ts";
 import type { TestNode } from "./cluster-world.ts";

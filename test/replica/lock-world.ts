@@ -8,8 +8,8 @@ import type {
   LockReleaseOperation,
 } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import type { LockRequest } from "../../src/replica/lock-request.ts";
-import type { LockSession } from "../../src/replica/lock-session.ts";
+import type { LockRequest } from "../../src/router/lock-request.ts";
+import type { LockSession } from "../../src/router/lock-session.ts";
 import type { ClusterWorld, TestNode } from "./cluster-world.ts";
 import { Answer } from "./world.ts";
 

@@ -5,7 +5,7 @@ import { OK } from "../../src/base/reply.ts";
 import { readStatus } from "../../src/commands/paxos-status.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { EvalOperation } from "../../src/machine/operation.ts";
-import { raiseRedlockLevel } from "../../src/replica/redlock-level.ts";
+import { raiseRedlockLevel } from "../../src/cluster/redlock-level.ts";
 import { redlockDatabase } from "../../src/server/server.ts";
 import { decodePeerBody } from "../../src/wire/peer-codec.ts";
 import { suite } from "../support/suite.ts";

@@ -5,7 +5,7 @@ import { OK } from "../../src/base/reply.ts";
 import { changeMapOperation } from "../../src/commands/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import { isWrite } from "../../src/machine/operation.ts";
-import { Lane } from "../../src/replica/routing/lane.ts";
+import { Lane } from "../../src/router/lane.ts";
 import { append, get, many, mset, set } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { ClusterWorld, textOf } from "./cluster-world.ts";
@@ -14,7 +14,7 @@ import { Answer } from "./world.ts";
 import type { TestNode } from "./cluster-world.ts";
 import { present } from "../../src/base/assert.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import type { MapChange } from "../../src/cluster/cluster-map.ts";
+import type { MapChange } from "../../src/machine/cluster-map.ts";
 import type {
   LockAcquireAllOperation,
   LockAcquireOperation,

@@ -5,7 +5,7 @@ import { OK } from "../../src/base/reply.ts";
 import { mergeSum } from "../../src/commands/plans.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { evalOperation } from "../../src/machine/operation.ts";
-import { Lane } from "../../src/replica/routing/lane.ts";
+import { Lane } from "../../src/router/lane.ts";
 import { dispatch } from "../sim/dispatch.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./cluster-world.ts";

@@ -6,7 +6,7 @@ import { changeMapOperation } from "../../src/commands/map-operations.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { evalOperation } from "../../src/machine/operation.ts";
-import { Lane } from "../../src/replica/routing/lane.ts";
+import { Lane } from "../../src/router/lane.ts";
 import { get, set } from "../machine/machine-fixture.ts";
 import { dispatch } from "../sim/dispatch.ts";
 import { suite } from "../support/suite.ts";

@@ -1,7 +1,7 @@
 /** Whether anybody may wait in a cycle: never missed where nothing goes on, seldom suspected else. */
 import * as fc from "fast-check";
 import * as assert from "uvu/assert";
-import { maybeInCircle, type WaitParties } from "../../src/replica/wait-suspects.ts";
+import { maybeInCircle, type WaitParties } from "../../src/cluster/wait-suspects.ts";
 import { suite } from "../support/suite.ts";
 
 /** Locks that one holder has and others wait for, the next one first. */

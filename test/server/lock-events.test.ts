@@ -2,9 +2,9 @@
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import type { LockEvent, LockEventKind } from "../../src/machine/locks/lock-event.ts";
-import type { LockListener } from "../../src/replica/lock-feed.ts";
-import { LockFeed } from "../../src/replica/lock-feed.ts";
-import { LockSession } from "../../src/replica/lock-session.ts";
+import type { LockListener } from "../../src/router/lock-feed.ts";
+import { LockFeed } from "../../src/router/lock-feed.ts";
+import { LockSession } from "../../src/router/lock-session.ts";
 import type { LockConnection } from "../../src/server/lock-connection.ts";
 import { LockPushes } from "../../src/server/lock-pushes.ts";
 import type { Frame } from "../../src/server/pubsub.ts";

@@ -7,9 +7,9 @@ import { isMoved } from "../../src/machine/moves/guard.ts";
 import type { Operation, ScanOperation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operation.ts";
 import type { Replica } from "../../src/replica/replica.ts";
-import type { RoutedSink } from "../../src/replica/routing/lane.ts";
-import { aboutTicket } from "../../src/replica/routing/lane.ts";
-import { NO_GROUP } from "../../src/replica/routing/routes.ts";
+import type { RoutedSink } from "../../src/router/lane.ts";
+import { aboutTicket } from "../../src/router/lane.ts";
+import { NO_GROUP } from "../../src/router/routes.ts";
 import { slotsPort } from "../../src/server/slots-port.ts";
 
 /** One step of SCAN or LOCK.LIST: its plan depends on the node that is asked. */

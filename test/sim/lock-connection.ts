@@ -4,10 +4,10 @@
  * `LockPlans`; what the client sends is received in the order in which it was sent, and its end last.
  */
 import type { Reply } from "../../src/base/reply.ts";
-import type { LockSession } from "../../src/replica/lock-session.ts";
+import type { LockSession } from "../../src/router/lock-session.ts";
 import type { Replica } from "../../src/replica/replica.ts";
-import type { RoutedSink } from "../../src/replica/routing/lane.ts";
-import { Lane } from "../../src/replica/routing/lane.ts";
+import type { RoutedSink } from "../../src/router/lane.ts";
+import { Lane } from "../../src/router/lane.ts";
 import type { Blocker } from "../../src/server/connection.ts";
 import type { LockConnection } from "../../src/server/lock-connection.ts";
 import type { LockPlans } from "../../src/server/lock-plans.ts";

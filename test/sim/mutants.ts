@@ -111,7 +111,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "an answer leaves before its record is on disk",
-    file: "replica/outbound.ts",
+    file: "group/outbound.ts",
     find: "if (send.after <= (this.#stored.get(group) ?? 0)) {",
     replace: "if (send.after >= 0) {",
   },
@@ -258,7 +258,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "what is sent again gets a new sequence",
-    file: "replica/forwarding.ts",
+    file: "router/forwarding.ts",
     find: "for (const item of this.#sentInOrder()) this.#send(target, item);",
     replace:
       "for (const item of [...this.#sentInOrder()]) {\n        this.#sent.delete(item.sequence);\n        this.#number(item);\n        this.#send(target, item);\n      }",
@@ -266,7 +266,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a read that is sent again shows a later write of its pipeline",
-    file: "replica/forwarding.ts",
+    file: "router/forwarding.ts",
     find: "this.#queue.settle(this, isLost ? errors.READ_LOST : reply);",
     replace: "this.#queue.settle(this, reply);",
     runs: 400,
@@ -402,7 +402,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "RESUME succeeds although one group has freed a bound lock",
-    file: "replica/connection-sessions.ts",
+    file: "router/connection-sessions.ts",
     find: "if (losses.length === 0) {",
     replace: "if (losses.length === 0 || isKept) {",
     scenario: { file: "replica/connection-sessions.test.ts", title: "one group has freed" },
@@ -416,35 +416,35 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "an answer that got lost is not asked for",
-    file: "replica/lock-request-table.ts",
+    file: "router/lock-request-table.ts",
     find: "else this.#ended(request, state);",
     replace: "else request.queued = true;",
     scenario: { file: "replica/lock-waits.test.ts", title: "found in the snapshot" },
   },
   {
     title: "what comes after a pause counts as new",
-    file: "replica/lock-request-table.ts",
+    file: "router/lock-request-table.ts",
     find: "if (!isGrant(request, end) || (isOfLeader && late === undefined)) {",
     replace: "if (!isGrant(request, end) || isOfLeader) {",
     scenario: { file: "replica/lock-waits.test.ts", title: "while its node is frozen" },
   },
   {
     title: "a leader that leads no more tells of a grant as if it were new",
-    file: "replica/lock-request-table.ts",
+    file: "router/lock-request-table.ts",
     find: "if (!isGrant(request, end) || (isOfLeader && late === undefined)) {",
     replace: "if (request.number > 0) {",
     scenario: { file: "replica/lock-waits.test.ts", title: "a leader that was frozen" },
   },
   {
     title: "an element goes back each time that its node hears of it",
-    file: "replica/lock-request-table.ts",
+    file: "router/lock-request-table.ts",
     find: "if (operation === null || this.#settledPops.has(request)) return;",
     replace: "if (operation === null) return;",
     scenario: { file: "replica/elements-left.test.ts", title: "whenever the client goes" },
   },
   {
     title: "the victim of a deadlock is refused without a second look",
-    file: "replica/deadlocks.ts",
+    file: "cluster/deadlocks.ts",
     find: "if (cycles.length > 0) this.#confirm(cycles);",
     replace:
       "const confirmed = cycles.flatMap(({ edges }) => edges);\n    this.#refuse({ number: 0, beganMs: 0, unanswered: new Set(), confirmed });",
@@ -452,21 +452,21 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "what undoes a request overtakes it",
-    file: "replica/lock-cleanups.ts",
+    file: "router/lock-cleanups.ts",
     find: "behind === undefined ? send :",
     replace: "behind === undefined || group >= 0 ? send :",
     scenario: { file: "replica/lock-order.test.ts", title: "comes before the end that follows it" },
   },
   {
     title: "the end of a session overtakes its resumption",
-    file: "replica/connection-sessions.ts",
+    file: "router/connection-sessions.ts",
     find: "      session.asked(group);\n",
     replace: "",
     scenario: { file: "replica/lock-order.test.ts", title: "comes before the end that follows" },
   },
   {
     title: "each waiter of a cycle is refused",
-    file: "replica/deadlocks.ts",
+    file: "cluster/deadlocks.ts",
     find: "for (const cycle of findCycles(confirmed, CYCLES_MAX)) {",
     replace:
       "const turned = (edges: readonly GroupEdge[], at: number) => [...edges.slice(at), ...edges.slice(0, at)];\n    const cycles = findCycles(confirmed, CYCLES_MAX).flatMap(({ edges }) =>\n      edges.map((victim, at) => ({ edges: turned(edges, at), victim })),\n    );\n    for (const cycle of cycles) {",
@@ -474,21 +474,21 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the oldest of a cycle is refused",
-    file: "replica/wait-graph.ts",
+    file: "cluster/wait-graph.ts",
     find: "(isYounger(edge, young) ? edge : young)",
     replace: "(isYounger(edge, young) ? young : edge)",
     flags: [...CIRCLES, "--faults=none"],
   },
   {
     title: "nobody waits for the verdict on a cycle before looking again",
-    file: "replica/deadlocks.ts",
+    file: "cluster/deadlocks.ts",
     find: "if (this.#verdicts > 0) return;",
     replace: "",
     scenario: { file: "replica/deadlocks.test.ts", title: "no look begins while a verdict" },
   },
   {
     title: "a node whose verdict was void looks again at once",
-    file: "replica/deadlocks.ts",
+    file: "cluster/deadlocks.ts",
     find: "          else this.#giveWay();\n",
     replace: "",
     scenario: { file: "replica/deadlocks.test.ts", title: "another one has made void" },
@@ -506,14 +506,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "what waits for a closed connection is left to the end of its session",
     seed: "a",
-    file: "replica/connection-sessions.ts",
+    file: "router/connection-sessions.ts",
     find: "      if (session.resumable) request.gone();\n      else request.abandon();",
     replace: "      request.gone();",
     flags: [...CIRCLES, "--groups=1", "--nodes=1", "--faults=none"],
   },
   {
     title: "nobody looks for deadlocks of several groups",
-    file: "replica/deadlocks.ts",
+    file: "cluster/deadlocks.ts",
     find: "if (this.#verdicts > 0) return;",
     replace: "if (this.#verdicts > 0 || this.#context.groups.length > 1) return;",
     flags: ["--lock-clients=12", "--groups=2", "--faults=none", "--ticks=1000"],
@@ -556,14 +556,14 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "who has its turn is not told",
-    file: "replica/lock-service.ts",
+    file: "router/lock-service.ts",
     find: "else outbound.add(node, message);",
     replace: "else if (node === 0) outbound.add(node, message);",
     scenario: { file: "replica/lock-waits.test.ts", title: "without a heartbeat in between" },
   },
   {
     title: "the sessions of a node that starts anew live on",
-    file: "replica/lost-nodes.ts",
+    file: "cluster/lost-nodes.ts",
     find: "if (itsBoot < boot) lost.set(",
     replace: "if (itsBoot < 0) lost.set(",
     flags: ["--lock-clients=12", "--faults=crash"],
@@ -599,7 +599,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a wait that others end goes on behind the answer",
-    file: "replica/lock-request-table.ts",
+    file: "router/lock-request-table.ts",
     find: "    this.#takeBack(request, isGivenUp",
     replace: "    this.#answerClient(request, null);\n    this.#takeBack(request, isGivenUp",
     flags: ["--lock-clients=12"],
@@ -674,7 +674,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the end of a session is lost while its locks move",
-    file: "replica/lock-service.ts",
+    file: "router/lock-service.ts",
     find: "if (machine.ownership.hasMoved) this.sessions.findMoved(id, machine.sessionViews());",
     replace: "if (id < 0) this.sessions.findMoved(id, machine.sessionViews());",
     flags: [...MOVES, "--faults=none", "--lock-clients=6"],
@@ -682,7 +682,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a flush spares a packet on its way",
-    file: "replica/routing/every-group.ts",
+    file: "router/every-group.ts",
     find: "(job.version === routes.version || (routes.hasMoved && !routes.isWhole))",
     replace: '(job.version === routes.version || (operation.kind !== "flush" && !routes.isWhole))',
     known: "mutant-35",
@@ -699,7 +699,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a command overtakes one of its pipeline that waits for its slot",
-    file: "replica/routing/router.ts",
+    file: "router/router.ts",
     find: "if (isKnown && lane.waiting.length === 0 && this.#isItsTurn(request)) {",
     replace: "if (isKnown) {",
     flags: [...MOVES, "--faults=none"],
@@ -707,7 +707,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a script that is run again overtakes a later command on a key that it did not declare",
-    file: "replica/routing/lane.ts",
+    file: "router/lane.ts",
     find: "return [ANY_SLOT, ...slots].some((slot) => (this.#ranEarly",
     replace: "return slots.slice(0, 1).some((slot) => (this.#ranEarly",
     flags: SCRIPTS,
@@ -721,7 +721,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a read that is sent again sees what a later script wrote to an undeclared key",
-    file: "replica/routing/lane.ts",
+    file: "router/lane.ts",
     find: 'const isUnknown = request.reach === "any" || request.slots.length === 0;',
     replace: "const isUnknown = request.slots.length === 0;",
     scenario: { file: "replica/script-order.test.ts", title: "a read that is sent again" },

@@ -14,7 +14,7 @@ import { GUARD, isMoved } from "../../src/machine/moves/guard.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import type { Effect } from "../../src/paxos/effects.ts";
 import type { PaxosGroup } from "../../src/paxos/group.ts";
-import { NOTHING } from "../../src/replica/staleness-guard.ts";
+import { NOTHING } from "../../src/router/staleness-guard.ts";
 
 /** What a machine has applied. */
 export interface Applied {

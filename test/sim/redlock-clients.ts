@@ -13,7 +13,7 @@ import { OK } from "../../src/base/reply.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import type { GroupReplica } from "../../src/replica/group-replica.ts";
-import { raiseRedlockLevel } from "../../src/replica/redlock-level.ts";
+import { raiseRedlockLevel } from "../../src/cluster/redlock-level.ts";
 import { redlockDatabase } from "../../src/server/server.ts";
 import { Violation } from "./checkers/checker.ts";
 import { operationOf } from "./clients.ts";

@@ -13,7 +13,7 @@ import { newGroup, newMachine, recoverGroups } from "../../src/node/recovery.ts"
 import type { ReplySink } from "../../src/replica/batch.ts";
 import type { RecoveredGroup, ReplicaEvent, ReplicaTimings } from "../../src/replica/options.ts";
 import { Replica } from "../../src/replica/replica.ts";
-import type { RoutedSink } from "../../src/replica/routing/lane.ts";
+import type { RoutedSink } from "../../src/router/lane.ts";
 import { LockPlans } from "../../src/server/lock-plans.ts";
 import { BootstrapCheck, isEmptyDirectory } from "../../src/transport/bootstrap-check.ts";
 import type { NodeView } from "./checkers/checker.ts";

@@ -13,7 +13,7 @@ import { encodeMembers } from "../../src/paxos/members.ts";
 import type { RecoveredGroup } from "../../src/replica/options.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { groupOfKey } from "../../src/base/hash-slot.ts";
-import { decodeMap, foundedGroups, foundersOf } from "../../src/cluster/cluster-map.ts";
+import { decodeMap, foundedGroups, foundersOf } from "../../src/machine/cluster-map.ts";
 import type { Machine } from "../../src/machine/machine.ts";
 import { decodeEntry } from "../../src/wire/entry-codec.ts";
 import { decodeGroupMeta } from "../../src/wire/state-codec.ts";

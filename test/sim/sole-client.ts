@@ -15,7 +15,7 @@ import { mergeOk, mergeSum } from "../../src/commands/plans.ts";
 import type { Packet } from "../../src/machine/moves/packet.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { evalOperation, isWrite, operationKeys } from "../../src/machine/operation.ts";
-import { Lane } from "../../src/replica/routing/lane.ts";
+import { Lane } from "../../src/router/lane.ts";
 import { Violation } from "./checkers/checker.ts";
 import { sameReply } from "./checkers/same-state.ts";
 import { outcomeOf } from "./clients.ts";

@@ -11,7 +11,7 @@ import { isError } from "../../src/base/reply.ts";
 import { mergeOk } from "../../src/commands/plans.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { Lane } from "../../src/replica/routing/lane.ts";
+import { Lane } from "../../src/router/lane.ts";
 import { Violation } from "./checkers/checker.ts";
 import type { Ask } from "./dispatch.ts";
 import type { FaultyWorld } from "./fault-injector.ts";

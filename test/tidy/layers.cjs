@@ -24,19 +24,16 @@ const layers = [
   { folder: "resp", rank: 1, pure: true, holds: "RESP2 and RESP3 codecs" },
   { folder: "paxos", rank: 1, pure: true, holds: "Multi-Paxos for one group" },
   { folder: "machine", rank: 1, pure: true, holds: "replicated state machine" },
-  { folder: "cluster", rank: 1, pure: true, holds: "list of Paxos groups and slot moves" },
   { folder: "wire", rank: 2, pure: true, holds: "message, log and snapshot codecs" },
   { folder: "commands", rank: 2, pure: true, holds: "command definitions" },
   { folder: "transport", rank: 2, pure: false, holds: "peer connections, TLS" },
   { folder: "config", rank: 2, pure: false, holds: "configuration options" },
   { folder: "storage", rank: 3, pure: false, holds: "log and checkpoint files" },
-  {
-    folder: "replica",
-    rank: 3,
-    pure: false,
-    ports: true,
-    holds: "runs Paxos groups, routes requests",
-  },
+  { folder: "group", rank: 3, pure: false, ports: true, holds: "the interface of a Paxos group" },
+  { folder: "replica", rank: 3, pure: false, ports: true, holds: "hosts Paxos groups" },
+  { folder: "router", rank: 3, pure: false, ports: true, holds: "sends requests to groups" },
+  { folder: "cluster", rank: 3, pure: false, ports: true, holds: "membership, moves, deadlocks" },
+  { folder: "core", rank: 3, pure: false, ports: true, holds: "connects the three above" },
   { folder: "server", rank: 4, pure: false, holds: "RESP server" },
   {
     folder: "http",
@@ -77,8 +74,10 @@ const ends = ["cli"];
 function allowed(layer) {
   const { rank, only } = layer;
   return layers.filter(
-    ({ folder, rank: other }) =>
-      other < rank && !ends.includes(folder) && (only === undefined || only.includes(folder)),
+    ({ folder, rank: other, ports }) =>
+      (other < rank || (layer.ports && ports && folder !== layer.folder)) &&
+      !ends.includes(folder) &&
+      (only === undefined || only.includes(folder)),
   );
 }
 

@@ -73,7 +73,8 @@ suite(
     for (const layer of layers) {
       test(`src/${layer.folder} cannot import a folder of its own rank or above`, async () => {
         const forbidden = layers.filter(
-          ({ folder, rank }) => folder !== layer.folder && rank >= layer.rank,
+          ({ folder, rank, ports }) =>
+            folder !== layer.folder && rank >= layer.rank && !(ports && layer.ports),
         );
         const files: Record<string, string> = {};
         for (const { folder } of forbidden) files[`src/${folder}/a.ts`] = constant;

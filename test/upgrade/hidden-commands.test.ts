@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
-import type { MapChange } from "../../src/cluster/cluster-map.ts";
+import type { MapChange } from "../../src/machine/cluster-map.ts";
 import { commandNamed } from "../../src/commands/table.ts";
 import type { Machine } from "../../src/machine/machine.ts";
 import { needsGuard } from "../../src/machine/moves/guard.ts";

@@ -24,7 +24,7 @@ import { Group } from "./move-rig.ts";
 import { present } from "../../../src/base/assert.ts";
 import { machineCommands } from "../../../src/commands/machine-commands.ts";
 import type { ScriptEngine } from "../../../src/machine/script/port.ts";
-import { slotOf } from "../../../src/replica/staleness-guard.ts";
+import { slotOf } from "../../../src/router/staleness-guard.ts";
 
 const slotsOf = (...keys: string[]) => KeySlots.of(keys.map((key) => keySlot(0, key)));
 

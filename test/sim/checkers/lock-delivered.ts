@@ -4,7 +4,7 @@
  * what is all held still. A node that is behind the others may say that it is in doubt.
  */
 import type { GroupId, Slot } from "../../../src/base/ids.ts";
-import { WAIT_DOUBTFUL } from "../../../src/replica/error-replies.ts";
+import { WAIT_DOUBTFUL } from "../../../src/group/error-replies.ts";
 import type { LockCall } from "../lock-history.ts";
 import { claimOf } from "../lock-history.ts";
 import type { LockMachineTwin } from "../../twin/lock-machine.twin.ts";

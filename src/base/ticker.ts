@@ -1,0 +1,18 @@
+/** Timers drive the ticks of the groups, deadlines and policies, and the look for a quiet moment. */
+import type { Millis } from "./ids.ts";
+import type { Scheduler } from "./ports.ts";
+
+/**
+ * Runs `task` again and again; returns a function that ends that. A late tick is one tick: a node that was paused
+ * must not believe that all others fell silent.
+ */
+export function startTicker(scheduler: Scheduler, everyMs: Millis, task: () => void): () => void {
+  const tick = (): void => {
+    cancel = scheduler.after(everyMs, tick);
+    task();
+  };
+  let cancel = scheduler.after(everyMs, tick);
+  return () => {
+    cancel();
+  };
+}

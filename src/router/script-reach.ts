@@ -1,0 +1,73 @@
+/**
+ * Decides which hash slots a request may touch, so that its lane can keep the pipeline order.
+ *
+ * A script may access keys that it did not declare. With several groups it is therefore sent *confined*: the group
+ * rolls it back if it touches any other slot, and the router learns that slot. A script that has done so once is sent
+ * unconfined from then on, and no other request of its connection is in flight at the same time.
+ */
+import { SCRIPTS_KNOWN_MAX } from "../base/limits.ts";
+import { FEATURES } from "../machine/feature-level.ts";
+import type { EvalOperation, Operation } from "../machine/operation.ts";
+import { recognise } from "../machine/script/native-scripts.ts";
+import type { NodeContext } from "./node-context.ts";
+import type { Reach, RoutedRequest } from "./lane.ts";
+
+/** `native` scripts are known to use only their KEYS. `undeclared` ones have been seen to use other slots. */
+type ScriptKind = "native" | "lua" | "undeclared";
+
+export class ScriptReach {
+  readonly #context: NodeContext;
+  /** By SHA-1. This is a cache: a forgotten script costs one more rollback. */
+  readonly #kinds = new Map<string, ScriptKind>();
+  #hasFeature = false;
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+  }
+
+  /** The reach that the request has if it is sent now. */
+  of(request: RoutedRequest): Reach {
+    const { operation, lane } = request;
+    if (operation.kind === "transaction") {
+      return operation.operations.some((part) => this.#isLua(part)) ? "any" : "declared";
+    }
+    if (operation.kind !== "eval") return "declared";
+    const kind = this.#kindOf(operation);
+    if (kind === "native") return "declared";
+    if (!this.#canConfine() || request.isUnconfinable) return "any";
+    // If later requests have run, only confinement can show that the script does not conflict with them.
+    return kind === "lua" || lane.hasAnyRunAfter(request) ? "confined" : "any";
+  }
+
+  /** Records that a script touched a slot that it had not declared. */
+  noteUndeclared({ sha }: EvalOperation): void {
+    this.#remember(sha, "undeclared");
+  }
+
+  #isLua(operation: Operation): boolean {
+    return operation.kind === "eval" && this.#kindOf(operation) !== "native";
+  }
+
+  #kindOf({ sha, body }: EvalOperation): ScriptKind {
+    const known = this.#kinds.get(sha);
+    if (known !== undefined) return known;
+    const source = body ?? this.#context.scriptBody(sha);
+    if (source === null) return "lua";
+    const kind = recognise(source) === null ? "lua" : "native";
+    this.#remember(sha, kind);
+    return kind;
+  }
+
+  #remember(sha: string, kind: ScriptKind): void {
+    if (this.#kinds.size >= SCRIPTS_KNOWN_MAX && !this.#kinds.has(sha)) this.#kinds.clear();
+    this.#kinds.set(sha, kind);
+  }
+
+  /** A group reaches a feature level only when all nodes support it, so one group is proof for all. */
+  #canConfine(): boolean {
+    const { groups } = this.#context;
+    if (groups.length === 1) return false;
+    this.#hasFeature ||= groups.some(({ machine }) => machine.level >= FEATURES.confinedScripts);
+    return this.#hasFeature;
+  }
+}

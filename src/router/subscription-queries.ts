@@ -1,0 +1,122 @@
+/**
+ * PUBSUB asks all nodes for their subscribers.
+ *
+ * A library may take a lock by being the only subscriber of a channel, so a count must never be too
+ * low. The nodes are asked at the time of the question, which sees every subscription that was confirmed
+ * before it. Where one cannot be asked, the answer is an error: its clients may be connected to it still.
+ */
+import type { NodeId } from "../base/ids.ts";
+import {
+  PEER_REPLY_BYTES_MAX,
+  SUBSCRIPTION_QUERIES_BYTES_MAX,
+  SUBSCRIPTION_QUERIES_MAX,
+} from "../base/limits.ts";
+import type { ErrorReply, Reply } from "../base/reply.ts";
+import { isError } from "../base/reply.ts";
+import { replyBytes } from "../resp/reply-size.ts";
+import type { SubscriptionsMessage, SubscriptionsReplyMessage } from "../wire/peer-messages.ts";
+import type { ReplySink } from "../replica/batch.ts";
+import type { ReplicaContext } from "../group/context.ts";
+import * as errors from "../group/error-replies.ts";
+import { InFlightLimit } from "../group/in-flight-limit.ts";
+import { questionBytes } from "../group/outbound.ts";
+
+interface Query {
+  readonly sink: ReplySink;
+  readonly sinceTick: number;
+  readonly bytes: number;
+  readonly answers: Reply[];
+  /** The nodes that have not answered yet. */
+  readonly missing: Set<NodeId>;
+}
+
+export class SubscriptionQueries {
+  readonly #context: ReplicaContext;
+  readonly #answer: (question: readonly string[]) => Reply;
+  readonly #load = new InFlightLimit({
+    operations: SUBSCRIPTION_QUERIES_MAX,
+    bytes: SUBSCRIPTION_QUERIES_BYTES_MAX,
+  });
+  /** By id, the oldest first. */
+  readonly #queries = new Map<number, Query>();
+  #nextId = 1;
+
+  /** `answer` speaks for the subscribers of this node. */
+  constructor(context: ReplicaContext, answer: (question: readonly string[]) => Reply) {
+    this.#context = context;
+    this.#answer = answer;
+  }
+
+  /** Asks all nodes; the sink gets an array with the answer of each, or one error. */
+  ask(question: readonly string[], sink: ReplySink): void {
+    const { self, members, standing, outbound, tick } = this.#context;
+    const nodes = members.map(({ id }) => id);
+    const others = nodes.filter((id) => id !== self);
+    const unreachable = others.find((id) => !outbound.isConnected(id));
+    if (standing !== "member") {
+      sink.resolve(standing === "joining" ? errors.STILL_JOINING : errors.NO_MEMBER);
+    } else if (unreachable !== undefined) {
+      sink.resolve(this.#notAnswered(unreachable));
+    } else if (this.#load.full) {
+      sink.resolve(errors.TOO_MANY_IN_FLIGHT);
+    } else if (others.length === 0) {
+      sink.resolve([this.#answer(question)]);
+    } else {
+      const id = this.#nextId;
+      this.#nextId += 1;
+      const bytes = questionBytes(question);
+      this.#load.add(1, bytes);
+      const answers = [this.#answer(question)];
+      this.#queries.set(id, { sink, sinceTick: tick, bytes, answers, missing: new Set(others) });
+      for (const to of others) outbound.add(to, { kind: "subscriptions", id, nodes, question });
+      this.#context.wake();
+    }
+  }
+
+  /** Another node asks. */
+  asked(from: NodeId, { id, nodes, question }: SubscriptionsMessage): void {
+    const isWhole = this.#context.members.every((member) => nodes.includes(member.id));
+    const answer = isWhole ? this.#answer(question) : errors.MEMBERS_DIFFER;
+    const isLong = replyBytes(answer, PEER_REPLY_BYTES_MAX) > PEER_REPLY_BYTES_MAX;
+    const reply = isLong ? errors.REPLY_TOO_LONG : answer;
+    this.#context.outbound.add(from, { kind: "subscriptions-reply", id, reply });
+  }
+
+  answered(from: NodeId, { id, reply }: SubscriptionsReplyMessage): void {
+    const query = this.#queries.get(id);
+    if (query === undefined || !query.missing.delete(from)) return;
+    if (isError(reply)) {
+      this.#end(id, query, reply);
+      return;
+    }
+    query.answers.push(reply);
+    if (query.missing.size === 0) this.#end(id, query, query.answers);
+  }
+
+  /** The link to a node is gone, and with it what that would have answered. */
+  disconnected(peer: NodeId): void {
+    for (const [id, query] of this.#queries) {
+      if (query.missing.has(peer)) this.#end(id, query, this.#notAnswered(peer));
+    }
+  }
+
+  /** Gives up what has waited for too long; called once a tick. */
+  expire(): void {
+    const { tick, requestTicks } = this.#context;
+    for (const [id, query] of this.#queries) {
+      if (tick - query.sinceTick < requestTicks) return;
+      const [silent = 0] = query.missing;
+      this.#end(id, query, this.#notAnswered(silent));
+    }
+  }
+
+  #end(id: number, { sink, bytes }: Query, reply: Reply): void {
+    this.#queries.delete(id);
+    this.#load.remove(1, bytes);
+    sink.resolve(reply);
+  }
+
+  #notAnswered(node: NodeId): ErrorReply {
+    return errors.subscribersUnknown(node, this.#context.self);
+  }
+}
