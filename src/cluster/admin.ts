@@ -12,7 +12,7 @@ import type { NodeId } from "../base/ids.ts";
 import { ADMIN_REQUESTS_MAX } from "../base/limits.ts";
 import { statusReply } from "../commands/paxos-status.ts";
 import type { AdminMessage, AdminReplyMessage } from "../wire/peer-messages.ts";
-import type { ReplySink } from "../replica/batch.ts";
+import type { ReplySink } from "../group/request.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { GroupReplica } from "../replica/group-replica.ts";

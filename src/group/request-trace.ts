@@ -13,9 +13,9 @@ export interface RequestTrace {
 
 /** Tells each trace among those who wait for a batch. */
 export function tellTraces(
-  sinks: readonly { readonly trace?: RequestTrace | null }[],
+  sinks: readonly { readonly context?: { readonly trace?: RequestTrace | null } | undefined }[],
   step: RequestStep,
   about: Readonly<Record<string, number>>,
 ): void {
-  for (const { trace } of sinks) trace?.reached(step, about);
+  for (const { context } of sinks) context?.trace?.reached(step, about);
 }

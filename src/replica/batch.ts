@@ -10,37 +10,8 @@ import type { Reply } from "../base/reply.ts";
 import type { OperationOrigin } from "../machine/entry.ts";
 import type { PlacedRead } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
-import type { KeyWitness } from "../group/key-witness.ts";
-import type { RequestTrace } from "../group/request-trace.ts";
-
-/** Where the answer to one operation goes. Called exactly once. */
-export interface ReplySink {
-  resolve(reply: Reply): void;
-  /** Told what becomes of keys by the operation as this node applies it; see `KeyFeed`. */
-  readonly witness?: KeyWitness | null;
-  /** Told how far the operation has come, with the option `traces` of the replica. */
-  readonly trace?: RequestTrace | null;
-  /** Its client has given up, and may have gone on at another node: what is not done yet must not be done. */
-  readonly isAbandoned?: boolean;
-  /** True when a later write of the connection may change what this read shows: it must not be run again. */
-  readonly isOvertaken?: (() => boolean) | undefined;
-}
-
-/**
- * Where the answer to a forwarded operation goes. Its origin sends it again until it has one, so it
- * may also be refused, or be forgotten.
- */
-export interface OriginSink extends ReplySink {
-  /** This node has not proposed it and will not. */
-  refused(reason: Reply): void;
-  /** This node cannot tell what became of it. */
-  forgotten(): void;
-}
-
-/** True when the operation of a sink was forwarded, by this node or another. */
-export function isOriginSink(sink: ReplySink): sink is OriginSink {
-  return "refused" in sink;
-}
+import type { OriginSink, ReplySink } from "../group/request.ts";
+import { isOriginSink } from "../group/request.ts";
 
 /** Which operation of which node it is, see {@link OperationOrigin}. */
 export type OriginName = Omit<OperationOrigin, "index">;

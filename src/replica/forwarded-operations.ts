@@ -11,7 +11,7 @@ import type { Reply } from "../base/reply.ts";
 import { SequenceMap } from "../base/sequence-map.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { ForwardMessage } from "../wire/peer-messages.ts";
-import type { OriginSink } from "./batch.ts";
+import type { OriginSink } from "../group/request.ts";
 import type { ReplicaContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 

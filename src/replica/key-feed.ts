@@ -55,11 +55,14 @@ export class KeyFeed implements KeyListener {
   operationBegins(index: number): void {
     this.#hasFlushed = false;
     this.#witness =
-      this.#batch === null ? this.#forwarded(index) : (this.#batch.sinks[index]?.witness ?? null);
+      this.#batch === null
+        ? this.#forwarded(index)
+        : (this.#batch.sinks[index]?.context?.witness ?? null);
   }
 
   readBegins(index: number): void {
-    if (this.#batch !== null) this.#witness = this.#batch.readSinks[index]?.witness ?? null;
+    if (this.#batch !== null)
+      this.#witness = this.#batch.readSinks[index]?.context?.witness ?? null;
   }
 
   commandEnds(): void {

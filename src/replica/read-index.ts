@@ -6,7 +6,7 @@ import type { Slot } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { PaxosGroup } from "../paxos/group.ts";
-import type { ReplySink } from "./batch.ts";
+import type { ReplySink } from "../group/request.ts";
 
 /** A read that waits for its round. */
 export interface PendingRead {

@@ -34,7 +34,7 @@ import { groupStateBytesMax, movedGroupBytesMax } from "../machine/state-bytes.t
 import type { Member } from "../paxos/members.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
 import { Admin } from "../cluster/admin.ts";
-import type { ReplySink } from "./batch.ts";
+import type { ReplySink } from "../group/request.ts";
 import { Broadcast } from "../router/broadcast.ts";
 import { CheckpointSchedule } from "./checkpoint-schedule.ts";
 import type { Standing } from "../group/context.ts";

@@ -21,7 +21,7 @@ import { isError } from "../base/reply.ts";
 import type { SessionView } from "../machine/locks/lock-event.ts";
 import { attachmentOf, clearLossOperation } from "../machine/locks/lost-sessions.ts";
 import { isMoved } from "../machine/moves/guard.ts";
-import type { ReplySink } from "../replica/batch.ts";
+import type { ReplySink } from "../group/request.ts";
 import type { LockContext } from "./lock-context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { CleanupOptions, LockCleanups } from "./lock-cleanups.ts";

@@ -12,12 +12,11 @@ import { moveOperation } from "../machine/moves/move-steps.ts";
 import type { Operation } from "../machine/operation.ts";
 import { isWrite } from "../machine/operation.ts";
 import type { NodeContext } from "./node-context.ts";
-import type { KeyWitness } from "../group/key-witness.ts";
+import type { ReplySink } from "../group/request.ts";
+import { IGNORE_REPLY } from "../group/request.ts";
 
 /** Gets the answers in order of group, once. */
-export interface GroupsSink {
-  readonly witness?: KeyWitness | null;
-  readonly isOvertaken?: (() => boolean) | undefined;
+export interface GroupsSink extends Omit<ReplySink, "resolve"> {
   resolve(replies: readonly Reply[]): void;
 }
 
@@ -69,12 +68,14 @@ export class EveryGroup {
     job.version = routes.version;
     const replies = groups.map((): Reply => null);
     const way = isWrite(operation) ? "write" : "readBehindWrites";
+    // A write must run in all groups or in none, so it continues when its client gives up.
+    const context = { witness: sink.context?.witness ?? null };
     let missing = groups.length;
     for (const { id: group, machine } of groups) {
       const { version } = machine.ownership.facts;
       const own = meetsSlots && version !== 0 ? guarded(operation, { version }) : operation;
       this.#context[way](group, own, {
-        witness: sink.witness ?? null,
+        context,
         isOvertaken: sink.isOvertaken,
         resolve: (reply) => {
           replies[group] = reply;
@@ -95,8 +96,7 @@ export class EveryGroup {
     if (this.#pausedTick === this.#context.tick) return;
     this.#pausedTick = this.#context.tick;
     for (const { id, machine } of this.#context.groups) {
-      if (machine.level >= FEATURES.moves)
-        this.#context.write(id, PAUSE, { resolve: () => undefined });
+      if (machine.level >= FEATURES.moves) this.#context.write(id, PAUSE, IGNORE_REPLY);
     }
   }
 }

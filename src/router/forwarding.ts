@@ -25,13 +25,13 @@ import { isError } from "../base/reply.ts";
 import { SequenceMap } from "../base/sequence-map.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ForwardedMessage } from "../wire/peer-messages.ts";
-import type { OriginSink, ReplySink } from "../replica/batch.ts";
+import type { OriginSink, ReplySink, RequestContext } from "../group/request.ts";
+import { IGNORE_REPLY } from "../group/request.ts";
 import { sizeOf } from "../replica/batch.ts";
 import type { ReplicaContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { InFlightLimit } from "../group/in-flight-limit.ts";
 import type { KeyWitness } from "../group/key-witness.ts";
-import type { RequestTrace } from "../group/request-trace.ts";
 
 /** A client's operation for the group, and where its answer goes. */
 export interface ForwardRequest {
@@ -89,7 +89,7 @@ export class PendingForward implements OriginSink {
 
   /** True once, when its client has given up. */
   takeBack(): boolean {
-    if (this.read || this.#operation === NO_OP_COMMAND || this.#sink?.isAbandoned !== true)
+    if (this.read || this.#operation === NO_OP_COMMAND || this.context?.isAbandoned !== true)
       return false;
     this.#operation = NO_OP_COMMAND;
     return true;
@@ -112,12 +112,8 @@ export class PendingForward implements OriginSink {
     this.#queue.sendAgain();
   }
 
-  get witness(): KeyWitness | null {
-    return this.#sink?.witness ?? null;
-  }
-
-  get trace(): RequestTrace | null {
-    return this.#sink?.trace ?? null;
+  get context(): RequestContext | undefined {
+    return this.#sink?.context;
   }
 
   /** Tells the client. */
@@ -129,7 +125,7 @@ export class PendingForward implements OriginSink {
 
   /** The client's own sink, for an operation that goes through the log of this node after all. */
   get sink(): ReplySink {
-    if (this.#operation !== NO_OP_COMMAND) return this.#sink ?? NOBODY;
+    if (this.#operation !== NO_OP_COMMAND) return this.#sink ?? IGNORE_REPLY;
     return {
       resolve: (reply) => {
         this.answer(reply);
@@ -142,8 +138,6 @@ export class PendingForward implements OriginSink {
 export function isTakenBack(operation: Operation): boolean {
   return operation.kind === "delete" && operation.keys.length === 0;
 }
-
-const NOBODY: ReplySink = { resolve: () => undefined };
 
 export class ForwardQueue {
   readonly #group: GroupId;
@@ -263,14 +257,15 @@ export class ForwardQueue {
     this.#progressTick = this.#context.tick;
     if (message.outcome === "reply") {
       const isTraced = this.#context.traces && !item.read;
-      if (isTraced) item.trace?.reached("chosen", { group: this.#group });
+      if (isTraced) item.context?.trace?.reached("chosen", { group: this.#group });
       item.resolve(message.reply, message.attempt);
     } else this.#refused(from, item, message);
   }
 
-  /** The witness that hears of keys from the operation that this node applies now, see {@link ReplySink}. */
+  /** The witness that hears of keys from the operation that this node applies now, see {@link RequestContext}. */
   witnessOf(sequence: number): KeyWitness | null {
-    const witness = this.#sent.get(sequence)?.witness ?? this.#witnesses.get(sequence) ?? null;
+    const witness =
+      this.#sent.get(sequence)?.context?.witness ?? this.#witnesses.get(sequence) ?? null;
     // They are executed in order, each once.
     for (const earlier of this.#witnesses.keys()) {
       if (earlier <= sequence) this.#witnesses.delete(earlier);
@@ -285,7 +280,8 @@ export class ForwardQueue {
     while (this.#floor < this.#nextSequence && !this.#sent.has(this.#floor)) this.#floor += 1;
     if (!item.read) this.#settledWrite = Math.max(this.#settledWrite, item.sequence);
     if (item.isDoubtfulWrite) this.#doubt(item.sequence);
-    if (!item.read && item.witness !== null) this.#witnesses.set(item.sequence, item.witness);
+    const witness = item.context?.witness ?? null;
+    if (!item.read && witness !== null) this.#witnesses.set(item.sequence, witness);
     this.#load.remove(1, item.bytes);
     if (item === this.#noOp) this.#noOp = null;
     item.answer(reply);
@@ -428,7 +424,7 @@ export class ForwardQueue {
       deadlineMs,
       operation,
     });
-    if (this.#context.traces) item.trace?.reached("forwarded", { node: target });
+    if (this.#context.traces) item.context?.trace?.reached("forwarded", { node: target });
   }
 
   /** The group keeps answers for so many sequences from the floor on. */

@@ -5,9 +5,7 @@ import { keySlot } from "../base/key-slots.ts";
 import type { Reply } from "../base/reply.ts";
 import { slotsOf } from "../machine/moves/operation-slots.ts";
 import type { Operation } from "../machine/operation.ts";
-import type { ReplySink } from "../replica/batch.ts";
-import type { KeyWitness } from "../group/key-witness.ts";
-import type { RequestTrace } from "../group/request-trace.ts";
+import type { ReplySink, RequestContext } from "../group/request.ts";
 
 /** The lock of an operation that does not name it: its key, or its ticket by `ticketId` where that is not 0. */
 export interface Anchor {
@@ -16,10 +14,14 @@ export interface Anchor {
   readonly ticket: number;
 }
 
-/** A sink that the router can tell more of than of any. */
-export interface RoutedSink extends ReplySink {
-  /** Without one, the request is in no order with others. */
+/** The context of a request as the router sees it. */
+export interface ClientContext extends RequestContext {
+  /** Keeps the request in order with the others of its connection. Without a lane it may be reordered freely. */
   readonly lane?: Lane | undefined;
+}
+
+/** A sink with the routing details of one operation. */
+export interface RoutedSink extends ReplySink<ClientContext> {
   readonly anchor?: Anchor | undefined;
   /** The operation is handed to this group now; again if that has it no more. */
   sentTo?(group: GroupId): void;
@@ -28,11 +30,8 @@ export interface RoutedSink extends ReplySink {
 /** A sink for an operation on the ticket with this id. */
 export function aboutTicket(ticket: number, sink: RoutedSink): RoutedSink {
   return {
-    lane: sink.lane,
+    context: sink.context,
     anchor: { db: 0, key: "", ticket },
-    get isAbandoned() {
-      return sink.isAbandoned === true;
-    },
     resolve: (reply) => {
       sink.resolve(reply);
     },
@@ -211,7 +210,7 @@ export class RoutedRequest implements ReplySink {
     this.operation = operation;
     this.way = way;
     this.sink = sink;
-    this.lane = sink.lane ?? new Lane();
+    this.lane = sink.context?.lane ?? new Lane();
     this.#answered = answered;
   }
 
@@ -225,16 +224,8 @@ export class RoutedRequest implements ReplySink {
     return this.#slots;
   }
 
-  get witness(): KeyWitness | null {
-    return this.sink.witness ?? null;
-  }
-
-  get trace(): RequestTrace | null {
-    return this.sink.trace ?? null;
-  }
-
-  get isAbandoned(): boolean {
-    return this.sink.isAbandoned === true;
+  get context(): RequestContext | undefined {
+    return this.sink.context;
   }
 
   isOvertaken(): boolean {

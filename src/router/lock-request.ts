@@ -12,7 +12,7 @@ import type {
 } from "../machine/locks/lock-operation.ts";
 import type { LockSession } from "./lock-session.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
-import type { Anchor, Lane, RoutedSink } from "./lane.ts";
+import type { Anchor, ClientContext, Lane, RoutedSink } from "./lane.ts";
 
 /** Operations that may put a client into a queue. */
 export type LockRequestOperation = LockAcquireOperation | LockAcquireAllOperation | ElementRequest;
@@ -101,12 +101,16 @@ export class LockRequest implements RoutedSink, Anchor, HeapItem {
     else this.bound = what.bind;
   }
 
+  get context(): ClientContext {
+    return this;
+  }
+
   get anchor(): Anchor {
     return this;
   }
 
   get lane(): Lane | undefined {
-    return this.#sink?.lane;
+    return this.#sink?.context?.lane;
   }
 
   sentTo(group: GroupId): void {
@@ -181,7 +185,7 @@ export class LockRequest implements RoutedSink, Anchor, HeapItem {
   }
 
   get trace(): RequestTrace | null {
-    return this.#sink?.trace ?? null;
+    return this.#sink?.context?.trace ?? null;
   }
 
   get takes(): boolean {
@@ -193,6 +197,6 @@ export class LockRequest implements RoutedSink, Anchor, HeapItem {
   }
 
   get isAbandoned(): boolean {
-    return this.#sink === null || this.#sink.isAbandoned === true;
+    return this.#sink === null || this.#sink.context?.isAbandoned === true;
   }
 }

@@ -2,7 +2,7 @@
 import type { GroupId } from "../base/ids.ts";
 import type { NodeStatus } from "../commands/paxos-status.ts";
 import type { Operation } from "../machine/operation.ts";
-import type { ReplySink } from "../replica/batch.ts";
+import type { ReplySink } from "../group/request.ts";
 import type { ReplicaContext } from "../group/context.ts";
 import type { GroupReplica } from "../replica/group-replica.ts";
 import type { ReplicaOptions } from "../replica/options.ts";

@@ -245,7 +245,7 @@ export class Router {
   #step(request: RoutedRequest): boolean {
     const { lane, operation, sink } = request;
     const { routes } = this.#context;
-    if (request.way === "write" && request.isAbandoned) {
+    if (request.way === "write" && sink.context?.isAbandoned === true) {
       this.#takeFirst(lane).sink.resolve(errors.GIVEN_UP);
       return true;
     }

@@ -7,7 +7,8 @@
 import type { GroupId } from "../base/ids.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Operation } from "../machine/operation.ts";
-import type { ReplySink } from "../replica/batch.ts";
+import type { ReplySink } from "../group/request.ts";
+import { wrapSink } from "../group/request.ts";
 import type { NodeContext } from "./node-context.ts";
 
 /** A script whose loading is on its way. */
@@ -63,14 +64,11 @@ export class Scripts {
     if (operation.kind === "script-flush") {
       this.#flushes += 1;
       this.#loading.clear();
-      return {
-        witness: sink.witness ?? null,
-        resolve: (reply) => {
-          this.#flushes -= 1;
-          for (const sha of this.#loading.keys()) this.#forgetIfApplied(sha);
-          sink.resolve(reply);
-        },
-      };
+      return wrapSink(sink, (reply) => {
+        this.#flushes -= 1;
+        for (const sha of this.#loading.keys()) this.#forgetIfApplied(sha);
+        sink.resolve(reply);
+      });
     }
     if (operation.kind !== "script-load" && operation.kind !== "eval") return sink;
     const { sha, body } = operation;
@@ -79,17 +77,11 @@ export class Scripts {
     const loading = this.#loading.get(sha) ?? { body, writes: 0 };
     loading.writes += 1;
     this.#loading.set(sha, loading);
-    return {
-      witness: sink.witness ?? null,
-      get isAbandoned() {
-        return sink.isAbandoned === true;
-      },
-      resolve: (reply) => {
-        loading.writes -= 1;
-        this.#forgetIfApplied(sha);
-        sink.resolve(reply);
-      },
-    };
+    return wrapSink(sink, (reply) => {
+      loading.writes -= 1;
+      this.#forgetIfApplied(sha);
+      sink.resolve(reply);
+    });
   }
 
   /** While other groups are still to be flushed, what was loaded behind the flush stays known here. */

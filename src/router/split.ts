@@ -5,6 +5,7 @@ import { isError } from "../base/reply.ts";
 import { firstError, mergeOk, mergeSum } from "../commands/plans.ts";
 import type { KeysOperation, Operation } from "../machine/operation.ts";
 import { groupBy } from "../base/group-by.ts";
+import { wrapSink } from "../group/request.ts";
 import type { RoutedSink } from "./lane.ts";
 
 export function isSplittable(operation: Operation): operation is KeysOperation {
@@ -29,18 +30,11 @@ export function split(
   };
   return [...byGroup.values()].map((indexes) => ({
     operation: { ...operation, keys: indexes.map((index) => operation.keys[index] ?? "") },
-    sink: {
-      lane: sink.lane,
-      witness: sink.witness ?? null,
-      get isAbandoned() {
-        return sink.isAbandoned === true;
-      },
-      resolve: (reply) => {
-        if (Array.isArray(reply)) {
-          for (const [at, index] of indexes.entries()) values[index] = (reply[at] ?? null) as Reply;
-        }
-        if (replies.push(reply) === byGroup.size) sink.resolve(merged());
-      },
-    },
+    sink: wrapSink(sink, (reply) => {
+      if (Array.isArray(reply)) {
+        for (const [at, index] of indexes.entries()) values[index] = (reply[at] ?? null) as Reply;
+      }
+      if (replies.push(reply) === byGroup.size) sink.resolve(merged());
+    }),
   }));
 }

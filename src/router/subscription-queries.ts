@@ -15,7 +15,7 @@ import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { SubscriptionsMessage, SubscriptionsReplyMessage } from "../wire/peer-messages.ts";
-import type { ReplySink } from "../replica/batch.ts";
+import type { ReplySink } from "../group/request.ts";
 import type { ReplicaContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import { InFlightLimit } from "../group/in-flight-limit.ts";

@@ -5,6 +5,7 @@
 import type { GroupId, Millis } from "../base/ids.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
+import { wrapSink } from "../group/request.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { RoutedSink } from "../router/lane.ts";
 import { ANY_STATE, slotOf } from "../router/staleness-guard.ts";
@@ -34,21 +35,15 @@ export class CatchUp {
 
   /** Wraps the sink of a change to users or tenants: it gets a successful reply once the change is in force here. */
   onceInForce(sink: RoutedSink): RoutedSink {
-    return {
-      lane: sink.lane,
-      get isAbandoned() {
-        return sink.isAbandoned === true;
-      },
-      resolve: (reply) => {
-        if (isError(reply)) {
-          sink.resolve(reply);
-          return;
-        }
-        this.wait([0], (failure) => {
-          sink.resolve(failure === null ? reply : errors.NOT_IN_FORCE_YET);
-        });
-      },
-    };
+    return wrapSink(sink, (reply) => {
+      if (isError(reply)) {
+        sink.resolve(reply);
+        return;
+      }
+      this.wait([0], (failure) => {
+        sink.resolve(failure === null ? reply : errors.NOT_IN_FORCE_YET);
+      });
+    });
   }
 
   #waitFor(group: GroupId, done: (failure: ErrorReply | null) => void): void {

@@ -308,13 +308,8 @@ export class Dispatcher {
   #sendToGroup(plan: GroupPlan, way: Way, sink: RoutedSink): void {
     const { group, operation, ticket, afterMoves, finish = (reply: Reply) => reply } = plan;
     const finishing: RoutedSink = {
-      lane: sink.lane,
-      witness: sink.witness ?? null,
-      trace: sink.trace ?? null,
-      isOvertaken: sink.lane?.watchWrites(),
-      get isAbandoned() {
-        return sink.isAbandoned === true;
-      },
+      context: sink.context,
+      isOvertaken: sink.context?.lane?.watchWrites(),
       resolve: (reply) => {
         if (afterMoves !== undefined && isMoved(reply)) this.#sendToAll(afterMoves(), sink);
         else sink.resolve(finish(reply));
@@ -333,8 +328,8 @@ export class Dispatcher {
 
   #sendToAll({ operation, merge }: EveryGroupPlan, sink: RoutedSink): void {
     this.#replica.routing.everyGroup.send(operation, {
-      witness: sink.witness ?? null,
-      isOvertaken: sink.lane?.watchWrites(),
+      context: sink.context,
+      isOvertaken: sink.context?.lane?.watchWrites(),
       resolve: (replies) => {
         sink.resolve(merge(replies));
       },

@@ -92,7 +92,7 @@ export class TicketWait implements Blocker {
       operation: { ticket },
     } = this.#plan;
     this.#replica.routing.router.send(group, operation, "readBehindWrites", {
-      lane: this.#sink?.lane,
+      context: { lane: this.#sink?.context?.lane },
       anchor: { db: 0, key: "", ticket: ticketId(group, ticket) },
       resolve: (key) => {
         this.#isAsking = false;
@@ -120,7 +120,7 @@ export class TicketWait implements Blocker {
       this.#session,
       { group, ticket },
       {
-        lane: this.#sink.lane,
+        context: { lane: this.#sink.context?.lane },
         resolve: (reply) => {
           this.#isAsking = false;
           if (!isPending(reply)) this.#end(reply);

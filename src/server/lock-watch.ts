@@ -93,7 +93,7 @@ export class LockWatch implements Blocker {
   }
 
   #read(resolve: (reply: Reply) => void): void {
-    const sink = { lane: this.#sink?.lane, resolve };
+    const sink = { context: { lane: this.#sink?.context?.lane }, resolve };
     this.#replica.routing.router.send(
       this.#groupNow(),
       this.#plan.operation,

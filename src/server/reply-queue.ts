@@ -7,7 +7,7 @@
  */
 import type { Reply } from "../base/reply.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
-import type { Lane, RoutedSink } from "../router/lane.ts";
+import type { ClientContext, Lane, RoutedSink } from "../router/lane.ts";
 import type { TrackedCommand } from "./tracker.ts";
 
 /** The owner writes the replies that have come to the head of the queue. */
@@ -23,7 +23,7 @@ export interface ReplyOwner {
 }
 
 /** The place of one command's reply in its connection's order. */
-export class PendingReply implements RoutedSink {
+export class PendingReply implements RoutedSink, ClientContext {
   next: PendingReply | null = null;
   reply: Reply = null;
   done = false;
@@ -69,6 +69,11 @@ export class PendingReply implements RoutedSink {
     this.fresh = command.fresh;
     this.witness = command.witness;
     this.#finish = command.finish;
+  }
+
+  /** The reply is its own context, which saves an allocation per command. */
+  get context(): ClientContext {
+    return this;
   }
 
   get trace(): RequestTrace | null {

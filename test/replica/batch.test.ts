@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply } from "../../src/base/reply.ts";
-import type { OriginSink } from "../../src/replica/batch.ts";
+import type { OriginSink } from "../../src/group/request.ts";
 import { Batch } from "../../src/replica/batch.ts";
 import { suite } from "../support/suite.ts";
 import { setNx } from "./world.ts";

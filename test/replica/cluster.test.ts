@@ -159,7 +159,7 @@ suite("replica/cluster", (test) => {
     world.heal();
     const waits = writer.write(0, increment("waits"));
     const gone = writer.write(0, increment("gone"));
-    for (const answer of [done, gone]) answer.isAbandoned = true;
+    for (const answer of [done, gone]) answer.context.isAbandoned = true;
 
     assert.is(world.answered(waits), 1);
 

@@ -4,7 +4,7 @@ import type { GroupId } from "../../src/base/ids.ts";
 import { DEADLOCK_EARLY_CREDIT_MS } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { LockAcquireOperation } from "../../src/machine/locks/lock-operation.ts";
-import type { ReplySink } from "../../src/replica/batch.ts";
+import type { ReplySink } from "../../src/group/request.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./cluster-world.ts";
 import { ClusterWorld } from "./cluster-world.ts";

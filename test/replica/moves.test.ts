@@ -28,7 +28,7 @@ const anyNode = ({ up }: ClusterWorld) => present(up[0], "a node runs");
 
 function send(node: TestNode, operation: Operation, lane?: Lane) {
   const { router, routes } = node.replica.routing;
-  const answer = Object.assign(new Answer(), { lane });
+  const answer = Object.assign(new Answer(), { context: { lane } });
   const way = isWrite(operation) ? "write" : "readBehindWrites";
   router.send(routes.groupOfOperation(operation), operation, way, answer);
   return answer;

@@ -22,7 +22,7 @@ function set(key: string, value: string): Operation {
 function connect(node: TestNode, lane = new Lane()): (operation: Operation) => Answer {
   return (operation) => {
     const answer = new Answer();
-    const sink = { lane, resolve: answer.resolve.bind(answer) };
+    const sink = { context: { lane }, resolve: answer.resolve.bind(answer) };
     dispatch(node.replica, { kind: "operation", operation }, sink, lane.inFlight === 0);
     return answer;
   };
@@ -125,7 +125,7 @@ suite("replica/read-order", (test) => {
     const count = new Answer();
     const operation = { kind: "dbsize", db: 0, pick: 0 } as const;
     const plan = { kind: "every-group", operation, merge: mergeSum } as const;
-    dispatch(follower.replica, plan, { lane, resolve: count.resolve.bind(count) });
+    dispatch(follower.replica, plan, { context: { lane }, resolve: count.resolve.bind(count) });
     connect(follower, lane)(set("other", "new"));
     const send = connect(follower);
     const read = send(get("k"));

@@ -27,7 +27,7 @@ function script(key: string, command: string, body = "body"): Operation {
 function send(node: TestNode, pipeline: readonly Operation[], lane = new Lane()): Answer[] {
   return pipeline.map((operation, index) => {
     const answer = new Answer();
-    const sink = { lane, resolve: answer.resolve.bind(answer) };
+    const sink = { context: { lane }, resolve: answer.resolve.bind(answer) };
     dispatch(node.replica, { kind: "operation", operation }, sink, index === 0);
     return answer;
   });

@@ -20,7 +20,7 @@ import { Machine } from "../../src/machine/machine.ts";
 import type { Operation, SetOperation } from "../../src/machine/operation.ts";
 import type { ScriptEngine } from "../../src/machine/script/port.ts";
 import { PaxosGroup } from "../../src/paxos/group.ts";
-import type { ReplySink } from "../../src/replica/batch.ts";
+import type { ReplySink } from "../../src/group/request.ts";
 import type { RecoveredGroup } from "../../src/replica/options.ts";
 import { Replica } from "../../src/replica/replica.ts";
 
@@ -183,7 +183,7 @@ export class ManualStorage implements Storage {
 /** Keeps the answers to one operation. */
 export class Answer implements ReplySink {
   readonly replies: Reply[] = [];
-  isAbandoned = false;
+  readonly context = { isAbandoned: false };
 
   resolve(reply: Reply): void {
     this.replies.push(reply);

@@ -10,7 +10,7 @@ import { sha1Hex } from "../../src/base/sha1.ts";
 import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import { NOBODY } from "../../src/commands/lock-acquire-options.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import type { ReplySink } from "../../src/replica/batch.ts";
+import type { ReplySink } from "../../src/group/request.ts";
 import type { Event, EventQueue } from "./event-queue.ts";
 import type { Action, Call, Outcome } from "./history.ts";
 import { MIXED_KEYS } from "./lock-clients.ts";

@@ -69,8 +69,8 @@ function sendToGroup(replica: Replica, plan: GroupPlan, sink: RoutedSink): void 
   }
   const way = isWrite(operation) ? "write" : "read";
   const finishing: RoutedSink = {
-    lane: sink.lane,
-    isOvertaken: sink.lane?.watchWrites(),
+    context: sink.context,
+    isOvertaken: sink.context?.lane?.watchWrites(),
     resolve: (reply) => {
       if (afterMoves !== undefined && isMoved(reply)) sendToAll(replica, afterMoves(), sink);
       else sink.resolve(finish(reply));
@@ -82,7 +82,7 @@ function sendToGroup(replica: Replica, plan: GroupPlan, sink: RoutedSink): void 
 
 function sendToAll(replica: Replica, { operation, merge }: EveryGroupPlan, sink: RoutedSink): void {
   replica.routing.everyGroup.send(operation, {
-    isOvertaken: sink.lane?.watchWrites(),
+    isOvertaken: sink.context?.lane?.watchWrites(),
     resolve: (replies) => {
       sink.resolve(merge(replies));
     },

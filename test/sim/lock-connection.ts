@@ -112,7 +112,7 @@ export class SimConnection implements LockConnection {
     __: boolean,
   ): RoutedSink {
     return {
-      lane: this.#lane,
+      context: { lane: this.#lane },
       resolve: (reply) => {
         this.reply(finish === undefined ? reply : finish(reply));
       },
@@ -122,7 +122,7 @@ export class SimConnection implements LockConnection {
   block(finish: ((reply: Reply) => Reply) | undefined): RoutedSink {
     this.#blocked = true;
     return {
-      lane: this.#lane,
+      context: { lane: this.#lane },
       resolve: (reply) => {
         this.#blocked = false;
         this.#blocker = null;

@@ -10,7 +10,7 @@ import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { isWrite } from "../../src/machine/operation.ts";
 import type { MachineParts, RecoveryOptions } from "../../src/node/recovery.ts";
 import { newGroup, newMachine, recoverGroups } from "../../src/node/recovery.ts";
-import type { ReplySink } from "../../src/replica/batch.ts";
+import type { ReplySink } from "../../src/group/request.ts";
 import type { RecoveredGroup, ReplicaEvent, ReplicaTimings } from "../../src/replica/options.ts";
 import { Replica } from "../../src/replica/replica.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";

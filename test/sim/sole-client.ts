@@ -234,7 +234,7 @@ export class SoleClient {
         events.cancel(timeout);
         events.in(0, end);
       };
-      return { ask, sink: { lane, resolve } };
+      return { ask, sink: { context: { lane }, resolve } };
     });
     const node = this.#random.pick(up);
     this.#node = node.id;

@@ -97,6 +97,8 @@ export class TenantClient {
         resolve(reply);
       });
     };
-    this.#random.pick(ready).request([{ ask, sink: { lane: new Lane(), resolve: later } }]);
+    this.#random
+      .pick(ready)
+      .request([{ ask, sink: { context: { lane: new Lane() }, resolve: later } }]);
   }
 }
