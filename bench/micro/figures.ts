@@ -3,7 +3,7 @@
  *
  * `node --import tsx bench/micro/figures.ts`
  */
-import type { ServerPort } from "../../src/commands/contract.ts";
+import type { ServerPort } from "../../src/commands/server-port.ts";
 import { Metrics, type CommandListener } from "../../src/http/metrics.ts";
 import type { LockEvent } from "../../src/machine/locks/lock-event.ts";
 import { measureCases } from "../measure.ts";

@@ -10,10 +10,11 @@
 import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { categoriesOf } from "./command-info.ts";
 import { findKeys } from "./command-keys.ts";
-import type { CommandSpec, Denial, SessionAccess } from "./contract.ts";
 import type { RuleFault } from "./error-replies.ts";
 import { matchesChannel } from "./pubsub.ts";
 import { isPlainRedisCommand, isRedisName } from "./redis-names.ts";
+import type { Denial, SessionAccess } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 
 /** The table of commands, which the rules are checked against as they are given. */
 export interface CommandNames {

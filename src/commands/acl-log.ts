@@ -2,8 +2,9 @@
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { clientLine } from "./client-list.ts";
-import type { AclLogPort, Refusal, ServerPort, Session } from "./contract.ts";
 import { DENIED_IN_SCRIPT } from "./error-replies.ts";
+import type { AclLogPort, Refusal, ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
 
 /** As in an untouched Redis. */
 const ENTRIES_MAX = 128;

@@ -10,8 +10,9 @@
  */
 import type { UserRecord } from "../machine/users.ts";
 import { Access } from "./access.ts";
-import type { ServerPort, Session } from "./contract.ts";
 import type { RuleFault } from "./error-replies.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
 
 /** The user of connections that name none. It is always there. */
 export const DEFAULT_USER = "default";

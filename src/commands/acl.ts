@@ -18,9 +18,12 @@ import { DEFAULT_USER, isReservedRule, nodePasswordRule, User, userOf } from "./
 import { parseInteger } from "./arguments.ts";
 import type { Catalog } from "./command.ts";
 import { categoriesOf } from "./command-info.ts";
-import type { CommandSpec, GroupPlan, Plan, ServerPort, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { GroupPlan, Plan } from "./plan.ts";
 import { answer, help } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS } from "./spec.ts";
 import { isForTenants } from "./tenant-access.ts";
 

@@ -8,7 +8,9 @@ import type { SlotRange } from "../base/hash-slot.ts";
 import { HASH_SLOTS, isInRange } from "../base/hash-slot.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
-import type { ClientNode, Plan, ServerPort, Session } from "./contract.ts";
+import type { ClientNode, Plan } from "./plan.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
 
 /** The nodes that have a Cluster port, each with an equal share of the hash slots. */
 export function shareSlots(nodes: readonly ClientNode[]): (SlotRange & { node: ClientNode })[] {

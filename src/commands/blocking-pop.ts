@@ -11,7 +11,6 @@ import { elementOperation, isUnknownElementWait } from "../machine/locks/element
 import { FEATURES } from "../machine/feature-level.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
 import { isWord } from "./arguments.ts";
-import type { CommandSpec, Plan, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import {
   LIST_ENDS,
@@ -21,8 +20,11 @@ import {
   SCORE_ENDS,
   zmpopSpec,
 } from "./multi-pop.ts";
+import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import { parseScore } from "./scores.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { countedKeys, keyAt, KEYS, NO_KEYS, oneOf, token } from "./spec.ts";
 
 const INT64_MAX = 2 ** 63;

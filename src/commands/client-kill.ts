@@ -5,9 +5,11 @@ import { findUser } from "./acl-user.ts";
 import { isWord, parseInteger } from "./arguments.ts";
 import type { ClientType } from "./client-list.ts";
 import { clientType, parseClientType } from "./client-list.ts";
-import type { Plan, ServerPort, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
 
 interface Filters {
   id: number | bigint | null;

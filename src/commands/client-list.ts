@@ -2,10 +2,12 @@
 import { DATABASES } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isWord, parseInteger } from "./arguments.ts";
-import type { Plan, ServerPort, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import { isSubscriber } from "./pubsub.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
 
 /** The kinds of clients that Redis knows; here there are normal ones and subscribers. */
 export type ClientType = "normal" | "master" | "replica" | "pubsub";

@@ -3,9 +3,12 @@ import { SUBSCRIPTION_OVERHEAD_BYTES, TRACKED_PREFIXES_BYTES_MAX } from "../base
 import type { ErrorReply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";
 import { isWord, parseInteger } from "./arguments.ts";
-import type { CommandSpec, Plan, ServerPort, Session, TrackingOptions } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session, TrackingOptions } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS, oneOf, token } from "./spec.ts";
 
 type Options = { -readonly [Field in keyof TrackingOptions]: TrackingOptions[Field] } & {

@@ -6,9 +6,12 @@ import { planKill } from "./client-kill.ts";
 import { planInfo, planList } from "./client-list.ts";
 import { isPrintable, nameError, nameLengthError } from "./client-names.ts";
 import { cachingSpec, getredirSpec, trackinginfoSpec, trackingSpec } from "./client-tracking.ts";
-import type { CommandSpec, Plan, ServerPort, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
 import { answer, help } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS, oneOf, token } from "./spec.ts";
 
 function planSetName(args: readonly string[], session: Session): Plan {

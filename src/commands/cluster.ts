@@ -11,10 +11,13 @@ import { OK } from "../base/reply.ts";
 import { HASH_SLOTS, hashSlot } from "../base/hash-slot.ts";
 import { shareSlots } from "./advertised-slots.ts";
 import { isWord } from "./arguments.ts";
-import type { ClientNode, CommandSpec, Plan, ServerPort, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { ClientNode, Plan } from "./plan.ts";
 import { answer, help } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
 import { isCutOff } from "./server-state.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS } from "./spec.ts";
 
 const DISABLED = answer(errors.CLUSTER_DISABLED);

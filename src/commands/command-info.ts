@@ -1,7 +1,8 @@
 /** Specs as COMMAND INFO and COMMAND DOCS show them, in Redis's shape. */
 import type { Reply } from "../base/reply.ts";
 import { status } from "../base/reply.ts";
-import type { ArgumentSpec, CommandSpec, KeySpec } from "./contract.ts";
+import type { ArgumentSpec, KeySpec } from "./metadata.ts";
+import type { CommandSpec } from "./spec.ts";
 
 /** All categories of a command: those of its spec and those that follow from its flags. */
 export function categoriesOf({ flags, categories }: CommandSpec): readonly string[] {

@@ -1,6 +1,7 @@
 /** The keys in a command's arguments, found by its key specs alone. */
 import { parseInteger } from "./arguments.ts";
-import type { CommandSpec, KeySpec } from "./contract.ts";
+import type { KeySpec } from "./metadata.ts";
+import type { CommandSpec } from "./spec.ts";
 
 /** A key and what the command does with it. */
 export interface FoundKey {

@@ -6,9 +6,10 @@ import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { isWord } from "./arguments.ts";
 import { categoriesOf, docsReply, infoReply } from "./command-info.ts";
 import { findKeys } from "./command-keys.ts";
-import type { CommandSpec, Plan } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
 import { answer, help } from "./plans.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS, oneOf } from "./spec.ts";
 
 /** The table, which has COMMAND itself as a row and so is only there once COMMAND is. */

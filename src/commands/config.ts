@@ -4,9 +4,11 @@ import type { Reply } from "../base/reply.ts";
 import { errorReply, OK } from "../base/reply.ts";
 import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { defaultUser } from "./acl-user.ts";
-import type { CommandSpec, Plan, ServerPort } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
 import { answer, help } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS } from "./spec.ts";
 
 /**

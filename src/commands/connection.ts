@@ -4,11 +4,14 @@ import { OK, status } from "../base/reply.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
 import { DEFAULT_USER, defaultUser, needsLogin } from "./acl-user.ts";
 import { parseDatabase } from "./arguments.ts";
-import type { CommandSpec, Plan, ServerPort, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import { enterDatabase } from "./hello.ts";
+import type { Plan } from "./plan.ts";
 import { answer, inScript } from "./plans.ts";
 import { isRestricted } from "./pubsub.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS } from "./spec.ts";
 
 const NOT_IN_CLUSTER_MODE = answer(errors.SELECT_IN_CLUSTER_MODE);

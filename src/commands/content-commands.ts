@@ -16,10 +16,11 @@ import type { Item } from "../machine/keyspace/item.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
 import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { parseInteger } from "./arguments.ts";
-import type { ArgumentSpec, CommandSpec } from "./contract.ts";
 import { parseCursor } from "./cursor.ts";
 import * as errors from "./error-replies.ts";
+import type { ArgumentSpec } from "./metadata.ts";
 import { parseFilters } from "./scan.ts";
+import type { CommandSpec } from "./spec.ts";
 import { KEY } from "./spec.ts";
 
 export type Run = NonNullable<CommandSpec["run"]>;

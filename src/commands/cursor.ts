@@ -13,9 +13,10 @@ import { GROUPS_MAX } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { LockListOperation } from "../machine/locks/lock-operation.ts";
 import type { ScanOperation } from "../machine/operation.ts";
-import type { EveryGroupPlan, Plan, ServerPort } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { EveryGroupPlan, Plan } from "./plan.ts";
 import { firstError } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
 
 /** Groups a cursor can name. */
 const CURSOR_GROUPS = BigInt(GROUPS_MAX);

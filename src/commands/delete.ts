@@ -1,7 +1,7 @@
 /** DEL, UNLINK, DELEX, DELIFEQ: deleting keys; of a lock, releasing it. */
 import { isWord } from "./arguments.ts";
-import type { CommandSpec, Parsed } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { CommandSpec, Parsed } from "./spec.ts";
 import { ALL_KEYS, FIRST_KEY, KEY, keyAt, KEYS, keysToEnd, oneOf } from "./spec.ts";
 
 const several = {

@@ -23,7 +23,7 @@ import {
 } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { errorReply, limitReply } from "../base/reply.ts";
-import type { Denial } from "./contract.ts";
+import type { Denial } from "./session.ts";
 
 export {
   INCREMENT_OVERFLOW,

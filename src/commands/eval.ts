@@ -1,8 +1,11 @@
 /** EVAL, EVALSHA, EVAL_RO, EVALSHA_RO: scripts, run in the group of their keys. */
 import { parseInteger } from "./arguments.ts";
-import type { CommandSpec, Plan, ServerPort, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { countedKeys, NO_KEYS } from "./spec.ts";
 
 const SHA1_DIGITS = 40;

@@ -3,8 +3,8 @@ import { EXPIRE_MS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import type { ExpireOperation } from "../machine/operation.ts";
 import { isWord, parseInteger } from "./arguments.ts";
-import type { CommandSpec } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { CommandSpec } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt, oneOf, token } from "./spec.ts";
 
 const INT64_MIN_SECONDS = -(2n ** 63n) / 1000n;

@@ -1,9 +1,10 @@
 /** FLUSHDB, FLUSHALL: deletes every key of one database or of all, in every group. */
 import { DATABASES } from "../base/limits.ts";
 import { isWord } from "./arguments.ts";
-import type { CommandSpec, Plan } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
 import { answer, inScript, mergeOk } from "./plans.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS, oneOf, token } from "./spec.ts";
 
 /** ASYNC and SYNC differ in Redis in who frees the memory; here a flush never waits for that. */

@@ -1,5 +1,5 @@
 /** GET, GETDEL, STRLEN, MGET: reading strings. */
-import type { CommandSpec } from "./contract.ts";
+import type { CommandSpec } from "./spec.ts";
 import { ALL_KEYS, FIRST_KEY, KEY, keyAt, KEYS, keysToEnd } from "./spec.ts";
 
 export const getSpec = {

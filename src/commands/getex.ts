@@ -1,10 +1,10 @@
 /** GETEX: reads a string and changes its lease. */
 import type { ExpireMode } from "../machine/operation.ts";
 import { isWord, parseExpireTime } from "./arguments.ts";
-import type { CommandSpec, Parsed } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import type { LeaseWord } from "./set.ts";
 import { LEASE_ARGUMENTS, leaseWordOf, modeOf, unitOf } from "./set.ts";
+import type { CommandSpec, Parsed } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt, oneOf, token } from "./spec.ts";
 
 /** Redis looks for the key before it reads the lease, so an absent key answers nil in any case. */

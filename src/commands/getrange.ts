@@ -4,8 +4,8 @@ import { FEATURES } from "../machine/feature-level.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
 import { valueOf } from "../machine/keyspace/string-operations.ts";
 import { parseInteger } from "./arguments.ts";
-import type { CommandSpec } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { CommandSpec } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
 
 function run(

@@ -17,10 +17,10 @@ import {
   SCAN_ARGUMENTS,
   scanning,
 } from "./content-commands.ts";
-import type { CommandSpec } from "./contract.ts";
 import { drawing } from "./draw.ts";
 import * as errors from "./error-replies.ts";
 import { addLongDoubles, formatLongDouble, parseLongDouble } from "./long-double.ts";
+import type { CommandSpec } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt, token } from "./spec.ts";
 
 /** Writes fields, all or none: their names and values in turn. Answers how many are new. */

@@ -8,11 +8,14 @@ import type { User } from "./acl-user.ts";
 import { DEFAULT_USER, defaultUser, findUser, needsLogin } from "./acl-user.ts";
 import { isWord, parseInteger } from "./arguments.ts";
 import { nameError } from "./client-names.ts";
-import type { CommandSpec, Plan, ServerPort, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import { REDIS_VERSION } from "./redis-version.ts";
 import { isOpenDiscovery } from "./sentinel.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS } from "./spec.ts";
 
 interface Credentials {

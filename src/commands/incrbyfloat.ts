@@ -4,9 +4,9 @@ import { FEATURES } from "../machine/feature-level.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
 import { put } from "../machine/keyspace/string-operations.ts";
 import { isNoString } from "../machine/locks/lock-facts.ts";
-import type { CommandSpec } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import { addLongDoubles, formatLongDouble, parseLongDouble } from "./long-double.ts";
+import type { CommandSpec } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
 
 function run(keyspace: Keyspace, [, key = "", by = ""]: readonly string[], db: number): Reply {

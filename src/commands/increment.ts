@@ -1,7 +1,7 @@
 /** INCR, INCRBY, DECR, DECRBY, APPEND: changing a string in place. */
 import { parseInteger } from "./arguments.ts";
-import type { CommandSpec, Parsed } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { CommandSpec, Parsed } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
 
 const INT64_MIN = -(2n ** 63n);

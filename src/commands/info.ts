@@ -5,12 +5,15 @@
 import { isTenantDatabase, shownDatabase } from "../machine/namespace.ts";
 import { reportedSlots } from "./advertised-slots.ts";
 import { clientType } from "./client-list.ts";
-import type { CommandSpec, Plan, ServerPort, Session } from "./contract.ts";
 import { modeOf } from "./hello.ts";
+import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import { REDIS_VERSION } from "./redis-version.ts";
 import { isOpenDiscovery } from "./sentinel.ts";
+import type { ServerPort } from "./server-port.ts";
 import { isCutOff } from "./server-state.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS } from "./spec.ts";
 
 type Field = readonly [name: string, value: string | number];

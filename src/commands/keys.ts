@@ -1,7 +1,7 @@
 /** EXISTS, TYPE, TOUCH, RENAME, RENAMENX, COPY: keys whatever they hold. */
 import { isWord, parseDatabase } from "./arguments.ts";
-import type { CommandSpec, Parsed } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { CommandSpec, Parsed } from "./spec.ts";
 import { ALL_KEYS, FIRST_KEY, KEY, keyAt, KEYS, keysToEnd, token } from "./spec.ts";
 
 const counting = {

@@ -7,8 +7,8 @@ import { bytesOf, List, scanError } from "../machine/keyspace/list.ts";
 import { isWord, parseInteger } from "./arguments.ts";
 import type { Place, Run } from "./content-commands.ts";
 import { apply, changing, NO_GROWTH, placeOf, reading, tellEvent } from "./content-commands.ts";
-import type { CommandSpec } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { CommandSpec } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt, oneOf, token } from "./spec.ts";
 
 type End = "left" | "right";

@@ -5,11 +5,13 @@ import type { LockAcquireAllOperation } from "../machine/locks/lock-operation.ts
 import { acquireAllOperation } from "../machine/locks/lock-operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
 import { parseInteger } from "./arguments.ts";
-import type { CommandSpec, Plan, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import { OWNER, TTL } from "./lock-arguments.ts";
 import { CLAIM_ARGUMENTS, DATA, parseClaim } from "./lock-acquire-options.ts";
+import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { countedKeys, KEYS, NO_KEYS } from "./spec.ts";
 
 /** A key named twice is taken once. */

@@ -8,10 +8,10 @@ import {
 import type { ErrorReply } from "../base/reply.ts";
 import type { Asker, Acquisition } from "../machine/locks/lock-operation.ts";
 import { parseExpireTime } from "./arguments.ts";
-import type { ArgumentSpec } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import type { GivenOptions, OptionList } from "./lock-arguments.ts";
 import { parseBounded, parseWait, readOptions, WAIT } from "./lock-arguments.ts";
+import type { ArgumentSpec } from "./metadata.ts";
 import { oneOf, token } from "./spec.ts";
 
 /** The client of a request that has none: in a script, and until the server fills it in. */

@@ -3,11 +3,14 @@ import type { ErrorReply } from "../base/reply.ts";
 import type { LockAcquireOperation } from "../machine/locks/lock-operation.ts";
 import { acquireOperation } from "../machine/locks/lock-operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
-import type { CommandSpec, Plan, ServerPort, Session } from "./contract.ts";
 import { OWNER, TTL } from "./lock-arguments.ts";
 import { CLAIM_ARGUMENTS, DATA, parseClaim } from "./lock-acquire-options.ts";
 import { ticketText } from "./lock-ticket.ts";
+import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt, token } from "./spec.ts";
 
 function parseAcquire(

@@ -2,8 +2,8 @@
 import { LOCK_WAIT_MS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { isWord, parseInteger } from "./arguments.ts";
-import type { ArgumentSpec } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { ArgumentSpec } from "./metadata.ts";
 
 /** The options of a command, and how many arguments follow: none, one, or the three of `PERMITS n OF m`. */
 export type OptionList<Word extends string> = readonly (readonly [

@@ -2,9 +2,11 @@
 import type { ErrorReply } from "../base/reply.ts";
 import type { LockBreakOperation } from "../machine/locks/lock-operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
-import type { CommandSpec, Plan, Session } from "./contract.ts";
 import { readOptions } from "./lock-arguments.ts";
+import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
 
 type Kind = LockBreakOperation["kind"];

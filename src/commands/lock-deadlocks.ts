@@ -2,8 +2,9 @@
 import { LOCK_EDGES_SHOWN_MAX } from "../base/limits.ts";
 import type { MapReply, Reply } from "../base/reply.ts";
 import type { LockEdge } from "../machine/locks/lock-event.ts";
-import type { CommandSpec, LockPlan } from "./contract.ts";
+import type { LockPlan } from "./plan.ts";
 import { firstError } from "./plans.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS } from "./spec.ts";
 
 /**

@@ -1,7 +1,7 @@
 /** LOCK.HELP: the commands of locks, for those who sit at a terminal. */
 import { status } from "../base/reply.ts";
-import type { CommandSpec } from "./contract.ts";
 import { answer } from "./plans.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS } from "./spec.ts";
 
 /** Per command: the arguments, and what it does. A test compares them with the specs. */

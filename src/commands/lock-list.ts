@@ -6,11 +6,13 @@ import {
 } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import type { LockListOperation } from "../machine/locks/lock-operation.ts";
-import type { CommandSpec, Plan, ServerPort } from "./contract.ts";
 import { END_OF_CURSOR, parseCursor, planPage } from "./cursor.ts";
 import * as errors from "./error-replies.ts";
 import { parseBounded, readOptions } from "./lock-arguments.ts";
+import type { Plan } from "./plan.ts";
 import { answer, inScript } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS, oneOf, token } from "./spec.ts";
 
 const OPTIONS = [

@@ -5,10 +5,13 @@ import { isError } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { LockQueueOperation } from "../machine/locks/lock-operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
-import type { CommandSpec, Parsed, Plan, ServerPort, Session } from "./contract.ts";
 import { OWNER, parseBounded, readOptions, tokenError } from "./lock-arguments.ts";
 import { ticketText } from "./lock-ticket.ts";
+import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec, Parsed } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
 
 const shape = {

@@ -3,10 +3,10 @@ import { EXPIRE_MS_MAX, LOCK_PERMITS_MAX, LOCK_WAITERS_MAX } from "../base/limit
 import type { ErrorReply } from "../base/reply.ts";
 import type { LockPolicy } from "../machine/locks/lock-operation.ts";
 import { isWord } from "./arguments.ts";
-import type { CommandSpec, Parsed } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import { parseBounded, readOptions } from "./lock-arguments.ts";
 import { DELAY, parseDelay } from "./lock-acquire-options.ts";
+import type { CommandSpec, Parsed } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt, oneOf, token } from "./spec.ts";
 
 const OPTIONS = [

@@ -1,9 +1,9 @@
 /** LOCK.RELEASE and LOCK.RENEW: what a holder does with its lock. */
 import { EXPIRE_MS_MAX } from "../base/limits.ts";
 import { parseInteger } from "./arguments.ts";
-import type { CommandSpec, Parsed } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import { OWNER, readOptions, TOKEN, tokenError, TTL } from "./lock-arguments.ts";
+import type { CommandSpec, Parsed } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt, token } from "./spec.ts";
 
 const RELEASE_OPTIONS = [

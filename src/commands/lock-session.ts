@@ -1,8 +1,9 @@
 /** LOCK.SESSION: a name for what belongs to a connection, so that it outlives a broken one. */
-import type { CommandSpec, Plan } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import { readOptions } from "./lock-arguments.ts";
+import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS } from "./spec.ts";
 
 function planSession(args: readonly string[]): Plan {

@@ -7,10 +7,13 @@ import type { Keyspace } from "../machine/keyspace/keyspace.ts";
 import { isTicketNumber, ticketId, ticketOrigin } from "../machine/locks/ticket-id.ts";
 import { keyOfTicket } from "../machine/locks/tickets.ts";
 import { contextOf } from "./acl-log.ts";
-import type { CommandSpec, Plan, ServerPort, Session, TicketCheck } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import { parseWait, readOptions, WAIT } from "./lock-arguments.ts";
+import type { Plan, TicketCheck } from "./plan.ts";
 import { answer } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { FIRST_KEY, keyAt, NO_KEYS } from "./spec.ts";
 
 interface Ticket {

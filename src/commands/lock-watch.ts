@@ -2,9 +2,10 @@
 import { LOCK_WATCH_MS_DEFAULT } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
-import type { CommandSpec, LockPlan, Plan } from "./contract.ts";
 import { parseBounded, parseWait, readOptions, WAIT } from "./lock-arguments.ts";
+import type { LockPlan, Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
+import type { CommandSpec } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
 
 type WatchPlan = Extract<LockPlan, { readonly kind: "lock-watch" }>;

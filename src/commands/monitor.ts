@@ -2,8 +2,10 @@
 import { VALUE_BYTES_MAX } from "../base/limits.ts";
 import { OK } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
-import type { CommandSpec, ServerPort, Session } from "./contract.ts";
 import { answer } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS } from "./spec.ts";
 
 const SHORT: ReadonlyMap<string, string> = new Map([

@@ -1,6 +1,6 @@
 /** MSET, MSETNX: several strings at once. */
-import type { CommandSpec, Parsed } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { CommandSpec, Parsed } from "./spec.ts";
 import { keysToEnd } from "./spec.ts";
 
 const PAIRS = {

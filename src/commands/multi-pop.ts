@@ -8,9 +8,10 @@ import { SortedSet } from "../machine/keyspace/sorted-set.ts";
 import { isWord, parseInteger } from "./arguments.ts";
 import type { Place, Run } from "./content-commands.ts";
 import { apply, NO_GROWTH, placeOf } from "./content-commands.ts";
-import type { ArgumentSpec, CommandSpec } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import { pop } from "./list.ts";
+import type { ArgumentSpec } from "./metadata.ts";
+import type { CommandSpec } from "./spec.ts";
 import { countedKeys, KEYS, NO_KEYS, oneOf, token } from "./spec.ts";
 
 /** `numkeys key [key …] end [COUNT count]`, where an element is taken from the first end or from the last one. */

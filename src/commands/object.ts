@@ -1,7 +1,7 @@
 /** OBJECT: how a value is kept. */
-import type { CommandSpec, Parsed } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import { help } from "./plans.ts";
+import type { CommandSpec, Parsed } from "./spec.ts";
 import { keyAt, NO_KEYS } from "./spec.ts";
 
 const KEY = { name: "key", type: "key", keySpecIndex: 0 } as const;

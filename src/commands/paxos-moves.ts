@@ -13,10 +13,12 @@ import { foundedGroups, leftFor } from "../machine/cluster-map.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { CommandOperation } from "../machine/operation.ts";
 import { isWord, parseInteger } from "./arguments.ts";
-import type { CommandSpec, GroupPlan, Plan, ServerPort } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import { changeMapOperation, mapOfReply, READ_MAP } from "./map-operations.ts";
+import type { GroupPlan, Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS, token } from "./spec.ts";
 
 function askMap(operation: CommandOperation, finish: (reply: Reply) => Reply): GroupPlan {

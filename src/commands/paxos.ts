@@ -8,9 +8,10 @@ import { GROUPS_MAX, NODE_ID_MAX } from "../base/limits.ts";
 import { OK, type ErrorReply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { parseInteger } from "./arguments.ts";
-import type { CommandSpec, Plan } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS } from "./spec.ts";
 
 /** Reads a node id, or says what is wrong with it. */

@@ -3,8 +3,9 @@ import type { Reply } from "../base/reply.ts";
 import { isError, OK } from "../base/reply.ts";
 import { isWrite } from "../machine/operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
-import type { Plan, RefusedIfPresent } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
+import type { RefusedIfPresent } from "./spec.ts";
 
 /** The answer to a script that calls what only a connection can. */
 export const NOT_ALLOWED_IN_SCRIPT: ScriptCommand = {

@@ -20,17 +20,12 @@ import { FEATURES } from "../machine/feature-level.ts";
 import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { bareName, isTenantDatabase, nameIn, namesIn, ownerOf } from "../machine/namespace.ts";
 import { namesInRange, reportedSlots } from "./advertised-slots.ts";
-import type {
-  CommandSpec,
-  Plan,
-  PublishPlan,
-  ServerPort,
-  Session,
-  SubscriptionPlan,
-  Subscriptions,
-} from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan, PublishPlan, SubscriptionPlan } from "./plan.ts";
 import { answer, help, inScript } from "./plans.ts";
+import type { ServerPort, Subscriptions } from "./server-port.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { ALL_KEYS, FIRST_KEY, keyAt, keysToEnd, NO_KEYS } from "./spec.ts";
 
 /** The channels of lock events begin with this. */

@@ -3,10 +3,13 @@ import type { SlotRange } from "../base/hash-slot.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { namesInRange, pagesInRange, reportedSlots } from "./advertised-slots.ts";
 import { isWord, parseInteger } from "./arguments.ts";
-import type { CommandSpec, EveryGroupPlan, Plan, ServerPort, Session } from "./contract.ts";
 import { END_OF_CURSOR, parseCursor, planPage } from "./cursor.ts";
 import * as errors from "./error-replies.ts";
+import type { EveryGroupPlan, Plan } from "./plan.ts";
 import { answer, firstError, inScript, mergeSum } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS } from "./spec.ts";
 
 /** Keys looked at in one step without COUNT, and the most that one step may be asked for. */

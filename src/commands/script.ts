@@ -4,9 +4,11 @@ import { FEATURES } from "../machine/feature-level.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import { SCRIPTS_KNOWN } from "../machine/script-cache.ts";
 import { isWord } from "./arguments.ts";
-import type { CommandSpec, Plan, ServerPort } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
 import { answer, firstError, help, mergeOk } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS, oneOf, token } from "./spec.ts";
 
 function planLoad(args: readonly string[], db: number, server: ServerPort): Plan {

@@ -6,9 +6,12 @@ import type { Reply } from "../base/reply.ts";
 import { NIL_ARRAY } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { isWord } from "./arguments.ts";
-import type { ClientNode, CommandSpec, Plan, ServerPort, Session } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { ClientNode, Plan } from "./plan.ts";
 import { answer, help } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS } from "./spec.ts";
 import { isCutOff } from "./server-state.ts";
 

@@ -1,9 +1,11 @@
 /** TIME, LASTSAVE, ROLE, WAIT, WAITAOF, SHUTDOWN: the node as a whole. */
 import type { ErrorReply } from "../base/reply.ts";
 import { isWord, parseInteger } from "./arguments.ts";
-import type { CommandSpec, Plan, ServerPort } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS, oneOf, token } from "./spec.ts";
 
 function planTime(server: ServerPort): Plan {

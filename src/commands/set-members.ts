@@ -20,9 +20,9 @@ import {
   store,
   tellEvent,
 } from "./content-commands.ts";
-import type { CommandSpec } from "./contract.ts";
 import { drawing } from "./draw.ts";
 import * as errors from "./error-replies.ts";
+import type { CommandSpec } from "./spec.ts";
 import { ALL_KEYS, countedKeys, FIRST_KEY, KEY, keyAt, KEYS, keysToEnd, NO_KEYS } from "./spec.ts";
 
 /** `event` tells of it; null leaves that to the caller. */

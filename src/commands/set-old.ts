@@ -2,7 +2,7 @@
 import type { Millis } from "../base/ids.ts";
 import type { SetOperation, ValueCondition } from "../machine/operation.ts";
 import { parseExpireTime } from "./arguments.ts";
-import type { CommandSpec, Parsed } from "./contract.ts";
+import type { CommandSpec, Parsed } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
 
 const VALUE = { name: "value", type: "string" } as const;

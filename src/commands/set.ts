@@ -2,8 +2,8 @@
 import type { ErrorReply } from "../base/reply.ts";
 import type { ExpireMode, SetOperation, ValueCondition } from "../machine/operation.ts";
 import { isWord, parseExpireTime } from "./arguments.ts";
-import type { CommandSpec } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { CommandSpec } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt, oneOf, token } from "./spec.ts";
 
 /**

@@ -7,8 +7,8 @@ import type { Keyspace } from "../machine/keyspace/keyspace.ts";
 import { put } from "../machine/keyspace/string-operations.ts";
 import { isNoString } from "../machine/locks/lock-facts.ts";
 import { parseInteger } from "./arguments.ts";
-import type { CommandSpec } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { CommandSpec } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
 
 /** Redis rejects longer strings too, so a script handles that error as in Redis and is not rolled back. */

@@ -1,10 +1,13 @@
 /** SLOWLOG: the commands that took longest from being read to being answered. */
 import { OK } from "../base/reply.ts";
 import { parseInteger } from "./arguments.ts";
-import type { CommandSpec, Plan, ServerPort, SlowEntry } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
 import { answer, help } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS } from "./spec.ts";
+import type { SlowEntry } from "./statistics.ts";
 
 const COUNT_DEFAULT = 10;
 

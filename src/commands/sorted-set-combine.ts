@@ -15,9 +15,10 @@ import {
   parseCountLimit,
   store,
 } from "./content-commands.ts";
-import type { ArgumentSpec, CommandSpec } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { ArgumentSpec } from "./metadata.ts";
 import { parseScore, shown } from "./scores.ts";
+import type { CommandSpec } from "./spec.ts";
 import { countedKeys, keyAt, KEYS, NO_KEYS, oneOf, token } from "./spec.ts";
 
 type Way = "union" | "inter" | "diff";

@@ -18,9 +18,9 @@ import {
   scanning,
   store,
 } from "./content-commands.ts";
-import type { ArgumentSpec, CommandSpec } from "./contract.ts";
 import { drawing } from "./draw.ts";
 import * as errors from "./error-replies.ts";
+import type { ArgumentSpec } from "./metadata.ts";
 import type { Range } from "./scores.ts";
 import { double, lexRange, parseScore, rankRange, scoreRange, shown } from "./scores.ts";
 import {
@@ -32,6 +32,7 @@ import {
   zunionSpec,
   zunionstoreSpec,
 } from "./sorted-set-combine.ts";
+import type { CommandSpec } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt, oneOf, token } from "./spec.ts";
 import { formatDouble } from "../resp/double.ts";
 

@@ -1,44 +1,86 @@
-/** Short words for what most specs say about their keys and arguments. */
-import type { ArgumentSpec, KeySpec } from "./contract.ts";
+/** The definition of a command, and shorthands for writing its metadata. */
+import type { ErrorReply, Reply } from "../base/reply.ts";
+import type { Keyspace } from "../machine/keyspace/keyspace.ts";
+import type { Operation } from "../machine/operation.ts";
+import type { ScriptCommand } from "../machine/script/port.ts";
+import type { ArgumentSpec, CommandMetadata, KeySpec } from "./metadata.ts";
+import type { Plan } from "./plan.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
 
-/** No keys. */
+/**
+ * A command or subcommand: its metadata and its handlers. A handler is called only if the arity is correct. `args[0]`
+ * is the command name as the client sent it, and `args[1]` is the name of a subcommand.
+ */
+export interface CommandSpec extends CommandMetadata {
+  readonly subcommands?: readonly CommandSpec[];
+  /**
+   * Validates and executes a data command that is logged verbatim. A write runs on every replica when its log entry is
+   * applied; a read runs only on the node that serves it.
+   */
+  readonly run?: (keyspace: Keyspace, args: readonly string[], db: number) => Reply;
+  /** Parses a data command that has its own kind of operation. */
+  readonly parse?: (args: readonly string[], db: number) => Parsed;
+  /** Handles a call from a script, for commands that have neither `run` nor `parse`. */
+  readonly script?: (args: readonly string[], db: number) => ScriptCommand;
+  /**
+   * The feature level from which the command may appear in the log and in scripts, see `feature-level.ts`. Every new
+   * command needs one, because scripts on older nodes would fail with an unknown-command error.
+   */
+  readonly level?: number;
+  /** Plans a command that needs the session, the server or several groups. It takes precedence over `run` and `parse`. */
+  readonly plan?: (args: readonly string[], session: Session, server: ServerPort) => Plan;
+}
+
+export type Parsed = Operation | ErrorReply | RefusedIfPresent;
+
+/**
+ * An argument error that is reported only if the key exists, because Redis validates some options after the key lookup.
+ * If `operation` returns nil, 0 or an error, that result is the reply; otherwise the reply is `refusal`.
+ */
+export interface RefusedIfPresent {
+  readonly kind: "refused-if-present";
+  readonly operation: Operation;
+  readonly refusal: ErrorReply;
+}
+
 export const NO_KEYS = [0, 0, 0] as const;
 
-/** The first argument is the one key. */
+/** The first argument is the only key. */
 export const FIRST_KEY = [1, 1, 1] as const;
 
 /** Every argument is a key. */
 export const ALL_KEYS = [1, -1, 1] as const;
 
-/** One key at an index. */
+/** A single key at argument index `begin`. */
 export function keyAt(begin: number, flags: readonly string[], notes?: string): KeySpec {
   const find = { kind: "range", last: 0, step: 1 } as const;
   return notes === undefined ? { flags, begin, find } : { flags, begin, find, notes };
 }
 
-/** Keys from the first argument to the last, each `step`th argument. */
+/** Every `step`th argument is a key, starting with the first. */
 export function keysToEnd(flags: readonly string[], step = 1): KeySpec {
   return { flags, begin: 1, find: { kind: "range", last: -1, step } };
 }
 
-/** A count at an index, then as many keys. */
+/** A key count at argument index `begin`, followed by that many keys. */
 export function countedKeys(begin: number, flags: readonly string[], notes?: string): KeySpec {
   const find = { kind: "keynum" } as const;
   return notes === undefined ? { flags, begin, find } : { flags, begin, find, notes };
 }
 
-/** The argument that is the key of the first key spec. */
+/** A key argument that belongs to the first key specification. */
 export const KEY: ArgumentSpec = { name: "key", type: "key", keySpecIndex: 0 };
 
 /** One or more keys. */
 export const KEYS: ArgumentSpec = { name: "key", type: "key", keySpecIndex: 0, multiple: true };
 
-/** A keyword. */
+/** A keyword argument without a value, such as NX. */
 export function token(word: string, more: Partial<ArgumentSpec> = {}): ArgumentSpec {
   return { name: word.toLowerCase(), type: "pure-token", token: word, ...more };
 }
 
-/** One of several forms. */
+/** A choice between mutually exclusive arguments. */
 export function oneOf(
   name: string,
   forms: readonly ArgumentSpec[],

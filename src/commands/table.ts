@@ -20,14 +20,6 @@ import type { Catalog } from "./command.ts";
 import { commandSpec } from "./command.ts";
 import { configSpec } from "./config.ts";
 import { echoSpec, pingSpec, quitSpec, resetSpec, selectSpec } from "./connection.ts";
-import type {
-  CommandSpec,
-  Parsed,
-  Plan,
-  RefusedIfPresent,
-  ServerPort,
-  Session,
-} from "./contract.ts";
 import { findKeys } from "./command-keys.ts";
 import { delSpec, delexSpec, delifeqSpec, unlinkSpec } from "./delete.ts";
 import * as errors from "./error-replies.ts";
@@ -39,6 +31,9 @@ import { getexSpec } from "./getex.ts";
 import { getrangeSpec, substrSpec } from "./getrange.ts";
 import { hashSpecs } from "./hash.ts";
 import { listSpecs } from "./list.ts";
+import type { Plan } from "./plan.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
 import { setSpecs } from "./set-members.ts";
 import { sortedSetSpecs } from "./sorted-set.ts";
 import { authSpec, helloSpec } from "./hello.ts";
@@ -103,6 +98,7 @@ import { isOfSentinel, isOpenDiscovery, sentinelSpec } from "./sentinel.ts";
 import { setSpec } from "./set.ts";
 import { setrangeSpec } from "./setrange.ts";
 import { slowlogSpec } from "./slowlog.ts";
+import type { CommandSpec, Parsed, RefusedIfPresent } from "./spec.ts";
 import { argumentsCost, replyCost } from "./tenant-cost.ts";
 import { tenantSpec } from "./tenant.ts";
 import { isForTenants } from "./tenant-access.ts";

@@ -5,7 +5,7 @@
  * Every replica checks the calls of a script against this as it applies the entry. So for a command that scripts may
  * call, this may change with a feature level only.
  */
-import type { CommandSpec } from "./contract.ts";
+import type { CommandSpec } from "./spec.ts";
 
 const OWN: ReadonlySet<string> = new Set([
   ...["keys", "randomkey", "scan", "dbsize", "flushdb", "flushall", "object|help"],

@@ -6,7 +6,8 @@
  */
 import { REPLY_BYTES_MAX, TENANT_REQUEST_BYTES } from "../base/limits.ts";
 import { replyBytes } from "../machine/reply-content.ts";
-import type { Plan, TenantPort } from "./contract.ts";
+import type { Plan } from "./plan.ts";
+import type { TenantPort } from "./server-port.ts";
 
 /** An argument costs as much as this many bytes, even if it is empty. */
 const ARGUMENT_BYTES = 64;

@@ -28,9 +28,11 @@ import { findUser, userNames } from "../machine/users.ts";
 import { askGroup, recordOf, recordReply } from "./acl.ts";
 import { userOf } from "./acl-user.ts";
 import { parseInteger } from "./arguments.ts";
-import type { CommandSpec, Plan, ServerPort } from "./contract.ts";
 import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
 import { answer, help, mergeOk } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS } from "./spec.ts";
 
 const LIMITS = ["rate", "locks", "waiters", "lease", "bytes"] as const;

@@ -11,10 +11,13 @@ import { versionOf } from "../machine/keyspace/key-operations.ts";
 import { elementOperation } from "../machine/locks/elements.ts";
 import type { Operation, WatchedKey } from "../machine/operation.ts";
 import { evalOperation, isWrite } from "../machine/operation.ts";
-import type { CommandSpec, Plan, ServerPort, Session, Transaction } from "./contract.ts";
 import * as errors from "./error-replies.ts";
 import { foreseeLogin } from "./hello.ts";
+import type { Plan } from "./plan.ts";
 import { answer, inScript, NOT_ALLOWED_IN_SCRIPT } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { Session, Transaction } from "./session.ts";
+import type { CommandSpec } from "./spec.ts";
 import { ALL_KEYS, KEYS, keysToEnd, NO_KEYS } from "./spec.ts";
 
 /** The memory of an argument, or of a command, beside its bytes. */

@@ -1,5 +1,5 @@
 /** TTL, PTTL, EXPIRETIME, PEXPIRETIME: how long a key has left, -1 without lease, -2 without key. */
-import type { CommandSpec } from "./contract.ts";
+import type { CommandSpec } from "./spec.ts";
 import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
 
 const shape = {

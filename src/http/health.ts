@@ -1,5 +1,5 @@
 /** Readiness: a node that cannot serve all groups says why, and gets no clients. */
-import type { ServerPort } from "../commands/contract.ts";
+import type { ServerPort } from "../commands/server-port.ts";
 
 export type Phase = "starting" | "serving" | "stopping";
 

@@ -3,8 +3,9 @@ import type { FastifyRequest } from "fastify";
 import { formatEndpoint } from "../base/address.ts";
 import type { User } from "../commands/acl-user.ts";
 import { DEFAULT_USER, defaultUser, findUser } from "../commands/acl-user.ts";
-import type { CommandSpec, Refusal, ServerPort } from "../commands/contract.ts";
 import { notPermitted } from "../commands/error-replies.ts";
+import type { Refusal, ServerPort } from "../commands/server-port.ts";
+import type { CommandSpec } from "../commands/spec.ts";
 import { problemOf, type Problem } from "./problem.ts";
 
 type Credentials = readonly [name: string, password: string];

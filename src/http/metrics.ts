@@ -5,7 +5,7 @@
  * Labels take few values: groups, databases, tenants, and names of commands that there are.
  */
 import { collectDefaultMetrics, Counter, Gauge, Registry } from "prom-client";
-import type { ServerPort } from "../commands/contract.ts";
+import type { ServerPort } from "../commands/server-port.ts";
 import { ALL } from "../commands/table.ts";
 import { usageByLimit } from "../commands/tenant.ts";
 import type { LockEvent, LockEventKind } from "../machine/locks/lock-event.ts";

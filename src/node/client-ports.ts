@@ -1,6 +1,6 @@
 /** The ports for clients: which there are, on which addresses, and what is shown on those with TLS. */
 import { networkInterfaces } from "node:os";
-import type { Door } from "../commands/contract.ts";
+import type { Door } from "../commands/session.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Settings } from "../config/settings.ts";
 import type { HttpServer } from "../http/http-server.ts";

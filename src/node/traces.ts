@@ -22,7 +22,7 @@ import { setGlobalErrorHandler, W3CTraceContextPropagator } from "@opentelemetry
 import { OTLPTraceExporter } from "@opentelemetry/exporter-trace-otlp-http";
 import { resourceFromAttributes } from "@opentelemetry/resources";
 import { BatchSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
-import type { SlowEntry } from "../commands/contract.ts";
+import type { SlowEntry } from "../commands/statistics.ts";
 import type { HttpRequestInfo, HttpTrace, HttpTraces } from "../http/request-traces.ts";
 import type { RequestStep } from "../group/request-trace.ts";
 

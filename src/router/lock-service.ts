@@ -9,7 +9,7 @@
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import { LOCK_WATCHERS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
-import type { LockStatistics } from "../commands/contract.ts";
+import type { LockStatistics } from "../commands/statistics.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { LockOutcome } from "../machine/locks/lock-event.ts";
 import { ticketId } from "../machine/locks/ticket-id.ts";

@@ -1,7 +1,7 @@
 /** Checks a blocked command again after its user's permissions have changed. */
 import { present } from "../base/assert.ts";
-import type { ServerPort } from "../commands/contract.ts";
 import { ticketCheck } from "../commands/lock-ticket.ts";
+import type { ServerPort } from "../commands/server-port.ts";
 import { denialOf, lookup } from "../commands/table.ts";
 import type { Connection } from "./connection.ts";
 import { TicketWait } from "./lock-ticket.ts";

@@ -5,9 +5,9 @@
 import { parseEndpoint } from "../base/address.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
-import type { ClientNode } from "../commands/contract.ts";
 import type { NodeStatus } from "../commands/paxos-status.ts";
 import { readStatus } from "../commands/paxos-status.ts";
+import type { ClientNode } from "../commands/plan.ts";
 import { masterOf } from "../commands/sentinel.ts";
 import type { Replica } from "../replica/replica.ts";
 

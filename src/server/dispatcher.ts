@@ -12,14 +12,9 @@ import type { GroupId } from "../base/ids.ts";
 import { LOCK_SHOWN_BYTES } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { noteScriptDenial } from "../commands/acl-log.ts";
-import type {
-  EveryGroupPlan,
-  GroupPlan,
-  Plan,
-  ServerPort,
-  StepsPlan,
-} from "../commands/contract.ts";
+import type { EveryGroupPlan, GroupPlan, Plan, StepsPlan } from "../commands/plan.ts";
 import { publish } from "../commands/pubsub.ts";
+import type { ServerPort } from "../commands/server-port.ts";
 import { planCommand } from "../commands/table.ts";
 import { isMoved, needsGuard } from "../machine/moves/guard.ts";
 import { keyNames, namesIn } from "../machine/namespace.ts";

@@ -3,7 +3,7 @@
  * pending, and at last.
  */
 import type { ErrorReply, Reply } from "../base/reply.ts";
-import type { LockPlan, TicketCheck } from "../commands/contract.ts";
+import type { LockPlan, TicketCheck } from "../commands/plan.ts";
 import { ticketId } from "../machine/locks/ticket-id.ts";
 import type { LockRequest } from "../router/lock-request.ts";
 import type { LockSession } from "../router/lock-session.ts";

@@ -11,7 +11,7 @@ import type { GroupId, Millis } from "../base/ids.ts";
 import type { Scheduler } from "../base/ports.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
-import type { LockPlan } from "../commands/contract.ts";
+import type { LockPlan } from "../commands/plan.ts";
 import { NOTHING, slotOf } from "../router/staleness-guard.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { RoutedSink } from "../router/lane.ts";

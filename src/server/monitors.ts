@@ -1,6 +1,7 @@
 /** The clients of MONITOR. */
 import { status } from "../base/reply.ts";
-import type { MonitorPort, Session } from "../commands/contract.ts";
+import type { MonitorPort } from "../commands/server-port.ts";
+import type { Session } from "../commands/session.ts";
 import { encodeReply } from "../resp/encoder.ts";
 import type { Connection } from "./connection.ts";
 

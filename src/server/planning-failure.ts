@@ -6,7 +6,7 @@
  * node after the other. A failed assertion still stops the node, and so does any exception after planning.
  */
 import { BugError } from "../base/assert.ts";
-import type { Plan } from "../commands/contract.ts";
+import type { Plan } from "../commands/plan.ts";
 import * as errors from "./error-replies.ts";
 
 /** The plan that replaces a command whose planning threw. Rethrows a {@link BugError}. */

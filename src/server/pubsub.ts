@@ -20,8 +20,10 @@ import {
   SUBSCRIPTIONS_BYTES_MAX,
 } from "../base/limits.ts";
 import type { ErrorReply, PushReply, Reply, StatusReply } from "../base/reply.ts";
-import type { Door, SubscriptionPlan, Subscriptions } from "../commands/contract.ts";
+import type { SubscriptionPlan } from "../commands/plan.ts";
 import { matchesChannel } from "../commands/pubsub.ts";
+import type { Subscriptions } from "../commands/server-port.ts";
+import type { Door } from "../commands/session.ts";
 import { notifiedKey } from "../machine/keyspace/key-events.ts";
 import { bareName, isTenantDatabase, nameIn, namesIn, ownerOf } from "../machine/namespace.ts";
 import type { Protocol } from "../resp/encoder.ts";

@@ -16,7 +16,7 @@ import {
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { defaultUser, findUser, needsLogin } from "../commands/acl-user.ts";
-import type { Door } from "../commands/contract.ts";
+import type { Door } from "../commands/session.ts";
 import type { Settings } from "../config/settings.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import type { UserRecord } from "../machine/users.ts";

@@ -1,5 +1,5 @@
 /** The mutable state of one connection that commands see. */
-import type { Door, Session, SessionAccess, Transaction, Watched } from "../commands/contract.ts";
+import type { Door, Session, SessionAccess, Transaction, Watched } from "../commands/session.ts";
 import type { LockSession } from "../router/lock-session.ts";
 import type { Tracker } from "./tracker.ts";
 

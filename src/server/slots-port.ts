@@ -2,7 +2,7 @@
 import { randomInt } from "node:crypto";
 import { present } from "../base/assert.ts";
 import { groupOfKey } from "../base/hash-slot.ts";
-import type { SlotsPort } from "../commands/contract.ts";
+import type { SlotsPort } from "../commands/server-port.ts";
 import { databaseOf } from "../machine/tenants.ts";
 import type { Replica } from "../replica/replica.ts";
 

@@ -5,8 +5,8 @@
  * every command may be slow, so recording one must cost next to nothing: a ring that is never moved,
  * and arguments that are copied only when they are long.
  */
-import type { SlowEntry } from "../commands/contract.ts";
 import { withoutPasswords } from "../commands/monitor.ts";
+import type { SlowEntry } from "../commands/statistics.ts";
 
 /** As Redis: at most 32 arguments of at most 128 characters each are kept. */
 const ARGUMENTS_MAX = 32;

@@ -1,7 +1,8 @@
 /** The usage of tenants, as this node knows it: their requests, and what its copies of the groups hold for them. */
 import type { ErrorReply } from "../base/reply.ts";
-import type { TenantPort, TenantUsage } from "../commands/contract.ts";
 import { tenantAboveRate } from "../commands/error-replies.ts";
+import type { TenantPort } from "../commands/server-port.ts";
+import type { TenantUsage } from "../commands/statistics.ts";
 import type { TenantRecord } from "../machine/tenants.ts";
 import { databaseOf } from "../machine/tenants.ts";
 import type { TenantRates } from "./tenant-rates.ts";

@@ -1,7 +1,7 @@
 /** One connection that tracks keys, and its commands on their way. */
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
-import type { Session, SessionTracking, TrackingOptions } from "../commands/contract.ts";
+import type { Session, SessionTracking, TrackingOptions } from "../commands/session.ts";
 import { nameIn } from "../machine/namespace.ts";
 import type { KeyWitness } from "../group/key-witness.ts";
 import type { Frame } from "./pubsub.ts";

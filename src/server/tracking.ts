@@ -10,8 +10,9 @@
  * As in Redis, a key counts for all databases, those of tenants left out: see `machine/namespace.ts`.
  */
 import { TRACKED_KEYS_MAX, TRACKED_NAMES_BYTES_MAX } from "../base/limits.ts";
-import type { TrackingOptions, TrackingStatistics } from "../commands/contract.ts";
 import { isSubscriber } from "../commands/pubsub.ts";
+import type { TrackingOptions } from "../commands/session.ts";
+import type { TrackingStatistics } from "../commands/statistics.ts";
 import { bareName, nameIn, ownerOf } from "../machine/namespace.ts";
 import type { KeyFeedListener } from "../replica/key-feed.ts";
 import { Frame } from "./pubsub.ts";

@@ -1,10 +1,13 @@
 /** A session and a server for commands to work on, without sockets, clocks or groups. */
 import { createHash } from "node:crypto";
 import { AclLog } from "../../src/commands/acl-log.ts";
-import type { Plan, ServerPort, Session, SlowEntry } from "../../src/commands/contract.ts";
 import type { Reply } from "../../src/base/reply.ts";
+import type { Plan } from "../../src/commands/plan.ts";
 import { publish } from "../../src/commands/pubsub.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import type { ServerPort } from "../../src/commands/server-port.ts";
+import type { Session } from "../../src/commands/session.ts";
+import type { SlowEntry } from "../../src/commands/statistics.ts";
 import { planCommand } from "../../src/commands/table.ts";
 import { slotsOfGroup } from "../../src/base/hash-slot.ts";
 import { KeySlots } from "../../src/base/key-slots.ts";

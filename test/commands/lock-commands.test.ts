@@ -16,10 +16,10 @@ import {
 } from "../../src/base/limits.ts";
 import type { MapReply, Reply } from "../../src/base/reply.ts";
 import { errorReply, isError } from "../../src/base/reply.ts";
-import type { Plan } from "../../src/commands/contract.ts";
 import { HELP_LINES } from "../../src/commands/lock-help.ts";
 import { operationKeys } from "../../src/machine/operation.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
+import type { Plan } from "../../src/commands/plan.ts";
 import { ALL, commandNamed, planCommand } from "../../src/commands/table.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";

@@ -2,11 +2,11 @@
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
-import type { GroupStatistics } from "../../src/commands/contract.ts";
 import type { NodeStatus } from "../../src/commands/paxos-status.ts";
 import { readStatus, statusReply } from "../../src/commands/paxos-status.ts";
 import { suite } from "../support/suite.ts";
 import { fakeServer, fakeSession, plan, replyOf, textOf } from "./fakes.ts";
+import type { GroupStatistics } from "../../src/commands/statistics.ts";
 import { planCommand } from "../../src/commands/table.ts";
 
 function errorOf(words: string): string {

@@ -8,9 +8,9 @@ import {
   VALUE_BYTES_MAX,
 } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import type { PubSubPort, Subscriptions } from "../../src/commands/contract.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { matchesChannel, subscriptionsReply } from "../../src/commands/pubsub.ts";
+import type { PubSubPort, Subscriptions } from "../../src/commands/server-port.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import type { FakeServer } from "./fakes.ts";

@@ -1,7 +1,7 @@
 /** Scripts of old entries find the table of commands as their release had it. */
 import * as assert from "uvu/assert";
-import type { CommandSpec } from "../../src/commands/contract.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
+import type { CommandSpec } from "../../src/commands/spec.ts";
 import { ALL } from "../../src/commands/table.ts";
 import { suite } from "../support/suite.ts";
 import { textOf } from "./fakes.ts";

@@ -1,6 +1,6 @@
 /** SENTINEL and CLUSTER, as clients that look for a server ask. */
 import * as assert from "uvu/assert";
-import type { ClientNode } from "../../src/commands/contract.ts";
+import type { ClientNode } from "../../src/commands/plan.ts";
 import { suite } from "../support/suite.ts";
 import { fakeServer, fakeSession, plan } from "./fakes.ts";
 

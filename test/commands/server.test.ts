@@ -1,8 +1,8 @@
 /** Commands about the node and the keys of all groups. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
-import type { Plan } from "../../src/commands/contract.ts";
 import { CROSS_SLOT } from "../../src/commands/error-replies.ts";
+import type { Plan } from "../../src/commands/plan.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import { fakeServer, fakeSession, plan, replyOf, textOf } from "./fakes.ts";

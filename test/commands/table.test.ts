@@ -9,10 +9,10 @@ import {
   VALUE_BYTES_MAX,
 } from "../../src/base/limits.ts";
 import { errorReply, isError, type MapReply, type Reply } from "../../src/base/reply.ts";
-import type { CommandSpec } from "../../src/commands/contract.ts";
 import { ERROR_CODES } from "../../src/commands/error-codes.ts";
 import { operationKeys, soleKey } from "../../src/machine/operation.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
+import type { CommandSpec } from "../../src/commands/spec.ts";
 import { ALL, commandNamed, lookup, planCommand } from "../../src/commands/table.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";

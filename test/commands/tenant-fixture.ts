@@ -2,8 +2,9 @@
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
-import type { Plan, ServerPort } from "../../src/commands/contract.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
+import type { Plan } from "../../src/commands/plan.ts";
+import type { ServerPort } from "../../src/commands/server-port.ts";
 import { planCommand } from "../../src/commands/table.ts";
 import { elementOperation } from "../../src/machine/locks/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";

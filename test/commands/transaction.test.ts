@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, NIL_ARRAY, OK, status } from "../../src/base/reply.ts";
 import { OPERATION_BYTES_MAX } from "../../src/base/limits.ts";
-import type { Plan } from "../../src/commands/contract.ts";
+import type { Plan } from "../../src/commands/plan.ts";
 import { planCommand } from "../../src/commands/table.ts";
 import { isWrite } from "../../src/machine/operation.ts";
 import { Rig } from "../machine/machine-fixture.ts";

@@ -1,7 +1,7 @@
 /** `+switch-master` is published under every name that clients use, within a limit. */
 import * as assert from "uvu/assert";
 import { SENTINEL_NAME_BYTES_MAX, SENTINEL_NAMES_MAX } from "../../src/base/limits.ts";
-import type { Door } from "../../src/commands/contract.ts";
+import type { Door } from "../../src/commands/session.ts";
 import { isTenantDatabase } from "../../src/machine/namespace.ts";
 import { announceSwitch, MasterNames } from "../../src/server/master-names.ts";
 import type { Frame } from "../../src/server/pubsub.ts";

@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import { BugError } from "../../src/base/assert.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import type { ServerPort } from "../../src/commands/contract.ts";
+import type { ServerPort } from "../../src/commands/server-port.ts";
 import type { Connection } from "../../src/server/connection.ts";
 import { Dispatcher } from "../../src/server/dispatcher.ts";
 import { fatalOnFailure } from "../../src/server/planning-failure.ts";

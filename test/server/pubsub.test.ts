@@ -3,7 +3,7 @@ import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { PATTERNS_MAX, SUBSCRIPTIONS_BYTES_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import type { SubscriptionPlan } from "../../src/commands/contract.ts";
+import type { SubscriptionPlan } from "../../src/commands/plan.ts";
 import { matchesChannel } from "../../src/commands/pubsub.ts";
 import type { Frame, Subscriber } from "../../src/server/pubsub.ts";
 import { PubSub } from "../../src/server/pubsub.ts";

@@ -5,7 +5,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
-import type { ArgumentSpec, CommandSpec } from "../../src/commands/contract.ts";
+import type { ArgumentSpec } from "../../src/commands/metadata.ts";
+import type { CommandSpec } from "../../src/commands/spec.ts";
 import { ALL } from "../../src/commands/table.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import type { Paxlock } from "../support/paxlock-process.ts";

@@ -5,7 +5,7 @@
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
-import type { TrackingOptions } from "../../src/commands/contract.ts";
+import type { TrackingOptions } from "../../src/commands/session.ts";
 import type { KeyFeedListener } from "../../src/replica/key-feed.ts";
 import type { Frame } from "../../src/server/pubsub.ts";
 import type { TrackedCommand, Tracker, TrackingClient } from "../../src/server/tracker.ts";

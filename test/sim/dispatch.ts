@@ -1,7 +1,7 @@
 /** Hands planned commands to a replica: the counterpart of `server/dispatcher.ts`, without its connection. */
 import type { Reply } from "../../src/base/reply.ts";
-import type { EveryGroupPlan, GroupPlan, Plan } from "../../src/commands/contract.ts";
 import { END_OF_CURSOR, parseCursor, planPage } from "../../src/commands/cursor.ts";
+import type { EveryGroupPlan, GroupPlan, Plan } from "../../src/commands/plan.ts";
 import type { LockListOperation } from "../../src/machine/locks/lock-operation.ts";
 import { isMoved } from "../../src/machine/moves/guard.ts";
 import type { Operation, ScanOperation } from "../../src/machine/operation.ts";

@@ -1,7 +1,7 @@
 /** What clients of the lock engine asked and were told, with the true times. */
 import type { NodeId } from "../../src/base/ids.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import type { Plan } from "../../src/commands/contract.ts";
+import type { Plan } from "../../src/commands/plan.ts";
 import type {
   LockAcquireAllOperation,
   LockAcquireOperation,

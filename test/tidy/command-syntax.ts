@@ -1,5 +1,6 @@
 /** The syntax of a command in one line, from its arguments: `SET key value [NX | XX | …]`. */
-import type { ArgumentSpec, CommandSpec } from "../../src/commands/contract.ts";
+import type { ArgumentSpec } from "../../src/commands/metadata.ts";
+import type { CommandSpec } from "../../src/commands/spec.ts";
 
 /** Name and arguments; of a command with subcommands, their names. */
 export function commandSyntax(spec: CommandSpec): string {

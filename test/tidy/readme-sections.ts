@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import * as limits from "../../src/base/limits.ts";
 import { ERROR_CODES, type ErrorCode } from "../../src/commands/error-codes.ts";
-import type { CommandSpec } from "../../src/commands/contract.ts";
+import type { CommandSpec } from "../../src/commands/spec.ts";
 import { ALL } from "../../src/commands/table.ts";
 import { OPTIONS, SECTIONS as OPTION_SECTIONS } from "../../src/config/options.ts";
 import type { Option } from "../../src/config/options.ts";

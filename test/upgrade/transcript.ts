@@ -4,7 +4,7 @@
  */
 import { present } from "../../src/base/assert.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import type { Plan } from "../../src/commands/contract.ts";
+import type { Plan } from "../../src/commands/plan.ts";
 import type { Machine } from "../../src/machine/machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operation.ts";

@@ -1,0 +1,198 @@
+/** The interface through which commands such as INFO, CONFIG and CLIENT use the running node. `server/` implements it. */
+import type { SlotRange } from "../base/hash-slot.ts";
+import type { GroupId, NodeId } from "../base/ids.ts";
+import type { KeySlots } from "../base/key-slots.ts";
+import type { ErrorReply, Reply } from "../base/reply.ts";
+import type { KeyCounts } from "../machine/keyspace/slot-counts.ts";
+import type { TenantRecord } from "../machine/tenants.ts";
+import type { UserRecord } from "../machine/users.ts";
+import type { Denial, Session, TrackingOptions } from "./session.ts";
+import type {
+  GroupStatistics,
+  LockStatistics,
+  ServerStatistics,
+  SlowEntry,
+  TenantUsage,
+  TrackingStatistics,
+} from "./statistics.ts";
+
+export interface ServerPort {
+  readonly version: string;
+  /** 40 hex digits, generated at each start. */
+  readonly runId: string;
+  readonly groups: number;
+  /** The lowest feature level of any group, see `feature-level.ts`. */
+  featureLevel(): number;
+  readonly nodeId: NodeId;
+  /** The cluster's name. */
+  readonly cluster: string;
+  /** The master name that SENTINEL MASTERS lists. A client that asks for a specific master may use any name. */
+  readonly sentinelMaster: string;
+  /** False if address discovery on the Sentinel port needs no login. */
+  readonly sentinelAuth: boolean;
+  /** Records that a client in this database follows the master under this name. */
+  rememberMasterName(db: number, name: string): void;
+  /** The number of cluster members, including this node. */
+  nodes(): number;
+  readonly startedAtMs: number;
+  monotonicMs(): number;
+  wallMicroseconds(): bigint;
+  /** Returns a random integer below 2^32. */
+  random(): number;
+  readonly slots: SlotsPort;
+  /** The hash slots that this node advertises on the Cluster port; null if it advertises all, or has no such port. */
+  advertisedSlots(): SlotRange | null;
+  sessions(): Iterable<Session>;
+  readonly pubsub: PubSubPort;
+  readonly locks: LockPort;
+  readonly tracking: TrackingPort;
+  readonly monitors: MonitorPort;
+  /** Charges a connection to the tenant that it logs in to (`db` 0 for none). False if the tenant has used up its share. */
+  admit(id: number, db: number): boolean;
+  /** Closes a connection after its pending replies have been written. */
+  kill(id: number): void;
+  statistics(): ServerStatistics;
+  groupStatistics(): readonly GroupStatistics[];
+  resetStatistics(): void;
+  /** Memory usage in bytes. `state` is the size of all keys and values, and `stateMax` is its limit. */
+  memory(): {
+    readonly resident: number;
+    readonly heap: number;
+    readonly peak: number;
+    readonly state: number;
+    readonly stateMax: number;
+  };
+  processId(): number;
+  cpuSeconds(): { readonly user: number; readonly system: number };
+  /** The TCP port for clients. */
+  readonly port: number;
+  /** The data directory. */
+  readonly directory: string;
+  /** Empty if the node was started without a configuration file. */
+  readonly configFile: string;
+  /** This node's `--requirepass`, or an empty string. */
+  password(): string;
+  /** Returns this node's copy of a user, or null. Records are immutable: changing a user replaces the record. */
+  user(name: string): UserRecord | null;
+  readonly aclLog: AclLogPort;
+  readonly tenants: TenantPort;
+  /** The parameters for CONFIG GET, named and formatted as in Redis. */
+  config(): ReadonlyMap<string, string>;
+  /** Sets all parameters or none. Returns null on success, or the complete error text for the client. */
+  setConfig(pairs: readonly (readonly [name: string, value: string])[]): string | null;
+  slowLog(): readonly SlowEntry[];
+  resetSlowLog(): void;
+  /** Returns the source of a cached script, or null if this node does not know the script. */
+  script(sha: string): string | null;
+  /** Both hash functions take a latin-1 string and return lower-case hex. */
+  sha1(text: string): string;
+  sha256(text: string): string;
+  /** The time of the last durable checkpoint, in Unix seconds. */
+  lastCheckpointSeconds(): number;
+}
+
+/** The distribution of keys over groups and hash slots. The results may be stale. */
+export interface SlotsPort {
+  /** The number of groups with which the cluster was bootstrapped. */
+  readonly foundingGroups: number;
+  /** Returns the group that owned the key before any slot moved. */
+  firstGroupOf(key: string): GroupId;
+  ownedBy(group: GroupId): KeySlots;
+  /** True if a single group owns all slots of the database. */
+  isInOneGroup(db: number): boolean;
+  /** Maps each tenant's name to its database. */
+  tenantDatabases(): ReadonlyMap<string, number>;
+  /** Returns the row id at which a page of about `count` keys and locks after `cursor` ends, over all groups. */
+  pageEnd(db: number, cursor: number, count: number): number;
+  /** Counts a database's keys in a range of hash slots. */
+  countsIn(db: number, range: SlotRange): KeyCounts;
+  /** Returns a random key in a range of hash slots, or null if the range is empty. */
+  randomKeyIn(db: number, range: SlotRange): string | null;
+}
+
+/** This node's Pub/Sub subscriptions, for PUBSUB. */
+export interface Subscriptions {
+  /** The channels that have a subscriber, not counting pattern subscriptions. */
+  channels(): Iterable<string>;
+  /** The distinct patterns that have a subscriber. */
+  patterns(): Iterable<string>;
+  /** Counts a channel's subscribers, not counting pattern subscriptions. */
+  subscribers(channel: string): number;
+  shardChannels(): Iterable<string>;
+  shardSubscribers(channel: string): number;
+}
+
+export interface PubSubPort {
+  channelCount(): number;
+  /** The number of distinct patterns. */
+  patternCount(): number;
+  shardChannelCount(): number;
+  /**
+   * Sends a message to the subscribers on all nodes, and returns the number of receivers on this node. Returns null,
+   * and delivers nothing, if the peer connections have no buffer space for the message.
+   */
+  publish(channel: string, message: string, sharded: boolean): number | null;
+  /** Removes all subscriptions of a connection without sending confirmations. */
+  leaveAll(session: Session): void;
+}
+
+/** Client-side caching (CLIENT TRACKING). */
+export interface TrackingPort {
+  /** Enables tracking or changes its options. New prefixes are added to the existing ones. */
+  turnOn(session: Session, options: TrackingOptions): void;
+  turnOff(session: Session): void;
+  statistics(): TrackingStatistics;
+}
+
+/** The connections in MONITOR mode. */
+export interface MonitorPort {
+  /** True if at least one connection is monitoring. */
+  readonly isOn: boolean;
+  start(session: Session): void;
+  stop(session: Session): void;
+  /** Sends a line to every monitor except `about`, the client that ran the command. */
+  show(line: string, about: Session): void;
+}
+
+/** The blocked requests and lock sessions of this node's clients. */
+export interface LockPort {
+  /** Ends a connection's blocking command with nil (`timeout`) or an error. False if the connection is not blocked. */
+  unblock(id: number, how: "timeout" | "error"): boolean;
+  /** Ends a connection's lock session, as if the connection had closed. */
+  endSession(session: Session): void;
+  statistics(): LockStatistics;
+}
+
+/** Tenants and their rate limits. A tenant is identified by its database number. */
+export interface TenantPort {
+  /** Counts a request. Returns an error if the tenant is over its rate limit, or null. */
+  request(db: number): ErrorReply | null;
+  /** Charges an expensive request that was already admitted as `requests` additional requests, see `tenant-cost.ts`. */
+  charge(db: number, requests: number): void;
+  /** The tenant's RATE limit, or Infinity. */
+  rate(db: number): number;
+  /** True if the cluster has at least one tenant. */
+  exist(): boolean;
+  /** Returns the named tenant's database, or null if there is no such tenant. */
+  database(name: string): number | null;
+  usage(db: number): TenantUsage;
+  /** This node's copy of all tenant records. */
+  records(): readonly (readonly [name: string, record: TenantRecord])[];
+}
+
+/** A failed login or permission check, as ACL LOG records it. */
+export interface Refusal extends Omit<Denial, "reason"> {
+  readonly reason: "auth" | Denial["reason"];
+  /** Whether the command came from a script, from a transaction or directly from the client. */
+  readonly context: "lua" | "multi" | "toplevel";
+  readonly user: string;
+}
+
+/** This node's ACL LOG, implemented in `acl-log.ts`. */
+export interface AclLogPort {
+  /** Adds an entry. For a client without a session, such as an HTTP client, pass its CLIENT INFO line. */
+  note(refusal: Refusal, client: Session | string, server: ServerPort): void;
+  clear(): void;
+  /** Returns up to `count` entries, newest first. */
+  show(count: number, server: ServerPort): Reply;
+}

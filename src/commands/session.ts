@@ -1,0 +1,108 @@
+/** The state of a client connection that commands can read and change. The `server` layer owns the connection. */
+import type { WatchedKey } from "../machine/operation.ts";
+import type { CommandMetadata } from "./metadata.ts";
+
+/** The kind of Redis server that a client port emulates. */
+export type Door = "plain" | "redlock" | "sentinel" | "cluster";
+
+export interface Session {
+  readonly id: number;
+  readonly address: string;
+  readonly localAddress: string;
+  readonly door: Door;
+  readonly connectedAtMs: number;
+  /** Monotonic time of the last command, for the `idle` field of CLIENT LIST. */
+  lastCommandAtMs: number;
+  lastCommand: string;
+  protocol: 2 | 3;
+  db: number;
+  /**
+   * Which commands count against the tenant's rate limit. An HTTP request counts only its first command (`next`), and
+   * an administrator's commands never count (`none`).
+   */
+  rated: "each" | "next" | "none";
+  name: string;
+  libraryName: string;
+  libraryVersion: string;
+  user: string;
+  authenticated: boolean;
+  /** The user's permissions, or null if the user is unrestricted. */
+  access: SessionAccess | null;
+  noEvict: boolean;
+  noTouch: boolean;
+  /** Null outside MULTI. */
+  transaction: Transaction | null;
+  /** Null until the connection sends WATCH. */
+  watched: Watched | null;
+  /** Null while CLIENT TRACKING is off. */
+  readonly tracking: SessionTracking | null;
+  /** The CLIENT REPLY mode. `skip` suppresses only the next command's reply. */
+  replyMode: "on" | "off" | "skip";
+  /** True while the connection waits in a blocking command. */
+  readonly blocked: boolean;
+  /** True after MONITOR. */
+  readonly isMonitor: boolean;
+  /** The numbers of subscribed channels, patterns and shard channels. */
+  readonly channels: number;
+  readonly patterns: number;
+  readonly shardChannels: number;
+  /** Counters for CLIENT LIST. */
+  readonly inputBytes: number;
+  readonly outputBytes: number;
+  readonly commandsProcessed: number;
+}
+
+/** The commands queued since MULTI. */
+export interface Transaction {
+  readonly commands: (readonly string[])[];
+  /** The memory used by the queued commands. */
+  bytes: number;
+  /** True if a command was rejected instead of queued, so that EXEC must fail with EXECABORT. */
+  isFlawed: boolean;
+}
+
+/** The keys that a connection has passed to WATCH. */
+export interface Watched {
+  /** Indexed by database and key name. */
+  readonly keys: Map<string, WatchedKey>;
+  /** The memory used by the keys, including keys whose versions are still being read. */
+  bytes: number;
+}
+
+/** The options of CLIENT TRACKING ON. */
+export interface TrackingOptions {
+  /** The id of the connection that receives the invalidation messages, or 0 for this connection. */
+  readonly redirect: number;
+  /** BCAST: invalidate every key that matches `prefixes`, whether or not the client has read it. */
+  readonly broadcast: boolean;
+  readonly prefixes: readonly string[];
+  /** OPTIN: track a read only if it follows CLIENT CACHING YES. */
+  readonly optIn: boolean;
+  /** OPTOUT: track a read unless it follows CLIENT CACHING NO. */
+  readonly optOut: boolean;
+  /** NOLOOP: send no invalidations for the client's own writes. */
+  readonly noLoop: boolean;
+}
+
+/** A connection's client-side caching state. */
+export interface SessionTracking extends TrackingOptions {
+  /** True if CLIENT CACHING applies to the next command. */
+  caching: boolean;
+  /** True if an invalidation could not be delivered because the redirect target had disconnected. */
+  readonly isRedirectBroken: boolean;
+}
+
+/** A user's permissions, implemented in `access.ts`. */
+export interface SessionAccess {
+  /** The permissions as ACL rules. */
+  readonly text: string;
+  /** Returns the reason why the call is forbidden, or null if it is allowed. The caller must check the arity first. */
+  denial(spec: CommandMetadata, args: readonly string[]): Denial | null;
+}
+
+/** A failed permission check. */
+export interface Denial {
+  readonly reason: "command" | "key" | "channel";
+  /** The forbidden command (its full name), key or channel. */
+  readonly object: string;
+}

@@ -1,0 +1,82 @@
+/** The statistics that INFO, SLOWLOG and TENANT report. They describe this node's view, which may be stale. */
+import type { GroupId, Millis, NodeId } from "../base/ids.ts";
+
+/** Counters are totals since startup, or since CONFIG RESETSTAT where that command resets them. */
+export interface ServerStatistics {
+  readonly connectionsReceived: number;
+  readonly connectionsRejected: number;
+  readonly commandsProcessed: number;
+  readonly inputBytes: number;
+  readonly outputBytes: number;
+  readonly errorReplies: number;
+  readonly expiredKeys: number;
+  readonly keyspaceHits: number;
+  readonly keyspaceMisses: number;
+  readonly scriptsCached: number;
+  readonly commits: number;
+  readonly commitMicroseconds: number;
+  /** False while writes to this node's disk are failing. */
+  readonly diskWorks: boolean;
+}
+
+export interface GroupStatistics {
+  readonly group: GroupId;
+  readonly appliedSlot: number;
+  readonly chosenSlot: number;
+  /** Formatted as `round.node`, or `-` if there is no ballot yet. */
+  readonly ballot: string;
+  /** 0 if no leader is known. */
+  readonly leader: NodeId;
+  /** True if the group has had no leader for longer than a normal failover takes. */
+  readonly leaderless: boolean;
+  /** True if the group rejects writes because too few of its members have a working disk. */
+  readonly refusesWrites: boolean;
+  readonly logBytes: number;
+  /** For each database: `[keys, keys with an expiry, average TTL in ms]`. */
+  readonly keyspace: ReadonlyMap<number, readonly [number, number, number]>;
+}
+
+export interface LockStatistics {
+  /** Queued lock requests of this node's clients. */
+  readonly requests: number;
+  /** Blocked LOCK.WATCH and LOCK.TICKET commands of this node's clients. */
+  readonly watchers: number;
+  /** Lock sessions of this node's clients. */
+  readonly sessions: number;
+  /** Ended sessions and withdrawn requests that this node still has to report to their groups. */
+  readonly cleanups: number;
+  /** Queued lock requests in the whole cluster. */
+  readonly waiters: number;
+  /** Deadlocks that this node has broken as the leader of the first group. */
+  readonly deadlocks: number;
+}
+
+export interface TrackingStatistics {
+  readonly clients: number;
+  readonly keys: number;
+  /** The number of tracked (key, client) pairs. */
+  readonly items: number;
+  readonly prefixes: number;
+}
+
+export interface TenantUsage {
+  /** Requests per second on all nodes together, including rejected requests. */
+  readonly rate: number;
+  readonly locks: number;
+  readonly waiters: number;
+  readonly bytes: number;
+  /** The number of keys that have a lease. */
+  readonly leased: number;
+  /** The average remaining time of those leases. */
+  readonly averageLeftMs: Millis;
+}
+
+/** One entry of SLOWLOG GET. */
+export interface SlowEntry {
+  readonly id: number;
+  readonly wallSeconds: number;
+  readonly microseconds: number;
+  readonly args: readonly string[];
+  readonly address: string;
+  readonly clientName: string;
+}
