@@ -1,10 +1,9 @@
 /**
- * PAXOS.STATUS, PAXOS.HANDOVER, PAXOS.ADDNODE, PAXOS.REMOVENODE: carried out by the node that can,
- * whichever was asked, and answered when what was asked for is so.
+ * Runs PAXOS.STATUS, PAXOS.HANDOVER, PAXOS.ADDNODE and PAXOS.REMOVENODE. Any node accepts these commands.
  *
- * A command that changes something goes to the leader of the group it concerns and waits there until
- * the change is in force. The node that was asked passes on the answer. Should that leader die before it
- * answers, the next one is asked, which may find that the change was made already.
+ * A command that changes a group is forwarded to the group's leader, which replies once the change has taken effect.
+ * If the leader fails before it replies, the command is sent to the next leader, which may find the change already
+ * made.
  */
 import { errorReply, isError, OK } from "../base/reply.ts";
 import type { Reply } from "../base/reply.ts";
@@ -20,31 +19,31 @@ import type { LeadershipPolicy } from "./leadership-policy.ts";
 
 const WAIT = Symbol("wait");
 
-/** A step of a command gives its answer, or has to wait. */
+/** The result of one attempt to run a command. After `WAIT`, the command is attempted again on the next tick. */
 type Step = Reply | typeof WAIT;
 
 interface Task {
   readonly id: number;
-  /** In lower case. */
+  /** The command name in lower case. */
   readonly name: string;
   readonly args: readonly string[];
   readonly sink: ReplySink;
   readonly sinceTick: number;
-  /** True when this node has begun to carry it out. */
-  begun: boolean;
-  /** The node that was asked, or 0. */
-  asked: NodeId;
-  /** True when a node was asked that went away before it answered: the change may be on its way. */
-  doubtful: boolean;
-  /** True when another node may ask this one only for what it can do itself. */
-  readonly local: boolean;
+  /** True once this node has started the change and only waits for it to take effect. */
+  isStarted: boolean;
+  /** The node to which the command was forwarded, or 0. */
+  forwardedTo: NodeId;
+  /** True if a node disconnected after the command was forwarded to it, so the command may have run there. */
+  mayHaveRun: boolean;
+  /** True if another node forwarded the command to this one. A command is never forwarded twice. */
+  readonly isFromPeer: boolean;
 }
 
-function refuse(text: string): Step {
+function reject(text: string): Step {
   return errorReply(`ERR ${text}`);
 }
 
-function noMember(node: NodeId): string {
+function notAMember(node: NodeId): string {
   return `node ${node} is no member; PAXOS.STATUS names them`;
 }
 
@@ -59,8 +58,8 @@ export class Admin {
     this.#leadership = leadership;
   }
 
-  /** Carries out a command; `args[0]` is its name. It is `local` when it comes from another node. */
-  request(args: readonly string[], sink: ReplySink, local = false): void {
+  /** Runs a command. `args[0]` is the command name. */
+  request(args: readonly string[], sink: ReplySink, isFromPeer = false): void {
     if (this.#tasks.size >= ADMIN_REQUESTS_MAX) {
       sink.resolve(errors.TOO_MANY_ADMIN_REQUESTS);
       return;
@@ -71,10 +70,10 @@ export class Admin {
       args,
       sink,
       sinceTick: this.#context.tick,
-      begun: false,
-      asked: 0,
-      doubtful: false,
-      local,
+      isStarted: false,
+      forwardedTo: 0,
+      mayHaveRun: false,
+      isFromPeer,
     };
     this.#nextId += 1;
     this.#tasks.set(task.id, task);
@@ -82,7 +81,7 @@ export class Admin {
     this.#context.wake();
   }
 
-  /** Another node asks for what this one can do. */
+  /** Runs a command that another node has forwarded, and sends the reply back. */
   received(from: NodeId, { id, args }: AdminMessage): void {
     const sink: ReplySink = {
       resolve: (reply) => {
@@ -94,35 +93,37 @@ export class Admin {
 
   replied(from: NodeId, { id, reply }: AdminReplyMessage): void {
     const task = this.#tasks.get(id);
-    if (task?.asked !== from) return;
-    // Asked again at the next tick, by when this node may have heard who leads.
-    if (isError(reply) && reply.text === errors.ASK_ANOTHER.text) task.asked = 0;
-    else this.#end(task, wasDone(task, reply) ? OK : reply);
+    if (task?.forwardedTo !== from) return;
+    // The peer is not the leader. Retry on the next tick, when this node may know the new leader.
+    if (isError(reply) && reply.text === errors.ASK_ANOTHER.text) task.forwardedTo = 0;
+    else this.#finish(task, isRepeatedRemoval(task, reply) ? OK : reply);
   }
 
-  /** A change that `peer` has not answered is sent to the next leader at the next tick; a status request fails. */
+  /** A PAXOS.STATUS that was forwarded to `peer` fails. Other forwarded commands are retried on the next tick. */
   disconnected(peer: NodeId): void {
-    for (const task of [...this.#tasks.values()].filter(({ asked }) => asked === peer)) {
+    for (const task of [...this.#tasks.values()].filter(
+      ({ forwardedTo }) => forwardedTo === peer,
+    )) {
       if (task.name === "paxos.status") {
-        this.#end(task, errors.linkBroke(peer));
+        this.#finish(task, errors.linkBroke(peer));
       } else {
-        task.asked = 0;
-        task.doubtful = true;
+        task.forwardedTo = 0;
+        task.mayHaveRun = true;
       }
     }
   }
 
-  /** Goes on with what waits; called once a tick. */
+  /** Retries the pending commands and fails those that have timed out. */
   tick(): void {
     const { tick, timings } = this.#context;
     for (const task of [...this.#tasks.values()]) {
-      if (task.asked === 0) this.#step(task);
+      if (task.forwardedTo === 0) this.#step(task);
       if ((tick - task.sinceTick) * timings.tickMs < timings.adminTimeoutMs) continue;
-      if (this.#tasks.has(task.id)) this.#end(task, lateReply(task));
+      if (this.#tasks.has(task.id)) this.#finish(task, timeoutReply(task));
     }
   }
 
-  #end(task: Task, reply: Reply): void {
+  #finish(task: Task, reply: Reply): void {
     this.#tasks.delete(task.id);
     task.sink.resolve(reply);
     this.#context.wake();
@@ -130,7 +131,7 @@ export class Admin {
 
   #step(task: Task): void {
     const step = this.#attempt(task);
-    if (step !== WAIT) this.#end(task, step);
+    if (step !== WAIT) this.#finish(task, step);
   }
 
   #attempt(task: Task): Step {
@@ -145,89 +146,93 @@ export class Admin {
       case "paxos.removenode":
         return this.#removeNode(task, Number(first));
       default:
-        return refuse(`this version knows no command '${name}'`);
+        return reject(`this version knows no command '${name}'`);
     }
   }
 
   #statusOf(node: NodeId, task: Task): Step {
-    if (node === this.#context.self || task.local) return statusReply(this.#context.status());
-    if (!this.#isMember(node)) return refuse(noMember(node));
-    if (this.#context.outbound.isConnected(node)) return this.#ask(task, node);
-    return refuse(`node ${node} cannot be reached from node ${this.#context.self}`);
+    if (node === this.#context.self || task.isFromPeer) return statusReply(this.#context.status());
+    if (!this.#isMember(node)) return reject(notAMember(node));
+    if (this.#context.outbound.isConnected(node)) return this.#forward(task, node);
+    return reject(`node ${node} cannot be reached from node ${this.#context.self}`);
   }
 
   #handOver(task: Task, groupId: number, node: NodeId): Step {
     const group = this.#context.groups[groupId];
-    if (group === undefined) return refuse(`there is no group ${groupId}`);
+    if (group === undefined) return reject(`there is no group ${groupId}`);
     const member = group.members.find(({ id }) => id === node);
-    if (member === undefined) return refuse(`node ${node} is not a member of group ${groupId}`);
+    if (member === undefined) return reject(`node ${node} is not a member of group ${groupId}`);
     if (!member.voter) {
-      return refuse(
+      return reject(
         `node ${node} is still catching up in group ${groupId}; it can lead once it is a voter`,
       );
     }
     if (group.leader === node) return OK;
-    if (task.begun) return WAIT;
-    if (!group.isLeader) return this.#askLeader(task, group);
+    if (task.isStarted) return WAIT;
+    if (!group.isLeader) return this.#forwardToLeader(task, group);
     if (this.#leadership.mayHaveJustStarted(node, group)) return WAIT;
     if (!group.handOver(node)) {
-      return refuse(
+      return reject(
         `node ${node} cannot take over group ${groupId} now: it does not reply, is too far ` +
           "behind, or a leadership transfer is in progress; PAXOS.STATUS shows its lag",
       );
     }
-    return this.#begun(task, group);
+    return this.#markStarted(task, group);
   }
 
   #addNode(task: Task, node: NodeId, address: string): Step {
     const group = this.#context.group(0);
     if (!this.#isMember(this.#context.self)) return errors.NO_MEMBER;
-    if (task.begun) return this.#isMember(node) ? inForce([group]) : WAIT;
-    if (!group.isLeader) return this.#askLeader(task, group);
+    if (task.isStarted) return this.#isMember(node) ? okWhenDurable([group]) : WAIT;
+    if (!group.isLeader) return this.#forwardToLeader(task, group);
     if (!group.leads) return WAIT;
-    // A repeated request succeeds: its client may not know that the node was added.
+    // Adding a node is idempotent, because the client may have missed the first reply.
     const known = group.members.find(({ id }) => id === node);
-    if (known !== undefined && known.address === address) return this.#begun(task, group);
-    const refusal = group.changeMembers({ kind: "add", id: node, address });
-    return refusal === null ? this.#begun(task, group) : refuse(refusal);
+    if (known !== undefined && known.address === address) return this.#markStarted(task, group);
+    const error = group.changeMembers({ kind: "add", id: node, address });
+    return error === null ? this.#markStarted(task, group) : reject(error);
   }
 
   #removeNode(task: Task, node: NodeId): Step {
     const { groups } = this.#context;
     const group = this.#context.group(0);
     const isInGroups = groups.some(({ members }) => members.some(({ id }) => id === node));
-    // Before every group has let go of it, its disk may still be needed for a majority.
-    if (task.begun) return isInGroups ? WAIT : inForce(groups);
+    // Reply only when the node has left every group. Until then, a group may need it for a majority.
+    if (task.isStarted) return isInGroups ? WAIT : okWhenDurable(groups);
     if (!this.#isMember(this.#context.self)) return errors.NO_MEMBER;
-    if (!group.isLeader) return this.#askLeader(task, group);
+    if (!group.isLeader) return this.#forwardToLeader(task, group);
     if (!group.leads) return WAIT;
     if (!this.#isMember(node)) {
-      return isInGroups || task.doubtful ? this.#begun(task, group) : refuse(noMember(node));
+      return isInGroups || task.mayHaveRun
+        ? this.#markStarted(task, group)
+        : reject(notAMember(node));
     }
-    const refusal = this.#unfinished(group, node) ?? this.#losesMajority(node);
-    if (refusal !== null) return refuse(refusal);
+    const error = this.#pendingChangeError(group, node) ?? this.#majorityError(node);
+    if (error !== null) return reject(error);
     if (node === this.#context.self) {
-      // A leader does not remove itself: the next one is asked.
+      // A leader cannot remove itself. It transfers leadership, and the command is forwarded to the new leader.
       this.#leadership.giveUp(group);
       return WAIT;
     }
     const reason = group.changeMembers({ kind: "remove", id: node });
-    return reason === null ? this.#begun(task, group) : refuse(reason);
+    return reason === null ? this.#markStarted(task, group) : reject(reason);
   }
 
   /**
-   * Why a node may not be removed yet, or null. A group in which the node that takes another's place
-   * has no vote yet may need the other for its majority.
+   * Returns an error message if an earlier membership change is still in progress, or null. A group may need the old
+   * node for a majority until the replacement node has become a voter.
    */
-  #unfinished(authority: GroupReplica, node: NodeId): string | null {
-    const rest = (group: GroupReplica) =>
+  #pendingChangeError(firstGroup: GroupReplica, node: NodeId): string | null {
+    const otherMembers = (group: GroupReplica) =>
       group.members
         .filter(({ id }) => id !== node)
         .map(({ id, voter }) => (voter ? `${id}` : `${id}?`))
         .join(" ");
-    const behind = this.#context.groups.filter((group) => rest(group) !== rest(authority));
-    const learns = authority.members.find(({ id, voter }) => !voter && id !== node);
-    if (behind.length === 0 && learns === undefined) return null;
+    const behind = this.#context.groups.filter(
+      (group) => otherMembers(group) !== otherMembers(firstGroup),
+    );
+    const learner = firstGroup.members.find(({ id, voter }) => !voter && id !== node);
+    if (behind.length === 0 && learner === undefined) return null;
     const groups = behind.length === 0 ? "0" : behind.map(({ id }) => id).join(", ");
     return (
       `an earlier membership change is still in progress in group ${groups}; wait until ` +
@@ -235,8 +240,8 @@ export class Admin {
     );
   }
 
-  /** Why a group could not go on without a node, or null. */
-  #losesMajority(node: NodeId): string | null {
+  /** Returns an error message if removing `node` would leave a group without a reachable majority, or null. */
+  #majorityError(node: NodeId): string | null {
     const { self, outbound } = this.#context;
     for (const group of this.#context.groups) {
       if (!group.members.some(({ id, voter }) => id === node && voter)) continue;
@@ -252,21 +257,21 @@ export class Admin {
     return null;
   }
 
-  #begun(task: Task, group: GroupReplica): Step {
-    task.begun = true;
+  #markStarted(task: Task, group: GroupReplica): Step {
+    task.isStarted = true;
     this.#context.wake(group.id);
     return WAIT;
   }
 
-  #askLeader(task: Task, { leader }: GroupReplica): Step {
-    return leader === 0 || leader === this.#context.self ? WAIT : this.#ask(task, leader);
+  #forwardToLeader(task: Task, { leader }: GroupReplica): Step {
+    return leader === 0 || leader === this.#context.self ? WAIT : this.#forward(task, leader);
   }
 
-  #ask(task: Task, node: NodeId): Step {
+  #forward(task: Task, node: NodeId): Step {
     const { outbound } = this.#context;
-    if (task.local) return errors.ASK_ANOTHER;
+    if (task.isFromPeer) return errors.ASK_ANOTHER;
     if (outbound.isConnected(node)) {
-      task.asked = node;
+      task.forwardedTo = node;
       outbound.add(node, { kind: "admin", id: task.id, args: task.args });
     }
     return WAIT;
@@ -277,18 +282,18 @@ export class Admin {
   }
 }
 
-/** A change is reported once a restart finds it: this node may be the only one left that knows it. */
-function inForce(groups: readonly GroupReplica[]): Step {
+/** A membership change is acknowledged only after a checkpoint, because this node may be the last one that knows it. */
+function okWhenDurable(groups: readonly GroupReplica[]): Step {
   return groups.every((group) => group.membersAreDurable) ? OK : WAIT;
 }
 
-/** True when a removal that was asked for twice was carried out the first time. */
-function wasDone({ name, args, doubtful }: Task, reply: Reply): boolean {
-  if (!doubtful || name !== "paxos.removenode") return false;
-  return isError(reply) && reply.text === `ERR ${noMember(Number(args[1] ?? ""))}`;
+/** True if a retried PAXOS.REMOVENODE failed only because the first attempt had already removed the node. */
+function isRepeatedRemoval({ name, args, mayHaveRun }: Task, reply: Reply): boolean {
+  if (!mayHaveRun || name !== "paxos.removenode") return false;
+  return isError(reply) && reply.text === `ERR ${notAMember(Number(args[1] ?? ""))}`;
 }
 
-function lateReply({ name, begun, asked, doubtful }: Task): Reply {
-  if (!begun && asked === 0 && !doubtful) return errors.NO_LEADER_FOR_CHANGE;
-  return name === "paxos.status" ? errors.noAnswerInTime(asked) : errors.CHANGE_UNFINISHED;
+function timeoutReply({ name, isStarted, forwardedTo, mayHaveRun }: Task): Reply {
+  if (!isStarted && forwardedTo === 0 && !mayHaveRun) return errors.NO_LEADER_FOR_CHANGE;
+  return name === "paxos.status" ? errors.noAnswerInTime(forwardedTo) : errors.CHANGE_UNFINISHED;
 }

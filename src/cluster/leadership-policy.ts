@@ -1,60 +1,63 @@
 /**
- * Each group has a preferred leader, so that leaders are spread evenly. A node that stops, or whose disk fails,
- * leads no group.
+ * Decides when this node transfers the leadership of a group.
  *
- * A group goes back to its preferred node one at a time, and only when that node has been connected
- * and caught up for a while, and another node has led the group for as long: a node that has just handed it
- * over is about to stop, or its disk fails, or an operator wanted it so. Should the group come back soon,
- * the next try waits twice as long: a node that cannot keep a group must not make it change leaders for ever.
+ * Each group has a preferred leader, which spreads the leaders evenly over the nodes. A node that is shutting down or
+ * has a failing disk transfers all its groups to other nodes.
+ *
+ * Groups return to their preferred leader one at a time (a _handback_). The preferred node must be caught up and must
+ * have been connected for `steadyMs`. The current leader must also have led for `steadyMs`, because the preferred node
+ * may have just given the group away for a good reason. If a handback does not last, the delay before the next one
+ * doubles, so that an unstable node cannot cause endless leader changes.
  */
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { GroupReplica } from "../replica/group-replica.ts";
 
 /**
- * A node that lacks no more slots than this is caught up. A busy group decides hundreds between two
- * heartbeats, and only those tell how far a node has come.
+ * A follower counts as caught up if it lags by at most this many log entries. The leader learns a follower's progress
+ * only from heartbeats, and a busy group commits hundreds of entries between two heartbeats.
  */
-const CAUGHT_UP_SLOTS = 1_024;
+const CAUGHT_UP_LAG_MAX = 1_024;
 
 const HANDBACK_WAIT_MS_MAX = 60_000;
 
-/** How long a leader waits for the others to say that their disks fail as well. */
-const DISKS_FAIL_APART_MS: Millis = 300;
+/** How long a leader with a failing disk waits for other nodes to report that their disks are failing too. */
+const DISK_REPORT_WAIT_MS: Millis = 300;
 
 interface Handback {
   readonly tick: number;
   readonly waitMs: number;
 }
 
-/** The voters of a group, its preferred leader first: they take turns from group to group. */
-function votersInTurn(group: GroupReplica): readonly NodeId[] {
+/** Returns a group's voters, rotated by the group id so that the preferred leader comes first. */
+function votersByPreference(group: GroupReplica): readonly NodeId[] {
   const voters = group.members.filter(({ voter }) => voter).map(({ id }) => id);
   const first = group.id % Math.max(1, voters.length);
   return [...voters.slice(first), ...voters.slice(0, first)];
 }
 
-/** The node that should lead a group; 0 in a group without voters. */
+/** Returns the node that should lead a group, or 0 if the group has no voters. */
 export function preferredLeader(group: GroupReplica): NodeId {
-  return votersInTurn(group)[0] ?? 0;
+  return votersByPreference(group)[0] ?? 0;
 }
 
-/** True when a node is caught up with a group that this one leads. */
-export function lacksLittle({ paxos }: GroupReplica, node: NodeId): boolean {
-  return paxos.chosenSlot - paxos.chosenAt(node) <= CAUGHT_UP_SLOTS;
+/** Only the group's leader may call this, because followers do not know each other's progress. */
+export function isCaughtUp({ paxos }: GroupReplica, node: NodeId): boolean {
+  return paxos.chosenSlot - paxos.chosenAt(node) <= CAUGHT_UP_LAG_MAX;
 }
 
 export class LeadershipPolicy {
   readonly #context: NodeContext;
-  /** Since when each peer has been connected, in ticks. */
+  /** The tick at which each peer connected. */
   readonly #connectedSince = new Map<NodeId, number>();
   readonly #handbacks = new Map<GroupId, Handback>();
-  /** Since when this node has led each group that it leads, in ticks, as far as the policy looked. */
-  readonly #ledSince = new Map<GroupId, number>();
+  /** For each group that this node leads, the tick at which this policy first saw it as the leader. */
+  readonly #leaderSince = new Map<GroupId, number>();
   #lastHandbackTick = 0;
-  /** Since when the disk of this node fails, and by group the slot that others have to fill since then. */
-  #sickSince: number | null = null;
-  readonly #proofs = new Map<GroupId, Slot>();
+  /** The tick at which this node's disk started failing, or null while the disk works. */
+  #diskFailedTick: number | null = null;
+  /** For each group, the log index whose commit proves that a majority can write without this node's disk. */
+  readonly #proofIndexes = new Map<GroupId, Slot>();
 
   constructor(context: NodeContext) {
     this.#context = context;
@@ -69,101 +72,102 @@ export class LeadershipPolicy {
   }
 
   /**
-   * True when a node may have started so lately that it would refuse a group: it promises nobody for a
-   * lease [P8]. The group would be without a leader until the others lose patience.
+   * True if `node` may have started less than one leader lease ago. Such a node makes no Paxos promises yet [P8], so a
+   * transfer to it would leave the group without a leader until the next election timeout.
    */
   mayHaveJustStarted(node: NodeId, { paxos }: GroupReplica): boolean {
     const since = this.#connectedSince.get(node);
     if (since === undefined) return false;
-    // The lease begins with its first tick, which may be a tick behind its first link.
+    // The node's waiting period starts with its first tick, which may come one tick after it has connected.
     return this.#msSince(since) < paxos.leaseMs + 2 * this.#context.timings.tickMs;
   }
 
   /**
-   * Hands over what this node leads, since its disk is sick; to be called again while that is so. Others
-   * first have to store an entry without this node: where no majority can, because all disks are full,
-   * nobody else could be elected, and whoever has led goes on and answers reads.
+   * Transfers this node's groups to other nodes. Call this periodically while the disk is failing.
+   *
+   * A group is transferred only after the other nodes have committed an entry without this node. If a majority of
+   * disks is full, no new leader could be elected, so the current leader stays and keeps serving reads.
    */
   giveUpForDisk(): void {
-    this.#sickSince ??= this.#context.tick;
-    // Disks that are filled by the same entries fail within moments of one another.
-    if (this.#msSince(this.#sickSince) < DISKS_FAIL_APART_MS) return;
+    this.#diskFailedTick ??= this.#context.tick;
+    // All disks store the same entries, so they tend to fill up at almost the same time.
+    if (this.#msSince(this.#diskFailedTick) < DISK_REPORT_WAIT_MS) return;
     for (const group of this.#context.groups) {
       if (!group.isLeader || group.alone || group.diskRefusal !== null) continue;
-      // Entries that were open as the disk failed may have taken the last room of the other disks, too: only
-      // one that is chosen after them shows that a majority can still store.
-      const proof = this.#proofs.get(group.id) ?? group.paxos.nextSlot;
-      this.#proofs.set(group.id, proof);
+      // Entries that were in flight when the disk failed may have filled the other disks as well. Only a later entry
+      // proves that a majority can still write.
+      const proof = this.#proofIndexes.get(group.id) ?? group.paxos.nextSlot;
+      this.#proofIndexes.set(group.id, proof);
       if (group.paxos.chosenSlot < proof) group.openEntry();
       else this.giveUp(group);
     }
   }
 
-  /** Hands over whatever it can; true, and to be called again, while it leads a group that another node could lead. */
+  /** Starts transferring all groups. Returns true while this node still leads a group that has other members. */
   giveUpAll(): boolean {
     const led = this.#context.groups.filter((group) => group.isLeader && !group.alone);
     for (const group of led) this.giveUp(group);
     return led.length > 0;
   }
 
-  /** Hands a group over to the node that fits best, if any can take it now. */
+  /** Transfers a group to the best successor. Does nothing if no node can take over now. */
   giveUp(group: GroupReplica): void {
     if (this.#successors(group).some((node) => group.handOver(node))) this.#context.wake(group.id);
   }
 
-  /** Gives one group back to its preferred node, if its time has come. Only while the disk works. */
+  /** Returns at most one group to its preferred leader. Call this only while the disk works. */
   giveBack(): void {
     const { handbackIntervalMs } = this.#context.timings;
-    this.#sickSince = null;
-    this.#proofs.clear();
-    this.#noteLed();
+    this.#diskFailedTick = null;
+    this.#proofIndexes.clear();
+    this.#trackLeadership();
     if (this.#msSince(this.#lastHandbackTick) < handbackIntervalMs) return;
     for (const group of this.#context.groups) {
-      if (!group.leads || group.alone || !this.#mayGiveBack(group)) continue;
+      if (!group.leads || group.alone || !this.#isHandbackDue(group)) continue;
       if (!group.handOver(preferredLeader(group))) continue;
-      this.#noteHandback(group.id);
+      this.#recordHandback(group.id);
       this.#context.wake(group.id);
       return;
     }
   }
 
-  #noteLed(): void {
+  #trackLeadership(): void {
     for (const { id, leads } of this.#context.groups) {
-      if (!leads) this.#ledSince.delete(id);
-      else if (!this.#ledSince.has(id)) this.#ledSince.set(id, this.#context.tick);
+      if (!leads) this.#leaderSince.delete(id);
+      else if (!this.#leaderSince.has(id)) this.#leaderSince.set(id, this.#context.tick);
     }
   }
 
-  #mayGiveBack(group: GroupReplica): boolean {
+  #isHandbackDue(group: GroupReplica): boolean {
     const preferred = preferredLeader(group);
     if (preferred === 0 || preferred === this.#context.self) return false;
     const { steadyMs } = this.#context.timings;
-    const ledSince = this.#ledSince.get(group.id);
-    if (ledSince === undefined || this.#msSince(ledSince) < steadyMs) return false;
+    const leaderSince = this.#leaderSince.get(group.id);
+    if (leaderSince === undefined || this.#msSince(leaderSince) < steadyMs) return false;
     if (this.#context.reports.diskFailureOf(preferred) !== "") return false;
     const since = this.#connectedSince.get(preferred);
     if (since === undefined || this.#msSince(since) < steadyMs) return false;
     const last = this.#handbacks.get(group.id);
     if (last !== undefined && this.#msSince(last.tick) < last.waitMs) return false;
-    return lacksLittle(group, preferred);
+    return isCaughtUp(group, preferred);
   }
 
-  #noteHandback(group: GroupId): void {
+  #recordHandback(group: GroupId): void {
     const { tick, timings } = this.#context;
     const last = this.#handbacks.get(group);
-    const isSoon = last !== undefined && this.#msSince(last.tick) < HANDBACK_WAIT_MS_MAX;
-    const waitMs = isSoon ? Math.min(last.waitMs * 2, HANDBACK_WAIT_MS_MAX) : timings.steadyMs;
+    const isRecent = last !== undefined && this.#msSince(last.tick) < HANDBACK_WAIT_MS_MAX;
+    const waitMs = isRecent ? Math.min(last.waitMs * 2, HANDBACK_WAIT_MS_MAX) : timings.steadyMs;
     this.#handbacks.set(group, { tick, waitMs });
     this.#lastHandbackTick = tick;
   }
 
-  /** Voters that could take a group over: those that lack little first, and taking turns by group. */
+  /** Lists the voters that could take over: caught-up voters in order of preference, then the others by lag. */
   #successors(group: GroupReplica): readonly NodeId[] {
     const { self, reports } = this.#context;
     const { paxos } = group;
     const lag = (node: NodeId): number =>
-      lacksLittle(group, node) ? 0 : paxos.chosenSlot - paxos.chosenAt(node);
-    return votersInTurn(group)
+      isCaughtUp(group, node) ? 0 : paxos.chosenSlot - paxos.chosenAt(node);
+    return votersByPreference(group)
       .filter((node) => node !== self && this.#connectedSince.has(node))
       .filter((node) => !this.mayHaveJustStarted(node, group) && reports.diskFailureOf(node) === "")
       .sort((one, other) => lag(one) - lag(other));

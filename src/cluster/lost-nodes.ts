@@ -1,11 +1,10 @@
 /**
- * Ends the sessions of nodes that are gone, so that nobody waits behind clients that cannot be told.
+ * Ends the lock sessions of failed nodes, so that their unreachable clients do not block other clients.
  *
- * The leader of each group looks which nodes have sessions there and which of those it has not heard
- * for the session timeout; one that has only just taken over gives everybody the whole time first. A
- * node that was started anew ends what its earlier starts have left, since those connections are gone.
+ * A group's leader ends the sessions of every node that has been silent for the session timeout. A new leader starts
+ * the timeout afresh. A restarted node ends the sessions of its own earlier boots, whose connections no longer exist.
  *
- * Time is counted in ticks: a node that was paused does not believe that all others fell silent.
+ * The timeout is counted in ticks, so a node that resumes after a pause does not take all other nodes for failed.
  */
 import type { GroupId, NodeId } from "../base/ids.ts";
 import type { NodeContext } from "../router/node-context.ts";
@@ -14,48 +13,47 @@ import type { LockCleanups } from "../router/lock-cleanups.ts";
 export class LostNodes {
   readonly #context: NodeContext;
   readonly #cleanups: LockCleanups;
-  /** The last tick in which each node was heard. */
+  /** The tick at which the last message from each node arrived. */
   readonly #heardTick = new Map<NodeId, number>();
-  /** Since when this node has led each group without a break. */
-  readonly #ledSinceTick = new Map<GroupId, number>();
+  /** For each group that this node leads, the tick at which its current term was first seen here. */
+  readonly #leaderSinceTick = new Map<GroupId, number>();
 
   constructor(context: NodeContext, cleanups: LockCleanups) {
     this.#context = context;
     this.#cleanups = cleanups;
   }
 
-  /** A node has sent something. */
   heard(node: NodeId): void {
     this.#heardTick.set(node, this.#context.tick);
   }
 
-  /** Looks for lost nodes; called several times in a session timeout. */
+  /** Ends the sessions of lost nodes. Call this several times per session timeout. */
   run(): void {
     const { self, boot, tick, groups } = this.#context;
     for (const group of groups) {
-      if (!group.leads) this.#ledSinceTick.delete(group.id);
-      else if (!this.#ledSinceTick.has(group.id)) this.#ledSinceTick.set(group.id, tick);
+      if (!group.leads) this.#leaderSinceTick.delete(group.id);
+      else if (!this.#leaderSinceTick.has(group.id)) this.#leaderSinceTick.set(group.id, tick);
       const lost = new Map<NodeId, number>();
-      for (const { node, boot: itsBoot, endsMs } of group.machine.sessionViews()) {
+      for (const { node, boot: sessionBoot, endsMs } of group.machine.sessionViews()) {
         if (endsMs !== 0) continue;
         if (node === self) {
-          if (itsBoot < boot) lost.set(self, boot - 1);
+          if (sessionBoot < boot) lost.set(self, boot - 1);
         } else if (this.#isLost(group.id, node))
-          lost.set(node, Math.max(itsBoot, lost.get(node) ?? 0));
+          lost.set(node, Math.max(sessionBoot, lost.get(node) ?? 0));
       }
-      for (const [node, newestBoot] of lost) this.#end(group.id, node, newestBoot);
+      for (const [node, newestBoot] of lost) this.#endSessions(group.id, node, newestBoot);
     }
   }
 
   #isLost(group: GroupId, node: NodeId): boolean {
-    const ledSince = this.#ledSinceTick.get(group);
-    if (ledSince === undefined) return false;
+    const leaderSince = this.#leaderSinceTick.get(group);
+    if (leaderSince === undefined) return false;
     const { tick, timings } = this.#context;
-    const silentSince = Math.max(ledSince, this.#heardTick.get(node) ?? -Infinity);
+    const silentSince = Math.max(leaderSince, this.#heardTick.get(node) ?? -Infinity);
     return (tick - silentSince) * timings.tickMs >= timings.sessionTimeoutMs;
   }
 
-  #end(group: GroupId, node: NodeId, boot: number): void {
+  #endSessions(group: GroupId, node: NodeId, boot: number): void {
     const graceMs = this.#context.timings.sessionGraceMs;
     const name = `lost ${group} ${node} ${boot}`;
     this.#cleanups.do(group, { kind: "lock-node-lost", node, boot, graceMs }, { name });

@@ -1,15 +1,16 @@
 /**
- * The memory limit of the cluster while a member is away.
+ * Determines the cluster's memory limit, even while a member is down.
  *
- * All nodes keep to the limit of the smallest member, and learn it from its reports. A node that starts while a member
- * is down has no report of that member, so it takes the limit from the replicated state. Until slots move, the limit
- * follows from the fixed share that the entries of group 0 name. After that the shares vary, so the cluster map has it.
+ * Every node enforces the lowest limit of any member, which it learns from the members' reports. A node that starts
+ * while a member is down has no report from that member, so it reads the limit from group 0. Until the first slot move,
+ * each group has a fixed share of the limit, and group 0's log entries record that share. After a move the shares vary,
+ * so the cluster map records the limit itself.
  */
 import { NODE_STATE_BYTES_MAX } from "../base/limits.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { NodeContext } from "../router/node-context.ts";
 
-/** The bytes that all keys may take on every member. Null if a member is away and an older release recorded nothing. */
+/** Returns the memory limit in bytes, or null if a member is down and an older release did not record the limit. */
 export function clusterBytesMax(context: NodeContext): number | null {
   const { reports, members, self, stateBytesMax } = context;
   if (reports.hasHeardOf(members, self)) return stateBytesMax;
@@ -17,7 +18,7 @@ export function clusterBytesMax(context: NodeContext): number | null {
   return recorded === null ? null : Math.min(stateBytesMax, recorded);
 }
 
-/** The limit that the leader of group 0 must write to the cluster map, or null if the map is up to date. */
+/** Returns the limit that the leader of group 0 must write to the cluster map, or null if the map is up to date. */
 export function bytesMaxToRecord(context: NodeContext): number | null {
   const { map } = context.routes;
   const mayMove = map.openGroups > 1 || context.groups.length > 1;

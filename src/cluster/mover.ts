@@ -1,6 +1,8 @@
 /**
- * Carries moves through, in the groups that this node leads. All that it goes by is in the logs, and each step is
- * harmless twice: whoever leads next goes on where this node has stopped.
+ * Drives slot moves out of the groups that this node leads.
+ *
+ * The state of a move is stored in the groups' logs and every step is idempotent, so a new leader resumes the move
+ * where its predecessor stopped.
  */
 import { HASH_SLOTS } from "../base/hash-slot.ts";
 import type { GroupId } from "../base/ids.ts";
@@ -15,68 +17,71 @@ import type { NodeContext } from "../router/node-context.ts";
 import type { GroupReplica } from "../replica/group-replica.ts";
 import type { Departures, Journey } from "../router/departures.ts";
 
-/** Rows that a node indexes by hash slot in a tick, which takes some 10 ms. */
-const INDEXED_PER_TICK = 20_000;
+/** How many rows a node adds to its hash slot index per tick. This takes about 10 ms. */
+const ROWS_INDEXED_PER_TICK = 20_000;
 
-/** How long a group waits after slots could not leave it, and at most between two packets. */
-const REST_MS = 2_000;
+/** How long a group backs off after it failed to send slots. Also the longest pause between two packets. */
+const BACKOFF_MS = 2_000;
 
 export class Mover {
   readonly #context: NodeContext;
   readonly #departures: Departures;
-  /** Groups whose packet is being delivered by this node, with the tick from which it may try again after a failure. */
-  readonly #delivering = new Map<GroupId, number>();
-  readonly #restsUntilTick = new Map<GroupId, number>();
-  /** The tick in which the newest packet of a group was asked for, until the rest behind it begins. */
-  readonly #beganTick = new Map<GroupId, number>();
-  /** Slots that were found too large for a packet since the group last rested. */
+  /** For each source group, the first tick at which its packet may be delivered. Infinity during a delivery. */
+  readonly #nextDeliveryTick = new Map<GroupId, number>();
+  readonly #pausedUntilTick = new Map<GroupId, number>();
+  /** The tick at which each group's current packet was requested. Removed when the pause after that packet starts. */
+  readonly #packetStartTick = new Map<GroupId, number>();
+  /** For each group, the slots that did not fit in a packet. They are skipped until the group's next backoff. */
   readonly #tooLarge = new Map<GroupId, KeySlots>();
-  #changesOnTheirWay = 0;
+  #pendingMapChanges = 0;
 
   constructor(context: NodeContext, departures: Departures) {
     this.#context = context;
     this.#departures = departures;
   }
 
-  /** A group begins a packet of a move once a tick at most: clients and their ties have the time between. */
+  /** Starts at most one packet per group, which leaves the time between ticks to clients and their ties. */
   tick(): void {
     const { groups } = this.#context;
-    if (groups[0]?.leads === true && this.#changesOnTheirWay === 0) this.#keepMap(groups[0]);
+    if (groups[0]?.leads === true && this.#pendingMapChanges === 0) this.#maintainMap(groups[0]);
     if (groups.length === 1) return;
-    let room = INDEXED_PER_TICK;
+    let budget = ROWS_INDEXED_PER_TICK;
     for (const group of groups) {
-      room -= group.machine.indexSlots(room);
+      budget -= group.machine.indexSlots(budget);
       this.deliver(group);
-      if (room > 0 && group.leads) this.#sendNext(group);
+      if (budget > 0 && group.leads) this.#sendNext(group);
     }
   }
 
-  /** Brings the packet of a group to its end, if it has one and this node leads it. */
+  /** If this node leads the group, sends the group's outgoing packet to the target and logs the target's decision. */
   deliver({ id: from, leads, machine }: GroupReplica): void {
     const { outgoing } = machine.ownership.facts;
     if (outgoing === null || !leads || outgoing.to >= this.#context.groups.length) return;
-    if ((this.#delivering.get(from) ?? 0) > this.#context.tick) return;
-    this.#delivering.set(from, Infinity);
+    if ((this.#nextDeliveryTick.get(from) ?? 0) > this.#context.tick) return;
+    this.#nextDeliveryTick.set(from, Infinity);
     const { number, to } = outgoing;
     const { clock } = this.#context;
-    const beganMs = clock.monotonicMs();
+    const startMs = clock.monotonicMs();
     const isCancelled = this.#moveOf(outgoing)?.state === "cancelled";
     const operation = isCancelled
       ? moveOperation({ step: "refuse", from, number })
       : moveOperation({ step: "enter", from, number }, machine.document("packet"));
     this.#context.write(to, operation, {
-      resolve: (verdict) => {
-        if (verdict !== TAKEN && verdict !== REFUSED) {
-          this.#delivering.set(from, this.#context.tick + 1);
+      resolve: (decision) => {
+        if (decision !== TAKEN && decision !== REFUSED) {
+          this.#nextDeliveryTick.set(from, this.#context.tick + 1);
           return;
         }
-        if (verdict === TAKEN)
-          this.#noteArrival(outgoing, Math.ceil(clock.monotonicMs() - beganMs));
-        else if (!isCancelled) this.#noteFull(from, outgoing);
-        const step = verdict === TAKEN ? "forget" : "return";
+        if (decision === TAKEN)
+          this.#recordArrival(outgoing, Math.ceil(clock.monotonicMs() - startMs));
+        else if (!isCancelled) this.#recordTargetFull(from, outgoing);
+        const step = decision === TAKEN ? "forget" : "return";
         this.#context.write(from, moveOperation({ step, number }), {
           resolve: (reply) => {
-            this.#delivering.set(from, typeof reply === "number" ? 0 : this.#context.tick + 1);
+            this.#nextDeliveryTick.set(
+              from,
+              typeof reply === "number" ? 0 : this.#context.tick + 1,
+            );
           },
         });
       },
@@ -87,16 +92,16 @@ export class Mover {
     return this.#context.routes.map.moves.find(({ id }) => id === move);
   }
 
-  /** A tie may take the slots back before the leader of group 0 has seen them: they have arrived all the same. */
-  #noteArrival(outgoing: Outgoing, pauseMs: number): void {
+  /** Records delivered slots in the map at once, because a tie may move them back before group 0's leader sees them. */
+  #recordArrival(outgoing: Outgoing, pauseMs: number): void {
     const move = this.#moveOf(outgoing);
     if (move === undefined) return;
     if (pauseMs > move.longestPauseMs) this.#changeMap({ kind: "paused", id: move.id, pauseMs });
     this.#changeMap({ kind: "arrived", id: move.id, slots: outgoing.slots });
   }
 
-  #noteFull(from: GroupId, outgoing: Outgoing): void {
-    this.#rest(from);
+  #recordTargetFull(from: GroupId, outgoing: Outgoing): void {
+    this.#backOff(from);
     const move = this.#moveOf(outgoing);
     if (move === undefined) return;
     const reason = `group ${outgoing.to} has no room for more keys`;
@@ -110,35 +115,35 @@ export class Mover {
 
   #sendNext({ id: from, machine }: GroupReplica): void {
     const { tick } = this.#context;
-    if ((this.#restsUntilTick.get(from) ?? 0) > tick) return;
-    const beganTick = this.#beganTick.get(from);
-    if (beganTick !== undefined) {
+    if ((this.#pausedUntilTick.get(from) ?? 0) > tick) return;
+    const startTick = this.#packetStartTick.get(from);
+    if (startTick !== undefined) {
       if (machine.ownership.facts.outgoing !== null) return;
-      this.#beganTick.delete(from);
-      // Each replica stands still for a packet: a move takes half of the time at most, however busy the nodes are.
-      if (tick - beganTick > 1) {
-        this.#restsUntilTick.set(from, tick + Math.min(tick - beganTick, this.#restTicks));
+      this.#packetStartTick.delete(from);
+      // A packet blocks every replica. Pause for as long as the packet took, so that a move uses at most half the time.
+      if (tick - startTick > 1) {
+        this.#pausedUntilTick.set(from, tick + Math.min(tick - startTick, this.#backoffTicks));
         return;
       }
     }
-    const journey = this.#nextJourney(from);
-    if (journey === null) {
-      if (this.#tooLarge.has(from)) this.#rest(from);
+    const transfer = this.#nextTransfer(from);
+    if (transfer === null) {
+      if (this.#tooLarge.has(from)) this.#backOff(from);
       return;
     }
-    this.#departures.ask(journey, ({ number, tooLarge }) => {
-      if (number !== 0) this.#beganTick.set(from, tick);
+    this.#departures.ask(transfer, ({ number, tooLarge }) => {
+      if (number !== 0) this.#packetStartTick.set(from, tick);
       if (tooLarge.size === 0) return;
       this.#tooLarge.set(from, tooLarge.union(this.#tooLarge.get(from) ?? KeySlots.NONE));
-      if (journey.move === 0) return;
+      if (transfer.move === 0) return;
       const slot = (tooLarge.bounds[0] ?? 0) % HASH_SLOTS;
       const reason = `hash slot ${slot} has more keys, holders and waiters than a packet takes, and stays in group ${from}`;
-      this.#changeMap({ kind: "stuck", id: journey.move, slots: tooLarge.bounds, reason });
+      this.#changeMap({ kind: "stuck", id: transfer.move, slots: tooLarge.bounds, reason });
     });
   }
 
-  /** The oldest move that wants slots of the group elsewhere; then, of a closed group, all that it has. */
-  #nextJourney(from: GroupId): Journey | null {
+  /** Selects the group's next slots to send: those of the oldest open move, or else all slots if the group is closed. */
+  #nextTransfer(from: GroupId): Journey | null {
     const { routes } = this.#context;
     const { map } = routes;
     const moves = openMoves(map);
@@ -155,23 +160,23 @@ export class Mover {
     return { from, to: from % map.openGroups, slots: owned, move: 0 };
   }
 
-  #rest(group: GroupId): void {
+  #backOff(group: GroupId): void {
     this.#tooLarge.delete(group);
-    this.#restsUntilTick.set(group, this.#context.tick + this.#restTicks);
+    this.#pausedUntilTick.set(group, this.#context.tick + this.#backoffTicks);
   }
 
-  get #restTicks(): number {
-    return Math.ceil(REST_MS / this.#context.timings.tickMs);
+  get #backoffTicks(): number {
+    return Math.ceil(BACKOFF_MS / this.#context.timings.tickMs);
   }
 
-  /** The leader of group 0 records the memory limit, founds new groups, and notes slots that were in place already. */
-  #keepMap({ members }: GroupReplica): void {
+  /** On group 0's leader, records the memory limit, creates new groups and marks slots that are already in place. */
+  #maintainMap({ members }: GroupReplica): void {
     const { groups, routes } = this.#context;
     const { map } = routes;
     const bytes = bytesMaxToRecord(this.#context);
     if (bytes !== null) this.#changeMap({ kind: "memory", bytes });
     if (map.openGroups > foundedGroups(map)) {
-      // A learner is added later, as to any group: in a log without an entry it would never count as caught up.
+      // Learners are added later by a membership change. With an empty log, a learner would never count as caught up.
       const voters = members.filter(({ voter }) => voter);
       this.#changeMap({ kind: "found", groups: map.openGroups, members: voters });
     }
@@ -188,10 +193,10 @@ export class Mover {
   }
 
   #changeMap(change: MapChange): void {
-    this.#changesOnTheirWay += 1;
+    this.#pendingMapChanges += 1;
     this.#context.write(0, changeMapOperation(change), {
       resolve: () => {
-        this.#changesOnTheirWay -= 1;
+        this.#pendingMapChanges -= 1;
       },
     });
   }

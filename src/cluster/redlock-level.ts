@@ -1,8 +1,9 @@
 /**
- * Raises the feature level of idle groups on a node with a Redlock port.
+ * Raises the feature level of idle groups on a node that has a Redlock port.
  *
- * Only an ordinary entry raises the level of a group; a membership change does not. The port opens at one level, and
- * votes are protected only against changes that are made at another (`redlock-votes.ts`).
+ * The Redlock port opens at one feature level, but its votes are protected against membership changes only from a
+ * higher level (`redlock-votes.ts`). A membership change does not raise a group's level, so an idle group needs an
+ * ordinary log entry first.
  */
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Replica } from "../replica/replica.ts";
@@ -10,7 +11,7 @@ import { NOTHING } from "../router/staleness-guard.ts";
 
 const RETRY_MS = 1_000;
 
-/** Writes an empty entry to each group that is below the level, until none is or the replica stops. */
+/** Writes a no-op to each group below the required level, and retries until all have reached it or the node stops. */
 export function raiseRedlockLevel(replica: Replica): void {
   const behind = replica.groups.filter(({ machine }) => machine.level < FEATURES.voteFence);
   if (behind.length === 0 || replica.isStopping) return;

@@ -1,24 +1,24 @@
 /**
- * Finds Redlock clients that were given the addresses of several nodes of one cluster.
+ * Detects Redlock clients that are configured with the ordinary ports of several nodes of one cluster.
  *
- * Such a client sends one key with one random value to each node and wants a majority to grant it. The
- * cluster is one lock: the first node grants, the others find the key taken, and the client never gets
- * its majority. No command of that is wrong, so only the log can say it. The leader sees what comes through
- * all nodes.
+ * Such a client sends the same key and random value to each node and needs a majority of grants. All nodes share one
+ * keyspace, so the first request succeeds, the others find the key taken, and the client never gets the lock. Each
+ * command is valid on its own, so the node can only log a warning. The leader does the detection, because it sees the
+ * writes from all nodes.
  */
 import { DATABASES } from "../base/limits.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Operation } from "../machine/operation.ts";
 
-/** Shorter values are no random ones: clients may share a fixed one. */
+/** Shorter values are ignored: they are probably constants that several clients share, not random values. */
 const VALUE_BYTES_MIN = 16;
 
-/** Grants that are remembered: the other nodes are asked within moments. */
+/** How many recent grants are remembered. A Redlock client contacts all nodes at once, so a few are enough. */
 const GRANTS_MAX = 32;
 
-/** A client that repeats a request at another node, since the answer was lost, is refused once. */
-const REFUSALS_MIN = 3;
+/** Conflicts needed for a warning. One conflict may be an ordinary client that retries at another node. */
+const CONFLICTS_MIN = 3;
 
 interface Grant {
   readonly key: string;
@@ -27,17 +27,17 @@ interface Grant {
 }
 
 export class RedlockWatch {
-  /** A ring. */
+  /** A ring buffer of the most recent grants. */
   readonly #grants: Grant[] = [];
   #next = 0;
-  #refusals = 0;
+  #conflicts = 0;
 
-  /** Takes note of an answer to a client of `node`; true once, when there is such a client. */
+  /** Records the reply to a write from a client of `node`. Returns true only once, when it detects a Redlock client. */
   sees(operation: Operation, node: NodeId, reply: Reply): boolean {
-    if (this.#refusals >= REFUSALS_MIN) return false;
-    const asked = askedFor(operation);
-    if (asked === null) return false;
-    const { key, value } = asked;
+    if (this.#conflicts >= CONFLICTS_MIN) return false;
+    const request = lockRequestOf(operation);
+    if (request === null) return false;
+    const { key, value } = request;
     if (reply !== null && reply !== 0) {
       this.#grants[this.#next] = { key, value, node };
       this.#next = (this.#next + 1) % GRANTS_MAX;
@@ -46,14 +46,16 @@ export class RedlockWatch {
     const isTaken = (grant: Grant): boolean =>
       grant.value === value && grant.key === key && grant.node !== node;
     if (!this.#grants.some(isTaken)) return false;
-    this.#refusals += 1;
-    return this.#refusals === REFUSALS_MIN;
+    this.#conflicts += 1;
+    return this.#conflicts === CONFLICTS_MIN;
   }
 }
 
-/** The key and the value of `SET … NX`, or of a script that takes or frees a lock as Redlock's do. */
-function askedFor(operation: Operation): { readonly key: string; readonly value: string } | null {
-  // Where each node has keys of its own, clients find what they expect.
+/** Returns the key and value of `SET … NX`, or of a script that is called like Redlock's lock and unlock scripts. */
+function lockRequestOf(
+  operation: Operation,
+): { readonly key: string; readonly value: string } | null {
+  // Redlock ports have a separate database per node, so Redlock clients work there.
   if ("db" in operation && (operation.db ?? 0) >= DATABASES) return null;
   if (operation.kind === "set") {
     const { when, key, value } = operation;

@@ -1,11 +1,10 @@
-/** The state of the cluster as far as this node knows it, for PAXOS.STATUS. */
+/** Builds the reply to PAXOS.STATUS from this node's view of the cluster. */
 import type { NodeId } from "../base/ids.ts";
 import type { GroupStatus, MemberNode, NodeStatus } from "../commands/paxos-status.ts";
 import { describeBallot } from "../paxos/ballot.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { GroupReplica } from "../replica/group-replica.ts";
 
-/** The status of this node. */
 export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatus {
   const { self, members, groups, outbound, clock, options } = context;
   const { cluster = "", version = "", clients = { host: "", ports: new Map() } } = options;
@@ -29,7 +28,7 @@ export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatu
   };
 }
 
-/** Peers state their level in the handshake, so it is known for older releases too. */
+/** Returns the highest feature level that a node supports, as sent in its handshake, or 0 if it is disconnected. */
 function supportedLevel({ self, groups, outbound }: NodeContext, node: NodeId): number {
   if (node === self) return groups[0]?.machine.featureLevel ?? 0;
   return outbound.isConnected(node) ? outbound.featureLevelOf(node) : 0;
@@ -46,7 +45,7 @@ function groupStatus(context: NodeContext, group: GroupReplica): GroupStatus {
     ballot: paxos.ballot === 0 ? "-" : describeBallot(paxos.ballot),
     chosenSlot: paxos.chosenSlot,
     appliedSlot: machine.appliedSlot,
-    // The lease of a node on its own has no end.
+    // A single-node cluster has an infinite lease, which is reported as 0.
     leaseMs: Number.isFinite(leaseMs) ? leaseMs : 0,
     logBytes: storage.logBytes(group.id),
     refusesWrites: group.diskRefusal !== null,

@@ -475,8 +475,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "the oldest of a cycle is refused",
     file: "cluster/wait-graph.ts",
-    find: "(isYounger(edge, young) ? edge : young)",
-    replace: "(isYounger(edge, young) ? young : edge)",
+    find: "(isYounger(edge, youngest) ? edge : youngest)",
+    replace: "(isYounger(edge, youngest) ? youngest : edge)",
     flags: [...CIRCLES, "--faults=none"],
   },
   {
@@ -564,8 +564,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "the sessions of a node that starts anew live on",
     file: "cluster/lost-nodes.ts",
-    find: "if (itsBoot < boot) lost.set(",
-    replace: "if (itsBoot < 0) lost.set(",
+    find: "if (sessionBoot < boot) lost.set(",
+    replace: "if (sessionBoot < 0) lost.set(",
     flags: ["--lock-clients=12", "--faults=crash"],
   },
   {
