@@ -161,8 +161,8 @@ export class Inbox {
       return;
     }
     if (!read) group.writeForwarded(operation, served, origin);
-    else if (group.serving.hasWritesOf(from)) group.readBehindWrites(operation, served);
-    else group.read(operation, served);
+    else if (group.serving.hasWritesOf(from)) group.submitReadBehindWrites(operation, served);
+    else group.submitRead(operation, served);
   }
 
   #refusal(group: GroupReplica, read: boolean): { reply: Reply; leader: NodeId } | null {

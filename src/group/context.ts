@@ -1,6 +1,8 @@
 /** The parts of a node's replica share its id, its clock, its ticks, and its ways to other nodes. */
 import type { GroupId, NodeId } from "../base/ids.ts";
 import type { Clock, Storage } from "../base/ports.ts";
+import type { Operation } from "../machine/operation.ts";
+import type { ReplySink } from "./request.ts";
 import type { Member } from "../paxos/members.ts";
 import type { InFlightLimit } from "./in-flight-limit.ts";
 import type { ReplicaEvent, ReplicaTimings } from "../replica/options.ts";
@@ -50,6 +52,9 @@ export interface ReplicaContext {
   membersChanged(group: GroupId): void;
   /** Checkpoints `group` soon, though little may have changed. */
   wantCheckpoint(group: GroupId): void;
+  write(group: GroupId, operation: Operation, sink: ReplySink): void;
+  read(group: GroupId, operation: Operation, sink: ReplySink): void;
+  readBehindWrites(group: GroupId, operation: Operation, sink: ReplySink): void;
   /** Runs a turn soon, in which `group` has something to do. */
   wake(group?: GroupId): void;
 }

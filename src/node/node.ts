@@ -19,7 +19,7 @@ import { createLuaEngine } from "../machine/script/engine.ts";
 import { missingHeapMb, nodeStateBytesMax } from "../machine/state-bytes.ts";
 import { raiseRedlockLevel } from "../cluster/redlock-level.ts";
 import { askSlotOfNow } from "../router/staleness-guard.ts";
-import { Replica } from "../replica/replica.ts";
+import { NodeCore as Replica } from "../core/node-core.ts";
 import { ClientNodes } from "../server/client-nodes.ts";
 import { Dispatcher } from "../server/dispatcher.ts";
 import { LocalClient } from "../server/local-client.ts";

@@ -21,7 +21,7 @@ import { NO_ORIGINS } from "../machine/entry.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { isLookUp } from "../machine/locks/find-request.ts";
 import type { LockOutcome } from "../machine/locks/lock-event.ts";
-import type { DatabaseCounts, Machine } from "../machine/machine.ts";
+import type { Machine } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { PublishedMessage } from "../machine/publications.ts";
 import type { Effect, Role } from "../paxos/effects.ts";
@@ -38,6 +38,13 @@ import type { ReplicaContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { ForwardRequest } from "../router/forwarding.ts";
 import { ForwardQueue } from "../router/forwarding.ts";
+import type { Group } from "../group/group.ts";
+import type { GroupCounts, GroupSummary } from "../group/summary.ts";
+import type { HostedGroup, LogProgress } from "../group/hosted-group.ts";
+import type { GroupQueries, QueryArguments, QueryName, QueryResult } from "../group/queries.ts";
+import { runQuery } from "../group/queries.ts";
+import type { OwnerVisitor, WaiterVisitor } from "../machine/locks/wait-parties.ts";
+import { localQueries, LocalSummary } from "./applied-state.ts";
 import { GroupTime } from "./group-time.ts";
 import type { InFlightLimit } from "../group/in-flight-limit.ts";
 import type { KeyFeedListener } from "./key-feed.ts";
@@ -75,13 +82,11 @@ export type ScriptsPublished = (messages: readonly PublishedMessage[]) => void;
 /** A failover is over within two leases, one of them that of the leader which is gone. */
 const FAILOVER_LEASES = 3;
 
-/** A group's counts for one database. */
-export interface GroupCounts extends Omit<DatabaseCounts, "deadlineSumMs"> {
-  readonly averageTtlMs: Millis;
-}
-
-export class GroupReplica {
+export class GroupReplica implements Group, HostedGroup {
   readonly id: GroupId;
+  readonly summary: GroupSummary = new LocalSummary(this);
+  readonly queries: GroupQueries = localQueries(this);
+  readonly hosted: HostedGroup | null = this;
   readonly paxos: PaxosGroup;
   readonly forwards: ForwardQueue;
   readonly serving: ForwardedOperations;
@@ -239,10 +244,7 @@ export class GroupReplica {
 
   /** Keys of one db, for INFO; the average is over the keys with a deadline, in milliseconds. */
   counts(db: number): GroupCounts {
-    const { deadlineSumMs, ...counts } = this.#machine.counts(db);
-    const averageMs =
-      counts.withDeadline === 0 ? 0 : deadlineSumMs / counts.withDeadline - this.#machine.nowMs;
-    return { ...counts, averageTtlMs: Math.max(0, Math.floor(averageMs)) };
+    return this.summary.counts(db);
   }
 
   /** Tells `listener` of keys as entries are applied from now on; null tells nobody, at no cost. */
@@ -259,7 +261,7 @@ export class GroupReplica {
   // ── requests ──────────────────────────────────────────────────────────────────────────────────
 
   /** Puts an operation of a client on its way: into a batch here, or to the leader. */
-  write(operation: Operation, sink: ReplySink): void {
+  submitWrite(operation: Operation, sink: ReplySink): void {
     if (this.#role !== "leader") this.forwards.add(operation, false, sink);
     else this.#context.load.add(1, this.#proposals.building().add(operation, sink));
   }
@@ -283,7 +285,7 @@ export class GroupReplica {
   }
 
   /** Reads state that is current: at once, after a round of heartbeats, or through the leader. */
-  read(operation: Operation, sink: ReplySink): void {
+  submitRead(operation: Operation, sink: ReplySink): void {
     if (this.#role !== "leader") {
       if (isOriginSink(sink)) sink.refused(errors.NOT_LEADING);
       else this.forwards.add(operation, true, sink);
@@ -298,11 +300,55 @@ export class GroupReplica {
   }
 
   /** Reads after everything that has been handed to this group so far is applied. */
-  readBehindWrites(operation: Operation, sink: ReplySink): void {
+  submitReadBehindWrites(operation: Operation, sink: ReplySink): void {
     const newest = this.#role === "leader" ? this.#proposals.newest : null;
     // Nobody is answered any more by a batch that was given up as unknown.
-    if (newest === null || newest.closedToReads) this.read(operation, sink);
+    if (newest === null || newest.closedToReads) this.submitRead(operation, sink);
     else newest.addRead(operation, sink);
+  }
+
+  write(operation: Operation, sink: ReplySink): void {
+    this.#context.write(this.id, operation, sink);
+  }
+
+  read(operation: Operation, sink: ReplySink): void {
+    this.#context.read(this.id, operation, sink);
+  }
+
+  readBehindWrites(operation: Operation, sink: ReplySink): void {
+    this.#context.readBehindWrites(this.id, operation, sink);
+  }
+
+  query<Name extends QueryName>(
+    name: Name,
+    args: QueryArguments<Name>,
+    done: (result: QueryResult<Name> | undefined) => void,
+  ): void {
+    done(runQuery(this.queries, name, args));
+  }
+
+  get progress(): LogProgress {
+    return this.paxos;
+  }
+
+  get logBytes(): number {
+    return this.#context.storage.logBytes(this.id);
+  }
+
+  outgoingPacket(): string {
+    return this.#machine.document("packet");
+  }
+
+  indexSlots(limit: number): number {
+    return this.#machine.indexSlots(limit);
+  }
+
+  visitFronts(visit: OwnerVisitor): void {
+    this.#machine.visitFronts(visit);
+  }
+
+  visitWaiting(visit: WaiterVisitor): void {
+    this.#machine.visitWaiting(visit);
   }
 
   /** Answers what has not been proposed; it never happens. */

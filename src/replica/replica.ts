@@ -38,6 +38,9 @@ import type { ReplySink } from "../group/request.ts";
 import { Broadcast } from "../router/broadcast.ts";
 import { CheckpointSchedule } from "./checkpoint-schedule.ts";
 import type { Standing } from "../group/context.ts";
+import type { Catalog } from "../group/catalog.ts";
+import type { HostedGroup } from "../group/hosted-group.ts";
+import { localCatalog } from "./applied-state.ts";
 import { DiskQueue } from "./disk-queue.ts";
 import * as errors from "../group/error-replies.ts";
 import { ExpiryTimer } from "./expiry-timer.ts";
@@ -104,6 +107,8 @@ export class Replica implements LockContext {
   });
   readonly #groups: GroupReplica[] = [];
   readonly groups: readonly GroupReplica[] = this.#groups;
+  readonly hosted: readonly HostedGroup[] = this.#groups;
+  readonly catalog: Catalog = localCatalog(() => this.group(0).machine);
   readonly routes = new Routes(this.#groups);
   tick = 0;
   isStopping = false;
@@ -401,7 +406,7 @@ export class Replica implements LockContext {
       sink.resolve(refusal);
       return;
     }
-    group.write(operation, this.scripts.track(groupId, operation, sink));
+    group.submitWrite(operation, this.scripts.track(groupId, operation, sink));
     this.#loop.list(group);
   }
 
@@ -554,7 +559,8 @@ export class Replica implements LockContext {
       sink.resolve(this.isStopping ? errors.STOPPING : errors.TOO_MANY_IN_FLIGHT);
       return;
     }
-    group[way](operation, sink);
+    if (way === "read") group.submitRead(operation, sink);
+    else group.submitReadBehindWrites(operation, sink);
     this.#loop.list(group);
   }
 

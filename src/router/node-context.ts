@@ -3,6 +3,8 @@ import type { GroupId } from "../base/ids.ts";
 import type { NodeStatus } from "../commands/paxos-status.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink } from "../group/request.ts";
+import type { Catalog } from "../group/catalog.ts";
+import type { HostedGroup } from "../group/hosted-group.ts";
 import type { ReplicaContext } from "../group/context.ts";
 import type { GroupReplica } from "../replica/group-replica.ts";
 import type { ReplicaOptions } from "../replica/options.ts";
@@ -12,6 +14,9 @@ export interface NodeContext extends ReplicaContext {
   readonly options: ReplicaOptions;
   /** By id; more come when they are founded. */
   readonly groups: readonly GroupReplica[];
+  /** The groups that have a replica on this node, ordered by id. */
+  readonly hosted: readonly HostedGroup[];
+  readonly catalog: Catalog;
   readonly routes: Routes;
   readonly isStopping: boolean;
   /** The memory limit of the smallest member that has reported to this node. */

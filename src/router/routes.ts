@@ -112,6 +112,14 @@ export class Routes {
     return this.#groups[group]?.machine.ownership.slots ?? KeySlots.NONE;
   }
 
+  /** Checks whether the group owns every hash slot of the database. */
+  ownsDatabase(group: GroupId, db: number): boolean {
+    const slots = this.ownedBy(group);
+    return (
+      slots.size === KeySlots.ALL.size || slots.inNamespace(namespaceOf(db)).size === HASH_SLOTS
+    );
+  }
+
   get #first(): Machine {
     return present(this.#groups[0], "there is a first group").machine;
   }

@@ -1,0 +1,22 @@
+/** The cluster-wide records in group 0. Every node has a replica of that group, so they can be read synchronously. */
+import type { TenantRecord } from "../machine/tenants.ts";
+import type { UserRecord } from "../machine/users.ts";
+
+export interface Catalog {
+  /** Increases whenever a user or a tenant may have changed, including when a snapshot is installed. */
+  readonly recordChanges: number;
+  /** Records are immutable: a change replaces the record, so callers can compare by identity. */
+  user(name: string): UserRecord | null;
+  /** The names of the users that have a record, sorted. */
+  userNames(): readonly string[];
+  tenant(name: string): TenantRecord | null;
+  tenantNames(): readonly string[];
+  /** The encoded cluster map. `Routes.map` caches the decoded form. */
+  readonly clusterMap: string;
+  /** The number of groups with which the cluster was bootstrapped. */
+  readonly foundingGroups: number;
+  /** The highest feature level that this node supports. */
+  readonly supportedLevel: number;
+  /** The memory limit of a group whose log entries specify none. */
+  readonly defaultBytesMax: number;
+}

@@ -1,0 +1,51 @@
+/** The part of a group's interface that needs a replica on this node: mainly the duties of a leader. */
+import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
+import type { OwnerVisitor, WaiterVisitor } from "../machine/locks/wait-parties.ts";
+import type { Role } from "../paxos/effects.ts";
+import type { MemberChange } from "../paxos/members.ts";
+import type { GroupSummary } from "./summary.ts";
+import type { GroupQueries } from "./queries.ts";
+
+export interface HostedGroup {
+  readonly id: GroupId;
+  readonly summary: GroupSummary;
+  /** Runs queries synchronously. Use `Group.query` instead if the answer is also needed without a local replica. */
+  readonly queries: GroupQueries;
+  readonly progress: LogProgress;
+  /** True if this node has won the election. It may still be applying the entries that it recovered. */
+  readonly isLeader: boolean;
+  /** True if this node is the leader and has applied the entries that it recovered. */
+  readonly leads: boolean;
+  /** True if this node is the only member, so no other node can become leader. */
+  readonly alone: boolean;
+  /** True if the latest membership change is in a checkpoint on this node's disk. */
+  readonly membersAreDurable: boolean;
+  /** The time since the last applied entry was proposed, or null if another node may be the leader. */
+  readonly ageMs: Millis | null;
+  /** The size of the group's log on disk. */
+  readonly logBytes: number;
+  /** Starts a leadership transfer. Returns false if `to` cannot take over now. */
+  handOver(to: NodeId): boolean;
+  /** Starts a membership change. Returns null, or the reason why the change was rejected. */
+  changeMembers(change: MemberChange): string | null;
+  /** Proposes an empty entry unless one is in flight, even if this node's disk has failed. */
+  openEntry(): void;
+  /** Returns the encoded packet of the slots that are leaving the group: see `OwnershipFacts.outgoing`. */
+  outgoingPacket(): string;
+  /** Adds up to `limit` rows to the index by hash slot that moves need. Returns the number of rows added. */
+  indexSlots(limit: number): number;
+  /** These two visit the owners that could be in a deadlock: see `wait-parties.ts`. */
+  visitFronts(visit: OwnerVisitor): void;
+  visitWaiting(visit: WaiterVisitor): void;
+}
+
+/** A read-only view of the replica's consensus state. */
+export interface LogProgress {
+  readonly role: Role;
+  /** The log index of the next proposal. */
+  readonly nextSlot: Slot;
+  /** The monotonic time at which this node's lease as leader ends. */
+  readonly leaseValidUntil: Millis;
+  /** Returns the commit index of a member. Only the leader knows it for other nodes. */
+  chosenAt(node: NodeId): Slot;
+}

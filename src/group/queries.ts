@@ -1,0 +1,41 @@
+/**
+ * Queries return the parts of a group's state that are too large for its summary: see `Group.query`.
+ *
+ * To add a query, declare it here and implement it in `replica/applied-state.ts`. Its arguments and its result must
+ * be plain data.
+ */
+import type { SlotRange } from "../base/hash-slot.ts";
+import type { KeySlot } from "../base/key-slots.ts";
+import type { Reply } from "../base/reply.ts";
+import type { SessionView } from "../machine/locks/lock-event.ts";
+
+export interface GroupQueries {
+  /** Checks whether the script is cached, in which case an EVAL need not carry its body. */
+  hasScript(sha: string): boolean;
+  scriptBody(sha: string): string | null;
+  scriptShas(): readonly string[];
+  /** Lists the sessions that hold or wait for a lock, with one element for each node that a session has used. */
+  sessions(): readonly SessionView[];
+  /** Returns the wait-for edges, encoded like the reply to `lock-edges`. */
+  waitEdges(count: number): Reply;
+  /** Returns the hash slot of a ticket, or null if the group does not have the ticket. */
+  slotOfTicket(ticket: number): KeySlot | null;
+  /** Returns the row numbers of the next `count` keys and the next `count` locks, from which SCAN picks a page end. */
+  rowsAfter(db: number, cursor: number, count: number): readonly number[];
+  countKeys(db: number, range: SlotRange): { readonly keys: number; readonly withDeadline: number };
+  /** Picks a key in the range by a 32-bit random number. Returns null if the range is empty. */
+  randomKey(db: number, range: SlotRange, random: number): string | null;
+}
+
+export type QueryName = keyof GroupQueries;
+export type QueryArguments<Name extends QueryName> = Parameters<GroupQueries[Name]>;
+export type QueryResult<Name extends QueryName> = ReturnType<GroupQueries[Name]>;
+
+/** Runs a query that is given as data. */
+export function runQuery<Name extends QueryName>(
+  queries: GroupQueries,
+  name: Name,
+  args: QueryArguments<Name>,
+): QueryResult<Name> {
+  return Reflect.apply(queries[name], queries, args) as QueryResult<Name>;
+}
