@@ -1,8 +1,8 @@
 /**
- * Addresses of nodes as people write them: `host:port`, where an IPv6 host stands in brackets.
+ * Parses and formats node addresses: `host:port`, with IPv6 hosts in brackets.
  *
- * Options, PAXOS.ADDNODE and the transport share this one reading, and what they keep is the
- * canonical text, so that two ways of writing one address are equal.
+ * Options, PAXOS.ADDNODE and the transport all use this parser and store its canonical form, so that
+ * different spellings of one address compare equal.
  */
 import type { PeerAddress } from "./ports.ts";
 

@@ -1,10 +1,10 @@
 /**
- * Assertions and the two kinds of failure.
+ * Assertions.
  *
- * A bug (a broken invariant) throws {@link BugError} and ends the process: nothing may catch it and
- * go on, since the replicated state can no longer be trusted. A condition (bad input, no quorum, a
- * full disk) is a value in a return type. The one exception is in `server/planning-failure.ts`: other
- * errors thrown while a command is planned end only that client's connection.
+ * A broken invariant is a bug. It throws {@link BugError}, which must never be caught, because the replicated
+ * state can no longer be trusted. Expected failures, such as bad input or a full disk, are returned as
+ * values. `server/planning-failure.ts` describes the only place where unexpected exceptions do not stop the
+ * process.
  */
 
 /** A broken invariant. Never thrown for bad input; never caught, except to end the process. */

@@ -1,18 +1,18 @@
 /**
- * Writing and reading bytes: the primitives that every binary format here is made of.
+ * The primitive encodings used by all binary formats.
  *
- * | primitive | bytes |
+ * | primitive | encoding |
  * |---|---|
  * | u8, u32, f64, i64 | fixed size, little endian |
- * | ordered | 8 bytes, a whole number from 0 to 2^53 - 1, big endian: sorts as the number |
- * | varint | a whole number from 0 to 2^53 - 1; 7 bits per byte, low bits first, high bit = more |
- * | number | any finite number: varint of twice the value for whole numbers below 2^52, else the byte 1 and an f64 |
+ * | ordered | an integer from 0 to 2^53 - 1 in 8 big-endian bytes, so that byte order equals numeric order |
+ * | varint | an integer from 0 to 2^53 - 1; 7 bits per byte, low bits first; the high bit means "more follows" |
+ * | number | any finite number: a varint of twice the value for integers from 0 to below 2^52, otherwise the byte 1 and an f64 |
  * | text | varint length, then one byte per character (latin-1) |
- * | bytes | as they are; their length is the caller's matter |
+ * | bytes | raw bytes; the caller stores the length |
  *
- * A {@link ByteWriter} grows one scratch buffer that is used again for every value. A
- * {@link ByteReader} never throws: reading past the end or a malformed number sets
- * {@link ByteReader.failed}, yields zeros from there on, and is asked about once at the end.
+ * {@link ByteWriter} reuses one growing buffer for all values. {@link ByteReader} never throws: after
+ * truncated or malformed input, it sets {@link ByteReader.failed} and returns zeros. The caller must check
+ * that flag at the end.
  */
 import { assert } from "./assert.ts";
 import { crc32cOfView } from "./crc32c.ts";

@@ -1,6 +1,8 @@
 /**
- * A list for hundreds of thousands of items that is changed anywhere, as an array is with `splice`, at the cost of one
- * chunk: an array of 200,000 items takes a millisecond for each item that is put in front of it.
+ * A list that supports fast insertion and removal at any position, even with hundreds of thousands of items.
+ *
+ * Items are stored in chunks, and each change touches one chunk. By comparison, inserting at the front of a
+ * plain array of 200,000 items takes a millisecond.
  */
 
 /** Items of a chunk. A list that was filled from one end has chunks of half as many. */

@@ -1,9 +1,9 @@
 /**
- * CRC-32C (Castagnoli), the checksum of everything stored or sent.
+ * CRC-32C (Castagnoli), the checksum used for all stored and transmitted data.
  *
- * Slicing by eight: eight tables let one step take eight bytes. Detects every burst of up to 32
- * bits and every error of up to 3 bits in the sizes used here. Polynomial 0x1EDC6F41, reflected;
- * the checksum of "123456789" is 0xE3069283.
+ * The implementation processes eight bytes per step (slicing-by-8). At the sizes used here, it detects every
+ * burst error of up to 32 bits and every error of up to 3 bits. The polynomial is 0x1EDC6F41, reflected; the
+ * checksum of "123456789" is 0xE3069283.
  */
 
 const POLYNOMIAL = 0x82f63b78;

@@ -1,6 +1,8 @@
 /**
- * The message of an error. One that stands for several has none: a connection to a host with several
- * addresses fails with an `AggregateError`. Its message is then those of all of them.
+ * Returns the message of a thrown value.
+ *
+ * A failed connection to a host with several addresses throws an `AggregateError` with an empty message, so
+ * the messages of its nested errors are joined instead.
  */
 export function errorMessage(error: Error): string {
   if (!(error instanceof AggregateError) || error.message !== "") return error.message;

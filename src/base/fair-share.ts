@@ -1,9 +1,9 @@
 /**
- * The rule by which tenants share a fixed number of places, such as connections.
+ * Divides a fixed capacity, such as the connection limit, fairly among tenants.
  *
- * A tenant may take another place while it holds fewer than are still free. One tenant alone therefore gets half of
- * the places, the next one half of the rest, and a tenant that holds none gets one as long as any is free. The rule
- * needs no configuration, and idle tenants reserve nothing.
+ * A tenant may take another unit only while it holds fewer units than remain free. The first tenant can
+ * therefore take half of the capacity and the next tenant half of the rest. The rule needs no configuration
+ * and reserves nothing for idle tenants.
  */
 
 /** True when a tenant that holds `held` places may take one of the `free` ones. */

@@ -1,4 +1,4 @@
-/** As `Map.groupBy`, which Node 20 lacks: keys and items stay in their order. */
+/** A replacement for `Map.groupBy`, which Node 20 lacks. Preserves the order of keys and items. */
 export function groupBy<Item, Key>(
   items: Iterable<Item>,
   keyOf: (item: Item) => Key,

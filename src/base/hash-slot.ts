@@ -1,8 +1,9 @@
 /**
- * Hash slots: where a key belongs. As in a Redis cluster, the slot is CRC16 (XMODEM: polynomial
- * 0x1021, start 0, no reflection) modulo 16384, of the whole key or, where the key has a `{tag}`,
- * of the first non-empty tag alone, so that keys with one tag stay together. The groups that found a
- * cluster own contiguous ranges of slots, until slots move: see `cluster/README.md`.
+ * Maps keys to hash slots, using the same algorithm as Redis Cluster.
+ *
+ * The slot is the CRC16 (XMODEM) of the key, modulo 16384. If the key contains a non-empty `{tag}`, only the
+ * tag is hashed, so keys with the same tag share a slot. In a new cluster, each Paxos group owns one
+ * contiguous range of slots; `cluster/README.md` describes how slots move later.
  */
 import type { GroupId, HashSlot } from "./ids.ts";
 

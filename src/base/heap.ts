@@ -1,7 +1,4 @@
-/**
- * A binary heap whose items know their own place, so that an item can be moved or taken out of the
- * middle in O(log n) without a search and without a side table.
- */
+/** A binary heap whose items store their own index, so that any item can be updated or removed in O(log n). */
 import { assert } from "./assert.ts";
 
 /** Field that an item lends to the one heap it may be in. */

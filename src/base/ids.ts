@@ -1,4 +1,4 @@
-/** Names of the numbers that pass between layers. All are safe integers; zero means "none yet". */
+/** Type aliases for IDs, log indexes and times. All are safe integers, and zero usually means "none". */
 
 /** A node of the cluster, 1 to 255. */
 export type NodeId = number;

@@ -1,10 +1,10 @@
 /**
- * Key slots: the hash slots of all namespaces in one row of numbers. A group owns key slots, and key slots move.
+ * Key slots: a single numbering for the hash slots of all tenants. Groups own and transfer key slots.
  *
- *     0 … 16383   databases that clients choose, and those of Redlock ports
- *     16384 …     the first tenant's database, and so on
+ *     0 … 16383       hash slots of the shared databases, including the Redlock databases
+ *     16384 … 32767   hash slots of the first tenant, and so on
  *
- * So a tenant moves, and ties its keys, without moving the keys of anybody else.
+ * Each tenant has its own range, so moving one tenant's slots never moves another tenant's keys.
  */
 import { HASH_SLOTS, hashSlot } from "./hash-slot.ts";
 import type { HashSlot } from "./ids.ts";

@@ -1,9 +1,10 @@
 /**
- * The ports: everything the pure core and the replica need from outside, as narrow interfaces.
+ * Interfaces ("ports") for everything that deterministic code needs from the outside: clocks, timers, disk
+ * and network.
  *
- * Production implements them in `storage`, `transport` and `node`; the simulator implements them
- * with virtual time and faults. Ports complete by calling back, never with promises, so that the
- * simulator owns the order of completions.
+ * `storage`, `transport` and `node` implement the ports for production; the simulator implements them with
+ * virtual time and injected faults. Ports use callbacks instead of promises, so that the simulator controls
+ * the order of completions.
  */
 import type { Ballot, GroupId, Millis, NodeId, Slot, WallMillis } from "./ids.ts";
 

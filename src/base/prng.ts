@@ -1,9 +1,10 @@
 /**
- * A seeded random source with integers only, so that one seed replays on every machine and engine.
+ * A seeded pseudo-random number generator. It uses only integer arithmetic, so a seed gives the same sequence
+ * on every machine.
  *
- * The generator is xoshiro128** by Blackman and Vigna (32-bit integer arithmetic, period 2^128 - 1).
- * It is for timeouts, tests and simulation, never for secrets. Draw independent things from streams
- * {@link Prng.split} by name: a new draw in one stream then leaves all others as they were.
+ * The algorithm is xoshiro128** by Blackman and Vigna. It is not suitable for secrets. Use {@link Prng.split}
+ * to give independent consumers separate streams, so that an extra draw by one consumer does not affect the
+ * others.
  */
 import { assert } from "./assert.ts";
 

@@ -1,10 +1,10 @@
 /**
- * Answer of a command, before it is RESP bytes or a Lua value.
+ * The reply to a command, before it is converted to RESP or to a Lua value.
  *
- * The frequent answers are plain JavaScript values, so that the hot path allocates nothing:
- * `null` is Redis's nil, a `number` or `bigint` an integer, a `string` a bulk string with **one
- * character per byte** (latin-1, so that any bytes pass through unchanged), an array an array.
- * Everything else carries its kind. Sizes of integers: a `number` here is always a safe integer.
+ * Common replies are plain JavaScript values, which avoids allocation: `null` is nil, a `number` (always a
+ * safe integer) or `bigint` is an integer, a `string` is a bulk string, and an array is an array. All other
+ * replies are objects with a `kind`. Strings hold **one character per byte** (latin-1), so binary data passes
+ * through unchanged.
  */
 export type Reply =
   | null

@@ -1,10 +1,10 @@
 /**
- * Things by sequence number, where those that are there at one time lie close together.
+ * A map keyed by sequence number, stored as a ring buffer. The keys present at one time must be close
+ * together.
  *
- * A Map does the same at the price of much garbage: it makes a new table whenever about as many have
- * come and gone as it holds, and V8 links each old table to its successor, for iterators. One table
- * that has grown old, though nobody needs it, then keeps all later ones from the collection of the
- * young, with what lay in them. A ring is made once for the most there ever were.
+ * A `Map` with high turnover causes heavy garbage collection: V8 keeps replacing its hash table and links
+ * each old table to the next, so one table in the old generation keeps all later tables and their values
+ * alive. The ring buffer is reallocated only when it must grow.
  */
 
 /** A power of two. */

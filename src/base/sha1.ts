@@ -1,6 +1,7 @@
 /**
- * SHA-1 (FIPS 180-4) of a byte string: the name of a script, as EVALSHA and `redis.sha1hex` know it.
- * Not for anything secret. Scripts call it inside of the machine, which has no `node:crypto`.
+ * SHA-1 (FIPS 180-4), used for script IDs and `redis.sha1hex`. Do not use it for security.
+ *
+ * The state machine needs its own implementation because it may not import `node:crypto`.
  */
 
 const words = new Int32Array(80);

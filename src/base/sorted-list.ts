@@ -1,12 +1,9 @@
 /**
- * A list that is always in order, for long queues: any item can be put in, taken out, and asked for
- * its place.
+ * A sorted list for long queues. Supports insertion, removal and finding the rank of an item.
  *
- * The items lie in chunks of bounded length. A step finds its chunk by halving, then its place in the
- * chunk (a new one by halving, one that is there by looking for it), and moves the rest of that one
- * chunk; a place counted over the whole list takes one look at the length of each chunk in front. With
- * 100,000 items those are some 17 comparisons, at most {@link CHUNK_ITEMS_MAX} moves, and some 400
- * lengths. No step allocates, but for a chunk now and then.
+ * Items are stored in chunks of limited length. An update finds its chunk by binary search and shifts items
+ * only within that chunk. A rank query adds up the lengths of the preceding chunks. With 100,000 items, that
+ * is about 17 comparisons, at most {@link CHUNK_ITEMS_MAX} moves and about 400 additions.
  */
 import { assert } from "./assert.ts";
 

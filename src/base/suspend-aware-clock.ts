@@ -1,13 +1,14 @@
 /**
- * Notices that the machine was suspended. On Linux the monotonic clock stands still meanwhile, so that a
- * lease which is long over looks as if nothing had happened:
+ * A monotonic clock that detects when the machine was suspended.
+ *
+ * On Linux, the monotonic clock stops during a suspend, so an expired lease would still appear valid:
  *
  *     wall clock, time since boot  ──────────────────────▶
  *     monotonic clock              ────┤ suspended ├─────▶
  *
- * Each reading compares the monotonic clock with the wall clock, which costs next to nothing. A jump
- * between them is a hint: somebody may have set the wall clock. The time since boot, which nobody can
- * set and which costs a system call, decides how long the machine was suspended.
+ * Each reading cheaply compares the monotonic clock with the wall clock. A jump may mean either a suspend or
+ * a changed wall clock, so the time since boot is then read to measure the suspend. That reading needs a
+ * system call, but cannot be changed by an administrator.
  */
 import type { Millis, WallMillis } from "./ids.ts";
 import type { Clock } from "./ports.ts";

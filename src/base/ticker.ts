@@ -1,4 +1,4 @@
-/** Timers drive the ticks of the groups, deadlines and policies, and the look for a quiet moment. */
+/** Runs a callback repeatedly at a fixed interval, using the injected scheduler. */
 import type { Millis } from "./ids.ts";
 import type { Scheduler } from "./ports.ts";
 

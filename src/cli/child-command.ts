@@ -1,13 +1,12 @@
 /**
- * The command that `paxlock exec` runs: its signals, its end, and the end it is put to when it has to
- * stop.
+ * Runs and stops the child process of `paxlock exec`.
  *
- * On a terminal it shares our process group, else it could not read from it. Elsewhere it leads a group
- * of its own. Either way whatever it has started is ended with it:
+ * On a terminal, the child shares the process group of `paxlock`, so that it can read from the terminal.
+ * Otherwise it gets its own process group.
  *
- *     it exits by itself ───────────────────▶ it has ended; what it left behind goes on, as in a shell
- *     it is to stop, or a signal ended it ──▶ it has ended when nothing of the job runs any more;
- *                                             what still does after --kill-after gets SIGKILL
+ * - If the child exits normally, its background processes keep running, as they would under a shell.
+ * - If the child must be stopped or is killed by a signal, `paxlock` waits until all of its descendants have
+ *   exited, and sends SIGKILL to those that outlast `--kill-after`.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { randomUUID } from "node:crypto";

@@ -1,4 +1,4 @@
-/** The TLS settings of commands that connect to a node. They come from the same options as those of the node. */
+/** Builds the TLS settings that CLI commands use to connect to a node, from the same options as the server. */
 import type { ConnectionOptions } from "node:tls";
 import { isIpv4, type Endpoint } from "../base/address.ts";
 import type { Configuration } from "../config/configuration.ts";

@@ -1,4 +1,4 @@
-/** The client of the commands about locks: where the cluster is, and errors as exit codes. */
+/** Opens the client that the lock commands of the CLI use, and maps its errors to exit codes. */
 import { formatEndpoint } from "../base/address.ts";
 import { Client } from "../client/client.ts";
 import {

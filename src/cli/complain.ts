@@ -1,4 +1,4 @@
-/** A command that fails prints one line on standard error. The exit code is set, but the process goes on. */
+/** Prints an error on standard error and sets the exit code, without exiting the process. */
 export function complain(message: string, exitCode: number): void {
   process.stderr.write(`paxlock: ${message}\n`);
   process.exitCode = exitCode;

@@ -1,7 +1,9 @@
 /**
- * Run by the guard of a job (`job-guard.ts`) to end it, with <ms to stop> <when it gets SIGKILL at the
- * latest> <yes, if it got SIGTERM> <pid> <session> <mark> <uptime in s when `paxlock` had ended, on Linux>.
- * Where `paxlock` was killed as it started the job, the pid is empty and the session is that of `paxlock`.
+ * The program that `job-guard.ts` runs to terminate a job after `paxlock exec` was killed.
+ *
+ * Arguments: <ms allowed for stopping> <latest time for SIGKILL> <"yes" if SIGTERM was already sent> <pid>
+ * <session> <mark> <system uptime in seconds when `paxlock` exited, on Linux>. If `paxlock` was killed while
+ * starting the job, the pid is empty and the session is that of `paxlock`.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { findJob, jobRuns, machineMs, signalJob } from "./job-processes.ts";

@@ -1,6 +1,8 @@
 /**
- * Signals that reach `paxlock exec`, and their effect. It and its job go on together, stop together and end together,
- * so no signal that can be caught may end or stop `paxlock` alone.
+ * Handles the signals that `paxlock exec` receives.
+ *
+ * `paxlock` renews the job's lock, so no catchable signal may terminate or suspend `paxlock` without also
+ * doing so to the job.
  */
 import { hasTerminalStream, onHangup } from "./terminal.ts";
 

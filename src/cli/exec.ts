@@ -1,15 +1,16 @@
 /**
- * `paxlock exec KEY -- command`: runs a command while holding a lock.
+ * `paxlock exec KEY -- command`: runs a command while holding a lock and renewing its lease.
  *
- *     acquired ─▶ the command runs, the lease is renewed ─▶ it ends ─▶ released, its exit code
- *     not acquired within --wait ─────────────────────────────────▶ 73, nothing was run
- *     no node answers ────────────────────────────────────────────▶ 69, nothing was run
- *     the lock is lost ─▶ SIGTERM, after --kill-after SIGKILL ─────▶ 75
- *       (before the lease ends, when it cannot be renewed)
- *     it is asked for back ─▶ says so, and goes on
- *     a signal while waiting ─────────────────────────────────────▶ 128 and its number
- *     a signal later ─▶ the command gets it (`exec-signals.ts`)
- *     paxlock is killed ─▶ its guard ends the command (`job-guard.ts`)
+ * | event | result |
+ * |---|---|
+ * | the command exits | releases the lock and returns the command's exit code |
+ * | the lock is not acquired within `--wait` | exit code 73; the command never starts |
+ * | no node responds | exit code 69; the command never starts |
+ * | the lock is lost or cannot be renewed in time | SIGTERM, then SIGKILL after `--kill-after`; exit code 75 |
+ * | another client requests the lock's release | prints a message and continues |
+ * | a signal arrives while waiting | exit code 128 plus the signal number |
+ * | a signal arrives while the command runs | forwards the signal (`exec-signals.ts`) |
+ * | `paxlock` is killed | a guard process terminates the command (`job-guard.ts`) |
  */
 import { constants, hostname } from "node:os";
 import type { Client } from "../client/client.ts";

@@ -1,4 +1,4 @@
-/** The texts of `paxlock --help` and `paxlock help <command>`, made from the tables of options. */
+/** Generates the output of `paxlock --help` and `paxlock help <command>` from the option tables. */
 import type { Option } from "../config/options.ts";
 import { environmentName, OPTIONS, SECTIONS } from "../config/options.ts";
 import { describeBounds, describeDefault, describeUnit } from "../config/values.ts";

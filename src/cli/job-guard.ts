@@ -1,10 +1,11 @@
 /**
- * The guard of a job: it ends the job when `paxlock exec` itself is killed, and cannot do it any more.
+ * Starts a guard process that terminates the job if `paxlock exec` is killed.
  *
- * A shell reads from a pipe that ends with `paxlock`, since it takes 1 MB for as long as the job runs,
- * where Node takes 40. Only then does it run `end-job.ts`. Where there is no shell, nobody guards.
+ * The guard is a shell that blocks on a pipe from `paxlock` and runs `end-job.ts` when the pipe closes. A
+ * waiting shell uses 1 MB of memory, compared with 40 MB for Node. On a system without a shell, the job is
+ * not guarded.
  *
- * Nobody renews the lock any more, so the job has only the time that is left of the lease at the worst:
+ * The lock is no longer renewed after `paxlock` dies, so the job must be gone before the lease expires:
  *
  *     paxlock is killed ─▶ SIGTERM ─▶ SIGKILL ─▶ the lease ends
  *                          ├─ stopMs ─┤

@@ -1,6 +1,9 @@
 /**
- * All processes of a job of `paxlock exec`: what its command has started, as far as it stays in the session.
- * Groups do not tell: a shell on a terminal gives each of its commands one, and `timeout` its own everywhere.
+ * Finds and signals all processes of a `paxlock exec` job: the command and its descendants in the same
+ * session.
+ *
+ * Process groups are not sufficient for this, because interactive shells and `timeout` create their own
+ * groups.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { uptime } from "node:os";

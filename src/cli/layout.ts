@@ -1,4 +1,4 @@
-/** The answers to PAXOS.GROUPS and PAXOS.MOVES: which hash slots each group has, and which are moving. */
+/** Parses the replies to PAXOS.GROUPS and PAXOS.MOVES: the hash slots of each group, and the moves in progress. */
 import type { ClientReply } from "../resp/reply-parser.ts";
 import type { NodeClient } from "./node-client.ts";
 import { NodeUnreachable } from "./node-client.ts";

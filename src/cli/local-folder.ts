@@ -1,6 +1,8 @@
 /**
- * The folder of a cluster on one machine: `local.json`, which says what cluster it is, and below it
- * a data folder and a log file for each node, `node-1`, `node-1.log`, …
+ * Manages the directory of a `paxlock local` cluster.
+ *
+ * The directory contains `local.json`, which describes the cluster, and a data directory and log file for
+ * each node (`node-1`, `node-1.log` and so on).
  */
 import {
   existsSync,

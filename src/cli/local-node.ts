@@ -1,11 +1,12 @@
 /**
- * One node of a cluster on this machine, as a child process.
+ * Runs one node of a `paxlock local` cluster as a child process.
  *
- * - It leads a process group of its own: Ctrl-C in the terminal reaches the parent alone, which then
- *   stops the nodes in order.
- * - It has a channel to the parent, and stops when that closes, so that it never outlives the parent,
- *   however the parent ends (see `serve.ts`).
- * - Its log goes to a file; what it complains about on standard error goes there and is kept here.
+ * - The node has its own process group, so Ctrl-C reaches only the parent, which then stops the nodes
+ *   gracefully.
+ * - The node stops when its IPC channel to the parent closes, so it never outlives the parent (see
+ *   `serve.ts`).
+ * - The node's output goes to a log file. Standard error is also kept in memory, for reporting startup
+ *   failures.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { appendFileSync, closeSync, openSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** The output of `paxlock local`: one screen on a terminal; elsewhere a line for each change. */
+/** Formats the output of `paxlock local`: a live screen on a terminal, otherwise one line per change. */
 import { formatEndpoint } from "../base/address.ts";
 import type { LocalNode } from "./local-node.ts";
 import { ranges, table } from "./status-text.ts";

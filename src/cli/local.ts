@@ -1,13 +1,14 @@
 /**
- * `paxlock local`: a cluster on this machine, each node a process of its own, for trying and for
- * tests. `npm start` runs it. With `--nodes 1` it is `paxlock serve`.
+ * `paxlock local`: runs a cluster on this machine, with one process per node. `npm start` runs this command.
+ * With `--nodes 1`, it is equivalent to `paxlock serve`.
  *
- *     signal, end of the terminal ─▶ all nodes stop in order ─▶ exit 0
- *     second signal ───────────────▶ all nodes are killed ────▶ exit 128 + the signal's number
- *     a node cannot start ─────────▶ the others stop ─────────▶ its complaint, exit 1 or 2
- *     a node ends later ───────────▶ it is shown as down and the others go on: that is what a
- *                                    cluster is for, and seeing it is why one runs it here
- *     the last node has ended ─────▶ exit 1
+ * | event | result |
+ * |---|---|
+ * | a signal, or the terminal closes | stops all nodes gracefully; exit code 0 |
+ * | a second signal | kills all nodes; exit code 128 plus the signal number |
+ * | a node fails to start | stops the other nodes and prints the error; exit code 1 or 2 |
+ * | a node exits later | shows the node as down and continues, so that users can try a failover |
+ * | the last node exits | exit code 1 |
  */
 import { existsSync } from "node:fs";
 import { createServer } from "node:net";

@@ -1,7 +1,7 @@
 /**
- * `paxlock break KEY`: takes a lock away from whoever holds it, after asking.
+ * `paxlock break KEY`: asks for confirmation, then forcibly releases a lock.
  *
- *     broken ─▶ exit 0 · nobody held it, or the answer was no ─▶ exit 1
+ * Exits with 0 if the lock was broken, and with 1 if the lock was free or the user declined.
  */
 import { createInterface } from "node:readline/promises";
 import type { Client } from "../client/client.ts";

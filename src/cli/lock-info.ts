@@ -1,4 +1,4 @@
-/** `paxlock info KEY`: all that is known of one lock. */
+/** `paxlock info KEY`: shows the details of one lock. */
 import type { Client } from "../client/client.ts";
 import { EXIT, failed, openClient } from "./cluster-client.ts";
 import { complain } from "./complain.ts";

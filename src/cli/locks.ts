@@ -1,6 +1,7 @@
 /**
- * `paxlock locks`: all locks of the cluster with who holds and who waits, once or as a table that
- * stays up to date. Where there is no terminal, --watch prints a table with each change.
+ * `paxlock locks`: lists all locks with their holders and waiters.
+ *
+ * With `--watch`, the table updates in place on a terminal, and is otherwise printed again after each change.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, ListOptions } from "../client/client.ts";

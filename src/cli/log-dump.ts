@@ -1,6 +1,7 @@
 /**
- * `paxlock log dump`: what a node that is stopped has on its disk, in words. Nothing is changed; the
- * folder is held while it is read, so that no node starts on it meanwhile.
+ * `paxlock log dump`: prints the log of a stopped node in readable form.
+ *
+ * The command changes no data. It locks the data directory while reading, so that no node can start on it.
  */
 import { statSync } from "node:fs";
 import { join, resolve } from "node:path";

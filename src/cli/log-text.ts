@@ -1,4 +1,4 @@
-/** The output of `paxlock log dump` for one group: its promise, its checkpoint, its log records. */
+/** Formats one group's Paxos promise, checkpoint and log records for `paxlock log dump`. */
 import { unreachable } from "../base/assert.ts";
 import type { GroupId, Slot } from "../base/ids.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";

@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 /**
- * The `paxlock` command: finds the command among the arguments and runs it.
+ * The entry point of the `paxlock` command: selects the subcommand and runs it.
  *
- * Output for programs goes to standard output, an error to standard error as one line.
+ * Results go to standard output. An error is printed as one line on standard error.
  */
 import { closest } from "../config/closest.ts";
 import { quote } from "../config/values.ts";

@@ -1,4 +1,4 @@
-/** A move in one line, for `paxlock move` and `paxlock status`. */
+/** Formats a slot move as one line, for `paxlock move` and `paxlock status`. */
 import type { MoveProgress } from "./layout.ts";
 
 /** `moving 8,192 slots from group 1 to 2: 37 %, 6 s left, longest pause 22 ms (move 3: slots 0-8191)` */

@@ -1,8 +1,8 @@
 /**
- * `paxlock move`: begins a move and shows it until it ends. The cluster carries it out, with or without this process.
+ * `paxlock move`: starts a slot move and shows its progress.
  *
- *     all slots have arrived ─▶ exit 0 · refused, failed, cancelled ─▶ exit 1
- *     no answer ─▶ exit 69 · Ctrl-C ─▶ exit 130; in both the move goes on
+ * Exits with 0 when all slots have moved, and with 1 if the move is rejected, fails or is cancelled. If no
+ * node responds (exit code 69) or the user presses Ctrl-C (130), the cluster continues the move.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { GROUPS_MAX } from "../base/limits.ts";

@@ -1,9 +1,9 @@
 /**
- * A connection to a node for the commands of `paxlock`: RESP2, one request after the other, each
- * within a time. Strings are latin-1, one character per byte, as everywhere.
+ * A minimal RESP2 client for CLI commands. It sends one request at a time, each with a timeout. Strings are
+ * latin-1.
  *
- * Not by `ioredis`, as `src/client` is: loading that takes 1.4 times as long as starting Node, the rest of
- * `paxlock status` a third, and each container runs `status --quick` every 5 s as its health check.
+ * The CLI avoids `ioredis` here because loading it takes longer than starting Node, and containers run
+ * `paxlock status --quick` every 5 seconds as a health check.
  */
 import { connect, type Socket } from "node:net";
 import { connect as connectTls, TLSSocket, type ConnectionOptions } from "node:tls";

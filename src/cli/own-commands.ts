@@ -1,7 +1,7 @@
 /**
- * The commands other than `serve`, with their options: what they take, what help says of it.
+ * Defines the options and help texts of all subcommands except `serve`.
  *
- * When you add a command: its row here and in `COMMANDS` of `help.ts`, its help there, its case in
+ * To add a subcommand, define it here, add it to `COMMANDS` and the help texts in `help.ts`, and handle it in
  * `main.ts`.
  */
 

@@ -1,6 +1,8 @@
 /**
- * Options of commands other than `serve`: told apart from those of `serve`, which some commands
- * take too, because whatever starts a node also tells how to reach it.
+ * Separates a subcommand's own options from server options.
+ *
+ * Some subcommands also accept server options, so that the configuration that starts a node can be used to
+ * connect to it.
  */
 import { readFileSync } from "node:fs";
 import { closest } from "../config/closest.ts";

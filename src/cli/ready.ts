@@ -1,4 +1,4 @@
-/** The message for a person when the node is ready. */
+/** Formats the message that is printed when a node is ready to serve clients. */
 import { formatEndpoint } from "../base/address.ts";
 
 export interface Ready {

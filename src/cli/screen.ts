@@ -1,4 +1,4 @@
-/** A text that is drawn over itself on a terminal, and printed one after the other elsewhere. */
+/** Displays changing text: redraws it in place on a terminal, and appends each version to other outputs. */
 
 /** The part of a standard stream that is needed. */
 export interface Output {

@@ -1,11 +1,13 @@
 /**
- * `paxlock serve`: one node in this process, from its options to its exit code.
+ * `paxlock serve`: runs one node in this process.
  *
- *     signal, the end of the terminal or SHUTDOWN ─▶ stop in order ─▶ exit 0
- *     second signal ──────▶ exit at once, 128 + the signal's number
- *     the parent is gone ─▶ stop in order ─▶ exit 0: a node that `local` started goes with it
- *     cannot start ───────▶ one line on standard error, exit 1 or 2
- *     bug ────────────────▶ logged as fatal, exit 70; nothing is tidied up, the data is safe on disk
+ * | event | result |
+ * |---|---|
+ * | a signal, SHUTDOWN, or the terminal closes | stops gracefully; exit code 0 |
+ * | a second signal | exits immediately with 128 plus the signal number |
+ * | the parent `paxlock local` exits | stops gracefully; exit code 0 |
+ * | startup fails | prints one line on standard error; exit code 1 or 2 |
+ * | an internal error | logs it and exits with 70, without cleanup; acknowledged data is already on disk |
  */
 import type { Logger } from "pino";
 import { BugError } from "../base/assert.ts";

@@ -1,10 +1,8 @@
 /**
- * `paxlock status`: asks one node, and through it the others, how the cluster is.
+ * `paxlock status`: queries one node for the status of the whole cluster.
  *
- *     all is well ────────────────────────────────────▶ exit 0
- *     a group without a leader, a node that is down,
- *     a disk that takes no writes ────────────────────▶ exit 1, the reasons printed
- *     no node answers ────────────────────────────────▶ exit 1, one line on standard error
+ * Exits with 0 if the cluster is healthy. Prints the reasons and exits with 1 if a group has no leader, a
+ * node is down, a disk rejects writes or no node responds.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { formatEndpoint } from "../base/address.ts";

@@ -1,4 +1,4 @@
-/** Resolves the options of a command into the nodes to ask, the login and the TLS settings. */
+/** Derives the node addresses, credentials and TLS settings from the options of a CLI command. */
 import type { ConnectionOptions } from "node:tls";
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
 import { present } from "../base/assert.ts";

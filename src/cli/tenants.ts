@@ -1,4 +1,4 @@
-/** `paxlock tenants`: what the tenants of a cluster use, and what they may. */
+/** `paxlock tenants`: shows each tenant's usage and limits. */
 import { isErrorReply } from "../resp/reply-parser.ts";
 import type { ClientReply } from "../resp/reply-parser.ts";
 import { complain } from "./complain.ts";

@@ -1,4 +1,4 @@
-/** The terminal that a command was started from, if there is one. */
+/** Detects whether the process runs on a terminal, and when that terminal closes. */
 import { closeSync, constants, openSync, readFileSync } from "node:fs";
 import { basename } from "node:path";
 

@@ -1,4 +1,4 @@
-/** When a command that goes on by itself is to stop, and work that nobody waits for any more then. */
+/** Lets long-running CLI commands stop on a signal without waiting for their pending work. */
 
 /**
  * Aborted by Ctrl-C or SIGTERM, and when whoever reads the output has gone, as `head` does: that shows

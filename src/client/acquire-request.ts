@@ -1,4 +1,4 @@
-/** A request for locks, as a command of the wire and as errors name it. */
+/** Builds the command for a lock request, parses its reply, and describes the request for error messages. */
 import type { RawReply } from "./connection.ts";
 import { quoted } from "./errors.ts";
 import type { AcquireSettings } from "./options.ts";

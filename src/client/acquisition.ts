@@ -1,14 +1,13 @@
 /**
- * Acquiring: how a grant is asked for, waited for, and asked for again when the answer was lost.
+ * Acquires locks: sends the request, waits for the grant, and retries if the reply is lost.
  *
- *     waitMs 0 ── a short request, any node ─────────────────────────────▶ grant, nil
- *     waitMs   ── a line of its own ── LOCK.ACQUIRE … WAIT ──────────────▶ grant, nil, refusal
- *                   │ the node is gone, frozen or cut off: the next one,
- *                   └─ same session, same owner, the rest of the time ───▶
- *            └─ all lines in use ── a short request now and then, until one is free
+ * - A request that does not wait uses the shared connection.
+ * - A request that waits sends `LOCK.ACQUIRE … WAIT` on a dedicated connection. If the node fails, the
+ *   request continues on the next node with the same session and owner.
+ * - If all dedicated connections are in use, the request polls until one becomes free.
  *
- * An answer that comes so late that much of its lease may be over is renewed before it is handed out:
- * how long ago the grant was made is not known, only that it was after the request was sent.
+ * The client knows only that a lock was granted some time after the request was sent. If the reply arrives so
+ * late that much of the lease may have passed, the client renews the lock before returning it.
  */
 import { LinkedAbort, pause, unlessAborted, within } from "./clock.ts";
 import { NoAnswer, ServerError, type Late, type RawReply } from "./connection.ts";

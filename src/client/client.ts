@@ -1,9 +1,8 @@
 /**
- * The client: everything that can be asked of a cluster's locks.
+ * The `Client` class, which provides the lock API.
  *
- * It keeps one connection to the node in use for short requests, one for each request that waits, and
- * one for messages about locks that are held for longer than a moment.
- * Timers and connections keep the process alive until {@link Client.close}.
+ * A client uses one shared connection for non-blocking requests, one connection per waiting request, and one
+ * for lock events. Its timers and connections keep the process alive until {@link Client.close} is called.
  */
 import { setMaxListeners } from "node:events";
 import { acquire } from "./acquisition.ts";

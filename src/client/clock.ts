@@ -1,7 +1,4 @@
-/**
- * Time as the client counts it: the process's own monotonic clock, which no change of the wall clock
- * moves, and the time that the machine was suspended; and timers that keep to it.
- */
+/** The client's clock and timers. The clock is monotonic and includes time during which the machine was suspended. */
 import { setMaxListeners } from "node:events";
 import { uptime } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";

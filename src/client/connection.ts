@@ -1,7 +1,8 @@
 /**
- * One connection to one node, by ioredis, with everything of it switched off that would do behind our
- * back what only the client can judge: it does not come back by itself, repeats nothing and keeps
- * nothing for later. The result of a request is always known here: an answer, or none.
+ * One ioredis connection to one node.
+ *
+ * Automatic reconnection, retries and the offline queue are disabled, because only the lock client can decide
+ * whether a request is safe to send again.
  */
 import { Redis } from "ioredis";
 import { formatEndpoint, type Endpoint } from "../base/address.ts";

@@ -1,7 +1,4 @@
-/**
- * Opens the connections of a client, and closes them all at its end. Chooses the node to turn to: the
- * first as long as it answers, then the one after it.
- */
+/** Opens and closes a client's connections, and switches to the next node when the current node stops responding. */
 import { setMaxListeners } from "node:events";
 import type { Endpoint } from "../base/address.ts";
 import type { Clock } from "./clock.ts";

@@ -1,6 +1,7 @@
 /**
- * Leader election: whoever holds the key leads. The fencing token is the epoch, and the leader stops
- * by its own clock before its lease ends, so that two never lead at one time.
+ * Leader election on top of a lock: the lock's holder is the leader, and its fencing token is the epoch.
+ *
+ * A leader steps down by its own clock before its lease expires, so there are never two leaders at once.
  */
 import type { Tools } from "./tools.ts";
 import { signalByClock, whenAborted } from "./clock.ts";

@@ -1,22 +1,21 @@
 /**
- * Errors that users of the client get: each kind is a class of its own, with a stable `code` and a
- * sentence that says what to do.
+ * The errors that the client throws. Each class has a stable `code` and a message that suggests a fix.
  *
  *     PaxlockError
- *     ├─ NotAcquiredError     somebody else holds the lock, and the time to wait is over
- *     ├─ LockLostError        it was held, and cannot be counted on any more
- *     ├─ RevokedError         it is held, and somebody asks for it back: no failure, a reason to stop
- *     ├─ DeadlockError        waiting would never have ended
- *     ├─ QueueFullError       as many wait as the lock allows
- *     ├─ WrongModeError       the key is held in another mode, or is no lock
- *     ├─ LimitDiffersError    the semaphore has another limit
- *     ├─ UnavailableError     no node answered, or no majority was there
- *     ├─ RefusedError         the server does not take the request as it is
- *     ├─ TooManyWaitsError    this client waits for as many locks as it may
+ *     ├─ NotAcquiredError     another owner still held the lock when the wait timed out
+ *     ├─ LockLostError        the lock was acquired but may no longer be held
+ *     ├─ RevokedError         the lock is still held, but another client requests its release
+ *     ├─ DeadlockError        the wait was aborted to resolve a deadlock
+ *     ├─ QueueFullError       the lock's queue is full
+ *     ├─ WrongModeError       the key is held in another mode, or is not a lock
+ *     ├─ LimitDiffersError    the semaphore exists with a different limit
+ *     ├─ UnavailableError     no node responded, or the cluster has no quorum
+ *     ├─ RefusedError         the server rejected the request
+ *     ├─ TooManyWaitsError    the client has reached its limit of concurrent waits
  *     └─ ClientClosedError    `close()` was called
  *
- * A wrong argument is a `TypeError` or a `RangeError`, as everywhere in JavaScript; a wait that the
- * caller's own `AbortSignal` ended rejects with the reason of that signal.
+ * Invalid arguments throw `TypeError` or `RangeError`. A wait that is aborted by the caller's `AbortSignal`
+ * rejects with the signal's reason.
  */
 
 /** A code of {@link PaxlockError}, for a `switch`. */

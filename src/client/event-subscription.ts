@@ -1,10 +1,9 @@
 /**
- * Events of held locks, as they happen: one connection is subscribed to the channels of their keys.
+ * Subscribes to the event channels of the locks that this client holds, on one shared connection.
  *
- * ioredis delivers the messages of channels and drops whatever else a server pushes, so events come as messages in
- * RESP2. They are hints: an event that is sent while nobody listens is not sent again. So a follower is notified when
- * its subscription begins, and reads the state of the lock then. An event that is missed all the same shows at the
- * next renewal.
+ * Events arrive as RESP2 Pub/Sub messages, because ioredis discards RESP3 pushes. Missed events are not
+ * redelivered, so each listener is notified when its subscription starts and must then read the lock's state.
+ * The next renewal detects any change that was still missed.
  */
 import type { Dialer } from "./dialer.ts";
 import { pause } from "./clock.ts";

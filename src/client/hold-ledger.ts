@@ -1,12 +1,10 @@
 /**
- * How often this client holds a key for an owner: what tells a repeated request from a new one.
+ * Tracks this client's hold count and pending requests for each key and owner.
  *
- * The cluster says how often an owner holds a key, and not by which requests. So what a request without
- * an answer has come to shows by comparing, while no other request of that owner for the key is on its
- * way; these are noted here, too.
- *
- * So a request that was given up is withdrawn while nobody else of its owner asks ({@link
- * HoldLedger.alone}): then what the owner has, and this client does not know of, belongs to nobody.
+ * The server reports an owner's hold count, but not which requests contributed to it. When a reply is lost,
+ * the client compares the server's count with its own to learn whether the request took effect. The
+ * comparison is valid only while the owner has no other pending request for the key; see {@link
+ * HoldLedger.alone}.
  */
 import { unlessAborted } from "./clock.ts";
 

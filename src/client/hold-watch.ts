@@ -1,9 +1,8 @@
 /**
- * Watches held locks by the events of the cluster, so that a loss or a request to release is known at once and not
- * with the next renewal.
+ * Listens for events on a held lock, so that a loss or revocation is detected before the next renewal.
  *
- * Begins a moment after the grant, since most locks are held for less. Events before that are missed, so the state
- * of the lock is read when listening begins.
+ * Listening starts shortly after the grant, because most locks are released sooner. The lock's state is read
+ * at that point to cover earlier events.
  */
 import type { Tools } from "./tools.ts";
 import { Alarm } from "./clock.ts";

@@ -1,6 +1,6 @@
 /**
- * A held lock, or several taken together. Keeps the lease, and for a bound lock its session; changes the mode;
- * reports a loss by the signal; releases everything at the end.
+ * Manages one held lock, or several locks acquired together: renews the lease, keeps a bound session alive,
+ * changes the lock mode, reports a loss and releases the locks.
  */
 import { setMaxListeners } from "node:events";
 import { acquire, type Granted } from "./acquisition.ts";

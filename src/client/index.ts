@@ -1,5 +1,5 @@
 /**
- * The TypeScript client of Paxlock, `import { createClient } from "paxlock/client"`:
+ * The entry point of `paxlock/client`, the TypeScript client:
  *
  *     await using client = createClient({ addresses: ["127.0.0.1:6379", "127.0.0.1:6380"] });
  *     await client.withLock("invoice:7", { ttlMs: 10_000, waitMs: 30_000 }, async (lock, signal) => {

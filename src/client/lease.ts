@@ -1,12 +1,12 @@
 /**
- * How long a lock may be counted on, by this process's own clock, suspended or not:
+ * Tracks how long the client may rely on a lock, using the client's own clock.
  *
- *     request sent        answer: so much is left          counted end        the servers' end
+ *     request sent                reply received           local deadline     server deadline
  *     ├───────────────────────────┼─────────── · · · ──────────┼── drift ──────────┤
- *     └─ counted from here: the servers granted later than this, so their end is later
  *
- * Renewal begins after a third of what was left and is tried until the counted end. Then the lock is
- * lost, before the cluster could give it to anybody else.
+ * The lease is counted from the time the request was sent, which is always before the server granted it.
+ * Renewal starts after a third of the lease and is retried until the local deadline. At that deadline the
+ * lock is reported as lost, before the cluster can grant it to another client.
  */
 import { Alarm, oneAtATime, pause, type Clock } from "./clock.ts";
 import { LockLostError, RefusedError, type LossReason } from "./errors.ts";

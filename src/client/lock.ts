@@ -1,4 +1,4 @@
-/** Locks, as users of the client hold them. */
+/** The public interfaces of held locks. */
 import type { LockLostError, RevokedError } from "./errors.ts";
 import type { Holding, UpgradeOptions } from "./holding.ts";
 import type { LockMode } from "./options.ts";

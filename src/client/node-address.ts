@@ -1,4 +1,4 @@
-/** Where a node is, as people write it: `host:port`, or a URL such as `redis://user:password@host:6379/0`. */
+/** Parses a node address: `host:port`, or a URL such as `redis://user:password@host:6379/0`. */
 import type { ParsedEndpoint } from "../base/address.ts";
 import { parseEndpoint } from "../base/address.ts";
 

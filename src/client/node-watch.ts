@@ -1,7 +1,8 @@
 /**
- * A check that the nodes at which requests wait are still there. A node that is frozen keeps its connections
- * and says nothing, and one that is cut off from the others answers and never learns of a grant; a
- * request that waits shows neither. So each such node is asked regularly, on another connection.
+ * Checks the health of the nodes on which requests are waiting, using a separate connection.
+ *
+ * A waiting request cannot detect by itself that its node is frozen or partitioned, because the connection
+ * stays open.
  */
 import type { Endpoint } from "../base/address.ts";
 import { pause } from "./clock.ts";

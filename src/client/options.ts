@@ -1,4 +1,4 @@
-/** Options for users of the client, with units, bounds and defaults, and their checks. */
+/** Declares and validates the client's options, including their units, limits and defaults. */
 import { randomBytes } from "node:crypto";
 import type { ConnectionOptions } from "node:tls";
 import type { Endpoint } from "../base/address.ts";

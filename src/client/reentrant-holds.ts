@@ -1,6 +1,6 @@
 /**
- * Holds that are counted, of owners that are `reentrant`: a request must neither be counted twice nor
- * take what another has added, whichever answers are lost.
+ * Keeps the hold count of a re-entrant lock correct when replies are lost: a retried request must not add or
+ * remove a hold twice.
  */
 import { pause } from "./clock.ts";
 import { readNumber, type LockHolder } from "./replies.ts";

@@ -1,4 +1,4 @@
-/** Failed requests: which may be tried again, and the client's own errors for the others. */
+/** Decides which server errors can be retried, and converts the others to the client's error classes. */
 import { NoAnswer, ServerError } from "./connection.ts";
 import {
   DeadlockError,

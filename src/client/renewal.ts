@@ -1,4 +1,4 @@
-/** LOCK.RENEW for one key or several, and how long leases may be at present. */
+/** Sends LOCK.RENEW for one or more keys, and finds the longest lease that the server allows. */
 import { readGrant, readOptions } from "./replies.ts";
 import type { LeaseSpan } from "./lease.ts";
 import type { RequestOptions } from "./requester.ts";

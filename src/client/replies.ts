@@ -1,4 +1,4 @@
-/** Answers of the cluster to LOCK.*, as the client's own types. Fields of later versions are left out. */
+/** Parses the replies to LOCK.* commands into the client's types. Unknown fields are ignored. */
 import type { RawReply } from "./connection.ts";
 
 /** One who holds a lock. */

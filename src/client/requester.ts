@@ -1,7 +1,9 @@
 /**
- * Short requests, on one shared connection for each node. A request is tried on one node after the
- * other until one does it: every request of this client may be sent twice, since an owner that asks
- * twice is answered with what it has, and tokens tell an old request from a new one.
+ * Sends non-blocking requests over one shared connection per node, trying each node in turn until one
+ * succeeds.
+ *
+ * Retrying is safe: an owner that repeats a request receives its existing grant, and fencing tokens
+ * distinguish old requests from new ones.
  */
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
 import type { Dialer } from "./dialer.ts";

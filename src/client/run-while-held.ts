@@ -1,4 +1,4 @@
-/** Working under something that is held: what the work gives counts if it was held until the end. */
+/** Runs a callback while a lock is held, and returns its result only if the lock was held until the end. */
 import { LockLostError } from "./errors.ts";
 
 /** A lock, several locks or a leadership, and how to release it. */

@@ -1,4 +1,4 @@
-/** A lock that several may hold at once, up to a limit. */
+/** A semaphore: a lock that a limited number of owners can hold at the same time. */
 import type { Lock, LossSignal } from "./lock.ts";
 import type { AcquireOptions } from "./options.ts";
 

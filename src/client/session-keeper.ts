@@ -1,12 +1,12 @@
 /**
- * Keeps the session of a bound lock alive: shows the node that the client is there, and comes back on
- * another node when the connection breaks. Whether the lock may be counted on is decided as for a
- * lease, by this process's clock: the session has lived when a request on it was answered, and lives
- * for its grace after that request was sent, whatever has happened since.
+ * Keeps the session of a session-bound lock alive, and resumes it on another node if the connection breaks.
  *
- * A node that is cut off from the others answers on, while they end the sessions of its clients after
- * `--session-timeout`. So it is asked as well for what takes a majority, and left when it has not known
- * that for the time of one attempt.
+ * The client treats the session like a lease: after a successful request, the session is valid for its grace
+ * period, counted from the time that request was sent.
+ *
+ * A partitioned node keeps responding even though the other nodes expire its sessions after
+ * `--session-timeout`. The client therefore also sends requests that need a quorum, and switches to another
+ * node when those stop succeeding.
  */
 import type { Endpoint } from "../base/address.ts";
 import type { Tools } from "./tools.ts";

@@ -1,7 +1,9 @@
 /**
- * Connections for requests that wait, one request on each: a blocked connection blocks whatever is
- * sent behind. Each has a session, so that on another node the request keeps its place in the queue,
- * and a bound lock its holder.
+ * A pool of dedicated connections for requests that wait for a lock.
+ *
+ * Each connection carries one request, because a blocked request delays all later commands on its connection.
+ * Each also has a session, which preserves the request's queue position and any bound lock after a switch to
+ * another node.
  */
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
 import type { Dialer } from "./dialer.ts";

@@ -1,4 +1,4 @@
-/** Following a lock: each of its states that differs from the one before, as far as one looks often enough. */
+/** Watches a lock and yields its state whenever it changes. A slow consumer may skip intermediate states. */
 import type { Tools } from "./tools.ts";
 import { manyMayListen, pause, unlessAborted } from "./clock.ts";
 import { NoAnswer, type RawReply } from "./connection.ts";

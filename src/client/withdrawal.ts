@@ -1,8 +1,10 @@
 /**
- * Withdrawal of requests that were given up, in the background: the caller does not wait for it. A request that
- * still waits in a queue is ended, and a lock that was granted is released, by its token and only while no other
- * request of this client has the same owner. A node that was frozen may execute a request much later; so its answer
- * is awaited for as long as the connection lasts.
+ * Cleans up abandoned lock requests in the background: cancels a request that is still queued, and releases a
+ * lock that was granted too late.
+ *
+ * A late grant is released by its token, and only while this client has no other request for the same owner.
+ * A frozen node may run a request much later, so the client waits for the reply for as long as the connection
+ * stays open.
  */
 import { LinkedAbort, unlessAborted, whenAborted } from "./clock.ts";
 import type { Late, RawReply } from "./connection.ts";

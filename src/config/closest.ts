@@ -1,4 +1,4 @@
-/** Guesses what was meant by a name that does not exist, for error messages. */
+/** Finds the closest match for a misspelled name, for "did you mean" suggestions. */
 
 /** The distance between a name and its beginning: worse than one slip, better than two. */
 const BEGINNING = 1.5;

@@ -1,14 +1,13 @@
 /**
- * The configuration file: lines of a name and a value, as in redis.conf.
+ * Parses the configuration file, which has the same syntax as `redis.conf`:
  *
  *     # comment
  *     port 7000
  *     bind 127.0.0.1 ::1
  *     requirepass "with spaces and \x22quotes\x22"
  *
- * This format because everybody who runs Redis can write it, it has comments (JSON has not), and
- * options are flat, so that TOML's tables would hold nothing. Quoting is Redis's: in double quotes
- * `\n \r \t \b \a \xHH` and `\` before any other byte, in single quotes only `\'`.
+ * This format is familiar to Redis operators and, unlike JSON, allows comments. Double-quoted strings support
+ * `\n \r \t \b \a \xHH` and a backslash before any other byte. Single-quoted strings support only `\'`.
  */
 
 /** One line that sets something. Values are byte strings. */

@@ -1,4 +1,4 @@
-/** The configuration of a node: every option as a typed, checked and frozen value. */
+/** A node's configuration: the validated, typed and immutable values of all options. */
 import { resolve } from "node:path";
 import { parseEndpoint, type Endpoint } from "../base/address.ts";
 import { assert } from "../base/assert.ts";

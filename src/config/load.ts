@@ -1,11 +1,9 @@
 /**
- * From command line, environment and configuration file to a {@link Configuration}.
+ * Loads a {@link Configuration} from the command line, the environment and the configuration file, in that
+ * order of precedence.
  *
- * A flag beats a variable, a variable beats the file, the file beats the default. Everything is
- * checked, also what another source overrides: a mistake that waits for its day is still one.
- * Any fault ends in one line that names where it stands, the option and the remedy.
- *
- * `util.parseArgs` splits the command line: it comes with Node, and its tokens leave errors to us.
+ * Overridden values are validated too, so that a mistake does not stay hidden until the override is removed.
+ * Each error is one line that names the source, the option and the fix.
  */
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";

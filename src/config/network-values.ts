@@ -1,4 +1,4 @@
-/** Syntax of the options that name a host, TLS versions or TLS ciphers. The empty text is handled by the caller. */
+/** Validates option values that name a host, TLS versions or TLS ciphers. The caller handles empty values. */
 import { createSecureContext, getCiphers } from "node:tls";
 import { isHostName, isIpv4, isIpv6 } from "../base/address.ts";
 

@@ -1,9 +1,9 @@
 /**
- * Lines of a redis.conf that are no options of Paxlock: which of them an operator can do without.
+ * Classifies `redis.conf` directives that are not Paxlock options as safe or unsafe to ignore.
  *
- * Most tune what Paxlock has not, or settle what it does anyway; a node starts without them and names
- * them in its log. Others keep people out, or bring in more: to pass over those would open a server, or
- * start one that is not what was asked for.
+ * A node logs and ignores directives that only tune Redis. It refuses to start on directives that restrict
+ * access or load more configuration or code, because ignoring those could expose the server or change its
+ * behaviour.
  */
 import { createHash } from "node:crypto";
 import type { FileLine } from "./config-file.ts";

@@ -1,10 +1,9 @@
 /**
- * Parameters of CONFIG GET and CONFIG SET: Redis's own, by Redis's names and in its spelling.
+ * The parameters of CONFIG GET and CONFIG SET, under their Redis names.
  *
- * Three kinds: those that are options and may change at run time; those that are fixed while the
- * node runs; and those that in Paxlock can have only one value, which clients and tools ask for all
- * the same (`save`, `appendonly`). A parameter that Paxlock has nothing for is not here, so that
- * CONFIG GET leaves it out and CONFIG SET says it is unknown: no value is made up or thrown away.
+ * A parameter is either changeable at run time, fixed at startup, or a constant that Redis tools expect to
+ * find (such as `save` and `appendonly`). Parameters with no Paxlock equivalent are omitted, so CONFIG GET
+ * never invents a value and CONFIG SET never silently ignores one.
  */
 import type { Configuration, LogLevel, RuntimeValues } from "./configuration.ts";
 import { findOption } from "./options.ts";

@@ -1,6 +1,6 @@
 /**
- * The present values of what CONFIG SET may change, starting from the {@link Configuration}.
- * A change lasts until the node stops; the configuration file is never written.
+ * The current values of the options that CONFIG SET can change. Changes last until the node stops; the
+ * configuration file is never rewritten.
  */
 import type { Configuration, RuntimeValues } from "./configuration.ts";
 import type { RunningValues } from "./redis-parameters.ts";

@@ -1,8 +1,8 @@
 /**
- * Text to value and back, for each kind of option.
+ * Parses and formats each type of option value.
  *
- * The text is a byte string (latin-1, one character per byte) whatever its source, because a
- * password is bytes; what must be text is decoded as UTF-8 here.
+ * Input is always a byte string (latin-1), because a password may contain arbitrary bytes. Options that hold
+ * text are decoded as UTF-8 here.
  */
 import { isIP } from "node:net";
 import { formatEndpoint, formatPeers, isHostName, parseEndpoint } from "../base/address.ts";

@@ -1,4 +1,4 @@
-/** The version of this package, as `package.json` has it: the one place where it is written. */
+/** The package version, read from `package.json`. */
 import { readFileSync } from "node:fs";
 
 /** The version, such as `0.1.0`. */

@@ -1,4 +1,7 @@
-/** Stops web pages from using the HTTP port through the browser of somebody who can reach it. */
+/**
+ * Blocks cross-site requests and DNS rebinding, so that a malicious web page cannot use the HTTP API through
+ * a visitor's browser.
+ */
 import { isIP } from "node:net";
 import type { FastifyRequest } from "fastify";
 import { declaresJson } from "./json-body.ts";

@@ -1,6 +1,8 @@
 /**
- * Routes that send commands: each request has a client of its own that goes when the request does. So a wait
- * ends with the connection of whoever waits, and what was granted in that moment is given back.
+ * Runs commands on behalf of HTTP routes, with one temporary client per HTTP request.
+ *
+ * If the HTTP connection closes, the client's wait is cancelled, and a lock granted at that moment is
+ * released.
  */
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { present } from "../base/assert.ts";

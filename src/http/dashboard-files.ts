@@ -1,4 +1,4 @@
-/** The page for whoever is on call: files that the build has put beside this one. */
+/** Serves the dashboard's static files from the build output. */
 import { readFile } from "node:fs/promises";
 import type { FastifyInstance } from "fastify";
 

@@ -1,4 +1,4 @@
-/** The locks that are taken most often. Grants are counted only while somebody asks, so others pay nothing for it. */
+/** Finds the most frequently acquired locks. Grants are counted only while a request for this list is running. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { textOf, type Json } from "./json.ts";
 import type { MetricsSource } from "./metrics.ts";

@@ -1,9 +1,9 @@
 /**
- * Shares the connections and the waiting requests of the HTTP port among tenants.
+ * Shares the HTTP port's limits on connections and waiting requests among tenants.
  *
- * At {@link HTTP_CONNECTIONS_MAX}, a new connection replaces an old one, so that a probe always gets through. The old
- * one is the least recently used of whichever party has the most, so a tenant that floods the port loses its own
- * connections. Connections with a request that waits for a lock are never closed; those waits have their own limit.
+ * At {@link HTTP_CONNECTIONS_MAX}, each new connection evicts an old one, so that health probes always get
+ * through. The evicted connection is the least recently used one of the tenant with the most connections.
+ * Connections that are waiting for a lock are never evicted; they have a separate limit.
  */
 import type { Server, Socket } from "node:net";
 import { isWithinShare } from "../base/fair-share.ts";

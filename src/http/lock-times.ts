@@ -1,7 +1,4 @@
-/**
- * Times for which locks are waited for and held, measured by their events. A hold that began before
- * the first event was received is left out, since its beginning is not known.
- */
+/** Measures lock wait times and hold times from lock events. Locks acquired before measuring started are skipped. */
 import type { Millis } from "../base/ids.ts";
 import type { LockEvent } from "../machine/locks/lock-event.ts";
 

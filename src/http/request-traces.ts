@@ -1,7 +1,4 @@
-/**
- * Traces of requests over HTTP: which route begins one, and when it ends. {@link HttpTraces} decides what a
- * trace contains.
- */
+/** Starts and ends the traces of HTTP requests. {@link HttpTraces} decides what each trace contains. */
 import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import type { RequestTrace } from "../group/request-trace.ts";

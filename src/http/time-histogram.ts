@@ -1,7 +1,8 @@
 /**
- * A histogram of times that costs next to nothing to add to: every command and every lock does. That of
- * `prom-client` makes a text of its labels each time, which takes as long as a lock does. It is printed by
- * `prom-client` as one of its own.
+ * A latency histogram that is cheap enough to update for every command.
+ *
+ * The histogram in `prom-client` builds a string from its labels on every update, which takes as long as
+ * granting a lock. This class is exported through `prom-client` like a built-in metric.
  */
 import type { MetricObjectWithValues, MetricValueWithName, Registry } from "prom-client";
 

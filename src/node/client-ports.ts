@@ -1,4 +1,4 @@
-/** The ports for clients: which there are, on which addresses, and what is shown on those with TLS. */
+/** Determines a node's client ports and addresses, and starts listening on them, with TLS where configured. */
 import { networkInterfaces } from "node:os";
 import type { Door } from "../commands/session.ts";
 import type { Configuration } from "../config/configuration.ts";

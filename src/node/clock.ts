@@ -1,4 +1,4 @@
-/** The clocks and the scheduler of a real process. */
+/** The production implementations of the clock and scheduler interfaces. */
 import { uptime } from "node:os";
 import { performance } from "node:perf_hooks";
 import type { Clock, Scheduler } from "../base/ports.ts";

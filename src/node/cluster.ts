@@ -1,4 +1,7 @@
-/** Parts that a node needs to be one of several: its links, the founding members, and its log lines. */
+/**
+ * Sets up what a node needs to run in a cluster: the peer transport, the initial member list and the logging
+ * of cluster events.
+ */
 import { formatPeers } from "../base/address.ts";
 import { assert } from "../base/assert.ts";
 import type { Configuration } from "../config/configuration.ts";

@@ -1,4 +1,4 @@
-/** Opens the data folder of a node and puts what is wrong with it into words for a person. */
+/** Opens a node's data directory, and converts storage errors into messages for the operator. */
 import { randomBytes } from "node:crypto";
 import { formatPeers } from "../base/address.ts";
 import type { Configuration } from "../config/configuration.ts";

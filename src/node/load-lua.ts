@@ -1,13 +1,12 @@
 /**
  * Loads Lua 5.1, compiled to WebAssembly, from the package `wasmoon-lua5.1`.
  *
- * Only the package's `.wasm` is used, through its exported C API. The work that its JavaScript would do is
- * small: `longjmp` (a thrown `Infinity`, caught in `invoke_vii`), copies of large blocks, and
- * refusing everything that reaches outside. Functions of ours, the count hook and the allocator get
- * into the function table through a small module of glue that is assembled here byte by byte.
+ * Only the package's `.wasm` file is used, through its C API. This file supplies the imports that the module
+ * needs: `longjmp` (a thrown `Infinity`, caught in `invoke_vii`), large memory copies, and stubs that reject
+ * all system calls. A small glue module, assembled here, adds JavaScript callbacks to the function table.
  *
- * Memory: 16 MiB, never more (growth is refused), so that running out of it depends on the script
- * alone. Addresses below the C stack hold the C data, those above it the heap.
+ * Memory is fixed at 16 MiB, so that a script runs out of memory at the same point on every replica. C data
+ * lies below the C stack, and the heap lies above it.
  */
 import { readFile } from "node:fs/promises";
 import { createRequire } from "node:module";

@@ -1,10 +1,10 @@
 /**
- * The node's log: pino, as JSON lines for programs or formatted in this process for people.
+ * The node's logger, based on pino. It writes JSON lines or human-readable text.
  *
- * A lock server must not stop because nobody reads its log: lines wait in memory, are dropped, with
- * a count, when too many wait, and a log that can no longer be written (closed pipe, full disk) is
- * given up, while the node goes on. pino's own destination is not used because it blocks: once a
- * write has failed, its `flushSync`, which also runs at exit, tries again for ever.
+ * Logging must never block the server. Lines are buffered in memory, and are dropped and counted when the
+ * buffer is full. If the output fails (a closed pipe or a full disk), logging stops and the node keeps
+ * running. pino's own destination is not used, because after a failed write its `flushSync` retries forever,
+ * even at exit.
  */
 import { createRequire } from "node:module";
 import type { Writable } from "node:stream";

@@ -1,4 +1,4 @@
-/** How much memory this process may take, by its heap and by the container or machine that it runs in. */
+/** Determines how much memory the process may use, from the V8 heap limit and the container or machine limit. */
 import { totalmem } from "node:os";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import type { MemoryLimits } from "../machine/state-bytes.ts";

@@ -1,4 +1,4 @@
-/** Rebuilds a group from its last checkpoint and its log, before it takes part again. */
+/** Restores each group from its last checkpoint and its log at startup. */
 import { assert } from "../base/assert.ts";
 import { latin1 } from "../base/bytes.ts";
 import type { GroupId, NodeId, Slot } from "../base/ids.ts";

@@ -1,8 +1,7 @@
 /**
- * Reasons why a node did not start: conditions that a person can mend, each as one line that says what is wrong and
- * what to do. A bug is not among them.
+ * Startup errors that an operator can fix. Each message is one line that states the problem and the remedy.
  *
- * Code that throws one has left everything as it was: no file is made, changed or removed.
+ * Code that throws one of these errors must leave all files unchanged.
  */
 import { formatEndpoint } from "../base/address.ts";
 

@@ -1,11 +1,11 @@
 /**
- * Traces by OTLP over HTTP, as JSON, to an OpenTelemetry collector. Loaded only where one is named: the
- * packages take memory, and time at start.
+ * Exports traces to an OpenTelemetry collector, using OTLP over HTTP with JSON. This module is loaded only
+ * when a collector is configured, because its packages increase memory use and startup time.
  *
  *     POST /v1/locks/:key ├─────────────────────────────────────────────┤
  *                         received├proposed├chosen├─────waited─────┤answered
  *
- * Each step is a span from the end of the one before it.
+ * Each step is a span that starts when the previous step ends.
  */
 import type { Context, Span, Tracer } from "@opentelemetry/api";
 import {

@@ -1,8 +1,9 @@
 /**
- * The acceptor of one node: promises and accepts, and tells of neither before the disk has it.
+ * The Paxos acceptor. It replies to a prepare or accept only after the corresponding record is durable.
  *
- * Its durable state is the highest promise and, per slot, the highest ballot accepted with its
- * value. Its volatile state is the bond of a lease, which a restart replaces by a wait.
+ * The durable state is the highest promised ballot and, for each log index, the highest accepted ballot with
+ * its value. The lease granted to the leader is kept only in memory, so a restarted acceptor waits for one
+ * lease period before it votes.
  */
 import type { Ballot, Millis, NodeId, Slot } from "../base/ids.ts";
 import type { LeaseBond } from "./lease.ts";

@@ -1,4 +1,4 @@
-/** Ballots as one comparable number: `round * 256 + node`. Zero is below every real ballot. */
+/** Encodes a ballot as one comparable number, `round * 256 + node`. Zero is lower than every real ballot. */
 import { assert } from "../base/assert.ts";
 import type { Ballot, NodeId } from "../base/ids.ts";
 

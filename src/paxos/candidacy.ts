@@ -1,9 +1,8 @@
 /**
- * Phase 1 of one ballot, from the candidate's side: who promised, and what they had accepted.
+ * Paxos phase 1 on the candidate: collects promises and the values that the acceptors have accepted.
  *
- * A slot in which a majority reports the same ballot is already chosen, and need not be proposed
- * again: that is how a whole cluster, and a group of one, comes back after a restart without
- * writing its log a second time.
+ * If a majority reports the same ballot for a log index, its value is already chosen and is not proposed
+ * again. A restarted cluster therefore does not rewrite its log.
  */
 import { present } from "../base/assert.ts";
 import type { Ballot, NodeId, Slot } from "../base/ids.ts";

@@ -1,6 +1,6 @@
 /**
- * How a node that misses chosen values gets them: by asking whoever knows of them, page by page, and
- * by a snapshot where their log is cut.
+ * Fetches missing log entries from a peer, one page at a time. Requests a snapshot if the peer has truncated
+ * those entries.
  */
 import type { NodeId, Slot } from "../base/ids.ts";
 import type { Acceptor } from "./acceptor.ts";

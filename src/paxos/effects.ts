@@ -1,6 +1,8 @@
 /**
- * Effects are what a group asks of its caller, in order. The order in which records must become durable is
- * data: a `send` names the mark it waits for, so the caller need not know the reason.
+ * The effects that a Paxos group asks its caller to perform, in order.
+ *
+ * Each `send` effect names the disk write (the *mark*) that must be durable first, so the caller needs no
+ * knowledge of Paxos to order writes and messages correctly.
  */
 import type { Ballot, NodeId, Slot } from "../base/ids.ts";
 import type { Member } from "./membership.ts";

@@ -1,20 +1,20 @@
 /**
- * One node's part in one Paxos group: messages, ticks and proposals in, effects out.
+ * One node's Multi-Paxos state for one group. It takes messages, ticks and proposals, and returns effects.
  *
- *                 silence            a majority would         a majority did
- *     ┌──────────┐ probes ┌─────────┐ promise   ┌───────────┐ promise  ┌────────┐
- *     │ follower │───────▶│ probing │──────────▶│ candidate │─────────▶│ leader │
- *     └──────────┘        └─────────┘           └───────────┘          └────────┘
- *          ▲   ▲───────────────┴ a leader is heard ───┴── refused, or silence ─┘
- *          └── handover: straight to candidate
+ *                  election            a majority               a majority
+ *     ┌──────────┐ timeout ┌─────────┐ would vote ┌───────────┐ promised ┌────────┐
+ *     │ follower │────────▶│ probing │───────────▶│ candidate │─────────▶│ leader │
+ *     └──────────┘         └─────────┘            └───────────┘          └────────┘
  *
- * Nothing here reads a clock, draws unseeded randomness or calls outward. The parts:
- * `acceptor` (promises, accepts), `log` (slots), `candidacy` (phase 1), `leadership` (phase 2),
- * `lease` (both sides), `catch-up` (missing values), `outbox` (effects, own messages),
- * `membership` (quorums). `README.md` in this directory lists the invariants.
+ * Probing is a pre-vote. A node becomes a follower again when it hears from a leader, is rejected or loses
+ * its majority. The target of a leadership transfer skips probing.
  *
- * When you add a message: `messages.ts`, `#dispatch` here, the diagram in its header, the codec in
- * `wire`, the simulator's checkers.
+ * This class does no I/O and reads no clock. It delegates to `acceptor`, `log`, `candidacy` (phase 1),
+ * `leadership` (phase 2), `lease`, `catch-up`, `outbox` (effects) and `membership` (quorums). `README.md` in
+ * this directory lists the invariants.
+ *
+ * To add a message, update `messages.ts` and its diagram, `#dispatch` below, the codec in `wire`, and the
+ * simulator's checkers.
  */
 import { assert, unreachable } from "../base/assert.ts";
 import type { Ballot, Millis, NodeId, Slot } from "../base/ids.ts";

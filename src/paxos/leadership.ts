@@ -1,14 +1,13 @@
 /**
- * Phase 2 of one ballot, from the leader's side: which slots are proposed, who accepted them, and
- * how long the lease runs.
+ * Paxos phase 2 on the leader: tracks proposals, their acknowledgements and the leader lease.
  *
  *        chosen                next
- *   ───────┤ ▫ ▪ ▫ ▫ ▪ ▫ ▫ ▫ ▫ ├───        ▫ proposed  ▪ chosen, waits for the ones before
- *            └──── window ────┘
+ *     ─────┤ ▫ ▪ ▫ ▫ ▪ ▫ ▫ ▫ ▫ ├───        ▫ proposed  ▪ chosen, but an earlier entry is not
+ *          └──── window ────┘
  *
- * A thrifty leader asks only the majority that answered first last time. The others are *spared*: they get
- * entries in bundles, when those are chosen or *overdue*, see {@link Leadership.relay}. Now and then all are asked
- * in a *race*: else a fast member that has stalled once would stay spared.
+ * A *thrifty* leader sends each proposal only to the fastest majority. The other followers are *spared*: they
+ * receive entries in batches, once those are chosen or overdue (see {@link Leadership.relay}). Periodically
+ * the leader sends a proposal to all followers (a *race*) to find out which are currently fastest.
  */
 import { assert } from "../base/assert.ts";
 import type { Ballot, Millis, NodeId, Slot } from "../base/ids.ts";

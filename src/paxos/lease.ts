@@ -1,15 +1,16 @@
 /**
- * The leader lease, from both its sides.
+ * The leader lease, for both the leader and the acceptors.
  *
  *     leader    ──●─ sent ───────────────── valid until ─┤        (own clock, shortened)
  *                  ╲         ▲
  *     acceptor   ───●─ acked ──────────────────────────────── bound until ─┤  (own clock)
  *
- * The acceptor starts counting after the leader did and counts longer, so the leader's lease ends
- * before a majority may promise to anybody else, as long as every clock runs at a rate within
- * `1 ± drift` of true [P8]. Only rates matter: no two clocks are ever compared. A machine that was
- * suspended may have a clock that stood still. For an acceptor that errs on the safe side: it is bound
- * for longer. A leader that may have slept since it sent a heartbeat has no lease by that one.
+ * An acceptor starts counting later than the leader and counts for longer. The leader's lease therefore ends
+ * before a majority can vote for another node, provided that every clock's rate is within `1 ± drift` of real
+ * time [P8]. Clock values are never compared between nodes.
+ *
+ * A clock may stop while its machine is suspended. On an acceptor, that safely lengthens the lease. A leader
+ * ignores heartbeats that it sent before a possible suspend.
  */
 import { assert, present } from "../base/assert.ts";
 import type { Ballot, Millis, NodeId } from "../base/ids.ts";

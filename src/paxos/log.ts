@@ -1,11 +1,11 @@
 /**
- * The slots of one group in memory: what this node's acceptor accepted and what its learner knows to
- * be chosen.
+ * The in-memory Paxos log of one group: the entries that this node has accepted or knows to be chosen.
  *
- *      cut        applied        chosen                    last
- *   ───┤·············│··············│   ▫  ▪     ▫  ▫  ▪     │
- *      └ gone: in    └ done by      └ no gap up to here;     └ highest slot accepted
- *        a checkpoint  the replica    beyond: accepted ▫ or chosen out of order ▪
+ *        cut        applied        chosen                    last
+ *     ───┤·············│··············│   ▫  ▪     ▫  ▫  ▪     │
+ *
+ * Entries up to `cut` were truncated after a checkpoint. All entries up to `chosen` are chosen, with no gaps.
+ * Later entries are missing, accepted (▫) or chosen out of order (▪).
  */
 import { assert, present } from "../base/assert.ts";
 import type { Ballot, Slot } from "../base/ids.ts";

@@ -1,12 +1,12 @@
 /**
- * The members of a group as a value of its log.
+ * Encodes a group's member list as a log entry.
  *
- * | byte | meaning |
+ * | bytes | meaning |
  * |---|---|
- * | 0xFF | no other value begins with it |
- * | 1 | version of what follows |
- * | varint | how many members; for each, in ascending order of id: |
- * | · u8 u8 text | id, 1 if it votes and 0 if it only learns, address |
+ * | 0xFF | marker; no other log entry starts with this byte |
+ * | 1 | format version |
+ * | varint | number of members |
+ * | u8 u8 text | for each member, by ascending ID: the ID, 1 for a voter or 0 for a learner, and the address |
  */
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import type { NodeId } from "../base/ids.ts";

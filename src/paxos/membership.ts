@@ -1,8 +1,8 @@
 /**
- * Quorums are counted only here: which members vote, and what a majority of them is.
+ * Quorum calculation: which members vote, and which sets of voters form a majority.
  *
- * A set of voters is a bit mask, so that an acknowledgement that arrives twice cannot count twice
- * [P4]. Any two majorities share a voter; everything in this folder rests on that.
+ * A set of voters is a bit mask, so a duplicate acknowledgement cannot count twice [P4]. The safety of Paxos
+ * depends on any two majorities sharing a voter.
  */
 import { assert, present } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";

@@ -1,19 +1,19 @@
 /**
- * Messages between the members of one group. Any of them may be lost, doubled, late or out of order; none is
- * answered from memory that a crash could take back.
+ * The Paxos messages between the members of a group. Any message may be lost, duplicated, delayed or
+ * reordered.
  *
- *   candidate                 acceptor              leader                    acceptor
- *      │── probe ───────────────▶│                     │── accept ──────────────▶│  *disk*
- *      │◀────────── probe-ack ───│                     │◀──────────── accepted ──│
- *      │── prepare ─────────────▶│  *disk*             │── heartbeat ───────────▶│
- *      │◀──────────── promise ───│                     │◀──────── heartbeat-ack ─│
+ *       candidate                 acceptor              leader                    acceptor
+ *          │── probe ───────────────▶│                     │── accept ──────────────▶│  *disk*
+ *          │◀────────── probe-ack ───│                     │◀──────────── accepted ──│
+ *          │── prepare ─────────────▶│  *disk*             │── heartbeat ───────────▶│
+ *          │◀──────────── promise ───│                     │◀──────── heartbeat-ack ─│
  *
- *   behind                    anybody               leader                    next leader
- *      │── learn ───────────────▶│                     │── handover ────────────▶│── prepare ▶ …
- *      │◀──────────── learned ───│
+ *       lagging node              any member            leader                    next leader
+ *          │── learn ───────────────▶│                     │── handover ────────────▶│── prepare ▶ …
+ *          │◀──────────── learned ───│
  *
- * Any of probe, prepare, accept and heartbeat may be answered by nack instead. `*disk*` is a record
- * that must be durable before the answer leaves.
+ * An acceptor may reject a probe, prepare, accept or heartbeat with a nack. `*disk*` marks a record that must
+ * be durable before the reply is sent.
  */
 import type { Ballot, Millis, Slot } from "../base/ids.ts";
 import type { AcceptedEntry } from "./records.ts";

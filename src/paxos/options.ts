@@ -1,10 +1,9 @@
 /**
- * The options of a group, with meaning, unit, default and danger. Defaults exist only here.
+ * The options of a Paxos group and their defaults, which assume a tick of 50 ms.
  *
- * Elections, heartbeats and repeats count ticks, not milliseconds: a process that was paused sees
- * one late tick, not a second's worth of silence, and so does not start an election before it has
- * read the heartbeats that wait in its sockets. Only the lease, a promise about real time, is in
- * milliseconds. The defaults fit a tick of 50 ms.
+ * Election, heartbeat and retry timeouts count ticks instead of milliseconds. A paused process therefore sees
+ * one late tick, and reads its pending heartbeats before it can start an election. Only the lease is measured
+ * in milliseconds, because it is a guarantee about real time.
  */
 import { assert } from "../base/assert.ts";
 import type { Millis, NodeId } from "../base/ids.ts";

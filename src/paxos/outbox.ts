@@ -1,10 +1,9 @@
 /**
- * Collects the effects of a turn, groups records under marks, and keeps the messages a node sends to
- * itself until what they speak of is durable.
+ * Collects the effects of a Paxos group, and holds back a node's messages to itself until their records are
+ * durable.
  *
- * A node is its own acceptor. Its promises and acceptances go through here like everybody's and
- * count only from `stored(mark)` on [P3]; so there is no second, shorter path for the own vote, and
- * a group of one runs the same code as a group of five.
+ * A node's own votes follow the same path as those of its peers, and count only after `stored(mark)` is
+ * called [P3]. A single-node group therefore runs the same code as a five-node group.
  */
 import { assert, present } from "../base/assert.ts";
 import type { NodeId, Slot } from "../base/ids.ts";

@@ -1,4 +1,4 @@
-/** Records that an acceptor must have on disk before it may speak of them. Values are opaque bytes. */
+/** The records that an acceptor must write to disk before it replies. Their values are opaque bytes. */
 import type { Ballot, Slot } from "../base/ids.ts";
 
 /** "I take part in no ballot below this one." The newest replaces all before it. */

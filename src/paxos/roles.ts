@@ -1,4 +1,4 @@
-/** The role of a node in its group, with the state that the role needs. */
+/** The roles that a node can have in a Paxos group, and the state of each role. */
 import type { Ballot, NodeId } from "../base/ids.ts";
 import type { Candidacy } from "./candidacy.ts";
 import type { Leadership } from "./leadership.ts";

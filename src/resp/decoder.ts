@@ -1,5 +1,5 @@
 /**
- * Requests: bytes from a client → commands, safe against a client that is hostile or not known yet.
+ * Decodes client input into commands. Safe to use on untrusted input.
  *
  * ```
  * feed(chunk) ──▶ queue ──▶ chunk ──▶ [count] *3␍␊ ──▶ [length] $5␍␊ ──▶ [bulk] hello␍␊ ──▶ string[]
@@ -8,25 +8,19 @@
  *                             └ what ends inside a token is carried over; nothing is scanned twice
  * ```
  *
- * **Why not `redis-parser`.** It knows replies, so it takes what a server must refuse and refuses
- * what a server must take: it has no inline commands; it allocates what a header announces; it has
- * no bound on arguments, bytes or nesting, of which a client that has not authenticated may use
- * little; it cannot be stopped between two commands of a chunk, which back-pressure and a pipelined
- * AUTH need; and its errors are not Redis's. Speed alone would not decide it: side by side in
- * `bench/micro/resp.ts`, on one 2-core machine under load, `SET lock:123 tok NX PX 30000` in
- * pipelines of 500 came to 9.8 million commands a second here and 1.9 there, with a key of 20 bytes
- * and a uuid to 4.6 and 2.4. It stays the oracle of the tests.
+ * **Why not `redis-parser`.** That package parses replies, not requests. It has no inline commands, allocates
+ * whatever size a header announces, and has no limits on arguments, bytes or nesting. It also cannot pause
+ * between two commands in a chunk, which back-pressure and pipelined AUTH require. The tests use it as a
+ * reference, and `bench/micro/resp.ts` compares the speed of the two.
  *
- * **Why strings are cut the way they are.** A call into `latin1Slice` costs as much as the rest of
- * an argument's work, so a chunk becomes one string and short arguments are cut out of that: V8
- * copies a substring below 13 characters. From 13 on it would keep a pointer into the chunk's
- * string instead, and a key held for an hour would hold 64 KB; such arguments come from the bytes.
+ * **String slicing.** Each `latin1Slice` call is expensive, so a chunk is converted to one string and short
+ * arguments are sliced from it. V8 copies substrings shorter than 13 characters, but a longer substring would
+ * keep the whole 64 KB chunk in memory. Longer arguments are therefore decoded directly from the bytes.
  *
- * **What is as odd as in Redis**, since clients may rest on it: the byte after the CR of a header
- * and the two bytes after a bulk are skipped unseen; `*0`, `*-1` and empty lines are ignored; `$` is
- * only missed once its line is complete. Not as in Redis: a NUL byte in a line is a byte like
- * others (Redis's `strchr` would wait for ever), and a request that is too big gets an error before
- * it is closed.
+ * **Redis quirks.** Like Redis, the decoder skips the byte after a header's CR and the two bytes after a bulk
+ * string without checking them, ignores `*0`, `*-1` and empty lines, and reports a missing `$` only when the
+ * line is complete. Unlike Redis, it treats NUL as an ordinary byte, and sends an error before closing the
+ * connection when a request is too large.
  */
 import {
   REQUEST_ARGUMENTS_MAX,

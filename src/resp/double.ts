@@ -1,7 +1,4 @@
-/**
- * Doubles as Redis 7.2 prints them (its `d2string`): the shortest digits that read back as the same
- * number, with its own rules for where an exponent begins.
- */
+/** Formats doubles as Redis 7.2 does: the shortest digits that round-trip, with Redis's rules for exponents. */
 
 /** The text of a double: `inf`, `-inf`, `nan`, `3`, `0.1`, `1.5e+30`. */
 export function formatDouble(value: number): string {

@@ -1,5 +1,5 @@
 /**
- * Replies → bytes, for RESP2 and RESP3.
+ * Encodes replies as RESP2 or RESP3.
  *
  * | reply | RESP2 | RESP3 |
  * |---|---|---|
@@ -17,10 +17,10 @@
  * | verbatim | bulk | `=7␍␊txt:abc` |
  * | push | array | `>2` |
  *
- * One writer gathers the replies of one connection for a turn, and {@link ReplyWriter.take} hands
- * the block over as it is: the socket may read it long after, so a block is never written again.
- * An idle connection holds no block at all. Small blocks are cut from Node's shared pool, so a new
- * one per turn is cheap.
+ * A {@link ReplyWriter} collects the replies for one connection. {@link ReplyWriter.take} returns its buffer
+ * without copying, and the buffer is never reused, because the socket may read it much later. An idle
+ * connection holds no buffer. Small buffers come from Node's shared pool, so allocating a new one for each
+ * write is cheap.
  */
 import { assert, present, unreachable } from "../base/assert.ts";
 import type { Reply } from "../base/reply.ts";

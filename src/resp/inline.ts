@@ -1,10 +1,9 @@
 /**
- * Inline commands: a line of words as a human types it into `telnet`, by the rules of Redis's
- * `sdssplitargs`.
+ * Parses inline commands, such as those typed into `telnet`, by the rules of Redis's `sdssplitargs`.
  *
- * Words stand between white space. A word may have quoted parts, anywhere in it; a closing quote
- * must end the word. Between double quotes `\n \r \t \b \a` and `\xHH` are escapes and a backslash
- * before anything else is dropped; between single quotes only `\'` is one.
+ * White space separates words. A quoted part may start anywhere in a word, but its closing quote must end the
+ * word. Inside double quotes, `\n \r \t \b \a` and `\xHH` are escapes, and a backslash before any other
+ * character is dropped. Inside single quotes, the only escape is `\'`.
  */
 import type { LatinBuffer } from "./latin-buffer.ts";
 

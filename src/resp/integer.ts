@@ -1,4 +1,4 @@
-/** Integers as Redis reads them off the wire. */
+/** Parses the integers in RESP headers with the same rules as Redis. */
 
 /** More digits than a 64-bit integer has. */
 const DIGITS_MAX = 20;

@@ -1,7 +1,8 @@
 /**
- * Node's direct latin-1 calls. `toString("latin1")` and `write(…, "latin1")` find the same functions
- * by the name of the encoding, at a cost per call that shows in the decoder and the encoder; the
- * direct ones have been there since Node 6, but the type declarations leave them out.
+ * Type declarations for Node's `latin1Slice` and `latin1Write` buffer methods.
+ *
+ * These methods are faster than `toString("latin1")` and `write(…, "latin1")`, which look up the encoding on
+ * every call. They have existed since Node 6, but `@types/node` omits them.
  */
 import { latin1 } from "../base/bytes.ts";
 

@@ -1,7 +1,4 @@
-/**
- * Replies as a client of this server reads them: RESP2, with the maps and nils of RESP3. Strings are
- * latin-1, one character per byte, as everywhere.
- */
+/** Parses server replies on the client side: RESP2, plus RESP3 maps and nulls. Strings are latin-1. */
 import type { ErrorReply, MapReply } from "../base/reply.ts";
 import { errorReply } from "../base/reply.ts";
 

@@ -1,4 +1,4 @@
-/** How long a reply gets, before memory is taken for it. */
+/** Calculates the encoded size of a reply without encoding it. */
 import type { Reply } from "../base/reply.ts";
 
 /** A type byte, the digits of a length or number, and line ends, at most as a rule. */

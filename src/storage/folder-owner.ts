@@ -1,20 +1,16 @@
 /**
- * One process at a time: who has the data folder open.
+ * Ensures that only one process at a time uses a data directory.
  *
- * The owner listens on a Unix socket in the folder and writes its name into `owner.json`. The
- * next process connects to it: an answer means that the owner lives, a refusal that it died, however
- * it died, since the kernel closes sockets. That also works between containers that share the
- * folder, where process ids mean nothing.
+ * The owner listens on a Unix socket in the directory and records the socket's name in `owner.json`. Another
+ * process tests the owner by connecting: a refused connection means that the owner has died. Unlike a process
+ * ID check, this works across containers. The process ID is used only on file systems without sockets.
  *
- * `owner-<number>.json` is the same record. The one with the highest number counts, and it is never removed
- * but by the owner of the next one. So taking over from a dead owner is making the record with the next
- * number, which one process can do: the file system refuses a second link of that name. An owner that goes
- * removes `owner.json` and blanks the other.
+ * The same record is also stored as `owner-<number>.json`. The file with the highest number is authoritative,
+ * and only the next owner may delete it. A process takes over by creating a hard link with the next number,
+ * which can succeed for only one process. On a clean exit, the owner deletes `owner.json` and blanks its
+ * numbered file.
  *
- * A full disk has no room for a new file with something in it, but for more in one that is there. So the owner keeps
- * `owner-next.json` for the record of the next one.
- *
- * Some file systems have no sockets. There the owner is known by its process id alone.
+ * The owner also preallocates `owner-next.json`, so that the next owner can write its record on a full disk.
  */
 import { randomBytes } from "node:crypto";
 import {

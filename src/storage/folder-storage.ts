@@ -1,17 +1,15 @@
 /**
- * The durable log and state of one node, in files of its data folder.
+ * Stores a node's log and checkpoints in its data directory.
  *
- * ```
- * commit ─────▶ frame in shared memory ──────▶ thread of the log ───▶ one write, one fdatasync ─▶ done
- * checkpoint ─▶ write list in shared memory ─▶ thread of the state ─▶ one frame, one fdatasync ─▶ done
- * ```
- * A commit is one frame at the end of the log (`log-segment.ts`). A checkpoint is one transaction at the end
- * of the file of the state (`state-file.ts`): its
- * rows, the slot that they stand for, and how far the group's log is cut by it. Neither waits for the
- * other: what the log has beyond a checkpoint is applied again at the next start, and what a checkpoint
- * has beyond the log is skipped there.
+ *     commit ─────▶ frame in shared memory ──────▶ log thread ───▶ one write, one fdatasync ─▶ done
+ *     checkpoint ─▶ write list in shared memory ─▶ state thread ─▶ one frame, one fdatasync ─▶ done
  *
- * A write that failed may be tried again, the same or another.
+ * A commit appends one frame to the log (`log-segment.ts`). A checkpoint appends one transaction to the state
+ * file (`state-file.ts`), containing the changed rows, the applied log index and the log truncation point.
+ * Commits and checkpoints do not wait for each other: at startup, entries after the checkpoint are replayed
+ * and earlier entries are skipped.
+ *
+ * After a failed write, the caller may retry it or submit a different one.
  */
 import { assert } from "../base/assert.ts";
 import type { ByteWriter } from "../base/bytes.ts";

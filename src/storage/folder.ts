@@ -1,8 +1,8 @@
 /**
- * Opening a data folder: is it there, is it ours, is it free, is it the one that was meant.
+ * Opens a data directory and checks that it is valid, not in use, and belongs to this node and cluster.
  *
- * Nothing of the folder is changed before all questions are answered: what a start needs to ask them, the
- * record of the owner and the state of a new or an older folder, lies beside and goes again.
+ * Existing data is not modified until all checks pass. Files that the checks need, such as the owner record,
+ * are created separately and removed on failure.
  */
 import {
   accessSync,

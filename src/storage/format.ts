@@ -1,7 +1,6 @@
 /**
- * The data folder: the tables of its state, and the bytes in them.
- *
- * Only the owner can read the directory and its files. `README.md` lists the files.
+ * The format of a data directory's state tables. `README.md` lists the files, which only their owner can
+ * read.
  *
  * | table | row | bytes |
  * |---|---|---|
@@ -12,19 +11,17 @@
  * | 0 | 2^17 + group: checkpoint | version:u8 (2) group:varint appliedSlot:varint cutThrough:varint side:varint check meta |
  * | 1 + 2 × group + side | as the machine chose | a state row, as given |
  *
- * A check is the CRC-32C of what precedes it. The meta of a checkpoint and the rows carry checks of their
- * own (`wire/state-codec.ts`).
+ * Each `check` is the CRC-32C of the preceding bytes. A checkpoint's metadata and rows have their own
+ * checksums (`wire/state-codec.ts`).
  *
- * Each group has two tables of rows: a state that comes from another node is gathered on the side that the
- * checkpoint does not name, and becomes the group's by the transaction that changes the name.
+ * Each group has two row tables, called *sides*, and its checkpoint names the active one. An incoming
+ * snapshot is written to the inactive side and activated by a single transaction.
  *
- * The `log` value says what must be there: segments from `firstSegment` on, without a gap, whose first
- * turn is `firstSequence`, and all turns up to `lastSequence`, which was durable when
- * it was written. Older segments are leftovers of a deletion.
+ * The `log` row lists what recovery must find: all segments from `firstSegment` on, and all commits from
+ * `firstSequence` to `lastSequence`. Older segments are left over from an interrupted deletion.
  *
- * Formats 2 and 3 have the same values and rows in `data.mdb`, an LMDB environment; the first start makes
- * them format 4 (`migration.ts`). Format 2 has no feature levels in its log and states. Format 1 kept the
- * log in a table and was never released; it is refused.
+ * Formats 2 and 3 store the same rows in the LMDB file `data.mdb`, and are converted to format 4 at the first
+ * start (`migration.ts`). Format 2 has no feature levels. Format 1 was never released and is rejected.
  */
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";

@@ -1,6 +1,5 @@
 /**
- * Reads the data file of folders of formats 2 and 3, which LMDB wrote, by that file's own format (that of
- * LMDB's data version 2, little endian):
+ * Reads the LMDB data file of a data directory in format 2 or 3 (LMDB data version 2, little endian).
  *
  * ```
  * page     = number:u64  transaction:u64  pad:u16  flags:u16  lower:u16 upper:u16   24 bytes
@@ -11,8 +10,10 @@
  * table    = pad:u32  flags:u16  depth:u16  branches:u64  leaves:u64  large:u64  entries:u64  root:u64
  * pages 0 and 1 = page  magic:u32  version:u32  address:u64  mapSize:u64  table × 2  lastPage:u64  transaction:u64
  * ```
- * The one of pages 0 and 1 with the later transaction counts; the pad of its first table is the page size,
- * its second one is the table of all tables. Keys and values have to be checked by who gets them.
+ *
+ * Of pages 0 and 1, the one with the higher transaction number is current. The `pad` field of its first table
+ * holds the page size, and its second table lists all named tables. The caller must validate the keys and
+ * values.
  */
 import { readSync } from "node:fs";
 import { withFile } from "./rewrite.ts";

@@ -1,14 +1,12 @@
 /**
- * Which records of the log are still needed, in which segment they lie, and how many bytes each group
- * keeps.
+ * Tracks which log records are still needed, which segment holds each one, and how many bytes each group
+ * retains.
  *
- * Each group has its needed records in a queue, in the order written; cutting takes them from the
- * front while their slot is cut. A record that waits behind a higher slot only waits for the next cut.
- * A cut comes with a checkpoint, so it takes many records at once.
+ * Each group's records form a queue in write order. Truncation removes records from the front and stops at
+ * the first one beyond the truncation point, so a record written out of order waits for the next truncation.
  *
- * The records themselves are kept, not only their sizes, so that those which hold an old segment back
- * can be written again into a new one. That costs no memory for values: Paxos keeps those of the same
- * slots for its peers.
+ * The index keeps the records themselves, so that a few records that pin an old segment can be copied to a
+ * new one. This needs little extra memory, because the Paxos log already references the same values.
  */
 import { present } from "../base/assert.ts";
 import type { GroupId, Slot } from "../base/ids.ts";

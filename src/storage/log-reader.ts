@@ -1,4 +1,4 @@
-/** Reading the log at start: every turn from the first segment on, and where the log goes on. */
+/** Reads all log segments at startup, and finds the position at which writing continues. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { LogHead } from "./format.ts";

@@ -1,29 +1,29 @@
 /**
- * A segment of the log: a file that is filled with zeros first and then written from left to right.
+ * The format of a log segment: a file that is preallocated with zeros and then written sequentially.
  *
  * ```
  * segment = magic "PAXLOG\r\n"  version:u32 (1)  number:ordered  check:u32  zeros up to 32 bytes  frame …
  * frame   = 0xd7:u8  length:u32  check:u32  body (length bytes)  0xa5:u8
  * body    = length:u32 turn  (length:u32 promise) …                      see `wire/log-codec.ts`
  * ```
- * One frame is one commit: the turn (which may have no records) and the new promises. Sequences of
- * turns go up by one from frame to frame and on into the next segment, whose first frame also repeats
- * every promise in force, so that nothing but records keeps an old segment.
  *
- * The check of a frame's head is the CRC-32C of number, position and length, seeded by the folder's
- * incarnation: bytes that a client chose never pass for a frame. The body needs none of its own, since
- * turn and promises have theirs and the lengths must add up.
+ * One frame holds one commit: a *turn* (the accepted records, possibly none) and any new promises. Sequence
+ * numbers increase by one per frame, across segments. The first frame of a segment repeats all current
+ * promises, so old segments are never needed for their promises.
  *
- * **How an unfinished frame is told from a damaged one.** A commit begins when the one before it is
- * durable, so only the last frame can be unfinished, and no frame follows it. Disks write sectors of
- * 512 bytes whole, in any order; the file was zeros before; and a frame begins and ends with a byte
- * that is not zero. So an unfinished frame lacks a whole sector's worth of bytes, or its end: there are
- * zeros in their place. A frame that does not check and has every part of it there is damaged, and
- * so is one that is followed by anything.
+ * The frame header's checksum covers the segment number, position and length, and is seeded with the
+ * directory's incarnation, so client data cannot be mistaken for a frame. Turns and promises have their own
+ * checksums.
  *
- * A disk that gives back zeros for the last frame it had acknowledged leaves no trace in the segment. The
- * folder's `log` value (`format.ts`) reveals the loss, except for turns written after the last checkpoint, or
- * the beginning of the last segment, before a crash; a clean stop brings the value up to date.
+ * **Torn writes and corruption.** A commit starts only after the previous one is durable, so only the last
+ * frame can be incomplete. Disks write 512-byte sectors atomically, the file initially contains zeros, and a
+ * frame starts and ends with non-zero bytes. An incomplete frame therefore has zeros in place of a whole
+ * sector or of its end. Any other invalid frame is corrupt, and so is an invalid frame that is followed by
+ * more data.
+ *
+ * If a disk returns zeros for an acknowledged last frame, the segment alone cannot reveal the loss. The `log`
+ * row (`format.ts`) detects such a loss, but only up to the last checkpoint, segment switch or clean
+ * shutdown.
  */
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";

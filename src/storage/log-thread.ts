@@ -1,11 +1,9 @@
 /**
- * The thread of the log: one write and one fdatasync per commit.
+ * The worker thread that writes the log, with one write and one fdatasync per commit.
  *
- * Measured on ext4,
- * a commit of 200 bytes takes 84 µs in a file of written zeros
- * and 120 µs in one that grows, since the flush of a file that grows also writes its size. Through
- * this thread, in the same time as through any other, a commit
- * costs the main thread some 14 µs, through Node's own pool 22 µs.
+ * Segments are preallocated because syncing a growing file also writes its size: on ext4, a 200-byte commit
+ * takes 84 µs instead of 120 µs. A dedicated thread costs the main thread about 14 µs per commit, compared
+ * with 22 µs for Node's thread pool.
  */
 import { closeSync, constants, fdatasyncSync, openSync } from "node:fs";
 import { join } from "node:path";

@@ -1,9 +1,8 @@
 /**
- * The log while the node runs: which segment a commit goes to, what goes along with it, and what may
- * be deleted.
+ * Appends commits to the log, starts new segments and deletes obsolete ones.
  *
- * A commit that has failed is tried again at the same place, and covers all bytes that the failed one
- * may have left there: so no sequence is ever in the log twice.
+ * A failed commit is retried at the same position and overwrites all bytes of the failed attempt, so no
+ * sequence number appears twice in the log.
  */
 import { assert } from "../base/assert.ts";
 import type { Ballot } from "../base/ids.ts";

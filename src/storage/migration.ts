@@ -1,8 +1,8 @@
 /**
- * Folders of formats 2 and 3: their `data.mdb` is read into a new file of the state.
+ * Converts the `data.mdb` of a data directory in format 2 or 3 to a state file.
  *
- * Nothing of the old folder is changed: the new file gets its name, and the old one goes, when the start
- * was counted in the new one. Whatever ends before that is begun anew.
+ * The old file is replaced only after the new file is complete and records this start. An interrupted
+ * migration starts again from the beginning.
  */
 import { GROUPS_MAX } from "../base/limits.ts";
 import { decodeStateRow } from "../wire/state-codec.ts";

@@ -1,4 +1,4 @@
-/** Why a data folder cannot be opened: conditions that an operator can do something about. */
+/** The errors that prevent a data directory from being opened. Each describes a problem that an operator can fix. */
 
 export type StorageOpenCode =
   /** Another running process has it open. */

@@ -1,4 +1,4 @@
-/** Reading a data folder once, at start: what each group had promised, accepted and checkpointed. */
+/** Reads each group's promise, accepted entries and checkpoint from the data directory at startup. */
 import { assert, present } from "../base/assert.ts";
 import type { Ballot, GroupId, NodeId, Slot } from "../base/ids.ts";
 import { GROUPS_MAX } from "../base/limits.ts";

@@ -1,11 +1,9 @@
 /**
- * Writing again what a start has read, before anything rests on it.
+ * Rewrites and fsyncs the most recent data at startup, before the node relies on it.
  *
- * The process before may have been killed between a write and its flush, or the flush may have failed.
- * Then what it wrote is in the page cache only: this process reads it, and a power cut takes it away. A
- * flush alone does not help, since after one that failed Linux takes the pages for flushed. Only the last
- * write to the log and the last one to the file of the state can be like that, with what an unfinished
- * one has left behind them.
+ * If the previous process died before its fsync, or the fsync failed, that data may exist only in the page
+ * cache and would be lost in a power failure. Another fsync is not enough, because Linux marks pages as clean
+ * after a failed fsync. Only the last write to the log and the last write to the state file can be affected.
  */
 import {
   closeSync,

@@ -1,6 +1,6 @@
 /**
- * Segments before and after their use: the next one is filled with zeros while the present one is
- * written, and old ones are deleted. Both run in Node's pool, beside the commits.
+ * Preallocates the next log segment and deletes old segments, in Node's thread pool so that commits are not
+ * delayed.
  */
 import { renameSync } from "node:fs";
 import { open, readdir, rm, type FileHandle } from "node:fs/promises";

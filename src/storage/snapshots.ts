@@ -1,4 +1,7 @@
-/** Reading a group's newest checkpoint as it was, while newer ones are made, for another node. */
+/**
+ * Provides a stable view of a group's latest checkpoint, so that it can be sent to a peer while new
+ * checkpoints are written.
+ */
 import { join } from "node:path";
 import { assert, BugError, present } from "../base/assert.ts";
 import type { GroupId } from "../base/ids.ts";

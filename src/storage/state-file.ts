@@ -1,17 +1,18 @@
 /**
- * The file of the state: transactions one behind the other, and the merge that keeps it short.
+ * The state file: an append-only sequence of transactions, which is periodically merged to limit its size.
  *
  * ```
  * file = magic "PAXSTATE"  version:u32 (1)  seed:u32  check:u32  zeros up to 32 bytes  frame …  zeros
  * ```
- * A frame is one transaction (`state-transaction.ts`); its rows count over all older ones of their tables.
- * Sequences go up by one from frame to frame. The first frame was flushed before the file got its name. Of
- * the others only the last can be unfinished, as in a segment of the log (`log-segment.ts`), and the zeros
- * behind it are room that a full disk cannot take.
  *
- * **Merge.** The live rows are written to a new file as its first frame, then the frames that were
- * appended meanwhile, as they are. The new file takes the name of the old one when it is flushed; whoever
- * has the old one open goes on reading it.
+ * Each frame is one transaction (`state-transaction.ts`), and its rows override older rows with the same ID.
+ * Sequence numbers increase by one per frame. As in a log segment (`log-segment.ts`), only the last frame can
+ * be incomplete. The first frame is fsynced before the file gets its final name. The trailing zeros reserve
+ * space in case the disk fills up.
+ *
+ * **Merge.** The live rows are written to a new file as its first frame, followed by the frames that were
+ * appended in the meantime. After an fsync, the new file replaces the old one. Readers that have the old file
+ * open can continue to use it.
  */
 import {
   closeSync,

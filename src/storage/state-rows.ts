@@ -1,6 +1,8 @@
 /**
- * The rows of one table of the state file: sorted runs, of which a later one counts over an earlier one,
- * read as one by ascending id. Of each run one block is in memory, however large the state is.
+ * Reads one table of the state file in ID order, by merging its sorted runs. Later runs override earlier
+ * ones.
+ *
+ * Only one block per run is in memory at a time, regardless of the size of the state.
  */
 import { readSync } from "node:fs";
 import { crc32c } from "../base/crc32c.ts";

@@ -1,6 +1,6 @@
 /**
- * The thread of the state: appends one transaction at a time, apart from the log, so that a checkpoint
- * delays no commit, and merges the file in between.
+ * The worker thread that appends checkpoints to the state file and merges that file. It is separate from the
+ * log thread, so that checkpoints do not delay commits.
  */
 import { join } from "node:path";
 import { DATA_FILE } from "./format.ts";

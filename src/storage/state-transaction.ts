@@ -1,5 +1,5 @@
 /**
- * One transaction of the state as the bytes of a frame.
+ * Encodes one transaction of the state file as a frame.
  *
  * ```
  * frame     = 0xd7:u8  length:ordered  sequence:ordered  check:u32  body (length bytes)
@@ -7,8 +7,9 @@
  * block     = see `wire/row-blocks.ts`
  * catalogue = (table:varint  first:varint  last - first:varint  rows:varint  bytes:varint  check:u32) …
  * ```
- * A catalogue names the blocks in their order; one without rows stands for the removal of all older rows of
- * its table. The check of a head goes on from the seed of the file.
+ *
+ * The catalogue lists the blocks in order. A catalogue entry with zero rows deletes all older rows of its
+ * table. The header's checksum is seeded with the file's seed.
  */
 import { readSync } from "node:fs";
 import type { ByteWriter } from "../base/bytes.ts";

@@ -1,7 +1,4 @@
-/**
- * The state's transactions, one after the other: checkpoints, states that come from other nodes, and
- * the folder's own values.
- */
+/** Runs writes to the state file one at a time: checkpoints, received snapshots and directory metadata. */
 import type { ByteWriter } from "../base/bytes.ts";
 import type { Stored } from "../base/ports.ts";
 import type { WorkThread } from "./work-thread.ts";

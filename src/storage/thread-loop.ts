@@ -1,4 +1,4 @@
-/** The thread's side of `thread-protocol.ts`: waits for requests and answers them, one at a time. */
+/** The worker's side of `thread-protocol.ts`: waits for requests and handles them one at a time. */
 import { parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
 import { present } from "../base/assert.ts";
 import { isFull } from "./rewrite.ts";

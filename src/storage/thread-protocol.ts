@@ -1,9 +1,9 @@
 /**
- * Protocol between the storage and its two threads.
+ * The protocol between the main thread and the two storage threads.
  *
- * A thread sleeps on a shared word, not on its event loop, so that a write costs the main thread a copy
- * and a wake-up. The bytes lie in shared memory. The answer is a message. A first request may be there before the
- * thread is, which does it when it has started.
+ * Requests are passed in shared memory, and the worker waits on a shared word instead of its event loop. A
+ * write therefore costs the main thread only a copy and a wake-up. The worker replies with a message. The
+ * first request may be submitted before the worker has started.
  */
 import type { MessagePort } from "node:worker_threads";
 

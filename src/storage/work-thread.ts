@@ -1,4 +1,4 @@
-/** The storage's side of `thread-protocol.ts`: a thread that makes bytes durable, one write at a time. */
+/** The main thread's side of `thread-protocol.ts`: submits one durable write at a time to a worker thread. */
 import { fileURLToPath } from "node:url";
 import { MessageChannel, Worker, type MessagePort, type WorkerOptions } from "node:worker_threads";
 import { assert, present } from "../base/assert.ts";

@@ -1,11 +1,12 @@
 /**
- * One transaction of the state as bytes: what the storage hands to the thread of the state.
+ * Encodes a state transaction for transfer from the main thread to the state thread.
  *
  * ```
  * list = sequence:ordered  (table:varint  first:varint  last:varint  rows:varint  size:varint  block) …
  * ```
- * Blocks are those of `wire/row-blocks.ts`; one without rows removes all that its table had. The list never reaches
- * the disk, so it may change at any time.
+ *
+ * `wire/row-blocks.ts` defines the blocks; a block with zero rows clears its table. This format is never
+ * written to disk, so it may change freely.
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";

@@ -1,4 +1,4 @@
-/** Being called: the acceptor's side of the handshake, over a connection that may need TLS first. */
+/** Accepts an incoming peer connection: sets up TLS if configured, then runs the receiving side of the handshake. */
 import type { Socket } from "node:net";
 import type { Server as TlsServer, TLSSocket } from "node:tls";
 import { createServer } from "node:tls";

@@ -1,19 +1,18 @@
 /**
- * Decides whether a node with an empty data directory may take part in a cluster.
+ * Decides whether a node with an empty data directory may join or bootstrap a cluster.
  *
- * An empty directory belongs either to a new node or to one that has lost its disk, and with it its
- * promises. Only other nodes can tell the two apart, because each remembers the directory of every
- * member that it has met. Until the check has passed, the node only exchanges handshakes: it makes no
- * link, casts no vote, and neither remembers a peer nor is remembered. A restart therefore finds the
- * directory still empty and repeats the check.
+ * An empty directory belongs either to a new node or to a node that has lost its disk and its Paxos promises.
+ * Only peers can tell the difference, because they remember the directory of every member they have met.
+ * Until the check passes, the node only exchanges handshakes: it opens no link, casts no vote, and is not
+ * recorded by its peers. After a restart, the directory is still empty and the check runs again.
  *
- * The check passes once all of these hold:
- * - Every listed peer has answered or was found unreachable.
- * - Another node has accepted this one, unless the list names no other node.
- * - No node with data rejects the settings of this one. Such a node may know more than it can say.
- * - The wait is over. Members that were added later are not in the list, so they have to dial.
+ * The check passes when all of these conditions hold:
+ * - Every listed peer has replied or was found to be unreachable.
+ * - At least one peer has accepted this node, unless no peers are listed.
+ * - No node with data rejects this node's settings, because such a rejection may hide a lost disk.
+ * - The waiting period has passed, so that members missing from the list have had time to connect.
  *
- * The check uses no I/O, so the simulator runs this code.
+ * The check does no I/O, so the simulator runs the same code.
  */
 import type { Millis, NodeId } from "../base/ids.ts";
 import type { Recovery, Scheduler } from "../base/ports.ts";

@@ -1,4 +1,4 @@
-/** Calling another node: connection, TLS and the dialer's side of the handshake. */
+/** Connects to a peer: opens the socket, sets up TLS if configured, then runs the dialer's side of the handshake. */
 import type { Socket } from "node:net";
 import { connect, isIP } from "node:net";
 import { connect as connectTls } from "node:tls";

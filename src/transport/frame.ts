@@ -1,12 +1,12 @@
 /**
- * Frames: how bodies stand in the stream between two nodes.
+ * The framing of messages on a connection between two nodes.
  *
- * | field | bytes |
+ * | field | encoding |
  * |---|---|
- * | length | u32, little endian: bytes of the body; 0 is a sign of life and has no body |
+ * | length | u32, little endian: the size of the body; 0 is a keep-alive without a body |
  * | version | u8: {@link FRAME_VERSION} |
- * | checksum | u32, little endian: CRC-32C of length, version and body |
- * | body | as `wire/peer-codec.ts` makes it |
+ * | checksum | u32, little endian: CRC-32C of the length, version and body |
+ * | body | see `wire/peer-codec.ts` |
  */
 import { crc32c } from "../base/crc32c.ts";
 import { PEER_BODY_BYTES_MAX } from "../base/limits.ts";

@@ -1,5 +1,5 @@
 /**
- * The handshake: who a node is, in bytes, and whether two nodes may talk.
+ * The peer handshake, in which two nodes exchange identities and check that they may communicate.
  *
  *     dialer                                acceptor
  *        │── hello ────────────────────────────▶│ verifies the dialer
@@ -7,23 +7,22 @@
  *        │ verifies the acceptor                │
  *        │── confirm (or refusal) ─────────────▶│ both are linked: frames both ways
  *
- * Everybody dials whom it has no link with, but of two nodes only the calls of one become links
- * ({@link dials}), so that two that dial at once never end up with two links or none. The call of
- * the other one is a knock: it is verified and closed, and answered by a call back at once.
+ * Both nodes of a pair dial, but only one node's connections become links ({@link dials}), so simultaneous
+ * attempts produce exactly one link. The other node's connection is a *knock*: the receiver verifies it,
+ * closes it and immediately dials back. While either node has an empty data directory (`bootstrap-check.ts`),
+ * every connection is a knock and no node dials back.
  *
- * While either node is empty (`bootstrap-check.ts`), every call is a knock and nobody calls back.
- *
- * | field | bytes |
+ * | field | encoding |
  * |---|---|
- * | magic | 8: `PAXLPEER` |
- * | version, kind, from, to | u8 each; `to` is the node that the sender believes to talk to |
- * | length | u32, little endian: bytes of the body |
- * | body | hello, link, knock: the {@link Identity}; refusal: code and reason; confirm: none |
- * | checksum | u32, little endian: CRC-32C of all before |
+ * | magic | 8 bytes: `PAXLPEER` |
+ * | version, kind, from, to | u8 each; `to` is the node ID that the sender expects to reach |
+ * | length | u32, little endian: the size of the body |
+ * | body | hello, link, knock: the {@link Identity}; refusal: code and reason; confirm: empty |
+ * | checksum | u32, little endian: CRC-32C of all preceding bytes |
  *
- * Magic, version, kind and the form of a refusal stay as they are in all versions. A later release may
- * add fields to the end of an identity, which earlier ones skip: from version 2 on, nodes of different
- * releases link, and by the feature level each knows what it may say to the other.
+ * The magic, version, kind and refusal format must never change. Later releases may append fields to the
+ * identity, which earlier releases ignore. From handshake version 2 on, different releases can connect, and
+ * the peer's feature level determines which messages it may be sent.
  */
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";

@@ -1,8 +1,8 @@
 /**
- * A link: one connection to another node after the handshake, until it ends.
+ * An established connection to a peer.
  *
- * TCP alone notices a dead machine after minutes, so both sides send at least one sign of life per
- * tick, and silence ends the link.
+ * TCP can take minutes to detect a dead machine, so both sides send at least one frame per tick and close the
+ * link if the peer falls silent.
  */
 import type { Socket } from "node:net";
 import type { Millis, NodeId } from "../base/ids.ts";

@@ -1,6 +1,8 @@
 /**
- * The port for other nodes, taken before anything else is touched, so that a start on a taken port
- * leaves no trace. Until the transport takes calls over they wait, for as long as callers do.
+ * Listens on the peer port.
+ *
+ * The port is bound first during startup, so that a port conflict leaves the data directory untouched.
+ * Incoming connections wait until the transport is ready to handle them.
  */
 import type { AddressInfo, Socket } from "node:net";
 import { createServer } from "node:net";

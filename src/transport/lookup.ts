@@ -1,7 +1,8 @@
 /**
- * Looking up host names for calls: always anew, since a restarted container has another address, but
- * never the same name twice at one time. While name servers do not answer, calls are given up and
- * made again, and each would leave one more question behind.
+ * Resolves the host names of peers.
+ *
+ * Results are never cached, because a restarted container may have a new address. Concurrent lookups of one
+ * name share a query, so that retries do not pile up while DNS is unavailable.
  */
 import type { LookupAddress, LookupOptions } from "node:dns";
 import { lookup } from "node:dns";

@@ -1,14 +1,14 @@
 /**
- * The transport: one link to each other node, made anew for as long as it is wanted.
+ * Maintains one link to each peer, and reconnects when a link breaks.
  *
  *     setPeers ─▶ dial ─▶ handshake ─▶ link ─▶ connected, received…, disconnected
  *                  ▲          │          │
- *                  └── wait ◀─┴──────────┘      being called ─▶ handshake ─▶ link, or call back
+ *                  └── wait ◀─┴──────────┘      incoming connection ─▶ handshake ─▶ link, or dial back
  *
- * There is one connection per pair, so that both sides see the same breaks: what was sent over one
- * link may be lost when `disconnected` comes, and nothing of it arrives after `connected`. A newer
- * link replaces the one before, for only one of the two nodes makes links (`handshake.ts`), and it
- * has given up the older one.
+ * Each pair of nodes shares one connection, so both nodes observe the same disconnections. Messages may be
+ * lost when `disconnected` is reported, but messages from an old link never arrive after the next
+ * `connected`. A new link always replaces the old one, because only one node of a pair creates links
+ * (`handshake.ts`) and that node has already abandoned the old link.
  */
 import { randomBytes } from "node:crypto";
 import type { Socket } from "node:net";

@@ -1,7 +1,4 @@
-/**
- * The transport's log lines, and what keeps a fault that repeats with every retry from filling the
- * log: the same text about the same node appears once and then at most once in a while.
- */
+/** Rate-limits the transport's log messages, so that a problem that recurs on every retry does not flood the log. */
 import type { Millis } from "../base/ids.ts";
 
 /** Where lines go; pino's logger is one. */

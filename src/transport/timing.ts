@@ -1,4 +1,4 @@
-/** How long the transport waits for what, with the reasons. */
+/** The timeouts and retry intervals of the peer transport. */
 import type { Millis } from "../base/ids.ts";
 
 export interface TransportTiming {

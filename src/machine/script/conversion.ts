@@ -1,4 +1,4 @@
-/** Replies as Lua values and Lua values as replies, by Redis's rules. */
+/** Converts between command replies and Lua values, following the same rules as Redis. */
 import { cText } from "../../base/bytes.ts";
 import { SCRIPT_REPLY_BYTES_MAX, SCRIPT_REPLY_DEPTH_MAX } from "../../base/limits.ts";
 import { unreachable } from "../../base/assert.ts";

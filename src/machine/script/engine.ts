@@ -1,4 +1,4 @@
-/** The {@link ScriptEngine}: Lua for any script, TypeScript for those that every lock client sends. */
+/** The {@link ScriptEngine}. It runs well-known lock scripts as TypeScript and all other scripts in Lua. */
 import { SCRIPTS_KNOWN_MAX } from "../../base/limits.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import { scriptNotCompiled } from "../error-replies.ts";

@@ -1,4 +1,4 @@
-/** The `bit` library (LuaBitOp): 32-bit integers out of Lua numbers. */
+/** The Lua `bit` library (LuaBitOp): bitwise operations on 32-bit integers. */
 import type { LuaContext } from "./lua-context.ts";
 import type { LuaFunction, LuaState } from "./lua-module.ts";
 

@@ -1,6 +1,8 @@
 /**
- * Common parts of the script library's functions: the running script's host, its bounds, and short
- * ways to read and leave values on Lua's stack. `state` is passed along, since a coroutine has its own.
+ * The context shared by Lua library functions: the running script's host and limits, and helpers for the Lua
+ * stack.
+ *
+ * The helpers take a `state` argument because each coroutine has its own stack.
  */
 import { assert, present } from "../../base/assert.ts";
 import { SCRIPT_STEPS_MAX } from "../../base/limits.ts";

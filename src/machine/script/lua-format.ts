@@ -1,7 +1,8 @@
 /**
- * `string.format` and `tonumber` with a base, as in a Lua of 64 bits.
+ * Implements `string.format` and `tonumber` with a base, as they behave in a 64-bit Lua.
  *
- * In WebAssembly a C `long` has 32 bits, so that `%d` could not print the milliseconds of a clock.
+ * The built-in versions cannot be used: a C `long` has 32 bits in WebAssembly, so `%d` could not print a
+ * timestamp in milliseconds.
  */
 import { present } from "../../base/assert.ts";
 import { cText } from "../../base/bytes.ts";

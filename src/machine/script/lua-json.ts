@@ -1,7 +1,8 @@
 /**
- * `cjson.encode` and `cjson.decode` as lua-cjson 2.1 in Redis: which tables are arrays, how deep
- * they may nest, how numbers and errors read. `JSON.parse` knows none of that, and charges no
- * steps.
+ * Implements `cjson.encode` and `cjson.decode`, matching lua-cjson 2.1 in Redis.
+ *
+ * `JSON.parse` is not used because it differs in nesting limits, numbers and error messages, and its work
+ * cannot be counted against a script's step limit.
  */
 import type { LuaContext } from "./lua-context.ts";
 import { TYPE_NAMES, type LuaState } from "./lua-module.ts";

@@ -1,10 +1,10 @@
 /**
- * The functions that scripts find beside Lua's own: `redis.*`, `cjson.*`, `bit.*`, `cmsgpack.*`, `struct.*`, and
- * replacements for the functions of Lua whose answer or running time would not be a matter of the script alone.
- * The WebAssembly file has Lua's own libraries, and none of those that Redis adds.
+ * The functions that Redis adds to Lua: `redis.*`, `cjson.*`, `bit.*`, `cmsgpack.*` and `struct.*`. This file
+ * also replaces the standard Lua functions whose results are non-deterministic or whose running time is
+ * unbounded.
  *
- * A function raises through the context, which unwinds the JavaScript frames between; none of them
- * may hold a lock or a changed global across a call into Lua.
+ * Raising a Lua error unwinds the JavaScript stack, so a function must not leave shared state half-updated
+ * while it calls into Lua.
  */
 import { present } from "../../base/assert.ts";
 import { cText } from "../../base/bytes.ts";

@@ -1,11 +1,10 @@
 /**
- * The engine's port to a compiled Lua 5.1, so that this folder knows no WebAssembly.
+ * The interface to the Lua 5.1 C API, which keeps this directory independent of WebAssembly.
  *
- * `node/load-lua.ts` implements it over the WebAssembly file of the package `wasmoon-lua5.1`. The
- * package's own JavaScript is not used: it decodes strings as UTF-8, keeps references per value and
- * costs 16 µs per compare-and-delete; the C API of the same file does it in a few.
+ * `node/load-lua.ts` implements it with the WebAssembly file from `wasmoon-lua5.1`. That package's JavaScript
+ * wrapper is not used, because it decodes strings as UTF-8 and is several times slower.
  *
- * Addresses are byte offsets in the instance's memory, which has a fixed size and never moves.
+ * Addresses are byte offsets into the instance's memory, which has a fixed size and never moves.
  */
 
 /** Address of a `lua_State`. */

@@ -1,6 +1,7 @@
 /**
- * `cmsgpack` as lua-cmsgpack 0.4 in Redis: MessagePack, with the shortest form of each number, and tables as
- * arrays if their keys are 1 to N.
+ * The Lua `cmsgpack` library, matching lua-cmsgpack 0.4 in Redis.
+ *
+ * Numbers use their shortest MessagePack encoding. A table is encoded as an array if its keys are 1 to N.
  */
 import type { LuaContext } from "./lua-context.ts";
 import {

@@ -1,9 +1,8 @@
 /**
- * Lua 5.1 patterns: `string.find`, `match`, `gmatch`, `gsub`.
+ * Lua 5.1 pattern matching: `string.find`, `match`, `gmatch` and `gsub`.
  *
- * Lua's own matcher runs in C, where no instruction is counted: `a*a*a*a*b` takes it 2.5 s on 100
- * letters, and each further `a*` some 20 times as long. This one charges for each step and bounds its
- * recursion.
+ * Lua's built-in matcher runs in C, outside the step limit, and can take exponential time: `a*a*a*a*b` needs
+ * 2.5 s on 100 letters. This implementation counts every step and limits its recursion depth.
  */
 import { assert } from "../../base/assert.ts";
 import type { LuaContext } from "./lua-context.ts";

@@ -1,4 +1,4 @@
-/** Which libraries scripts have: the memory that they start from is a part of what the log means. */
+/** The Lua code that sets up the libraries available to scripts. Changing it can change how old logs replay. */
 export type ScriptLibraries = "before packing" | "with packing";
 
 const PACKING = `

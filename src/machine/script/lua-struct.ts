@@ -1,6 +1,6 @@
 /**
- * `struct` as in Redis: values as the bytes of C structures. Numbers are in the order of x86, the lowest byte
- * first, unless the format says `>`.
+ * The Lua `struct` library, as in Redis: packs values into C structures. Numbers are little endian unless the
+ * format contains `>`.
  */
 import { cText } from "../../base/bytes.ts";
 import type { LuaContext } from "./lua-context.ts";

@@ -1,15 +1,12 @@
 /**
- * One Lua 5.1 for all scripts of a node that have the same libraries.
+ * The Lua 5.1 virtual machine, shared by all scripts on a node that use the same libraries.
  *
- * Every run starts from the same memory: after setting up, the virtual machine's memory is copied
- * (an *image*, some 75 KB), and so it is once more after compiling a script; running a script copies
- * its image back, which takes about 1 µs. Nothing that one script does can then reach another or make two
- * replicas differ: not the garbage collector's state, not interned strings, not addresses. WebAssembly
- * computes alike everywhere, so running out of memory is a matter of the script alone, too. A script
- * that breaks a bound is simply left where it is, and so is a machine that trapped.
+ * After a script is compiled, the VM's memory (about 75 KB) is saved as an *image*. Each run first restores
+ * that image, which takes about 1 µs. Scripts therefore cannot affect each other, and all replicas see the
+ * same garbage collector state, addresses and out-of-memory errors. A script that exceeds a limit or traps
+ * needs no cleanup.
  *
- * The virtual machine and the library are part of what the log means: to change them is to change
- * the format of the log.
+ * Changing the VM or its libraries can change how old logs replay, so it counts as a log format change.
  */
 import { assert, present } from "../../base/assert.ts";
 import { cText } from "../../base/bytes.ts";

@@ -1,6 +1,8 @@
 /**
- * Native versions of the recognised scripts, in TypeScript. A program answers what Lua would have answered, or,
- * before it has called anything, that it leaves the run to Lua.
+ * TypeScript equivalents of well-known lock scripts.
+ *
+ * Each program either returns exactly what the Lua script would return, or falls back to Lua before it has
+ * run any command.
  */
 import { assert } from "../../base/assert.ts";
 import { EXPIRE_MS_MAX } from "../../base/limits.ts";

@@ -1,10 +1,10 @@
 /**
- * The scripts that nearly every lock client sends, by normal form. Natively a compare-and-delete takes
- * each replica 0.3 µs, and in Lua 19 (`bench/micro/script.ts`).
+ * Recognises common lock scripts, so that they can run as TypeScript. A compare-and-delete then takes 0.3 µs
+ * instead of 19 µs (`bench/micro/script.ts`).
  *
- * Each is written here as plain Lua and brought into its normal form once; a client's script that
- * has the same one does the same. To add one: its text, the program that does it, and a client's
- * own text in `test/script/client-scripts.ts`, which the tests run both ways.
+ * A client's script is recognised if it has the same normal form (`normal-form.ts`) as a script listed here.
+ * To add a script, add its Lua source and its TypeScript program, and put a real client's version in
+ * `test/script/client-scripts.ts`, where the tests compare both implementations.
  */
 import { present } from "../../base/assert.ts";
 import {

@@ -1,10 +1,9 @@
 /**
- * The normal form of a script: its tokens without what makes no difference, so that two scripts of
- * one normal form do the same. White space, comments, quote marks, semicolons, the case of command
- * names and of SET's options, brackets around a condition, the names of local variables, and local
- * names for `KEYS[n]` and `ARGV[n]` go.
+ * Reduces a Lua script to a normal form. Two scripts with the same normal form behave identically.
  *
- * It errs on the side of finding no normal form; such a script simply runs in Lua.
+ * Normalisation ignores white space, comments, quote style, semicolons, the case of command names and SET
+ * options, parentheses around conditions, local variable names, and local aliases of `KEYS[n]` and `ARGV[n]`.
+ * When in doubt, it returns no normal form and the script runs in Lua.
  */
 
 /** The normal form of a script. */

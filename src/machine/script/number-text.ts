@@ -1,4 +1,4 @@
-/** Numbers of Lua as text, where Redis does not use Lua's own `%.14g`. */
+/** Formats Lua numbers in the cases where Redis does not use Lua's default format, `%.14g`. */
 import { assert } from "../../base/assert.ts";
 
 /** Beyond it Redis 7.2 prints a whole number like a fraction: half of the largest 64-bit integer. */

@@ -1,4 +1,4 @@
-/** Numbers as bytes, one character each and the highest first, as `cmsgpack` and `struct` write them. */
+/** Converts numbers to and from big-endian byte strings, for the `cmsgpack` and `struct` libraries. */
 
 const view = new DataView(new ArrayBuffer(8));
 

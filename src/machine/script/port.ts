@@ -1,9 +1,8 @@
 /**
- * The border between the lock machine and its Lua engine.
+ * The interface between the state machine and the script engine.
  *
- * The engine runs a script body against a {@link ScriptHost}; it holds no state that a replica
- * could see. The machine keeps the scripts (replicated), undoes the effects of a script that broke
- * a bound, and decides what a command inside a script means.
+ * The engine runs a script against a {@link ScriptHost} and keeps no replicated state. The state machine
+ * caches scripts, executes the commands that they call, and rolls back a script that exceeds a limit.
  */
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";

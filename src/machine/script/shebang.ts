@@ -1,4 +1,4 @@
-/** The first line of a script that begins with `#!lua`, as in Redis 7. */
+/** Parses a script's `#!lua` line, as in Redis 7. */
 import type { ErrorReply } from "../../base/reply.ts";
 import {
   INVALID_SHEBANG,
