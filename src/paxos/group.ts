@@ -50,10 +50,10 @@ import type { Recovered } from "./records.ts";
 import type { Campaigning, Following, RoleState } from "./roles.ts";
 import { Probe } from "./roles.ts";
 
-/** Multi-Paxos for one group on one node. Not reentrant; its owner calls it and runs its effects. */
+/** Not re-entrant. After each call, the owner must run the effects from {@link takeEffects}. */
 export class PaxosGroup {
   readonly #settings: GroupSettings;
-  /** The members in force for the log indexes after the chosen ones. */
+  /** The membership that applies to entries after the last chosen one. */
   #membership: Membership;
   readonly #random: Prng;
   readonly #outbox: Outbox;
@@ -62,29 +62,29 @@ export class PaxosGroup {
   readonly #acceptor: Acceptor;
   readonly #catchUp: CatchUp;
   #state: RoleState = { kind: "follower", probe: null };
-  /** The ballot this node leads, seeks or follows in, and who is known to lead in it. */
+  /** The current ballot, in which this node is leader, candidate or follower. */
   #ballot: Ballot;
   #leader: NodeId | null = null;
   #announced = "";
-  /** The highest ballot anyone has spoken of: the next one of this node is above. */
+  /** The highest ballot seen in any message. This node's next ballot must be higher. */
   #highestBallot: Ballot;
   #started = false;
   #nowMs: Millis = -Infinity;
   #tick = 0;
-  /** The last tick with a sign of a leader or of somebody about to be one. */
+  /** The last tick in which this node heard from a leader or candidate. */
   #heardTick = 0;
   #electionTicks: number;
-  /** The last tick in which it asked all it knows, see {@link #askAround}. */
+  /** The last tick in which {@link #askAround} ran. */
   #askedTick = -Infinity;
-  /** True when the leader is said to be gone, see {@link suspect}. */
+  /** True if the connection to the leader was lost; see {@link suspect}. */
   #suspects = false;
   /**
-   * True when nobody else can lead since before this node started: it alone votes, and has accepted
-   * no other membership since [P8]. It then need not wait out a lease.
+   * True if this node is the only voter and has accepted no membership change. No other node can then hold a
+   * lease, so this node need not wait for one to expire [P8].
    */
   readonly #isAlone: boolean;
 
-  /** The group as it was when its last durable record was written. */
+  /** Restores the group from its durable records. */
   constructor(options: GroupOptions, recovered: Recovered) {
     this.#settings = settle(options);
     this.#membership = new Membership(options.members);
@@ -94,7 +94,7 @@ export class PaxosGroup {
       this.#adopt(slot, members);
     });
     this.#bond = new LeaseBond(this.#settings.leaseMs);
-    // An acceptance promises its ballot as well, and needs no record of its own for that.
+    // Accepting a value also promises its ballot, without a separate promise record.
     let promised = recovered.promised;
     for (const { ballot } of recovered.accepted) promised = Math.max(promised, ballot);
     const parts = { log: this.#log, bond: this.#bond, outbox: this.#outbox };
@@ -107,9 +107,9 @@ export class PaxosGroup {
     this.#isAlone = this.#membership.isAlone(options.self) && this.#log.openMembers().length === 0;
   }
 
-  // ── what it knows ───────────────────────────────────────────────────────────────────────────
+  // ── State ──────────────────────────────────────────────────────────────────────────────────────
 
-  /** True when this node leads: phase 1 is done, and proposals are taken while the window has room. */
+  /** True if this node has completed phase 1 and is the leader. */
   get isLeader(): boolean {
     return this.#state.kind === "leader";
   }
@@ -118,19 +118,19 @@ export class PaxosGroup {
     return this.#state.kind;
   }
 
-  /** The ballot this node leads, seeks or follows in. */
+  /** The current ballot, in which this node is leader, candidate or follower. */
   get ballot(): Ballot {
     return this.#ballot;
   }
 
-  /** The node known to lead, or null. */
+  /** The current leader, or null if it is unknown. */
   get leader(): NodeId | null {
     return this.#leader;
   }
 
   /**
-   * True when somebody who leads has spoken to this node within an election timeout. Leaders speak to
-   * members only, who may have yet to learn that they are.
+   * True if a leader has contacted this node within the election timeout. Leaders contact only members, so a
+   * joining node can use this to learn that it was added.
    */
   get hearsLeader(): boolean {
     return this.#leader !== null && this.#tick - this.#heardTick <= this.#settings.electionTicksMax;
@@ -141,7 +141,7 @@ export class PaxosGroup {
     return this.#isAlone;
   }
 
-  /** For how long a node promises nobody after its start [P8]. */
+  /** The duration of a leader lease. A restarted node refuses to vote for this long [P8]. */
   get leaseMs(): Millis {
     return this.#settings.leaseMs;
   }
@@ -151,7 +151,7 @@ export class PaxosGroup {
     return this.#acceptor.promised;
   }
 
-  /** Every slot up to here is chosen and was handed out as a commit. */
+  /** The commit index: all entries up to this one are chosen and have been emitted as `commit` effects. */
   get chosenSlot(): Slot {
     return this.#log.chosen;
   }
@@ -161,17 +161,17 @@ export class PaxosGroup {
     return this.#log.applied;
   }
 
-  /** The log is cut up to here. */
+  /** The last log index that was removed by truncation. */
   get cutSlot(): Slot {
     return this.#log.cut;
   }
 
-  /** The slot of the next proposal; on a follower, the one after the last accepted. */
+  /** The log index of the next proposal. On a follower, the index after the last accepted entry. */
   get nextSlot(): Slot {
     return this.#state.kind === "leader" ? this.#state.leadership.nextSlot : this.#log.last + 1;
   }
 
-  /** A leader's state is current from this slot on; 0 on others. */
+  /** The log index that a new leader must apply before it serves reads; 0 on other nodes. */
   get recoveredSlot(): Slot {
     return this.#state.kind === "leader" ? this.#state.leadership.recoveredSlot : 0;
   }
@@ -181,15 +181,15 @@ export class PaxosGroup {
     return this.#membership.members;
   }
 
-  /** The leader's lease ends at this time of its own clock, see {@link hasLease}; `-Infinity` on others. */
+  /** When the leader's lease expires, on its own clock; `-Infinity` on other nodes. See {@link hasLease}. */
   get leaseValidUntil(): Millis {
     if (this.#state.kind !== "leader") return -Infinity;
     return this.#state.leadership.lease.validUntilMs;
   }
 
   /**
-   * True when this node leads under a valid lease at `nowMs`. Its clock may have stood still before
-   * `awakeSinceMs`, as that of a machine that was suspended: no lease reaches across that time [P8].
+   * True if this node is the leader and its lease is valid at `nowMs`. A lease obtained before `awakeSinceMs`
+   * does not count, because the clock may have stopped while the machine was suspended [P8].
    */
   hasLease(nowMs: Millis, awakeSinceMs: Millis): boolean {
     if (this.#state.kind !== "leader") return false;
@@ -197,29 +197,32 @@ export class PaxosGroup {
   }
 
   /**
-   * True when applied state may be read without asking anybody [P9]; for the times see {@link hasLease}.
-   * Check it after reading: the lease may have ended meanwhile.
+   * True if the applied state may be read without contacting a majority [P9]. Call this after the read, because
+   * the lease may expire during the read. {@link hasLease} describes the arguments.
    */
   canRead(nowMs: Millis, awakeSinceMs: Millis): boolean {
     return this.hasLease(nowMs, awakeSinceMs) && this.#log.applied >= this.recoveredSlot;
   }
 
   /**
-   * The newest round of {@link beat} that a majority acknowledged; 0 on others. A read that came in
-   * before round `r` was sent is current once `r` is confirmed in the same ballot and everything
-   * chosen when it was sent, and `recoveredSlot`, is applied.
+   * The latest heartbeat round that a majority has acknowledged; 0 unless this node is the leader. A read that
+   * arrived before round `r` was sent is linearizable once `r` is confirmed in the same ballot, provided that
+   * `recoveredSlot` and all entries chosen before `r` was sent have been applied.
    */
   get confirmedRound(): number {
     return this.#state.kind === "leader" ? this.#state.leadership.lease.confirmedRound : 0;
   }
 
-  /** How far `member` knows the log to be chosen, as last heard by the leader; 0 on others. */
+  /** The commit index that `member` last reported to the leader; 0 if this node is not the leader. */
   chosenAt(member: NodeId): Slot {
     if (member === this.#settings.self) return this.#log.chosen;
     return this.#state.kind === "leader" ? this.#state.leadership.chosenAt(member) : 0;
   }
 
-  /** True when a vote or a promise waits for the disk; other records are of chosen values, and in no hurry. */
+  /**
+   * True if a vote or promise is waiting for an fsync. Other pending records hold values that are already chosen,
+   * and can be written later.
+   */
   get awaitsDisk(): boolean {
     return this.#outbox.awaitsDisk;
   }
@@ -229,17 +232,20 @@ export class PaxosGroup {
     return this.#state.kind === "leader" && this.#state.leadership.mustRelay;
   }
 
-  /** True when this node leads thriftily and a slot is about to be chosen, or to be overdue: what waits may gather. */
+  /**
+   * True if this node is a thrifty leader with a proposal that will soon be chosen or overdue. The caller may
+   * then delay its next proposal to form a larger batch.
+   */
   get expectsDecision(): boolean {
     return this.#state.kind === "leader" && this.#state.leadership.expectsDecision;
   }
 
-  /** True when this node leads and `member` hears of new proposals only later, see the option `thrifty`. */
+  /** True if this node is the leader and sends proposals to `member` in delayed batches; see the `thrifty` option. */
   spares(member: NodeId): boolean {
     return this.#state.kind === "leader" && this.#state.leadership.spares(member);
   }
 
-  /** Ends the option `thrifty` for good. */
+  /** Permanently disables the `thrifty` option. */
   spareNobody(): void {
     this.#settings.thrifty = false;
     if (this.#state.kind === "leader") this.#state.leadership.spareNobody();
@@ -254,12 +260,11 @@ export class PaxosGroup {
     return `n${self} ${of} ${slots} promised ${describeBallot(this.promised)}`;
   }
 
-  // ── what it is told ─────────────────────────────────────────────────────────────────────────
+  // ── Inputs ─────────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Begins. Who votes alone seeks to lead at once, unless its log speaks of another membership.
-   * Others wait for a leader, and promise nobody for one lease from the first time they are told
-   * the time.
+   * Starts the group. A sole voter campaigns immediately, unless its log contains a membership change. Other
+   * nodes wait for a leader, and refuse to vote for one lease period after their first clock reading.
    */
   start(): void {
     assert(!this.#started, "a group starts once");
@@ -269,9 +274,9 @@ export class PaxosGroup {
   }
 
   /**
-   * Takes in a message. `nowMs` is this node's monotonic clock, read after the message arrived:
-   * an older reading would end the bond of a lease too early [P8]. Anybody is answered, as this node
-   * may know less of the membership than who asks; answers count from members only.
+   * Handles a message. The caller must read the monotonic clock `nowMs` after the message arrived, or the lease
+   * granted to the leader could end too early [P8]. Requests from any node are answered, because this node's
+   * membership may be out of date, but only replies from members are counted.
    */
   step(from: NodeId, message: PaxosMessage, nowMs: Millis): void {
     assert(this.#started, "a group starts before its first message");
@@ -282,15 +287,15 @@ export class PaxosGroup {
   }
 
   /**
-   * `node` seems to have died, as far as can be told without consensus: its link broke. If it leads,
-   * this node seeks to lead as soon as the bond to it has ended, without the patience that silence
-   * asks for. Never before: a hint that is wrong costs a probe that is refused.
+   * Reports that the connection to `node` was lost. If `node` is the leader, this node starts an election as soon
+   * as the leader's lease expires, without waiting for the election timeout. A false report costs only a rejected
+   * pre-vote.
    */
   suspect(node: NodeId): void {
     if (this.#state.kind === "follower" && this.#leader === node) this.#suspects = true;
   }
 
-  /** Time passes: called at even intervals, see the options. */
+  /** Advances the timeouts by one tick. Must be called at regular intervals. */
   tick(nowMs: Millis): void {
     assert(this.#started, "a group starts before its first tick");
     this.#observe(nowMs);
@@ -311,15 +316,15 @@ export class PaxosGroup {
     this.#takeOwn();
   }
 
-  /** True when {@link propose} may be called: this node leads and the window has room. */
+  /** True if this node is the leader and the proposal window has room. Check this before calling {@link propose}. */
   canPropose(): boolean {
     return this.#state.kind === "leader" && this.#state.leadership.canPropose();
   }
 
   /**
-   * Proposes a value of at least one byte; only while {@link canPropose}. The bytes must not change
-   * any more. When they are chosen, this very object comes back in a `commit`; if this node has
-   * ceased to lead meanwhile, equal bytes may come back as another object, or never.
+   * Proposes a non-empty value, which the caller must not modify afterwards. Requires {@link canPropose}. When
+   * the value is chosen, a `commit` effect returns the same object. If this node loses leadership first, the
+   * value may be committed as a copy, or not at all.
    */
   propose(value: Uint8Array): Slot {
     assert(this.#state.kind === "leader", "only a leader proposes");
@@ -327,36 +332,41 @@ export class PaxosGroup {
     return this.#state.leadership.propose(value);
   }
 
-  /** A leader sends the members that it spares what is chosen, and what was open at the last call already. */
+  /**
+   * Sends the next batch to the followers that a thrifty leader skips: all chosen entries, and entries that have
+   * been pending since the previous call.
+   */
   relay(): void {
     if (this.#state.kind === "leader") this.#state.leadership.relay();
   }
 
-  /** Everything persisted up to `mark` is durable. */
+  /** Reports that all `persist` effects up to `mark` are durable. */
   stored(mark: number): void {
     this.#outbox.stored(mark);
     this.#takeOwn();
   }
 
-  /** The replica has applied every slot up to `slot`. */
+  /** Reports that the replica has applied all entries up to `slot`. */
   applied(slot: Slot): void {
     this.#log.apply(slot);
     this.#finishHandover();
   }
 
-  /** A durable checkpoint covers every slot up to `slot`: forget them. Whoever needs them later needs a snapshot. */
+  /**
+   * Truncates the log up to `slot`, which a durable checkpoint must cover. Peers that lack those entries will
+   * need a snapshot.
+   */
   compact(slot: Slot): void {
     this.#log.cutThrough(slot);
   }
 
   /**
-   * A snapshot of everything up to `slot` is durable and applied; `members` are those it names. A
-   * leader or candidate that needed it steps back. Commits of slots up to `slot` that were handed out
-   * already are void: what they do is in the snapshot.
+   * Reports that a snapshot up to `slot`, with the given members, is durable and applied. A leader or candidate
+   * that needed the snapshot becomes a follower. The caller must ignore pending `commit` effects up to `slot`.
    */
   installed(slot: Slot, members: readonly Member[]): void {
     if (slot <= this.#log.chosen) {
-      // Entries have overtaken it, and with them every change of membership up to here [P12].
+      // The log has already caught up, including all membership changes up to the snapshot [P12].
       this.#log.cover(slot);
       return;
     }
@@ -368,10 +378,9 @@ export class PaxosGroup {
   }
 
   /**
-   * Begins to change the membership by one step: takes no proposals, and proposes the membership
-   * when the open ones are chosen. It is in force when its `commit` comes; until then it may be lost
-   * like any proposal when this node ceases to lead. Returns null when it is under way, else why
-   * not, in words for a person; nothing has changed then. Only on a leader.
+   * Starts a single-step membership change. The leader stops taking proposals, waits for pending ones to be
+   * chosen, and then proposes the new membership. The change takes effect when it is committed, and may be lost
+   * if the leader fails first. Returns null if the change has started, or else an error message.
    */
   changeMembers(change: MemberChange): string | null {
     if (this.#state.kind !== "leader") return "this node does not lead the group; ask the leader";
@@ -401,7 +410,7 @@ export class PaxosGroup {
     return null;
   }
 
-  /** Sends a heartbeat now and returns its round, see {@link confirmedRound}; only on a leader. */
+  /** Sends a heartbeat and returns its round number; see {@link confirmedRound}. Leader only. */
   sendHeartbeat(nowMs: Millis): number {
     assert(this.#state.kind === "leader", "only a leader sends heartbeats");
     this.#observe(nowMs);
@@ -410,18 +419,15 @@ export class PaxosGroup {
     return round;
   }
 
-  /**
-   * Tells a member at once what is chosen, where it would learn that with the next heartbeat or accept
-   * else: somebody there waits for it. Only on a leader; nothing happens for who is no other member.
-   */
+  /** Sends the commit index to a member now, instead of with the next heartbeat or proposal. Leader only. */
   tell(member: NodeId): void {
     assert(this.#state.kind === "leader", "only a leader tells what is chosen");
     if (member !== this.#settings.self) this.#state.leadership.tell(member);
   }
 
   /**
-   * False when this node does not lead, already hands over or changes the membership, or when `to` is no
-   * other voter that answers and has what is needed to begin.
+   * True if leadership can be transferred to `to`. This node must be the leader, with no transfer or membership
+   * change in progress, and `to` must be another voter that is responsive and up to date.
    */
   mayHandOver(to: NodeId): boolean {
     if (this.#state.kind !== "leader") return false;
@@ -430,10 +436,9 @@ export class PaxosGroup {
   }
 
   /**
-   * Begins to hand leadership over to another member, which does not wait for the lease to end. No
-   * proposals are taken from now on; when the open ones are applied this node ceases to lead. Given
-   * up when they are not within an election timeout. Returns false, and changes nothing, unless
-   * {@link mayHandOver}.
+   * Starts a leadership transfer, which does not wait for the lease to expire. This node stops taking proposals,
+   * and steps down once the pending ones are applied. The transfer is abandoned after an election timeout.
+   * Returns false, with no effect, if {@link mayHandOver} is false.
    */
   handOver(to: NodeId): boolean {
     if (!this.mayHandOver(to) || this.#state.kind !== "leader") return false;
@@ -442,12 +447,12 @@ export class PaxosGroup {
     return true;
   }
 
-  /** Hands over everything to be done since the last call, in order. */
+  /** Returns all effects since the previous call, in order. */
   takeEffects(): readonly Effect[] {
     return this.#outbox.take();
   }
 
-  // ── messages ────────────────────────────────────────────────────────────────────────────────
+  // ── Messages ───────────────────────────────────────────────────────────────────────────────────
 
   #observe(nowMs: Millis): void {
     const isFirst = this.#nowMs === -Infinity;
@@ -502,7 +507,7 @@ export class PaxosGroup {
         this.#catchUp.learn(from, message);
         break;
       case "learned":
-        // A leader or candidate finds out by phase 1, which asks a majority.
+        // Leaders and candidates learn missing entries from a majority in phase 1 instead.
         if (this.#state.kind === "follower") {
           this.#catchUp.learned(from, message, this.#membership.members.length > 0);
         }
@@ -541,14 +546,14 @@ export class PaxosGroup {
     if (!this.#acceptor.prepare(from, message, this.#nowMs)) return;
     if (from === this.#settings.self) return;
     if (isNew) this.#follow(message.ballot, null);
-    // A candidate that asks for page after page is alive; seeking to lead now would waste its work.
+    // The candidate is still fetching entries, so do not interrupt it with another election.
     this.#heardTick = this.#tick;
   }
 
   #onPromise(from: NodeId, message: PromiseMessage): void {
     if (this.#state.kind !== "candidate" || message.ballot !== this.#ballot) return;
     const { candidacy, restoring } = this.#state;
-    // A majority is enough, and what comes after it is not in what this ballot proposes [P5].
+    // Promises that arrive after a majority must not change what this ballot proposes [P5].
     if (restoring !== null || !this.#membership.has(from)) return;
     if (!candidacy.promise(from, message)) return;
     this.#state.progressTick = this.#tick;
@@ -576,8 +581,8 @@ export class PaxosGroup {
   #onHeartbeat(from: NodeId, message: HeartbeatMessage): void {
     this.#spokenOf(message.ballot);
     if (!this.#acceptor.heartbeat(from, message, this.#nowMs)) {
-      // A chosen entry stays chosen, whichever node reports it: a learner that promised a higher ballot than its
-      // leader's can still catch up.
+      // Use the commit index even from a rejected heartbeat, so that a learner that has promised a higher ballot
+      // can still catch up. This is safe because chosen entries never change.
       this.#catchUp.heard(from, message.chosen);
       return;
     }
@@ -592,7 +597,7 @@ export class PaxosGroup {
         this.#outbid();
         break;
       case "lease":
-        // The candidate repeats its prepare; the lease may end before its patience does.
+        // The candidate keeps retrying, and the lease may expire before the election times out.
         break;
       case "cut":
         if (this.#state.kind !== "candidate") break;
@@ -614,15 +619,15 @@ export class PaxosGroup {
     this.#campaign(message.ballot);
   }
 
-  // ── changes of role ─────────────────────────────────────────────────────────────────────────
+  // ── Role changes ───────────────────────────────────────────────────────────────────────────────
 
-  /** Somebody has promised a higher ballot than the one this node leads or seeks. */
+  /** Steps down because an acceptor has promised a higher ballot. */
   #outbid(): void {
     const led = this.#state.kind === "leader";
     if (this.#state.kind === "follower") return;
     this.#follow(this.#ballot, null);
-    // That somebody may only have tried and failed, with nobody else leading: a leader asks around
-    // at once whether it may go on in a higher ballot. If there is a new leader, its lease says no.
+    // The higher ballot may come from a failed election, so the former leader starts a pre-vote immediately. If a
+    // new leader exists, its lease makes the pre-vote fail.
     if (led) this.#heardTick = this.#tick - this.#electionTicks;
   }
 
@@ -641,8 +646,8 @@ export class PaxosGroup {
     };
     this.#electionTicks = this.#drawElectionTicks();
     this.#announce(ballot, null);
-    // The own promise first: once it is durable no restart of this node can use the ballot again,
-    // so the prepares to the others wait for it [P1].
+    // Prepares to peers wait until this node's own promise is durable, so that a restart cannot reuse the ballot
+    // [P1].
     const { self } = this.#settings;
     this.#sendPrepare(candidacy, self);
     for (const voter of this.#membership.voters) {
@@ -650,7 +655,7 @@ export class PaxosGroup {
     }
   }
 
-  /** Phase 1 is done: leads, or sees to a membership it found and begins again under that one. */
+  /** Ends phase 1. Becomes the leader, unless phase 1 found a membership change, which must be committed first. */
   #endCandidacy(candidacy: Candidacy): void {
     const parts = {
       settings: this.#settings,
@@ -676,7 +681,7 @@ export class PaxosGroup {
     leadership.sendHeartbeat(this.#nowMs);
   }
 
-  /** Begins phase 1 anew once the membership that was found is in force [P11]. */
+  /** Restarts phase 1 once a recovered membership change has taken effect [P11]. */
   #resume(state: Campaigning): void {
     const { candidacy, restoring } = state;
     if (restoring === null || this.#log.chosen < restoring.recoveredSlot) return;
@@ -684,12 +689,12 @@ export class PaxosGroup {
     else this.#follow(this.#ballot, null);
   }
 
-  /** The membership in `slot` is chosen and in force for the slots after it. */
+  /** Switches to the membership that was chosen at `slot`, which applies to all later entries. */
   #adopt(slot: Slot, members: readonly Member[]): void {
     this.#membership = new Membership(members);
     switch (this.#state.kind) {
       case "follower":
-        // Nodes asked in the pre-vote may not be voters any more.
+        // The nodes contacted in the pre-vote may no longer be voters.
         this.#state.probe = null;
         break;
       case "candidate":
@@ -712,7 +717,7 @@ export class PaxosGroup {
     }
   }
 
-  /** Follows `leader`, or waits for somebody, in `ballot`. */
+  /** Becomes a follower in `ballot`. `leader` is null if the leader is not yet known. */
   #follow(ballot: Ballot, leader: NodeId | null): void {
     this.#state = { kind: "follower", probe: null };
     this.#suspects = false;
@@ -721,11 +726,11 @@ export class PaxosGroup {
     this.#announce(ballot, leader);
   }
 
-  /** A leader whose ballot this node takes part in has spoken. */
+  /** Handles a message from a leader whose ballot the acceptor has accepted. */
   #hear(message: AcceptMessage | HeartbeatMessage): void {
     const { ballot, chosen } = message;
     const leader = nodeOf(ballot);
-    // A late message of an earlier leader whom nobody here has outvoted changes no allegiance.
+    // Ignore a delayed message from an earlier leader when deciding which node to follow.
     if (ballot >= this.#ballot || this.#state.kind !== "follower") {
       if (ballot !== this.#ballot || leader !== this.#leader) this.#follow(ballot, leader);
       this.#heardTick = this.#tick;
@@ -741,7 +746,7 @@ export class PaxosGroup {
     const { leadership } = this.#state;
     const to = leadership.handoverTo;
     if (to === null || !leadership.readyToHandOver) return;
-    // First this node ceases to lead, and with that to count on its lease; then the word leaves.
+    // Step down, and so stop relying on the lease, before notifying the successor.
     this.#follow(leadership.ballot, null);
     this.#outbox.send(to, { kind: "handover", ballot: leadership.ballot }, 0);
   }
@@ -756,7 +761,7 @@ export class PaxosGroup {
     this.#outbox.role({ kind: "role", role, ballot, leader });
   }
 
-  // ── time ────────────────────────────────────────────────────────────────────────────────────
+  // ── Timeouts ───────────────────────────────────────────────────────────────────────────────────
 
   #tickFollower(state: Following): void {
     this.#catchUp.tick(this.#tick);
@@ -770,7 +775,7 @@ export class PaxosGroup {
     if (!this.#suspects && silentTicks < this.#electionTicks) return;
     if (this.#catchUp.getsOn) return;
     const waited = state.probe === null ? Infinity : this.#tick - state.probe.sentTick;
-    // Bonds to a leader that is gone end within a tick or two of one another.
+    // The followers' leases to a failed leader expire within a tick or two of each other, so retry quickly.
     if (waited < (this.#suspects ? 1 : this.#settings.retransmitTicks)) return;
     const ballot = this.#nextBallot();
     if (!this.#acceptor.wouldPromise(ballot, this.#nowMs)) return;
@@ -783,10 +788,9 @@ export class PaxosGroup {
   }
 
   /**
-   * This node hears nobody, and its log speaks of a membership that may be in force: after a restart
-   * it may not know that it has a vote, or know a vote that it has no more. Whoever knows more tells;
-   * that is quicker than phase 1 for one membership after the other, and all there is for who has no
-   * vote. Returns whether there was a reason to ask.
+   * Asks all possible members for missing entries if the log contains an unresolved membership change. After a
+   * restart, this node may not know whether it is a voter. Asking is faster than running phase 1 once per
+   * membership, and is the only option for a learner. Returns true if it sent requests.
    */
   #askAround(): boolean {
     const open = this.#log.openMembers();
@@ -815,7 +819,7 @@ export class PaxosGroup {
       return;
     }
     for (const voter of this.#membership.voters) {
-      // The own promise comes when the disk answers.
+      // This node's own promise needs no retry; it arrives when the disk write completes.
       if (voter !== this.#settings.self) this.#sendPrepare(state.candidacy, voter);
     }
   }
