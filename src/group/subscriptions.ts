@@ -1,0 +1,176 @@
+/**
+ * The subscription table of a node. It delivers the events of all groups (`machine/events.ts`) to their consumers.
+ *
+ * A listener is called once per log entry, with its matching events in log order. It receives each event once, even
+ * if it has several matching subscriptions.
+ */
+import type { GroupId } from "../base/ids.ts";
+import type { EventDemand, EventKind, EventOf, GroupEvent } from "../machine/events.ts";
+import { demandFor } from "../machine/events.ts";
+import { ticketId } from "../machine/locks/ticket-id.ts";
+import type { KeyWitness } from "./key-witness.ts";
+
+/**
+ * When a listener is called for an entry. The stages run in this order:
+ *
+ *     invalidate   caches: routes, users, tenants, client-side caching
+ *     publish      script messages and keyspace notifications
+ *                  (here the entry's own clients get their replies, as in Redis)
+ *     notify       observers of locks; the default
+ *     answer       requests that waited
+ *     resume       work that waited for a slot move or the cluster map
+ */
+export type Stage = "invalidate" | "publish" | "notify" | "answer" | "resume";
+
+/** A key, a session or a ticket id. */
+export type Subject =
+  | { readonly db: number; readonly key: string }
+  | { readonly session: string }
+  | { readonly ticket: number };
+
+export interface EventFilter<Kind extends EventKind = EventKind> {
+  readonly kinds: readonly Kind[];
+  /** Defaults to all groups. */
+  readonly group?: GroupId;
+  /** Selects the events about one subject. Events that name no subject, such as a gap, still match. */
+  readonly about?: Subject;
+  readonly stage?: Stage;
+}
+
+/** The tracking clients of this node that sent an entry's operations, indexed by the `operation` of a key event. */
+export type Witnesses = readonly (KeyWitness | null)[];
+
+export const NO_WITNESSES: Witnesses = [];
+
+export type EventListener<Kind extends EventKind = EventKind> = (
+  events: readonly EventOf<Kind>[],
+  witnesses: Witnesses,
+) => void;
+
+/** The part of the table that consumers use. */
+export type EventSource = Pick<Subscriptions, "subscribe">;
+
+/** A listener, shared by all its subscriptions. */
+interface Subscriber {
+  readonly listener: EventListener;
+  subscriptions: number;
+  /** The events collected for the next call. */
+  batch: GroupEvent[] | null;
+}
+
+interface Subscription extends Pick<EventFilter, "kinds"> {
+  readonly group: GroupId | undefined;
+  readonly subscriber: Subscriber;
+}
+
+/** The subscriptions of one stage. */
+class StageTable {
+  readonly subscribers = new Map<EventListener, Subscriber>();
+  readonly withoutSubject = new Set<Subscription>();
+  readonly bySubject = new Map<string, Set<Subscription>>();
+  /** The kinds that `bySubject` wants. Other events skip the cost of naming their subjects. */
+  readonly subjectDemand = demandFor([]);
+}
+
+export class Subscriptions {
+  /** Updated in place, so that machines can keep a reference to it. */
+  readonly demand: Readonly<EventDemand> = demandFor([]);
+  readonly #stages: Readonly<Record<Stage, StageTable>> = {
+    invalidate: new StageTable(),
+    publish: new StageTable(),
+    notify: new StageTable(),
+    answer: new StageTable(),
+    resume: new StageTable(),
+  };
+
+  /** Subscribes to future events. Returns the unsubscribe function, which is idempotent. */
+  subscribe<Kind extends EventKind>(
+    { kinds, group, about, stage = "notify" }: EventFilter<Kind>,
+    typedListener: EventListener<Kind>,
+  ): () => void {
+    const listener = typedListener as unknown as EventListener;
+    const { subscribers, withoutSubject, bySubject, subjectDemand } = this.#stages[stage];
+    const subscriber = subscribers.get(listener) ?? { listener, subscriptions: 0, batch: null };
+    const subscription = { kinds, group, subscriber };
+    const name = about === undefined ? null : subjectName(about);
+    const peers = name === null ? withoutSubject : (bySubject.get(name) ?? new Set());
+    const count = (change: number): void => {
+      subscriber.subscriptions += change;
+      addDemand(this.demand, kinds, change);
+      if (name !== null) addDemand(subjectDemand, kinds, change);
+    };
+    peers.add(subscription);
+    if (name !== null) bySubject.set(name, peers);
+    subscribers.set(listener, subscriber);
+    count(1);
+    return () => {
+      if (!peers.delete(subscription)) return;
+      count(-1);
+      if (name !== null && peers.size === 0) bySubject.delete(name);
+      if (subscriber.subscriptions === 0) subscribers.delete(listener);
+    };
+  }
+
+  /** Calls the listeners of one stage with the events of one entry. Listeners may subscribe and unsubscribe. */
+  deliver(stage: Stage, events: readonly GroupEvent[], witnesses = NO_WITNESSES): void {
+    if (events.length === 0) return;
+    const { subscribers, withoutSubject, bySubject, subjectDemand } = this.#stages[stage];
+    if (subscribers.size === 0) return;
+    const ready: Subscriber[] = [];
+    for (const event of events) {
+      collect(withoutSubject, event, ready);
+      if (bySubject.size === 0 || subjectDemand[event.kind] === 0) continue;
+      for (const name of subjectsOf(event, bySubject)) collect(bySubject.get(name), event, ready);
+    }
+    for (const subscriber of ready) {
+      const { batch } = subscriber;
+      subscriber.batch = null;
+      if (batch !== null && subscriber.subscriptions > 0) subscriber.listener(batch, witnesses);
+    }
+  }
+
+  /** Reports to all stages that the events of a group up to log index `index` are missing. */
+  deliverGap(group: GroupId, index: number): void {
+    const gap = [{ kind: "gap", group, index, position: 0 }] as const;
+    for (const stage of Object.keys(this.#stages)) this.deliver(stage as Stage, gap);
+  }
+}
+
+function addDemand(demand: EventDemand, kinds: readonly EventKind[], change: number): void {
+  for (const kind of kinds) demand[kind] += change;
+}
+
+/** Adds the event to the batch of each matching subscriber, and lists subscribers with a new batch in `ready`. */
+function collect(
+  subscriptions: ReadonlySet<Subscription> | undefined,
+  event: GroupEvent,
+  ready: Subscriber[],
+): void {
+  if (subscriptions === undefined) return;
+  for (const { kinds, group, subscriber } of subscriptions) {
+    if (!kinds.includes(event.kind) || (group !== undefined && group !== event.group)) continue;
+    if (subscriber.batch === null) {
+      subscriber.batch = [event];
+      ready.push(subscriber);
+    } else if (subscriber.batch.at(-1) !== event) subscriber.batch.push(event);
+  }
+}
+
+function subjectName(subject: Subject): string {
+  if ("key" in subject) return `${subject.db}:${subject.key}`;
+  return "session" in subject ? `session ${subject.session}` : `ticket ${subject.ticket}`;
+}
+
+/** Returns the names of the subjects that an event concerns. An event without a subject concerns all known ones. */
+function subjectsOf(event: GroupEvent, known: ReadonlyMap<string, unknown>): Iterable<string> {
+  if (event.kind === "wait-ended") {
+    const { group, ticket, session } = event;
+    return [subjectName(ticket === 0 ? { session } : { ticket: ticketId(group, ticket) })];
+  }
+  if (!("db" in event)) return known.keys();
+  const { db } = event;
+  const key = "key" in event ? event.key : null;
+  if (key === null) return [...known.keys()].filter((name) => name.startsWith(`${db}:`));
+  const name = subjectName({ db, key });
+  return "session" in event ? [name, subjectName({ session: event.session })] : [name];
+}
