@@ -26,13 +26,34 @@ export type Reply =
 export interface StatusReply {
   readonly kind: "status";
   readonly text: string;
+  /** Set only in the result of a request that joined a wait queue. */
+  readonly isQueued?: true;
 }
 
 /** `-text`: `text` begins with the code, such as `ERR` or `WRONGTYPE`; no CR or LF. */
 export interface ErrorReply {
   readonly kind: "error";
   readonly text: string;
+  /** Present if the server itself reacts to the error. Clients receive only the text. */
+  readonly cause?: ErrorCause;
 }
+
+/** Why an operation failed. A cause that can reach a peer needs a row in `machine/result-encoding.ts`. */
+export type ErrorCause =
+  /** The operation had no effect, and a retry may succeed. */
+  | { readonly type: "transient" }
+  /** The operation may have taken effect, or may still do so. */
+  | { readonly type: "unknown-outcome" }
+  /** The operation had no effect, because the group does not own a slot that it needs. */
+  | { readonly type: "moved"; readonly neededSlot: number | null }
+  /** The command does not exist, or not at the group's feature level. */
+  | { readonly type: "unknown-command" }
+  /** CLIENT UNBLOCK ended the wait. */
+  | { readonly type: "unblocked" }
+  /** An administrative request reached a former leader, or named a node outside the cluster. */
+  | { readonly type: "leader-changed" | "not-a-member" }
+  /** ACL SETUSER rejected this rule. */
+  | { readonly type: "acl-syntax" | "acl-no-such-password"; readonly rule: string };
 
 /** RESP2 `*-1`, RESP3 `_`. */
 export interface NilArrayReply {
@@ -89,9 +110,27 @@ export function status(text: string): StatusReply {
   return { kind: "status", text };
 }
 
-/** An error reply; `text` starts with its code. CR and LF become spaces, as Redis does. */
-export function errorReply(text: string): ErrorReply {
-  return { kind: "error", text: text.replace(/[\r\n]/g, " ") };
+/** The error codes that imply a cause. */
+const CAUSE_BY_CODE = new Map<string, ErrorCause>([
+  ["TRYAGAIN", { type: "transient" }],
+  ["CLUSTERDOWN", { type: "transient" }],
+  ["MISCONF", { type: "transient" }],
+  ["UNKNOWN", { type: "unknown-outcome" }],
+  ["UNBLOCKED", { type: "unblocked" }],
+]);
+
+/** Creates an error. `message` starts with the error code. CR and LF become spaces, as in Redis. */
+export function errorReply(
+  message: string,
+  cause = CAUSE_BY_CODE.get(message.slice(0, message.indexOf(" "))),
+): ErrorReply {
+  const text = message.replace(/[\r\n]/g, " ");
+  return cause === undefined ? { kind: "error", text } : { kind: "error", text, cause };
+}
+
+/** Returns undefined for a successful reply, and for an error that only the client reacts to. */
+export function causeOf(reply: Reply): ErrorCause | undefined {
+  return isError(reply) ? reply.cause : undefined;
 }
 
 const LIMIT_ERRORS = new WeakSet<ErrorReply>();

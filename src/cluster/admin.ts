@@ -5,7 +5,7 @@
  * If the leader fails before it replies, the command is sent to the next leader, which may find the change already
  * made.
  */
-import { errorReply, isError, OK } from "../base/reply.ts";
+import { causeOf, errorReply, OK } from "../base/reply.ts";
 import type { Reply } from "../base/reply.ts";
 import type { NodeId } from "../base/ids.ts";
 import { ADMIN_REQUESTS_MAX } from "../base/limits.ts";
@@ -41,10 +41,6 @@ interface Task {
 
 function reject(text: string): Step {
   return errorReply(`ERR ${text}`);
-}
-
-function notAMember(node: NodeId): string {
-  return `node ${node} is no member; PAXOS.STATUS names them`;
 }
 
 export class Admin {
@@ -95,7 +91,7 @@ export class Admin {
     const task = this.#tasks.get(id);
     if (task?.forwardedTo !== from) return;
     // The peer is not the leader. Retry on the next tick, when this node may know the new leader.
-    if (isError(reply) && reply.text === errors.ASK_ANOTHER.text) task.forwardedTo = 0;
+    if (causeOf(reply)?.type === "leader-changed") task.forwardedTo = 0;
     else this.#finish(task, isRepeatedRemoval(task, reply) ? OK : reply);
   }
 
@@ -152,7 +148,7 @@ export class Admin {
 
   #statusOf(node: NodeId, task: Task): Step {
     if (node === this.#context.self || task.isFromPeer) return statusReply(this.#context.status());
-    if (!this.#isMember(node)) return reject(notAMember(node));
+    if (!this.#isMember(node)) return errors.notAMember(node);
     if (this.#context.outbound.isConnected(node)) return this.#forward(task, node);
     return reject(`node ${node} cannot be reached from node ${this.#context.self}`);
   }
@@ -205,7 +201,7 @@ export class Admin {
     if (!this.#isMember(node)) {
       return isInGroups || task.mayHaveRun
         ? this.#markStarted(task, group)
-        : reject(notAMember(node));
+        : errors.notAMember(node);
     }
     const error = this.#pendingChangeError(group, node) ?? this.#majorityError(node);
     if (error !== null) return reject(error);
@@ -288,9 +284,9 @@ function okWhenDurable(groups: readonly GroupReplica[]): Step {
 }
 
 /** True if a retried PAXOS.REMOVENODE failed only because the first attempt had already removed the node. */
-function isRepeatedRemoval({ name, args, mayHaveRun }: Task, reply: Reply): boolean {
+function isRepeatedRemoval({ name, mayHaveRun }: Task, reply: Reply): boolean {
   if (!mayHaveRun || name !== "paxos.removenode") return false;
-  return isError(reply) && reply.text === `ERR ${notAMember(Number(args[1] ?? ""))}`;
+  return causeOf(reply)?.type === "not-a-member";
 }
 
 function timeoutReply({ name, isStarted, forwardedTo, mayHaveRun }: Task): Reply {

@@ -5,7 +5,7 @@
 import { cText } from "../base/bytes.ts";
 import { PASSWORD_BITS_MAX, USER_BYTES_MAX, USERS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
-import { isError, OK } from "../base/reply.ts";
+import { causeOf, isError, OK } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
 import type { CommandOperation } from "../machine/operation.ts";
@@ -121,8 +121,7 @@ export function askGroup(
     operation,
     finish: (reply) => {
       // A node that does not know the command has refused the entry.
-      if (isError(reply) && reply.text === errors.unknownCommand(args).text)
-        return errors.NO_USERS_YET;
+      if (causeOf(reply)?.type === "unknown-command") return errors.NO_USERS_YET;
       return finish === undefined ? reply : finish(reply);
     },
   };
@@ -152,13 +151,12 @@ function planSetUser(args: readonly string[], server: ServerPort, commands: Comm
   const hashed = rules.map(hash);
   // The client knows the rule as it has sent it.
   const finish = (reply: Reply): Reply => {
-    if (!isError(reply)) return reply;
-    if (reply.text === errors.invalidRule(FIRST_ARGUMENT_DENIALS, "syntax").text) {
+    const cause = causeOf(reply);
+    if (cause?.type === "acl-syntax" && cause.rule === FIRST_ARGUMENT_DENIALS) {
       return errors.ruleNeedsUpgrade(denial ?? "");
     }
-    const isMeant = (rule: string): boolean =>
-      errors.invalidRule(rule, "noSuchPassword").text === reply.text;
-    const sent = rules[hashed.findIndex(isMeant)];
+    if (cause?.type !== "acl-no-such-password") return reply;
+    const sent = rules[hashed.indexOf(cause.rule)];
     return sent === undefined ? reply : errors.invalidRule(sent, "noSuchPassword");
   };
   return inTurn(askGroup(["acl", "setuser", name, ...first, ...hashed], true, finish));

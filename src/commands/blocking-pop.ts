@@ -5,9 +5,9 @@
 import { EXPIRE_MS_MAX } from "../base/limits.ts";
 import type { Millis } from "../base/ids.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
-import { NIL_ARRAY } from "../base/reply.ts";
+import { causeOf, NIL_ARRAY } from "../base/reply.ts";
 import type { ElementRequest } from "../machine/locks/elements.ts";
-import { elementOperation, isUnknownElementWait } from "../machine/locks/elements.ts";
+import { elementOperation } from "../machine/locks/elements.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
 import { isWord } from "./arguments.ts";
@@ -126,7 +126,8 @@ function planWait(parse: Parse, args: readonly string[], { db }: Session): Plan 
     operation: { kind: "element", db, keys, type, before, after, waitMs },
     finish: (reply) => {
       if (reply === null) return NIL_ARRAY;
-      return isUnknownElementWait(reply) ? errors.unknownCommand(args) : show(reply);
+      // The group's feature level is too low for blocking pops.
+      return causeOf(reply)?.type === "unknown-command" ? errors.unknownCommand(args) : show(reply);
     },
     none,
   };

@@ -264,7 +264,10 @@ export function ruleNeedsUpgrade(rule: string): ErrorReply {
 }
 
 export function invalidRule(rule: string, fault: RuleFault): ErrorReply {
-  return quoting("ERR Error in ACL SETUSER modifier '", rule, `': ${RULE_FAULTS[fault]}`);
+  const error = quoting("ERR Error in ACL SETUSER modifier '", rule, `': ${RULE_FAULTS[fault]}`);
+  if (fault === "syntax") return { ...error, cause: { type: "acl-syntax", rule } };
+  if (fault !== "noSuchPassword") return error;
+  return { ...error, cause: { type: "acl-no-such-password", rule } };
 }
 
 export function unknownCategory(category: string): ErrorReply {

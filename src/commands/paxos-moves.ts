@@ -22,14 +22,13 @@ import type { CommandSpec } from "./spec.ts";
 import { NO_KEYS, token } from "./spec.ts";
 
 function askMap(operation: CommandOperation, finish: (reply: Reply) => Reply): GroupPlan {
-  const unknown = errors.unknownCommand(operation.args).text;
   return {
     kind: "group",
     group: 0,
     operation,
     finish: (reply) => {
       if (!isError(reply)) return finish(reply);
-      return reply.text === unknown ? errors.NO_MOVES_YET : reply;
+      return reply.cause?.type === "unknown-command" ? errors.NO_MOVES_YET : reply;
     },
   };
 }

@@ -174,6 +174,7 @@ export function subscribersUnknown(node: NodeId, self: NodeId): ErrorReply {
 /** Between nodes only: "nothing was begun here, and another node leads that group now". */
 export const ASK_ANOTHER = errorReply(
   "CLUSTERDOWN another node leads that group by now; nothing was changed, retry",
+  { type: "leader-changed" },
 );
 export const TOO_MANY_ADMIN_REQUESTS = errorReply(
   "TRYAGAIN too many PAXOS commands are waiting; retry in a moment",
@@ -184,6 +185,12 @@ export const CHANGE_UNFINISHED = errorReply(
 export const NO_LEADER_FOR_CHANGE = errorReply(
   "CLUSTERDOWN the group that decides this change has no leader; nothing was changed, retry",
 );
+
+export function notAMember(node: NodeId): ErrorReply {
+  return errorReply(`ERR node ${node} is no member; PAXOS.STATUS names them`, {
+    type: "not-a-member",
+  });
+}
 
 export function linkBroke(node: NodeId): ErrorReply {
   return errorReply(`ERR the link to node ${node} broke before it replied; retry`);

@@ -1,17 +1,14 @@
-/** What an error reply says about whether its operation was executed. */
+/** Decides from the cause of an error whether its operation was executed. */
 import type { Reply } from "../base/reply.ts";
-import { isError } from "../base/reply.ts";
+import { causeOf } from "../base/reply.ts";
 
-const AGAIN = ["UNKNOWN", "TRYAGAIN", "CLUSTERDOWN", "MISCONF"];
-
-/** True when an answer does not tell that the operation was executed. */
+/** True if the operation was rejected for a temporary reason, or if its outcome is unknown. */
 export function mayHaveFailed(reply: Reply): boolean {
-  if (!isError(reply)) return false;
-  const [code = ""] = reply.text.split(" ", 1);
-  return AGAIN.includes(code);
+  const type = causeOf(reply)?.type;
+  return type === "transient" || type === "moved" || type === "unknown-outcome";
 }
 
-/** True when an answer says that nobody knows whether the operation was, or will be, executed. */
+/** True if the operation may have taken effect, or may still do so. */
 export function isUnknown(reply: Reply): boolean {
-  return isError(reply) && reply.text.startsWith("UNKNOWN ");
+  return causeOf(reply)?.type === "unknown-outcome";
 }

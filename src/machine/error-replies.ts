@@ -183,12 +183,14 @@ export function unknownCommand(args: readonly string[]): ErrorReply {
   }
   return errorReply(
     `ERR unknown command '${cText(args[0] ?? "", 128)}', with args beginning with: ${shown}`,
+    { type: "unknown-command" },
   );
 }
 
 /** Between a group and the node that asked it, which then asks the right one. Clients see it only at their deadline. */
 export const MOVED = errorReply(
   "TRYAGAIN hash slots of this command are moving to another group; nothing was done, retry in a moment",
+  { type: "moved", neededSlot: null },
 );
 
 export const FOREIGN_KEY = limitReply(

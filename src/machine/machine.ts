@@ -24,7 +24,7 @@ import {
 } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import type { KeySlot } from "../base/key-slots.ts";
-import { errorReply, isError, OK } from "../base/reply.ts";
+import { isError, OK } from "../base/reply.ts";
 import { Digest } from "./digest.ts";
 import type { Entry, OperationOrigin, ProposalName } from "./entry.ts";
 import type { DocumentName } from "./documents.ts";
@@ -58,14 +58,7 @@ import { digestLocks, markOfRecord, toRecordRow } from "./locks/lock-rows.ts";
 import { leftBehind } from "./locks/sessions.ts";
 import { grantWaiters } from "./locks/grant-waiters.ts";
 import { findTicket, findTicketOperation } from "./locks/tickets.ts";
-import {
-  GUARD,
-  isMisrouted,
-  isMoved,
-  isOverAllKeys,
-  scriptNeeds,
-  unguarded,
-} from "./moves/guard.ts";
+import { GUARD, isMisrouted, isOverAllKeys, unguarded } from "./moves/guard.ts";
 import { executeMoveStep, MOVE_STEP } from "./moves/move-steps.ts";
 import { databaseOf } from "./moves/operation-slots.ts";
 import type { Ownership } from "./moves/ownership.ts";
@@ -82,6 +75,8 @@ import type { PublishedMessage } from "./publications.ts";
 import { Publications } from "./publications.ts";
 import type { ReplyWindowLimits } from "./reply-window.ts";
 import { ReplyWindows } from "./reply-window.ts";
+import { escapeScriptReply } from "./result-encoding.ts";
+import { scriptNeeds } from "./results.ts";
 import { RowLedger } from "./row-ledger.ts";
 import { RunningScript } from "./running-script.ts";
 import { COMMON, ScriptCache, SCRIPTS_KNOWN } from "./script-cache.ts";
@@ -893,5 +888,6 @@ export class Machine {
 /** No script may answer by itself as if it had not run: its node would run it again [M3]. */
 function withoutForeignKeys(outcome: ScriptOutcome, foreignSlot: KeySlot | null): ScriptOutcome {
   if (foreignSlot !== null) return { kind: "aborted", reply: scriptNeeds(foreignSlot) };
-  return isMoved(outcome.reply) ? { ...outcome, reply: errorReply(`ERR ${MOVED.text}`) } : outcome;
+  const reply = escapeScriptReply(outcome.reply);
+  return reply === outcome.reply ? outcome : { ...outcome, reply };
 }

@@ -17,12 +17,12 @@ import { exists } from "./keyspace/key-operations.ts";
 import { valueOf } from "./keyspace/string-operations.ts";
 import { FEATURES } from "./feature-level.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
-import { EVERY_SLOT } from "./moves/guard.ts";
 import { SCANNED_STEPS } from "./keyspace/work-counter.ts";
 import { nameIn } from "./namespace.ts";
 import type { EvalOperation, Operation } from "./operation.ts";
 import { isWrite, operationKeys } from "./operation.ts";
 import type { Publications } from "./publications.ts";
+import { EVERY_SLOT } from "./results.ts";
 import type { DirectCommands, MachineCommands, ScriptHost } from "./script/port.ts";
 import { isAffordableInDebt } from "./tenant-work.ts";
 

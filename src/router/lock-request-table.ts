@@ -37,6 +37,7 @@ import { acquireAllOperation, acquireOperation } from "../machine/locks/lock-ope
 import { giveUpOperation } from "../machine/locks/release.ts";
 import { ticketId } from "../machine/locks/ticket-id.ts";
 import type { Operation } from "../machine/operation.ts";
+import { isQueued } from "../machine/results.ts";
 import type { WaitAnswerMessage } from "../wire/peer-messages.ts";
 import type { LockSessions } from "./connection-sessions.ts";
 import type { LockContext } from "./lock-context.ts";
@@ -580,16 +581,6 @@ function leavesSomething(operation: LockRequestOperation, resumable: boolean): b
   if (operation.kind === "element") return false;
   if (operation.bind || (resumable && operation.waitMs > 0)) return true;
   return operation.kind === "lock-acquire" && operation.async;
-}
-
-function isQueued(reply: Reply): boolean {
-  return (
-    typeof reply === "object" &&
-    reply !== null &&
-    "kind" in reply &&
-    reply.kind === "status" &&
-    reply.text === "QUEUED"
-  );
 }
 
 /** True when the map of a ticket says that its grant is claimed. */

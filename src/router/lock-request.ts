@@ -3,7 +3,7 @@ import type { HeapItem } from "../base/heap.ts";
 import { NOT_IN_HEAP } from "../base/heap.ts";
 import type { GroupId, Millis } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
-import { isError } from "../base/reply.ts";
+import { causeOf } from "../base/reply.ts";
 import type { ElementRequest } from "../machine/locks/elements.ts";
 import { canPutBack } from "../machine/locks/elements.ts";
 import type {
@@ -170,7 +170,7 @@ export class LockRequest implements RoutedSink, Anchor, HeapItem {
   /** Its client has ended the wait, with CLIENT UNBLOCK; a node that stops does so, too. */
   get isGivenUp(): boolean {
     const why = this.#interruption;
-    return why === null || (why !== undefined && isError(why) && why.text.startsWith("UNBLOCKED "));
+    return why === null || (why !== undefined && causeOf(why)?.type === "unblocked");
   }
 
   get interrupted(): boolean {

@@ -27,7 +27,8 @@ import { assert, unreachable } from "../base/assert.ts";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import { REPLY_DEPTH_MAX } from "../base/limits.ts";
 import type { DoubleReply, Reply } from "../base/reply.ts";
-import { NIL_ARRAY, OK } from "../base/reply.ts";
+import { NIL_ARRAY, OK, status } from "../base/reply.ts";
+import { decodeError, decodeStatus } from "../machine/result-encoding.ts";
 
 const NIL = 0;
 const INTEGER = 1;
@@ -184,9 +185,10 @@ function read(reader: ByteReader, depth: number): Reply {
     case BULK:
       return reader.text();
     case STATUS:
-      return { kind: "status", text: reader.text() };
+      // A nested status is data, for example from a script.
+      return depth === REPLY_DEPTH_MAX ? decodeStatus(reader.text()) : status(reader.text());
     case ERROR:
-      return { kind: "error", text: reader.text() };
+      return decodeError(reader.text());
     case OK_STATUS:
       return OK;
     case NIL_ARRAY_CODE:

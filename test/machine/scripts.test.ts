@@ -12,6 +12,7 @@ import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import { SCRIPT_BODY_NEEDED } from "../../src/machine/machine.ts";
 import type { EvalOperation, Operation } from "../../src/machine/operation.ts";
+import { neededSlot } from "../../src/machine/results.ts";
 import type { DirectCommands, ScriptEngine } from "../../src/machine/script/port.ts";
 import { suite } from "../support/suite.ts";
 import {
@@ -36,7 +37,6 @@ import {
 import { RandomOperations } from "./random-operations.ts";
 import { keySlot } from "../../src/base/key-slots.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
-import { neededSlot } from "../../src/machine/moves/guard.ts";
 
 const READ_ONLY = errorReply("ERR Write commands are not allowed from read-only scripts.");
 

@@ -4,7 +4,7 @@
  */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
-import { errorReply, status } from "../../src/base/reply.ts";
+import { errorReply } from "../../src/base/reply.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { NOBODY } from "../../src/commands/lock-acquire-options.ts";
 import type { LockOutcome } from "../../src/machine/locks/lock-event.ts";
@@ -13,6 +13,7 @@ import type {
   LockAcquireOperation,
 } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import { QUEUED } from "../../src/machine/results.ts";
 import type { Checker, MachineView, Step } from "./checkers/checker.ts";
 import { Violation } from "./checkers/checker.ts";
 import { LockAnswers } from "./checkers/lock-answers.ts";
@@ -672,7 +673,7 @@ suite("sim/lock-checkers", (test) => {
   test("what is queued says so", () => {
     const rig = new Rig();
     const [, reply] = rig.apply(0, [acquire("rw:0", "a"), acquire("rw:0", "b", { waitMs: 9 })]);
-    assert.equal(reply, status("QUEUED"));
+    assert.equal(reply, QUEUED);
   });
 });
 

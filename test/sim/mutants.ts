@@ -667,7 +667,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/machine.ts",
     find: "    if (reply !== SCRIPT_BODY_NEEDED || this.level",
     replace:
-      "    if (isMoved(reply)) return reply;\n    if (reply !== SCRIPT_BODY_NEEDED || this.level",
+      '    if (isError(reply) && reply.cause?.type === "moved") return reply;\n    if (reply !== SCRIPT_BODY_NEEDED || this.level',
     runs: 1_000,
     flags: [...MOVES, "--faults=network", "--clients=8", "--element-clients=0"],
     known: "mutant-497",

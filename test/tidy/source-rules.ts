@@ -118,6 +118,19 @@ const errorText = new RegExp(
   "g",
 );
 
+const importsReply = 'import type { Reply } from "../base/reply.ts";\n';
+
+const textComparison =
+  /\.text [!=]==|[!=]== [\w.?]+\.text\b(?!\()|\.text\.(?:startsWith|endsWith|includes|indexOf|match|split)\(|(?:\.test|\.exec|switch )\([\w.?]+\.text\)/;
+
+/** The files that may interpret the text of a reply. */
+const readReplyText = [
+  "src/machine/result-encoding.ts",
+  "src/wire/reply-codec.ts",
+  // An error that passes through a Lua script is only a string, so ACL LOG has no type to go by.
+  "src/commands/acl-log.ts",
+];
+
 /** The error texts that stand in several places of `src`. */
 export function repeatedErrorTexts(files: readonly SourceFile[]): string[] {
   const seen = new Set<string>();
@@ -164,6 +177,27 @@ export const sourceRules: readonly SourceRule[] = [
     passes: [
       { path: "src/commands/error-replies.ts", text: 'errorReply("ERR syntax error");\n' },
       { path: "src/replica/a.ts", text: 'reply.text.startsWith("UNKNOWN ");\n' },
+    ],
+  },
+  {
+    name: "the server decides by the type of a result, not by the text of a reply",
+    applies: (path) =>
+      /^src\/(?!cli\/|client\/|config\/).*\.ts$/.test(path) && !readReplyText.includes(path),
+    check: (file) =>
+      file.text.includes('/reply.ts"')
+        ? lines(file, textComparison, "use causeOf, or a function of machine/results.ts")
+        : [],
+    offends: [
+      'reply.text === "QUEUED"',
+      "errors.MOVED.text !== reply.text",
+      'reply.text.startsWith("UNKNOWN ")',
+      "/^TRYAGAIN /.test(reply.text)",
+      "switch (reply.text) {",
+    ].map((line) => ({ path: "src/router/a.ts", text: `${importsReply}${line}\n` })),
+    passes: [
+      { path: "src/router/a.ts", text: `${importsReply}causeOf(reply)?.type === "moved";\n` },
+      { path: "src/router/a.ts", text: `${importsReply}writer.text(reply.text);\n` },
+      { path: "src/cli/a.ts", text: `${importsReply}reply.text === "OK";\n` },
     ],
   },
   {

@@ -9,10 +9,11 @@
  * The simulator's checkers of locks go by it as well: a rule of the machine that changes, changes here.
  */
 import { LOCK_TOGETHER_MARGIN_MS, LOCK_TOGETHER_MAX } from "../../src/base/limits.ts";
-import { errorReply, OK, status } from "../../src/base/reply.ts";
+import { errorReply, OK } from "../../src/base/reply.ts";
 import type { Entry } from "../../src/machine/entry.ts";
 import type { Acquisition, LockMode } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import { QUEUED } from "../../src/machine/results.ts";
 import { programOf } from "../machine/machine-fixture.ts";
 import { matchesGlobTwin } from "./glob.twin.ts";
 import type {
@@ -751,7 +752,7 @@ export class LockMachineTwin {
     if (this.#belongs(waiter, claim.session)) this.#meet(claim);
     for (const key of keys)
       this.#store.tell("queued", { db, key }, { owner, session: claim.session });
-    if (!async) return status("QUEUED");
+    if (!async) return QUEUED;
     this.#store.state.tickets.push({
       row: 0,
       waiter: waiter.id,

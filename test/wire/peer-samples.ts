@@ -1,6 +1,7 @@
 /** Peer messages to encode: a generator for each kind, and fixed samples. */
 import { FIRST_TENANT_DATABASE, STATE_DATABASES } from "../../src/base/limits.ts";
 import fc from "fast-check";
+import { errorReply } from "../../src/base/reply.ts";
 import { isWrite } from "../../src/machine/operation.ts";
 import type { PaxosMessage } from "../../src/paxos/messages.ts";
 import type { AcceptedEntry } from "../../src/paxos/records.ts";
@@ -233,7 +234,7 @@ export const goldenBody: readonly PeerMessage[] = [
     sequence: 123_457,
     attempt: 2,
     outcome: "refused",
-    reply: { kind: "error", text: "TRYAGAIN not the leader" },
+    reply: errorReply("TRYAGAIN not the leader"),
     leader: 255,
   },
   { kind: "snapshot-request", group: 2, slot: 500 },

@@ -8,7 +8,6 @@ import {
   LOCK_WAITERS_MAX,
 } from "../../base/limits.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
-import { status } from "../../base/reply.ts";
 import {
   deadlock,
   ENDLESS_WITHOUT_BIND,
@@ -23,6 +22,7 @@ import {
 import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { isTenantDatabase } from "../namespace.ts";
+import { QUEUED } from "../results.ts";
 import { reentryError } from "./reentry.ts";
 import type { Grant } from "./grant.ts";
 import {
@@ -44,9 +44,6 @@ import { locksOf } from "./lock-facts.ts";
 import { keepAlive } from "./sessions.ts";
 import { endWaitUngranted, isUpgrade } from "./end-wait-ungranted.ts";
 import { nextInLine } from "./next-in-line.ts";
-
-/** The request waits; its answer comes as an outcome. */
-export const QUEUED = status("QUEUED");
 
 type Asked = LockAcquireOperation | LockAcquireAllOperation;
 

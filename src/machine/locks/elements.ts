@@ -8,13 +8,12 @@
 import type { GroupId, Millis } from "../../base/ids.ts";
 import { LOCK_WAITERS_MAX } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
-import { isError } from "../../base/reply.ts";
-import { queueFull, unknownCommand, WRONG_TYPE } from "../error-replies.ts";
+import { queueFull, WRONG_TYPE } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { CommandOperation } from "../operation.ts";
+import { QUEUED } from "../results.ts";
 import type { MachineCommands } from "../script/port.ts";
-import { QUEUED } from "./acquire.ts";
 import { forget } from "./end-wait-ungranted.ts";
 import { lookUp } from "./find-request.ts";
 import type { Asker } from "./lock-operation.ts";
@@ -127,11 +126,6 @@ function putBack(
   const item = keyspace.lookup(db, key);
   if (!isThere && item !== null && endsMs !== 0) keyspace.extend(item, endsMs);
   return reply;
-}
-
-/** True when an answer is that of a group some of whose nodes do not know such commands yet. */
-export function isUnknownElementWait(reply: Reply): boolean {
-  return isError(reply) && reply.text.startsWith(unknownCommand([ELEMENT]).text);
 }
 
 /** Does what a command of the log says, or one of a script. */

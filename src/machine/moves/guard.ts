@@ -6,9 +6,6 @@
  * *guard* that says what their node takes for granted. Without one they run only where no slot has ever moved.
  */
 import type { KeySlot } from "../../base/key-slots.ts";
-import type { ErrorReply, Reply } from "../../base/reply.ts";
-import { errorReply, isError } from "../../base/reply.ts";
-import { MOVED } from "../error-replies.ts";
 import { GIVE_UP } from "../locks/release.ts";
 import { FIND_TICKET } from "../locks/tickets.ts";
 import type { CommandOperation, Operation } from "../operation.ts";
@@ -59,23 +56,4 @@ export function needsGuard(operation: Operation): boolean {
 /** True when an operation that came as it is must not run in a group whose slots have moved. */
 export function isMisrouted({ slots }: Ownership, operation: Operation): boolean {
   return needsGuard(operation) || !slotsOf(operation).every((slot) => slots.has(slot));
-}
-
-/** True when an answer says that the operation has to be sent to another group. */
-export function isMoved(reply: Reply): boolean {
-  return isError(reply) && reply.text.startsWith(MOVED.text);
-}
-
-/** In {@link scriptNeeds}: a confined script ran a command over all keys. No key has this slot. */
-export const EVERY_SLOT: KeySlot = 2 ** 31 - 1;
-
-/** The reply to a script that was rolled back because it touched a slot of another group, or outside its confinement. */
-export function scriptNeeds(slot: KeySlot): ErrorReply {
-  return errorReply(`${MOVED.text} #${slot}`);
-}
-
-/** The slot in an answer of {@link scriptNeeds}; null for any other that {@link isMoved}. */
-export function neededSlot(reply: Reply): KeySlot | null {
-  const rest = isError(reply) ? reply.text.slice(MOVED.text.length) : "";
-  return /^ #\d+$/.test(rest) ? Number(rest.slice(2)) : null;
 }

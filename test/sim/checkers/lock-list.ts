@@ -3,7 +3,8 @@
  * of an owner it lists what that one holds as held, and what it waits for as queued.
  */
 import { keySlot } from "../../../src/base/key-slots.ts";
-import { guarded, isMoved } from "../../../src/machine/moves/guard.ts";
+import { guarded } from "../../../src/machine/moves/guard.ts";
+import { isMoved } from "../../../src/machine/results.ts";
 import { fieldOf, isArray, isQueued } from "../lock-history.ts";
 import type { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
 import type { Checker, Step } from "./checker.ts";

@@ -1,0 +1,36 @@
+/**
+ * Results that tell the requesting node what to do next: wait (queued), or send the operation to another group (moved).
+ * Test for them with the functions in this file, never by their text. `result-encoding.ts` restores their types after
+ * they were stored or sent to a peer.
+ */
+import type { KeySlot } from "../base/key-slots.ts";
+import type { ErrorReply, Reply, StatusReply } from "../base/reply.ts";
+import { causeOf, errorReply } from "../base/reply.ts";
+import { MOVED } from "./error-replies.ts";
+
+/** The request joined a wait queue. Its final reply follows when the wait ends. */
+export const QUEUED: StatusReply = { kind: "status", text: "QUEUED", isQueued: true };
+
+/** Call this only for the reply to a lock request or blocking pop: a script's `+QUEUED` has the same encoding. */
+export function isQueued(reply: Reply): boolean {
+  return typeof reply === "object" && reply !== null && "isQueued" in reply;
+}
+
+/** True if the operation had no effect and must be routed again. */
+export function isMoved(reply: Reply): boolean {
+  return causeOf(reply)?.type === "moved";
+}
+
+/** A pseudo slot for {@link scriptNeeds}: a confined script ran a command over all keys. */
+export const EVERY_SLOT: KeySlot = 2 ** 31 - 1;
+
+/** The result of a script that was rolled back because it accessed a slot of another group or outside its confinement. */
+export function scriptNeeds(slot: KeySlot): ErrorReply {
+  return errorReply(`${MOVED.text} #${slot}`, { type: "moved", neededSlot: slot });
+}
+
+/** Returns the slot of a {@link scriptNeeds} result, or null for any other reply. */
+export function neededSlot(reply: Reply): KeySlot | null {
+  const cause = causeOf(reply);
+  return cause?.type === "moved" ? cause.neededSlot : null;
+}
