@@ -52,9 +52,8 @@ export const UNHURRIED_LOG_BYTES_MAX = 256 * 1024;
 export const LONE_WINDOW_SLOTS = 2;
 
 /**
- * HTTP connections. At the limit, the node closes the least recently used connection of the tenant with the most
- * connections. For this limit, all users without a tenant count as one tenant, and all unauthenticated clients as
- * another.
+ * HTTP connections. At the limit, the node picks the tenant with the most connections and closes its least recently
+ * used one. Users without a tenant share one connection count, and unauthenticated clients share another.
  */
 export const HTTP_CONNECTIONS_MAX = 1_024;
 
@@ -128,8 +127,8 @@ export const MOVE_PARTS_MAX = 64;
 export const MOVES_KEPT_MAX = 32;
 
 /**
- * Undeclared keys (not in `KEYS`) that a script accesses in other Paxos groups. For each undeclared key in another
- * group, Paxlock rolls back the script, moves the script's keys into one group and reruns the script.
+ * Undeclared keys (not in `KEYS`) that a script accesses in other Paxos groups. Each one makes Paxlock move the
+ * script's keys into one group and rerun the script.
  */
 export const SCRIPT_RERUNS_MAX = 16;
 
@@ -330,8 +329,8 @@ export const TENANT_NAME_BYTES_MAX = 64;
 export const TENANT_LIMIT_MAX = 1_000_000_000_000;
 
 /**
- * Connections reserved for users without a tenant. The reserve lets administrators and monitoring log in even when
- * tenants use all other connections. The reserve shrinks to a tenth of `maxclients` if that is smaller.
+ * Connections reserved for users without a tenant. Administrators and monitoring can log in even when tenants use all
+ * other connections. At most a tenth of `maxclients` is reserved.
  *
  * See {@link RESERVED_CLIENTS_PARTS}.
  */
@@ -341,8 +340,7 @@ export const RESERVED_CLIENTS_MAX = 64;
 export const RESERVED_CLIENTS_PARTS = 10;
 
 /**
- * Request or reply size charged as one extra request against a tenant's `RATE` limit. Ordinary lock commands are too
- * small to be charged extra.
+ * Data per extra request. Every 4 KB that a tenant sends or receives counts as one more request against its rate limit.
  */
 export const TENANT_REQUEST_BYTES = 4096;
 
@@ -356,14 +354,14 @@ export const TENANT_DEBT_MS_MAX = 30_000;
 export const TENANT_PACE_FACTOR = 2;
 
 /**
- * Requests per second that a node reads from a tenant in addition to twice the tenant's `RATE` limit. Even rejecting a
- * request costs CPU time, so requests beyond 2 × `RATE` + 2,000 per second wait unread in the TCP buffers.
+ * Margin before TCP backpressure. Even rejecting a request costs CPU time, so a node reads at most 2 × `RATE` + 2,000
+ * requests per second from a tenant.
  */
 export const TENANT_PACE_EXTRA = 2_000;
 
 /**
- * Lua instructions (steps) charged as one extra request against a tenant's `RATE` limit. 1,000 steps take about as much
- * CPU time as one simple request.
+ * Lua instructions per extra request. Every 1,000 instructions count as one more request against a tenant's rate limit,
+ * because they take as much CPU time.
  */
 export const TENANT_REQUEST_STEPS = 1_000;
 
@@ -374,30 +372,30 @@ export const TENANT_REQUEST_STEPS = 1_000;
 export const TENANT_REQUEST_MS_MAX = 2_000;
 
 /**
- * Lua instructions (steps) per request for a rate-limited tenant. Long requests delay other tenants. The limit is 2,000
- * × `RATE` ÷ (number of groups), clamped between 1,000,000 and 5,000,000. Every four bytes that a request allocates or
- * returns also count as one step.
+ * Lua instructions per request for a rate-limited tenant. Long requests delay other tenants. The limit is 2,000 × the
+ * tenant's `RATE` ÷ the number of groups, but at least 1,000,000 and at most 5,000,000. Allocating or returning four
+ * bytes counts as one instruction.
  *
  * This is about 10 ms, or thousands of commands in a script.
  */
 export const TENANT_REQUEST_STEPS_LEAST = 1_000_000;
 
 /**
- * Lua instructions (steps) per request that are not charged against a tenant's `RATE` limit. A lock library's script
- * needs fewer than 2,000 steps, so it is charged as one request.
+ * Free Lua instructions per request. A script's first 2,000 instructions, enough for any lock library, do not count
+ * against a tenant's rate limit.
  */
 export const TENANT_FREE_STEPS = 2_000;
 
 /**
- * Lua instructions (steps) that a tenant may run in a burst above its `RATE`, per group. These steps take a few
- * milliseconds of CPU time. A tenant that runs more steps is throttled: its expensive requests (scripts, transactions,
- * scans and value reads) receive a `QUOTA` error.
+ * Burst of Lua instructions, per group. A tenant may exceed its rate limit by 500,000 instructions, a few milliseconds
+ * of CPU time. A tenant that exceeds this allowance is throttled: its scripts, transactions, scans and reads receive
+ * `QUOTA`.
  */
 export const TENANT_BURST_STEPS = 500_000;
 
 /**
- * Lua instructions (steps) per script while a tenant is throttled. A throttled tenant can still release and extend
- * locks, because the scripts of lock libraries need only about 1,000 steps.
+ * Lua instructions per script while a tenant is throttled. A throttled tenant can still release and extend locks,
+ * because lock scripts need only about 1,000 instructions.
  */
 export const TENANT_DEBTOR_STEPS = 5_000;
 
@@ -479,7 +477,7 @@ export const ELEMENT_OVERHEAD_BYTES = 100;
 export const VALUE_BYTES_MAX = 1024 * 1024;
 
 /**
- * Elements in a list. Long lists are slow to rewrite on disk, so only one list per database may exceed 10,485 elements.
+ * Elements in a list. Long lists are slow to save, so each database may have only one list longer than 10,485 elements.
  *
  * See `LIST_SCANNED_MAX`. Only the elements' own bytes count towards `VALUE_BYTES_MAX`. `redis-benchmark` pushes
  * 200,000 elements.
@@ -515,8 +513,8 @@ export const EXPIRE_MS_MAX = 2 ** 52;
 export const ITEM_OVERHEAD_BYTES = 256;
 
 /**
- * Memory for keys and values. One gigabyte holds about three million locks. Keys and values are also limited to about
- * 40% of the smallest node's heap, because a node needs room for a second copy while it receives a snapshot.
+ * Memory for keys and values. One gigabyte holds about three million locks. Data is also limited to about 40% of the
+ * smallest Node.js heap in the cluster, because a node holds two copies while receiving a snapshot.
  *
  * Each key counts with its value and {@link ITEM_OVERHEAD_BYTES}. The leader records the lowest limit of all nodes in
  * the log.
@@ -653,8 +651,9 @@ export const ELEMENT_ANSWERS_BYTES_MAX = 16 * 1024 * 1024;
 export const LOST_SESSION_KEPT_MS = 3_600_000;
 
 /**
- * Records of ended client sessions, per group. The records let `LOCK.SESSION RESUME` report lost locks, even when
- * several nodes fail. Session records are kept for up to an hour, and use at most a quarter of the group's memory.
+ * Records of ended client sessions, per group. Paxlock remembers ended sessions so that `LOCK.SESSION RESUME` can tell
+ * a reconnecting client that it lost locks. Session records are kept for up to an hour, and use at most a quarter of
+ * the group's memory.
  */
 export const LOST_SESSIONS_MAX = 50_000;
 
@@ -677,8 +676,8 @@ export const LOCK_BREAK_KEPT_MS = 3_600_000;
 export const LOCK_DEADLOCKS_KEPT_MAX = 16;
 
 /**
- * Lock events from one `FLUSHDB` or `FLUSHALL`, per database and group. Further events are dropped, because one flush
- * can free a million locks.
+ * Lock events from one `FLUSHDB` or `FLUSHALL`, per database and group. One flush can free a million locks, so events
+ * beyond the limit are dropped.
  */
 export const LOCK_FLUSH_EVENTS_MAX = 10_000;
 
@@ -758,7 +757,7 @@ export const LOCK_CHANGES_KEPT_MAX = 16_384;
 
 /**
  * Waiting lock requests per group that one deadlock search examines. The node serves no clients while it searches for
- * deadlocks. If more requests are waiting, a deadlock may go undetected until the queues shrink.
+ * deadlocks. With more than 20,000 waiting requests, a deadlock may go undetected until the queues shrink.
  */
 export const LOCK_EDGES_LOOKED_MAX = 20_000;
 
@@ -775,7 +774,7 @@ export const DEADLOCK_ANSWER_MS = 500;
  */
 export const DEADLOCK_EARLY_CREDIT_MS = 10;
 
-/** Waiting lock requests per group that `LOCK.DEADLOCKS` lists. Further requests are omitted for readability. */
+/** Waiting lock requests per group that `LOCK.DEADLOCKS` lists. The reply is truncated to stay readable. */
 export const LOCK_EDGES_SHOWN_MAX = 1_000;
 
 /**
@@ -790,8 +789,7 @@ export const CHECKPOINT_LEFTOVERS_MAX = CHECKPOINT_ROWS;
 export const CHANNEL_BYTES_MAX = KEY_BYTES_MAX + 16;
 
 /**
- * Subscriptions of one connection. Without a limit, one `UNSUBSCRIBE` could flood the connection, because it sends one
- * reply per subscription.
+ * Subscriptions of one connection. `UNSUBSCRIBE` sends one reply per subscription, which could flood the connection.
  *
  * Redisson uses 5 per connection, and a client with many locks uses a few hundred.
  */
@@ -802,7 +800,7 @@ export const SUBSCRIPTION_OVERHEAD_BYTES = 256;
 
 /**
  * Memory for a node's subscriptions. The limit is enough for about 400,000 subscriptions. One tenant may use at most
- * half of the subscription memory that other clients leave free.
+ * half of the subscription memory not used by others.
  *
  * The estimate assumes names of 64 bytes, plus {@link SUBSCRIPTION_OVERHEAD_BYTES} each.
  */
@@ -817,8 +815,8 @@ export const SUBSCRIPTIONS_BYTES_MAX = 128 * 1024 * 1024;
 export const PATTERNS_MAX = 4_096;
 
 /**
- * Master names that a node remembers from Sentinel clients' queries, to announce failovers (`+switch-master`). Each
- * failover publishes one message per master name. At the limit, the node forgets the least recently queried name.
+ * Sentinel master names that a node remembers. A failover publishes `+switch-master` once for each master name that
+ * clients have queried. At the limit, the least recently queried name is forgotten.
  */
 export const SENTINEL_NAMES_MAX = 128;
 
@@ -835,8 +833,8 @@ export const SENTINEL_NAME_BYTES_MAX = 253;
 export const SENTINEL_SUBSCRIPTIONS_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Pub/Sub data that a node forwards to other nodes per 50 ms. Pub/Sub and replication share the connections between
- * nodes, so more messages would delay replication.
+ * Pub/Sub data that a node forwards to other nodes per 50 ms. Heavy Pub/Sub traffic would delay replication, which uses
+ * the same connections.
  *
  * A message counts once for each peer. This is about 80 MB per second.
  */
@@ -868,7 +866,7 @@ export const SCRIPT_MESSAGE_OVERHEAD_BYTES = 256;
 export const ENTRY_MESSAGES_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
- * Keyspace notifications from one log entry. Further notifications are dropped, because sending them would block the
+ * Keyspace notifications from one log entry. Notifications beyond the limit are dropped, so that they cannot block the
  * node.
  *
  * Most events produce two messages, and one command can delete a million keys.
@@ -903,8 +901,8 @@ export const TRACKED_PREFIXES_BYTES_MAX = 256 * 1024;
 export const REQUEST_BULK_BYTES_MAX = 512 * 1024 * 1024;
 
 /**
- * Total size of a transaction's replies. Replies are buffered in memory, so those beyond the limit are replaced by
- * errors.
+ * Total size of a transaction's replies. Replies are buffered in memory; once they reach the limit, the remaining
+ * replies become errors.
  */
 export const TRANSACTION_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
@@ -948,7 +946,7 @@ export const REPLY_BYTES_MAX = 64 * 1024 * 1024;
 export const CONNECTION_INPUT_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Size of one connection's script and scan replies that are queued behind an unfinished pipelined command. A connection
+ * Script and scan replies buffered for one connection while an earlier pipelined command is still running. A connection
  * that exceeds the limit is closed to free memory.
  *
  * Other replies do not count, because they share memory with the keys.
@@ -957,7 +955,7 @@ export const CONNECTION_REPLY_BYTES_MAX = 256 * 1024 * 1024;
 
 /**
  * Buffered input of all clients that are not reading their replies. At the limit, the client with the most buffered
- * input is disconnected. The limit never exceeds an eighth of the node's memory.
+ * input is disconnected. On small nodes, the limit is an eighth of the node's memory.
  *
  * This is about four million short commands. See {@link HELD_INPUT_PARTS}.
  */
@@ -972,8 +970,8 @@ export const STRING_BYTES_MAX = 2 ** 29 - 24;
 // --- scripts -------------------------------------------------------------------------------------
 
 /**
- * Steps of a script. Each Lua instruction counts as one step, and library calls and Redis commands add more steps. A
- * script that reaches the limit blocks other requests for about 50 ms.
+ * Steps of a script. A step is one Lua instruction; library calls and Redis commands count as several. A script that
+ * reaches the limit blocks other requests for about 50 ms.
  */
 export const SCRIPT_STEPS_MAX = 5_000_000;
 
@@ -984,8 +982,8 @@ export const SCRIPT_STEPS_MAX = 5_000_000;
 export const SCRIPT_COMMAND_STEPS = 100;
 
 /**
- * Total memory that a script allocates. Limiting allocations keeps a script from blocking the node with string copies.
- * A separate 12 MB limit applies to a script's memory in use at any moment.
+ * Total memory that a script allocates. A script that keeps copying large strings would block the node. A script may
+ * also hold at most 12 MB at once.
  *
  * Copying takes few instructions, so steps do not limit it.
  */

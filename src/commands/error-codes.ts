@@ -28,7 +28,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "WRONGTYPE",
     meaning:
-      "The command does not support the key's type, for example GET on a hash or on a shared lock. Mixing semaphore (PERMITS) and non-semaphore requests on one lock also returns WRONGTYPE.",
+      "The command does not support the key's type, for example GET on a hash or on a shared lock. Using one key as both a semaphore and a lock also returns WRONGTYPE.",
     retry: "after-change",
     advice:
       "Check the key with TYPE or LOCK.INFO, then use another key or wait until the conflicting lock is released.",
@@ -99,13 +99,14 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   },
   {
     code: "LIMITDIFFERS",
-    meaning: "The limit in PERMITS n OF limit differs from the existing semaphore's limit.",
+    meaning:
+      "The request specifies a different total number of permits than the existing semaphore has.",
     retry: "after-change",
     advice: "Use the same semaphore limit in all clients, or change it with LOCK.SETOPTIONS.",
   },
   {
     code: "UNBLOCKED",
-    meaning: "CLIENT UNBLOCK with ERROR interrupted the blocked command.",
+    meaning: "Another client interrupted the blocked command with CLIENT UNBLOCK … ERROR.",
     retry: "safe",
     advice: "Retry if the command is still needed.",
   },
@@ -133,7 +134,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "QUOTA",
     meaning:
-      "The tenant has reached a TENANT SET limit, or has too many subscriptions or waiting HTTP requests on this node.",
+      "The tenant has reached one of its configured limits, or has too many subscriptions or waiting HTTP requests on this node.",
     retry: "safe",
     advice:
       "The error message says when to retry. Check TENANT USAGE, and raise limits with TENANT SET.",
@@ -154,7 +155,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "UNKNOWN",
     meaning:
-      "The leader or the disk did not respond in time, or a whole-database command ran in only some Paxos groups. The command may have taken effect, or may still do so.",
+      "The leader or the disk did not respond in time, or a command such as FLUSHALL reached only some Paxos groups. The command may have taken effect, or may still do so.",
     retry: "after-change",
     advice:
       "Read the key to learn the outcome, or retry if the command is idempotent. Paxlock's own client retries automatically, but Redis libraries do not.",

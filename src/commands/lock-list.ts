@@ -76,7 +76,7 @@ export const lockListSpec = {
   tips: ["nondeterministic_output", "request_policy:special"],
   group: "lock",
   summary:
-    "Returns the next cursor (0 at the end) and a list of locks. As with SCAN, a full iteration returns every lock that existed throughout, possibly more than once",
+    "Returns the next cursor (0 at the end) and a list of locks. As with SCAN, a full iteration may return a lock twice, but misses none that existed throughout",
   since: "0.1.0",
   complexity: "O(1) per call, O(N) for all locks",
   arguments: [

@@ -23,7 +23,7 @@ export const lockSessionSpec = {
   tips: ["nondeterministic_output"],
   group: "lock",
   summary:
-    "Returns the connection's session ID. RESUME attaches the connection to an earlier session, at any node. RESUME returns nil if the session has lost a lock acquired with BIND, or has no locks or queued requests left",
+    "Returns the connection's session ID. RESUME attaches the connection to an earlier session, at any node. RESUME returns nil if the earlier session lost a BIND lock, or no longer has any lock or queued request",
   since: "0.1.0",
   complexity: "O(N) with N groups where a session is resumed",
   arguments: [{ name: "session-id", type: "string", token: "RESUME", optional: true }],

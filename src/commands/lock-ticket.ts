@@ -123,7 +123,7 @@ export const lockTicketSpec = {
   arity: -2,
   flags: ["write", "noscript", "blocking"],
   summary:
-    "Returns a map with the state of an ASYNC lock request, or nil for an unknown ticket. If the lock was granted, LOCK.TICKET claims it, so that it does not pass to the next waiter",
+    "Returns a map with the state of an ASYNC lock request, or nil for an unknown ticket. Calling LOCK.TICKET also claims a granted lock, which would otherwise pass to the next waiter",
   arguments: [TICKET_ARGUMENT, WAIT],
   level: 0,
   run: runKeyOf,

@@ -51,7 +51,7 @@ export const lockWatchSpec = {
   keySpecs: [keyAt(1, ["RO", "access"])],
   group: "lock",
   summary:
-    "Waits until the lock's version exceeds the version argument (pass 0 at first), then returns the lock's version and state. Returns nil if the lock does not change within WAIT, which defaults to 30 seconds",
+    "Waits for a lock to change, then returns its state and version number. Pass the last version you saw, or 0 at first. Returns nil if the lock does not change within WAIT, which defaults to 30 seconds",
   since: "0.1.0",
   complexity: "O(1)",
   arguments: [KEY, { name: "version", type: "integer" }, WAIT],

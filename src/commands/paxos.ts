@@ -71,7 +71,7 @@ export const paxosHealthSpec = {
   arity: 1,
   flags: ["noscript", "loading", "stale", "fast", "no_auth"],
   summary:
-    "Returns OK if this node knows a leader of every group and accepts writes, and otherwise CLUSTERDOWN or MISCONF. Needs no login",
+    "Returns OK if this node knows a leader of every group and accepts writes. Fails with CLUSTERDOWN or MISCONF. Needs no login",
   complexity: "O(N) in the number of groups",
   since: "0.2.0",
   level: FEATURES.healthCommand,
@@ -107,7 +107,7 @@ export const paxosRemoveNodeSpec = {
   ...shape,
   name: "paxos.removenode",
   arity: 2,
-  summary: "Removes a node, whose ID cannot be reused",
+  summary: "Removes a node. A replacement node needs a new ID",
   arguments: [NODE_ID],
   plan: (args) => planUnless(nodeIdError(args[1] ?? ""), args),
 } as const satisfies CommandSpec;

@@ -237,7 +237,7 @@ export const OPTIONS = [
       "TCP port for Redlock clients. Each node serves a separate replicated database on this port, so Redlock clients see independent Redis servers. Configure clients with every node's Redlock address.",
     zero: "disabled",
     danger:
-      "Nodes whose IDs differ by a multiple of 16 share one Redlock database. Redlock locks never conflict with same-named locks on non-Redlock ports.",
+      "Nodes whose IDs differ by a multiple of 16 share one Redlock database. A lock on this port does not exclude the same key on other ports.",
   },
   {
     name: "sentinel-port",
@@ -271,9 +271,9 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: true,
     meaning:
-      "Whether address discovery on sentinel-port requires a login. Choose no if your clients send no password to Sentinel. With no, subscribers on sentinel-port receive only +switch-master messages.",
+      "Whether address discovery on sentinel-port requires a login. Choose no if your clients send no password to Sentinel. If set to no, the port publishes only failover messages (+switch-master).",
     zero: null,
-    danger: "With no, anyone can read the node addresses and master names.",
+    danger: "If set to no, anyone can read the node addresses and master names.",
   },
   {
     name: "cluster-port",
@@ -284,10 +284,10 @@ export const OPTIONS = [
     min: 0,
     max: 65_535,
     meaning:
-      "TCP port for Redis Cluster clients. The nodes that have this port divide the hash slots among themselves.",
+      "TCP port for Redis Cluster clients. Each node that enables this port advertises a share of the hash slots.",
     zero: "disabled",
     danger:
-      "On this port, only database 0 exists, and DBSIZE, KEYS, SCAN, PUBSUB and keyspace notifications cover only this node's hash slots.",
+      "This port serves only database 0. On this port, DBSIZE, KEYS, SCAN, PUBSUB and keyspace notifications cover only this node's hash slots.",
   },
   {
     name: "tls-port",
@@ -341,7 +341,7 @@ export const OPTIONS = [
     default: "",
     meaning:
       "PEM or DER file with the CA certificates that verify clients. The paxlock command-line tools use the same file to verify the node's certificate.",
-    zero: "empty: tls-port requires --tls-auth-clients no",
+    zero: "empty: client certificates cannot be verified, so set --tls-auth-clients no",
     danger: "Every certificate signed by these CAs is accepted.",
   },
   {
@@ -352,9 +352,9 @@ export const OPTIONS = [
     default: "yes",
     choices: ["yes", "no", "optional"],
     meaning:
-      "Whether Redis clients must present a TLS certificate. With optional, a certificate is verified if present.",
+      "Whether Redis clients must present a TLS certificate. The value optional verifies a certificate only if the client sends one.",
     zero: null,
-    danger: "With no, only passwords authenticate clients.",
+    danger: "If set to no, only passwords authenticate clients.",
   },
   {
     name: "tls-cluster",
@@ -364,7 +364,7 @@ export const OPTIONS = [
     default: "auto",
     choices: ["auto", "yes", "no"],
     meaning:
-      "Enables TLS on redlock-port, sentinel-port and cluster-port, and makes Sentinel replies advertise tls-port. The value auto means yes if --tls-port is set and --port is 0.",
+      "Enables TLS on redlock-port, sentinel-port and cluster-port, and makes Sentinel replies advertise tls-port. The value auto enables TLS if --tls-port is set and --port is 0.",
     zero: null,
     danger: "Use the same value on all nodes. For TLS between nodes, see peer-tls-cert.",
   },
@@ -374,7 +374,7 @@ export const OPTIONS = [
     kind: "boolean",
     placeholder: "yes|no",
     default: false,
-    meaning: "With yes, a node with --peers refuses to start without peer-tls-cert.",
+    meaning: "If set to yes, a node with --peers refuses to start without peer-tls-cert.",
     zero: null,
     danger: "Without peer-tls-cert, replication traffic is unencrypted.",
   },
@@ -421,7 +421,7 @@ export const OPTIONS = [
     default: true,
     meaning: "Uses the node's cipher preference instead of the client's.",
     zero: null,
-    danger: "With no, a client can choose the weakest allowed cipher.",
+    danger: "If set to no, a client can choose the weakest allowed cipher.",
   },
   {
     name: "tls-dh-params-file",
@@ -441,7 +441,7 @@ export const OPTIONS = [
     default: true,
     meaning: "Allows clients to resume TLS sessions.",
     zero: null,
-    danger: "With no, every connection needs a full handshake.",
+    danger: "Without resumption, every connection needs a full handshake.",
   },
   {
     name: "tls-session-cache-timeout",
@@ -488,9 +488,9 @@ export const OPTIONS = [
     default: "no",
     choices: ["yes", "no", "optional"],
     meaning:
-      "Whether HTTPS clients must present a certificate signed by tls-ca-cert-file. With optional, a certificate is verified if present.",
+      "Whether HTTPS clients must present a certificate signed by tls-ca-cert-file. The value optional works as in tls-auth-clients.",
     zero: null,
-    danger: "With yes, even health probes and browsers need certificates.",
+    danger: "If set to yes, even health probes and browsers need certificates.",
   },
   {
     name: "announce-host",
@@ -500,7 +500,7 @@ export const OPTIONS = [
     placeholder: "host",
     default: "",
     meaning: "Host name or IP address advertised to Sentinel and Cluster clients.",
-    zero: "empty: this node's host in --peers or, without --peers, the address that the client connected to",
+    zero: "empty: this node's host in --peers; a standalone node advertises the address that the client connected to",
     danger: "Clients must be able to reach this host.",
   },
   announcedPort("port", "Sentinel replies"),
@@ -564,7 +564,7 @@ export const OPTIONS = [
     min: 1,
     max: GROUPS_MAX,
     meaning:
-      "Number of Paxos groups in a new cluster. Add or remove groups later with PAXOS.GROUPS. A joining node must set --groups to the cluster's original group count. On restart, omit --groups or keep its original value.",
+      "Number of Paxos groups in a new cluster. Add or remove groups later with PAXOS.GROUPS. A joining node must set --groups to the cluster's original group count. When restarting a node, omit --groups or leave it unchanged.",
     zero: null,
     danger: "More groups increase CPU time per lock operation.",
   },
@@ -575,10 +575,9 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: true,
     meaning:
-      "Allows commands, scripts and transactions whose keys are in several Paxos groups. If a command's keys span groups, Paxlock first moves their hash slots into the lowest-numbered of those groups. With no, commands that span groups fail with CROSSSLOT.",
+      "Allows commands, scripts and transactions whose keys are in several Paxos groups. If a command's keys span groups, Paxlock first moves their hash slots into the lowest-numbered of those groups. If set to no, commands that span groups fail with CROSSSLOT.",
     zero: null,
-    danger:
-      "Because slots move to the lowest-numbered group, commands that combine arbitrary keys eventually move every slot to group 0.",
+    danger: "Multi-key commands on unrelated keys can eventually gather all hash slots in group 0.",
   },
   {
     name: "node-id",
@@ -602,7 +601,7 @@ export const OPTIONS = [
     lengthMax: 64,
     meaning:
       "Cluster name, stored in the data directory. A node rejects data directories and peers with a different cluster name.",
-    zero: `empty: the name is "${DEFAULT_CLUSTER_ID}" if --peers is set; otherwise the node keeps its stored name or generates one`,
+    zero: `empty: "${DEFAULT_CLUSTER_ID}" for a node with --peers. A standalone node generates a name at its first start`,
     danger: "Give clusters on the same network different names.",
   },
   {
@@ -628,7 +627,7 @@ export const OPTIONS = [
       "Makes a node with an empty data directory wait for PAXOS.ADDNODE instead of bootstrapping a cluster. In --peers, list the running nodes and this node.",
     zero: null,
     danger:
-      "A node that has lost its data must join under a new ID, because it has forgotten its Paxos promises.",
+      "A node that has lost its data must join under a new ID, because it has forgotten its Paxos votes.",
   },
   {
     name: "bootstrap",
@@ -637,10 +636,10 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: true,
     meaning:
-      "Whether a node with an empty data directory may start a new cluster. With no, a node without data exits unless it has --join yes. In production, set bootstrap to no once every initial member has connected.",
+      "Whether a node with an empty data directory may start a new cluster. If set to no, an empty node exits unless it is joining a cluster (--join yes). In production, set bootstrap to no once every initial member has connected.",
     zero: null,
     danger:
-      "With yes, nodes that lose their data while isolated can start a second cluster and grant the same locks again.",
+      "If set to yes, nodes that lose their data while isolated can start a second cluster and grant the same locks again.",
   },
   {
     name: "bootstrap-wait",
@@ -653,10 +652,10 @@ export const OPTIONS = [
     min: 0,
     max: 600_000,
     meaning:
-      "Before starting a new cluster, a node with --peers and no data waits this long for an existing cluster to contact it. If all nodes in --peers accept the node, it waits only a third of bootstrap-wait.",
+      "Before starting a new cluster, an empty node waits this long in case an existing cluster contacts it. The wait drops to a third if every peer confirms that the node is new.",
     zero: "skip the wait, but still ask the nodes in --peers whether a cluster exists",
     danger:
-      "A node that lost its data may start a second cluster if its old cluster cannot reach it in time, for example because of DNS caching.",
+      "If the wait is too short (for example, shorter than DNS caching), a node that lost its data may start a second cluster.",
   },
   {
     name: "peer-bind",
@@ -667,7 +666,7 @@ export const OPTIONS = [
     meaning: "Address to listen on for peers, as host:port or *:port.",
     zero: "empty: this node's address in --peers",
     danger:
-      "Set this option if the node is behind NAT or a published container port, or if its host name resolves to a loopback address, as on Debian.",
+      "Set this option behind NAT or Docker port mapping, or if the node's host name resolves to a loopback address.",
   },
   {
     name: "peer-tls-cert",
@@ -676,7 +675,7 @@ export const OPTIONS = [
     placeholder: "file",
     default: "",
     meaning:
-      "PEM or DER file with the certificate chain for mutual TLS between nodes. The certificate must name this node's host from --peers, and allow the usages serverAuth and clientAuth. If you replace the file, new connections use it without a restart.",
+      "PEM or DER file with the certificate chain for mutual TLS between nodes. The certificate must name this node's host as written in --peers. Its extended key usage must include serverAuth and clientAuth. If you replace the file, new connections use it without a restart.",
     zero: "empty: no TLS between nodes",
     danger:
       "Enable peer TLS on all nodes at the same time. Nodes cannot reconnect to each other once the certificate expires.",
@@ -711,7 +710,7 @@ export const OPTIONS = [
     min: 100,
     max: 600_000,
     meaning:
-      "How long a command waits for its Paxos group before it fails with CLUSTERDOWN, TRYAGAIN or UNKNOWN.",
+      "How long a command waits for a leader's reply before it fails with CLUSTERDOWN, TRYAGAIN or UNKNOWN.",
     zero: null,
     danger:
       "Keep this timeout above the failover time (about three times election-timeout) and below client timeouts.",
@@ -744,7 +743,7 @@ export const OPTIONS = [
       "How long a node may be unreachable before its clients lose their sessions, BIND locks and queue positions.",
     zero: null,
     danger:
-      "Use the same value on all nodes. Choose a timeout longer than a failover or process pause. When a node dies, locks that its clients acquired with BIND stay held until this timeout.",
+      "Use the same value on all nodes. Choose a timeout longer than a failover or process pause. A longer timeout delays the release of BIND locks after a node dies.",
   },
   {
     name: "heartbeat-interval",
@@ -774,7 +773,7 @@ export const OPTIONS = [
       "How long a leader may be silent before another node starts an election. Each node adds a random delay of up to two thirds of this timeout, so that nodes rarely start elections at the same time.",
     zero: null,
     danger:
-      "The timeout must be at least leader-lease. Low values cause needless elections under load, and high values slow failover.",
+      "This timeout must not be shorter than --leader-lease. Low values cause needless elections under load, and high values slow failover.",
   },
   {
     name: "leader-lease",
@@ -786,7 +785,7 @@ export const OPTIONS = [
     min: 30,
     max: 60_000,
     meaning:
-      "How long followers promise not to elect another leader after a heartbeat. During the lease, the leader answers reads without contacting the followers. A restarted node waits one lease period before it votes in an election.",
+      "After each heartbeat, followers promise not to elect another leader for this long. During the lease, the leader answers reads without contacting the followers. A restarted node waits one lease period before it votes in an election.",
     zero: null,
     danger:
       "A longer lease slows failover. Nodes with different values reject each other, so stop all nodes before changing leader-lease.",
@@ -800,7 +799,7 @@ export const OPTIONS = [
     min: MB,
     max: 4 * GB,
     meaning:
-      "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. An oversized message is accepted if the queue is empty.",
+      "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. An empty queue accepts one message of any size.",
     zero: null,
     danger: "A higher limit costs memory whenever a peer stops reading.",
   },
@@ -825,7 +824,7 @@ export const OPTIONS = [
     meaning:
       "File with the default user's password, read at startup. One trailing newline is ignored.",
     zero: "empty: no file",
-    danger: "Only the node's user should have read access.",
+    danger: "Make the file readable only by the account that runs Paxlock.",
   },
   {
     name: "rescue-default-user",
@@ -834,7 +833,7 @@ export const OPTIONS = [
     placeholder: "yes|no",
     default: false,
     meaning:
-      "Gives the default user all permissions and the password from requirepass, on this node only. Use this option when nobody can log in.",
+      "On this node only, grants the default user all permissions and resets its password to requirepass. Use this option when nobody can log in.",
     zero: null,
     danger: "Remove the option after repairing the ACL users.",
   },
@@ -846,7 +845,7 @@ export const OPTIONS = [
     default: true,
     meaning: "Rejects clients from other machines while no password is set.",
     zero: null,
-    danger: "With no and without a password, anyone can acquire and release locks.",
+    danger: "If you disable it and set no password, anyone can acquire and release locks.",
   },
   {
     name: "http-allowed-hosts",
@@ -856,10 +855,10 @@ export const OPTIONS = [
     default: [],
     countMax: 64,
     meaning:
-      "To prevent DNS rebinding attacks, a node without a password accepts an HTTP request only if its Host header is localhost, an IP address or a name in this list. If this list is empty and protected-mode is no, requests without an Origin header may use any host name.",
+      "Names allowed in the HTTP Host header, besides localhost and IP addresses. To prevent DNS rebinding attacks, a node without a password rejects unlisted host names. If this list is empty and protected-mode is no, requests without an Origin header may use any host name.",
     zero: "empty: no extra names",
     danger:
-      "With * (any name) and no password, a malicious web page can release locks through DNS rebinding.",
+      "If you allow every name (*) and set no password, a malicious web page can release locks through DNS rebinding.",
   },
   {
     name: "maxclients",
@@ -870,7 +869,7 @@ export const OPTIONS = [
     min: 1,
     max: 1_000_000,
     meaning:
-      "Maximum number of Redis client connections. At the limit, a new connection replaces the oldest unauthenticated one, or is rejected if there is none. One tenant can use at most half of the connections not used by other clients.",
+      "Maximum number of Redis client connections. At the limit, a new connection replaces the oldest unauthenticated one, or is rejected if there is none.",
     zero: null,
     danger: "The open file limit (ulimit -n) must be higher than maxclients.",
   },
@@ -884,7 +883,7 @@ export const OPTIONS = [
     max: REQUEST_BULK_BYTES_MAX,
     meaning: "Command arguments longer than this size cause a protocol error.",
     zero: null,
-    danger: `Stored values remain limited to ${VALUE_BYTES_MAX / MB}mb, and client-query-buffer-limit still limits whole requests.`,
+    danger: `Raising this option does not raise the ${VALUE_BYTES_MAX / MB}mb limit on stored values.`,
   },
   {
     name: "client-query-buffer-limit",
@@ -896,7 +895,7 @@ export const OPTIONS = [
     max: 256 * MB,
     meaning: "A client is disconnected if one request exceeds this size.",
     zero: null,
-    danger: `Higher limits allow more memory per client. Use at least ${(2 * OPERATION_BYTES_MAX) / MB}mb, so that commands slightly above the ${OPERATION_BYTES_MAX / MB}mb command limit get an error instead of a disconnect.`,
+    danger: `Use at least ${(2 * OPERATION_BYTES_MAX) / MB}mb, so that a client exceeding the fixed ${OPERATION_BYTES_MAX / MB}mb command limit receives an error instead of being disconnected.`,
   },
   {
     name: "output-buffer-limit",
@@ -1025,9 +1024,9 @@ export const OPTIONS = [
     min: 0,
     max: SECONDS_MAX,
     meaning:
-      "Logs each lock that this node's clients hold longer than this threshold, and logs again when the hold ends. SET without NX does not count as a lock.",
+      "Logs a line when a client of this node has held a lock this long, and another when the lock is released or lost. Keys written by SET without NX are not tracked.",
     zero: "disabled",
-    danger: "Tracking hold times costs CPU and memory, and is limited to 100,000 locks.",
+    danger: "Tracking costs CPU and memory, so a node tracks at most 100,000 locks.",
   },
   {
     name: "log-level",
@@ -1038,8 +1037,7 @@ export const OPTIONS = [
     choices: LOG_LEVELS,
     meaning: "Lowest severity that is logged.",
     zero: null,
-    danger:
-      "The levels error, fatal and silent hide some failures. Trace and debug logging slow the node.",
+    danger: "Levels above warn hide some failures. Trace and debug logging slow the node.",
   },
   {
     name: "log-format",
@@ -1048,7 +1046,8 @@ export const OPTIONS = [
     placeholder: "format",
     default: "auto",
     choices: LOG_FORMATS,
-    meaning: "Log format. The value auto selects pretty on a terminal and json otherwise.",
+    meaning:
+      "Log format. The value auto writes human-readable lines to a terminal, and JSON otherwise.",
     zero: null,
     danger: "Log collectors need json.",
   },
@@ -1059,7 +1058,7 @@ export const OPTIONS = [
     placeholder: "url",
     default: "",
     meaning:
-      "OpenTelemetry collector (OTLP over HTTP, JSON), such as http://localhost:4318. The node appends /v1/traces to the URL, and traces HTTP requests that have a traceparent header.",
+      "OpenTelemetry collector (OTLP over HTTP, JSON), such as http://localhost:4318. The node appends /v1/traces to the URL. HTTP requests with a traceparent header are traced.",
     zero: "empty: no tracing",
     danger: "Traces contain lock names. A collector outage does not affect locks.",
   },

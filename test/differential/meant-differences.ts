@@ -97,7 +97,7 @@ const NEWER: readonly MeantDifference[] = [
   },
   {
     title:
-      "`ACL LIST` and `ACL GETUSER` show command rules as entered. `ACL LOG` has IDs and timestamps.",
+      "`ACL LIST` and `ACL GETUSER` show command rules as entered, without normalising them. `ACL LOG` has IDs and timestamps.",
     reason: "As in Redis 7.2.",
     applies: (pair) => isCalled(pair, "acl", "getuser", "list", "log"),
     example: [
@@ -106,7 +106,7 @@ const NEWER: readonly MeantDifference[] = [
     ],
   },
   {
-    title: "The `NOAUTH` error text of `HELLO` includes `<proto>`.",
+    title: "The `NOAUTH` error from `HELLO` has slightly different wording.",
     reason: "As in Redis 7.2.",
     applies: (pair) => isCalled(pair, "hello") && /^-NOAUTH .*<proto>/.test(pair.ours),
     example: [],
@@ -116,7 +116,7 @@ const NEWER: readonly MeantDifference[] = [
 /** Features that Paxlock omits or limits. */
 const NARROWER: readonly MeantDifference[] = [
   {
-    title: "`EXEC` succeeds if a watched key that did not exist was created and deleted again.",
+    title: "`EXEC` does not abort if a missing watched key is created and then deleted.",
     reason:
       "`WATCH` detects changes by comparing version numbers, and a missing key has no version.",
     applies: (pair) => isCalled(pair, "exec") && /^(\*-1|_)\r\n$/.test(pair.theirs),
@@ -130,7 +130,7 @@ const NARROWER: readonly MeantDifference[] = [
     example: [["XADD", "k", "*", "f", "v"]],
   },
   {
-    title: "The error for an unknown command in a script names the command.",
+    title: "If a script calls an unknown command, the error names that command.",
     reason: "A line number is not enough, because scripts often call several commands on one line.",
     applies: ({ theirs, ours }) =>
       theirs === ours.replace(/(Unknown Redis command called from script): '[^']*'/, "$1"),
@@ -139,7 +139,7 @@ const NARROWER: readonly MeantDifference[] = [
   {
     title: "`ACL SETUSER` rejects selectors and the names of module commands.",
     reason:
-      "Instead of an ACL selector, create a second user. Paxlock has no modules, so unknown command names are probably typos.",
+      "Instead of an ACL selector, create a second user. Paxlock has no modules, so it treats module commands as typos.",
     applies: (pair) =>
       isCalled(pair, "acl", "setuser") &&
       /^-ERR .*(selectors are not supported|Unknown command)/.test(pair.ours),
@@ -184,7 +184,7 @@ const NARROWER: readonly MeantDifference[] = [
     title:
       "A write that changes neither a string's value nor its expiry does not invalidate client-side caches.",
     reason:
-      "The rueidislock library renews its lock after each invalidation, so a renewal that caused another invalidation would loop forever.",
+      "The rueidislock library rewrites its lock after every invalidation, and would loop forever if that write caused another.",
     applies: NEVER,
     example: [],
   },
@@ -202,7 +202,7 @@ const NARROWER: readonly MeantDifference[] = [
     example: [["CONFIG", "GET", "appendonly"]],
   },
   {
-    title: "The help texts of `COMMAND` and `HELP` subcommands differ from Redis's.",
+    title: "Built-in help texts differ from Redis's.",
     reason: "Paxlock's help describes only supported commands.",
     applies: (pair) =>
       pair.args.length === 2 &&
@@ -236,8 +236,7 @@ const NARROWER: readonly MeantDifference[] = [
   CLOSED_FOR_STRANGERS,
   {
     title: "A zero byte in an inline command is ordinary data.",
-    reason:
-      "Redis stops parsing at a zero byte, and replies only once 64 KB of input have arrived.",
+    reason: "In Redis, a zero byte stalls the command until 64 KB of input have arrived.",
     applies: NEVER,
     example: [],
   },
@@ -249,7 +248,7 @@ const TIMES: readonly MeantDifference[] = [
     title:
       "`KEYS` and `DBSIZE` still include an expired key for [about 10 ms](../guarantees.md#leases-and-time).",
     reason:
-      "An expired key disappears only once its deletion is replicated, so that a new leader cannot bring it back.",
+      "Paxlock first replicates the key's deletion, so that the key cannot reappear after a failover.",
     applies: NEVER,
     example: [],
   },
@@ -263,7 +262,7 @@ const TIMES: readonly MeantDifference[] = [
   {
     title:
       "`OBJECT ENCODING` and `OBJECT REFCOUNT` depend only on the current value, and `OBJECT IDLETIME` counts from the last write.",
-    reason: "Paxlock does not record a key's reads or earlier encodings.",
+    reason: "Paxlock does not record when a key was read or how it was previously encoded.",
     applies: (pair) =>
       (isCalled(pair, "object", "encoding") && pair.theirs === "$3\r\nraw\r\n") ||
       (isCalled(pair, "object", "refcount") && pair.theirs === ":1\r\n"),
@@ -280,7 +279,7 @@ const TIMES: readonly MeantDifference[] = [
     example: [],
   },
   {
-    title: "`QUIT` closes the connection after `CLIENT REPLY OFF`.",
+    title: "`QUIT` closes the connection even after `CLIENT REPLY OFF`.",
     reason: "Redis leaves the connection open if replies are off.",
     applies: NEVER,
     example: [],
@@ -310,8 +309,7 @@ const SCRIPTS: readonly MeantDifference[] = [
   },
   {
     title: "A script that exceeds a limit is rolled back.",
-    reason:
-      "Without limits, a long script would block other requests, as it does in Redis until `SCRIPT KILL`.",
+    reason: "In Redis, a long script blocks other requests until `SCRIPT KILL`.",
     applies: NEVER,
     example: [],
   },
@@ -326,8 +324,7 @@ const SCRIPTS: readonly MeantDifference[] = [
   {
     title:
       "Lua's `select` and `math.ldexp` treat integer arguments beyond 32 bits differently than in Redis.",
-    reason:
-      "Paxlock runs both functions unmodified in a 32-bit Lua build, which does not wrap out-of-range arguments as Redis's 64-bit build does.",
+    reason: "Paxlock's Lua is a 32-bit build, whereas Redis's is 64-bit.",
     applies: ({ args }) => /(select|ldexp)\([^)]*2\^32/.test(args[1] ?? ""),
     example: [["EVAL", "return select(2^32 + 1, 'a')", "0"]],
   },

@@ -21,7 +21,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["keys", "randomkey", "dbsize", "flushall", "flushdb"],
-    note: "These commands run on one Paxos group at a time, so they are not atomic. `ASYNC` and `SYNC` behave the same.",
+    note: "These commands run on one Paxos group at a time, so they are not atomic. `FLUSHALL` and `FLUSHDB` ignore `ASYNC` and `SYNC`.",
   },
   { commands: ["scan"], note: "Cursor values have a different format than in Redis." },
   { commands: ["hscan", "sscan", "zscan"], note: "Return the whole collection in one call." },
@@ -31,7 +31,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["wait", "waitaof"],
-    note: "`WAIT` immediately returns 0 and `WAITAOF` returns `[1, 0]`, because acknowledged writes are already on disk.",
+    note: "`WAIT` immediately returns 0, and `WAITAOF` returns `[1, 0]`, because acknowledged writes are already on disk.",
   },
   {
     commands: ["eval", "evalsha", "eval_ro", "evalsha_ro"],
@@ -65,7 +65,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   { commands: ["info"], note: "Omits fields that do not apply, and adds a `Paxlock` section." },
   {
     commands: ["lastsave"],
-    note: "Returns when the node last wrote a checkpoint to disk.",
+    note: "Returns the time of the node's last checkpoint.",
   },
   {
     commands: ["role"],
@@ -73,7 +73,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["monitor"],
-    note: "Shows only commands from this node's other clients, and omits commands inside scripts. Commands longer than 1 MB are truncated in the output.",
+    note: "Shows only the commands that other clients send to this node, not those run by scripts. Commands longer than 1 MB are truncated in the output.",
   },
   { commands: ["slowlog"], note: "Logged durations include waiting for disk writes." },
   {
