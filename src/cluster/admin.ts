@@ -14,7 +14,7 @@ import type { AdminMessage, AdminReplyMessage } from "../wire/peer-messages.ts";
 import type { ReplySink } from "../group/request.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import * as errors from "../group/error-replies.ts";
-import type { GroupReplica } from "../replica/group-replica.ts";
+import type { Group } from "../group/group.ts";
 import type { LeadershipPolicy } from "./leadership-policy.ts";
 
 const WAIT = Symbol("wait");
@@ -156,18 +156,19 @@ export class Admin {
   #handOver(task: Task, groupId: number, node: NodeId): Step {
     const group = this.#context.groups[groupId];
     if (group === undefined) return reject(`there is no group ${groupId}`);
-    const member = group.members.find(({ id }) => id === node);
+    const { summary, hosted } = group;
+    const member = summary.members.find(({ id }) => id === node);
     if (member === undefined) return reject(`node ${node} is not a member of group ${groupId}`);
     if (!member.voter) {
       return reject(
         `node ${node} is still catching up in group ${groupId}; it can lead once it is a voter`,
       );
     }
-    if (group.leader === node) return OK;
+    if (summary.leader === node) return OK;
     if (task.isStarted) return WAIT;
-    if (!group.isLeader) return this.#forwardToLeader(task, group);
-    if (this.#leadership.mayHaveJustStarted(node, group)) return WAIT;
-    if (!group.handOver(node)) {
+    if (hosted?.isLeader !== true) return this.#forwardToLeader(task, group);
+    if (this.#leadership.mayHaveJustStarted(node, hosted)) return WAIT;
+    if (!hosted.handOver(node)) {
       return reject(
         `node ${node} cannot take over group ${groupId} now: it does not reply, is too far ` +
           "behind, or a leadership transfer is in progress; PAXOS.STATUS shows its lag",
@@ -178,26 +179,28 @@ export class Admin {
 
   #addNode(task: Task, node: NodeId, address: string): Step {
     const group = this.#context.group(0);
+    const { hosted } = group;
     if (!this.#isMember(this.#context.self)) return errors.NO_MEMBER;
     if (task.isStarted) return this.#isMember(node) ? okWhenDurable([group]) : WAIT;
-    if (!group.isLeader) return this.#forwardToLeader(task, group);
-    if (!group.leads) return WAIT;
+    if (hosted?.isLeader !== true) return this.#forwardToLeader(task, group);
+    if (!hosted.leads) return WAIT;
     // Adding a node is idempotent, because the client may have missed the first reply.
-    const known = group.members.find(({ id }) => id === node);
+    const known = group.summary.members.find(({ id }) => id === node);
     if (known !== undefined && known.address === address) return this.#markStarted(task, group);
-    const error = group.changeMembers({ kind: "add", id: node, address });
+    const error = hosted.changeMembers({ kind: "add", id: node, address });
     return error === null ? this.#markStarted(task, group) : reject(error);
   }
 
   #removeNode(task: Task, node: NodeId): Step {
     const { groups } = this.#context;
     const group = this.#context.group(0);
-    const isInGroups = groups.some(({ members }) => members.some(({ id }) => id === node));
+    const { hosted } = group;
+    const isInGroups = groups.some(({ summary }) => summary.members.some(({ id }) => id === node));
     // Reply only when the node has left every group. Until then, a group may need it for a majority.
     if (task.isStarted) return isInGroups ? WAIT : okWhenDurable(groups);
     if (!this.#isMember(this.#context.self)) return errors.NO_MEMBER;
-    if (!group.isLeader) return this.#forwardToLeader(task, group);
-    if (!group.leads) return WAIT;
+    if (hosted?.isLeader !== true) return this.#forwardToLeader(task, group);
+    if (!hosted.leads) return WAIT;
     if (!this.#isMember(node)) {
       return isInGroups || task.mayHaveRun
         ? this.#markStarted(task, group)
@@ -207,10 +210,10 @@ export class Admin {
     if (error !== null) return reject(error);
     if (node === this.#context.self) {
       // A leader cannot remove itself. It transfers leadership, and the command is forwarded to the new leader.
-      this.#leadership.giveUp(group);
+      this.#leadership.giveUp(hosted);
       return WAIT;
     }
-    const reason = group.changeMembers({ kind: "remove", id: node });
+    const reason = hosted.changeMembers({ kind: "remove", id: node });
     return reason === null ? this.#markStarted(task, group) : reject(reason);
   }
 
@@ -218,16 +221,16 @@ export class Admin {
    * Returns an error message if an earlier membership change is still in progress, or null. A group may need the old
    * node for a majority until the replacement node has become a voter.
    */
-  #pendingChangeError(firstGroup: GroupReplica, node: NodeId): string | null {
-    const otherMembers = (group: GroupReplica) =>
-      group.members
+  #pendingChangeError(firstGroup: Group, node: NodeId): string | null {
+    const otherMembers = (group: Group) =>
+      group.summary.members
         .filter(({ id }) => id !== node)
         .map(({ id, voter }) => (voter ? `${id}` : `${id}?`))
         .join(" ");
     const behind = this.#context.groups.filter(
       (group) => otherMembers(group) !== otherMembers(firstGroup),
     );
-    const learner = firstGroup.members.find(({ id, voter }) => !voter && id !== node);
+    const learner = this.#context.members.find(({ id, voter }) => !voter && id !== node);
     if (behind.length === 0 && learner === undefined) return null;
     const groups = behind.length === 0 ? "0" : behind.map(({ id }) => id).join(", ");
     return (
@@ -240,8 +243,8 @@ export class Admin {
   #majorityError(node: NodeId): string | null {
     const { self, outbound } = this.#context;
     for (const group of this.#context.groups) {
-      if (!group.members.some(({ id, voter }) => id === node && voter)) continue;
-      const voters = group.members.filter(({ id, voter }) => voter && id !== node);
+      if (!group.summary.members.some(({ id, voter }) => id === node && voter)) continue;
+      const voters = group.summary.members.filter(({ id, voter }) => voter && id !== node);
       if (voters.length === 0) return `node ${node} is the last voter; add another node first`;
       const live = voters.filter(({ id }) => id === self || outbound.isConnected(id));
       if (live.length > voters.length / 2) continue;
@@ -253,13 +256,14 @@ export class Admin {
     return null;
   }
 
-  #markStarted(task: Task, group: GroupReplica): Step {
+  #markStarted(task: Task, group: Group): Step {
     task.isStarted = true;
     this.#context.wake(group.id);
     return WAIT;
   }
 
-  #forwardToLeader(task: Task, { leader }: GroupReplica): Step {
+  #forwardToLeader(task: Task, { summary }: Group): Step {
+    const { leader } = summary;
     return leader === 0 || leader === this.#context.self ? WAIT : this.#forward(task, leader);
   }
 
@@ -279,8 +283,8 @@ export class Admin {
 }
 
 /** A membership change is acknowledged only after a checkpoint, because this node may be the last one that knows it. */
-function okWhenDurable(groups: readonly GroupReplica[]): Step {
-  return groups.every((group) => group.membersAreDurable) ? OK : WAIT;
+function okWhenDurable(groups: readonly Group[]): Step {
+  return groups.every(({ hosted }) => hosted?.membersAreDurable ?? true) ? OK : WAIT;
 }
 
 /** True if a retried PAXOS.REMOVENODE failed only because the first attempt had already removed the node. */

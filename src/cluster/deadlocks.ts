@@ -1,36 +1,34 @@
 /**
- * Finds owners that wait for one another for ever, over all groups, and refuses one waiter of each such
- * cycle.
+ * Detects deadlocks across all groups and aborts one waiter of each cycle, the _victim_.
  *
- *     leader of group 0, every 250 ms; early, the leader of any group that has queued what may close a cycle there
- *        0. owners who may be in a cycle, see `wait-suspects.ts`: mostly there are none
- *        1. the edges of all groups, as this node has applied them: cycles, perhaps long gone
- *        2. lock-look, with a number that no other look has, through the log of each group in them
- *        3. the edges of those waiters, read from each group's leader: what is left of the cycles, of
- *           the same waiters behind the same grants
- *        4. lock-victim for the youngest of each, with the number, through the log of its group
+ * The leader of group 0 searches every 250 ms. Any group's leader also starts an _early search_ when it queues a
+ * request that may close a cycle. A search has these steps:
  *
- * Why no victim is false: an edge that was there at the first look and is there at the second, of the
- * same waiter and with the same token, was there in between, since waiters and tokens are never reused.
- * All second looks begin after all first ones, so between them is a moment at which the whole cycle was
- * there; and what waits in a cycle stays until somebody gives up. A verdict that does not get through at
- * once is not repeated, as somebody may: the next look comes to it again.
+ *     1. filter   rule out deadlocks cheaply, which usually succeeds: see `wait-suspects.ts`
+ *     2. scan     query the wait-for edges of all groups; they may be stale, and so may the cycles that they form
+ *     3. fence    write `lock-look` with a unique search number to each group that is part of a cycle
+ *     4. confirm  read those waiters' edges again from each group's leader, and keep the unchanged ones
+ *     5. abort    write `lock-victim`, with the search number, for the youngest waiter of each remaining cycle
  *
- * Why there is one per cycle, however late a verdict is and whoever else looks, for instance because group
- * 0 has changed hands: a group takes looks in the order of their numbers only, and carries out verdicts of
- * the last one only. Of two looks that name different victims of one cycle, the later one came to the
- * group of the earlier one's victim, too, and still found it waiting. So the earlier verdict was not
- * carried out before, and is void after that.
+ * Every victim was in a real deadlock. Waiter ids and tokens are never reused, so an edge that both the scan and the
+ * confirmation contain existed the whole time in between. The scan returns committed state, however stale, and the
+ * fence is written only after the scan has ended. So the whole cycle existed at the moment when the scan ended, and a
+ * cycle lasts until a waiter gives up. A failed abort is not retried, because a waiter may have given up since.
  *
- * A group that changes its leader answers late, and the others do not wait for that: a look without all
- * its answers is given up, what comes for it later is passed over, and the next one begins at once, first
- * with the cycles of groups that did answer. Verdicts are waited for: the next look would find the same
- * cycles, and make them void.
+ * Each cycle has only one victim, even if an abort is delayed or two nodes search at once. A group accepts fences only
+ * in increasing order, and accepts aborts only with the number of its latest fence. Suppose that two searches choose
+ * different victims in one cycle. The later search has fenced the group of the earlier victim and found that victim
+ * still waiting. So the earlier abort had not been applied, and the fence has made it void.
  *
- * An early look is the same look, over all groups, so the one that makes another void breaks its cycles, too.
- * Early looks are paid for with a credit of time. A node whose look or verdict came to nothing loses its
- * credit for a period: two that look again at once could void each other's verdicts for ever.
+ * An unavailable group does not delay the others for long. Steps 1 and 2 continue without a group that does not answer,
+ * which can only hide cycles. If step 3 or 4 times out, a new search starts with the cycles among the groups that did
+ * reply. No search starts while an abort is in flight, because its fence would make that abort void.
+ *
+ * An early search also covers all groups, so it breaks the cycles of any search that it supersedes. Early searches have
+ * a time budget. A node whose fence or abort was rejected loses that budget for one period. Otherwise two nodes could
+ * void each other's aborts forever.
  */
+import { groupBy } from "../base/group-by.ts";
 import type { GroupId, Millis } from "../base/ids.ts";
 import {
   DEADLOCK_ANSWER_MS,
@@ -39,180 +37,221 @@ import {
 } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { edgesOf } from "../commands/lock-deadlocks.ts";
+import type { QueryArguments, QueryName, QueryResult } from "../group/queries.ts";
+import { mayBeDeadlocked, mergeFronts } from "../group/wait-suspects.ts";
 import type { LockEdge } from "../machine/locks/lock-event.ts";
-import type { Operation } from "../machine/operation.ts";
 import { ballotAbove } from "../paxos/ballot.ts";
 import type { NodeContext } from "../router/node-context.ts";
-import { groupBy } from "../base/group-by.ts";
-import type { GroupReplica } from "../replica/group-replica.ts";
 import type { GroupEdge, WaitCycle } from "./wait-graph.ts";
 import { findCycles, ownersOf } from "./wait-graph.ts";
-import { maybeInCircle } from "./wait-suspects.ts";
 
-/** How often a leader looks: four looks within the second in which a deadlock is to be found. */
-export const DEADLOCK_LOOK_MS: Millis = 250;
+/** The interval of periodic searches. It allows four searches in the second within which a deadlock must be found. */
+export const DEADLOCK_SEARCH_MS: Millis = 250;
 
-/** The credit for early looks that each millisecond earns. */
+/** The rate at which the time budget for early searches refills. */
 const CREDIT_PER_MS = DEADLOCK_EARLY_CREDIT_MS / 500;
 
-/** Cycles that one look breaks; the others are found by the next. */
+/** How many cycles one search breaks. The next search finds the rest. */
 const CYCLES_MAX = 100;
 
-const ALL_EDGES: Operation = { kind: "lock-edges", count: LOCK_EDGES_LOOKED_MAX, waiters: [] };
-
-/** Leaders of groups are asked to confirm the edges of the cycles that were found. */
-interface Look {
+/** A search in its fence and confirm steps. */
+interface Confirmation {
   readonly number: number;
-  readonly beganMs: Millis;
+  readonly startMs: Millis;
   readonly unanswered: Set<GroupId>;
-  /** The edges that are still there, of those that have answered. */
+  /** The edges that the leaders have confirmed so far. */
   readonly confirmed: GroupEdge[];
 }
 
 export class Deadlocks {
   readonly #context: NodeContext;
-  #lookedTick = 0;
-  /** The number of the last look. */
+  /** The tick from which the current step's timeout and the interval to the next periodic search are measured. */
+  #startTick = 0;
+  /** The number of this node's latest search. */
   #number = 0;
-  /** The look whose answers are on their way, or null. */
-  #look: Look | null = null;
-  /** For how long it may wait for them. */
-  #patienceMs: Millis = DEADLOCK_ANSWER_MS;
-  /** The groups that the look before it was given up for. */
+  /** While queries are in flight, continues the search with the results that have arrived. Otherwise null. */
+  #endQueries: (() => void) | null = null;
+  #confirmation: Confirmation | null = null;
+  #confirmTimeoutMs: Millis = DEADLOCK_ANSWER_MS;
+  /** The groups that did not reply in time to the previous search's confirmation. */
   #silent: ReadonlySet<GroupId> = new Set();
-  /** Verdicts on their way. */
-  #verdicts = 0;
+  #abortsInFlight = 0;
   #victims = 0;
-  /** A request that may close a cycle was queued since the last look began. */
-  #isWanted = false;
-  /** Time left for early looks. One look may overdraw it: with 100,000 waiters the next has to wait for long. */
+  /** True if a request that may close a cycle was queued after the latest search started. */
+  #needsEarlySearch = false;
+  /** The remaining time budget for early searches. One expensive search can make it negative, which delays the next. */
   #creditMs: Millis = DEADLOCK_EARLY_CREDIT_MS;
 
   constructor(context: NodeContext) {
     this.#context = context;
   }
 
-  /** How many deadlocks this node has broken: one waiter of each was refused. */
+  /** The number of waiters that this node has aborted. */
   get victims(): number {
     return this.#victims;
   }
 
-  /** An entry of the group was applied. */
-  applied(group: GroupReplica): void {
-    if (group.machine.takeMayHaveClosedCycle() && group.leads) this.#isWanted = true;
-    if (this.#isWanted) this.#lookIfDue();
+  /** Call this after each applied entry. Only the group's leader may pass true for `mayHaveClosedCycle`. */
+  applied(mayHaveClosedCycle: boolean): void {
+    if (mayHaveClosedCycle) this.#needsEarlySearch = true;
+    if (this.#needsEarlySearch) this.#searchIfDue();
   }
 
   tick(): void {
     const earnedMs = this.#context.timings.tickMs * CREDIT_PER_MS;
     this.#creditMs = Math.min(this.#creditMs + earnedMs, DEADLOCK_EARLY_CREDIT_MS);
-    this.#lookIfDue();
+    this.#searchIfDue();
   }
 
-  #lookIfDue(): void {
-    if (this.#verdicts > 0) return;
+  #searchIfDue(): void {
+    if (this.#abortsInFlight > 0) return;
     const { tick, timings, clock, groups } = this.#context;
-    const passedMs = (tick - this.#lookedTick) * timings.tickMs;
-    if (this.#look !== null && passedMs < this.#patienceMs) return;
-    if (passedMs >= DEADLOCK_LOOK_MS && groups[0]?.leads === true) this.#begin();
-    else if (this.#isWanted && this.#creditMs > 0) {
-      const beganMs = clock.monotonicMs();
-      this.#begin();
-      this.#creditMs -= clock.monotonicMs() - beganMs;
-    } else this.#look = null;
-  }
-
-  #begin(): void {
-    const { tick, timings, groups } = this.#context;
-    // Nothing comes of a look that is still open. A slow cluster gets more time for the next, as long as a
-    // read may take.
-    const longerMs = Math.min(2 * this.#patienceMs, timings.requestTimeoutMs);
-    this.#patienceMs = this.#look === null ? DEADLOCK_ANSWER_MS : longerMs;
-    this.#silent = this.#look?.unanswered ?? new Set();
-    this.#look = null;
-    this.#lookedTick = tick;
-    this.#isWanted = false;
-    if (!maybeInCircle(groups.map(({ machine }) => machine))) return;
-    const edges: GroupEdge[] = [];
-    for (const { id, machine } of groups) {
-      if (machine.waiterCount === 0) continue;
-      const now = { nowMs: machine.nowMs, wallMs: 0 };
-      for (const edge of groupEdges(id, machine.read(ALL_EDGES, now), 0)) edges.push(edge);
+    const elapsedMs = (tick - this.#startTick) * timings.tickMs;
+    if (this.#endQueries !== null) {
+      if (elapsedMs >= DEADLOCK_ANSWER_MS) this.#endQueries();
+      return;
     }
-    if (edges.length < 2) return;
-    const cycles = this.#findCycles(edges);
-    if (cycles.length > 0) this.#confirm(cycles);
+    if (this.#confirmation !== null && elapsedMs < this.#confirmTimeoutMs) return;
+    if (elapsedMs >= DEADLOCK_SEARCH_MS && groups[0]?.hosted?.leads === true) this.#search();
+    else if (this.#needsEarlySearch && this.#creditMs > 0) {
+      const startMs = clock.monotonicMs();
+      this.#search(() => {
+        this.#creditMs -= clock.monotonicMs() - startMs;
+      });
+    } else this.#confirmation = null;
   }
 
-  /** Those that need no word of a silent group first: they need not wait for it with the others. */
+  /** Starts a search. `onScanned` is called when the filter and the scan are over. */
+  #search(onScanned?: () => void): void {
+    const { tick, timings } = this.#context;
+    // If the previous confirmation has timed out, the cluster may just be slow, so the next one gets more time.
+    const doubledMs = Math.min(2 * this.#confirmTimeoutMs, timings.requestTimeoutMs);
+    this.#confirmTimeoutMs = this.#confirmation === null ? DEADLOCK_ANSWER_MS : doubledMs;
+    this.#silent = this.#confirmation?.unanswered ?? new Set();
+    this.#confirmation = null;
+    this.#startTick = tick;
+    this.#needsEarlySearch = false;
+    this.#scan((edges) => {
+      const cycles = this.#findCycles(edges);
+      if (cycles.length > 0) this.#fence(cycles);
+      onScanned?.();
+    });
+  }
+
+  /** Collects the wait-for edges of all groups, or none if the filter rules out a deadlock. */
+  #scan(done: (edges: readonly GroupEdge[]) => void): void {
+    const waiting = this.#context.groups.filter(({ summary }) => summary.waiterCount > 0);
+    const ids = waiting.map(({ id }) => id);
+    this.#queryAll(ids, "lockFronts", [], (fronts) => {
+      const merged = mergeFronts([...fronts.values()]);
+      this.#queryAll([...fronts.keys()], "deadlockSuspects", [merged], (suspects) => {
+        const groups = mayBeDeadlocked([...suspects.values()]) ? [...suspects.keys()] : [];
+        this.#queryAll(groups, "waitEdges", [LOCK_EDGES_LOOKED_MAX], (replies) => {
+          done([...replies].flatMap(([group, reply]) => groupEdges(group, reply, 0)));
+        });
+      });
+    });
+  }
+
+  /** Runs a query in several groups. `done` receives the results of the groups that answered in time. */
+  #queryAll<Name extends QueryName>(
+    groups: readonly GroupId[],
+    name: Name,
+    args: QueryArguments<Name>,
+    done: (results: ReadonlyMap<GroupId, QueryResult<Name>>) => void,
+  ): void {
+    const results = new Map<GroupId, QueryResult<Name>>();
+    let missing = groups.length;
+    const end = (): void => {
+      this.#endQueries = null;
+      this.#startTick = this.#context.tick;
+      done(results);
+    };
+    this.#endQueries = end;
+    if (missing === 0) end();
+    for (const id of groups) {
+      this.#context.group(id).query(name, args, (result) => {
+        // A late result must not join a scan that has ended: the proof above needs the scan to precede the fence.
+        if (this.#endQueries !== end) return;
+        if (result !== undefined) results.set(id, result);
+        missing -= 1;
+        if (missing === 0) end();
+      });
+    }
+  }
+
+  /** Prefers cycles that involve no silent group, so that an unavailable group does not delay them. */
   #findCycles(edges: readonly GroupEdge[]): readonly WaitCycle[] {
+    if (edges.length < 2) return [];
     if (this.#silent.size > 0) {
-      const heard = edges.filter(({ group }) => !this.#silent.has(group));
-      const cycles = findCycles(heard, CYCLES_MAX);
+      const available = edges.filter(({ group }) => !this.#silent.has(group));
+      const cycles = findCycles(available, CYCLES_MAX);
       if (cycles.length > 0) return cycles;
     }
     return findCycles(edges, CYCLES_MAX);
   }
 
-  /** Looks at the edges of the cycles again, each at the leader of its group. */
-  #confirm(cycles: readonly WaitCycle[]): void {
+  #fence(cycles: readonly WaitCycle[]): void {
     const all = cycles.flatMap(({ edges }) => edges);
     const byGroup = groupBy(all, ({ group }) => group);
-    const look: Look = {
+    const confirmation: Confirmation = {
       number: this.#nextNumber(),
-      beganMs: this.#context.clock.boottimeMs(),
+      startMs: this.#context.clock.boottimeMs(),
       unanswered: new Set(byGroup.keys()),
       confirmed: [],
     };
-    this.#look = look;
+    this.#confirmation = confirmation;
     for (const [group, edges] of byGroup) {
-      const operation = { kind: "lock-look", look: look.number } as const;
+      const operation = { kind: "lock-look", look: confirmation.number } as const;
       this.#context.write(group, operation, {
         resolve: (reply) => {
-          if (this.#look !== look) return;
-          if (reply === 1) this.#readAgain(look, group, edges);
-          else if (reply === 0) this.#giveWay();
+          if (this.#confirmation !== confirmation) return;
+          if (reply === 1) this.#confirm(confirmation, group, edges);
+          else if (reply === 0) this.#backOff();
         },
       });
     }
   }
 
-  /** Above all that this node has heard of. Numbers are like ballots: each belongs to one node. */
+  /**
+   * Returns a search number above all that this node knows of. Like a ballot, each number belongs to one node. If a
+   * stale summary makes the number too low, the fence is rejected and a later search tries again.
+   */
   #nextNumber(): number {
-    const heard = this.#context.groups.map(({ machine }) => machine.deadlockLook);
-    this.#number = ballotAbove(Math.max(this.#number, ...heard), this.#context.self);
+    const known = this.#context.groups.map(({ summary }) => summary.deadlockLook);
+    this.#number = ballotAbove(Math.max(this.#number, ...known), this.#context.self);
     return this.#number;
   }
 
-  #readAgain(look: Look, group: GroupId, edges: readonly GroupEdge[]): void {
-    const known = new Set(edges.map(identity));
+  #confirm(confirmation: Confirmation, group: GroupId, edges: readonly GroupEdge[]): void {
+    const scanned = new Set(edges.map(edgeIdentity));
     const waiters = [...new Set(edges.map(({ waiter }) => waiter))];
     const operation = { kind: "lock-edges", count: LOCK_EDGES_LOOKED_MAX, waiters } as const;
     this.#context.read(group, operation, {
       resolve: (reply) => {
-        if (this.#look !== look) return;
-        const sinceMs = this.#context.clock.boottimeMs() - look.beganMs;
-        for (const seen of groupEdges(group, reply, sinceMs)) {
-          if (known.has(identity(seen))) look.confirmed.push(seen);
+        if (this.#confirmation !== confirmation) return;
+        const elapsedMs = this.#context.clock.boottimeMs() - confirmation.startMs;
+        for (const edge of groupEdges(group, reply, elapsedMs)) {
+          if (scanned.has(edgeIdentity(edge))) confirmation.confirmed.push(edge);
         }
-        look.unanswered.delete(group);
-        if (look.unanswered.size > 0) return;
-        this.#look = null;
-        this.#refuse(look);
+        confirmation.unanswered.delete(group);
+        if (confirmation.unanswered.size > 0) return;
+        this.#confirmation = null;
+        this.#abortVictims(confirmation);
       },
     });
   }
 
-  /** Somebody else may be looking: this look comes to nothing, and no early one follows it for a period. */
-  #giveWay(): void {
-    this.#look = null;
-    this.#creditMs = Math.min(this.#creditMs, -DEADLOCK_LOOK_MS * CREDIT_PER_MS);
+  /** Abandons the search and suspends early searches for one period, because another node may be searching. */
+  #backOff(): void {
+    this.#confirmation = null;
+    this.#creditMs = Math.min(this.#creditMs, -DEADLOCK_SEARCH_MS * CREDIT_PER_MS);
   }
 
-  #refuse({ number, confirmed }: Look): void {
+  #abortVictims({ number, confirmed }: Confirmation): void {
     for (const cycle of findCycles(confirmed, CYCLES_MAX)) {
       const { group, waiter } = cycle.victim;
-      this.#verdicts += 1;
+      this.#abortsInFlight += 1;
       const operation = {
         kind: "lock-victim",
         look: number,
@@ -221,9 +260,9 @@ export class Deadlocks {
       } as const;
       this.#context.write(group, operation, {
         resolve: (reply) => {
-          this.#verdicts -= 1;
+          this.#abortsInFlight -= 1;
           if (reply === 1) this.#victims += 1;
-          else this.#giveWay();
+          else this.#backOff();
         },
       });
     }
@@ -231,16 +270,16 @@ export class Deadlocks {
 }
 
 /**
- * The edges in a group's answer, each with how long its waiter had waited, by the clock of the group, so
- * many milliseconds before the answer came: groups answer at different times.
+ * Parses a group's edges and subtracts `elapsedMs` from each waiting time. Groups reply at different times, so this
+ * makes their waiting times comparable.
  */
-function groupEdges(group: GroupId, reply: Reply, beforeMs: Millis): readonly GroupEdge[] {
+function groupEdges(group: GroupId, reply: Reply, elapsedMs: Millis): readonly GroupEdge[] {
   return edgesOf(reply).map((edge) =>
-    Object.assign(edge, { group, waitedMs: edge.waitedMs - beforeMs }),
+    Object.assign(edge, { group, waitedMs: edge.waitedMs - elapsedMs }),
   );
 }
 
-/** The same for two looks at one waiter behind one grant. */
-function identity({ db, key, waiter, owner, holder, token }: LockEdge): string {
+/** Two edges have the same identity if the same waiter is blocked by the same grant. */
+function edgeIdentity({ db, key, waiter, owner, holder, token }: LockEdge): string {
   return JSON.stringify([db, key, waiter, owner, holder, token]);
 }

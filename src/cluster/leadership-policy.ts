@@ -11,7 +11,7 @@
  */
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
 import type { NodeContext } from "../router/node-context.ts";
-import type { GroupReplica } from "../replica/group-replica.ts";
+import type { HostedGroup } from "../group/hosted-group.ts";
 
 /**
  * A follower counts as caught up if it lags by at most this many log entries. The leader learns a follower's progress
@@ -30,20 +30,24 @@ interface Handback {
 }
 
 /** Returns a group's voters, rotated by the group id so that the preferred leader comes first. */
-function votersByPreference(group: GroupReplica): readonly NodeId[] {
-  const voters = group.members.filter(({ voter }) => voter).map(({ id }) => id);
+function votersByPreference(group: HostedGroup): readonly NodeId[] {
+  const voters = group.summary.members.filter(({ voter }) => voter).map(({ id }) => id);
   const first = group.id % Math.max(1, voters.length);
   return [...voters.slice(first), ...voters.slice(0, first)];
 }
 
 /** Returns the node that should lead a group, or 0 if the group has no voters. */
-export function preferredLeader(group: GroupReplica): NodeId {
+export function preferredLeader(group: HostedGroup): NodeId {
   return votersByPreference(group)[0] ?? 0;
 }
 
 /** Only the group's leader may call this, because followers do not know each other's progress. */
-export function isCaughtUp({ paxos }: GroupReplica, node: NodeId): boolean {
-  return paxos.chosenSlot - paxos.chosenAt(node) <= CAUGHT_UP_LAG_MAX;
+export function isCaughtUp(group: HostedGroup, node: NodeId): boolean {
+  return lagOf(group, node) <= CAUGHT_UP_LAG_MAX;
+}
+
+function lagOf({ summary, progress }: HostedGroup, node: NodeId): number {
+  return summary.chosenSlot - progress.chosenAt(node);
 }
 
 export class LeadershipPolicy {
@@ -75,11 +79,11 @@ export class LeadershipPolicy {
    * True if `node` may have started less than one leader lease ago. Such a node makes no Paxos promises yet [P8], so a
    * transfer to it would leave the group without a leader until the next election timeout.
    */
-  mayHaveJustStarted(node: NodeId, { paxos }: GroupReplica): boolean {
+  mayHaveJustStarted(node: NodeId, { summary }: HostedGroup): boolean {
     const since = this.#connectedSince.get(node);
     if (since === undefined) return false;
     // The node's waiting period starts with its first tick, which may come one tick after it has connected.
-    return this.#msSince(since) < paxos.leaseMs + 2 * this.#context.timings.tickMs;
+    return this.#msSince(since) < summary.leaseMs + 2 * this.#context.timings.tickMs;
   }
 
   /**
@@ -92,26 +96,26 @@ export class LeadershipPolicy {
     this.#diskFailedTick ??= this.#context.tick;
     // All disks store the same entries, so they tend to fill up at almost the same time.
     if (this.#msSince(this.#diskFailedTick) < DISK_REPORT_WAIT_MS) return;
-    for (const group of this.#context.groups) {
-      if (!group.isLeader || group.alone || group.diskRefusal !== null) continue;
+    for (const group of this.#context.hosted) {
+      if (!group.isLeader || group.alone || group.summary.refusesWrites) continue;
       // Entries that were in flight when the disk failed may have filled the other disks as well. Only a later entry
       // proves that a majority can still write.
-      const proof = this.#proofIndexes.get(group.id) ?? group.paxos.nextSlot;
+      const proof = this.#proofIndexes.get(group.id) ?? group.progress.nextSlot;
       this.#proofIndexes.set(group.id, proof);
-      if (group.paxos.chosenSlot < proof) group.openEntry();
+      if (group.summary.chosenSlot < proof) group.openEntry();
       else this.giveUp(group);
     }
   }
 
   /** Starts transferring all groups. Returns true while this node still leads a group that has other members. */
   giveUpAll(): boolean {
-    const led = this.#context.groups.filter((group) => group.isLeader && !group.alone);
+    const led = this.#context.hosted.filter((group) => group.isLeader && !group.alone);
     for (const group of led) this.giveUp(group);
     return led.length > 0;
   }
 
   /** Transfers a group to the best successor. Does nothing if no node can take over now. */
-  giveUp(group: GroupReplica): void {
+  giveUp(group: HostedGroup): void {
     if (this.#successors(group).some((node) => group.handOver(node))) this.#context.wake(group.id);
   }
 
@@ -122,7 +126,7 @@ export class LeadershipPolicy {
     this.#proofIndexes.clear();
     this.#trackLeadership();
     if (this.#msSince(this.#lastHandbackTick) < handbackIntervalMs) return;
-    for (const group of this.#context.groups) {
+    for (const group of this.#context.hosted) {
       if (!group.leads || group.alone || !this.#isHandbackDue(group)) continue;
       if (!group.handOver(preferredLeader(group))) continue;
       this.#recordHandback(group.id);
@@ -132,13 +136,13 @@ export class LeadershipPolicy {
   }
 
   #trackLeadership(): void {
-    for (const { id, leads } of this.#context.groups) {
+    for (const { id, leads } of this.#context.hosted) {
       if (!leads) this.#leaderSince.delete(id);
       else if (!this.#leaderSince.has(id)) this.#leaderSince.set(id, this.#context.tick);
     }
   }
 
-  #isHandbackDue(group: GroupReplica): boolean {
+  #isHandbackDue(group: HostedGroup): boolean {
     const preferred = preferredLeader(group);
     if (preferred === 0 || preferred === this.#context.self) return false;
     const { steadyMs } = this.#context.timings;
@@ -162,11 +166,9 @@ export class LeadershipPolicy {
   }
 
   /** Lists the voters that could take over: caught-up voters in order of preference, then the others by lag. */
-  #successors(group: GroupReplica): readonly NodeId[] {
+  #successors(group: HostedGroup): readonly NodeId[] {
     const { self, reports } = this.#context;
-    const { paxos } = group;
-    const lag = (node: NodeId): number =>
-      isCaughtUp(group, node) ? 0 : paxos.chosenSlot - paxos.chosenAt(node);
+    const lag = (node: NodeId): number => (isCaughtUp(group, node) ? 0 : lagOf(group, node));
     return votersByPreference(group)
       .filter((node) => node !== self && this.#connectedSince.has(node))
       .filter((node) => !this.mayHaveJustStarted(node, group) && reports.diskFailureOf(node) === "")

@@ -7,6 +7,7 @@
  * The timeout is counted in ticks, so a node that resumes after a pause does not take all other nodes for failed.
  */
 import type { GroupId, NodeId } from "../base/ids.ts";
+import type { SessionView } from "../machine/locks/lock-event.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { LockCleanups } from "../router/lock-cleanups.ts";
 
@@ -29,20 +30,30 @@ export class LostNodes {
 
   /** Ends the sessions of lost nodes. Call this several times per session timeout. */
   run(): void {
-    const { self, boot, tick, groups } = this.#context;
+    const { tick, groups } = this.#context;
     for (const group of groups) {
-      if (!group.leads) this.#leaderSinceTick.delete(group.id);
+      if (group.hosted?.leads !== true) this.#leaderSinceTick.delete(group.id);
       else if (!this.#leaderSinceTick.has(group.id)) this.#leaderSinceTick.set(group.id, tick);
-      const lost = new Map<NodeId, number>();
-      for (const { node, boot: sessionBoot, endsMs } of group.machine.sessionViews()) {
-        if (endsMs !== 0) continue;
-        if (node === self) {
-          if (sessionBoot < boot) lost.set(self, boot - 1);
-        } else if (this.#isLost(group.id, node))
-          lost.set(node, Math.max(sessionBoot, lost.get(node) ?? 0));
-      }
-      for (const [node, newestBoot] of lost) this.#endSessions(group.id, node, newestBoot);
+      group.query("sessions", [], (sessions = []) => {
+        for (const [node, boot] of this.#lostBoots(group.id, sessions)) {
+          this.#endSessions(group.id, node, boot);
+        }
+      });
     }
+  }
+
+  /** Maps each lost node to the latest boot whose sessions must end. */
+  #lostBoots(group: GroupId, sessions: readonly SessionView[]): ReadonlyMap<NodeId, number> {
+    const { self, boot } = this.#context;
+    const lost = new Map<NodeId, number>();
+    for (const { node, boot: sessionBoot, endsMs } of sessions) {
+      if (endsMs !== 0) continue;
+      if (node === self) {
+        if (sessionBoot < boot) lost.set(self, boot - 1);
+      } else if (this.#isLost(group, node))
+        lost.set(node, Math.max(sessionBoot, lost.get(node) ?? 0));
+    }
+    return lost;
   }
 
   #isLost(group: GroupId, node: NodeId): boolean {

@@ -6,13 +6,13 @@
  */
 import type { NodeId } from "../base/ids.ts";
 import type { Member, MemberChange } from "../paxos/members.ts";
-import type { GroupReplica } from "../replica/group-replica.ts";
+import type { HostedGroup } from "../group/hosted-group.ts";
 import { isCaughtUp, type LeadershipPolicy } from "./leadership-policy.ts";
 import type { NodeContext } from "../router/node-context.ts";
 
 /** Starts the next membership change in each group that this node leads. */
 export function advanceMemberships(context: NodeContext, leadership: LeadershipPolicy): void {
-  for (const group of context.groups) {
+  for (const group of context.hosted) {
     const change = group.leads ? nextChange(group, context.members) : null;
     if (change === null) continue;
     // A leader cannot remove itself, so it transfers leadership and leaves the removal to its successor.
@@ -22,8 +22,8 @@ export function advanceMemberships(context: NodeContext, leadership: LeadershipP
 }
 
 /** Returns the next change toward `wanted`: first add missing nodes, then promote learners, then remove extra nodes. */
-function nextChange(group: GroupReplica, wanted: readonly Member[]): MemberChange | null {
-  const { members } = group;
+function nextChange(group: HostedGroup, wanted: readonly Member[]): MemberChange | null {
+  const { members } = group.summary;
   const missing = wanted.find(({ id }) => !members.some((member) => member.id === id));
   if (missing !== undefined) return { kind: "add", id: missing.id, address: missing.address };
   const ready = members.find(({ id, voter }) => !voter && mayPromote(group, id));
@@ -32,7 +32,7 @@ function nextChange(group: GroupReplica, wanted: readonly Member[]): MemberChang
   return extra === undefined ? null : { kind: "remove", id: extra.id };
 }
 
-function mayPromote(group: GroupReplica, node: NodeId): boolean {
+function mayPromote(group: HostedGroup, node: NodeId): boolean {
   // A learner that has never replied is not caught up, even if the log is short.
-  return group.paxos.chosenAt(node) > 0 && isCaughtUp(group, node);
+  return group.progress.chosenAt(node) > 0 && isCaughtUp(group, node);
 }

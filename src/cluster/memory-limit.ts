@@ -22,7 +22,7 @@ export function clusterBytesMax(context: NodeContext): number | null {
 export function bytesMaxToRecord(context: NodeContext): number | null {
   const { map } = context.routes;
   const mayMove = map.openGroups > 1 || context.groups.length > 1;
-  if (!mayMove || context.group(0).machine.level < FEATURES.memoryInMap) return null;
+  if (!mayMove || context.group(0).summary.level < FEATURES.memoryInMap) return null;
   const bytes = clusterBytesMax(context);
   return bytes === (map.stateBytesMax ?? NODE_STATE_BYTES_MAX) ? null : bytes;
 }
@@ -30,7 +30,9 @@ export function bytesMaxToRecord(context: NodeContext): number | null {
 function recordedBytesMax(context: NodeContext): number | null {
   const { map, foundingGroups } = context.routes;
   if (map.stateBytesMax !== undefined) return map.stateBytesMax;
-  const { ownership, level, entryBytesMax, stateBytesMax } = context.group(0).machine;
-  if (ownership.hasMoved) return level < FEATURES.memoryInMap ? null : NODE_STATE_BYTES_MAX;
-  return entryBytesMax < stateBytesMax ? entryBytesMax * foundingGroups : NODE_STATE_BYTES_MAX;
+  const { ownership, level, entryBytesMax } = context.group(0).summary;
+  if (ownership.version !== 0) return level < FEATURES.memoryInMap ? null : NODE_STATE_BYTES_MAX;
+  return entryBytesMax < context.catalog.defaultBytesMax
+    ? entryBytesMax * foundingGroups
+    : NODE_STATE_BYTES_MAX;
 }

@@ -14,7 +14,7 @@ import { moveOperation, REFUSED, TAKEN } from "../machine/moves/move-steps.ts";
 import type { Outgoing } from "../machine/moves/ownership.ts";
 import { bytesMaxToRecord } from "./memory-limit.ts";
 import type { NodeContext } from "../router/node-context.ts";
-import type { GroupReplica } from "../replica/group-replica.ts";
+import type { HostedGroup } from "../group/hosted-group.ts";
 import type { Departures, Journey } from "../router/departures.ts";
 
 /** How many rows a node adds to its hash slot index per tick. This takes about 10 ms. */
@@ -42,20 +42,21 @@ export class Mover {
 
   /** Starts at most one packet per group, which leaves the time between ticks to clients and their ties. */
   tick(): void {
-    const { groups } = this.#context;
-    if (groups[0]?.leads === true && this.#pendingMapChanges === 0) this.#maintainMap(groups[0]);
+    const { groups, hosted } = this.#context;
+    if (groups[0]?.hosted?.leads === true && this.#pendingMapChanges === 0) this.#maintainMap();
     if (groups.length === 1) return;
     let budget = ROWS_INDEXED_PER_TICK;
-    for (const group of groups) {
-      budget -= group.machine.indexSlots(budget);
+    for (const group of hosted) {
+      budget -= group.indexSlots(budget);
       this.deliver(group);
       if (budget > 0 && group.leads) this.#sendNext(group);
     }
   }
 
   /** If this node leads the group, sends the group's outgoing packet to the target and logs the target's decision. */
-  deliver({ id: from, leads, machine }: GroupReplica): void {
-    const { outgoing } = machine.ownership.facts;
+  deliver(group: HostedGroup): void {
+    const { id: from, leads } = group;
+    const { outgoing } = group.summary.ownership;
     if (outgoing === null || !leads || outgoing.to >= this.#context.groups.length) return;
     if ((this.#nextDeliveryTick.get(from) ?? 0) > this.#context.tick) return;
     this.#nextDeliveryTick.set(from, Infinity);
@@ -65,7 +66,7 @@ export class Mover {
     const isCancelled = this.#moveOf(outgoing)?.state === "cancelled";
     const operation = isCancelled
       ? moveOperation({ step: "refuse", from, number })
-      : moveOperation({ step: "enter", from, number }, machine.document("packet"));
+      : moveOperation({ step: "enter", from, number }, group.outgoingPacket());
     this.#context.write(to, operation, {
       resolve: (decision) => {
         if (decision !== TAKEN && decision !== REFUSED) {
@@ -113,14 +114,14 @@ export class Mover {
     });
   }
 
-  #sendNext({ id: from, machine }: GroupReplica): void {
+  #sendNext({ id: from, summary }: HostedGroup): void {
     const { tick } = this.#context;
     if ((this.#pausedUntilTick.get(from) ?? 0) > tick) return;
     const startTick = this.#packetStartTick.get(from);
     if (startTick !== undefined) {
-      if (machine.ownership.facts.outgoing !== null) return;
+      if (summary.ownership.outgoing !== null) return;
       this.#packetStartTick.delete(from);
-      // A packet blocks every replica. Pause for as long as the packet took, so that a move uses at most half the time.
+      // A packet blocks every replica. Pausing for as long as it took limits a move to half of the time.
       if (tick - startTick > 1) {
         this.#pausedUntilTick.set(from, tick + Math.min(tick - startTick, this.#backoffTicks));
         return;
@@ -170,8 +171,8 @@ export class Mover {
   }
 
   /** On group 0's leader, records the memory limit, creates new groups and marks slots that are already in place. */
-  #maintainMap({ members }: GroupReplica): void {
-    const { groups, routes } = this.#context;
+  #maintainMap(): void {
+    const { groups, members, routes } = this.#context;
     const { map } = routes;
     const bytes = bytesMaxToRecord(this.#context);
     if (bytes !== null) this.#changeMap({ kind: "memory", bytes });

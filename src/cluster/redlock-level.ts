@@ -6,17 +6,17 @@
  * ordinary log entry first.
  */
 import { FEATURES } from "../machine/feature-level.ts";
-import type { Replica } from "../replica/replica.ts";
+import type { NodeContext } from "../router/node-context.ts";
 import { NOTHING } from "../router/staleness-guard.ts";
 
 const RETRY_MS = 1_000;
 
 /** Writes a no-op to each group below the required level, and retries until all have reached it or the node stops. */
-export function raiseRedlockLevel(replica: Replica): void {
-  const behind = replica.groups.filter(({ machine }) => machine.level < FEATURES.voteFence);
-  if (behind.length === 0 || replica.isStopping) return;
-  for (const { id } of behind) replica.write(id, NOTHING, { resolve: () => undefined });
-  replica.options.scheduler.after(RETRY_MS, () => {
-    raiseRedlockLevel(replica);
+export function raiseRedlockLevel(context: NodeContext): void {
+  const behind = context.groups.filter(({ summary }) => summary.level < FEATURES.voteFence);
+  if (behind.length === 0 || context.isStopping) return;
+  for (const { id } of behind) context.write(id, NOTHING, { resolve: () => undefined });
+  context.options.scheduler.after(RETRY_MS, () => {
+    raiseRedlockLevel(context);
   });
 }

@@ -3,7 +3,7 @@ import type { NodeId } from "../base/ids.ts";
 import type { GroupStatus, MemberNode, NodeStatus } from "../commands/paxos-status.ts";
 import { describeBallot } from "../paxos/ballot.ts";
 import type { NodeContext } from "../router/node-context.ts";
-import type { GroupReplica } from "../replica/group-replica.ts";
+import type { Group } from "../group/group.ts";
 
 export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatus {
   const { self, members, groups, outbound, clock, options } = context;
@@ -29,31 +29,32 @@ export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatu
 }
 
 /** Returns the highest feature level that a node supports, as sent in its handshake, or 0 if it is disconnected. */
-function supportedLevel({ self, groups, outbound }: NodeContext, node: NodeId): number {
-  if (node === self) return groups[0]?.machine.featureLevel ?? 0;
+function supportedLevel({ self, catalog, outbound }: NodeContext, node: NodeId): number {
+  if (node === self) return catalog.supportedLevel;
   return outbound.isConnected(node) ? outbound.featureLevelOf(node) : 0;
 }
 
-function groupStatus(context: NodeContext, group: GroupReplica): GroupStatus {
-  const { paxos, machine, members } = group;
-  const { self, clock, storage } = context;
-  const leaseMs = paxos.leaseValidUntil - clock.monotonicMs();
+function groupStatus({ self, clock }: NodeContext, group: Group): GroupStatus {
+  const { summary, hosted } = group;
+  const role = hosted?.progress.role ?? "follower";
+  const leaseMs = (hosted?.progress.leaseValidUntil ?? -Infinity) - clock.monotonicMs();
   return {
     group: group.id,
-    role: paxos.role,
-    leader: group.leaderless ? 0 : group.leader,
-    ballot: paxos.ballot === 0 ? "-" : describeBallot(paxos.ballot),
-    chosenSlot: paxos.chosenSlot,
-    appliedSlot: machine.appliedSlot,
+    role,
+    leader: summary.leaderless ? 0 : summary.leader,
+    ballot: summary.ballot === 0 ? "-" : describeBallot(summary.ballot),
+    chosenSlot: summary.chosenSlot,
+    appliedSlot: summary.appliedSlot,
     // A single-node cluster has an infinite lease, which is reported as 0.
     leaseMs: Number.isFinite(leaseMs) ? leaseMs : 0,
-    logBytes: storage.logBytes(group.id),
-    refusesWrites: group.diskRefusal !== null,
-    featureLevel: machine.level,
-    members: members.map(({ id, voter }) => ({
+    logBytes: hosted?.logBytes ?? 0,
+    refusesWrites: summary.refusesWrites,
+    featureLevel: summary.level,
+    members: summary.members.map(({ id, voter }) => ({
       node: id,
       voter,
-      chosenSlot: id === self || paxos.isLeader ? paxos.chosenAt(id) : -1,
+      chosenSlot:
+        hosted !== null && (id === self || role === "leader") ? hosted.progress.chosenAt(id) : -1,
     })),
   };
 }

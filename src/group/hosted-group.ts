@@ -1,6 +1,5 @@
 /** The part of a group's interface that needs a replica on this node: mainly the duties of a leader. */
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
-import type { OwnerVisitor, WaiterVisitor } from "../machine/locks/wait-parties.ts";
 import type { Role } from "../paxos/effects.ts";
 import type { MemberChange } from "../paxos/members.ts";
 import type { GroupSummary } from "./summary.ts";
@@ -34,9 +33,6 @@ export interface HostedGroup {
   outgoingPacket(): string;
   /** Adds up to `limit` rows to the index by hash slot that moves need. Returns the number of rows added. */
   indexSlots(limit: number): number;
-  /** These two visit the owners that could be in a deadlock: see `wait-parties.ts`. */
-  visitFronts(visit: OwnerVisitor): void;
-  visitWaiting(visit: WaiterVisitor): void;
 }
 
 /** A read-only view of the replica's consensus state. */

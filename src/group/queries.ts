@@ -8,6 +8,7 @@ import type { SlotRange } from "../base/hash-slot.ts";
 import type { KeySlot } from "../base/key-slots.ts";
 import type { Reply } from "../base/reply.ts";
 import type { SessionView } from "../machine/locks/lock-event.ts";
+import type { FrontCounts, Suspects } from "./wait-suspects.ts";
 
 export interface GroupQueries {
   /** Checks whether the script is cached, in which case an EVAL need not carry its body. */
@@ -16,6 +17,10 @@ export interface GroupQueries {
   scriptShas(): readonly string[];
   /** Lists the sessions that hold or wait for a lock, with one element for each node that a session has used. */
   sessions(): readonly SessionView[];
+  /** The first round of the deadlock filter: see `wait-suspects.ts`. */
+  lockFronts(): FrontCounts;
+  /** The second round of the deadlock filter. `fronts` is the merged result of the first round. */
+  deadlockSuspects(fronts: FrontCounts): Suspects;
   /** Returns the wait-for edges, encoded like the reply to `lock-edges`. */
   waitEdges(count: number): Reply;
   /** Returns the hash slot of a ticket, or null if the group does not have the ticket. */

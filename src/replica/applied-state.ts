@@ -5,6 +5,7 @@ import type { ErrorReply } from "../base/reply.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { GroupCounts, GroupSummary } from "../group/summary.ts";
 import type { GroupQueries } from "../group/queries.ts";
+import { countFronts, findSuspects } from "../group/wait-suspects.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { OwnershipFacts } from "../machine/moves/ownership.ts";
 import type { PaxosGroup } from "../paxos/group.ts";
@@ -122,6 +123,8 @@ export function localQueries(source: Source): GroupQueries {
     scriptBody: (sha) => source.machine.scriptBody(sha),
     scriptShas: () => [...source.machine.scriptShas()],
     sessions: () => [...source.machine.sessionViews()],
+    lockFronts: () => countFronts(source.machine),
+    deadlockSuspects: (fronts) => findSuspects(source.machine, fronts),
     waitEdges: (count) => {
       const { machine } = source;
       return machine.read(

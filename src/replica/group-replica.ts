@@ -43,7 +43,6 @@ import type { GroupCounts, GroupSummary } from "../group/summary.ts";
 import type { HostedGroup, LogProgress } from "../group/hosted-group.ts";
 import type { GroupQueries, QueryArguments, QueryName, QueryResult } from "../group/queries.ts";
 import { runQuery } from "../group/queries.ts";
-import type { OwnerVisitor, WaiterVisitor } from "../machine/locks/wait-parties.ts";
 import { localQueries, LocalSummary } from "./applied-state.ts";
 import { GroupTime } from "./group-time.ts";
 import type { InFlightLimit } from "../group/in-flight-limit.ts";
@@ -341,14 +340,6 @@ export class GroupReplica implements Group, HostedGroup {
 
   indexSlots(limit: number): number {
     return this.#machine.indexSlots(limit);
-  }
-
-  visitFronts(visit: OwnerVisitor): void {
-    this.#machine.visitFronts(visit);
-  }
-
-  visitWaiting(visit: WaiterVisitor): void {
-    this.#machine.visitWaiting(visit);
   }
 
   /** Answers what has not been proposed; it never happens. */

@@ -137,7 +137,7 @@ export class LockService {
   applied(group: GroupReplica, outcomes: readonly LockOutcome[]): void {
     this.#changes.get(group.id)?.applied(group.machine);
     this.feed.applied(group.machine);
-    this.#deadlocks.applied(group);
+    this.#deadlocks.applied(group.machine.takeMayHaveClosedCycle() && group.leads);
     if (outcomes.length === 0) return;
     const { ageMs } = group;
     for (const outcome of outcomes) {

@@ -1,8 +1,19 @@
 /** Whether anybody may wait in a cycle: never missed where nothing goes on, seldom suspected else. */
 import * as fc from "fast-check";
 import * as assert from "uvu/assert";
-import { maybeInCircle, type WaitParties } from "../../src/cluster/wait-suspects.ts";
+import type { WaitParties } from "../../src/group/wait-suspects.ts";
+import {
+  countFronts,
+  findSuspects,
+  mayBeDeadlocked,
+  mergeFronts,
+} from "../../src/group/wait-suspects.ts";
 import { suite } from "../support/suite.ts";
+
+function passesFilter(groups: readonly WaitParties[]): boolean {
+  const fronts = mergeFronts(groups.map(countFronts));
+  return mayBeDeadlocked(groups.map((group) => findSuspects(group, fronts)));
+}
 
 /** Locks that one holder has and others wait for, the next one first. */
 type Locks = readonly { readonly holder: string | null; readonly queue: readonly string[] }[];
@@ -10,7 +21,6 @@ type Locks = readonly { readonly holder: string | null; readonly queue: readonly
 /** `several` wait for more than one lock by one request. */
 function groupOf(locks: Locks, several: ReadonlySet<string> = new Set()): WaitParties {
   return {
-    waiterCount: locks.reduce((sum, { queue }) => sum + queue.length, 0),
     visitFronts: (visit) => {
       for (const { holder, queue } of locks) {
         const [first] = queue;
@@ -66,7 +76,7 @@ suite("replica/wait suspects", (test) => {
         const left = untilStill(locks);
         if (left === null) return;
         still += 1;
-        assert.ok(maybeInCircle(left.map((one) => groupOf([one]))));
+        assert.ok(passesFilter(left.map((one) => groupOf([one]))));
       }),
       { numRuns: 2_000 },
     );
@@ -76,7 +86,7 @@ suite("replica/wait suspects", (test) => {
   test("queues of owners that hold nothing are not suspected, however long", () => {
     const queue = Array.from({ length: 100 }, (_, index) => `waiter ${index}`);
     assert.not(
-      maybeInCircle([
+      passesFilter([
         groupOf([
           { holder: "h", queue },
           { holder: "i", queue: ["x"] },
@@ -94,8 +104,8 @@ suite("replica/wait suspects", (test) => {
       { holder: "d", queue: ["c"] },
       { holder: "a", queue: ["x"] },
     ]);
-    assert.not(maybeInCircle([one]));
-    assert.ok(maybeInCircle([one, two]));
+    assert.not(passesFilter([one]));
+    assert.ok(passesFilter([one, two]));
   });
 
   test("an owner that waits for several free locks by one request may be in a cycle", () => {
@@ -103,7 +113,7 @@ suite("replica/wait suspects", (test) => {
       { holder: null, queue: ["all", "x"] },
       { holder: "x", queue: ["all"] },
     ];
-    assert.ok(maybeInCircle([groupOf(locks, new Set(["all"]))]));
+    assert.ok(passesFilter([groupOf(locks, new Set(["all"]))]));
   });
 
   test("an owner that waits for several locks behind those who wait for what it holds is in a cycle", () => {
@@ -111,7 +121,7 @@ suite("replica/wait suspects", (test) => {
       { holder: "all", queue: ["x", "all"] },
       { holder: "y", queue: ["all"] },
     ];
-    assert.ok(maybeInCircle([groupOf(locks, new Set(["all"]))]));
-    assert.not(maybeInCircle([groupOf(locks)]), "one request each goes on");
+    assert.ok(passesFilter([groupOf(locks, new Set(["all"]))]));
+    assert.not(passesFilter([groupOf(locks)]), "one request each goes on");
   });
 });

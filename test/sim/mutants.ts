@@ -445,9 +445,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "the victim of a deadlock is refused without a second look",
     file: "cluster/deadlocks.ts",
-    find: "if (cycles.length > 0) this.#confirm(cycles);",
+    find: "if (cycles.length > 0) this.#fence(cycles);",
     replace:
-      "const confirmed = cycles.flatMap(({ edges }) => edges);\n    this.#refuse({ number: 0, beganMs: 0, unanswered: new Set(), confirmed });",
+      "const confirmed = cycles.flatMap(({ edges }) => edges);\n    this.#abortVictims({ number: 0, startMs: 0, unanswered: new Set(), confirmed });",
     scenario: { file: "replica/deadlocks.test.ts", title: "edges of a node that lags" },
   },
   {
@@ -482,14 +482,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "nobody waits for the verdict on a cycle before looking again",
     file: "cluster/deadlocks.ts",
-    find: "if (this.#verdicts > 0) return;",
+    find: "if (this.#abortsInFlight > 0) return;",
     replace: "",
     scenario: { file: "replica/deadlocks.test.ts", title: "no look begins while a verdict" },
   },
   {
     title: "a node whose verdict was void looks again at once",
     file: "cluster/deadlocks.ts",
-    find: "          else this.#giveWay();\n",
+    find: "          else this.#backOff();\n",
     replace: "",
     scenario: { file: "replica/deadlocks.test.ts", title: "another one has made void" },
   },
@@ -514,8 +514,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "nobody looks for deadlocks of several groups",
     file: "cluster/deadlocks.ts",
-    find: "if (this.#verdicts > 0) return;",
-    replace: "if (this.#verdicts > 0 || this.#context.groups.length > 1) return;",
+    find: "if (this.#abortsInFlight > 0) return;",
+    replace: "if (this.#abortsInFlight > 0 || this.#context.groups.length > 1) return;",
     flags: ["--lock-clients=12", "--groups=2", "--faults=none", "--ticks=1000"],
   },
   {
