@@ -1,11 +1,11 @@
 /**
- * The rules of a user: which commands it may call, on which keys and channels, in Redis's rule language. The state
- * keeps the rules as text, and the log carries the same text with a script:
+ * Parses and evaluates a user's ACL rules, which grant access to commands, keys and channels in Redis syntax:
  *
  *     ~orders:* %R~prices:* resetchannels &news -@all +@read +set
  *
- * Every replica checks the calls of a script against the rules as it applies the entry. So the meaning of a rule, and
- * the categories of an existing command, may change with a feature level only.
+ * The rules are stored as text, and are logged with each script so that every replica can check the script's
+ * calls. Changing the meaning of a rule, or the categories of an existing command, therefore needs a new
+ * feature level.
  */
 import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { categoriesOf } from "./command-info.ts";

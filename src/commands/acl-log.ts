@@ -1,4 +1,4 @@
-/** ACL LOG lists the logins, commands, keys and channels that this node has refused since it started, by user. */
+/** ACL LOG: the failed logins and permission denials on this node since it started. */
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { clientLine } from "./client-list.ts";

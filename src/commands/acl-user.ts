@@ -1,12 +1,12 @@
 /**
- * A user: whether it may log in, its passwords, and what it may do. The state keeps these fields, each a text:
+ * An ACL user: its login state, passwords and permissions. A user is stored as these text fields:
  *
  *     state      on or off
- *     passwords  nopass · SHA-256 hashes, `#5e88… #30c9…` · requirepass: what each node has for `--requirepass`
- *     access     its rules, see `access.ts`
- *     tenant     the database of its tenant and the name of that: `34 orders`
+ *     passwords  `nopass`, SHA-256 hashes (`#5e88… #30c9…`), or `requirepass` for each node's own `--requirepass`
+ *     access     the ACL rules; see `access.ts`
+ *     tenant     the tenant's database number and name, such as `34 orders`
  *
- * A new fact about a user gets a field of its own: fields that are not named here stay as they are.
+ * Unknown fields are preserved, so a later release can add fields.
  */
 import type { UserRecord } from "../machine/users.ts";
 import { Access } from "./access.ts";

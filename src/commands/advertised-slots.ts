@@ -1,8 +1,9 @@
 /**
- * What a node reports on the Cluster port: only the keys and channels of the hash slots that it advertises.
+ * Restricts what a node reports on the Cluster port to the keys and channels in the hash slots that it
+ * advertises.
  *
- * Every node has all keys, but Cluster clients ask every master and add up the replies. Scripts still see all keys,
- * because their result must be the same on every replica.
+ * Cluster clients query every master and combine the replies, so they would otherwise count each key several
+ * times. Scripts still see all keys, because a script must return the same result on every replica.
  */
 import type { SlotRange } from "../base/hash-slot.ts";
 import { HASH_SLOTS, isInRange } from "../base/hash-slot.ts";

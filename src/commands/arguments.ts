@@ -1,4 +1,4 @@
-/** Reading arguments as Redis does: strict 64-bit integers, keywords in any case, leases. */
+/** Parses command arguments as Redis does: strict 64-bit integers, case-insensitive keywords and expiry times. */
 import { DATABASES, EXPIRE_MS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { parseInteger } from "../machine/keyspace/integers.ts";

@@ -1,4 +1,4 @@
-/** CLIENT KILL, in its old form (one address) and its new one (filters, all of which must hold). */
+/** CLIENT KILL, with either a single address or a list of filters that must all match. */
 import type { ErrorReply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";
 import { findUser } from "./acl-user.ts";

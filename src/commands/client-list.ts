@@ -1,4 +1,4 @@
-/** CLIENT LIST, CLIENT INFO: connections as lines of `field=value`. */
+/** CLIENT LIST and CLIENT INFO, which describe each connection as a line of `field=value` pairs. */
 import { DATABASES } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isWord, parseInteger } from "./arguments.ts";

@@ -1,4 +1,4 @@
-/** Names that clients give themselves: they are printed in CLIENT LIST, whose words spaces part. */
+/** Validates client names. A name may not contain spaces, because spaces separate the fields of CLIENT LIST. */
 import { CLIENT_NAME_BYTES_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import * as errors from "./error-replies.ts";

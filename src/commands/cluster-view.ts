@@ -1,6 +1,8 @@
 /**
- * One picture of the cluster from what its nodes say, each of which knows only a part: lag and lease
- * of a group are known to its leader, how far a member is to the member itself.
+ * Combines the status reports of all nodes into one view of the cluster.
+ *
+ * No single node has the full picture: only a group's leader knows the lease and the followers' lag, and only
+ * a node itself knows how much it has applied.
  */
 import type { GroupId, NodeId } from "../base/ids.ts";
 import type { GroupStatus, NodeStatus } from "./paxos-status.ts";

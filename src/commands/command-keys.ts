@@ -1,4 +1,4 @@
-/** The keys in a command's arguments, found by its key specs alone. */
+/** Finds the keys among a command's arguments, using the command's key specifications. */
 import { parseInteger } from "./arguments.ts";
 import type { KeySpec } from "./metadata.ts";
 import type { CommandSpec } from "./spec.ts";

@@ -1,4 +1,4 @@
-/** Functions that the commands of all types share whose values are not strings. */
+/** Helpers shared by the commands for hashes, lists, sets and sorted sets. */
 import {
   COMBINED_ELEMENTS_MAX,
   ELEMENT_OVERHEAD_BYTES,

@@ -1,12 +1,13 @@
 /**
- * Cursors over all groups, for SCAN and LOCK.LIST.
+ * Cursors for SCAN and LOCK.LIST, which iterate over all groups.
  *
- * They go through one group after the other. A cursor is the row to go on after and the group,
- * `row * GROUPS_MAX + group`, so that it means the same on every node and after a restart; it is 0 only
- * at the beginning and at the end, since every later group and every later row is above 0.
+ * Groups are normally scanned one after another. A cursor encodes the last row ID and the group as `row *
+ * GROUPS_MAX + group`, so it is valid on every node and after a restart. It is 0 only at the start and the
+ * end.
  *
- * Once slots have moved, a key could go to a group that is behind the cursor. Then all groups are gone through side by
- * side, by row id, which rises with each move of a key [M4]: it may come twice, and is never missed.
+ * Once slots have moved, a key could move to a group that was already scanned. All groups are then scanned
+ * together, in row ID order. A moved key gets a higher row ID [M4], so it may be returned twice but is never
+ * missed.
  */
 import type { GroupId } from "../base/ids.ts";
 import { GROUPS_MAX } from "../base/limits.ts";

@@ -1,4 +1,4 @@
-/** Random elements of a hash, a set or a sorted set: SRANDMEMBER and its kin. */
+/** Picks random elements of a hash, set or sorted set, for commands such as SRANDMEMBER. */
 import { COMBINED_ELEMENTS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Content } from "../machine/keyspace/value-type.ts";

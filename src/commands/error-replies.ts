@@ -1,10 +1,9 @@
 /**
- * The text of every error that the commands answer, each once. Those that the replicated state
- * answers, too, come from `machine/error-replies.ts`; the replica and the server have such a file each.
+ * The error replies of commands. Errors that the state machine also returns are in
+ * `machine/error-replies.ts`.
  *
- * Clients branch on the first word and some on the words after it, so texts that Redis has are
- * Redis's own, to the letter. When you add one: a constant here, or a function where a part varies. A
- * code of its own needs a row in `error-codes.ts`.
+ * Clients match on error codes and sometimes on whole messages, so an error that exists in Redis must have
+ * exactly the same text. A new error code needs a row in `error-codes.ts`.
  */
 import { cText } from "../base/bytes.ts";
 import {

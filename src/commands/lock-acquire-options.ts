@@ -1,4 +1,4 @@
-/** Options that LOCK.ACQUIRE and LOCK.ACQUIREALL share: how a request waits and what it takes. */
+/** Parses the options that LOCK.ACQUIRE and LOCK.ACQUIREALL have in common. */
 import {
   LOCK_CLAIM_MS_DEFAULT,
   LOCK_PERMITS_MAX,

@@ -1,4 +1,4 @@
-/** Reading the arguments of LOCK.*: options in any order and case, each at most once. */
+/** Parses the options of LOCK.* commands. Options are case-insensitive, may come in any order, and may not repeat. */
 import { LOCK_WAIT_MS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { isWord, parseInteger } from "./arguments.ts";

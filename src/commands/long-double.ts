@@ -1,6 +1,7 @@
 /**
- * Numbers as Redis has them on x86 for INCRBYFLOAT: a C `long double`, which keeps 64 binary digits. Whole numbers
- * do the arithmetic, so that all replicas come to the same.
+ * Emulates the x86 `long double` (64-bit mantissa) that Redis uses for INCRBYFLOAT.
+ *
+ * The implementation uses integer arithmetic, so that all replicas compute the same result.
  */
 
 /** `digits` times a power of two; at most 64 binary digits. */

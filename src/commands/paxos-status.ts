@@ -1,11 +1,8 @@
 /**
- * The answer of PAXOS.STATUS: what one node knows of the cluster, as a reply and read back from one.
+ * Encodes and parses the reply to PAXOS.STATUS, which is one node's view of the cluster.
  *
- * A follower knows the leader, its own ballot and slots; the lag of the members and the lease are
- * known to the leader of a group. PAXOS.STATUS with a node id asks that node, so whoever wants the
- * whole picture asks each, see `paxlock status`.
- *
- * Fields may be added, never renamed or given another meaning: scripts read them.
+ * Only a group's leader knows the lease and the followers' lag, so `paxlock status` queries every node.
+ * Users' scripts depend on the fields: add new ones freely, but never rename one or change its meaning.
  */
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
 import type { MapReply, Reply } from "../base/reply.ts";

@@ -1,8 +1,8 @@
 /**
- * Names that ACL rules written for Redis may use and that are not in the command table, up to Redis 8.4.
+ * The names of Redis commands (up to Redis 8.4) that Paxlock does not implement but accepts in ACL rules.
  *
- * A rule with one of these names is accepted and stored, so that an existing ACL line works unchanged. It applies as
- * soon as a release has the command. Any other unknown name is a typo and is rejected.
+ * Accepting them lets existing ACL files work unchanged. A rule with any other unknown name is rejected as a
+ * typo.
  */
 
 function words(text: string): readonly string[] {

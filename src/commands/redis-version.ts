@@ -1,10 +1,8 @@
 /**
- * The Redis version reported by HELLO and INFO.
+ * The Redis version that HELLO and INFO report. Replies otherwise match Redis 7.2.
  *
- * It picks the command set of clients that look at it, so it must not be lower than what lock
- * clients need here. StackExchange.Redis sends `SET … IFEQ` and `DELEX … IFEQ` for its locks from
- * 8.4 on, one round trip each, and four with `WATCH` and `MULTI` below. No client is known that
- * uses, of its own accord and for a version alone, anything of 8.4 that is missing here; commands
- * that a user calls get Redis's `unknown command` on either. Replies are otherwise those of 7.2.
+ * Some clients choose commands by version. From 8.4 on, StackExchange.Redis renews and releases locks with
+ * `SET … IFEQ` and `DELEX … IFEQ`, which take one round trip instead of four. No known client automatically
+ * uses an 8.4 feature that Paxlock lacks.
  */
 export const REDIS_VERSION = "8.4.0";

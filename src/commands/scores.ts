@@ -1,4 +1,4 @@
-/** Scores of sorted sets, and ranges of them, as Redis reads and shows them. */
+/** Parses and formats sorted set scores and score ranges, as Redis does. */
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { Scored, SortedSet } from "../machine/keyspace/sorted-set.ts";
 import { parseInteger } from "./arguments.ts";

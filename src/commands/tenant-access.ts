@@ -1,9 +1,10 @@
 /**
- * Users of a tenant may call the commands that concern only their own database, channels or connection. A command
- * that has a plan of its own may do anything, so it is allowed only once it is listed here.
+ * Decides which commands a tenant's users may run: only those confined to the tenant's database, channels or
+ * connection.
  *
- * Every replica checks the calls of a script against this as it applies the entry. So for a command that scripts may
- * call, this may change with a feature level only.
+ * A command with a custom `plan` could reach anything, so it is denied unless it is listed here. Every
+ * replica applies these rules to scripts, so changing them for a command that scripts may call needs a new
+ * feature level.
  */
 import type { CommandSpec } from "./spec.ts";
 

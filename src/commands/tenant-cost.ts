@@ -1,8 +1,8 @@
 /**
- * What a large command counts against its tenant's RATE, in addition to the one request that every command counts.
+ * Calculates the extra cost that a large command counts against its tenant's RATE.
  *
- * These are the costs that the client's node knows when it plans the command. Work that depends on the state, such as
- * a script's steps, is charged where it runs, see `machine/tenant-work.ts`.
+ * This covers only costs that are known before the command runs. `machine/tenant-work.ts` charges for work
+ * that depends on the data, such as a script's steps.
  */
 import { REPLY_BYTES_MAX, TENANT_REQUEST_BYTES } from "../base/limits.ts";
 import { replyBytes } from "../machine/reply-content.ts";

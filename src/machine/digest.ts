@@ -1,7 +1,4 @@
-/**
- * A 64-bit digest of a sequence of strings and numbers, to compare replicas. Not a cryptographic
- * one: it finds differences that happen, not differences that are made.
- */
+/** A 64-bit digest of strings and numbers, used to compare replicas. It is not cryptographically secure. */
 
 export class Digest {
   #high = 0x2545f491;

@@ -1,4 +1,7 @@
-/** Texts that a group keeps by name, one row each: which slots it owns, a packet on its way, the cluster map. */
+/**
+ * Named text documents in a group's state, such as its slot ownership and the cluster map. Each is stored as
+ * one row.
+ */
 import type { Digest } from "./digest.ts";
 import { COPY, rowFormat } from "./row-fields.ts";
 import type { RowLedger } from "./row-ledger.ts";

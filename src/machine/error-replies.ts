@@ -1,7 +1,4 @@
-/**
- * The text of every error that the replicated state answers, each once: to commands, scripts and lock
- * requests. Texts are those of Redis 7.2 where Redis has the case.
- */
+/** The error replies of the state machine. An error that also exists in Redis 7.2 has exactly the same text. */
 import { cText } from "../base/bytes.ts";
 import {
   KEY_BYTES_MAX,

@@ -1,9 +1,9 @@
 /**
- * Names that Redis has once for all databases, and a tenant for itself: those of channels, and of keys that clients
- * track. Inside a node, such a name of a tenant begins with a character that stands for its database. No byte has it, so
- * no client can send it, and nothing that others ask for is ever taken for it.
+ * Separates the channel names and tracked keys of different tenants.
  *
- * A name gets the character where it comes from a client or from the state, and loses it where it goes to a client.
+ * Redis shares these names across databases. Inside a node, a tenant's names are prefixed with a character
+ * that identifies the tenant's database. That character is outside the byte range, so no client can forge it.
+ * The prefix is removed before a name is sent to a client.
  */
 import { DATABASES, FIRST_TENANT_DATABASE, REDLOCK_DATABASES } from "../base/limits.ts";
 import type { Operation } from "./operation.ts";

@@ -1,6 +1,8 @@
 /**
- * Records that the whole cluster shares, such as users: each is a hash in a database of group 0 that no client can
- * choose. So the log, snapshots and restarts treat a record as they treat a key.
+ * Cluster-wide records, such as users.
+ *
+ * Each record is a hash in a reserved database that clients cannot select, so records are logged,
+ * checkpointed and restored like ordinary keys.
  */
 import { assert } from "../base/assert.ts";
 import { Hash } from "./keyspace/hash.ts";

@@ -1,4 +1,4 @@
-/** The size and content of a stored reply, for the bounds and the digest of a group's state. */
+/** Calculates the size and digest of a stored reply, for the memory limit and for comparing replicas. */
 import { unreachable } from "../base/assert.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Digest } from "./digest.ts";

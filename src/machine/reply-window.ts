@@ -1,25 +1,20 @@
 /**
- * The answers that other nodes may still ask for: what makes a forwarded operation run exactly once.
+ * Stores the replies to recent forwarded operations, so that each operation runs exactly once.
  *
- * A node that forwards an operation to a leader sends it again when the answer does not come or the
- * leader changes. All copies bear the same (node, boot, sequence), and the first that is applied is
- * the one that counts; the others get its answer. Per node that forwards:
+ * A node resends a forwarded operation after a timeout or a leader change. All copies have the same (node,
+ * boot, sequence). The first copy to be applied is executed, and later copies get its stored reply. Each
+ * forwarding node has one *window* of replies:
  *
- * ```
- *     given up or answered │ floor ─ ─ ─ what may come, again or for the first time ─ ─ ─▶
- *        not executed      │  stored answer · not yet come · stored answer · …
- * ```
- * - The node sends its lowest sequence that waits for an answer along with each operation: the floor.
- *   Answers below it are dropped, and an operation below it is a straggler that nobody waits for.
- * - Sequences begin anew when the node starts again, so a higher boot replaces the window and a lower
- *   one marks a straggler.
- * - The bound on the distance from the floor bounds the number of answers; an answer that their bytes
- *   leave no room for is replaced by a mark, and a repeat is told that the operation was executed.
+ * - Each operation carries the *floor*, the lowest sequence number whose reply the node still needs. Replies
+ *   below the floor are discarded, and operations below it are not executed.
+ * - Sequence numbers restart at each boot. A higher boot number replaces the window, and operations with a
+ *   lower boot number are not executed.
+ * - If a reply does not fit in the window's byte limit, only a marker is stored. A duplicate then learns that
+ *   the operation was executed, but not its result.
  *
- * Replicated state like the keys: checkpointed, one row per node, and part of the digest. A failed
- * operation keeps its answer as any other, and undoing a script does not undo it. The window of a node
- * that leaves is emptied and shut by a boot above all others, so that nothing of it runs again that
- * comes late; it opens, empty, should the node join again.
+ * Windows are replicated state, stored as one row per node. A script rollback does not affect them. When a
+ * node is removed from the cluster, its window is closed, so that its delayed operations cannot run. The
+ * window reopens if the node joins again.
  */
 import { assert } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";

@@ -1,13 +1,15 @@
 /**
- * The fields of a stored row, written down once: a {@link RowFormat} names each with its kind of value, in the order
- * of the bytes and of the digest.
+ * Defines the fields of a stored row once, for copying, encoding, decoding and digests.
+ *
+ * A {@link RowFormat} lists each field with its type, in storage order:
  *
  * ```
  * rowFormat((fields, from: Session) => ({ …, boot: fields.varint(from.boot), endsMs: fields.number(from.endsMs) }))
  * ```
- * The {@link RowFields} that it is called with decides what is done with the values: {@link COPY} makes the row of a
- * record, those of `wire/row-bytes.ts` write a row and read it back. The type of the row is that of the result. These
- * are functions since a loop over a table of fields takes one and a half times as long.
+ *
+ * The {@link RowFields} argument decides what happens to each value: {@link COPY} builds a row from a record,
+ * and `wire/row-bytes.ts` encodes or decodes it. Formats are functions because a loop over a field table is
+ * 1.5 times slower.
  */
 import type { NodeId } from "../base/ids.ts";
 import type { StoredReply } from "./reply-content.ts";

@@ -1,9 +1,9 @@
 /**
- * Hands out row ids, and keeps the account of what the storage holds: how many rows, which ones in
- * which version, and which of them are gone until a checkpoint says so.
+ * Allocates row IDs, and tracks which rows are stored on disk and which must be deleted at the next
+ * checkpoint.
  *
- * The account goes into the meta of each checkpoint, so that a start can tell a state that lost rows
- * from one that never had them: a row's own checksum says nothing of rows that are not there.
+ * Each checkpoint records the count and digest of the stored rows. Recovery uses them to detect missing rows,
+ * which per-row checksums cannot reveal.
  */
 
 /** The sum of a row's mark where the row is not stored. */

@@ -1,4 +1,4 @@
-/** The host of one running script: what its commands mean in this group. */
+/** Executes the commands that a running script calls, and enforces the script's restrictions. */
 import type { KeySlot } from "../base/key-slots.ts";
 import { keySlot } from "../base/key-slots.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";

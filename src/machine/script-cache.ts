@@ -1,13 +1,13 @@
 /**
- * The scripts a group knows. Replicated: EVALSHA must answer alike on every leader.
+ * A group's script cache. It is replicated, so that EVALSHA still works after a failover.
  *
- * SCRIPT LOAD is a promise that the script stays, so those are never evicted and loading one too
- * many is refused. EVAL keeps its script as a courtesy, as Redis does, so the oldest of those make
- * room. They go by age, not by use: to note a use would be a write for every EVALSHA.
+ * Scripts added by SCRIPT LOAD are never evicted; the command fails when the cache is full. Scripts added by
+ * EVAL are evicted oldest first. Evicting the least recently used script instead would turn every EVALSHA
+ * into a write.
  *
- * Each tenant has its own part of the cache, which no other client can fill or evict from. A tenant may not run SCRIPT
- * FLUSH, so its oldest loaded script is evicted when its part is full; clients load it again after NOSCRIPT. EVALSHA
- * finds a script in any part.
+ * Each tenant has its own partition of the cache, which other clients cannot fill. Tenants may not run SCRIPT
+ * FLUSH, so a full partition also evicts loaded scripts, and clients reload them after NOSCRIPT. EVALSHA
+ * searches all partitions.
  */
 import { present } from "../base/assert.ts";
 import {

@@ -1,4 +1,4 @@
-/** How much of the memory of a node each of its groups may fill with keys and values. */
+/** Divides a node's memory limit among its groups. */
 import {
   HEAP_BASE_BYTES,
   ITEM_OVERHEAD_BYTES,

@@ -1,9 +1,9 @@
 /**
- * The checkpointed form of a group's state: one small meta record and one row per live thing.
+ * The checkpoint format of a group's state: one metadata record, and one row per key, holder, waiter or other
+ * record.
  *
- * Row ids are handed out in order and never reused, so that rows written together lie together on
- * disk and a lock that comes and goes between two checkpoints costs no row at all. Bytes are made
- * in `wire/state-codec.ts`.
+ * Row IDs increase and are never reused, so rows that are written together are adjacent on disk.
+ * `wire/state-codec.ts` encodes the rows.
  */
 import type { Millis } from "../base/ids.ts";
 import { DOCUMENT_ROW } from "./documents.ts";

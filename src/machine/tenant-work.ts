@@ -1,13 +1,13 @@
 /**
- * Charges the work of a tenant's operations against its RATE, where they run.
+ * Charges the work of a tenant's scripts and scans against its RATE.
  *
- * Nobody knows the cost of a script or a scan before it has run, and by then a tenant can have sent hundreds more over
- * many connections and nodes. All of them pass through the group one by one, so the group keeps the account: after an
- * expensive operation the tenant is in debt, and its next costly operations are rejected until RATE has paid it off.
- * Short scripts still run, because lock libraries need them to release and extend locks.
+ * The cost of such an operation is known only after it has run, and by then the tenant may have sent many
+ * more through other nodes. The group therefore keeps the account. An expensive operation puts the tenant in
+ * debt, and further expensive operations are rejected until the debt is repaid at RATE. Short scripts still
+ * run, because lock libraries need them to release and extend locks.
  *
- * Work is counted in script steps and not in time, so replicas agree, and a pause of the process costs no tenant
- * anything. The prices decide what a log entry does: they can change only with a feature level.
+ * Work is measured in script steps, not time, so that all replicas agree. Changing the prices needs a new
+ * feature level.
  */
 import type { Millis } from "../base/ids.ts";
 import {

@@ -1,8 +1,8 @@
 /**
- * Tenants as the state keeps them. Each has a database of its own, which its users see as their only one. What the other
- * fields mean is for `commands/tenant.ts` to say.
+ * Stores tenant records. `commands/tenant.ts` defines their fields.
  *
- * Group 0 says who there is. Every group has the record of a tenant as well, and goes by its limits.
+ * Group 0 holds the authoritative list of tenants. Every other group keeps a copy of each record to enforce
+ * the limits.
  */
 import { assert } from "../base/assert.ts";
 import { FIRST_TENANT_DATABASE, TENANTS_DATABASE, TENANTS_MAX } from "../base/limits.ts";

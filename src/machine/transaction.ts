@@ -1,4 +1,4 @@
-/** EXEC on the state. */
+/** Executes a MULTI/EXEC transaction in the state machine. */
 import { TRANSACTION_REPLY_BYTES_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isLimitError, NIL_ARRAY } from "../base/reply.ts";

@@ -1,4 +1,4 @@
-/** Users as the state keeps them. What the fields mean is for `commands/acl-user.ts` to say. */
+/** Stores ACL user records. `commands/acl-user.ts` defines their fields. */
 import { USERS_DATABASE } from "../base/limits.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import type { ClusterRecord } from "./records.ts";

@@ -1,6 +1,8 @@
 /**
- * The nodes as clients reach them, for those who ask Sentinel or a Redis Cluster where to go. Each node tells its
- * own ports with PAXOS.STATUS; one that does not answer soon is left out, and so is nobody sent there.
+ * Collects the client addresses of all nodes, for Sentinel and Cluster discovery.
+ *
+ * Each node reports its ports through PAXOS.STATUS. A node that does not reply in time is omitted, so clients
+ * are not sent to it.
  */
 import { parseEndpoint } from "../base/address.ts";
 import type { Millis, NodeId } from "../base/ids.ts";

@@ -1,8 +1,8 @@
 /**
- * Divides `maxclients` among the clients of a node.
+ * Divides `maxclients` among tenants.
  *
- * The tenant of a connection is known only at its login, so the share is checked there. Connections that have not
- * logged in belong to nobody and reserve nothing: when the node is full, the oldest one is closed for a new client.
+ * A connection's tenant is known only after login, so the tenant's share is checked then. When the node is
+ * full, the oldest unauthenticated connection is closed to make room for a new one.
  */
 import { isWithinShare } from "../base/fair-share.ts";
 import { RESERVED_CLIENTS_MAX, RESERVED_CLIENTS_PARTS } from "../base/limits.ts";

@@ -1,16 +1,15 @@
 /**
- * One client connection: bytes in, commands to the dispatcher, replies out in order.
+ * One client connection: decodes commands, passes them to the dispatcher and writes the replies in order.
  *
  *     socket ─▶ RequestDecoder ─▶ Dispatcher ─▶ reply at once, or a PendingReply in the queue
  *     socket ◀─ one write per turn ◀─ ReplyWriter ◀─ head of the ReplyQueue
  *
- * A client that does not read is not served further. What it sends meanwhile is read and kept, since many
- * clients write a whole pipeline before they read its first reply. Commands wait as they came while they
- * take less memory than the replies that are unsent: see {@link Connection.#hasRoom}. Past the output
- * limit the client is disconnected.
+ * If a client stops reading replies, its commands stop running, but its input is still buffered, because many
+ * clients write a whole pipeline before they read. See {@link Connection.#hasRoom}. A client that exceeds the
+ * output limit is disconnected.
  *
- * A connection that ends answers what it has read, says so to the client (FIN), and goes when the
- * client does; one whose client does not go is cut off, see {@link Connection.closeIfOverdue}.
+ * To close gracefully, the connection replies to all commands that it has read, sends FIN and waits for the
+ * client to close. {@link Connection.closeIfOverdue} limits that wait.
  */
 import type { Socket } from "node:net";
 import {

@@ -1,4 +1,4 @@
-/** The text of every error that the server itself answers, whatever the command, each once. */
+/** The error replies that the server returns independently of any particular command. */
 import { PATTERNS_MAX, SUBSCRIPTIONS_BYTES_MAX } from "../base/limits.ts";
 import { errorReply } from "../base/reply.ts";
 

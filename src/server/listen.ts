@@ -1,4 +1,4 @@
-/** Taking a port, and what goes wrong on it later. */
+/** Starts listening on a port, and handles later errors of the listener. */
 import type { AddressInfo, Server as NetServer } from "node:net";
 
 /** Connections that the kernel holds until they are accepted; as Redis's `tcp-backlog`. */

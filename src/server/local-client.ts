@@ -1,6 +1,6 @@
 /**
- * A client inside the process, for those who speak another protocol with their own clients: commands go
- * the way of all others, with a session, its waits, and their end when the client goes.
+ * An in-process client, used by the HTTP API. Its commands and session are handled like those of a RESP
+ * connection.
  */
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";

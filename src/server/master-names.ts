@@ -1,6 +1,8 @@
 /**
- * The master names that Sentinel clients have asked this node for. Every name leads to the same master, but clients
- * such as Jedis follow `+switch-master` only if it carries the name that they use.
+ * Remembers the master names that Sentinel clients have requested from this node.
+ *
+ * All names refer to the same master, but clients such as Jedis follow `+switch-master` only if it carries
+ * their name.
  */
 import { SENTINEL_NAME_BYTES_MAX, SENTINEL_NAMES_MAX } from "../base/limits.ts";
 

@@ -1,4 +1,4 @@
-/** The clients of MONITOR. */
+/** Tracks the connections that have run MONITOR, and sends them each command. */
 import { status } from "../base/reply.ts";
 import type { MonitorPort } from "../commands/server-port.ts";
 import type { Session } from "../commands/session.ts";

@@ -1,9 +1,9 @@
 /**
- * Limits the damage of a bug in the code that plans a command to the connection that sent the command.
+ * Closes only the client's connection if parsing or planning its command throws an unexpected exception.
  *
- * Planning turns client input into a plan and does not change the replicated state. An unexpected exception there
- * ends one connection, whose session may be half changed. Otherwise, a client that retries the command would stop one
- * node after the other. A failed assertion still stops the node, and so does any exception after planning.
+ * Planning does not change the replicated state, so the node can continue safely. If the node stopped
+ * instead, a client that retried the command could crash every node in turn. A failed assertion, or any
+ * exception after planning, still stops the node.
  */
 import { BugError } from "../base/assert.ts";
 import type { Plan } from "../commands/plan.ts";

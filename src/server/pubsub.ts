@@ -1,14 +1,9 @@
 /**
- * The subscriptions of this node: channels and patterns, and their subscribers.
+ * This node's Pub/Sub subscriptions to channels, patterns and shard channels.
  *
- *     PUBLISH, locks, other nodes ─▶ PubSub.deliver ─▶ channel ─▶ its subscribers
- *                                                  └─▶ each pattern that matches ─▶ its subscribers
- *     SPUBLISH, other nodes ─▶ PubSub.deliver ─▶ shard channel ─▶ its subscribers
- *
- * All names here are those of `machine/namespace.ts`: tenants have channels of their own.
- *
- * A message is delivered at most once, as in Redis: nothing is kept for subscribers that are not connected. Its frame
- * is encoded once for each version of the protocol and each pattern, however many subscribers get it.
+ * Channel names include the tenant prefix from `machine/namespace.ts`. As in Redis, a message is delivered at
+ * most once and is not kept for disconnected subscribers. Each message is encoded once per protocol version
+ * and pattern, regardless of the number of subscribers.
  */
 import type { SlotRange } from "../base/hash-slot.ts";
 import { isInRange } from "../base/hash-slot.ts";

@@ -1,4 +1,4 @@
-/** The running node behind a port, for server commands (INFO, CONFIG, CLIENT LIST…). */
+/** Implements `ServerPort`, through which commands such as INFO, CONFIG and CLIENT access the running node. */
 import { createHash, randomBytes, randomInt } from "node:crypto";
 import { present } from "../base/assert.ts";
 import type { Clock } from "../base/ports.ts";

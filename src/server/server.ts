@@ -1,6 +1,4 @@
-/**
- * The RESP front door: listens, accepts within limits, keeps the connections, stops in order.
- */
+/** The RESP server: listens for clients, enforces connection limits and shuts down gracefully. */
 import { createServer } from "node:net";
 import type { AddressInfo, Server as NetServer, Socket } from "node:net";
 import { createServer as createTlsServer } from "node:tls";

@@ -1,4 +1,4 @@
-/** The mutable state of one connection that commands see. */
+/** The mutable per-connection state that commands can access. */
 import type { Door, Session, SessionAccess, Transaction, Watched } from "../commands/session.ts";
 import type { LockSession } from "../router/lock-session.ts";
 import type { Tracker } from "./tracker.ts";

@@ -1,9 +1,8 @@
 /**
- * SLOWLOG: the last commands that took longer than a threshold from being read to being answered.
+ * Records recent commands whose time from arrival to reply exceeded the SLOWLOG threshold.
  *
- * Unlike Redis's, this time includes the wait for the disk: that is what a client feels. Under load
- * every command may be slow, so recording one must cost next to nothing: a ring that is never moved,
- * and arguments that are copied only when they are long.
+ * Unlike in Redis, the time includes waiting for the disk. Under load every command may be slow, so recording
+ * must be cheap: entries go into a ring buffer, and arguments are copied only when they need truncating.
  */
 import { withoutPasswords } from "../commands/monitor.ts";
 import type { SlowEntry } from "../commands/statistics.ts";

@@ -1,13 +1,10 @@
 /**
- * Input that may be old: what lay in the sockets while this process stood still, frozen or suspended with its
- * machine. A client that got no answer may have closed its connection meanwhile and gone on at another node,
- * and its request would change there what it has by now.
+ * Discards requests from clients that disconnected while this process was paused.
  *
- * So after a stall all sockets are read before anything of them is begun. What the kernel has comes turn by turn
- * of the event loop: a client that called, what it has sent, its end.
- *
- *     stall ─▶ held ─┬─ three turns ────────────▶ goes on, in order
- *                    └─ its client has closed ──▶ is refused what it has sent: `Connection.hasLeft`
+ * During a pause, a client may time out, close its connection and continue on another node. Running its old
+ * request afterwards could release a lock that the client has since acquired. After a pause, the node
+ * therefore reads its sockets for three event loop iterations before it runs any command, and rejects the
+ * input of connections that turn out to be closed (`Connection.hasLeft`).
  */
 import type { Millis } from "../base/ids.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";

@@ -1,4 +1,4 @@
-/** Counters of the front door, since start or since CONFIG RESETSTAT. */
+/** The RESP server's counters, since startup or the last CONFIG RESETSTAT. */
 export class Counters {
   connectionsReceived = 0;
   connectionsRejected = 0;

@@ -1,13 +1,13 @@
 /**
- * The requests per second of tenants, shared out among the nodes by demand.
+ * Divides each tenant's request rate limit among the nodes, according to demand.
  *
- * Each node counts what is asked of it, and the nodes tell one another ten times a second while requests come. From that
- * all compute the same shares: a node gets what it is asked for; where that is more than the limit together, those that
- * are asked for most get equal parts; and of what nobody asks for, half goes to all alike and half by demand.
+ * While requests arrive, the nodes exchange their demand ten times per second, and all compute the same
+ * shares. If total demand exceeds the limit, the busiest nodes get equal shares. Otherwise each node gets its
+ * demand, and the spare rate is divided half equally and half in proportion to demand.
  *
- * The shares are the limit in sum, except while news travel or a node stands still. So the nodes also tell how many
- * requests they have taken, and make up for what was too much or too little within the next second or two. A node that
- * is not heard of is taken to get no requests.
+ * Delayed reports can make the shares add up to more or less than the limit. Nodes therefore also report how
+ * many requests they admitted, and compensate within about two seconds. A silent node is assumed to have no
+ * demand.
  */
 import type { Millis } from "../base/ids.ts";
 import { TENANT_DEBT_MS_MAX } from "../base/limits.ts";

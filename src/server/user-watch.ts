@@ -1,4 +1,4 @@
-/** Finds out which users have changed since somebody has looked, by the state of this node. */
+/** Detects which ACL users have changed since the previous check, using this node's copy of group 0. */
 import type { UserRecord } from "../machine/users.ts";
 
 /** The machine of group 0, which keeps the users. */

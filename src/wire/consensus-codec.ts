@@ -1,16 +1,16 @@
 /**
- * The messages of a group's consensus as bytes.
+ * Encodes and decodes Paxos messages.
  *
  * ```
  * message = code:u8  the fields of its kind in the order of its interface
  * entries = count:varint  (gap:varint  ballot:varint  length:varint  value) × count
  * ```
- * Slots and ballots are varints. The gap is the number of slots between an entry and the one before,
- * or the slot that the page begins at. Values are copied once into the writer, and are views into the
- * body when read.
  *
- * Fields are checked as far as one message allows: ballots name a node, slots and ballots leave room to
- * count on, pages ascend. The group itself checks that a message fits its state.
+ * Log indexes and ballots are varints. `gap` is the number of log indexes skipped since the previous entry,
+ * or since the start of the page. Decoded values are views into the message body, not copies.
+ *
+ * The decoder validates each message in isolation, such as the ranges of ballots and the order of entries.
+ * The Paxos group checks the message against its own state.
  */
 import { assert } from "../base/assert.ts";
 import type { ByteReader, ByteWriter } from "../base/bytes.ts";

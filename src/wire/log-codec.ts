@@ -1,16 +1,16 @@
 /**
- * The log as bytes: what an acceptor must remember, in the form in which it is stored for ever.
+ * Encodes and decodes the acceptor's log records. This is a stored format, which must stay readable forever.
  *
- * One commit makes one *turn value*, with the accepted values of all groups in that turn:
+ * Each commit writes one *turn*, which holds the newly accepted values of all groups:
  *
  * ```
  * turn    = version:u8 (1)  sequence:varint  count:varint  check:u32  record × count
  * record  = check:u32  group:varint  slot:varint  ballot:varint  length:varint  value
  * promise = version:u8 (1)  group:varint  ballot:varint  check:u32
  * ```
- * Each check is the CRC-32C of its part: of what precedes it in the turn's head and in a promise,
- * of what follows it in a record. The sequence is also the storage key, so that a value under a
- * wrong key is found out.
+ *
+ * Each `check` is a CRC-32C. In a turn header or promise it covers the preceding bytes, and in a record the
+ * following bytes. The sequence number reveals a missing or misplaced turn.
  */
 import type { ByteWriter } from "../base/bytes.ts";
 import { ByteReader } from "../base/bytes.ts";

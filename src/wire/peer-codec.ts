@@ -1,6 +1,6 @@
 /**
- * Bytes of the messages that a node sends to another in one turn. The transport frames a body and checks it
- * with a checksum of its own; the receiver of the messages checks that the sender may send them.
+ * Encodes and decodes peer messages. The transport adds framing and a checksum, and the receiver checks that the
+ * sender is allowed to send each message.
  *
  * ```
  * body             = version:u8 (1)  count:varint  message × count
@@ -23,16 +23,11 @@
  * tenant-publish   = db:u8  sharded:flag  channel:text  message:text
  * wait-answer      = group  boot:varint  request:varint  isCurrent:flag  elsewhere:flag  endsMs:number  reply
  * ```
- * A group is a varint; behind is how far the floor lies below the sequence; a gap is the number of
- * row ids between a row and the one before.
+ * `group` is a varint, `behind` is the sequence number minus the floor, and `gap` is the number of row IDs skipped
+ * since the previous row. This codec is about four times as fast as msgpackr, and validates as it decodes.
  *
- * Measured against msgpackr with shared record structures: an accept takes 98 bytes instead of 127 and
- * 70 ns to write instead of 265, a forwarded SET 77 instead of 110 and 170 ns instead of 620; and a
- * library would leave all of the checking to be done afterwards.
- *
- * Nodes of several releases talk while a cluster is upgraded. Never change what a code means. A new kind
- * of message gets a code that was never used, and goes only to nodes whose feature level has it, see
- * `Outbound.featureLevelOf`; all nodes that link with this release know what level 1 has.
+ * Nodes of different releases communicate during an upgrade, so never change the meaning of a code. A new message
+ * needs an unused code, and may be sent only to nodes whose feature level supports it (`Outbound.featureLevelOf`).
  */
 import { assert } from "../base/assert.ts";
 import type { ByteWriter } from "../base/bytes.ts";

@@ -1,10 +1,9 @@
 /**
- * Messages between nodes: those of the groups' consensus, and beside them operations, snapshots and admin
- * commands. All messages of a node to another in one turn of its event loop leave as one body, a list of
- * these, or as several if they are large; `peer-codec.ts` makes the bytes.
+ * The messages between nodes: Paxos, forwarded operations, snapshots, Pub/Sub and administrative commands.
  *
- * Any message may be lost, doubled, late or out of order with those of other bodies; within a body
- * the order holds.
+ * All messages for one peer in one event loop iteration are sent together as a *body*, encoded by
+ * `peer-codec.ts`. Messages within a body keep their order, but bodies may be lost, duplicated, delayed or
+ * reordered.
  */
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";

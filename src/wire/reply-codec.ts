@@ -1,5 +1,5 @@
 /**
- * Replies as bytes: between nodes, and in the reply window of the state, hence for ever.
+ * Encodes and decodes replies, for peer messages and for the reply windows in checkpoints.
  *
  * ```
  * reply = code:u8  what follows it in the table below

@@ -1,11 +1,12 @@
 /**
- * Rows in blocks, as the file of the state has them: what a checkpoint has encoded is copied as a whole from then on.
+ * Encodes state rows in blocks, which are later copied to the state file without decoding.
  *
  * ```
  * block = (row - the one before:varint  size:varint  bytes) …       by ascending id; size 0: the row is removed
  * ```
- * A buffer or an object for each row would cost more memory than the locks: kept until the checkpoint is durable, they
- * grow old, and are garbage that only a full collection finds.
+ *
+ * Blocks avoid one buffer per row. Those buffers would use more memory than the locks themselves, and would
+ * live long enough to need a full garbage collection.
  */
 import type { ByteWriter } from "../base/bytes.ts";
 import { ByteReader } from "../base/bytes.ts";

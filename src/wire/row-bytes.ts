@@ -1,4 +1,4 @@
-/** The fields of a state row as bytes, see `machine/row-fields.ts`. */
+/** Encodes and decodes the fields of a state row; see `machine/row-fields.ts`. */
 import { assert } from "../base/assert.ts";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import type { NodeId } from "../base/ids.ts";

@@ -1,5 +1,5 @@
 /**
- * The checkpointed state as bytes: one value per row and one for the group-wide part.
+ * Encodes and decodes checkpoints: one value per row, and one for the group's metadata.
  *
  * ```
  * row     = kind:u8 (its place in `ROW_FORMATS`, from 1)  its fields  check:u32
@@ -19,10 +19,9 @@
  * member  = id:u8  voter:u8 (0 or 1)  address:text
  * deadlock = atMs:number  db:u8  key:text  cycle:texts
  * ```
- * The primitives are those of `base/bytes.ts`; each check is the CRC-32C of what precedes it. The
- * bytes must be readable for ever: a changed row gets a new kind, a changed meta a new version. Version 1 of the meta
- * is that of a node alone; it has no members, and nobody's proposals have names. Version 2 knows no
- * deadlocks. Version 3 has level 0 and version 4 level 1, which they are still written for.
+ * `base/bytes.ts` defines the primitives, and each `check` is the CRC-32C of the preceding bytes. This format must
+ * stay readable forever, so a changed row needs a new kind and changed metadata needs a new version. Metadata
+ * version 1 is for single nodes. Versions 3 and 4 are still written at feature levels 0 and 1.
  */
 import { assert } from "../base/assert.ts";
 import type { ByteWriter } from "../base/bytes.ts";

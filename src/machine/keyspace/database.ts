@@ -1,4 +1,4 @@
-/** One of the databases, the part of it that belongs to one group. */
+/** One group's share of one Redis database. */
 import type { SlotRange } from "../../base/hash-slot.ts";
 import { isInRange } from "../../base/hash-slot.ts";
 import { Heap } from "../../base/heap.ts";

@@ -1,19 +1,15 @@
 /**
- * Redis's glob patterns, as Redis 7.2 reads them.
+ * Glob pattern matching, compatible with Redis 7.2.
  *
- *     *        any bytes, also none        [abc]  one of them       [^abc]  none of them
- *     ?        one byte                    [a-z]  a range, either way round
- *     \x       x itself, also in a class   [abc   without its `]` ends with the pattern
+ *     *        any number of bytes         [abc]  one of these bytes    [^abc]  any other byte
+ *     ?        one byte                    [a-z]  a range, in either order
+ *     \x       a literal x                 [abc   an unclosed class ends with the pattern
  *
- * Bytes are unsigned, so `[a-\xff]` means what it says. (In Redis that depends on the processor: where
- * C's `char` is signed, as on x86, such a range runs the other way round.)
+ * Bytes compare as unsigned; in Redis, that depends on the platform. As in Redis, only `*` and the empty
+ * pattern match the empty string.
  *
- * One oddity is kept: no pattern but `*` alone and the empty one matches the empty string, since
- * Redis looks at the pattern only while bytes are left.
- *
- * After a mismatch only the youngest `*` takes one byte more: what an older one could reach, the
- * youngest reaches as well. So the work is at most pattern × text, with any number of stars, where
- * the textbook recursion is exponential.
+ * After a mismatch, the matcher backtracks only to the most recent `*`. The running time is therefore at most
+ * the pattern length times the text length, instead of exponential.
  */
 import type { WorkCounter } from "./work-counter.ts";
 

@@ -1,4 +1,4 @@
-/** The value of a hash: fields in the order in which they came. */
+/** The hash data type. Fields are kept in insertion order. */
 import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 

@@ -1,4 +1,4 @@
-/** Numbers in values, as Redis reads them: 64-bit signed, in the one canonical decimal form. */
+/** Parses and adds integer values as Redis does: signed 64-bit, in canonical decimal form only. */
 
 const INT64_MIN = -(2n ** 63n);
 const INT64_MAX = 2n ** 63n - 1n;

@@ -1,4 +1,4 @@
-/** One key with its value: in memory the lock itself. */
+/** A key with its value and expiry. For a simple lock, this object is the entire lock. */
 import { present } from "../../base/assert.ts";
 import type { HeapItem } from "../../base/heap.ts";
 import { NOT_IN_HEAP } from "../../base/heap.ts";

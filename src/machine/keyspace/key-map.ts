@@ -1,14 +1,14 @@
 /**
- * A map from keys to items that never stops for long to grow, and makes no garbage as keys come and go.
+ * A hash map from keys to items that grows without long pauses and produces little garbage.
  *
- * A JavaScript Map rehashes as a whole, 74 ms at a million keys, and does so again whenever as many keys have come
- * and gone, see `base/sequence-map.ts`. A search in it reads each key that it passes, which is a cache miss each. Here
- * the keys are split into parts that grow by themselves, each a table with linear probing:
+ * A JavaScript `Map` rehashes all keys at once, which takes 74 ms at a million keys and recurs under high
+ * turnover (see `base/sequence-map.ts`). This map is split into shards that grow independently. Each shard
+ * uses linear probing:
  *
- *     table    hash entry │ 0 · │ hash entry │ …      numbers alone: small, and nothing for the collector
- *     entries  key value │ key value │ …             in the order in which they came; gaps are filled first
+ *     table    hash entry │ 0 · │ hash entry │ …      only numbers, so the garbage collector skips it
+ *     entries  key value │ key value │ …             freed positions are reused first
  *
- * Nothing reads the order of keys here, so replicas may hash differently.
+ * No code depends on the order of keys in this map, so replicas may use different hash seeds.
  */
 
 /** A million keys give parts of 16,000, which grow within a millisecond or two. */

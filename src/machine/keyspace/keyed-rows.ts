@@ -1,6 +1,8 @@
 /**
- * Rows with keys, which can be found by hash slot as well. The index for that costs a checksum for each row that comes
- * or goes, so it is made when it is first asked for, or in portions before. It is not part of the state.
+ * A list of keyed rows that can also be searched by hash slot.
+ *
+ * The slot index costs a CRC for every insertion and removal, so it is built only when needed. It is not
+ * replicated.
  */
 import { HASH_SLOTS, hashSlot } from "../../base/hash-slot.ts";
 import type { HashSlot } from "../../base/ids.ts";

@@ -1,7 +1,8 @@
 /**
- * Rows of flushed databases that still lie on disk. They are below their database's watermark, so a
- * restart ignores them; they are cleared away in portions, since one transaction that removes a
- * million rows would stall every group of the node.
+ * Tracks rows of flushed databases that are still on disk.
+ *
+ * Recovery ignores these rows because their IDs are below the database's flush watermark. They are deleted in
+ * batches, because deleting a million rows in one transaction would stall every group on the node.
  */
 import { lockOf } from "../locks/lock-facts.ts";
 import type { RowLedger } from "../row-ledger.ts";

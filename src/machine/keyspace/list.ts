@@ -1,4 +1,4 @@
-/** The value of a list. */
+/** The list data type. */
 import { ChunkedList } from "../../base/chunked-list.ts";
 import { ELEMENT_OVERHEAD_BYTES, LIST_SCANNED_MAX } from "../../base/limits.ts";
 import type { ErrorReply } from "../../base/reply.ts";

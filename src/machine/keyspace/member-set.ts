@@ -1,4 +1,4 @@
-/** The value of a set: members in the order in which they came. */
+/** The set data type. Members are kept in insertion order. */
 import { ChunkedList } from "../../base/chunked-list.ts";
 import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { Content, ContentChange } from "./value-type.ts";

@@ -1,7 +1,4 @@
-/**
- * Something for each database, made when it is first asked for. Most of the databases that tenants may have are never
- * used, and what is asked of all of them is asked with nearly every write.
- */
+/** Holds one lazily created value per database, so that iteration skips the many databases that are never used. */
 import { assert } from "../../base/assert.ts";
 import { STATE_DATABASES } from "../../base/limits.ts";
 

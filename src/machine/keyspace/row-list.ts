@@ -1,13 +1,12 @@
 /**
- * Items in order of row id, for walks that stop and go on later.
+ * A list of items ordered by row ID, which supports resumable iteration.
  *
  *     firsts:   1          130         412            lower bounds of the chunks, ascending
  *     chunks:  [1 2 5 …]  [130 131 …] [412 413 …]     up to CHUNK items each, ascending
  *
- * A cursor is a row id; going on after it is two binary searches, whatever was deleted in between,
- * so SCAN keeps no state between its steps and any replica can take the next one. New items have the
- * highest id and go to the end; a deletion moves at most a chunk. A Map in insertion order could
- * neither resume in the middle nor take back an item in its old place.
+ * A cursor is a row ID. Resuming after it takes two binary searches, even if items were deleted in between,
+ * so SCAN needs no server-side state. New items have the highest ID and are appended. A `Map` could neither
+ * resume from a cursor nor restore a deleted item to its old position after a rollback.
  */
 import { assert } from "../../base/assert.ts";
 

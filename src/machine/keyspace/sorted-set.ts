@@ -1,4 +1,4 @@
-/** The value of a sorted set: members by score, those of one score by their bytes. */
+/** The sorted set data type. Members are ordered by score, and then by their bytes. */
 import { ChunkedList } from "../../base/chunked-list.ts";
 import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { Content, ContentChange } from "./value-type.ts";

@@ -1,8 +1,8 @@
 /**
- * The journal that brings the keyspace back to where a script began.
+ * The undo journal, which rolls back the keyspace changes of a script or transaction.
  *
- * Records are read backwards. They refer to the items themselves, which keep their identity when
- * they leave the keyspace, so a record is small and undoing a FLUSHALL costs as little as doing it.
+ * Records are undone in reverse order. They reference removed items instead of copying them, so even undoing
+ * FLUSHALL is cheap.
  */
 import type { Millis } from "../../base/ids.ts";
 import type { Database } from "./database.ts";

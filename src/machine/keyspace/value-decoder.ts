@@ -1,4 +1,4 @@
-/** The types of values that are no strings. */
+/** The registry of non-string data types. */
 import type { Content } from "./value-type.ts";
 import { Hash } from "./hash.ts";
 import { List } from "./list.ts";

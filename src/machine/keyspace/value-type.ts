@@ -1,6 +1,8 @@
 /**
- * Values that are no strings. A type is a plug-in of the keyspace: a class that is a {@link Content}, and its line in
- * `value-decoder.ts`. Its commands change it through `content-commands.ts`.
+ * The interface of non-string data types.
+ *
+ * A data type is a class that implements {@link Content} and is listed in `value-decoder.ts`. Its commands
+ * modify it through `content-commands.ts`.
  */
 import type { KeyEventKind } from "./key-events.ts";
 
