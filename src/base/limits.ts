@@ -52,8 +52,9 @@ export const UNHURRIED_LOG_BYTES_MAX = 256 * 1024;
 export const LONE_WINDOW_SLOTS = 2;
 
 /**
- * HTTP connections. At the limit, the node picks the tenant with the most connections and closes its least recently
- * used one. Users without a tenant share one connection count, and unauthenticated clients share another.
+ * HTTP connections. At the limit, the node closes the longest-idle connection of the client group with the most
+ * connections. Clients are grouped by tenant, with one extra group for users without a tenant and one for
+ * unauthenticated clients.
  */
 export const HTTP_CONNECTIONS_MAX = 1_024;
 
@@ -127,8 +128,8 @@ export const MOVE_PARTS_MAX = 64;
 export const MOVES_KEPT_MAX = 32;
 
 /**
- * Undeclared keys (not in `KEYS`) that a script accesses in other Paxos groups. Each one makes Paxlock move the
- * script's keys into one group and rerun the script.
+ * Undeclared keys (not in `KEYS`) that a script accesses in other Paxos groups. Each undeclared key makes Paxlock move
+ * the script's keys into one group and rerun the script.
  */
 export const SCRIPT_RERUNS_MAX = 16;
 
@@ -322,7 +323,7 @@ export const FIRST_TENANT_DATABASE = TENANTS_DATABASE + 1;
  */
 export const TENANTS_MAX = 200;
 
-/** Length of a tenant name. Tenant names appear in error messages. */
+/** Length of a tenant name. Names must be short enough to quote in error messages. */
 export const TENANT_NAME_BYTES_MAX = 64;
 
 /** Highest value of a tenant limit. Sums of larger values might not be exact in JavaScript. */
@@ -360,8 +361,8 @@ export const TENANT_PACE_FACTOR = 2;
 export const TENANT_PACE_EXTRA = 2_000;
 
 /**
- * Lua instructions per extra request. Every 1,000 instructions count as one more request against a tenant's rate limit,
- * because they take as much CPU time.
+ * Lua instructions per extra request. Every 1,000 instructions count as one more request against a tenant's rate limit.
+ * That is about the CPU cost of a simple request.
  */
 export const TENANT_REQUEST_STEPS = 1_000;
 
@@ -373,8 +374,8 @@ export const TENANT_REQUEST_MS_MAX = 2_000;
 
 /**
  * Lua instructions per request for a rate-limited tenant. Long requests delay other tenants. The limit is 2,000 × the
- * tenant's `RATE` ÷ the number of groups, but at least 1,000,000 and at most 5,000,000. Allocating or returning four
- * bytes counts as one instruction.
+ * tenant's `RATE` ÷ the number of groups, but at least 1,000,000 and at most 5,000,000. Every four bytes that a script
+ * allocates or returns count as one more instruction.
  *
  * This is about 10 ms, or thousands of commands in a script.
  */
@@ -387,8 +388,8 @@ export const TENANT_REQUEST_STEPS_LEAST = 1_000_000;
 export const TENANT_FREE_STEPS = 2_000;
 
 /**
- * Burst of Lua instructions, per group. A tenant may exceed its rate limit by 500,000 instructions, a few milliseconds
- * of CPU time. A tenant that exceeds this allowance is throttled: its scripts, transactions, scans and reads receive
+ * Burst of Lua instructions, per group. A tenant's scripts may briefly run 500,000 instructions (a few milliseconds)
+ * more than its rate limit allows. After a longer burst, the tenant's scripts, transactions, scans and reads fail with
  * `QUOTA`.
  */
 export const TENANT_BURST_STEPS = 500_000;
@@ -592,10 +593,10 @@ export const LOCK_WATCH_MS_DEFAULT = 30_000;
 /** Highest PRIORITY. The lowest is 0. */
 export const LOCK_PRIORITY_MAX = 9;
 
-/** Permits of a semaphore. Each permit can add a holder that `LOCK.INFO` must list. */
+/** Permits of a semaphore. More permits allow more holders, which slows down `LOCK.INFO`. */
 export const LOCK_PERMITS_MAX = 65_536;
 
-/** Keys in `LOCK.ACQUIREALL`. One atomic operation must grant all the requested locks. */
+/** Keys in `LOCK.ACQUIREALL`. All the locks are granted in one atomic step, which must stay short. */
 export const LOCK_KEYS_MAX = 1_024;
 
 /**
@@ -652,8 +653,8 @@ export const LOST_SESSION_KEPT_MS = 3_600_000;
 
 /**
  * Records of ended client sessions, per group. Paxlock remembers ended sessions so that `LOCK.SESSION RESUME` can tell
- * a reconnecting client that it lost locks. Session records are kept for up to an hour, and use at most a quarter of
- * the group's memory.
+ * a reconnecting client that it lost locks. The limit covers several failed nodes. Session records are kept for up to
+ * an hour, and use at most a quarter of the group's memory.
  */
 export const LOST_SESSIONS_MAX = 50_000;
 
@@ -906,7 +907,7 @@ export const REQUEST_BULK_BYTES_MAX = 512 * 1024 * 1024;
  */
 export const TRANSACTION_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Memory for one connection's `WATCH` keys. `EXEC` writes the watched keys' names to the replicated log. */
+/** Memory for one connection's `WATCH` keys. `EXEC` must replicate the name of every watched key. */
 export const WATCHED_BYTES_MAX = 1024 * 1024;
 
 /**
@@ -982,8 +983,8 @@ export const SCRIPT_STEPS_MAX = 5_000_000;
 export const SCRIPT_COMMAND_STEPS = 100;
 
 /**
- * Total memory that a script allocates. A script that keeps copying large strings would block the node. A script may
- * also hold at most 12 MB at once.
+ * Total memory that a script allocates. A script that keeps copying large strings would block the node. A script's live
+ * data is also limited to 12 MB.
  *
  * Copying takes few instructions, so steps do not limit it.
  */

@@ -48,7 +48,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "NOPERM",
     meaning:
-      "The user lacks permission for the command, key or channel. A blocked command also ends with this error if its user loses the permission.",
+      "The user lacks permission for the command, key or channel. A blocked command fails with NOPERM if its permission is revoked while it waits.",
     retry: "after-change",
     advice: "Find the denial in ACL LOG, and grant the permission with ACL SETUSER.",
   },

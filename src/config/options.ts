@@ -237,7 +237,7 @@ export const OPTIONS = [
       "TCP port for Redlock clients. Each node serves a separate replicated database on this port, so Redlock clients see independent Redis servers. Configure clients with every node's Redlock address.",
     zero: "disabled",
     danger:
-      "Nodes whose IDs differ by a multiple of 16 share one Redlock database. A lock on this port does not exclude the same key on other ports.",
+      "There are only 16 Redlock databases, so nodes whose IDs differ by a multiple of 16 share one. Keys on this port are separate from keys on the main port.",
   },
   {
     name: "sentinel-port",
@@ -488,7 +488,7 @@ export const OPTIONS = [
     default: "no",
     choices: ["yes", "no", "optional"],
     meaning:
-      "Whether HTTPS clients must present a certificate signed by tls-ca-cert-file. The value optional works as in tls-auth-clients.",
+      "Whether HTTPS clients must present a certificate signed by tls-ca-cert-file. The value optional verifies a certificate only if the client sends one.",
     zero: null,
     danger: "If set to yes, even health probes and browsers need certificates.",
   },
@@ -500,7 +500,7 @@ export const OPTIONS = [
     placeholder: "host",
     default: "",
     meaning: "Host name or IP address advertised to Sentinel and Cluster clients.",
-    zero: "empty: this node's host in --peers; a standalone node advertises the address that the client connected to",
+    zero: "empty: this node's host in --peers. A standalone node advertises the address that the client connected to",
     danger: "Clients must be able to reach this host.",
   },
   announcedPort("port", "Sentinel replies"),
@@ -652,10 +652,10 @@ export const OPTIONS = [
     min: 0,
     max: 600_000,
     meaning:
-      "Before starting a new cluster, an empty node waits this long in case an existing cluster contacts it. The wait drops to a third if every peer confirms that the node is new.",
+      "Before starting a new cluster, an empty node waits this long in case an existing cluster contacts it. If every peer confirms that this node is new, the node waits only a third as long.",
     zero: "skip the wait, but still ask the nodes in --peers whether a cluster exists",
     danger:
-      "If the wait is too short (for example, shorter than DNS caching), a node that lost its data may start a second cluster.",
+      "If the wait is too short, a node that lost its data may start a second cluster before its peers reach it. Allow for DNS caching.",
   },
   {
     name: "peer-bind",
@@ -675,7 +675,7 @@ export const OPTIONS = [
     placeholder: "file",
     default: "",
     meaning:
-      "PEM or DER file with the certificate chain for mutual TLS between nodes. The certificate must name this node's host as written in --peers. Its extended key usage must include serverAuth and clientAuth. If you replace the file, new connections use it without a restart.",
+      "PEM or DER file with the certificate chain for mutual TLS between nodes. The certificate must name this node's host as written in --peers. The certificate's extended key usage must include serverAuth and clientAuth. If you replace the file, new connections use it without a restart.",
     zero: "empty: no TLS between nodes",
     danger:
       "Enable peer TLS on all nodes at the same time. Nodes cannot reconnect to each other once the certificate expires.",
@@ -758,7 +758,7 @@ export const OPTIONS = [
       "How often a leader sends heartbeats, which renew its lease. Choose an interval of a few network round trips.",
     zero: null,
     danger:
-      "The interval must be at most a third of leader-lease, so that the lease survives two lost heartbeats. Short intervals cost CPU time in every group.",
+      "The interval must be at most a third of leader-lease, so that the lease survives two lost heartbeats. Shorter intervals use more CPU, especially with many Paxos groups.",
   },
   {
     name: "election-timeout",
@@ -799,9 +799,9 @@ export const OPTIONS = [
     min: MB,
     max: 4 * GB,
     meaning:
-      "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. An empty queue accepts one message of any size.",
+      "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. A message larger than this limit is still sent if the queue is empty.",
     zero: null,
-    danger: "A higher limit costs memory whenever a peer stops reading.",
+    danger: "A larger queue uses more memory when a peer stalls.",
   },
   {
     name: "requirepass",
@@ -845,7 +845,7 @@ export const OPTIONS = [
     default: true,
     meaning: "Rejects clients from other machines while no password is set.",
     zero: null,
-    danger: "If you disable it and set no password, anyone can acquire and release locks.",
+    danger: "Without protected mode or a password, anyone can acquire and release locks.",
   },
   {
     name: "http-allowed-hosts",

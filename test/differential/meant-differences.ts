@@ -116,7 +116,7 @@ const NEWER: readonly MeantDifference[] = [
 /** Features that Paxlock omits or limits. */
 const NARROWER: readonly MeantDifference[] = [
   {
-    title: "`EXEC` does not abort if a missing watched key is created and then deleted.",
+    title: "`WATCH` on a nonexistent key does not notice if the key is created and deleted again.",
     reason:
       "`WATCH` detects changes by comparing version numbers, and a missing key has no version.",
     applies: (pair) => isCalled(pair, "exec") && /^(\*-1|_)\r\n$/.test(pair.theirs),
@@ -139,7 +139,7 @@ const NARROWER: readonly MeantDifference[] = [
   {
     title: "`ACL SETUSER` rejects selectors and the names of module commands.",
     reason:
-      "Instead of an ACL selector, create a second user. Paxlock has no modules, so it treats module commands as typos.",
+      "Instead of an ACL selector, create a second user. Paxlock has no modules, so it rejects their commands as unknown.",
     applies: (pair) =>
       isCalled(pair, "acl", "setuser") &&
       /^-ERR .*(selectors are not supported|Unknown command)/.test(pair.ours),
@@ -184,7 +184,7 @@ const NARROWER: readonly MeantDifference[] = [
     title:
       "A write that changes neither a string's value nor its expiry does not invalidate client-side caches.",
     reason:
-      "The rueidislock library rewrites its lock after every invalidation, and would loop forever if that write caused another.",
+      "Otherwise the rueidislock library would loop forever, because it rewrites its lock after every invalidation.",
     applies: NEVER,
     example: [],
   },
