@@ -25,6 +25,7 @@ import {
   set,
   stringLength,
 } from "./keyspace/string-operations.ts";
+import { confirm } from "./legacy/confirm.ts";
 import { acquire, acquireAll } from "./locks/acquire.ts";
 import { lockDeadlocks, lockEdges } from "./locks/edges.ts";
 import { listLocks } from "./locks/lock-list.ts";
@@ -36,7 +37,7 @@ import {
   lockState,
   lockToken,
 } from "./locks/lock-view.ts";
-import { breakLock, confirm, release, renew, setOptions, withdraw } from "./locks/release.ts";
+import { breakLock, release, renew, setOptions, withdraw } from "./locks/release.ts";
 import { nodeLost, sessionAttach, detachSession } from "./locks/sessions.ts";
 import { ticket } from "./locks/tickets.ts";
 import { beginDeadlockSearch, refuseVictim } from "./locks/deadlock-victim.ts";

@@ -43,6 +43,7 @@ import { KeyEvents } from "./keyspace/key-events.ts";
 import type { KeyListener } from "./keyspace/key-listener.ts";
 import { Keyspace } from "./keyspace/keyspace.ts";
 import { fenceVotes } from "./keyspace/redlock-votes.ts";
+import { strandedHolds } from "./legacy/provisional-holds.ts";
 import { executeCommand, handOutElements } from "./locks/elements.ts";
 import { expireDue } from "./locks/expiry.ts";
 import type {
@@ -55,7 +56,6 @@ import { LockRestore } from "./locks/lock-restore.ts";
 import type { OwnerVisitor, WaiterVisitor } from "./locks/wait-parties.ts";
 import { visitFronts, visitWaiting } from "./locks/wait-parties.ts";
 import { digestLocks, markOfRecord, toRecordRow } from "./locks/lock-rows.ts";
-import { leftBehind } from "./locks/sessions.ts";
 import { grantWaiters } from "./locks/grant-waiters.ts";
 import { findTicket, findTicketOperation } from "./locks/tickets.ts";
 import { GUARD, isMisrouted, isOverAllKeys, unguarded } from "./moves/guard.ts";
@@ -481,7 +481,7 @@ export class Machine {
   sessionViews(): Iterable<SessionView> {
     const views: SessionView[] = [];
     this.#keyspace.locks.sessions.rows.visitAfter(0, (session) => {
-      for (const { node, boot } of [session, ...leftBehind(session)]) {
+      for (const { node, boot } of [session, ...strandedHolds(session)]) {
         views.push({ session: session.session, node, boot, endsMs: session.deadlineMs });
       }
       return true;

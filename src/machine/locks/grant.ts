@@ -6,8 +6,10 @@ import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { FEATURES } from "../feature-level.ts";
+import { adoptProvisionalHold, supersedeReacquires } from "../legacy/provisional-holds.ts";
 import { isTenantDatabase } from "../namespace.ts";
 import { bytesOf } from "../state-bytes.ts";
+import { lockOf } from "./lock-facts.ts";
 import type { Asker, Acquisition } from "./lock-operation.ts";
 import type { Holder, Lock, Terms } from "./lock-records.ts";
 import { formatToken } from "./format-token.ts";
@@ -32,6 +34,29 @@ export function grantOf(item: Item | null, lock: Lock | null, owner: string): Gr
   }
   const holder = lock.sharedHolders?.get(owner);
   return holder === undefined ? null : { key: item.key, item, holder };
+}
+
+/**
+ * The grant of an owner with this token; an empty one stands for any. Who writes may still name the
+ * token under which it has read, and may not know any other.
+ */
+export function findGrant(
+  keyspace: Keyspace,
+  asked: {
+    readonly db: number;
+    readonly key: string;
+    readonly owner: string;
+    readonly token: string;
+  },
+): Grant | null {
+  const { db, key, owner, token } = asked;
+  const item = keyspace.lookup(db, key);
+  const lock = item === null ? null : lockOf(item);
+  const grant = grantOf(item, lock, owner);
+  if (grant === null || token === "" || tokenOf(grant) === token) return grant;
+  const holder = lock === null ? null : keyspace.locks.holders.suspendedSharedHoldOf(lock);
+  const reading = { ...grant, holder };
+  return holder !== null && tokenOf(reading) === token ? reading : null;
 }
 
 /** The holder with a token and a lease of its own, as one of several has; else its item has them. */
@@ -108,14 +133,9 @@ export function fits(
   return mode === "shared" || lock.used - (own?.permits ?? 0) + permits <= limitOf(lock);
 }
 
-/** See {@link LockTable.leaseEnd}. */
-export function leaseEnd({ locks }: Keyspace, lock: Lock | null, ttlMs: Millis): Millis {
-  return locks.leaseEnd(lock, ttlMs);
-}
-
 /** When a new grant ends by itself; 0 for one that is provisional: its lease begins when it is confirmed. */
 function firstEnd(keyspace: Keyspace, lock: Lock | null, terms: Terms): Millis {
-  return terms.provisional === true ? 0 : leaseEnd(keyspace, lock, terms.ttlMs);
+  return terms.provisional === true ? 0 : keyspace.locks.leaseEnd(lock, terms.ttlMs);
 }
 
 /** True when a lease is longer than the lock's MAXTTL. */
@@ -247,24 +267,27 @@ export function grantAgain(keyspace: Keyspace, told: Grant, terms: Terms): Grant
   const { db, key } = told.item;
   if (terms.provisional === true) {
     const lock = locks.lockFor(db, key);
-    locks.holders.addPendingReacquire(lock, terms);
+    locks.sessions.meet(terms);
+    locks.holders.attach(lock, terms, true);
     locks.touch(lock);
     return told;
   }
   const lock = locks.find(db, key);
   // Scripts ask in nobody's name.
-  if (lock !== null && terms.session !== "") {
-    locks.holders.supersede({ lock, owner: lock.mode === "exclusive" ? "" : terms.owner });
+  if (lock !== null && lock.pendingReacquires !== null && terms.session !== "") {
+    supersedeReacquires(locks, { lock, owner: lock.mode === "exclusive" ? "" : terms.owner });
   }
   return acknowledgeHold(keyspace, told, terms);
 }
 
 /** The owner is told that it has a lock, and by which connection and for how long it goes on. */
-function acknowledgeHold(keyspace: Keyspace, told: Grant, terms: Again): Grant {
+export function acknowledgeHold(keyspace: Keyspace, told: Grant, terms: Again): Grant {
   const { locks } = keyspace;
-  // A provisional hold was never answered: nobody relies on its terms or releases it, so this request sets them.
-  if (told.holder?.provisional === true)
-    return confirmProvisional(keyspace, told, told.holder, terms);
+  if (told.holder?.provisional === true) {
+    adoptProvisionalHold(locks, told.holder, terms);
+    setGrantLease(keyspace, told, locks.leaseEnd(told.holder.lock, terms.ttlMs));
+    return told;
+  }
   if (told.holder !== null) {
     locks.holders.clearRequest(told.holder);
     locks.claimTicket(told.holder);
@@ -278,7 +301,7 @@ function acknowledgeHold(keyspace: Keyspace, told: Grant, terms: Again): Grant {
   holder.delayMs = longerDelay(lock, holder.delayMs, terms.delayMs);
   const counted = { ...grant, holder };
   const deadlineMs = deadlineOfGrant(counted);
-  const wanted = leaseEnd(keyspace, lock, terms.ttlMs);
+  const wanted = keyspace.locks.leaseEnd(lock, terms.ttlMs);
   if (deadlineMs !== 0 && (wanted === 0 || wanted > deadlineMs)) {
     setGrantLease(keyspace, counted, wanted);
   }
@@ -291,48 +314,12 @@ function longerDelay({ options }: Lock, a: Millis, b: Millis): Millis {
   return Math.max(a, b, a === 0 || b === 0 ? options.delayMs : 0);
 }
 
-/** A provisional hold, whose request still waits for other groups, becomes the answer to another request. */
-function confirmProvisional(keyspace: Keyspace, grant: Grant, holder: Holder, terms: Again): Grant {
-  const { holders } = keyspace.locks;
-  holders.clearRequest(holder);
-  holders.change(holder);
-  holder.provisional = false;
-  holder.delayMs = terms.delayMs;
-  holders.handOver(holder, terms);
-  setGrantLease(keyspace, grant, leaseEnd(keyspace, holder.lock, terms.ttlMs));
-  return grant;
-}
-
 /** Fields of a request that matter to an owner that has the lock already. */
 type Again = Asker &
   Pick<Terms, "bind" | "ttlMs" | "reentrant" | "delayMs"> & {
     /** The owner was answered over another connection since, and goes on by that. */
     readonly superseded?: boolean;
   };
-
-/** The request that a pending reacquire stands for is granted everywhere: it takes effect. */
-export function confirmReacquire(
-  keyspace: Keyspace,
-  told: Grant,
-  reacquire: Holder,
-  by: Again,
-): void {
-  const { superseded } = reacquire;
-  keyspace.locks.holders.detach(reacquire);
-  keyspace.locks.touch(reacquire.lock);
-  acknowledgeHold(keyspace, told, { ...by, superseded });
-}
-
-/** A provisional hold becomes final: its lease begins, and only where asked for does it end with its session. */
-export function confirmGrant(keyspace: Keyspace, grant: Grant, ttlMs: Millis): void {
-  const { locks } = keyspace;
-  const { holder } = grant;
-  if (holder?.provisional !== true) return;
-  locks.holders.change(holder);
-  holder.provisional = false;
-  if (!holder.bind) locks.holders.unbind(holder);
-  setGrantLease(keyspace, grant, leaseEnd(keyspace, holder.lock, ttlMs));
-}
 
 /**
  * The last request decides how a single hold ends. With BIND it ends with the connections that were granted it so,
@@ -368,7 +355,7 @@ function takeOver(
   locks.holders.handOver(holder, terms);
   if (!bind && deadlineOfGrant(next) === 0) {
     const lock = locks.lockFor(grant.item.db, grant.key);
-    setGrantLease(keyspace, next, leaseEnd(keyspace, lock, terms.ttlMs));
+    setGrantLease(keyspace, next, keyspace.locks.leaseEnd(lock, terms.ttlMs));
   }
   return next;
 }
@@ -407,6 +394,6 @@ export function downgrade(keyspace: Keyspace, grant: Grant, terms: Terms): Grant
   holder.tokenEpoch = tokenEpoch;
   holder.tokenCounter = tokenCounter;
   holder.sinceMs = sinceMs;
-  locks.holders.setLease(holder, leaseEnd(keyspace, lock, terms.ttlMs));
+  locks.holders.setLease(holder, keyspace.locks.leaseEnd(lock, terms.ttlMs));
   return { key: item.key, item, holder };
 }

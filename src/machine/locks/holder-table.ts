@@ -60,21 +60,11 @@ export class HolderTable {
   }
 
   /** Makes a holder of a lock that is held already, as far as its item goes. */
-  attach(lock: Lock, terms: Terms): Holder {
-    return this.#attach(lock, terms, false);
-  }
-
-  /** Notes beside a hold that its owner asks for the same again, see `Lock.pendingReacquires`. */
-  addPendingReacquire(lock: Lock, terms: Terms): void {
-    this.#sessions.meet(terms);
-    this.#attach(lock, terms, true);
-  }
-
-  #attach(lock: Lock, terms: Terms, reacquire: boolean): Holder {
+  attach(lock: Lock, terms: Terms, reacquire = false): Holder {
     const owner = lock.mode === "exclusive" ? "" : terms.owner;
     const holder = new Holder(this.#ledger.takeNumber(), lock, owner, terms);
     holder.reacquire = reacquire;
-    this.#stand(holder);
+    this.link(holder);
     this.#count(holder);
     this.#ledger.undoable(() => {
       this.#displace(holder);
@@ -93,21 +83,21 @@ export class HolderTable {
     this.#ledger.undoable(() => {
       if (storedMark !== NOT_STORED) this.#rows.unremove();
       if (isReader) holder.lock.suspendedSharedHold = holder;
-      else this.#stand(holder);
+      else this.link(holder);
       this.#count(holder);
     });
   }
 
   /** Puts a holder into its place, by the mode of its lock. */
-  #stand(holder: Holder): void {
+  link(holder: Holder): void {
     const { lock } = holder;
     if (holder.reacquire) lock.pendingReacquires = [...(lock.pendingReacquires ?? []), holder];
     else if (lock.mode === "exclusive") lock.exclusiveHolder = holder;
     else this.join(holder);
   }
 
-  /** Undoes {@link #stand}. */
-  #unstand(holder: Holder): void {
+  /** Undoes {@link link}. */
+  unlink(holder: Holder): void {
     const { lock } = holder;
     if (holder.reacquire) {
       const others = (lock.pendingReacquires ?? []).filter((one) => one !== holder);
@@ -147,7 +137,7 @@ export class HolderTable {
 
   #displace(holder: Holder): void {
     const { lock } = holder;
-    this.#unstand(holder);
+    this.unlink(holder);
     const database = this.#host.database(lock.db);
     database.addBytes(-storedBytes(holder));
     database.clean(holder);
@@ -182,12 +172,6 @@ export class HolderTable {
     for (const reacquire of this.pendingReacquiresOf(holder)) this.detach(reacquire);
   }
 
-  /** The pending reacquire by which an owner goes on when its hold ends by itself; null where that frees the lock. */
-  successorOf(holder: Pick<Holder, "lock" | "owner">): Holder | null {
-    const isHeir = (one: Holder): boolean => !one.isBond && !this.#ledger.isPast(this.endOf(one));
-    return this.pendingReacquiresOf(holder).find(isHeir) ?? null;
-  }
-
   /** The further sessions that a holder is bound to. */
   bondsOf(holder: Pick<Holder, "lock" | "owner">): readonly Holder[] {
     if (holder.lock.pendingReacquires === null) return NONE;
@@ -217,7 +201,7 @@ export class HolderTable {
     if (known !== undefined) this.detach(known);
     const who = { session, node, boot, address, request: 0, owner: holder.owner, data: "" };
     const terms = { ...who, mode: lock.mode, permits, ttlMs: 0, delayMs: 0, reentrant: false };
-    this.#attach(lock, { ...terms, bind: true }, true);
+    this.attach(lock, { ...terms, bind: true }, true);
     // A waiter has its fields from elsewhere: to spread it would lose them.
     const asker = { session: to.session, node: to.node, boot: to.boot, address: to.address };
     this.handOver(holder, { ...asker, request: to.request, bind: true });
@@ -235,40 +219,6 @@ export class HolderTable {
     if (longest === holder) return false;
     this.share(holder, longest);
     return true;
-  }
-
-  /** A pending reacquire takes the place of the hold beside which it stood: provisionally, and so without a lease. */
-  succeed(holder: Holder, part: Pick<Holder, "tokenEpoch" | "tokenCounter" | "sinceMs">): void {
-    this.change(holder);
-    this.#unstand(holder);
-    holder.tokenEpoch = part.tokenEpoch;
-    holder.tokenCounter = part.tokenCounter;
-    holder.sinceMs = part.sinceMs;
-    holder.reacquire = false;
-    holder.provisional = true;
-    holder.superseded = false;
-    this.#stand(holder);
-    this.#ledger.undoable(() => {
-      this.#unstand(holder);
-      holder.reacquire = true;
-      this.#stand(holder);
-    });
-  }
-
-  /** A pending reacquire has waited for other groups: what its owner asked for meanwhile was before it. */
-  markConfirmed(reacquire: Holder): void {
-    if (!reacquire.provisional) return;
-    this.change(reacquire);
-    reacquire.provisional = false;
-  }
-
-  /** The owner was answered with what it has, and goes on by that connection: after those confirmed. */
-  supersede(holder: Pick<Holder, "lock" | "owner">): void {
-    for (const reacquire of this.pendingReacquiresOf(holder)) {
-      if (reacquire.provisional || reacquire.superseded || reacquire.isBond) continue;
-      this.change(reacquire);
-      reacquire.superseded = true;
-    }
   }
 
   /** The shared hold to which a lock's exclusive holder returns; null where it had none, or that has ended. */
@@ -410,7 +360,7 @@ export class HolderTable {
         ? true
         : lock.sharedHolders?.has(holder.owner) === true;
     if (isTaken && !holder.reacquire) return false;
-    this.#stand(holder);
+    this.link(holder);
     this.#count(holder);
     this.#host.database(lock.db).clean(holder);
     return true;

@@ -18,6 +18,7 @@ import type { Item } from "../keyspace/item.ts";
 import { KeyMap } from "../keyspace/key-map.ts";
 import { KeyedRows } from "../keyspace/keyed-rows.ts";
 import { PerDatabase } from "../keyspace/per-database.ts";
+import { promoteSuccessor, successorOf } from "../legacy/provisional-holds.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { NOT_STORED } from "../row-ledger.ts";
 import { HolderTable } from "./holder-table.ts";
@@ -33,9 +34,6 @@ import { hasAlready, nextInLine } from "./next-in-line.ts";
 import { SessionTable } from "./session-table.ts";
 import { TicketTable } from "./ticket-table.ts";
 import { WaiterTable } from "./waiter-table.ts";
-
-/** The item of an exclusive lock has the token. */
-const OF_ITEM = { tokenEpoch: 0, tokenCounter: 0, sinceMs: 0 } as const;
 
 export class LockTable {
   readonly #host: KeyspacePort;
@@ -291,7 +289,7 @@ export class LockTable {
    */
   endItem(item: Item, ending: Ending, reason = ""): boolean {
     const lock = lockOf(item);
-    const reacquire = lock === null ? null : this.holders.successorOf({ lock, owner: "" });
+    const reacquire = lock === null ? null : successorOf(this, { lock, owner: "" });
     const suspendedSharedHold = lock === null ? null : this.holders.suspendedSharedHoldOf(lock);
     if (lock === null || (reacquire === null && suspendedSharedHold === null)) {
       this.#host.remove(item, ending, reason);
@@ -306,7 +304,7 @@ export class LockTable {
       this.holders.detach(exclusiveHolder);
     }
     if (reacquire !== null) {
-      this.holders.succeed(reacquire, OF_ITEM);
+      promoteSuccessor(this, reacquire);
       this.touch(lock);
       this.#host.rewrite(item, item.value, 0);
       this.notifier.notifyOfHolder("renewed", reacquire);
@@ -334,7 +332,7 @@ export class LockTable {
     const { holders } = this;
     return (
       holders.suspendedSharedHoldOf(lock) !== null ||
-      holders.successorOf({ lock, owner: "" }) !== null
+      successorOf(this, { lock, owner: "" }) !== null
     );
   }
 
@@ -350,12 +348,12 @@ export class LockTable {
       this.endItem(item, ending, reason);
       return;
     }
-    const reacquire = this.holders.successorOf(holder);
+    const reacquire = successorOf(this, holder);
     this.holders.dropBonds(holder);
     this.#endOne(holder, ending, reason);
     this.touch(holder.lock);
     if (reacquire !== null) {
-      this.holders.succeed(reacquire, holder);
+      promoteSuccessor(this, reacquire, holder);
       this.notifier.notifyOfHolder("renewed", reacquire);
     } else if (holder.lock.sharedHolders === null) {
       this.#host.remove(item, ending, reason);

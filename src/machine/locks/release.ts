@@ -5,27 +5,21 @@ import { LOCK_RECORD_OVERHEAD_BYTES } from "../../base/limits.ts";
 import { ENDLESS_RENEWAL, leaseTooLong, WRONG_TYPE } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
+import { confirmIfProvisional } from "../legacy/confirm.ts";
 import type { CommandOperation } from "../operation.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
-import { reentryError } from "./reentry.ts";
 import type { Grant } from "./grant.ts";
 import {
-  confirmGrant,
   deadlineOfGrant,
-  confirmReacquire,
-  grantOf,
+  findGrant,
   isTooLong,
-  tenantLeaseRefusal,
-  leaseEnd,
-  leastRemaining,
   remainingOf,
   setGrantLease,
+  tenantLeaseRefusal,
   tokenOf,
 } from "./grant.ts";
 import type {
-  Asker,
   LockBreakOperation,
-  LockConfirmOperation,
   LockReleaseOperation,
   LockRenewOperation,
   LockSetOptionsOperation,
@@ -33,29 +27,6 @@ import type {
 } from "./lock-operation.ts";
 import type { Holder } from "./lock-records.ts";
 import { inOrder, lockOf } from "./lock-facts.ts";
-
-/**
- * The grant of an owner with this token; an empty one stands for any. Who writes may still name the
- * token under which it has read, and may not know any other.
- */
-function find(
-  keyspace: Keyspace,
-  asked: {
-    readonly db: number;
-    readonly key: string;
-    readonly owner: string;
-    readonly token: string;
-  },
-): Grant | null {
-  const { db, key, owner, token } = asked;
-  const item = keyspace.lookup(db, key);
-  const lock = item === null ? null : lockOf(item);
-  const grant = grantOf(item, lock, owner);
-  if (grant === null || token === "" || tokenOf(grant) === token) return grant;
-  const holder = lock === null ? null : keyspace.locks.holders.suspendedSharedHoldOf(lock);
-  const reading = { ...grant, holder };
-  return holder !== null && tokenOf(reading) === token ? reading : null;
-}
 
 /** Ends a grant that its owner, or someone on its behalf, lets go of. */
 export function giveBack(keyspace: Keyspace, { item, holder }: Grant): void {
@@ -70,7 +41,7 @@ export function giveBack(keyspace: Keyspace, { item, holder }: Grant): void {
 
 /** LOCK.RELEASE. */
 export function release(keyspace: Keyspace, operation: LockReleaseOperation): Reply {
-  const grant = find(keyspace, operation);
+  const grant = findGrant(keyspace, operation);
   if (grant === null) return 0;
   const { holder } = grant;
   if (holder !== null && holder.holds > 1 && !operation.all) {
@@ -85,7 +56,7 @@ export function release(keyspace: Keyspace, operation: LockReleaseOperation): Re
 /** LOCK.RENEW. */
 export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply {
   const { ttlMs } = operation;
-  const grant = find(keyspace, operation);
+  const grant = findGrant(keyspace, operation);
   if (grant === null) return null;
   const { item, holder } = grant;
   const lock = lockOf(item);
@@ -93,7 +64,7 @@ export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply 
   if (isTooLong(lock, ttlMs)) return leaseTooLong(ttlMs, lock?.options.maxTtlMs ?? 0);
   const refusal = tenantLeaseRefusal(keyspace, operation);
   if (refusal !== null) return refusal;
-  const wanted = leaseEnd(keyspace, lock, ttlMs);
+  const wanted = keyspace.locks.leaseEnd(lock, ttlMs);
   const before = deadlineOfGrant(grant);
   // A renewal of one of several holds takes nothing from the others.
   const isShorter = wanted !== 0 && (before === 0 || wanted < before);
@@ -112,76 +83,13 @@ export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply 
   if (holder === null) keyspace.locks.notifier.notifyOfItem("renewed", item, "");
   else {
     keyspace.locks.claimTicket(holder);
-    confirmGrant(keyspace, grant, ttlMs);
+    confirmIfProvisional(keyspace, grant, ttlMs);
     // Without a token its client may mean the right to read, and be told that the one to write is gone.
     if (suspendedSharedHold === null || operation.token !== "")
       keyspace.locks.holders.clearRequest(holder);
     keyspace.locks.notifier.notifyOfHolder("renewed", holder);
   }
   return [tokenOf(grant), remainingOf(keyspace, grant)];
-}
-
-/** The other groups have granted their keys as well. */
-export function confirm(keyspace: Keyspace, operation: LockConfirmOperation): Reply {
-  const { keys, last, ttlMs } = operation;
-  const parts = keys.map((_, index) => partOf(keyspace, operation, index));
-  const isWhole = parts.every((part) => part?.refused === false);
-  if (!isWhole && !last) return 0;
-  const grants: Grant[] = [];
-  let heldBefore = false;
-  for (const part of parts) {
-    if (part === null) continue;
-    const { grant, holder } = part;
-    if (part.refused) {
-      keyspace.locks.endHolder(holder, "released");
-      continue;
-    }
-    grants.push(grant);
-    heldBefore ||= holder.reacquire;
-    if (!holder.reacquire) confirmGrant(keyspace, grant, ttlMs);
-    else if (last)
-      confirmReacquire(keyspace, grant, holder, { ...operation, delayMs: holder.delayMs });
-    else keyspace.locks.holders.markConfirmed(holder);
-  }
-  if (!isWhole) return 0;
-  return heldBefore && !last ? 2 : [leastRemaining(keyspace, grants)];
-}
-
-/** The hold of a request at one of its keys: its grant, or its pending reacquire beside an older one. */
-function partOf(
-  keyspace: Keyspace,
-  operation: LockConfirmOperation,
-  index: number,
-): { readonly grant: Grant; readonly holder: Holder; readonly refused: boolean } | null {
-  const { db, keys, owner, tokens } = operation;
-  // No token is empty, so a missing one matches nothing.
-  const token = tokens[index] ?? "none";
-  const grant = find(keyspace, { db, key: keys[index] ?? "", owner, token });
-  const lock = grant === null ? null : lockOf(grant.item);
-  if (grant === null || lock === null) return null;
-  const name = lock.mode === "exclusive" ? "" : owner;
-  const pendingReacquires = keyspace.locks.holders.pendingReacquiresOf({ lock, owner: name });
-  const holder = [grant.holder, ...pendingReacquires].find(
-    (one) => one !== null && isOf(one, operation),
-  );
-  if (holder === undefined || holder === null) return null;
-  // The owner may have got the lock otherwise since, so that one more hold does not go with it.
-  const { permits, session } = holder;
-  const { reentrant, bind } = operation;
-  const further = { mode: lock.mode, permits, session, reentrant, bind, all: true };
-  const refused = holder.reacquire && reentryError(keyspace, grant, further) !== null;
-  return { grant, holder, refused };
-}
-
-/** True when a request, and no other since, was answered with what a holder has. */
-function isOf({ session, node, boot, request }: Holder, asker: Asker): boolean {
-  return (
-    request !== 0 &&
-    request === asker.request &&
-    session === asker.session &&
-    node === asker.node &&
-    boot === asker.boot
-  );
 }
 
 /** LOCK.SETOPTIONS. */

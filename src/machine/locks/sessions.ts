@@ -10,6 +10,7 @@ import { present } from "../../base/assert.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
+import { strandedHolds } from "../legacy/provisional-holds.ts";
 import type {
   LockNodeLostOperation,
   LockSessionAttachOperation,
@@ -118,7 +119,7 @@ export function nodeLost(keyspace: Keyspace, operation: LockNodeLostOperation): 
   const isLost = (one: Home): boolean => one.node === node && one.boot <= boot;
   const sessions = keyspace.locks.sessions.all();
   for (const session of sessions) keyspace.locks.sessions.leave(session, isLost);
-  const left = sessions.filter((one) => !isLost(one)).flatMap((one) => leftBehind(one));
+  const left = sessions.filter((one) => !isLost(one)).flatMap((one) => strandedHolds(one));
   const gathered = left.filter(isLost);
   // Pending reacquires end first: they must not succeed a hold that ends with its session.
   free(
@@ -137,19 +138,6 @@ export function nodeLost(keyspace: Keyspace, operation: LockNodeLostOperation): 
     gathered.filter(({ reacquire }) => !reacquire),
   );
   return count;
-}
-
-/**
- * Provisional grants of a session for requests of a node at which it is no more, or of another
- * start of it: the client has gone on elsewhere, so its session says nothing of whether they will be confirmed.
- */
-export function leftBehind(session: Session): Holder[] {
-  const left: Holder[] = [];
-  for (let holder = session.holders; holder !== null; holder = holder.next) {
-    if (holder.isBond || (!holder.provisional && !holder.reacquire)) continue;
-    if (!session.isAt(holder)) left.push(holder);
-  }
-  return left;
 }
 
 function startSessionGrace(keyspace: Keyspace, session: Session, graceMs: Millis): void {
