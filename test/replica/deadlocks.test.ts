@@ -64,6 +64,17 @@ function holdEdges(
   return held;
 }
 
+/** Makes a node's queries of a group asynchronous. Calling an element of the result delivers one query's result. */
+function delayQueries(node: TestNode, id: GroupId): (() => void)[] {
+  const group = node.group(id);
+  const query = group.query.bind(group);
+  const delayed: (() => void)[] = [];
+  group.query = (name, args, done) => {
+    query(name, args, (result) => delayed.push(() => done(result)));
+  };
+  return delayed;
+}
+
 /** Counts the looks of a node while somebody waits in a group; each takes `costMs` of its time. */
 function countLooks(world: ClusterWorld, group: GroupId, costMs = 0): { count: number } {
   const { machine } = world.leader(group).group(group);
@@ -381,6 +392,38 @@ suite("replica/deadlocks", (test) => {
 
     assert.is(first?.told, "-");
     assert.is(second?.told, "-", "nobody waits for it");
+  });
+
+  test("a cycle is broken once when the results of queries arrive late", () => {
+    const world = ClusterWorld.ready(STEADY);
+    world.pass(1_000);
+    const delayed = world.nodes.flatMap((node) => [delayQueries(node, 1), delayQueries(node, 2)]);
+    const keys = ["0a", "1b", "2c"];
+    const answers = closeCircle(world, cycle(world, keys), keys);
+
+    for (let round = 0; round < 20; round += 1) {
+      world.pass(100);
+      for (const deliver of delayed.flatMap((results) => results.splice(0))) deliver();
+    }
+
+    assert.equal(
+      answers.map(({ told }) => told),
+      ["-", "-", "DEADLOCK"],
+    );
+  });
+
+  test("a group that answers no query does not hide the cycles of other groups", () => {
+    const world = ClusterWorld.ready(STEADY);
+    world.pass(1_000);
+    for (const node of world.nodes) delayQueries(node, 1);
+    const one = ["0a", "1b"];
+    const two = ["0d", "2e"];
+    const hidden = closeCircle(world, cycle(world, one), one);
+    const answers = closeCircle(world, cycle(world, two), two);
+
+    world.until("a victim", () => victims(answers) === 1, 1_500);
+
+    assert.is(victims(hidden), 0);
   });
 
   test("an answer that never comes holds up neither its own cycle nor another one", () => {
