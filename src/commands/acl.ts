@@ -20,11 +20,11 @@ import type { Catalog } from "./command.ts";
 import { categoriesOf } from "./command-info.ts";
 import * as errors from "./error-replies.ts";
 import type { GroupPlan, Plan } from "./plan.ts";
-import { answer, help } from "./plans.ts";
+import { answer } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS } from "./spec.ts";
+import { CONTAINER, helpSubcommand } from "./spec.ts";
 import { isForTenants } from "./tenant-access.ts";
 
 const LOG_COUNT_DEFAULT = 10;
@@ -290,8 +290,6 @@ const HELP_LINES = [
 ];
 
 const shape = {
-  categories: [],
-  keys: NO_KEYS,
   group: "server",
   since: "6.0.0",
   level: FEATURES.users,
@@ -307,11 +305,9 @@ const USER_NAME = { name: "username", type: "string" } as const;
 export function aclSpec(catalog: Catalog): CommandSpec {
   return {
     ...shape,
+    ...CONTAINER,
     name: "acl",
-    arity: -2,
-    flags: [],
     summary: "Commands for users and what they may do",
-    complexity: "Depends on subcommand.",
     subcommands: [
       {
         ...ofAll,
@@ -421,15 +417,7 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         summary: "Returns the user of this connection",
         plan: (_args, session: Session) => answer(session.user),
       },
-      {
-        ...shape,
-        name: "acl|help",
-        arity: 2,
-        flags: ["loading", "stale"],
-        summary: "Prints the subcommands",
-        complexity: "O(1)",
-        plan: () => help("ACL", HELP_LINES),
-      },
+      { ...shape, ...helpSubcommand("acl", HELP_LINES) },
     ],
   };
 }

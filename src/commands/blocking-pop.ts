@@ -25,7 +25,7 @@ import { answer } from "./plans.ts";
 import { parseScore } from "./scores.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { countedKeys, keyAt, KEYS, NO_KEYS, oneOf, token } from "./spec.ts";
+import { countedKeys, keyAt, KEYS, oneOf, token } from "./spec.ts";
 
 const INT64_MAX = 2 ** 63;
 
@@ -149,8 +149,6 @@ function popSpec(name: string, type: "list" | "zset", end: string, summary: stri
     name,
     arity: -3,
     flags: ["write", "noscript", "blocking", ...(isList ? [] : ["fast"])],
-    categories: [isList ? "list" : "sortedset"],
-    keys: [1, -2, 1],
     keySpecs: [{ flags: taken, begin: 1, find: { kind: "range", last: -2, step: 1 } }],
     group: isList ? "list" : "sorted-set",
     summary,
@@ -170,8 +168,6 @@ function manySpec(name: string, type: "list" | "zset", summary: string): Command
     name,
     arity: -5,
     flags: ["write", "blocking", "movablekeys"],
-    categories: [isList ? "list" : "sortedset"],
-    keys: NO_KEYS,
     keySpecs: [countedKeys(2, taken)],
     group: isList ? "list" : "sorted-set",
     summary,
@@ -185,8 +181,6 @@ function manySpec(name: string, type: "list" | "zset", summary: string): Command
 const moveShape = {
   ...shape,
   flags: ["write", "denyoom", "noscript", "blocking"],
-  categories: ["list"],
-  keys: [1, 2, 1],
   keySpecs: [keyAt(1, taken), keyAt(2, ["RW", "insert"])],
   group: "list",
   complexity: "O(1)",

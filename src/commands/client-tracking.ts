@@ -9,7 +9,7 @@ import { answer } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session, TrackingOptions } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS, oneOf, token } from "./spec.ts";
+import { oneOf, token } from "./spec.ts";
 
 type Options = { -readonly [Field in keyof TrackingOptions]: TrackingOptions[Field] } & {
   readonly prefixes: string[];
@@ -134,8 +134,6 @@ function planInfo({ tracking }: Session): Plan {
 
 const shape = {
   flags: ["noscript", "loading", "stale"],
-  categories: ["connection"],
-  keys: NO_KEYS,
   group: "connection",
   complexity: "O(1)",
 } as const;

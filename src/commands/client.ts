@@ -8,11 +8,11 @@ import { isPrintable, nameError, nameLengthError } from "./client-names.ts";
 import { cachingSpec, getredirSpec, trackinginfoSpec, trackingSpec } from "./client-tracking.ts";
 import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";
-import { answer, help } from "./plans.ts";
+import { answer } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS, oneOf, token } from "./spec.ts";
+import { CONTAINER, helpSubcommand, oneOf, token } from "./spec.ts";
 
 function planSetName(args: readonly string[], session: Session): Plan {
   const name = args[2] ?? "";
@@ -111,8 +111,6 @@ const HELP_LINES = [
 
 const shape = {
   flags: ["noscript", "loading", "stale"],
-  categories: ["connection"],
-  keys: NO_KEYS,
   group: "connection",
   complexity: "O(1)",
 } as const;
@@ -124,15 +122,11 @@ const ON_OFF = oneOf("enabled", [token("ON"), token("OFF")]);
 const TYPES = [token("NORMAL"), token("MASTER"), token("REPLICA"), token("PUBSUB")];
 
 export const clientSpec = {
+  ...CONTAINER,
   name: "client",
-  arity: -2,
-  flags: [],
-  categories: [],
-  keys: NO_KEYS,
   group: "connection",
   summary: "Commands for connections",
   since: "2.4.0",
-  complexity: "Depends on subcommand.",
   subcommands: [
     cachingSpec,
     {
@@ -144,15 +138,7 @@ export const clientSpec = {
       plan: (_, session) => answer(session.name === "" ? null : session.name),
     },
     getredirSpec,
-    {
-      ...shape,
-      name: "client|help",
-      arity: 2,
-      flags: ["loading", "stale"],
-      summary: "Prints the subcommands",
-      since: "5.0.0",
-      plan: () => help("CLIENT", HELP_LINES),
-    },
+    { ...shape, ...helpSubcommand("client", HELP_LINES), since: "5.0.0" },
     {
       ...shape,
       name: "client|id",

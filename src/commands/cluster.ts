@@ -18,7 +18,6 @@ import type { ServerPort } from "./server-port.ts";
 import { isCutOff } from "./server-state.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS } from "./spec.ts";
 
 const DISABLED = answer(errors.CLUSTER_DISABLED);
 const DONE = answer(OK);
@@ -143,45 +142,42 @@ function planCluster(args: readonly string[], { door }: Session, server: ServerP
 
 const shape = {
   arity: 1,
-  categories: ["connection"],
-  keys: NO_KEYS,
   group: "cluster",
   since: "3.0.0",
   complexity: "O(1)",
   plan: (_: readonly string[], { door }: Session) => (door === "cluster" ? DONE : DISABLED),
 } as const;
 
-export const clusterSpec = {
-  ...shape,
-  name: "cluster",
-  arity: -2,
-  flags: [],
-  categories: [],
-  summary: "Reports the nodes and their hash slots to clients in cluster mode",
-  arguments: [
-    { name: "subcommand", type: "string" },
-    { name: "arg", type: "string", optional: true, multiple: true },
-  ],
-  plan: planCluster,
-} as const satisfies CommandSpec;
-
-export const readonlySpec = {
-  ...shape,
-  name: "readonly",
-  flags: ["loading", "stale", "fast"],
-  summary: "Allows reads from a replica of a Redis Cluster; here each node serves all",
-} as const satisfies CommandSpec;
-
-export const readwriteSpec = {
-  ...shape,
-  name: "readwrite",
-  flags: ["loading", "stale", "fast"],
-  summary: "Reverses READONLY",
-} as const satisfies CommandSpec;
-
-export const askingSpec = {
-  ...shape,
-  name: "asking",
-  flags: ["fast"],
-  summary: "Follows an ASK redirection of a Redis Cluster; here there is none",
-} as const satisfies CommandSpec;
+export const clusterSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "cluster",
+    arity: -2,
+    flags: [],
+    categories: [],
+    summary: "Reports the nodes and their hash slots to clients in cluster mode",
+    arguments: [
+      { name: "subcommand", type: "string" },
+      { name: "arg", type: "string", optional: true, multiple: true },
+    ],
+    plan: planCluster,
+  },
+  {
+    ...shape,
+    name: "readonly",
+    flags: ["loading", "stale", "fast"],
+    summary: "Allows reads from a replica of a Redis Cluster; here each node serves all",
+  },
+  {
+    ...shape,
+    name: "readwrite",
+    flags: ["loading", "stale", "fast"],
+    summary: "Reverses READONLY",
+  },
+  {
+    ...shape,
+    name: "asking",
+    flags: ["fast"],
+    summary: "Follows an ASK redirection of a Redis Cluster; here there is none",
+  },
+];

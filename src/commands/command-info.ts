@@ -2,10 +2,13 @@
 import type { Reply } from "../base/reply.ts";
 import { status } from "../base/reply.ts";
 import type { ArgumentSpec, KeySpec } from "./metadata.ts";
+import { GROUP_CATEGORIES } from "./metadata.ts";
 import type { CommandSpec } from "./spec.ts";
 
 /** All categories of a command: those of its spec and those that follow from its flags. */
-export function categoriesOf({ flags, categories }: CommandSpec): readonly string[] {
+export function categoriesOf(spec: CommandSpec): readonly string[] {
+  const { flags } = spec;
+  const categories: readonly string[] = spec.categories ?? GROUP_CATEGORIES[spec.group];
   const admin = flags.includes("admin");
   const all = [...categories];
   if (flags.includes("write")) all.push("write");
@@ -19,20 +22,27 @@ export function categoriesOf({ flags, categories }: CommandSpec): readonly strin
 
 /** One row of COMMAND and COMMAND INFO. */
 export function infoReply(spec: CommandSpec): Reply {
-  const { name, arity, flags, keys, tips = [], keySpecs = [], subcommands = [] } = spec;
-  const [first, last, step] = keys;
+  const { name, arity, flags, tips = [], keySpecs = [], subcommands = [] } = spec;
   return [
     name,
     arity,
     setOf(flags.map(status)),
-    first,
-    last,
-    step,
+    ...legacyKeyRange(keySpecs),
     setOf(categoriesOf(spec).map((category) => status(`@${category}`))),
     setOf(tips),
     setOf(keySpecs.map(keySpecReply)),
     subcommands.length === 0 ? setOf([]) : subcommands.map(infoReply),
   ];
+}
+
+/** First key, last key and step, for clients that predate key specifications. Counted keys cannot be expressed. */
+function legacyKeyRange(keySpecs: readonly KeySpec[]): readonly [number, number, number] {
+  let range: readonly [number, number, number] = [0, 0, 0];
+  for (const { begin, find } of keySpecs) {
+    if (find.kind !== "range") continue;
+    range = [range[0] || begin, find.last < 0 ? find.last : begin + find.last, find.step];
+  }
+  return range;
 }
 
 function keySpecReply({ flags, begin, find, notes }: KeySpec): Reply {

@@ -8,9 +8,9 @@ import { categoriesOf, docsReply, infoReply } from "./command-info.ts";
 import { findKeys } from "./command-keys.ts";
 import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";
-import { answer, help } from "./plans.ts";
+import { answer } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS, oneOf } from "./spec.ts";
+import { helpSubcommand, oneOf } from "./spec.ts";
 
 /** The table, which has COMMAND itself as a row and so is only there once COMMAND is. */
 export interface Catalog {
@@ -141,7 +141,6 @@ const HELP_LINES = [
 const shape = {
   flags: ["loading", "stale"],
   categories: ["connection"],
-  keys: NO_KEYS,
   group: "server",
 } as const;
 
@@ -204,15 +203,7 @@ export function commandSpec(catalog: Catalog): CommandSpec {
         arguments: FULL_COMMAND,
         plan: (args) => planKeys(args, catalog, true),
       },
-      {
-        ...shape,
-        name: "command|help",
-        arity: 2,
-        summary: "Prints the subcommands",
-        since: "5.0.0",
-        complexity: "O(1)",
-        plan: () => help("COMMAND", HELP_LINES),
-      },
+      { ...shape, ...helpSubcommand("command", HELP_LINES), since: "5.0.0" },
       {
         ...shape,
         name: "command|info",

@@ -6,10 +6,10 @@ import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { defaultUser } from "./acl-user.ts";
 import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";
-import { answer, help } from "./plans.ts";
+import { answer } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS } from "./spec.ts";
+import { CONTAINER, helpSubcommand } from "./spec.ts";
 
 /**
  * Each parameter that some argument names, once, in the order of the table. As in Redis, the first
@@ -69,22 +69,16 @@ const HELP_LINES = [
 
 const shape = {
   flags: ["admin", "noscript", "loading", "stale"],
-  categories: [],
-  keys: NO_KEYS,
   group: "server",
   since: "2.0.0",
 } as const;
 
 export const configSpec = {
+  ...CONTAINER,
   name: "config",
-  arity: -2,
-  flags: [],
-  categories: [],
-  keys: NO_KEYS,
   group: "server",
   summary: "Commands for the settings of the server",
   since: "2.0.0",
-  complexity: "Depends on subcommand.",
   subcommands: [
     {
       ...shape,
@@ -144,15 +138,6 @@ export const configSpec = {
       complexity: "O(1)",
       plan: (_args, _session, server) => planRewrite(server),
     },
-    {
-      ...shape,
-      name: "config|help",
-      arity: 2,
-      flags: ["loading", "stale"],
-      summary: "Prints the subcommands",
-      since: "5.0.0",
-      complexity: "O(1)",
-      plan: () => help("CONFIG", HELP_LINES),
-    },
+    { ...shape, ...helpSubcommand("config", HELP_LINES), since: "5.0.0" },
   ],
 } as const satisfies CommandSpec;

@@ -12,7 +12,6 @@ import { isRestricted } from "./pubsub.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS } from "./spec.ts";
 
 const NOT_IN_CLUSTER_MODE = answer(errors.SELECT_IN_CLUSTER_MODE);
 const PONG = answer(status("PONG"));
@@ -63,8 +62,6 @@ function planReset(_: readonly string[], session: Session, server: ServerPort): 
 }
 
 const shape = {
-  categories: ["connection"],
-  keys: NO_KEYS,
   group: "connection",
   complexity: "O(1)",
 } as const;
@@ -74,59 +71,57 @@ const early = {
   flags: ["noscript", "loading", "stale", "fast", "no_auth", "allow_busy"],
 } as const;
 
-export const pingSpec = {
-  ...shape,
-  name: "ping",
-  arity: -1,
-  flags: ["fast"],
-  tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
-  summary: "Answers PONG, or the message given: the server is alive",
-  since: "1.0.0",
-  arguments: [{ name: "message", type: "string", optional: true }],
-  plan: planPing,
-  script: (args) => inScript(planPing(args)),
-} as const satisfies CommandSpec;
-
-export const echoSpec = {
-  ...shape,
-  name: "echo",
-  arity: 2,
-  flags: ["loading", "stale", "fast"],
-  summary: "Answers the message given",
-  since: "1.0.0",
-  arguments: [{ name: "message", type: "string" }],
-  plan: (args) => answer(args[1] ?? ""),
-  script: (args) => inScript(answer(args[1] ?? "")),
-} as const satisfies CommandSpec;
-
-export const selectSpec = {
-  ...shape,
-  name: "select",
-  arity: 2,
-  flags: ["loading", "stale", "fast"],
-  summary: "Chooses the database of this connection, 0 to 15",
-  since: "1.0.0",
-  arguments: [{ name: "index", type: "integer" }],
-  plan: planSelect,
-  script: selectInScript,
-} as const satisfies CommandSpec;
-
-export const quitSpec = {
-  ...early,
-  name: "quit",
-  arity: -1,
-  summary: "Closes the connection",
-  since: "1.0.0",
-  deprecatedSince: "7.2.0",
-  replacedBy: "just closing the connection",
-  plan: () => ({ kind: "close", reply: OK }),
-} as const satisfies CommandSpec;
-
-export const resetSpec = {
-  ...early,
-  name: "reset",
-  arity: 1,
-  summary: "Brings the connection back to how it was accepted",
-  since: "6.2.0",
-  plan: planReset,
-} as const satisfies CommandSpec;
+export const connectionSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "ping",
+    arity: -1,
+    flags: ["fast"],
+    tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
+    summary: "Answers PONG, or the message given: the server is alive",
+    since: "1.0.0",
+    arguments: [{ name: "message", type: "string", optional: true }],
+    plan: planPing,
+    script: (args) => inScript(planPing(args)),
+  },
+  {
+    ...shape,
+    name: "echo",
+    arity: 2,
+    flags: ["loading", "stale", "fast"],
+    summary: "Answers the message given",
+    since: "1.0.0",
+    arguments: [{ name: "message", type: "string" }],
+    plan: (args) => answer(args[1] ?? ""),
+    script: (args) => inScript(answer(args[1] ?? "")),
+  },
+  {
+    ...shape,
+    name: "select",
+    arity: 2,
+    flags: ["loading", "stale", "fast"],
+    summary: "Chooses the database of this connection, 0 to 15",
+    since: "1.0.0",
+    arguments: [{ name: "index", type: "integer" }],
+    plan: planSelect,
+    script: selectInScript,
+  },
+  {
+    ...early,
+    name: "quit",
+    arity: -1,
+    summary: "Closes the connection",
+    since: "1.0.0",
+    deprecatedSince: "7.2.0",
+    replacedBy: "just closing the connection",
+    plan: () => ({ kind: "close", reply: OK }),
+  },
+  {
+    ...early,
+    name: "reset",
+    arity: 1,
+    summary: "Brings the connection back to how it was accepted",
+    since: "6.2.0",
+    plan: planReset,
+  },
+];

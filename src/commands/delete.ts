@@ -2,12 +2,10 @@
 import { isWord } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";
-import { ALL_KEYS, FIRST_KEY, KEY, keyAt, KEYS, keysToEnd, oneOf } from "./spec.ts";
+import { KEY, keyAt, KEYS, keysToEnd, oneOf } from "./spec.ts";
 
 const several = {
   arity: -2,
-  categories: ["keyspace"],
-  keys: ALL_KEYS,
   keySpecs: [keysToEnd(["RM", "delete"])],
   tips: ["request_policy:multi_shard", "response_policy:agg_sum"],
   group: "generic",
@@ -31,66 +29,61 @@ function parseDelex(args: readonly string[], db: number): Parsed {
   };
 }
 
-export const delSpec = {
-  ...several,
-  name: "del",
-  flags: ["write"],
-  summary: "Deletes keys",
-  since: "1.0.0",
-  parse: (args, db) => ({ kind: "delete", db, keys: args.slice(1) }),
-} as const satisfies CommandSpec;
-
-export const unlinkSpec = {
-  ...several,
-  name: "unlink",
-  flags: ["write", "fast"],
-  summary: "Deletes keys in the same way as DEL",
-  since: "4.0.0",
-  parse: (args, db) => ({ kind: "delete", db, keys: args.slice(1) }),
-} as const satisfies CommandSpec;
-
-export const delexSpec = {
-  name: "delex",
-  arity: -2,
-  flags: ["write", "fast"],
-  categories: ["string"],
-  keys: FIRST_KEY,
-  keySpecs: [keyAt(1, ["RW", "access", "delete"])],
-  group: "string",
-  summary: "Deletes a key, optionally only if its value equals or differs from the given one",
-  since: "8.4.0",
-  complexity: "O(1)",
-  arguments: [
-    KEY,
-    oneOf(
-      "condition",
-      [
-        { name: "ifeq-value", type: "string", token: "IFEQ" },
-        { name: "ifne-value", type: "string", token: "IFNE" },
-      ],
-      { optional: true },
-    ),
-  ],
-  parse: parseDelex,
-} as const satisfies CommandSpec;
-
-export const delifeqSpec = {
-  name: "delifeq",
-  arity: 3,
-  flags: ["write", "fast"],
-  categories: ["string"],
-  keys: FIRST_KEY,
-  keySpecs: [keyAt(1, ["RW", "access", "delete"])],
-  group: "string",
-  summary: "Deletes a key if its value equals the given one, as in Valkey 9",
-  since: "0.1.0",
-  complexity: "O(1)",
-  arguments: [KEY, { name: "value", type: "string" }],
-  parse: (args, db) => ({
-    kind: "delex",
-    db,
-    key: args[1] ?? "",
-    when: "ifeq",
-    compare: args[2] ?? "",
-  }),
-} as const satisfies CommandSpec;
+export const deleteSpecs: readonly CommandSpec[] = [
+  {
+    ...several,
+    name: "del",
+    flags: ["write"],
+    summary: "Deletes keys",
+    since: "1.0.0",
+    parse: (args, db) => ({ kind: "delete", db, keys: args.slice(1) }),
+  },
+  {
+    ...several,
+    name: "unlink",
+    flags: ["write", "fast"],
+    summary: "Deletes keys in the same way as DEL",
+    since: "4.0.0",
+    parse: (args, db) => ({ kind: "delete", db, keys: args.slice(1) }),
+  },
+  {
+    name: "delex",
+    arity: -2,
+    flags: ["write", "fast"],
+    keySpecs: [keyAt(1, ["RW", "access", "delete"])],
+    group: "string",
+    summary: "Deletes a key, optionally only if its value equals or differs from the given one",
+    since: "8.4.0",
+    complexity: "O(1)",
+    arguments: [
+      KEY,
+      oneOf(
+        "condition",
+        [
+          { name: "ifeq-value", type: "string", token: "IFEQ" },
+          { name: "ifne-value", type: "string", token: "IFNE" },
+        ],
+        { optional: true },
+      ),
+    ],
+    parse: parseDelex,
+  },
+  {
+    name: "delifeq",
+    arity: 3,
+    flags: ["write", "fast"],
+    keySpecs: [keyAt(1, ["RW", "access", "delete"])],
+    group: "string",
+    summary: "Deletes a key if its value equals the given one, as in Valkey 9",
+    since: "0.1.0",
+    complexity: "O(1)",
+    arguments: [KEY, { name: "value", type: "string" }],
+    parse: (args, db) => ({
+      kind: "delex",
+      db,
+      key: args[1] ?? "",
+      when: "ifeq",
+      compare: args[2] ?? "",
+    }),
+  },
+];

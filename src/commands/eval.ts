@@ -6,7 +6,7 @@ import { answer } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { countedKeys, NO_KEYS } from "./spec.ts";
+import { countedKeys } from "./spec.ts";
 
 const SHA1_DIGITS = 40;
 
@@ -46,8 +46,6 @@ const EVAL_FLAGS = ["noscript", "stale", "skip_monitor", "no_mandatory_keys", "m
 
 const shape = {
   arity: -3,
-  categories: ["scripting"],
-  keys: NO_KEYS,
   group: "scripting",
   complexity: "Depends on the script",
 } as const;
@@ -73,42 +71,41 @@ const REST = [
 const SCRIPT = { name: "script", type: "string" } as const;
 const SHA1 = { name: "sha1", type: "string" } as const;
 
-export const evalSpec = {
-  ...writing,
-  name: "eval",
-  summary: "Runs a Lua 5.1 script",
-  since: "2.6.0",
-  arguments: [SCRIPT, ...REST],
-  plan: (args, session, server) =>
-    planEval(args, session, server, { byHash: false, readOnly: false }),
-} as const satisfies CommandSpec;
-
-export const evalshaSpec = {
-  ...writing,
-  name: "evalsha",
-  summary: "Runs a Lua script that is loaded, by its SHA-1",
-  since: "2.6.0",
-  arguments: [SHA1, ...REST],
-  plan: (args, session, server) =>
-    planEval(args, session, server, { byHash: true, readOnly: false }),
-} as const satisfies CommandSpec;
-
-export const evalRoSpec = {
-  ...reading,
-  name: "eval_ro",
-  summary: "Runs a Lua 5.1 script that may not write",
-  since: "7.0.0",
-  arguments: [SCRIPT, ...REST],
-  plan: (args, session, server) =>
-    planEval(args, session, server, { byHash: false, readOnly: true }),
-} as const satisfies CommandSpec;
-
-export const evalshaRoSpec = {
-  ...reading,
-  name: "evalsha_ro",
-  summary: "Runs a Lua script that is loaded and may not write, by its SHA-1",
-  since: "7.0.0",
-  arguments: [SHA1, ...REST],
-  plan: (args, session, server) =>
-    planEval(args, session, server, { byHash: true, readOnly: true }),
-} as const satisfies CommandSpec;
+export const evalSpecs: readonly CommandSpec[] = [
+  {
+    ...writing,
+    name: "eval",
+    summary: "Runs a Lua 5.1 script",
+    since: "2.6.0",
+    arguments: [SCRIPT, ...REST],
+    plan: (args, session, server) =>
+      planEval(args, session, server, { byHash: false, readOnly: false }),
+  },
+  {
+    ...writing,
+    name: "evalsha",
+    summary: "Runs a Lua script that is loaded, by its SHA-1",
+    since: "2.6.0",
+    arguments: [SHA1, ...REST],
+    plan: (args, session, server) =>
+      planEval(args, session, server, { byHash: true, readOnly: false }),
+  },
+  {
+    ...reading,
+    name: "eval_ro",
+    summary: "Runs a Lua 5.1 script that may not write",
+    since: "7.0.0",
+    arguments: [SCRIPT, ...REST],
+    plan: (args, session, server) =>
+      planEval(args, session, server, { byHash: false, readOnly: true }),
+  },
+  {
+    ...reading,
+    name: "evalsha_ro",
+    summary: "Runs a Lua script that is loaded and may not write, by its SHA-1",
+    since: "7.0.0",
+    arguments: [SHA1, ...REST],
+    plan: (args, session, server) =>
+      planEval(args, session, server, { byHash: true, readOnly: true }),
+  },
+];

@@ -5,7 +5,7 @@ import type { ExpireOperation } from "../machine/operation.ts";
 import { isWord, parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { CommandSpec } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt, oneOf, token } from "./spec.ts";
+import { KEY, keyAt, oneOf, token } from "./spec.ts";
 
 const INT64_MIN_SECONDS = -(2n ** 63n) / 1000n;
 
@@ -57,8 +57,6 @@ function parseConditions(args: readonly string[]): ExpireOperation["condition"] 
 const shape = {
   arity: -3,
   flags: ["write", "fast"],
-  categories: ["keyspace"],
-  keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RW", "update"])],
   group: "generic",
   complexity: "O(1)",
@@ -70,53 +68,49 @@ const CONDITION = oneOf("condition", [token("NX"), token("XX"), token("GT"), tok
   since: "7.0.0",
 });
 
-export const expireSpec = {
-  ...shape,
-  name: "expire",
-  summary: "Gives a key a lease in seconds",
-  since: "1.0.0",
-  arguments: [KEY, { name: "seconds", type: "integer" }, CONDITION],
-  parse: (args, db) => parseExpire(args, db, { name: "expire", unit: "s", mode: "after" }),
-} as const satisfies CommandSpec;
-
-export const pexpireSpec = {
-  ...shape,
-  name: "pexpire",
-  summary: "Gives a key a lease in milliseconds",
-  since: "2.6.0",
-  arguments: [KEY, { name: "milliseconds", type: "integer" }, CONDITION],
-  parse: (args, db) => parseExpire(args, db, { name: "pexpire", unit: "ms", mode: "after" }),
-} as const satisfies CommandSpec;
-
-export const expireatSpec = {
-  ...shape,
-  name: "expireat",
-  summary: "Sets the expiry of a key to a Unix time in seconds",
-  since: "1.2.0",
-  arguments: [KEY, { name: "unix-time-seconds", type: "unix-time" }, CONDITION],
-  parse: (args, db) => parseExpire(args, db, { name: "expireat", unit: "s", mode: "at" }),
-} as const satisfies CommandSpec;
-
-export const pexpireatSpec = {
-  ...shape,
-  name: "pexpireat",
-  summary: "Sets the expiry of a key to a Unix time in milliseconds",
-  since: "2.6.0",
-  arguments: [KEY, { name: "unix-time-milliseconds", type: "unix-time" }, CONDITION],
-  parse: (args, db) => parseExpire(args, db, { name: "pexpireat", unit: "ms", mode: "at" }),
-} as const satisfies CommandSpec;
-
-export const persistSpec = {
-  name: "persist",
-  arity: 2,
-  flags: ["write", "fast"],
-  categories: ["keyspace"],
-  keys: FIRST_KEY,
-  keySpecs: [keyAt(1, ["RW", "update"])],
-  group: "generic",
-  summary: "Removes the lease of a key, so that it never expires",
-  since: "2.2.0",
-  complexity: "O(1)",
-  arguments: [KEY],
-  parse: (args, db) => ({ kind: "persist", db, key: args[1] ?? "" }),
-} as const satisfies CommandSpec;
+export const expireSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "expire",
+    summary: "Gives a key a lease in seconds",
+    since: "1.0.0",
+    arguments: [KEY, { name: "seconds", type: "integer" }, CONDITION],
+    parse: (args, db) => parseExpire(args, db, { name: "expire", unit: "s", mode: "after" }),
+  },
+  {
+    ...shape,
+    name: "pexpire",
+    summary: "Gives a key a lease in milliseconds",
+    since: "2.6.0",
+    arguments: [KEY, { name: "milliseconds", type: "integer" }, CONDITION],
+    parse: (args, db) => parseExpire(args, db, { name: "pexpire", unit: "ms", mode: "after" }),
+  },
+  {
+    ...shape,
+    name: "expireat",
+    summary: "Sets the expiry of a key to a Unix time in seconds",
+    since: "1.2.0",
+    arguments: [KEY, { name: "unix-time-seconds", type: "unix-time" }, CONDITION],
+    parse: (args, db) => parseExpire(args, db, { name: "expireat", unit: "s", mode: "at" }),
+  },
+  {
+    ...shape,
+    name: "pexpireat",
+    summary: "Sets the expiry of a key to a Unix time in milliseconds",
+    since: "2.6.0",
+    arguments: [KEY, { name: "unix-time-milliseconds", type: "unix-time" }, CONDITION],
+    parse: (args, db) => parseExpire(args, db, { name: "pexpireat", unit: "ms", mode: "at" }),
+  },
+  {
+    name: "persist",
+    arity: 2,
+    flags: ["write", "fast"],
+    keySpecs: [keyAt(1, ["RW", "update"])],
+    group: "generic",
+    summary: "Removes the lease of a key, so that it never expires",
+    since: "2.2.0",
+    complexity: "O(1)",
+    arguments: [KEY],
+    parse: (args, db) => ({ kind: "persist", db, key: args[1] ?? "" }),
+  },
+];

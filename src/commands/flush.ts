@@ -5,7 +5,7 @@ import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";
 import { answer, inScript, mergeOk } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS, oneOf, token } from "./spec.ts";
+import { oneOf, token } from "./spec.ts";
 
 /** ASYNC and SYNC differ in Redis in who frees the memory; here a flush never waits for that. */
 function planFlush(args: readonly string[], db: number | null): Plan {
@@ -26,7 +26,6 @@ const shape = {
   arity: -1,
   flags: ["write"],
   categories: ["keyspace", "dangerous"],
-  keys: NO_KEYS,
   tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
   group: "server",
   since: "1.0.0",
@@ -42,18 +41,19 @@ const shape = {
   ],
 } as const;
 
-export const flushdbSpec = {
-  ...shape,
-  name: "flushdb",
-  summary: "Deletes all keys of the database: every lock in it is free",
-  plan: (args, session) => planFlush(args, session.db),
-  script: (args, db) => inScript(planFlush(args, db)),
-} as const satisfies CommandSpec;
-
-export const flushallSpec = {
-  ...shape,
-  name: "flushall",
-  summary: "Deletes all keys of all databases: every lock is free",
-  plan: (args, session) => planFlush(args, allOf(session.db)),
-  script: (args, db) => inScript(planFlush(args, allOf(db))),
-} as const satisfies CommandSpec;
+export const flushSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "flushdb",
+    summary: "Deletes all keys of the database: every lock in it is free",
+    plan: (args, session) => planFlush(args, session.db),
+    script: (args, db) => inScript(planFlush(args, db)),
+  },
+  {
+    ...shape,
+    name: "flushall",
+    summary: "Deletes all keys of all databases: every lock is free",
+    plan: (args, session) => planFlush(args, allOf(session.db)),
+    script: (args, db) => inScript(planFlush(args, allOf(db))),
+  },
+];

@@ -2,42 +2,42 @@
 import type { ExpireMode } from "../machine/operation.ts";
 import { isWord, parseExpireTime } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
-import type { LeaseWord } from "./set.ts";
-import { LEASE_ARGUMENTS, leaseWordOf, modeOf, unitOf } from "./set.ts";
+import type { ExpiryOption } from "./set.ts";
+import { EXPIRY_ARGUMENTS, expiryOptionOf, modeOf, unitOf } from "./set.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt, oneOf, token } from "./spec.ts";
+import { KEY, keyAt, oneOf, token } from "./spec.ts";
 
 /** Redis looks for the key before it reads the lease, so an absent key answers nil in any case. */
 function parseGetex(args: readonly string[], db: number): Parsed {
   const key = args[1] ?? "";
   let persist = false;
   let lease = "";
-  let leaseWord: LeaseWord = "";
+  let expiryOption: ExpiryOption = "";
   for (let index = 2; index < args.length; index += 1) {
     const option = args[index] ?? "";
     if (isWord(option, "persist")) {
-      if (leaseWord !== "") return errors.SYNTAX_ERROR;
+      if (expiryOption !== "") return errors.SYNTAX_ERROR;
       persist = true;
       continue;
     }
-    const word = leaseWordOf(option);
+    const word = expiryOptionOf(option);
     const next = args[index + 1];
     if (word === "" || next === undefined || persist) return errors.SYNTAX_ERROR;
-    if (leaseWord !== "" && leaseWord !== word) return errors.SYNTAX_ERROR;
-    leaseWord = word;
+    if (expiryOption !== "" && expiryOption !== word) return errors.SYNTAX_ERROR;
+    expiryOption = word;
     lease = next;
     index += 1;
   }
   let expireMode: ExpireMode = persist ? "none" : "keep";
   let expireMs = 0;
-  if (leaseWord !== "") {
-    const milliseconds = parseExpireTime(lease, unitOf(leaseWord), "getex");
+  if (expiryOption !== "") {
+    const milliseconds = parseExpireTime(lease, unitOf(expiryOption), "getex");
     if (typeof milliseconds !== "number") {
       const operation = { kind: "get", db, key } as const;
       return { kind: "refused-if-present", operation, refusal: milliseconds };
     }
     expireMs = milliseconds;
-    expireMode = modeOf(leaseWord);
+    expireMode = modeOf(expiryOption);
   }
   return { kind: "getex", db, key, expireMode, expireMs };
 }
@@ -46,8 +46,6 @@ export const getexSpec = {
   name: "getex",
   arity: -2,
   flags: ["write", "fast"],
-  categories: ["string"],
-  keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RW", "access", "update"], "RW and update because it changes the lease")],
   group: "string",
   summary: "Returns the string of a key and changes its lease",
@@ -57,7 +55,7 @@ export const getexSpec = {
     KEY,
     oneOf(
       "expiration",
-      [...LEASE_ARGUMENTS.map(({ since: _, ...lease }) => lease), token("PERSIST")],
+      [...EXPIRY_ARGUMENTS.map(({ since: _, ...lease }) => lease), token("PERSIST")],
       { optional: true },
     ),
   ],

@@ -6,7 +6,7 @@ import { valueOf } from "../machine/keyspace/string-operations.ts";
 import { parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { CommandSpec } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
+import { KEY, keyAt } from "./spec.ts";
 
 function run(
   keyspace: Keyspace,
@@ -36,8 +36,6 @@ function placeOf(index: number | bigint, length: number): number {
 const shape = {
   arity: 4,
   flags: ["readonly"],
-  categories: ["string"],
-  keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RO", "access"])],
   group: "string",
   complexity: "O(N) with N bytes of the string",
@@ -45,20 +43,21 @@ const shape = {
   run,
 } as const;
 
-export const getrangeSpec = {
-  ...shape,
-  name: "getrange",
-  level: 0,
-  summary: "Returns a part of the string of a key",
-  since: "2.4.0",
-} as const satisfies CommandSpec;
-
-export const substrSpec = {
-  ...shape,
-  name: "substr",
-  summary: "Returns a part of the string of a key, as GETRANGE does",
-  since: "1.0.0",
-  deprecatedSince: "2.0.0",
-  replacedBy: "`GETRANGE`",
-  level: FEATURES.commandsInLog,
-} as const satisfies CommandSpec;
+export const getrangeSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "getrange",
+    level: 0,
+    summary: "Returns a part of the string of a key",
+    since: "2.4.0",
+  },
+  {
+    ...shape,
+    name: "substr",
+    summary: "Returns a part of the string of a key, as GETRANGE does",
+    since: "1.0.0",
+    deprecatedSince: "2.0.0",
+    replacedBy: "`GETRANGE`",
+    level: FEATURES.commandsInLog,
+  },
+];

@@ -21,7 +21,7 @@ import { drawing } from "./draw.ts";
 import * as errors from "./error-replies.ts";
 import { addLongDoubles, formatLongDouble, parseLongDouble } from "./long-double.ts";
 import type { CommandSpec } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt, token } from "./spec.ts";
+import { KEY, keyAt, token } from "./spec.ts";
 
 /** Writes fields, all or none: their names and values in turn. Answers how many are new. */
 function put(place: Place<Hash>, pairs: readonly string[], event = "hset"): number | ErrorReply {
@@ -98,8 +98,6 @@ function incrementByFloat(keyspace: Keyspace, args: readonly string[], db: numbe
 }
 
 const shape = {
-  categories: ["hash"],
-  keys: FIRST_KEY,
   group: "hash",
   since: "2.0.0",
   complexity: "O(1)",

@@ -16,7 +16,6 @@ import { isOpenDiscovery } from "./sentinel.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS } from "./spec.ts";
 
 interface Credentials {
   readonly user: string;
@@ -205,54 +204,53 @@ function helloReply(session: Session): Reply {
 
 const shape = {
   flags: ["noscript", "loading", "stale", "fast", "no_auth", "allow_busy"],
-  categories: ["connection"],
-  keys: NO_KEYS,
   group: "connection",
   since: "6.0.0",
   complexity: "O(1)",
 } as const;
 
-export const authSpec = {
-  ...shape,
-  name: "auth",
-  arity: -2,
-  summary: "Authenticates as a user, or as the default user if none is named",
-  since: "1.0.0",
-  history: [["6.0.0", "A user name before the password."]],
-  arguments: [
-    { name: "username", type: "string", optional: true, since: "6.0.0" },
-    { name: "password", type: "string" },
-  ],
-  plan: planAuth,
-} as const satisfies CommandSpec;
-
-export const helloSpec = {
-  ...shape,
-  name: "hello",
-  arity: -1,
-  summary:
-    "Selects the protocol version, optionally authenticates and names the connection, and returns server details",
-  history: [["6.2.0", "The version is optional."]],
-  arguments: [
-    {
-      name: "arguments",
-      type: "block",
-      optional: true,
-      arguments: [
-        { name: "protover", type: "integer" },
-        {
-          name: "username_password",
-          type: "block",
-          token: "AUTH",
-          optional: true,
-          arguments: [
-            { name: "username", type: "string" },
-            { name: "password", type: "string" },
-          ],
-        },
-        { name: "clientname", type: "string", token: "SETNAME", optional: true },
-      ],
-    },
-  ],
-  plan: planHello,
-} as const satisfies CommandSpec;
+export const loginSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "auth",
+    arity: -2,
+    summary: "Authenticates as a user, or as the default user if none is named",
+    since: "1.0.0",
+    history: [["6.0.0", "A user name before the password."]],
+    arguments: [
+      { name: "username", type: "string", optional: true, since: "6.0.0" },
+      { name: "password", type: "string" },
+    ],
+    plan: planAuth,
+  },
+  {
+    ...shape,
+    name: "hello",
+    arity: -1,
+    summary:
+      "Selects the protocol version, optionally authenticates and names the connection, and returns server details",
+    history: [["6.2.0", "The version is optional."]],
+    arguments: [
+      {
+        name: "arguments",
+        type: "block",
+        optional: true,
+        arguments: [
+          { name: "protover", type: "integer" },
+          {
+            name: "username_password",
+            type: "block",
+            token: "AUTH",
+            optional: true,
+            arguments: [
+              { name: "username", type: "string" },
+              { name: "password", type: "string" },
+            ],
+          },
+          { name: "clientname", type: "string", token: "SETNAME", optional: true },
+        ],
+      },
+    ],
+    plan: planHello,
+  },
+];

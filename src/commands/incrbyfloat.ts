@@ -7,7 +7,7 @@ import { isNoString } from "../machine/locks/lock-facts.ts";
 import * as errors from "./error-replies.ts";
 import { addLongDoubles, formatLongDouble, parseLongDouble } from "./long-double.ts";
 import type { CommandSpec } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
+import { KEY, keyAt } from "./spec.ts";
 
 function run(keyspace: Keyspace, [, key = "", by = ""]: readonly string[], db: number): Reply {
   const item = keyspace.lookup(db, key);
@@ -26,8 +26,6 @@ export const incrbyfloatSpec = {
   name: "incrbyfloat",
   arity: 3,
   flags: ["write", "denyoom", "fast"],
-  categories: ["string"],
-  keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RW", "access", "update"])],
   group: "string",
   summary: "Adds a floating-point amount to the number in a key",

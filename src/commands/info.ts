@@ -14,7 +14,6 @@ import type { ServerPort } from "./server-port.ts";
 import { isCutOff } from "./server-state.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS } from "./spec.ts";
 
 type Field = readonly [name: string, value: string | number];
 
@@ -277,7 +276,6 @@ export const infoSpec = {
   arity: -1,
   flags: ["loading", "stale"],
   categories: ["dangerous"],
-  keys: NO_KEYS,
   tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
   group: "server",
   summary: "Returns server information and metrics by section",

@@ -2,13 +2,11 @@
 import { isWord, parseDatabase } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";
-import { ALL_KEYS, FIRST_KEY, KEY, keyAt, KEYS, keysToEnd, token } from "./spec.ts";
+import { KEY, keyAt, KEYS, keysToEnd, token } from "./spec.ts";
 
 const counting = {
   arity: -2,
   flags: ["readonly", "fast"],
-  categories: ["keyspace"],
-  keys: ALL_KEYS,
   keySpecs: [keysToEnd(["RO"])],
   tips: ["request_policy:multi_shard", "response_policy:agg_sum"],
   group: "generic",
@@ -16,78 +14,13 @@ const counting = {
   arguments: [KEYS],
 } as const;
 
-export const existsSpec = {
-  ...counting,
-  name: "exists",
-  summary: "Counts how many of the keys exist. A repeated key counts each time",
-  since: "1.0.0",
-  history: [["3.0.3", "Takes several keys."]],
-  parse: (args, db) => ({ kind: "exists", db, keys: args.slice(1) }),
-} as const satisfies CommandSpec;
-
-export const touchSpec = {
-  ...counting,
-  name: "touch",
-  summary: "Counts those of the given keys that exist",
-  since: "3.2.1",
-  parse: (args, db) => ({ kind: "touch", db, keys: args.slice(1) }),
-} as const satisfies CommandSpec;
-
-export const typeSpec = {
-  name: "type",
-  arity: 2,
-  flags: ["readonly", "fast"],
-  categories: ["keyspace"],
-  keys: FIRST_KEY,
-  keySpecs: [keyAt(1, ["RO"])],
-  group: "generic",
-  summary: "Returns the data type of a key",
-  since: "1.0.0",
-  complexity: "O(1)",
-  arguments: [KEY],
-  parse: (args, db) => ({ kind: "type", db, key: args[1] ?? "" }),
-} as const satisfies CommandSpec;
-
 const renaming = {
   arity: 3,
-  categories: ["keyspace"],
-  keys: [1, 2, 1],
   group: "generic",
   since: "1.0.0",
   complexity: "O(1)",
   arguments: [KEY, { name: "newkey", type: "key", keySpecIndex: 1 }],
 } as const;
-
-export const renameSpec = {
-  ...renaming,
-  name: "rename",
-  flags: ["write"],
-  keySpecs: [keyAt(1, ["RW", "access", "delete"]), keyAt(2, ["OW", "update"])],
-  summary: "Renames a key, replacing any key with the new name",
-  parse: (args, db) => ({
-    kind: "rename",
-    db,
-    key: args[1] ?? "",
-    newKey: args[2] ?? "",
-    onlyIfNone: false,
-  }),
-} as const satisfies CommandSpec;
-
-export const renamenxSpec = {
-  ...renaming,
-  name: "renamenx",
-  flags: ["write", "fast"],
-  keySpecs: [keyAt(1, ["RW", "access", "delete"]), keyAt(2, ["OW", "insert"])],
-  summary: "Renames a key unless the new name exists",
-  history: [["3.2.0", "No error where both names are the same."]],
-  parse: (args, db) => ({
-    kind: "rename",
-    db,
-    key: args[1] ?? "",
-    newKey: args[2] ?? "",
-    onlyIfNone: true,
-  }),
-} as const satisfies CommandSpec;
 
 function parseCopy(args: readonly string[], db: number): Parsed {
   const key = args[1] ?? "";
@@ -111,22 +44,78 @@ function parseCopy(args: readonly string[], db: number): Parsed {
   return { kind: "copy", db, key, newDb, newKey, replace };
 }
 
-export const copySpec = {
-  name: "copy",
-  arity: -3,
-  flags: ["write", "denyoom"],
-  categories: ["keyspace"],
-  keys: [1, 2, 1],
-  keySpecs: [keyAt(1, ["RO", "access"]), keyAt(2, ["OW", "update"])],
-  group: "generic",
-  summary: "Copies a key",
-  since: "6.2.0",
-  complexity: "O(1)",
-  arguments: [
-    { name: "source", type: "key", keySpecIndex: 0 },
-    { name: "destination", type: "key", keySpecIndex: 1 },
-    { name: "destination-db", type: "integer", token: "DB", optional: true },
-    token("REPLACE", { optional: true }),
-  ],
-  parse: parseCopy,
-} as const satisfies CommandSpec;
+export const genericKeySpecs: readonly CommandSpec[] = [
+  {
+    ...counting,
+    name: "exists",
+    summary: "Counts how many of the keys exist. A repeated key counts each time",
+    since: "1.0.0",
+    history: [["3.0.3", "Takes several keys."]],
+    parse: (args, db) => ({ kind: "exists", db, keys: args.slice(1) }),
+  },
+  {
+    ...counting,
+    name: "touch",
+    summary: "Counts those of the given keys that exist",
+    since: "3.2.1",
+    parse: (args, db) => ({ kind: "touch", db, keys: args.slice(1) }),
+  },
+  {
+    name: "type",
+    arity: 2,
+    flags: ["readonly", "fast"],
+    keySpecs: [keyAt(1, ["RO"])],
+    group: "generic",
+    summary: "Returns the data type of a key",
+    since: "1.0.0",
+    complexity: "O(1)",
+    arguments: [KEY],
+    parse: (args, db) => ({ kind: "type", db, key: args[1] ?? "" }),
+  },
+  {
+    ...renaming,
+    name: "rename",
+    flags: ["write"],
+    keySpecs: [keyAt(1, ["RW", "access", "delete"]), keyAt(2, ["OW", "update"])],
+    summary: "Renames a key, replacing any key with the new name",
+    parse: (args, db) => ({
+      kind: "rename",
+      db,
+      key: args[1] ?? "",
+      newKey: args[2] ?? "",
+      onlyIfNone: false,
+    }),
+  },
+  {
+    ...renaming,
+    name: "renamenx",
+    flags: ["write", "fast"],
+    keySpecs: [keyAt(1, ["RW", "access", "delete"]), keyAt(2, ["OW", "insert"])],
+    summary: "Renames a key unless the new name exists",
+    history: [["3.2.0", "No error where both names are the same."]],
+    parse: (args, db) => ({
+      kind: "rename",
+      db,
+      key: args[1] ?? "",
+      newKey: args[2] ?? "",
+      onlyIfNone: true,
+    }),
+  },
+  {
+    name: "copy",
+    arity: -3,
+    flags: ["write", "denyoom"],
+    keySpecs: [keyAt(1, ["RO", "access"]), keyAt(2, ["OW", "update"])],
+    group: "generic",
+    summary: "Copies a key",
+    since: "6.2.0",
+    complexity: "O(1)",
+    arguments: [
+      { name: "source", type: "key", keySpecIndex: 0 },
+      { name: "destination", type: "key", keySpecIndex: 1 },
+      { name: "destination-db", type: "integer", token: "DB", optional: true },
+      token("REPLACE", { optional: true }),
+    ],
+    parse: parseCopy,
+  },
+];

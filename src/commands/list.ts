@@ -9,7 +9,7 @@ import type { Place, Run } from "./content-commands.ts";
 import { apply, changing, NO_GROWTH, placeOf, reading, tellEvent } from "./content-commands.ts";
 import * as errors from "./error-replies.ts";
 import type { CommandSpec } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt, oneOf, token } from "./spec.ts";
+import { KEY, keyAt, oneOf, token } from "./spec.ts";
 
 type End = "left" | "right";
 
@@ -234,8 +234,6 @@ const rotate: Run = (keyspace, [, from = "", to = ""], db) =>
   move(keyspace, db, [from, to], ["right", "left"]);
 
 const shape = {
-  categories: ["list"],
-  keys: FIRST_KEY,
   group: "list",
   since: "1.0.0",
   complexity: "O(N) in the length of the list",
@@ -250,7 +248,6 @@ const STOP = { name: "stop", type: "integer" } as const;
 const INDEX = { name: "index", type: "integer" } as const;
 
 const two = {
-  keys: [1, 2, 1],
   keySpecs: [keyAt(1, ["RW", "access", "delete"]), keyAt(2, ["RW", "insert"])],
 } as const;
 const BOTH = [

@@ -12,7 +12,7 @@ import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { countedKeys, KEYS, NO_KEYS } from "./spec.ts";
+import { countedKeys, KEYS } from "./spec.ts";
 
 /** A key named twice is taken once. */
 function parseAcquireAll(
@@ -49,8 +49,6 @@ export const lockAcquireAllSpec = {
   name: "lock.acquireall",
   arity: -5,
   flags: ["write", "denyoom", "blocking", "movablekeys"],
-  categories: ["keyspace"],
-  keys: NO_KEYS,
   keySpecs: [countedKeys(1, ["RW", "access", "update"])],
   group: "lock",
   summary:

@@ -11,7 +11,7 @@ import { answer } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt, token } from "./spec.ts";
+import { KEY, keyAt, token } from "./spec.ts";
 
 function parseAcquire(
   args: readonly string[],
@@ -50,8 +50,6 @@ export const lockAcquireSpec = {
   name: "lock.acquire",
   arity: -4,
   flags: ["write", "denyoom", "blocking"],
-  categories: ["keyspace"],
-  keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RW", "access", "update"])],
   group: "lock",
   summary:

@@ -7,7 +7,7 @@ import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
+import { KEY, keyAt } from "./spec.ts";
 
 type Kind = LockBreakOperation["kind"];
 
@@ -38,27 +38,27 @@ const shape = {
   arity: -2,
   flags: ["write"],
   categories: ["keyspace", "dangerous"],
-  keys: FIRST_KEY,
   group: "lock",
   since: "0.1.0",
   complexity: "O(N) with N holders",
   arguments: [KEY, { name: "reason", type: "string", token: "REASON", optional: true }],
 } as const;
 
-export const lockRevokeSpec = {
-  ...shape,
-  name: "lock.revoke",
-  keySpecs: [keyAt(1, ["RW", "access", "update"])],
-  summary: "Asks the holders to release a lock. Returns the number of holders",
-  plan: (args, session) => planBreak(args, session, "lock-revoke"),
-  script: (args, db) => inScript(args, db, "lock-revoke"),
-} as const satisfies CommandSpec;
-
-export const lockBreakSpec = {
-  ...shape,
-  name: "lock.break",
-  keySpecs: [keyAt(1, ["RW", "access", "delete"])],
-  summary: "Releases a lock by force. Returns the number of former holders",
-  plan: (args, session) => planBreak(args, session, "lock-break"),
-  script: (args, db) => inScript(args, db, "lock-break"),
-} as const satisfies CommandSpec;
+export const lockBreakSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "lock.revoke",
+    keySpecs: [keyAt(1, ["RW", "access", "update"])],
+    summary: "Asks the holders to release a lock. Returns the number of holders",
+    plan: (args, session) => planBreak(args, session, "lock-revoke"),
+    script: (args, db) => inScript(args, db, "lock-revoke"),
+  },
+  {
+    ...shape,
+    name: "lock.break",
+    keySpecs: [keyAt(1, ["RW", "access", "delete"])],
+    summary: "Releases a lock by force. Returns the number of former holders",
+    plan: (args, session) => planBreak(args, session, "lock-break"),
+    script: (args, db) => inScript(args, db, "lock-break"),
+  },
+];

@@ -5,7 +5,6 @@ import type { LockEdge } from "../machine/locks/lock-event.ts";
 import type { LockPlan } from "./plan.ts";
 import { firstError } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS } from "./spec.ts";
 
 /**
  * The edges in a group's answer to `lock-edges`: an array each, of db, key, waiter, arrival, owner,
@@ -83,8 +82,6 @@ export const lockDeadlocksSpec = {
   name: "lock.deadlocks",
   arity: 1,
   flags: ["readonly", "noscript"],
-  categories: ["keyspace"],
-  keys: NO_KEYS,
   shownKeys: () => "*",
   tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
   group: "lock",

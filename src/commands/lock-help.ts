@@ -2,7 +2,6 @@
 import { status } from "../base/reply.ts";
 import { answer } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS } from "./spec.ts";
 
 /** Per command: the arguments, and what it does. A test compares them with the specs. */
 export const HELP_LINES: readonly string[] = [
@@ -52,7 +51,6 @@ export const lockHelpSpec = {
   arity: 1,
   flags: ["loading", "stale"],
   categories: ["connection"],
-  keys: NO_KEYS,
   group: "lock",
   summary: "Returns the syntax of the lock commands",
   since: "0.1.0",

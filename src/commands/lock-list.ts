@@ -13,7 +13,7 @@ import type { Plan } from "./plan.ts";
 import { answer, inScript } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS, oneOf, token } from "./spec.ts";
+import { oneOf, token } from "./spec.ts";
 
 const OPTIONS = [
   ["cursor", 1],
@@ -67,8 +67,6 @@ export const lockListSpec = {
   name: "lock.list",
   arity: -1,
   flags: ["readonly"],
-  categories: ["keyspace"],
-  keys: NO_KEYS,
   shownKeys: (args) => {
     const given = readOptions(args, 1, OPTIONS);
     return "kind" in given ? ALL : (given.get("match") ?? ALL);

@@ -12,29 +12,16 @@ import { answer } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
+import { KEY, keyAt } from "./spec.ts";
 
 const shape = {
   arity: 2,
   flags: ["readonly", "fast"],
-  categories: ["keyspace"],
-  keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RO", "access"])],
   group: "lock",
   complexity: "O(1)",
   arguments: [KEY],
 } as const;
-
-export const lockInfoSpec = {
-  ...shape,
-  name: "lock.info",
-  flags: ["readonly"],
-  summary:
-    "Returns a map with the mode, holders, number of waiters and options, or nil if there is no such lock",
-  since: "0.1.0",
-  complexity: "O(N) with N holders",
-  parse: (args, db) => ({ kind: "lock-info", db, key: args[1] ?? "" }),
-} as const satisfies CommandSpec;
 
 /**
  * With OWNER the token is taken from the reply of LOCK.INFO. That is one atomic read, and a leader of any release can
@@ -67,39 +54,10 @@ function fieldOf({ entries }: MapReply, field: string): Reply {
   return entries.find(([name]) => name === field)?.[1] ?? null;
 }
 
-export const lockTokenSpec = {
-  ...shape,
-  name: "lock.token",
-  arity: -2,
-  arityBelow: { level: FEATURES.tokenOfOwner, arity: 2 },
-  summary:
-    "Returns the owner's fencing token, or nil if that owner does not hold the lock. Without OWNER, returns the lock's newest token, which may be another client's and is unsafe for fencing",
-  since: "0.1.0",
-  history: [["0.2.0", "Added the `OWNER` option."]],
-  complexity: "O(N) with N holders",
-  arguments: [KEY, { ...OWNER, token: "OWNER", optional: true }],
-  plan: (args, session) => parseToken(args, session.db),
-  script: (args, db) => {
-    const parsed = parseToken(args, db);
-    return parsed.kind === "reply" ? parsed : { ...parsed, write: false };
-  },
-} as const satisfies CommandSpec;
-
 function parseCheck(args: readonly string[], db: number): Parsed {
   const token = args[2] ?? "";
   return tokenError(token) ?? { kind: "lock-check", db, key: args[1] ?? "", token };
 }
-
-export const lockCheckSpec = {
-  ...shape,
-  name: "lock.check",
-  arity: 3,
-  summary: "Returns 1 if the fencing token belongs to a current holder, and 0 otherwise",
-  since: "0.1.0",
-  complexity: "O(N) with N holders",
-  arguments: [KEY, { name: "token", type: "string" }],
-  parse: parseCheck,
-} as const satisfies CommandSpec;
 
 function parseQueue(args: readonly string[], db: number): LockQueueOperation | ErrorReply {
   const given = readOptions(args, 2, [["count", 1]]);
@@ -159,15 +117,54 @@ function withTicket(waiter: MapReply, nameOf: (waiter: number) => string | null)
   return { kind: "map", entries };
 }
 
-export const lockQueueSpec = {
-  ...shape,
-  name: "lock.queue",
-  arity: -2,
-  flags: ["readonly"],
-  summary: "Returns a map for each waiter, in queue order. The default COUNT is 100",
-  since: "0.1.0",
-  complexity: "O(N) with N waiters returned",
-  arguments: [KEY, { name: "count", type: "integer", token: "COUNT", optional: true }],
-  plan: planQueue,
-  script: queueInScript,
-} as const satisfies CommandSpec;
+export const lockReadSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "lock.info",
+    flags: ["readonly"],
+    summary:
+      "Returns a map with the mode, holders, number of waiters and options, or nil if there is no such lock",
+    since: "0.1.0",
+    complexity: "O(N) with N holders",
+    parse: (args, db) => ({ kind: "lock-info", db, key: args[1] ?? "" }),
+  },
+  {
+    ...shape,
+    name: "lock.token",
+    arity: -2,
+    arityBelow: { level: FEATURES.tokenOfOwner, arity: 2 },
+    summary:
+      "Returns the owner's fencing token, or nil if that owner does not hold the lock. Without OWNER, returns the lock's newest token, which may be another client's and is unsafe for fencing",
+    since: "0.1.0",
+    history: [["0.2.0", "Added the `OWNER` option."]],
+    complexity: "O(N) with N holders",
+    arguments: [KEY, { ...OWNER, token: "OWNER", optional: true }],
+    plan: (args, session) => parseToken(args, session.db),
+    script: (args, db) => {
+      const parsed = parseToken(args, db);
+      return parsed.kind === "reply" ? parsed : { ...parsed, write: false };
+    },
+  },
+  {
+    ...shape,
+    name: "lock.check",
+    arity: 3,
+    summary: "Returns 1 if the fencing token belongs to a current holder, and 0 otherwise",
+    since: "0.1.0",
+    complexity: "O(N) with N holders",
+    arguments: [KEY, { name: "token", type: "string" }],
+    parse: parseCheck,
+  },
+  {
+    ...shape,
+    name: "lock.queue",
+    arity: -2,
+    flags: ["readonly"],
+    summary: "Returns a map for each waiter, in queue order. The default COUNT is 100",
+    since: "0.1.0",
+    complexity: "O(N) with N waiters returned",
+    arguments: [KEY, { name: "count", type: "integer", token: "COUNT", optional: true }],
+    plan: planQueue,
+    script: queueInScript,
+  },
+];

@@ -7,7 +7,7 @@ import * as errors from "./error-replies.ts";
 import { parseBounded, readOptions } from "./lock-arguments.ts";
 import { DELAY, parseDelay } from "./lock-acquire-options.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt, oneOf, token } from "./spec.ts";
+import { KEY, keyAt, oneOf, token } from "./spec.ts";
 
 const OPTIONS = [
   ["limit", 1],
@@ -59,41 +59,38 @@ function parseMaxWaiters(text: string): number | ErrorReply {
   return parseBounded(text, "MAXWAITERS", [0, LOCK_WAITERS_MAX]);
 }
 
-export const lockSetOptionsSpec = {
-  name: "lock.setoptions",
-  // At least one option and its value.
-  arity: -4,
-  flags: ["write", "denyoom"],
-  categories: ["keyspace"],
-  keys: FIRST_KEY,
-  keySpecs: [keyAt(1, ["RW", "update"])],
-  group: "lock",
-  summary:
-    "Sets options of a lock, effective immediately. A value of 0 removes an option. Returns OK",
-  since: "0.1.0",
-  complexity: "O(1), with a new POLICY O(N log(N)) with N waiters",
-  arguments: [
-    KEY,
-    { name: "limit", type: "integer", token: "LIMIT", optional: true },
-    oneOf("policy", [token("FIFO"), token("PRIORITY")], { token: "POLICY", optional: true }),
-    { name: "maxttl-ms", type: "integer", token: "MAXTTL", optional: true },
-    DELAY,
-    { name: "maxwaiters", type: "integer", token: "MAXWAITERS", optional: true },
-  ],
-  parse: parseSetOptions,
-} as const satisfies CommandSpec;
-
-export const lockGetOptionsSpec = {
-  name: "lock.getoptions",
-  arity: 2,
-  flags: ["readonly", "fast"],
-  categories: ["keyspace"],
-  keys: FIRST_KEY,
-  keySpecs: [keyAt(1, ["RO", "access"])],
-  group: "lock",
-  summary: "Returns a map with the options of a lock",
-  since: "0.1.0",
-  complexity: "O(1)",
-  arguments: [KEY],
-  parse: (args, db) => ({ kind: "lock-get-options", db, key: args[1] ?? "" }),
-} as const satisfies CommandSpec;
+export const lockOptionsSpecs: readonly CommandSpec[] = [
+  {
+    name: "lock.setoptions",
+    // At least one option and its value.
+    arity: -4,
+    flags: ["write", "denyoom"],
+    keySpecs: [keyAt(1, ["RW", "update"])],
+    group: "lock",
+    summary:
+      "Sets options of a lock, effective immediately. A value of 0 removes an option. Returns OK",
+    since: "0.1.0",
+    complexity: "O(1), with a new POLICY O(N log(N)) with N waiters",
+    arguments: [
+      KEY,
+      { name: "limit", type: "integer", token: "LIMIT", optional: true },
+      oneOf("policy", [token("FIFO"), token("PRIORITY")], { token: "POLICY", optional: true }),
+      { name: "maxttl-ms", type: "integer", token: "MAXTTL", optional: true },
+      DELAY,
+      { name: "maxwaiters", type: "integer", token: "MAXWAITERS", optional: true },
+    ],
+    parse: parseSetOptions,
+  },
+  {
+    name: "lock.getoptions",
+    arity: 2,
+    flags: ["readonly", "fast"],
+    keySpecs: [keyAt(1, ["RO", "access"])],
+    group: "lock",
+    summary: "Returns a map with the options of a lock",
+    since: "0.1.0",
+    complexity: "O(1)",
+    arguments: [KEY],
+    parse: (args, db) => ({ kind: "lock-get-options", db, key: args[1] ?? "" }),
+  },
+];

@@ -4,7 +4,7 @@ import { parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import { OWNER, readOptions, TOKEN, tokenError, TTL } from "./lock-arguments.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt, token } from "./spec.ts";
+import { KEY, keyAt, token } from "./spec.ts";
 
 const RELEASE_OPTIONS = [
   ["token", 1],
@@ -50,32 +50,31 @@ function parseRenew(args: readonly string[], db: number): Parsed {
 
 const shape = {
   flags: ["write", "fast"],
-  categories: ["keyspace"],
-  keys: FIRST_KEY,
   group: "lock",
   since: "0.1.0",
 } as const;
 
-export const lockReleaseSpec = {
-  ...shape,
-  name: "lock.release",
-  arity: -3,
-  keySpecs: [keyAt(1, ["RW", "access", "delete"])],
-  summary:
-    "Releases a lock. A reentrant lock needs one release per acquisition, unless ALL is given. Returns 1, or 0 if the owner does not hold the lock or TOKEN does not match",
-  complexity: "O(log(N)) with N waiters",
-  arguments: [KEY, OWNER, TOKEN, token("ALL", { optional: true })],
-  parse: parseRelease,
-} as const satisfies CommandSpec;
-
-export const lockRenewSpec = {
-  ...shape,
-  name: "lock.renew",
-  arity: -4,
-  keySpecs: [keyAt(1, ["RW", "access", "update"])],
-  summary:
-    "Sets a new lease. Returns the token and remaining lease, or nil if the owner no longer holds the lock",
-  complexity: "O(1)",
-  arguments: [KEY, OWNER, TTL, TOKEN],
-  parse: parseRenew,
-} as const satisfies CommandSpec;
+export const lockReleaseSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "lock.release",
+    arity: -3,
+    keySpecs: [keyAt(1, ["RW", "access", "delete"])],
+    summary:
+      "Releases a lock. A reentrant lock needs one release per acquisition, unless ALL is given. Returns 1, or 0 if the owner does not hold the lock or TOKEN does not match",
+    complexity: "O(log(N)) with N waiters",
+    arguments: [KEY, OWNER, TOKEN, token("ALL", { optional: true })],
+    parse: parseRelease,
+  },
+  {
+    ...shape,
+    name: "lock.renew",
+    arity: -4,
+    keySpecs: [keyAt(1, ["RW", "access", "update"])],
+    summary:
+      "Sets a new lease. Returns the token and remaining lease, or nil if the owner no longer holds the lock",
+    complexity: "O(1)",
+    arguments: [KEY, OWNER, TTL, TOKEN],
+    parse: parseRenew,
+  },
+];

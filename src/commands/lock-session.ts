@@ -4,7 +4,6 @@ import { readOptions } from "./lock-arguments.ts";
 import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS } from "./spec.ts";
 
 function planSession(args: readonly string[]): Plan {
   const given = readOptions(args, 1, [["resume", 1]]);
@@ -19,7 +18,6 @@ export const lockSessionSpec = {
   arity: -1,
   flags: ["noscript"],
   categories: ["connection"],
-  keys: NO_KEYS,
   tips: ["nondeterministic_output"],
   group: "lock",
   summary:

@@ -14,7 +14,7 @@ import { answer } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { FIRST_KEY, keyAt, NO_KEYS } from "./spec.ts";
+import { keyAt } from "./spec.ts";
 
 interface Ticket {
   readonly group: GroupId;
@@ -107,8 +107,6 @@ function planCancel(args: readonly string[], session: Session, server: ServerPor
 }
 
 const shape = {
-  categories: ["keyspace"],
-  keys: NO_KEYS,
   tips: ["request_policy:special"],
   group: "lock",
   since: "0.1.0",
@@ -134,7 +132,6 @@ export const lockTicketSpec = {
 const WITH_KEY: CommandSpec = {
   ...lockTicketSpec,
   flags: ["no_auth"],
-  keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RW", "access", "update"])],
 };
 

@@ -6,7 +6,7 @@ import { parseBounded, parseWait, readOptions, WAIT } from "./lock-arguments.ts"
 import type { LockPlan, Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
+import { KEY, keyAt } from "./spec.ts";
 
 type WatchPlan = Extract<LockPlan, { readonly kind: "lock-watch" }>;
 
@@ -46,8 +46,6 @@ export const lockWatchSpec = {
   name: "lock.watch",
   arity: -3,
   flags: ["readonly", "blocking"],
-  categories: ["keyspace"],
-  keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RO", "access"])],
   group: "lock",
   summary:

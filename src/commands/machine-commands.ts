@@ -10,20 +10,15 @@ import { FEATURE_LEVEL, FEATURES } from "../machine/feature-level.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import type { DirectCommands, ScriptCommand, MachineCommands } from "../machine/script/port.ts";
 import { accessOf } from "./access.ts";
-import { delSpec } from "./delete.ts";
 import * as errors from "./error-replies.ts";
-import { pexpireSpec } from "./expire.ts";
-import { getSpec } from "./get.ts";
-import { existsSpec } from "./keys.ts";
 import { CLUSTER_MAP, runMapOperation } from "./map-operations.ts";
 import { limitError } from "./operation-limits.ts";
-import { NOT_ALLOWED_IN_SCRIPT, refusing } from "./plans.ts";
-import { setSpec } from "./set.ts";
+import { NOT_ALLOWED_IN_SCRIPT } from "./plans.ts";
 import type { Parsed } from "./spec.ts";
+import { refusing } from "./spec.ts";
 import { isForTenants } from "./tenant-access.ts";
 import type { Command } from "./table.ts";
-import { asSent, commandNamed, hasArity, lookup } from "./table.ts";
-import { pttlSpec } from "./ttl.ts";
+import { ALL, asSent, commandNamed, hasArity, lookup } from "./table.ts";
 
 const WRONG_ARITY: ScriptCommand = {
   kind: "reply",
@@ -31,7 +26,9 @@ const WRONG_ARITY: ScriptCommand = {
 };
 
 /** The commands that {@link DirectCommands} stand for. */
-const DIRECT = [getSpec, delSpec, existsSpec, setSpec, pexpireSpec, pttlSpec];
+const DIRECT = ALL.filter(({ name }) =>
+  ["get", "del", "exists", "set", "pexpire", "pttl"].includes(name),
+);
 
 /** Without state, so that all groups share it. */
 export const machineCommands: MachineCommands = {

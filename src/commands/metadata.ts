@@ -48,6 +48,25 @@ export interface KeyCount {
   readonly kind: "keynum";
 }
 
+/** The command groups, in the order of the command reference, each with the default ACL categories of its commands. */
+export const GROUP_CATEGORIES = {
+  string: ["string"],
+  generic: ["keyspace"],
+  hash: ["hash"],
+  list: ["list"],
+  set: ["set"],
+  "sorted-set": ["sortedset"],
+  lock: ["keyspace"],
+  scripting: ["scripting"],
+  pubsub: ["pubsub"],
+  connection: ["connection"],
+  transactions: ["transaction"],
+  server: [],
+  paxos: [],
+  cluster: ["connection"],
+  sentinel: [],
+} as const;
+
 export interface CommandMetadata {
   /** In lower case. A subcommand is named `parent|sub`. */
   readonly name: string;
@@ -57,10 +76,8 @@ export interface CommandMetadata {
   readonly arityBelow?: { readonly level: number; readonly arity: number };
   /** Redis command flags. `no_auth` allows the command before AUTH, and `noscript` forbids it in scripts. */
   readonly flags: readonly string[];
-  /** ACL categories. Omit those that the flags imply, such as `read`, `write`, `fast`, `slow` and `admin`. */
-  readonly categories: readonly string[];
-  /** First key, last key and step. All are 0 for a command without keys. */
-  readonly keys: readonly [number, number, number];
+  /** ACL categories, if they differ from the group's default. Omit those that the flags imply, such as `write`. */
+  readonly categories?: readonly string[];
   readonly keySpecs?: readonly KeySpec[];
   /** Returns the key flags of one call, for commands whose flags depend on their options (`variable_flags`). */
   readonly keyFlags?: (args: readonly string[]) => readonly string[];
@@ -70,7 +87,7 @@ export interface CommandMetadata {
   readonly channels?: { readonly last: number; readonly arePatterns: boolean };
   /** For commands that reveal keys without naming them: returns the key pattern that the user must be allowed to read. */
   readonly shownKeys?: (args: readonly string[]) => string;
-  readonly group: string;
+  readonly group: keyof typeof GROUP_CATEGORIES;
   readonly summary: string;
   readonly since: string;
   readonly complexity: string;

@@ -6,7 +6,6 @@ import { answer } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS } from "./spec.ts";
 
 const SHORT: ReadonlyMap<string, string> = new Map([
   ['"', '\\"'],
@@ -71,8 +70,6 @@ export const monitorSpec = {
   name: "monitor",
   arity: 1,
   flags: ["admin", "noscript", "loading", "stale"],
-  categories: [],
-  keys: NO_KEYS,
   group: "server",
   summary:
     "Shows the commands that clients send to this node, until RESET or the end of the connection",

@@ -24,34 +24,31 @@ function parsePairs(args: readonly string[], db: number, onlyIfNone: boolean): P
   return { kind: "mset", db, keys, values, onlyIfNone };
 }
 
-export const msetSpec = {
-  name: "mset",
-  arity: -3,
-  flags: ["write", "denyoom"],
-  categories: ["string"],
-  keys: [1, -1, 2],
-  keySpecs: [keysToEnd(["OW", "update"], 2)],
-  tips: ["request_policy:multi_shard", "response_policy:all_succeeded"],
-  group: "string",
-  summary: "Sets several strings at once",
-  since: "1.0.1",
-  complexity: "O(N) in the number of keys",
-  arguments: [PAIRS],
-  parse: (args, db) => parsePairs(args, db, false),
-} as const satisfies CommandSpec;
-
-export const msetnxSpec = {
-  name: "msetnx",
-  arity: -3,
-  flags: ["write", "denyoom"],
-  categories: ["string"],
-  keys: [1, -1, 2],
-  keySpecs: [keysToEnd(["OW", "insert"], 2)],
-  tips: ["request_policy:multi_shard", "response_policy:agg_min"],
-  group: "string",
-  summary: "Sets several strings at once if none of the keys exists",
-  since: "1.0.1",
-  complexity: "O(N) in the number of keys",
-  arguments: [PAIRS],
-  parse: (args, db) => parsePairs(args, db, true),
-} as const satisfies CommandSpec;
+export const msetSpecs: readonly CommandSpec[] = [
+  {
+    name: "mset",
+    arity: -3,
+    flags: ["write", "denyoom"],
+    keySpecs: [keysToEnd(["OW", "update"], 2)],
+    tips: ["request_policy:multi_shard", "response_policy:all_succeeded"],
+    group: "string",
+    summary: "Sets several strings at once",
+    since: "1.0.1",
+    complexity: "O(N) in the number of keys",
+    arguments: [PAIRS],
+    parse: (args, db) => parsePairs(args, db, false),
+  },
+  {
+    name: "msetnx",
+    arity: -3,
+    flags: ["write", "denyoom"],
+    keySpecs: [keysToEnd(["OW", "insert"], 2)],
+    tips: ["request_policy:multi_shard", "response_policy:agg_min"],
+    group: "string",
+    summary: "Sets several strings at once if none of the keys exists",
+    since: "1.0.1",
+    complexity: "O(N) in the number of keys",
+    arguments: [PAIRS],
+    parse: (args, db) => parsePairs(args, db, true),
+  },
+];

@@ -12,7 +12,7 @@ import * as errors from "./error-replies.ts";
 import { pop } from "./list.ts";
 import type { ArgumentSpec } from "./metadata.ts";
 import type { CommandSpec } from "./spec.ts";
-import { countedKeys, KEYS, NO_KEYS, oneOf, token } from "./spec.ts";
+import { countedKeys, KEYS, oneOf, token } from "./spec.ts";
 
 /** `numkeys key [key …] end [COUNT count]`, where an element is taken from the first end or from the last one. */
 export interface MultiPop {
@@ -88,7 +88,6 @@ export function multiPopArguments(ends: readonly [string, string]): readonly Arg
 const shape = {
   arity: -4,
   flags: ["write", "movablekeys"],
-  keys: NO_KEYS,
   keySpecs: [countedKeys(1, ["RW", "access", "delete"])],
   since: "7.0.0",
   complexity: "O(N+M) with N keys and M elements returned",
@@ -98,7 +97,6 @@ const shape = {
 export const lmpopSpec: CommandSpec = {
   ...shape,
   name: "lmpop",
-  categories: ["list"],
   group: "list",
   summary: "Takes elements from the first of several lists that has any, and returns them",
   arguments: multiPopArguments(LIST_ENDS),
@@ -108,7 +106,6 @@ export const lmpopSpec: CommandSpec = {
 export const zmpopSpec: CommandSpec = {
   ...shape,
   name: "zmpop",
-  categories: ["sortedset"],
   group: "sorted-set",
   summary:
     "Takes the members with the lowest or highest scores from the first of several sorted sets that has any",

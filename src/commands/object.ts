@@ -1,8 +1,7 @@
 /** OBJECT: how a value is kept. */
 import * as errors from "./error-replies.ts";
-import { help } from "./plans.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";
-import { keyAt, NO_KEYS } from "./spec.ts";
+import { CONTAINER, helpSubcommand, keyAt } from "./spec.ts";
 
 const KEY = { name: "key", type: "key", keySpecIndex: 0 } as const;
 
@@ -29,8 +28,6 @@ const HELP_LINES = [
 const shape = {
   arity: 3,
   flags: ["readonly"],
-  categories: ["keyspace"],
-  keys: [2, 2, 1],
   keySpecs: [keyAt(2, ["RO"])],
   tips: ["nondeterministic_output"],
   group: "generic",
@@ -40,15 +37,11 @@ const shape = {
 } as const;
 
 export const objectSpec = {
+  ...CONTAINER,
   name: "object",
-  arity: -2,
-  flags: [],
-  categories: [],
-  keys: NO_KEYS,
   group: "generic",
   summary: "Commands that inspect how values are stored",
   since: "2.2.3",
-  complexity: "Depends on subcommand.",
   subcommands: [
     {
       ...shape,
@@ -76,16 +69,9 @@ export const objectSpec = {
       parse: (args, db) => ({ kind: "object-refcount", db, key: args[2] ?? "" }),
     },
     {
-      name: "object|help",
-      arity: 2,
-      flags: ["loading", "stale"],
-      categories: ["keyspace"],
-      keys: NO_KEYS,
+      ...helpSubcommand("object", HELP_LINES),
       group: "generic",
-      summary: "Prints the subcommands",
       since: "6.2.0",
-      complexity: "O(1)",
-      plan: () => help("OBJECT", HELP_LINES),
     },
   ],
 } as const satisfies CommandSpec;

@@ -19,7 +19,7 @@ import type { GroupPlan, Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS, token } from "./spec.ts";
+import { token } from "./spec.ts";
 
 function askMap(operation: CommandOperation, finish: (reply: Reply) => Reply): GroupPlan {
   return {
@@ -232,8 +232,6 @@ function planCancel([, text = ""]: readonly string[]): Plan {
 
 const shape = {
   flags: ["admin", "noscript", "loading", "stale"],
-  categories: [],
-  keys: NO_KEYS,
   tips: ["nondeterministic_output"],
   group: "paxos",
   since: "0.1.0",
@@ -241,46 +239,45 @@ const shape = {
   level: FEATURES.moves,
 } as const;
 
-export const paxosGroupsSpec = {
-  ...shape,
-  name: "paxos.groups",
-  arity: -1,
-  summary:
-    "Lists the groups and their hash slots. With a count, changes the number of groups and moves all keys out of removed groups. SPREAD distributes the hash slots evenly across the groups",
-  arguments: [
-    { name: "count", type: "integer", optional: true },
-    { ...token("SPREAD"), optional: true },
-  ],
-  plan: (args, _session, server) => planGroups(args, server),
-} as const satisfies CommandSpec;
-
-export const paxosMoveSpec = {
-  ...shape,
-  name: "paxos.move",
-  arity: -3,
-  summary: "Starts moving hash slots, keys or a tenant to another group. Returns the move's ID",
-  arguments: [
-    { name: "name", type: "string", token: "KEY", optional: true },
-    { name: "first-last", type: "string", token: "SLOTS", optional: true },
-    { name: "tenant", type: "string", token: "TENANT", optional: true },
-    { name: "group", type: "integer", token: "TO", optional: true },
-  ],
-  plan: (args, _session, server) => planMove(args, server),
-} as const satisfies CommandSpec;
-
-export const paxosMovesSpec = {
-  ...shape,
-  name: "paxos.moves",
-  arity: 1,
-  summary: "Lists active and recent moves with their progress",
-  plan: (_args, _session, server) => planMoves(server),
-} as const satisfies CommandSpec;
-
-export const paxosCancelSpec = {
-  ...shape,
-  name: "paxos.cancel",
-  arity: 2,
-  summary: "Cancels a move. Slots that have already moved stay in their new group",
-  arguments: [{ name: "move", type: "integer" }],
-  plan: planCancel,
-} as const satisfies CommandSpec;
+export const moveSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "paxos.groups",
+    arity: -1,
+    summary:
+      "Lists the groups and their hash slots. With a count, changes the number of groups and moves all keys out of removed groups. SPREAD distributes the hash slots evenly across the groups",
+    arguments: [
+      { name: "count", type: "integer", optional: true },
+      { ...token("SPREAD"), optional: true },
+    ],
+    plan: (args, _session, server) => planGroups(args, server),
+  },
+  {
+    ...shape,
+    name: "paxos.move",
+    arity: -3,
+    summary: "Starts moving hash slots, keys or a tenant to another group. Returns the move's ID",
+    arguments: [
+      { name: "name", type: "string", token: "KEY", optional: true },
+      { name: "first-last", type: "string", token: "SLOTS", optional: true },
+      { name: "tenant", type: "string", token: "TENANT", optional: true },
+      { name: "group", type: "integer", token: "TO", optional: true },
+    ],
+    plan: (args, _session, server) => planMove(args, server),
+  },
+  {
+    ...shape,
+    name: "paxos.moves",
+    arity: 1,
+    summary: "Lists active and recent moves with their progress",
+    plan: (_args, _session, server) => planMoves(server),
+  },
+  {
+    ...shape,
+    name: "paxos.cancel",
+    arity: 2,
+    summary: "Cancels a move. Slots that have already moved stay in their new group",
+    arguments: [{ name: "move", type: "integer" }],
+    plan: planCancel,
+  },
+];

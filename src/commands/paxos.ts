@@ -12,7 +12,6 @@ import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS } from "./spec.ts";
 
 /** Reads a node id, or says what is wrong with it. */
 function nodeIdError(text: string): ErrorReply | null {
@@ -40,8 +39,6 @@ function planUnless(error: ErrorReply | null, args: readonly string[]): Plan {
 
 const shape = {
   flags: ["admin", "noscript", "loading", "stale"],
-  categories: [],
-  keys: NO_KEYS,
   tips: ["nondeterministic_output"],
   group: "paxos",
   since: "0.1.0",
@@ -50,64 +47,62 @@ const shape = {
 
 const NODE_ID = { name: "node-id", type: "integer" } as const;
 
-export const paxosStatusSpec = {
-  ...shape,
-  name: "paxos.status",
-  arity: -1,
-  summary:
-    "Returns a node's view of the cluster: members, feature levels, and each group's leader, ballot, log indexes, lag and lease",
-  complexity: "O(N) in the number of groups and nodes",
-  arguments: [{ ...NODE_ID, optional: true }],
-  plan: (args) => {
-    if (args.length > 2) return answer(errors.TOO_MANY_STATUS_ARGUMENTS);
-    return planUnless(args.length === 2 ? nodeIdError(args[1] ?? "") : null, args);
+export const paxosSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "paxos.status",
+    arity: -1,
+    summary:
+      "Returns a node's view of the cluster: members, feature levels, and each group's leader, ballot, log indexes, lag and lease",
+    complexity: "O(N) in the number of groups and nodes",
+    arguments: [{ ...NODE_ID, optional: true }],
+    plan: (args) => {
+      if (args.length > 2) return answer(errors.TOO_MANY_STATUS_ARGUMENTS);
+      return planUnless(args.length === 2 ? nodeIdError(args[1] ?? "") : null, args);
+    },
   },
-} as const satisfies CommandSpec;
-
-/** Needs no login, like `/readyz`: a health check must keep working whatever happens to users and passwords. */
-export const paxosHealthSpec = {
-  ...shape,
-  name: "paxos.health",
-  arity: 1,
-  flags: ["noscript", "loading", "stale", "fast", "no_auth"],
-  summary:
-    "Returns OK if this node knows a leader of every group and accepts writes. Fails with CLUSTERDOWN or MISCONF. Needs no login",
-  complexity: "O(N) in the number of groups",
-  since: "0.2.0",
-  level: FEATURES.healthCommand,
-  plan: (_args, _session, server) => {
-    const groups = server.groupStatistics();
-    // Checked first, because failing disks also prevent an election.
-    if (groups.some(({ refusesWrites }) => refusesWrites)) return answer(errors.TOO_FEW_DISKS);
-    return answer(groups.some(({ leader }) => leader === 0) ? errors.NO_LEADER_HEARD : OK);
+  /** Needs no login, like `/readyz`: a health check must keep working whatever happens to users and passwords. */
+  {
+    ...shape,
+    name: "paxos.health",
+    arity: 1,
+    flags: ["noscript", "loading", "stale", "fast", "no_auth"],
+    summary:
+      "Returns OK if this node knows a leader of every group and accepts writes. Fails with CLUSTERDOWN or MISCONF. Needs no login",
+    complexity: "O(N) in the number of groups",
+    since: "0.2.0",
+    level: FEATURES.healthCommand,
+    plan: (_args, _session, server) => {
+      const groups = server.groupStatistics();
+      // Checked first, because failing disks also prevent an election.
+      if (groups.some(({ refusesWrites }) => refusesWrites)) return answer(errors.TOO_FEW_DISKS);
+      return answer(groups.some(({ leader }) => leader === 0) ? errors.NO_LEADER_HEARD : OK);
+    },
   },
-} as const satisfies CommandSpec;
-
-export const paxosHandoverSpec = {
-  ...shape,
-  name: "paxos.handover",
-  arity: 3,
-  summary:
-    "Transfers the leadership of a group to another node without waiting for an election timeout",
-  arguments: [{ name: "group", type: "integer" }, NODE_ID],
-  plan: (args, _session, server) =>
-    planUnless(groupError(args[1] ?? "", server.groups) ?? nodeIdError(args[2] ?? ""), args),
-} as const satisfies CommandSpec;
-
-export const paxosAddNodeSpec = {
-  ...shape,
-  name: "paxos.addnode",
-  arity: 3,
-  summary: "Adds a node. The new node counts towards majorities once it has copied the data",
-  arguments: [NODE_ID, { name: "host:port", type: "string" }],
-  plan: (args) => planUnless(nodeIdError(args[1] ?? "") ?? addressError(args[2] ?? ""), args),
-} as const satisfies CommandSpec;
-
-export const paxosRemoveNodeSpec = {
-  ...shape,
-  name: "paxos.removenode",
-  arity: 2,
-  summary: "Removes a node. A replacement node needs a new ID",
-  arguments: [NODE_ID],
-  plan: (args) => planUnless(nodeIdError(args[1] ?? ""), args),
-} as const satisfies CommandSpec;
+  {
+    ...shape,
+    name: "paxos.handover",
+    arity: 3,
+    summary:
+      "Transfers the leadership of a group to another node without waiting for an election timeout",
+    arguments: [{ name: "group", type: "integer" }, NODE_ID],
+    plan: (args, _session, server) =>
+      planUnless(groupError(args[1] ?? "", server.groups) ?? nodeIdError(args[2] ?? ""), args),
+  },
+  {
+    ...shape,
+    name: "paxos.addnode",
+    arity: 3,
+    summary: "Adds a node. The new node counts towards majorities once it has copied the data",
+    arguments: [NODE_ID, { name: "host:port", type: "string" }],
+    plan: (args) => planUnless(nodeIdError(args[1] ?? "") ?? addressError(args[2] ?? ""), args),
+  },
+  {
+    ...shape,
+    name: "paxos.removenode",
+    arity: 2,
+    summary: "Removes a node. A replacement node needs a new ID",
+    arguments: [NODE_ID],
+    plan: (args) => planUnless(nodeIdError(args[1] ?? ""), args),
+  },
+];

@@ -5,7 +5,6 @@ import { isWrite } from "../machine/operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
 import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";
-import type { RefusedIfPresent } from "./spec.ts";
 
 /** The answer to a script that calls what only a connection can. */
 export const NOT_ALLOWED_IN_SCRIPT: ScriptCommand = {
@@ -41,11 +40,6 @@ export function mergeSum(replies: readonly Reply[]): Reply {
   let sum = 0;
   for (const reply of replies) if (typeof reply === "number") sum += reply;
   return firstError(replies) ?? sum;
-}
-
-/** Turns the answer of the operation into the one of a {@link RefusedIfPresent}. */
-export function refusing({ refusal }: RefusedIfPresent): (reply: Reply) => Reply {
-  return (reply) => (reply === null || reply === 0 || isError(reply) ? reply : refusal);
 }
 
 /** A plan for all groups as a script of the only group runs it. */

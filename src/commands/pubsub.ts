@@ -22,11 +22,11 @@ import { bareName, isTenantDatabase, nameIn, namesIn, ownerOf } from "../machine
 import { namesInRange, reportedSlots } from "./advertised-slots.ts";
 import * as errors from "./error-replies.ts";
 import type { Plan, PublishPlan, SubscriptionPlan } from "./plan.ts";
-import { answer, help, inScript } from "./plans.ts";
+import { answer, inScript } from "./plans.ts";
 import type { ServerPort, Subscriptions } from "./server-port.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { ALL_KEYS, FIRST_KEY, keyAt, keysToEnd, NO_KEYS } from "./spec.ts";
+import { CONTAINER, helpSubcommand, keyAt, keysToEnd } from "./spec.ts";
 
 /** The channels of lock events begin with this. */
 export const LOCK_CHANNEL_PREFIX = "__lock@";
@@ -241,8 +241,6 @@ const HELP_LINES = [
 
 const shape = {
   flags: ["pubsub", "noscript", "loading", "stale"],
-  categories: ["pubsub"],
-  keys: NO_KEYS,
   group: "pubsub",
   since: "2.0.0",
 } as const;
@@ -254,110 +252,10 @@ const PATTERNS_TO_END = { last: -1, arePatterns: true } as const;
 const CHANNELS = { name: "channel", type: "string", multiple: true } as const;
 const PATTERNS = { name: "pattern", type: "pattern", multiple: true } as const;
 
-export const subscribeSpec = {
-  ...shape,
-  name: "subscribe",
-  channels: CHANNELS_TO_END,
-  arity: -2,
-  summary: "Subscribes to channels. Lock events are published on __lock@<db>__:<key>",
-  complexity: "O(N) in the number of channels",
-  arguments: [CHANNELS],
-  plan: (args, session) => planJoin(args, session, "subscribe"),
-} as const satisfies CommandSpec;
-
-export const unsubscribeSpec = {
-  ...shape,
-  name: "unsubscribe",
-  arity: -1,
-  summary: "Unsubscribes from the given channels, or from all of them",
-  complexity: "O(N) in the number of channels",
-  arguments: [{ ...CHANNELS, optional: true }],
-  plan: (args) => planLeave(args, "unsubscribe"),
-} as const satisfies CommandSpec;
-
-export const psubscribeSpec = {
-  ...shape,
-  name: "psubscribe",
-  channels: PATTERNS_TO_END,
-  arity: -2,
-  summary: "Subscribes to channel patterns, such as __lock@0__:orders:*",
-  complexity: "O(N) in the number of patterns",
-  arguments: [PATTERNS],
-  plan: (args, session) => planJoin(args, session, "psubscribe"),
-} as const satisfies CommandSpec;
-
-export const punsubscribeSpec = {
-  ...shape,
-  name: "punsubscribe",
-  arity: -1,
-  summary: "Unsubscribes from the given patterns, or from all patterns",
-  complexity: "O(N) in the number of patterns",
-  arguments: [{ ...PATTERNS, optional: true }],
-  plan: (args) => planLeave(args, "punsubscribe"),
-} as const satisfies CommandSpec;
-
-export const publishSpec = {
-  ...shape,
-  name: "publish",
-  channels: ONE_CHANNEL,
-  arity: 3,
-  flags: ["pubsub", "loading", "stale", "fast"],
-  summary:
-    "Sends a message to the subscribers of a channel on all nodes; counts those of this node",
-  complexity: "O(N+M) in the numbers of subscribers of the channel and of patterns",
-  arguments: [
-    { name: "channel", type: "string" },
-    { name: "message", type: "string" },
-  ],
-  plan: (args) => planPublish(args),
-  script: (args) => inScript(planPublish(args)),
-} as const satisfies CommandSpec;
-
 /** Clients of a cluster choose the node by the hash slot of a shard channel, as by that of a key. */
 const shardShape = { ...shape, since: "7.0.0", level: FEATURES.shardChannels } as const;
 
 const SHARD_CHANNEL = { name: "shardchannel", type: "string" } as const;
-
-export const spublishSpec = {
-  ...shardShape,
-  name: "spublish",
-  channels: ONE_CHANNEL,
-  arity: 3,
-  flags: ["pubsub", "loading", "stale", "fast"],
-  keys: FIRST_KEY,
-  keySpecs: [keyAt(1, ["not_key"])],
-  summary:
-    "Sends a message to the subscribers of a shard channel on all nodes; counts those of this node",
-  complexity: "O(N) in the number of subscribers of the shard channel",
-  arguments: [SHARD_CHANNEL, { name: "message", type: "string" }],
-  plan: (args) => planPublish(args, true),
-  script: (args) => inScript(planPublish(args, true)),
-} as const satisfies CommandSpec;
-
-export const ssubscribeSpec = {
-  ...shardShape,
-  name: "ssubscribe",
-  channels: CHANNELS_TO_END,
-  arity: -2,
-  keys: ALL_KEYS,
-  keySpecs: [keysToEnd(["not_key"])],
-  summary: "Subscribes to shard channels",
-  complexity: "O(N) in the number of shard channels",
-  arguments: [{ ...SHARD_CHANNEL, multiple: true }],
-  plan: (args, session) => planJoin(args, session, "ssubscribe"),
-} as const satisfies CommandSpec;
-
-export const sunsubscribeSpec = {
-  ...shardShape,
-  name: "sunsubscribe",
-  arity: -1,
-  keys: ALL_KEYS,
-  keySpecs: [keysToEnd(["not_key"])],
-  summary: "Unsubscribes from the given shard channels, or from all of them",
-  complexity: "O(N) in the number of shard channels",
-  arguments: [{ ...SHARD_CHANNEL, optional: true, multiple: true }],
-  plan: (args) => planLeave(args, "sunsubscribe"),
-} as const satisfies CommandSpec;
 
 const subcommand = {
   ...shape,
@@ -365,75 +263,152 @@ const subcommand = {
   since: "2.8.0",
 } as const;
 
-export const pubsubSpec = {
-  name: "pubsub",
-  arity: -2,
-  flags: [],
-  categories: [],
-  keys: NO_KEYS,
-  group: "pubsub",
-  summary: "Commands that inspect the subscriptions on all nodes",
-  since: "2.8.0",
-  complexity: "Depends on subcommand.",
-  subcommands: [
-    {
-      ...subcommand,
-      name: "pubsub|channels",
-      arity: -2,
-      summary: "Returns the channels that have subscribers",
-      complexity: "O(N) in the number of channels",
-      arguments: [{ name: "pattern", type: "pattern", optional: true }],
-      plan: (args, session, server) => planChannels(args, session, server, "channels"),
-    },
-    {
-      ...subcommand,
-      name: "pubsub|numpat",
-      arity: 2,
-      summary: "Counts the patterns that have subscribers",
-      complexity: "O(1)",
-      plan: (_, session, server) => planNumPat(session, server),
-    },
-    {
-      ...subcommand,
-      name: "pubsub|numsub",
-      arity: -2,
-      summary: "Counts the subscribers of channels",
-      complexity: "O(N) in the number of channels",
-      arguments: [{ name: "channel", type: "string", optional: true, multiple: true }],
-      plan: (args, session, server) => planNumSub(args, session, server, "subscribers"),
-    },
-    {
-      ...subcommand,
-      name: "pubsub|shardchannels",
-      arity: -2,
-      summary: "Returns the shard channels that have subscribers",
-      since: "7.0.0",
-      level: FEATURES.shardChannels,
-      complexity: "O(N) in the number of shard channels",
-      arguments: [{ name: "pattern", type: "pattern", optional: true }],
-      plan: (args, session, server) => planChannels(args, session, server, "shard-channels"),
-    },
-    {
-      ...subcommand,
-      name: "pubsub|shardnumsub",
-      arity: -2,
-      summary: "Counts the subscribers of shard channels",
-      since: "7.0.0",
-      level: FEATURES.shardChannels,
-      complexity: "O(N) in the number of shard channels",
-      arguments: [{ ...SHARD_CHANNEL, optional: true, multiple: true }],
-      plan: (args, session, server) => planNumSub(args, session, server, "shard-subscribers"),
-    },
-    {
-      ...subcommand,
-      name: "pubsub|help",
-      arity: 2,
-      flags: ["loading", "stale"],
-      categories: [],
-      summary: "Prints the subcommands",
-      since: "6.2.0",
-      complexity: "O(1)",
-      plan: () => help("PUBSUB", HELP_LINES),
-    },
-  ],
-} as const satisfies CommandSpec;
+export const pubsubSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "subscribe",
+    channels: CHANNELS_TO_END,
+    arity: -2,
+    summary: "Subscribes to channels. Lock events are published on __lock@<db>__:<key>",
+    complexity: "O(N) in the number of channels",
+    arguments: [CHANNELS],
+    plan: (args, session) => planJoin(args, session, "subscribe"),
+  },
+  {
+    ...shape,
+    name: "unsubscribe",
+    arity: -1,
+    summary: "Unsubscribes from the given channels, or from all of them",
+    complexity: "O(N) in the number of channels",
+    arguments: [{ ...CHANNELS, optional: true }],
+    plan: (args) => planLeave(args, "unsubscribe"),
+  },
+  {
+    ...shape,
+    name: "psubscribe",
+    channels: PATTERNS_TO_END,
+    arity: -2,
+    summary: "Subscribes to channel patterns, such as __lock@0__:orders:*",
+    complexity: "O(N) in the number of patterns",
+    arguments: [PATTERNS],
+    plan: (args, session) => planJoin(args, session, "psubscribe"),
+  },
+  {
+    ...shape,
+    name: "punsubscribe",
+    arity: -1,
+    summary: "Unsubscribes from the given patterns, or from all patterns",
+    complexity: "O(N) in the number of patterns",
+    arguments: [{ ...PATTERNS, optional: true }],
+    plan: (args) => planLeave(args, "punsubscribe"),
+  },
+  {
+    ...shape,
+    name: "publish",
+    channels: ONE_CHANNEL,
+    arity: 3,
+    flags: ["pubsub", "loading", "stale", "fast"],
+    summary:
+      "Sends a message to the subscribers of a channel on all nodes; counts those of this node",
+    complexity: "O(N+M) in the numbers of subscribers of the channel and of patterns",
+    arguments: [
+      { name: "channel", type: "string" },
+      { name: "message", type: "string" },
+    ],
+    plan: (args) => planPublish(args),
+    script: (args) => inScript(planPublish(args)),
+  },
+  {
+    ...shardShape,
+    name: "spublish",
+    channels: ONE_CHANNEL,
+    arity: 3,
+    flags: ["pubsub", "loading", "stale", "fast"],
+    keySpecs: [keyAt(1, ["not_key"])],
+    summary:
+      "Sends a message to the subscribers of a shard channel on all nodes; counts those of this node",
+    complexity: "O(N) in the number of subscribers of the shard channel",
+    arguments: [SHARD_CHANNEL, { name: "message", type: "string" }],
+    plan: (args) => planPublish(args, true),
+    script: (args) => inScript(planPublish(args, true)),
+  },
+  {
+    ...shardShape,
+    name: "ssubscribe",
+    channels: CHANNELS_TO_END,
+    arity: -2,
+    keySpecs: [keysToEnd(["not_key"])],
+    summary: "Subscribes to shard channels",
+    complexity: "O(N) in the number of shard channels",
+    arguments: [{ ...SHARD_CHANNEL, multiple: true }],
+    plan: (args, session) => planJoin(args, session, "ssubscribe"),
+  },
+  {
+    ...shardShape,
+    name: "sunsubscribe",
+    arity: -1,
+    keySpecs: [keysToEnd(["not_key"])],
+    summary: "Unsubscribes from the given shard channels, or from all of them",
+    complexity: "O(N) in the number of shard channels",
+    arguments: [{ ...SHARD_CHANNEL, optional: true, multiple: true }],
+    plan: (args) => planLeave(args, "sunsubscribe"),
+  },
+  {
+    ...CONTAINER,
+    name: "pubsub",
+    group: "pubsub",
+    summary: "Commands that inspect the subscriptions on all nodes",
+    since: "2.8.0",
+    subcommands: [
+      {
+        ...subcommand,
+        name: "pubsub|channels",
+        arity: -2,
+        summary: "Returns the channels that have subscribers",
+        complexity: "O(N) in the number of channels",
+        arguments: [{ name: "pattern", type: "pattern", optional: true }],
+        plan: (args, session, server) => planChannels(args, session, server, "channels"),
+      },
+      {
+        ...subcommand,
+        name: "pubsub|numpat",
+        arity: 2,
+        summary: "Counts the patterns that have subscribers",
+        complexity: "O(1)",
+        plan: (_, session, server) => planNumPat(session, server),
+      },
+      {
+        ...subcommand,
+        name: "pubsub|numsub",
+        arity: -2,
+        summary: "Counts the subscribers of channels",
+        complexity: "O(N) in the number of channels",
+        arguments: [{ name: "channel", type: "string", optional: true, multiple: true }],
+        plan: (args, session, server) => planNumSub(args, session, server, "subscribers"),
+      },
+      {
+        ...subcommand,
+        name: "pubsub|shardchannels",
+        arity: -2,
+        summary: "Returns the shard channels that have subscribers",
+        since: "7.0.0",
+        level: FEATURES.shardChannels,
+        complexity: "O(N) in the number of shard channels",
+        arguments: [{ name: "pattern", type: "pattern", optional: true }],
+        plan: (args, session, server) => planChannels(args, session, server, "shard-channels"),
+      },
+      {
+        ...subcommand,
+        name: "pubsub|shardnumsub",
+        arity: -2,
+        summary: "Counts the subscribers of shard channels",
+        since: "7.0.0",
+        level: FEATURES.shardChannels,
+        complexity: "O(N) in the number of shard channels",
+        arguments: [{ ...SHARD_CHANNEL, optional: true, multiple: true }],
+        plan: (args, session, server) => planNumSub(args, session, server, "shard-subscribers"),
+      },
+      { ...subcommand, ...helpSubcommand("pubsub", HELP_LINES), categories: [], since: "6.2.0" },
+    ],
+  },
+];

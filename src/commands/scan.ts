@@ -10,7 +10,6 @@ import { answer, firstError, inScript, mergeSum } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS } from "./spec.ts";
 
 /** Keys looked at in one step without COUNT, and the most that one step may be asked for. */
 const COUNT_DEFAULT = 10;
@@ -134,73 +133,67 @@ function planReportedSize(session: Session, server: ServerPort): Plan {
 
 const PATTERN = { name: "pattern", type: "pattern" } as const;
 
-export const scanSpec = {
-  name: "scan",
-  arity: -2,
-  flags: ["readonly"],
-  categories: ["keyspace"],
-  keys: NO_KEYS,
-  tips: ["nondeterministic_output", "request_policy:special"],
-  group: "generic",
-  summary: "Iterates over the keys of a database in batches",
-  since: "2.8.0",
-  complexity: "O(1) per call, O(N) for all keys",
-  history: [["6.0.0", "Option TYPE."]],
-  arguments: [
-    { name: "cursor", type: "integer" },
-    { ...PATTERN, token: "MATCH", optional: true },
-    { name: "count", type: "integer", token: "COUNT", optional: true },
-    { name: "type", type: "string", token: "TYPE", optional: true, since: "6.0.0" },
-  ],
-  plan: (args, session, server) =>
-    pagesInRange(planScan(args, session.db, server), reportedSlots(session, server)),
-  script: (args, db) => inScript(planScan(args, db, null)),
-} as const satisfies CommandSpec;
-
-export const keysSpec = {
-  name: "keys",
-  arity: 2,
-  flags: ["readonly"],
-  categories: ["keyspace", "dangerous"],
-  keys: NO_KEYS,
-  tips: ["request_policy:all_shards", "nondeterministic_output_order"],
-  group: "generic",
-  summary: "Returns all keys that match a pattern. Prefer SCAN, which does not block other clients",
-  since: "1.0.0",
-  complexity: "O(N) in the number of keys of the database",
-  arguments: [PATTERN],
-  plan: ([, pattern = ""], session, server) =>
-    planKeys(pattern, session.db, reportedSlots(session, server)),
-  script: ([, pattern = ""], db) => inScript(planKeys(pattern, db, null)),
-} as const satisfies CommandSpec;
-
-export const randomkeySpec = {
-  name: "randomkey",
-  arity: 1,
-  flags: ["readonly"],
-  categories: ["keyspace"],
-  keys: NO_KEYS,
-  tips: ["request_policy:all_shards", "nondeterministic_output"],
-  group: "generic",
-  summary: "Returns a random key",
-  since: "1.0.0",
-  complexity: "O(1)",
-  plan: (_, session, server) => planReportedRandomKey(session, server),
-  // All replicas must find the same key, so a script always gets the first.
-  script: (_, db) => inScript(planRandomKey(db, 0, 0)),
-} as const satisfies CommandSpec;
-
-export const dbsizeSpec = {
-  name: "dbsize",
-  arity: 1,
-  flags: ["readonly", "fast"],
-  categories: ["keyspace"],
-  keys: NO_KEYS,
-  tips: ["request_policy:all_shards", "response_policy:agg_sum"],
-  group: "server",
-  summary: "Counts the keys of the database",
-  since: "1.0.0",
-  complexity: "O(1)",
-  plan: (_, session, server) => planReportedSize(session, server),
-  script: (_, db) => inScript(planDatabaseSize(db)),
-} as const satisfies CommandSpec;
+export const scanSpecs: readonly CommandSpec[] = [
+  {
+    name: "scan",
+    arity: -2,
+    flags: ["readonly"],
+    tips: ["nondeterministic_output", "request_policy:special"],
+    group: "generic",
+    summary: "Iterates over the keys of a database in batches",
+    since: "2.8.0",
+    complexity: "O(1) per call, O(N) for all keys",
+    history: [["6.0.0", "Option TYPE."]],
+    arguments: [
+      { name: "cursor", type: "integer" },
+      { ...PATTERN, token: "MATCH", optional: true },
+      { name: "count", type: "integer", token: "COUNT", optional: true },
+      { name: "type", type: "string", token: "TYPE", optional: true, since: "6.0.0" },
+    ],
+    plan: (args, session, server) =>
+      pagesInRange(planScan(args, session.db, server), reportedSlots(session, server)),
+    script: (args, db) => inScript(planScan(args, db, null)),
+  },
+  {
+    name: "keys",
+    arity: 2,
+    flags: ["readonly"],
+    categories: ["keyspace", "dangerous"],
+    tips: ["request_policy:all_shards", "nondeterministic_output_order"],
+    group: "generic",
+    summary:
+      "Returns all keys that match a pattern. Prefer SCAN, which does not block other clients",
+    since: "1.0.0",
+    complexity: "O(N) in the number of keys of the database",
+    arguments: [PATTERN],
+    plan: ([, pattern = ""], session, server) =>
+      planKeys(pattern, session.db, reportedSlots(session, server)),
+    script: ([, pattern = ""], db) => inScript(planKeys(pattern, db, null)),
+  },
+  {
+    name: "randomkey",
+    arity: 1,
+    flags: ["readonly"],
+    tips: ["request_policy:all_shards", "nondeterministic_output"],
+    group: "generic",
+    summary: "Returns a random key",
+    since: "1.0.0",
+    complexity: "O(1)",
+    plan: (_, session, server) => planReportedRandomKey(session, server),
+    // All replicas must find the same key, so a script always gets the first.
+    script: (_, db) => inScript(planRandomKey(db, 0, 0)),
+  },
+  {
+    name: "dbsize",
+    arity: 1,
+    flags: ["readonly", "fast"],
+    categories: ["keyspace"],
+    tips: ["request_policy:all_shards", "response_policy:agg_sum"],
+    group: "server",
+    summary: "Counts the keys of the database",
+    since: "1.0.0",
+    complexity: "O(1)",
+    plan: (_, session, server) => planReportedSize(session, server),
+    script: (_, db) => inScript(planDatabaseSize(db)),
+  },
+];

@@ -6,10 +6,10 @@ import { SCRIPTS_KNOWN } from "../machine/script-cache.ts";
 import { isWord } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";
-import { answer, firstError, help, mergeOk } from "./plans.ts";
+import { answer, firstError, mergeOk } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS, oneOf, token } from "./spec.ts";
+import { CONTAINER, helpSubcommand, oneOf, token } from "./spec.ts";
 
 function planLoad(args: readonly string[], db: number, server: ServerPort): Plan {
   const body = args[2] ?? "";
@@ -70,22 +70,16 @@ const HELP_LINES = [
 
 const shape = {
   flags: ["noscript"],
-  categories: ["scripting"],
-  keys: NO_KEYS,
   group: "scripting",
   complexity: "O(1)",
 } as const;
 
 export const scriptSpec = {
+  ...CONTAINER,
   name: "script",
-  arity: -2,
-  flags: [],
-  categories: [],
-  keys: NO_KEYS,
   group: "scripting",
   summary: "Commands for the scripts that EVALSHA can name",
   since: "2.6.0",
-  complexity: "Depends on subcommand.",
   subcommands: [
     {
       ...shape,
@@ -142,14 +136,6 @@ export const scriptSpec = {
       arguments: [oneOf("mode", [token("YES"), token("SYNC"), token("NO")])],
       plan: planDebug,
     },
-    {
-      ...shape,
-      name: "script|help",
-      arity: 2,
-      flags: ["loading", "stale"],
-      summary: "Prints the subcommands",
-      since: "5.0.0",
-      plan: () => help("SCRIPT", HELP_LINES),
-    },
+    { ...shape, ...helpSubcommand("script", HELP_LINES), since: "5.0.0" },
   ],
 } as const satisfies CommandSpec;

@@ -12,7 +12,6 @@ import { answer, help } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS } from "./spec.ts";
 import { isCutOff } from "./server-state.ts";
 
 /** The node to send clients to: one that leads, else any that serves them. */
@@ -124,8 +123,6 @@ export const sentinelSpec = {
   name: "sentinel",
   arity: -2,
   flags: ["admin", "noscript"],
-  categories: [],
-  keys: NO_KEYS,
   group: "sentinel",
   summary: "Reports the leader as the master to Sentinel clients",
   since: "2.8.4",

@@ -6,7 +6,7 @@ import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS, oneOf, token } from "./spec.ts";
+import { oneOf, token } from "./spec.ts";
 
 function planTime(server: ServerPort): Plan {
   const microseconds = server.wallMicroseconds();
@@ -70,93 +70,90 @@ function planRole(server: ServerPort): Plan {
   return answer(isCutOff(server) ? ["slave", "", 0, "connect", -1] : ["master", 0, []]);
 }
 
-const shape = { categories: [], keys: NO_KEYS, group: "server", complexity: "O(1)" } as const;
+const shape = { group: "server", complexity: "O(1)" } as const;
 
 const waiting = {
   flags: ["noscript"],
   categories: ["connection"],
-  keys: NO_KEYS,
   group: "generic",
   complexity: "O(1)",
 } as const;
 
-export const timeSpec = {
-  ...shape,
-  name: "time",
-  arity: 1,
-  flags: ["loading", "stale", "fast"],
-  tips: ["nondeterministic_output"],
-  summary: "Returns the wall clock: seconds and microseconds",
-  since: "2.6.0",
-  plan: (_args, _session, server) => planTime(server),
-  script: () => ({ kind: "time" }),
-} as const satisfies CommandSpec;
-
-export const lastsaveSpec = {
-  ...shape,
-  name: "lastsave",
-  arity: 1,
-  flags: ["loading", "stale", "fast"],
-  categories: ["admin", "dangerous"],
-  tips: ["nondeterministic_output"],
-  summary: "Returns the Unix time of the last checkpoint; what came after it is in the log on disk",
-  since: "1.0.0",
-  plan: (_args, _session, server) => answer(server.lastCheckpointSeconds()),
-} as const satisfies CommandSpec;
-
-export const roleSpec = {
-  ...shape,
-  name: "role",
-  arity: 1,
-  flags: ["noscript", "loading", "stale", "fast"],
-  categories: ["admin", "dangerous"],
-  summary: "Reports a master while this node can serve, and a replica while it knows no leader",
-  since: "2.8.12",
-  plan: (_args, _session, server) => planRole(server),
-} as const satisfies CommandSpec;
-
-export const waitSpec = {
-  ...waiting,
-  name: "wait",
-  arity: 3,
-  tips: ["request_policy:all_shards", "response_policy:agg_min"],
-  summary: "Returns 0 immediately, because there are no Redis replicas",
-  since: "3.0.0",
-  arguments: [
-    { name: "numreplicas", type: "integer" },
-    { name: "timeout", type: "integer" },
-  ],
-  plan: planWait,
-} as const satisfies CommandSpec;
-
-export const waitaofSpec = {
-  ...waiting,
-  name: "waitaof",
-  arity: 4,
-  tips: ["request_policy:all_shards", "response_policy:agg_min"],
-  summary: "Confirms that this connection's writes are on disk",
-  since: "7.2.0",
-  arguments: [
-    { name: "numlocal", type: "integer" },
-    { name: "numreplicas", type: "integer" },
-    { name: "timeout", type: "integer" },
-  ],
-  plan: planWaitAof,
-} as const satisfies CommandSpec;
-
-export const shutdownSpec = {
-  ...shape,
-  name: "shutdown",
-  arity: -1,
-  flags: ["admin", "noscript", "loading", "stale", "no_multi", "allow_busy"],
-  summary: "Stops the node gracefully after answering the requests in progress",
-  since: "1.0.0",
-  history: [["7.0.0", "Options NOW, FORCE and ABORT."]],
-  arguments: [
-    oneOf("nosave_save", [token("NOSAVE"), token("SAVE")], { optional: true }),
-    token("NOW", { optional: true, since: "7.0.0" }),
-    token("FORCE", { optional: true, since: "7.0.0" }),
-    token("ABORT", { optional: true, since: "7.0.0" }),
-  ],
-  plan: planShutdown,
-} as const satisfies CommandSpec;
+export const serverStateSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "time",
+    arity: 1,
+    flags: ["loading", "stale", "fast"],
+    tips: ["nondeterministic_output"],
+    summary: "Returns the wall clock: seconds and microseconds",
+    since: "2.6.0",
+    plan: (_args, _session, server) => planTime(server),
+    script: () => ({ kind: "time" }),
+  },
+  {
+    ...shape,
+    name: "lastsave",
+    arity: 1,
+    flags: ["loading", "stale", "fast"],
+    categories: ["admin", "dangerous"],
+    tips: ["nondeterministic_output"],
+    summary:
+      "Returns the Unix time of the last checkpoint; what came after it is in the log on disk",
+    since: "1.0.0",
+    plan: (_args, _session, server) => answer(server.lastCheckpointSeconds()),
+  },
+  {
+    ...shape,
+    name: "role",
+    arity: 1,
+    flags: ["noscript", "loading", "stale", "fast"],
+    categories: ["admin", "dangerous"],
+    summary: "Reports a master while this node can serve, and a replica while it knows no leader",
+    since: "2.8.12",
+    plan: (_args, _session, server) => planRole(server),
+  },
+  {
+    ...waiting,
+    name: "wait",
+    arity: 3,
+    tips: ["request_policy:all_shards", "response_policy:agg_min"],
+    summary: "Returns 0 immediately, because there are no Redis replicas",
+    since: "3.0.0",
+    arguments: [
+      { name: "numreplicas", type: "integer" },
+      { name: "timeout", type: "integer" },
+    ],
+    plan: planWait,
+  },
+  {
+    ...waiting,
+    name: "waitaof",
+    arity: 4,
+    tips: ["request_policy:all_shards", "response_policy:agg_min"],
+    summary: "Confirms that this connection's writes are on disk",
+    since: "7.2.0",
+    arguments: [
+      { name: "numlocal", type: "integer" },
+      { name: "numreplicas", type: "integer" },
+      { name: "timeout", type: "integer" },
+    ],
+    plan: planWaitAof,
+  },
+  {
+    ...shape,
+    name: "shutdown",
+    arity: -1,
+    flags: ["admin", "noscript", "loading", "stale", "no_multi", "allow_busy"],
+    summary: "Stops the node gracefully after answering the requests in progress",
+    since: "1.0.0",
+    history: [["7.0.0", "Options NOW, FORCE and ABORT."]],
+    arguments: [
+      oneOf("nosave_save", [token("NOSAVE"), token("SAVE")], { optional: true }),
+      token("NOW", { optional: true, since: "7.0.0" }),
+      token("FORCE", { optional: true, since: "7.0.0" }),
+      token("ABORT", { optional: true, since: "7.0.0" }),
+    ],
+    plan: planShutdown,
+  },
+];

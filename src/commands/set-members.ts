@@ -23,7 +23,7 @@ import {
 import { drawing } from "./draw.ts";
 import * as errors from "./error-replies.ts";
 import type { CommandSpec } from "./spec.ts";
-import { ALL_KEYS, countedKeys, FIRST_KEY, KEY, keyAt, KEYS, keysToEnd, NO_KEYS } from "./spec.ts";
+import { countedKeys, KEY, keyAt, KEYS, keysToEnd } from "./spec.ts";
 
 /** `event` tells of it; null leaves that to the caller. */
 function put(
@@ -158,8 +158,6 @@ function countCommon(keyspace: Keyspace, args: readonly string[], db: number): R
 }
 
 const shape = {
-  categories: ["set"],
-  keys: FIRST_KEY,
   group: "set",
   since: "1.0.0",
   complexity: "O(N) in the number of members",
@@ -175,7 +173,6 @@ function combiningSpec(name: string, way: Way, summary: string): CommandSpec {
     name,
     arity: -2,
     flags: ["readonly"],
-    keys: ALL_KEYS,
     keySpecs: [keysToEnd(["RO", "access"])],
     tips: ["nondeterministic_output_order"],
     summary,
@@ -190,7 +187,6 @@ function storingSpec(name: string, way: Way, summary: string): CommandSpec {
     name,
     arity: -3,
     flags: ["write", "denyoom"],
-    keys: ALL_KEYS,
     keySpecs: [
       keyAt(1, ["OW", "update"]),
       { flags: ["RO", "access"], begin: 2, find: { kind: "range", last: -1, step: 1 } },
@@ -235,7 +231,6 @@ export const setSpecs: readonly CommandSpec[] = [
     name: "sintercard",
     arity: -3,
     flags: ["readonly", "movablekeys"],
-    keys: NO_KEYS,
     keySpecs: [countedKeys(1, ["RO", "access"])],
     summary: "Counts the members that several sets have",
     since: "7.0.0",
@@ -284,7 +279,6 @@ export const setSpecs: readonly CommandSpec[] = [
     name: "smove",
     arity: 4,
     flags: ["write", "fast"],
-    keys: [1, 2, 1],
     keySpecs: [keyAt(1, ["RW", "access", "delete"]), keyAt(2, ["RW", "insert"])],
     summary: "Moves a member from one set to another",
     complexity: "O(1)",

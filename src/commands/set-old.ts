@@ -3,7 +3,7 @@ import type { Millis } from "../base/ids.ts";
 import type { SetOperation, ValueCondition } from "../machine/operation.ts";
 import { parseExpireTime } from "./arguments.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
+import { KEY, keyAt } from "./spec.ts";
 
 const VALUE = { name: "value", type: "string" } as const;
 
@@ -38,58 +38,55 @@ function parseLeasedSet(
 }
 
 const shape = {
-  categories: ["string"],
-  keys: FIRST_KEY,
   group: "string",
   complexity: "O(1)",
 } as const;
 
-export const setnxSpec = {
-  ...shape,
-  name: "setnx",
-  arity: 3,
-  flags: ["write", "denyoom", "fast"],
-  keySpecs: [keyAt(1, ["OW", "insert"])],
-  summary: "Sets a string if the key does not exist",
-  since: "1.0.0",
-  arguments: [KEY, VALUE],
-  parse: (args, db) => setOperation(db, [args[1], args[2]], IF_NONE),
-} as const satisfies CommandSpec;
-
-export const setexSpec = {
-  ...shape,
-  name: "setex",
-  arity: 4,
-  flags: ["write", "denyoom"],
-  keySpecs: [keyAt(1, ["OW", "update"])],
-  summary: "Sets a string with a lease in seconds",
-  since: "2.0.0",
-  arguments: [KEY, { name: "seconds", type: "integer" }, VALUE],
-  parse: (args, db) => parseLeasedSet(args, db, { name: "setex", unit: "s" }),
-} as const satisfies CommandSpec;
-
-export const psetexSpec = {
-  ...shape,
-  name: "psetex",
-  arity: 4,
-  flags: ["write", "denyoom"],
-  keySpecs: [keyAt(1, ["OW", "update"])],
-  summary: "Sets a string with a lease in milliseconds",
-  since: "2.6.0",
-  arguments: [KEY, { name: "milliseconds", type: "integer" }, VALUE],
-  parse: (args, db) => parseLeasedSet(args, db, { name: "psetex", unit: "ms" }),
-} as const satisfies CommandSpec;
-
-export const getsetSpec = {
-  ...shape,
-  name: "getset",
-  arity: 3,
-  flags: ["write", "denyoom", "fast"],
-  keySpecs: [keyAt(1, ["RW", "access", "update"])],
-  summary: "Sets a string and returns its previous value",
-  since: "1.0.0",
-  deprecatedSince: "6.2.0",
-  replacedBy: "`SET` with the `GET` argument",
-  arguments: [KEY, VALUE],
-  parse: (args, db) => setOperation(db, [args[1], args[2]], GET_OLD),
-} as const satisfies CommandSpec;
+export const oldSetSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "setnx",
+    arity: 3,
+    flags: ["write", "denyoom", "fast"],
+    keySpecs: [keyAt(1, ["OW", "insert"])],
+    summary: "Sets a string if the key does not exist",
+    since: "1.0.0",
+    arguments: [KEY, VALUE],
+    parse: (args, db) => setOperation(db, [args[1], args[2]], IF_NONE),
+  },
+  {
+    ...shape,
+    name: "setex",
+    arity: 4,
+    flags: ["write", "denyoom"],
+    keySpecs: [keyAt(1, ["OW", "update"])],
+    summary: "Sets a string with a lease in seconds",
+    since: "2.0.0",
+    arguments: [KEY, { name: "seconds", type: "integer" }, VALUE],
+    parse: (args, db) => parseLeasedSet(args, db, { name: "setex", unit: "s" }),
+  },
+  {
+    ...shape,
+    name: "psetex",
+    arity: 4,
+    flags: ["write", "denyoom"],
+    keySpecs: [keyAt(1, ["OW", "update"])],
+    summary: "Sets a string with a lease in milliseconds",
+    since: "2.6.0",
+    arguments: [KEY, { name: "milliseconds", type: "integer" }, VALUE],
+    parse: (args, db) => parseLeasedSet(args, db, { name: "psetex", unit: "ms" }),
+  },
+  {
+    ...shape,
+    name: "getset",
+    arity: 3,
+    flags: ["write", "denyoom", "fast"],
+    keySpecs: [keyAt(1, ["RW", "access", "update"])],
+    summary: "Sets a string and returns its previous value",
+    since: "1.0.0",
+    deprecatedSince: "6.2.0",
+    replacedBy: "`SET` with the `GET` argument",
+    arguments: [KEY, VALUE],
+    parse: (args, db) => setOperation(db, [args[1], args[2]], GET_OLD),
+  },
+];

@@ -1,21 +1,21 @@
-/** SET: the lock command. A key that comes to be by it is held, and gets a fencing token. */
+/** SET, the command that Redis lock libraries use. A key created by SET is a held lock and gets a fencing token. */
 import type { ErrorReply } from "../base/reply.ts";
 import type { ExpireMode, SetOperation, ValueCondition } from "../machine/operation.ts";
 import { isWord, parseExpireTime } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { CommandSpec } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt, oneOf, token } from "./spec.ts";
+import { KEY, keyAt, oneOf, token } from "./spec.ts";
 
 /**
- * Options come in any order; a repeated one counts once more, two that contradict are an error.
- * Redis reads all options before it reads the lease, so a syntax error comes first.
+ * Options may come in any order and may be repeated, but conflicting options are a syntax error. As in Redis, the
+ * expiry value is parsed last, so a syntax error takes precedence over an invalid expiry.
  */
 function parseSet(args: readonly string[], db: number): SetOperation | ErrorReply {
   let when: ValueCondition = "always";
   let compare = "";
   let expireMode: ExpireMode = "none";
   let lease = "";
-  let leaseWord: LeaseWord = "";
+  let expiryOption: ExpiryOption = "";
   let old = false;
   for (let index = 3; index < args.length; index += 1) {
     const option = args[index] ?? "";
@@ -31,23 +31,23 @@ function parseSet(args: readonly string[], db: number): SetOperation | ErrorRepl
     } else if (isWord(option, "get")) {
       old = true;
     } else if (isWord(option, "keepttl")) {
-      if (leaseWord !== "") return errors.SYNTAX_ERROR;
+      if (expiryOption !== "") return errors.SYNTAX_ERROR;
       expireMode = "keep";
     } else {
-      const word = leaseWordOf(option);
+      const word = expiryOptionOf(option);
       if (word === "" || next === undefined || expireMode === "keep") return errors.SYNTAX_ERROR;
-      if (leaseWord !== "" && leaseWord !== word) return errors.SYNTAX_ERROR;
-      leaseWord = word;
+      if (expiryOption !== "" && expiryOption !== word) return errors.SYNTAX_ERROR;
+      expiryOption = word;
       lease = next;
       index += 1;
     }
   }
   let expireMs = 0;
-  if (leaseWord !== "") {
-    const milliseconds = parseExpireTime(lease, unitOf(leaseWord), "set");
+  if (expiryOption !== "") {
+    const milliseconds = parseExpireTime(lease, unitOf(expiryOption), "set");
     if (typeof milliseconds !== "number") return milliseconds;
     expireMs = milliseconds;
-    expireMode = modeOf(leaseWord);
+    expireMode = modeOf(expiryOption);
   }
   return {
     kind: "set",
@@ -68,7 +68,7 @@ function conditionOf(option: string): Exclude<ValueCondition, "always"> | null {
   return isWord(option, "ifeq") ? "ifeq" : isWord(option, "ifne") ? "ifne" : null;
 }
 
-/** GET, and a condition on the value, read the key as well. */
+/** With GET, IFEQ or IFNE, the command also reads the key and so needs read permission. */
 function keyFlagsOf(args: readonly string[]): readonly string[] {
   const reads = args
     .slice(3)
@@ -76,27 +76,26 @@ function keyFlagsOf(args: readonly string[]): readonly string[] {
   return reads ? ["RW", "access", "update"] : ["OW", "update"];
 }
 
-/** A word that introduces a lease; empty for any other. */
-export type LeaseWord = "" | "ex" | "px" | "exat" | "pxat";
+/** An expiry option in lower case. The empty string stands for any other argument. */
+export type ExpiryOption = "" | "ex" | "px" | "exat" | "pxat";
 
-export function leaseWordOf(option: string): LeaseWord {
+export function expiryOptionOf(option: string): ExpiryOption {
   if (option.length === 2) return isWord(option, "px") ? "px" : isWord(option, "ex") ? "ex" : "";
   if (option.length !== 4) return "";
   return isWord(option, "pxat") ? "pxat" : isWord(option, "exat") ? "exat" : "";
 }
 
-/** The unit of the number behind a lease word. */
-export function unitOf(word: LeaseWord): "s" | "ms" {
+export function unitOf(word: ExpiryOption): "s" | "ms" {
   return word === "ex" || word === "exat" ? "s" : "ms";
 }
 
-/** True when the number behind a lease word is a duration or a point of time. */
-export function modeOf(word: LeaseWord): "after" | "at" {
+/** Returns `after` if the option's value is a duration, or `at` if it is a Unix time. */
+export function modeOf(word: ExpiryOption): "after" | "at" {
   return word === "ex" || word === "px" ? "after" : "at";
 }
 
-/** The four ways to give a lease, for COMMAND DOCS. */
-export const LEASE_ARGUMENTS = [
+/** The four expiry options, for COMMAND DOCS. */
+export const EXPIRY_ARGUMENTS = [
   { name: "seconds", type: "integer", token: "EX", since: "2.6.12" },
   { name: "milliseconds", type: "integer", token: "PX", since: "2.6.12" },
   { name: "unix-time-seconds", type: "unix-time", token: "EXAT", since: "6.2.0" },
@@ -107,8 +106,6 @@ export const setSpec = {
   name: "set",
   arity: -3,
   flags: ["write", "denyoom"],
-  categories: ["string"],
-  keys: FIRST_KEY,
   keySpecs: [
     keyAt(
       1,
@@ -143,7 +140,7 @@ export const setSpec = {
       { optional: true, since: "2.6.12" },
     ),
     token("GET", { optional: true, since: "6.2.0" }),
-    oneOf("expiration", [...LEASE_ARGUMENTS, token("KEEPTTL", { since: "6.0.0" })], {
+    oneOf("expiration", [...EXPIRY_ARGUMENTS, token("KEEPTTL", { since: "6.0.0" })], {
       optional: true,
     }),
   ],

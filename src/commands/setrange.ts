@@ -9,7 +9,7 @@ import { isNoString } from "../machine/locks/lock-facts.ts";
 import { parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { CommandSpec } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt } from "./spec.ts";
+import { KEY, keyAt } from "./spec.ts";
 
 /** Redis rejects longer strings too, so a script handles that error as in Redis and is not rolled back. */
 const REDIS_STRING_BYTES_MAX = 512 * 1024 * 1024;
@@ -39,8 +39,6 @@ export const setrangeSpec = {
   name: "setrange",
   arity: 4,
   flags: ["write", "denyoom"],
-  categories: ["string"],
-  keys: FIRST_KEY,
   keySpecs: [keyAt(1, ["RW", "update"])],
   group: "string",
   summary: "Overwrites part of a string, starting at an offset",

@@ -3,10 +3,10 @@ import { OK } from "../base/reply.ts";
 import { parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";
-import { answer, help } from "./plans.ts";
+import { answer } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS } from "./spec.ts";
+import { CONTAINER, helpSubcommand } from "./spec.ts";
 import type { SlowEntry } from "./statistics.ts";
 
 const COUNT_DEFAULT = 10;
@@ -41,23 +41,17 @@ const HELP_LINES = [
 const shape = {
   arity: 2,
   flags: ["admin", "loading", "stale"],
-  categories: [],
-  keys: NO_KEYS,
   group: "server",
   since: "2.2.12",
   complexity: "O(1)",
 } as const;
 
 export const slowlogSpec = {
+  ...CONTAINER,
   name: "slowlog",
-  arity: -2,
-  flags: [],
-  categories: [],
-  keys: NO_KEYS,
   group: "server",
   summary: "Commands for the log of slow commands",
   since: "2.2.12",
-  complexity: "Depends on subcommand.",
   subcommands: [
     {
       ...shape,
@@ -88,13 +82,6 @@ export const slowlogSpec = {
         return answer(OK);
       },
     },
-    {
-      ...shape,
-      name: "slowlog|help",
-      flags: ["loading", "stale"],
-      summary: "Prints the subcommands",
-      since: "6.2.0",
-      plan: () => help("SLOWLOG", HELP_LINES),
-    },
+    { ...shape, ...helpSubcommand("slowlog", HELP_LINES), since: "6.2.0" },
   ],
 } as const satisfies CommandSpec;

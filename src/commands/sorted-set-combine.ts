@@ -19,7 +19,7 @@ import * as errors from "./error-replies.ts";
 import type { ArgumentSpec } from "./metadata.ts";
 import { parseScore, shown } from "./scores.ts";
 import type { CommandSpec } from "./spec.ts";
-import { countedKeys, keyAt, KEYS, NO_KEYS, oneOf, token } from "./spec.ts";
+import { countedKeys, keyAt, KEYS, oneOf, token } from "./spec.ts";
 
 type Way = "union" | "inter" | "diff";
 
@@ -185,7 +185,6 @@ function count(keyspace: Keyspace, args: readonly string[], db: number): Reply {
 }
 
 const shape = {
-  categories: ["sortedset"],
   group: "sorted-set",
   complexity: "O(N*log(N)) with N members of all sets",
 } as const;
@@ -206,7 +205,6 @@ function storeSpec(name: string, way: Way, summary: string): CommandSpec {
     name,
     arity: -4,
     flags: ["write", "denyoom", "movablekeys"],
-    keys: [1, 1, 1],
     keySpecs: [keyAt(1, ["OW", "update"]), countedKeys(2, ["RO", "access"])],
     summary,
     since: isDifference ? "6.2.0" : "2.0.0",
@@ -225,7 +223,6 @@ const reads = {
   ...shape,
   arity: -3,
   flags: ["readonly", "movablekeys"],
-  keys: NO_KEYS,
   keySpecs: [countedKeys(1, ["RO", "access"])],
   level: FEATURES.moreOfContents,
 } as const;

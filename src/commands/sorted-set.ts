@@ -33,7 +33,7 @@ import {
   zunionstoreSpec,
 } from "./sorted-set-combine.ts";
 import type { CommandSpec } from "./spec.ts";
-import { FIRST_KEY, KEY, keyAt, oneOf, token } from "./spec.ts";
+import { KEY, keyAt, oneOf, token } from "./spec.ts";
 import { formatDouble } from "../resp/double.ts";
 
 /** Gives members their scores. */
@@ -294,8 +294,6 @@ function ranking(reversed: boolean): Run {
 }
 
 const shape = {
-  categories: ["sortedset"],
-  keys: FIRST_KEY,
   group: "sorted-set",
   since: "2.0.0",
   complexity: "O(log(N)+M) with N members and M returned or changed",
@@ -521,7 +519,6 @@ export const sortedSetSpecs: readonly CommandSpec[] = [
     name: "zrangestore",
     arity: -5,
     flags: ["write", "denyoom"],
-    keys: [1, 2, 1],
     keySpecs: [keyAt(1, ["OW", "update"]), keyAt(2, ["RO", "access"])],
     summary: "Keeps what ZRANGE returns under a key",
     since: "6.2.0",

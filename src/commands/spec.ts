@@ -1,10 +1,12 @@
 /** The definition of a command, and shorthands for writing its metadata. */
 import type { ErrorReply, Reply } from "../base/reply.ts";
+import { isError } from "../base/reply.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
 import type { ArgumentSpec, CommandMetadata, KeySpec } from "./metadata.ts";
 import type { Plan } from "./plan.ts";
+import { help } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 
@@ -44,13 +46,33 @@ export interface RefusedIfPresent {
   readonly refusal: ErrorReply;
 }
 
-export const NO_KEYS = [0, 0, 0] as const;
+/** Returns the function that converts the operation's result into the reply. */
+export function refusing({ refusal }: RefusedIfPresent): (reply: Reply) => Reply {
+  return (reply) => (reply === null || reply === 0 || isError(reply) ? reply : refusal);
+}
 
-/** The first argument is the only key. */
-export const FIRST_KEY = [1, 1, 1] as const;
+/** The metadata of a command that only contains subcommands, such as CONFIG. */
+export const CONTAINER = {
+  arity: -2,
+  flags: [],
+  categories: [],
+  complexity: "Depends on subcommand.",
+} as const;
 
-/** Every argument is a key. */
-export const ALL_KEYS = [1, -1, 1] as const;
+/** The definition of a HELP subcommand, apart from its `group` and `since`. */
+export function helpSubcommand(
+  parent: string,
+  lines: readonly string[],
+): Omit<CommandSpec, "group" | "since"> {
+  return {
+    name: `${parent}|help`,
+    arity: 2,
+    flags: ["loading", "stale"],
+    summary: "Prints the subcommands",
+    complexity: "O(1)",
+    plan: () => help(parent.toUpperCase(), lines),
+  };
+}
 
 /** A single key at argument index `begin`. */
 export function keyAt(begin: number, flags: readonly string[], notes?: string): KeySpec {

@@ -1,10 +1,10 @@
 /**
- * The table of all commands, and from arguments to a plan: lookup, arity, password, arguments,
- * bounds, in Redis's order, so that the first thing wrong is the one that is answered.
+ * The command table, which turns a client's arguments into a plan. The checks run in Redis's order (lookup, arity,
+ * authentication, arguments, limits), so a command with several faults gets the same error as in Redis.
  *
- * When you add a command: its spec in a file of its own or of its family, a row in `ALL`, and the feature
- * level of the release in the making, subcommands too: older nodes do not know it. `npm run docs` does
- * the rest, and `table.e2e.ts` compares it with the command of a real Redis.
+ * To add a command, write its definition and list it in `ALL`. Set its `level`, and that of each subcommand, to the
+ * unreleased feature level, because older nodes do not know the command. `npm run docs` updates the reference, and
+ * `table.e2e.ts` compares the definition with a real Redis.
  */
 import { present } from "../base/assert.ts";
 import { DATABASES } from "../base/limits.ts";
@@ -15,20 +15,20 @@ import { needsLogin } from "./acl-user.ts";
 import { isWord } from "./arguments.ts";
 import { listPopSpecs, sortedSetPopSpecs } from "./blocking-pop.ts";
 import { clientSpec } from "./client.ts";
-import { askingSpec, clusterSpec, readonlySpec, readwriteSpec } from "./cluster.ts";
+import { clusterSpecs } from "./cluster.ts";
 import type { Catalog } from "./command.ts";
 import { commandSpec } from "./command.ts";
 import { configSpec } from "./config.ts";
-import { echoSpec, pingSpec, quitSpec, resetSpec, selectSpec } from "./connection.ts";
+import { connectionSpecs } from "./connection.ts";
 import { findKeys } from "./command-keys.ts";
-import { delSpec, delexSpec, delifeqSpec, unlinkSpec } from "./delete.ts";
+import { deleteSpecs } from "./delete.ts";
 import * as errors from "./error-replies.ts";
-import { evalRoSpec, evalSpec, evalshaRoSpec, evalshaSpec } from "./eval.ts";
-import { expireSpec, expireatSpec, persistSpec, pexpireSpec, pexpireatSpec } from "./expire.ts";
-import { flushallSpec, flushdbSpec } from "./flush.ts";
-import { getSpec, getdelSpec, mgetSpec, strlenSpec } from "./get.ts";
+import { evalSpecs } from "./eval.ts";
+import { expireSpecs } from "./expire.ts";
+import { flushSpecs } from "./flush.ts";
+import { getSpecs } from "./get.ts";
 import { getexSpec } from "./getex.ts";
-import { getrangeSpec, substrSpec } from "./getrange.ts";
+import { getrangeSpecs } from "./getrange.ts";
 import { hashSpecs } from "./hash.ts";
 import { listSpecs } from "./list.ts";
 import type { Plan } from "./plan.ts";
@@ -36,76 +36,53 @@ import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 import { setSpecs } from "./set-members.ts";
 import { sortedSetSpecs } from "./sorted-set.ts";
-import { authSpec, helloSpec } from "./hello.ts";
+import { loginSpecs } from "./hello.ts";
 import { incrbyfloatSpec } from "./incrbyfloat.ts";
-import { appendSpec, decrSpec, decrbySpec, incrSpec, incrbySpec } from "./increment.ts";
+import { incrementSpecs } from "./increment.ts";
 import { infoSpec } from "./info.ts";
-import { copySpec, existsSpec, renameSpec, renamenxSpec, touchSpec, typeSpec } from "./keys.ts";
+import { genericKeySpecs } from "./keys.ts";
 import { FEATURE_LEVEL, FEATURES } from "../machine/feature-level.ts";
 import { elementOperation } from "../machine/locks/elements.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import type { CommandOperation } from "../machine/operation.ts";
 import { lockAcquireAllSpec } from "./lock-acquire-all.ts";
 import { lockAcquireSpec } from "./lock-acquire.ts";
-import { lockBreakSpec, lockRevokeSpec } from "./lock-break.ts";
+import { lockBreakSpecs } from "./lock-break.ts";
 import { lockDeadlocksSpec } from "./lock-deadlocks.ts";
 import { lockHelpSpec } from "./lock-help.ts";
 import { lockListSpec } from "./lock-list.ts";
-import { lockCheckSpec, lockInfoSpec, lockQueueSpec, lockTokenSpec } from "./lock-look.ts";
-import { lockGetOptionsSpec, lockSetOptionsSpec } from "./lock-options.ts";
-import { lockReleaseSpec, lockRenewSpec } from "./lock-release.ts";
+import { lockReadSpecs } from "./lock-look.ts";
+import { lockOptionsSpecs } from "./lock-options.ts";
+import { lockReleaseSpecs } from "./lock-release.ts";
 import { lockSessionSpec } from "./lock-session.ts";
 import { lockCancelSpec, lockTicketSpec } from "./lock-ticket.ts";
 import { lockWatchSpec } from "./lock-watch.ts";
+import { GROUP_CATEGORIES } from "./metadata.ts";
 import { monitorSpec, showMonitors } from "./monitor.ts";
-import { msetSpec, msetnxSpec } from "./mset.ts";
+import { msetSpecs } from "./mset.ts";
 import { objectSpec } from "./object.ts";
 import { limitError, scriptCallError } from "./operation-limits.ts";
-import {
-  paxosAddNodeSpec,
-  paxosHandoverSpec,
-  paxosHealthSpec,
-  paxosRemoveNodeSpec,
-  paxosStatusSpec,
-} from "./paxos.ts";
-import { paxosCancelSpec, paxosGroupsSpec, paxosMoveSpec, paxosMovesSpec } from "./paxos-moves.ts";
-import { answer, refusing } from "./plans.ts";
-import {
-  isRestricted,
-  psubscribeSpec,
-  publishSpec,
-  pubsubSpec,
-  punsubscribeSpec,
-  spublishSpec,
-  ssubscribeSpec,
-  subscribeSpec,
-  sunsubscribeSpec,
-  unsubscribeSpec,
-  WHILE_SUBSCRIBED,
-} from "./pubsub.ts";
-import { dbsizeSpec, keysSpec, randomkeySpec, scanSpec } from "./scan.ts";
+import { paxosSpecs } from "./paxos.ts";
+import { moveSpecs } from "./paxos-moves.ts";
+import { answer } from "./plans.ts";
+import { isRestricted, pubsubSpecs, WHILE_SUBSCRIBED } from "./pubsub.ts";
+import { scanSpecs } from "./scan.ts";
 import { scriptSpec } from "./script.ts";
-import {
-  lastsaveSpec,
-  roleSpec,
-  shutdownSpec,
-  timeSpec,
-  waitSpec,
-  waitaofSpec,
-} from "./server-state.ts";
-import { getsetSpec, psetexSpec, setexSpec, setnxSpec } from "./set-old.ts";
+import { serverStateSpecs } from "./server-state.ts";
+import { oldSetSpecs } from "./set-old.ts";
 import { isOfSentinel, isOpenDiscovery, sentinelSpec } from "./sentinel.ts";
 import { setSpec } from "./set.ts";
 import { setrangeSpec } from "./setrange.ts";
 import { slowlogSpec } from "./slowlog.ts";
-import type { CommandSpec, Parsed, RefusedIfPresent } from "./spec.ts";
+import type { CommandSpec, Parsed } from "./spec.ts";
+import { refusing } from "./spec.ts";
 import { argumentsCost, replyCost } from "./tenant-cost.ts";
 import { tenantSpec } from "./tenant.ts";
 import { isForTenants } from "./tenant-access.ts";
 import { isQueued, queue, refuse, transactionSpecs } from "./transaction.ts";
-import { expiretimeSpec, pexpiretimeSpec, pttlSpec, ttlSpec } from "./ttl.ts";
+import { ttlSpecs } from "./ttl.ts";
 
-/** The table for those who are a part of it. */
+/** Gives ACL and COMMAND access to the table. They cannot import it, because the table imports them. */
 const CATALOG: Catalog = {
   all: () => ALL,
   named: (name) => commandNamed(name)?.spec ?? null,
@@ -113,51 +90,22 @@ const CATALOG: Catalog = {
   hasArity: (spec, length) => hasArity(spec, length),
 };
 
-/** All commands, by group and name; COMMAND and `docs/reference/commands.md` use this order. */
+/** All commands, sorted by group and name. COMMAND and the command reference use this order. */
 export const ALL: readonly CommandSpec[] = [
-  appendSpec,
-  decrSpec,
-  decrbySpec,
-  delexSpec,
-  delifeqSpec,
-  getSpec,
-  getdelSpec,
+  ...getSpecs,
   getexSpec,
-  getrangeSpec,
-  getsetSpec,
-  incrSpec,
-  incrbySpec,
+  ...getrangeSpecs,
+  ...incrementSpecs,
   incrbyfloatSpec,
-  mgetSpec,
-  msetSpec,
-  msetnxSpec,
-  psetexSpec,
+  ...msetSpecs,
   setSpec,
-  setexSpec,
-  setnxSpec,
+  ...oldSetSpecs,
   setrangeSpec,
-  strlenSpec,
-  substrSpec,
-  copySpec,
-  delSpec,
-  existsSpec,
-  expireSpec,
-  expireatSpec,
-  expiretimeSpec,
-  keysSpec,
-  persistSpec,
-  pexpireSpec,
-  pexpireatSpec,
-  pexpiretimeSpec,
-  pttlSpec,
-  randomkeySpec,
-  renameSpec,
-  renamenxSpec,
-  scanSpec,
-  touchSpec,
-  ttlSpec,
-  typeSpec,
-  unlinkSpec,
+  ...deleteSpecs,
+  ...genericKeySpecs,
+  ...expireSpecs,
+  ...scanSpecs,
+  ...ttlSpecs,
   objectSpec,
   ...hashSpecs,
   ...listSpecs,
@@ -165,48 +113,24 @@ export const ALL: readonly CommandSpec[] = [
   ...setSpecs,
   ...sortedSetSpecs,
   ...sortedSetPopSpecs,
-  waitSpec,
-  waitaofSpec,
   lockAcquireSpec,
   lockAcquireAllSpec,
-  lockBreakSpec,
-  lockCancelSpec,
-  lockCheckSpec,
   lockDeadlocksSpec,
-  lockGetOptionsSpec,
   lockHelpSpec,
-  lockInfoSpec,
+  ...lockReadSpecs,
   lockListSpec,
-  lockQueueSpec,
-  lockReleaseSpec,
-  lockRenewSpec,
-  lockRevokeSpec,
+  ...lockReleaseSpecs,
+  ...lockBreakSpecs,
   lockSessionSpec,
-  lockSetOptionsSpec,
+  ...lockOptionsSpecs,
   lockTicketSpec,
-  lockTokenSpec,
+  lockCancelSpec,
   lockWatchSpec,
-  evalSpec,
-  evalshaSpec,
-  evalRoSpec,
-  evalshaRoSpec,
+  ...evalSpecs,
   scriptSpec,
-  psubscribeSpec,
-  publishSpec,
-  pubsubSpec,
-  punsubscribeSpec,
-  spublishSpec,
-  ssubscribeSpec,
-  subscribeSpec,
-  sunsubscribeSpec,
-  unsubscribeSpec,
-  authSpec,
-  echoSpec,
-  helloSpec,
-  pingSpec,
-  quitSpec,
-  resetSpec,
-  selectSpec,
+  ...pubsubSpecs,
+  ...loginSpecs,
+  ...connectionSpecs,
   clientSpec,
   ...transactionSpecs({
     called: (args) => lookup(args)?.spec ?? null,
@@ -215,49 +139,39 @@ export const ALL: readonly CommandSpec[] = [
   aclSpec(CATALOG),
   commandSpec(CATALOG),
   configSpec,
-  dbsizeSpec,
-  flushallSpec,
-  flushdbSpec,
+  ...flushSpecs,
   infoSpec,
-  lastsaveSpec,
   monitorSpec,
-  roleSpec,
-  shutdownSpec,
   slowlogSpec,
   tenantSpec,
-  timeSpec,
-  paxosAddNodeSpec,
-  paxosCancelSpec,
-  paxosGroupsSpec,
-  paxosHandoverSpec,
-  paxosHealthSpec,
-  paxosMoveSpec,
-  paxosMovesSpec,
-  paxosRemoveNodeSpec,
-  paxosStatusSpec,
-  askingSpec,
-  clusterSpec,
-  readonlySpec,
-  readwriteSpec,
+  ...serverStateSpecs,
+  ...moveSpecs,
+  ...paxosSpecs,
+  ...clusterSpecs,
   sentinelSpec,
-];
+].sort(byGroupAndName);
 
-/** A command as dispatch needs it: what its flags say, and its subcommands by their names. */
+function byGroupAndName(one: CommandSpec, other: CommandSpec): number {
+  const groups = Object.keys(GROUP_CATEGORIES);
+  return (
+    groups.indexOf(one.group) - groups.indexOf(other.group) || (one.name < other.name ? -1 : 1)
+  );
+}
+
+/** A command definition with its flags decoded and its subcommands indexed, for fast dispatch. */
 export interface Command {
   readonly spec: CommandSpec;
+  /** True if the command may run before AUTH. */
   readonly beforeAuth: boolean;
-  /** Changes state, by Redis's reckoning: what a read-only script may not call. */
+  /** True if Redis flags the command as a write. Read-only scripts may not call it. */
   readonly write: boolean;
   readonly inScripts: boolean;
-  /** May run in RESP2 while the connection is subscribed. */
+  /** True if a RESP2 connection may run the command while it is subscribed. */
   readonly whileSubscribed: boolean;
   readonly subcommands: ReadonlyMap<string, Command> | null;
 }
 
-/**
- * By name in lower and in upper case: the two spellings that clients send are found without
- * making a string for each command.
- */
+/** Contains each name in lower and in upper case, so that looking up these common spellings allocates no string. */
 const BY_NAME = byName(ALL, (spec) => spec.name);
 
 const NAME_LENGTH_MAX = 32;
@@ -274,7 +188,7 @@ function byName(
       write: spec.flags.includes("write"),
       inScripts: !spec.flags.includes("noscript"),
       whileSubscribed: WHILE_SUBSCRIBED.has(spec.name),
-      subcommands: spec.subcommands === undefined ? null : byName(spec.subcommands, lastWord),
+      subcommands: spec.subcommands === undefined ? null : byName(spec.subcommands, subcommandName),
     };
     map.set(nameOf(spec), command);
     map.set(nameOf(spec).toUpperCase(), command);
@@ -282,8 +196,8 @@ function byName(
   return map;
 }
 
-/** The subcommand's own name: `kill` of `client|kill`. */
-function lastWord(spec: CommandSpec): string {
+/** Returns `kill` for `client|kill`. */
+function subcommandName(spec: CommandSpec): string {
   return spec.name.slice(spec.name.indexOf("|") + 1);
 }
 
@@ -293,7 +207,7 @@ function find(map: ReadonlyMap<string, Command>, name: string): Command | null {
   return name.length > NAME_LENGTH_MAX ? null : (map.get(name.toLowerCase()) ?? null);
 }
 
-/** The command by its name alone, in any case; `parent|sub` names a subcommand. */
+/** Finds a command by name, ignoring case. Use `parent|sub` for a subcommand. */
 export function commandNamed(name: string): Command | null {
   const bar = name.indexOf("|");
   if (bar < 0) return find(BY_NAME, name);
@@ -302,14 +216,14 @@ export function commandNamed(name: string): Command | null {
   return find(parent.subcommands, name.slice(bar + 1));
 }
 
-/** The command or subcommand that `args` call, or null where there is none. */
+/** Finds the command or subcommand that `args` call. Returns null if it is unknown. */
 export function lookup(args: readonly string[]): Command | null {
   const command = find(BY_NAME, args[0] ?? "");
   if (command === null || command.subcommands === null || args.length === 1) return command;
   return find(command.subcommands, args[1] ?? "");
 }
 
-/** True when a command takes as many arguments, the name counted; `level` is that of a script's entry. */
+/** Checks an argument count, which includes the command name. Scripts pass the feature level of their log entry. */
 export function hasArity(spec: CommandSpec, length: number, level = FEATURE_LEVEL): boolean {
   const { arityBelow } = spec;
   const isOlder = arityBelow !== undefined && level < arityBelow.level;
@@ -317,7 +231,7 @@ export function hasArity(spec: CommandSpec, length: number, level = FEATURE_LEVE
   return arity >= 0 ? length === arity : length >= -arity;
 }
 
-/** The operation of a command that the log carries as it was sent. */
+/** Builds the operation for a command that is logged verbatim, as the client sent it. */
 export function asSent(
   { spec, write }: Command,
   args: readonly string[],
@@ -327,10 +241,7 @@ export function asSent(
   return { kind: "command", db, args, keys, write };
 }
 
-/**
- * The plan for one command of a connection. `args` is never empty; `args[0]` is the name. `byExec` is true for a
- * queued command that EXEC runs.
- */
+/** Checks and plans a client's command. `args` must not be empty. `byExec` is true when EXEC runs a queued command. */
 export function planCommand(
   args: readonly string[],
   session: Session,
@@ -345,13 +256,13 @@ export function planCommand(
     return isHttp(args) ? CLOSE_HTTP : answer(refuse(session, "", notFound(args)));
   }
   const { db } = session;
-  const isRated = isTenantDatabase(db) && session.rated !== "none";
-  const refusal =
-    refusalOf(command, args, session, server) ??
-    (isTenantDatabase(session.db) ? tenantRefusal(command, { session, server, byExec }) : null) ??
+  const isRateLimited = isTenantDatabase(db) && session.rated !== "none";
+  const error =
+    admissionError(command, args, session, server) ??
+    (isTenantDatabase(session.db) ? tenantError(command, { session, server, byExec }) : null) ??
     denialOf(command, args, { session, server, byExec });
-  if (refusal !== null) return answer(refuse(session, command.spec.name, refusal));
-  if (isRated && !byExec) server.tenants.charge(db, argumentsCost(args));
+  if (error !== null) return answer(refuse(session, command.spec.name, error));
+  if (isRateLimited && !byExec) server.tenants.charge(db, argumentsCost(args));
   const { transaction } = session;
   const { spec } = command;
   if (transaction !== null && isQueued(spec)) return queue(transaction, args);
@@ -362,17 +273,17 @@ export function planCommand(
     }
   }
   if (spec.plan !== undefined) {
-    const plan = planChecked(spec.plan(args, session, server));
-    if (isRated) server.tenants.charge(db, replyCost(plan, db, server.tenants));
+    const plan = checkLimits(spec.plan(args, session, server));
+    if (isRateLimited) server.tenants.charge(db, replyCost(plan, db, server.tenants));
     return plan;
   }
   if (spec.run !== undefined) return planParsed(asSent(command, args, session.db));
-  // A command with nothing but subcommands cannot come here: its name alone has too few arguments.
-  return planParsed(present(spec.parse, "a command does something")(args, session.db));
+  // A container command such as CONFIG never gets here: without a subcommand it fails the arity check.
+  return planParsed(present(spec.parse, "the command has a handler")(args, session.db));
 }
 
-/** Why a command is not executed, whatever its arguments; null for one that is. */
-function refusalOf(
+/** Checks the arity and the connection's state. Returns null if the command may proceed. */
+function admissionError(
   command: Command,
   args: readonly string[],
   session: Session,
@@ -384,7 +295,7 @@ function refusalOf(
   if (!command.beforeAuth && needsLogin(session, server)) {
     if (!isOpenDiscovery(spec.name, session, server)) return errors.NO_AUTH;
   }
-  // All groups have heard of a tenant before anybody can log in to it, whatever this node has applied.
+  // Tenant databases need no feature-level check, because every group knows a tenant before a user can log in to it.
   const isRedlock = session.db >= DATABASES && !isTenantDatabase(session.db);
   if (isRedlock && server.featureLevel() < FEATURES.redlockDatabases) {
     return errors.REDLOCK_PORT_CLOSED;
@@ -393,26 +304,30 @@ function refusalOf(
   return errors.notWhileSubscribed(spec.name);
 }
 
-/** Why a user of a tenant may not do this, or not now; null where it may. */
-function tenantRefusal(
+interface Caller {
+  readonly session: Session;
+  readonly server: ServerPort;
+  readonly byExec: boolean;
+}
+
+/** Returns an error if tenants may not run the command or this tenant is over its rate limit, otherwise null. */
+function tenantError(
   { spec, beforeAuth }: Command,
-  from: { readonly session: Session; readonly server: ServerPort; readonly byExec: boolean },
+  { session, server, byExec }: Caller,
 ): ErrorReply | null {
   if (!isForTenants(spec)) return errors.notForTenants(spec.name);
-  // Commands of a transaction were counted when they were sent.
-  const { session, server, byExec } = from;
+  // A transaction's commands were already counted when they were queued.
   if (beforeAuth || byExec || session.rated === "none") return null;
   if (session.rated === "next") session.rated = "none";
   return server.tenants.request(session.db);
 }
 
-/** Why the user of a session may not do this, or null. */
+/** Checks the user's ACL permissions. Records a denial in ACL LOG and returns its error; returns null if allowed. */
 export function denialOf(
   { spec }: Command,
   args: readonly string[],
-  from: { readonly session: Session; readonly server: ServerPort; readonly byExec: boolean },
+  { session, server, byExec }: Caller,
 ): ErrorReply | null {
-  const { session, server, byExec } = from;
   const denial = session.access?.denial(spec, args) ?? null;
   if (denial === null || isOpenDiscovery(spec.name, session, server)) return null;
   const context = byExec ? "multi" : contextOf(session);
@@ -421,8 +336,8 @@ export function denialOf(
 }
 
 /**
- * A web page can make a browser send commands to a server on its own machine, in the body of a
- * request. As in Redis, the first line or the `Host` header of one ends the connection, unanswered.
+ * A web page can make a browser send Redis commands to a local server in the body of an HTTP request. As in Redis,
+ * a `POST` line or a `Host:` header therefore closes the connection without a reply.
  */
 const CLOSE_HTTP: Plan = {
   kind: "close",
@@ -434,7 +349,7 @@ function isHttp([name = ""]: readonly string[]): boolean {
   return isWord(name, "post") || (name.length === 5 && name.toLowerCase() === "host:");
 }
 
-/** The error for arguments that {@link lookup} finds nothing for. */
+/** Returns the unknown-command or unknown-subcommand error for arguments that {@link lookup} rejected. */
 export function notFound(args: readonly string[]): ErrorReply {
   const parent = find(BY_NAME, args[0] ?? "");
   if (parent === null) return errors.unknownCommand(args);
@@ -442,29 +357,23 @@ export function notFound(args: readonly string[]): ErrorReply {
 }
 
 function planParsed(parsed: Parsed): Plan {
-  if (parsed.kind === "error") return { kind: "reply", reply: parsed };
-  if (parsed.kind === "refused-if-present") return planRefusal(parsed);
+  if (parsed.kind === "error") return answer(parsed);
+  if (parsed.kind === "refused-if-present") {
+    return checkLimits({
+      kind: "operation",
+      operation: parsed.operation,
+      finish: refusing(parsed),
+    });
+  }
   const error = limitError(parsed);
-  if (error !== null) return { kind: "reply", reply: error };
-  return { kind: "operation", operation: parsed };
+  return error === null ? { kind: "operation", operation: parsed } : answer(error);
 }
 
-function planRefusal(refused: RefusedIfPresent): Plan {
-  const { operation } = refused;
-  const error = limitError(operation);
-  if (error !== null) return { kind: "reply", reply: error };
-  return {
-    kind: "operation",
-    operation,
-    finish: refusing(refused),
-  };
-}
-
-/** The bounds of what plans carry. */
-function planChecked(plan: Plan): Plan {
+/** Replaces a plan with an error reply if its operation exceeds a size limit. */
+function checkLimits(plan: Plan): Plan {
   let error: ErrorReply | null = null;
   if (plan.kind === "element-wait") error = limitError(elementOperation(plan.operation, null));
   else if ("operation" in plan) error = limitError(plan.operation);
   else if (plan.kind === "script") error = scriptCallError(plan);
-  return error === null ? plan : { kind: "reply", reply: error };
+  return error === null ? plan : answer(error);
 }

@@ -30,10 +30,10 @@ import { userOf } from "./acl-user.ts";
 import { parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";
-import { answer, help, mergeOk } from "./plans.ts";
+import { answer, mergeOk } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { CommandSpec } from "./spec.ts";
-import { NO_KEYS } from "./spec.ts";
+import { CONTAINER, helpSubcommand } from "./spec.ts";
 
 const LIMITS = ["rate", "locks", "waiters", "lease", "bytes"] as const;
 
@@ -206,8 +206,6 @@ const HELP_LINES = [
 ];
 
 const shape = {
-  categories: [],
-  keys: NO_KEYS,
   group: "paxos",
   since: "0.1.0",
   complexity: "O(N) in the number of tenants",
@@ -220,11 +218,9 @@ const NAME = { name: "name", type: "string" } as const;
 
 export const tenantSpec = {
   ...shape,
+  ...CONTAINER,
   name: "tenant",
-  arity: -2,
-  flags: [],
   summary: "Manages tenants, which have their own keys and limits",
-  complexity: "Depends on subcommand.",
   subcommands: [
     {
       ...ofAdmins,
@@ -280,14 +276,6 @@ export const tenantSpec = {
           ? answer(errors.wrongSubcommandArity("tenant", "usage"))
           : planShow(name, (one, record) => usageReply(one, record, server)),
     },
-    {
-      ...shape,
-      name: "tenant|help",
-      arity: 2,
-      flags: ["loading", "stale"],
-      summary: "Prints the subcommands",
-      complexity: "O(1)",
-      plan: () => help("TENANT", HELP_LINES),
-    },
+    { ...shape, ...helpSubcommand("tenant", HELP_LINES) },
   ],
 } as const satisfies CommandSpec;

@@ -18,7 +18,7 @@ import { answer, inScript, NOT_ALLOWED_IN_SCRIPT } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session, Transaction } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { ALL_KEYS, KEYS, keysToEnd, NO_KEYS } from "./spec.ts";
+import { KEYS, keysToEnd } from "./spec.ts";
 
 /** The memory of an argument, or of a command, beside its bytes. */
 const OVERHEAD_BYTES = 40;
@@ -247,8 +247,6 @@ function planWatch(args: readonly string[], session: Session): Plan {
 }
 
 const shape = {
-  categories: ["transaction"],
-  keys: NO_KEYS,
   group: "transactions",
   complexity: "O(1)",
   level: FEATURES.commandsInLog,
@@ -311,7 +309,6 @@ export function transactionSpecs(commands: Commands): readonly CommandSpec[] {
       name: "watch",
       arity: -2,
       flags: always,
-      keys: ALL_KEYS,
       keySpecs: [keysToEnd(["RO"])],
       summary: "Aborts the next EXEC if any of the keys is written before it",
       since: "2.2.0",

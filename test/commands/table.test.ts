@@ -118,19 +118,21 @@ suite("commands/table", (test) => {
     }
   });
 
-  test("keys and key specs tell the same positions", () => {
-    for (const { name, keys, keySpecs = [] } of everySpec) {
-      const ranges = keySpecs.flatMap((spec) => (spec.find.kind === "range" ? [spec] : []));
-      const [first, last, step] = keys;
-      if (ranges.length === 0) {
-        assert.equal([...keys], [0, 0, 0], name);
-        continue;
-      }
-      assert.is(ranges[0]?.begin, first, name);
-      assert.is(ranges[0]?.find.kind === "range" ? ranges[0].find.step : 0, step, name);
-      const end = ranges[ranges.length - 1];
-      const endOffset = end?.find.kind === "range" ? end.find.last : 0;
-      assert.is(endOffset < 0 ? endOffset : (end?.begin ?? 0) + endOffset, last, name);
+  test("first key, last key and step are derived from the key specifications", () => {
+    const expected = {
+      ping: [0, 0, 0],
+      get: [1, 1, 1],
+      mset: [1, -1, 2],
+      rename: [1, 2, 1],
+      blpop: [1, -2, 1],
+      sinterstore: [1, -1, 1],
+      zunionstore: [1, 1, 1],
+      eval: [0, 0, 0],
+      "object|encoding": [2, 2, 1],
+    };
+    for (const [name, range] of Object.entries(expected)) {
+      const [row = []] = replyOf(["command", "info", name]) as readonly (readonly unknown[])[];
+      assert.equal(row.slice(3, 6), range, name);
     }
   });
 
