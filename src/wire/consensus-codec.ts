@@ -18,7 +18,7 @@ import type { Ballot, Slot } from "../base/ids.ts";
 import { nodeOf, roundOf } from "../paxos/ballot.ts";
 import type { NackReason, PaxosMessage } from "../paxos/messages.ts";
 import type { AcceptedEntry } from "../paxos/records.ts";
-import { readFlag, readWord, writeFlag, writeWord } from "./fields.ts";
+import { readFlag, readWord, writeFlag, writeWord } from "../base/fields.ts";
 
 /**
  * No honest count of slots or ballots gets here in the life of a cluster. A higher one would let its

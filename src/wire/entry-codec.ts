@@ -23,7 +23,7 @@ import type { Entry, OperationOrigin, Proposal } from "../machine/entry.ts";
 import { NO_ORIGINS } from "../machine/entry.ts";
 import type { Operation } from "../machine/operation.ts";
 import { nativeLatin1 } from "../resp/latin-buffer.ts";
-import { readNode, writeNode } from "./fields.ts";
+import { readNode, writeNode } from "../base/fields.ts";
 import { readOperation, writeOperation } from "./operation-codec.ts";
 
 /** The newest format. */

@@ -28,7 +28,7 @@ import {
   writeOptionalWord,
   writeTexts,
   writeWord,
-} from "./fields.ts";
+} from "../base/fields.ts";
 import {
   acquireAllOperation,
   acquireOperation,

@@ -32,7 +32,7 @@ import {
   writeOptionalText,
   writeTexts,
   writeWord,
-} from "./fields.ts";
+} from "../base/fields.ts";
 import { LOCK_ROWS } from "./lock-operation-codec.ts";
 import type { OperationOf, Row } from "./operation-row.ts";
 import { keyRow, readDb, writeDb } from "./operation-row.ts";

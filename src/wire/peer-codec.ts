@@ -50,7 +50,7 @@ import {
   writeOptionalNode,
   writeTexts,
   writeWord,
-} from "./fields.ts";
+} from "../base/fields.ts";
 import { readDb, writeDb } from "./operation-row.ts";
 import { readOperation, writeOperation } from "./operation-codec.ts";
 import type { PeerMessage, PublishMessage, SnapshotRow } from "./peer-messages.ts";

@@ -15,7 +15,7 @@ import {
   writeOptionalNode,
   writeTexts,
   writeWord,
-} from "./fields.ts";
+} from "../base/fields.ts";
 import { readDb, writeDb } from "./operation-row.ts";
 import { readReply, writeReply } from "./reply-codec.ts";
 

@@ -35,7 +35,7 @@ import { ROW_FORMATS } from "../machine/state.ts";
 import { readDb, writeDb } from "./operation-row.ts";
 import type { Member } from "../paxos/membership.ts";
 import { MEMBERS_MAX } from "../paxos/membership.ts";
-import { readFlag, readNode, writeFlag, writeNode } from "./fields.ts";
+import { readFlag, readNode, writeFlag, writeNode } from "../base/fields.ts";
 import { RowBlocks } from "./row-blocks.ts";
 import { RowReader, RowWriter } from "./row-bytes.ts";
 

@@ -1,7 +1,7 @@
 /** Fields that several codecs are made of. A reader that meets a field out of range fails. */
-import { assert } from "../base/assert.ts";
-import type { ByteReader, ByteWriter } from "../base/bytes.ts";
-import type { NodeId } from "../base/ids.ts";
+import { assert } from "./assert.ts";
+import type { ByteReader, ByteWriter } from "./bytes.ts";
+import type { NodeId } from "./ids.ts";
 
 const NODE_MAX = 255;
 
