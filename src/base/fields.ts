@@ -2,6 +2,7 @@
 import { assert } from "./assert.ts";
 import type { ByteReader, ByteWriter } from "./bytes.ts";
 import type { NodeId } from "./ids.ts";
+import { STATE_DATABASES } from "./limits.ts";
 
 const NODE_MAX = 255;
 
@@ -143,4 +144,16 @@ export function writeOptionalNode(writer: ByteWriter, node: NodeId): void {
 
 export function readOptionalNode(reader: ByteReader): NodeId {
   return reader.u8();
+}
+
+/** Writes a database index as one byte. */
+export function writeDb(writer: ByteWriter, db: number): void {
+  assert(Number.isInteger(db) && db >= 0 && db < STATE_DATABASES, "the database exists");
+  writer.u8(db);
+}
+
+export function readDb(reader: ByteReader): number {
+  const db = reader.u8();
+  if (db >= STATE_DATABASES) reader.fail();
+  return db;
 }

@@ -102,12 +102,7 @@ export function expireTimeTooLate(name: string, milliseconds: number): ErrorRepl
   return milliseconds < 2 ** 63 - 2 ** 44 ? limitReply(error.text) : error;
 }
 
-/** A key or value past its bound; a retry is of no use. */
-export function overLimit(what: string, bytes: number, bytesMax: number): ErrorReply {
-  return limitReply(
-    `LIMIT ${what} of ${bytes} bytes is longer than the ${bytesMax} bytes this server takes`,
-  );
-}
+export { overLimit } from "../machine/error-replies.ts";
 
 /** A reply with several values that would be too long; only reads have such. */
 export const REPLY_TOO_LONG = limitReply(

@@ -12,7 +12,7 @@ import type { DirectCommands, ScriptCommand, MachineCommands } from "../machine/
 import { accessOf } from "./access.ts";
 import * as errors from "./error-replies.ts";
 import { CLUSTER_MAP, runMapOperation } from "./map-operations.ts";
-import { limitError } from "./operation-limits.ts";
+import { limitError } from "../machine/operations/table.ts";
 import { NOT_ALLOWED_IN_SCRIPT } from "./plans.ts";
 import type { Parsed } from "./spec.ts";
 import { refusing } from "./spec.ts";

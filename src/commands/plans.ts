@@ -1,7 +1,7 @@
 /** Small plans and mergers that several commands use. */
 import type { Reply } from "../base/reply.ts";
 import { isError, OK } from "../base/reply.ts";
-import { isWrite } from "../machine/operation.ts";
+import { isWrite } from "../machine/operations/table.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
 import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";

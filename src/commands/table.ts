@@ -61,7 +61,8 @@ import { GROUP_CATEGORIES } from "./metadata.ts";
 import { monitorSpec, showMonitors } from "./monitor.ts";
 import { msetSpecs } from "./mset.ts";
 import { objectSpec } from "./object.ts";
-import { limitError, scriptCallError } from "./operation-limits.ts";
+import { requestError, script } from "../machine/operations/fields.ts";
+import { limitError } from "../machine/operations/table.ts";
 import { paxosSpecs } from "./paxos.ts";
 import { moveSpecs } from "./paxos-moves.ts";
 import { answer } from "./plans.ts";
@@ -374,6 +375,8 @@ function checkLimits(plan: Plan): Plan {
   let error: ErrorReply | null = null;
   if (plan.kind === "element-wait") error = limitError(elementOperation(plan.operation, null));
   else if ("operation" in plan) error = limitError(plan.operation);
-  else if (plan.kind === "script") error = scriptCallError(plan);
+  else if (plan.kind === "script") {
+    error = script.limitError?.(plan.body ?? "") ?? requestError(plan.keys, plan.args);
+  }
   return error === null ? plan : answer(error);
 }

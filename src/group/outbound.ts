@@ -16,7 +16,7 @@ import type { PaxosMessage } from "../paxos/messages.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import { encodePeerBody } from "../wire/peer-codec.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
-import { sizeOf } from "../replica/batch.ts";
+import { sizeOf } from "../machine/operations/table.ts";
 
 /** Told about messages that the transport did not take. */
 export type Dropped = (to: NodeId, messages: readonly PeerMessage[]) => void;

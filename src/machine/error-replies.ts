@@ -357,3 +357,10 @@ export function tooManyHolds(holdsMax: number): ErrorReply {
     `ERR the owner holds the lock ${holdsMax} times already; it releases too seldom`,
   );
 }
+
+/** The error for input that exceeds a size limit. `what` names the input, such as "a key". */
+export function overLimit(what: string, bytes: number, bytesMax: number): ErrorReply {
+  return limitReply(
+    `LIMIT ${what} of ${bytes} bytes is longer than the ${bytesMax} bytes this server takes`,
+  );
+}

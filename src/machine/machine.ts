@@ -36,7 +36,6 @@ import {
   TOO_MUCH_WORK,
   WHOLE_KEYSPACE,
 } from "./error-replies.ts";
-import { execute } from "./execute.ts";
 import { FEATURE_LEVEL, FEATURES, levelRefusal } from "./feature-level.ts";
 import type { Database } from "./keyspace/database.ts";
 import { KeyEvents } from "./keyspace/key-events.ts";
@@ -44,7 +43,7 @@ import type { KeyListener } from "./keyspace/key-listener.ts";
 import { Keyspace } from "./keyspace/keyspace.ts";
 import { fenceVotes } from "./keyspace/redlock-votes.ts";
 import { strandedHolds } from "./legacy/provisional-holds.ts";
-import { executeCommand, handOutElements } from "./locks/elements.ts";
+import { handOutElements } from "./locks/elements.ts";
 import { expireDue } from "./locks/expiry.ts";
 import type {
   LockChangeListener,
@@ -58,9 +57,15 @@ import { visitFronts, visitWaiting } from "./locks/wait-parties.ts";
 import { digestLocks, markOfRecord, toRecordRow } from "./locks/lock-rows.ts";
 import { grantWaiters } from "./locks/grant-waiters.ts";
 import { findTicket, findTicketOperation } from "./locks/tickets.ts";
-import { GUARD, isMisrouted, isOverAllKeys, unguarded } from "./moves/guard.ts";
+import { GUARD, isMisrouted, unguarded } from "./moves/guard.ts";
+import {
+  applyOperation,
+  databaseOf,
+  isOverAllKeys,
+  isWrite,
+  reportRead,
+} from "./operations/table.ts";
 import { executeMoveStep, MOVE_STEP } from "./moves/move-steps.ts";
-import { databaseOf } from "./moves/operation-slots.ts";
 import type { Ownership } from "./moves/ownership.ts";
 import { isTenantDatabase } from "./namespace.ts";
 import type {
@@ -70,7 +75,7 @@ import type {
   ScriptLoadOperation,
   TransactionOperation,
 } from "./operation.ts";
-import { isWrite } from "./operation.ts";
+import type { OperationHost } from "./operations/definition.ts";
 import type { PublishedMessage } from "./publications.ts";
 import { Publications } from "./publications.ts";
 import type { ReplyWindowLimits } from "./reply-window.ts";
@@ -158,7 +163,7 @@ export class Machine {
   readonly #tenantWork: TenantWork;
   readonly #replyWindows: ReplyWindows;
   readonly #engine: ScriptEngine;
-  readonly #commands: MachineCommands;
+  readonly #host: OperationHost;
   #nowMs: Millis = 0;
   #appliedSlot: Slot = 0;
   /** The newest proposal that was executed. */
@@ -187,7 +192,16 @@ export class Machine {
     this.#replyWindows = new ReplyWindows(this.#rows, limits.replyWindow);
     this.featureLevel = options.featureLevel ?? FEATURE_LEVEL;
     this.#engine = options.scripts;
-    this.#commands = commands;
+    this.#host = {
+      commands,
+      evaluate: (operation) => this.#evaluate(operation, this.level >= FEATURES.moves),
+      loadScript: (operation) => this.#load(operation),
+      flushScripts: () => {
+        this.#scripts.flush();
+        return OK;
+      },
+      runTransaction: (operation) => this.#executeTransaction(operation),
+    };
     this.#expiredPerEntryMax = limits.expiredPerEntryMax ?? EXPIRED_PER_ENTRY_MAX;
   }
 
@@ -365,7 +379,7 @@ export class Machine {
   /** Waiters are served until nothing changes: a taken element may free a key, and a moved one feed another. */
   #serveWaiters(): void {
     do grantWaiters(this.#keyspace);
-    while (handOutElements(this.#keyspace, this.#commands));
+    while (handOutElements(this.#keyspace, this.#host.commands));
   }
 
   /** Runs the reads placed after `done` operations; returns the index of the next one. */
@@ -787,24 +801,17 @@ export class Machine {
     if (ownership.hasMoved && isOverAllKeys(part) && ownership.partOf(databaseOf(part)) < 1) {
       return WHOLE_KEYSPACE;
     }
-    return part.kind === "eval" ? this.#evaluate(part, false) : this.#execute(part);
+    if (part.kind !== "eval") return this.#execute(part);
+    reportRead(this.#keyspace, part);
+    return this.#evaluate(part, false);
   }
 
   #execute(operation: Operation): Reply {
-    if (operation.kind === "eval") return this.#evaluate(operation, this.level >= FEATURES.moves);
-    this.#keyspace.tellLook(operation);
-    if (operation.kind === "script-load") return this.#load(operation);
-    if (operation.kind === "script-flush") {
-      this.#scripts.flush();
-      return OK;
+    reportRead(this.#keyspace, operation);
+    if (operation.kind === "command" && operation.args[0] === SCRIPTS_KNOWN) {
+      return operation.args.slice(1).map((sha) => Number(this.hasScript(sha)));
     }
-    if (operation.kind === "command") {
-      const { args } = operation;
-      if (args[0] === SCRIPTS_KNOWN) return args.slice(1).map((sha) => Number(this.hasScript(sha)));
-      return executeCommand(this.#keyspace, operation, this.#commands);
-    }
-    if (operation.kind === "transaction") return this.#executeTransaction(operation);
-    return execute(this.#keyspace, operation);
+    return applyOperation(this.#keyspace, operation, this.#host);
   }
 
   /** Executes a forwarded operation unless a copy of it was before. */
@@ -832,7 +839,6 @@ export class Machine {
 
   /** `mayRerun`: its node runs a script again that has touched a key of another group, when that key is here. */
   #evaluate(operation: EvalOperation, mayRerun: boolean): Reply {
-    this.#keyspace.tellLook(operation);
     const { sha, keys, args, readOnly } = operation;
     let body = this.#scripts.body(sha) ?? this.#newScripts?.get(sha)?.body ?? null;
     if (body === null) {
@@ -842,7 +848,7 @@ export class Machine {
       body = operation.body;
       if (!this.#keyspace.reading) this.#keepScript(operation.db, sha, body);
     }
-    const host = new RunningScript(this.#effects, this.#commands, operation);
+    const host = new RunningScript(this.#effects, this.#host, operation);
     const run = { sha, body, keys, args, readOnly, level: this.level };
     const keyspace = this.#keyspace;
     const { reading } = keyspace;

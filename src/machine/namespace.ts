@@ -6,8 +6,6 @@
  * The prefix is removed before a name is sent to a client.
  */
 import { DATABASES, FIRST_TENANT_DATABASE, REDLOCK_DATABASES } from "../base/limits.ts";
-import type { Operation } from "./operation.ts";
-import { operationKeys } from "./operation.ts";
 
 /** True when a database is that of a tenant. */
 export function isTenantDatabase(db: number): boolean {
@@ -40,16 +38,6 @@ export function nameIn(db: number, name: string): string {
 /** {@link nameIn} for several. */
 export function namesIn(db: number, names: readonly string[]): readonly string[] {
   return isTenantDatabase(db) ? names.map((name) => nameIn(db, name)) : names;
-}
-
-/** The names of the keys of an operation. */
-export function keyNames(operation: Operation): readonly string[] {
-  if (operation.kind === "transaction") {
-    const watched = operation.watched.map(({ db, key }) => nameIn(db, key));
-    return [...watched, ...operation.operations.flatMap(keyNames)];
-  }
-  const keys = operationKeys(operation);
-  return "db" in operation && operation.db !== null ? namesIn(operation.db, keys) : keys;
 }
 
 /** The database of the tenant that a name belongs to; 0 for everybody else's. */

@@ -10,9 +10,6 @@ import {
   WHOLE_KEYSPACE,
   WRITE_IN_READ_ONLY_SCRIPT,
 } from "./error-replies.ts";
-import type { KeyspaceOperation } from "./execute.ts";
-import { execute } from "./execute.ts";
-import { executeCommand } from "./locks/elements.ts";
 import { exists } from "./keyspace/key-operations.ts";
 import { valueOf } from "./keyspace/string-operations.ts";
 import { FEATURES } from "./feature-level.ts";
@@ -20,15 +17,16 @@ import type { Keyspace } from "./keyspace/keyspace.ts";
 import { SCANNED_STEPS } from "./keyspace/work-counter.ts";
 import { nameIn } from "./namespace.ts";
 import type { EvalOperation, Operation } from "./operation.ts";
-import { isWrite, operationKeys } from "./operation.ts";
+import type { OperationHost } from "./operations/definition.ts";
+import { applyOperation, isWrite, operationKeys, reportRead } from "./operations/table.ts";
 import type { Publications } from "./publications.ts";
 import { EVERY_SLOT } from "./results.ts";
-import type { DirectCommands, MachineCommands, ScriptHost } from "./script/port.ts";
+import type { DirectCommands, ScriptHost } from "./script/port.ts";
 import { isAffordableInDebt } from "./tenant-work.ts";
 
 export class RunningScript implements ScriptHost, DirectCommands {
   readonly #keyspace: Keyspace;
-  readonly #commands: MachineCommands;
+  readonly #host: OperationHost;
   readonly #publications: Publications;
   readonly #access: string | undefined;
   readonly #keys: readonly string[];
@@ -44,12 +42,12 @@ export class RunningScript implements ScriptHost, DirectCommands {
 
   constructor(
     effects: { readonly keyspace: Keyspace; readonly publications: Publications },
-    commands: MachineCommands,
+    host: OperationHost,
     script: Pick<EvalOperation, "db" | "readOnly" | "access" | "keys" | "confinedTo">,
   ) {
     this.#keyspace = effects.keyspace;
     this.#publications = effects.publications;
-    this.#commands = commands;
+    this.#host = host;
     this.#access = script.access;
     this.#keys = script.keys;
     this.#db = script.db;
@@ -82,7 +80,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
   #call(args: readonly string[]): Reply {
     this.#keyspace.scanned = 0;
     if (this.#keyspace.work.isCutShort) return TOO_MUCH_WORK;
-    const command = this.#commands.parse(args, this.#db, this.#keyspace.level, this.#access);
+    const command = this.#host.commands.parse(args, this.#db, this.#keyspace.level, this.#access);
     switch (command.kind) {
       case "reply":
         // As in Redis, what may not write at all is not told what else is wrong.
@@ -123,7 +121,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
    */
   get direct(): DirectCommands | undefined {
     if (this.#access === undefined) return this;
-    const isAllowed = this.#commands.mayCallDirectly?.(this.#access, this.#keys);
+    const isAllowed = this.#host.commands.mayCallDirectly?.(this.#access, this.#keys);
     return isAllowed === true ? this : undefined;
   }
 
@@ -192,18 +190,9 @@ export class RunningScript implements ScriptHost, DirectCommands {
       work.cutShort();
       return TOO_MUCH_WORK;
     }
-    this.#keyspace.tellLook(operation);
-    if (operation.kind === "command")
-      return executeCommand(this.#keyspace, operation, this.#commands);
-    if (
-      operation.kind === "eval" ||
-      operation.kind === "script-load" ||
-      operation.kind === "script-flush" ||
-      operation.kind === "transaction" ||
-      !("db" in operation)
-    ) {
-      return NOT_FROM_SCRIPT;
-    }
+    reportRead(this.#keyspace, operation);
+    if (operation.kind === "command") return applyOperation(this.#keyspace, operation, this.#host);
+    if (operation.kind === "eval" || !("db" in operation)) return NOT_FROM_SCRIPT;
     // A part of the answer, or of the effect, would be a lie: refuse what would be partial.
     if (keys.length === 0 && this.#keyspace.ownership.partOf(this.#db) < 1) return WHOLE_KEYSPACE;
     if (keys.length === 0 && this.#allowedSlots !== null) {
@@ -217,12 +206,12 @@ export class RunningScript implements ScriptHost, DirectCommands {
     if (operation.kind === "lock-acquire-all" && (operation.bind || operation.provisional)) {
       return NOT_FROM_SCRIPT;
     }
-    return execute(this.#keyspace, inScript(operation));
+    return applyOperation(this.#keyspace, inScript(operation), this.#host);
   }
 }
 
 /** Nobody waits in a script: what would wait is answered at once [L14]. */
-function inScript<T extends KeyspaceOperation>(operation: T): KeyspaceOperation {
+function inScript(operation: Operation): Operation {
   if (operation.kind === "lock-acquire" || operation.kind === "lock-acquire-all") {
     return operation.waitMs === 0 ? operation : { ...operation, waitMs: 0 };
   }

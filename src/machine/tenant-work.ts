@@ -33,13 +33,9 @@ import type { TenantBounds } from "./keyspace/tenant-bounds.ts";
 import { SCANNED_STEPS, stepsOfBytes } from "./keyspace/work-counter.ts";
 import { isTenantDatabase } from "./namespace.ts";
 import type { Operation } from "./operation.ts";
+import { isCostly } from "./operations/table.ts";
 import { replyBytes } from "./reply-content.ts";
 import type { TenantDebt } from "./state.ts";
-
-/** Kinds of operation that can cost far more than their own size. Taking, renewing and releasing a lock is not among them. */
-const COSTLY: ReadonlySet<Operation["kind"]> = new Set([
-  ...(["eval", "get", "getex", "mget", "append", "copy", "scan"] as const),
-]);
 
 /** Commands whose work depends on a number among their arguments, and not on the size of their keys. */
 const COSTLY_BY_NUMBER: ReadonlySet<string> = new Set([
@@ -153,14 +149,6 @@ export function isAffordableInDebt(
 function debtError(owed: number, bounds: TenantBounds): Reply {
   const retryMs = Math.ceil((owed - TENANT_BURST_STEPS) / stepsPerMs(bounds));
   return tenantInDebt(bounds, Math.min(retryMs, TENANT_DEBT_MS_MAX));
-}
-
-function isCostly(operation: Operation): boolean {
-  if (operation.kind === "set") return operation.answer === "old";
-  if (operation.kind === "lock-list") return operation.match !== null;
-  // Lock commands and the operations that nodes send on their own have a dot in their names.
-  if (operation.kind === "command") return operation.args[0]?.includes(".") === false;
-  return COSTLY.has(operation.kind);
 }
 
 /** How fast a debt is paid off in this group, which has its share of the rate. */

@@ -12,7 +12,7 @@ import { versionOf } from "./keyspace/key-operations.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { SCANNED_STEPS } from "./keyspace/work-counter.ts";
 import type { Operation, TransactionOperation, WatchedKey } from "./operation.ts";
-import { isWrite } from "./operation.ts";
+import { isWrite } from "./operations/table.ts";
 import { replyBytes } from "./reply-content.ts";
 
 /**

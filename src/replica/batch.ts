@@ -10,42 +10,12 @@ import type { Reply } from "../base/reply.ts";
 import type { OperationOrigin } from "../machine/entry.ts";
 import type { PlacedRead } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
+import { sizeOf } from "../machine/operations/table.ts";
 import type { OriginSink, ReplySink } from "../group/request.ts";
 import { isOriginSink } from "../group/request.ts";
 
 /** Which operation of which node it is, see {@link OperationOrigin}. */
 export type OriginName = Omit<OperationOrigin, "index">;
-
-/** An estimate of an operation's bytes in the log, for bounding an entry; exact sizes do not matter. */
-export function sizeOf(operation: Operation): number {
-  // The search for fields below takes longer than to encode these.
-  if (operation.kind === "set") return 32 + operation.key.length + operation.value.length;
-  if (operation.kind === "eval") {
-    return (
-      32 + textBytes(operation.keys) + textBytes(operation.args) + (operation.body?.length ?? 0)
-    );
-  }
-  if (operation.kind === "transaction") {
-    const watched = operation.watched.reduce((sum, { key }) => sum + key.length + 32, 32);
-    return operation.operations.reduce((sum, part) => sum + sizeOf(part), watched);
-  }
-  let size = 32;
-  if ("key" in operation) size += operation.key.length;
-  if ("owner" in operation) size += operation.owner?.length ?? 0;
-  if ("data" in operation) size += operation.data.length;
-  if ("value" in operation) size += operation.value.length;
-  if ("keys" in operation) size += textBytes(operation.keys);
-  if ("values" in operation) size += textBytes(operation.values);
-  if ("args" in operation) size += textBytes(operation.args);
-  if ("body" in operation) size += operation.body.length;
-  return size;
-}
-
-function textBytes(texts: readonly string[]): number {
-  let bytes = 0;
-  for (const text of texts) bytes += text.length + 8;
-  return bytes;
-}
 
 /** Takes the operations and reads of a batch back, in the order in which they came. */
 export interface BatchVisitor {

@@ -27,7 +27,7 @@ import type { Operation } from "../machine/operation.ts";
 import type { ForwardedMessage } from "../wire/peer-messages.ts";
 import type { OriginSink, ReplySink, RequestContext } from "../group/request.ts";
 import { IGNORE_REPLY } from "../group/request.ts";
-import { sizeOf } from "../replica/batch.ts";
+import { sizeOf } from "../machine/operations/table.ts";
 import type { ReplicaContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { InFlightLimit } from "../group/in-flight-limit.ts";

@@ -3,7 +3,7 @@ import type { GroupId } from "../base/ids.ts";
 import type { KeySlot } from "../base/key-slots.ts";
 import { keySlot } from "../base/key-slots.ts";
 import type { Reply } from "../base/reply.ts";
-import { slotsOf } from "../machine/moves/operation-slots.ts";
+import { slotsOf } from "../machine/operations/table.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink, RequestContext } from "../group/request.ts";
 

@@ -10,7 +10,7 @@ import { keySlot, KeySlots, namespaceOf } from "../base/key-slots.ts";
 import type { ClusterMap } from "../machine/cluster-map.ts";
 import { decodeMap } from "../machine/cluster-map.ts";
 import type { Machine } from "../machine/machine.ts";
-import { databaseOf, slotsOf } from "../machine/moves/operation-slots.ts";
+import { databaseOf, slotsOf } from "../machine/operations/table.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { GroupReplica } from "../replica/group-replica.ts";
 

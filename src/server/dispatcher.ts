@@ -16,10 +16,10 @@ import type { EveryGroupPlan, GroupPlan, Plan, StepsPlan } from "../commands/pla
 import { publish } from "../commands/pubsub.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { planCommand } from "../commands/table.ts";
-import { needsGuard } from "../machine/moves/guard.ts";
-import { keyNames, namesIn } from "../machine/namespace.ts";
+import { isWrite, keyNames, needsGuard } from "../machine/operations/table.ts";
+import { namesIn } from "../machine/namespace.ts";
 import type { Operation } from "../machine/operation.ts";
-import { evalOperation, isWrite } from "../machine/operation.ts";
+import { evalOperation } from "../machine/operation.ts";
 import { isMoved } from "../machine/results.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { RoutedSink, Way } from "../router/lane.ts";

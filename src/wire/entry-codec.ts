@@ -11,7 +11,7 @@
  * Back is there in a chained entry and says how far the proposal it builds on lies before it, 1 or
  * more. The gap is the number of operations between this origin's and the one before; behind is how
  * far the floor lies below the sequence. The primitives are those of `base/bytes.ts`, the operations those
- * of `operation-codec.ts`. The first byte is never 0xFF: that marks a value of the consensus itself.
+ * of `machine/operations/`. The first byte is never 0xFF: that marks a value of the consensus itself.
  * An entry carries no checksum of its own: the log record or the message around it does.
  *
  * Version 3 has `stateBytesMax:varint` behind wallMs, and is written only where an entry names that.
@@ -24,7 +24,7 @@ import { NO_ORIGINS } from "../machine/entry.ts";
 import type { Operation } from "../machine/operation.ts";
 import { nativeLatin1 } from "../resp/latin-buffer.ts";
 import { readNode, writeNode } from "../base/fields.ts";
-import { readOperation, writeOperation } from "./operation-codec.ts";
+import { readOperation, writeOperation } from "../machine/operations/table.ts";
 
 /** The newest format. */
 export const ENTRY_VERSION = 3;

@@ -7,7 +7,7 @@
  * message          = code:u8  the fields of its kind
  * paxos            = group  the consensus message, see consensus-codec.ts
  * forward          = group  boot:varint  sequence:varint  attempt:varint  behind:varint
- *                    read:u8 (0 or 1)  deadlineMs:number  operation, see operation-codec.ts
+ *                    read:u8 (0 or 1)  deadlineMs:number  operation, see machine/operations/
  * forwarded        = group  boot:varint  sequence:varint  attempt:varint
  *                    outcome:u8 (0 reply, 1 refused)  leader:u8  reply, see reply-codec.ts
  * snapshot-request = group  slot:varint
@@ -39,20 +39,20 @@ import {
   VALUE_BYTES_MAX,
 } from "../base/limits.ts";
 import type { GroupId } from "../base/ids.ts";
-import { isWrite } from "../machine/operation.ts";
+import { isWrite, readOperation, writeOperation } from "../machine/operations/table.ts";
 import { nativeLatin1 } from "../resp/latin-buffer.ts";
 import { readPaxosMessage, writePaxosMessage } from "./consensus-codec.ts";
 import {
+  readDb,
   readFlag,
   readTexts,
   readWord,
+  writeDb,
   writeFlag,
   writeOptionalNode,
   writeTexts,
   writeWord,
 } from "../base/fields.ts";
-import { readDb, writeDb } from "./operation-row.ts";
-import { readOperation, writeOperation } from "./operation-codec.ts";
 import type { PeerMessage, PublishMessage, SnapshotRow } from "./peer-messages.ts";
 import { readReply, writeReply } from "./reply-codec.ts";
 

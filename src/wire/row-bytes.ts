@@ -5,18 +5,19 @@ import type { NodeId } from "../base/ids.ts";
 import type { StoredReply } from "../machine/reply-content.ts";
 import type { RowFields, RowFormat } from "../machine/row-fields.ts";
 import {
+  readDb,
   readFlag,
   readNode,
   readOptionalNode,
   readTexts,
   readWord,
+  writeDb,
   writeFlag,
   writeNode,
   writeOptionalNode,
   writeTexts,
   writeWord,
 } from "../base/fields.ts";
-import { readDb, writeDb } from "./operation-row.ts";
 import { readReply, writeReply } from "./reply-codec.ts";
 
 /** Gap and whether it was kept. */

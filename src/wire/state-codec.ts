@@ -32,10 +32,9 @@ import type { DeadlockRecord } from "../machine/locks/lock-records.ts";
 import type { RowFields, RowFormat } from "../machine/row-fields.ts";
 import type { MachineMeta, StateRow, TenantDebt } from "../machine/state.ts";
 import { ROW_FORMATS } from "../machine/state.ts";
-import { readDb, writeDb } from "./operation-row.ts";
 import type { Member } from "../paxos/membership.ts";
 import { MEMBERS_MAX } from "../paxos/membership.ts";
-import { readFlag, readNode, writeFlag, writeNode } from "../base/fields.ts";
+import { readDb, readFlag, readNode, writeDb, writeFlag, writeNode } from "../base/fields.ts";
 import { RowBlocks } from "./row-blocks.ts";
 import { RowReader, RowWriter } from "./row-bytes.ts";
 

@@ -2,7 +2,7 @@
 import type { Reply } from "../../src/base/reply.ts";
 import { planCommand } from "../../src/commands/table.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { isWrite } from "../../src/machine/operation.ts";
+import { isWrite } from "../../src/machine/operations/table.ts";
 import { Rig } from "../machine/machine-fixture.ts";
 import { fakeServer, fakeSession } from "./fakes.ts";
 

@@ -17,7 +17,7 @@ import {
 import type { MapReply, Reply } from "../../src/base/reply.ts";
 import { errorReply, isError } from "../../src/base/reply.ts";
 import { HELP_LINES } from "../../src/commands/lock-help.ts";
-import { operationKeys } from "../../src/machine/operation.ts";
+import { operationKeys } from "../../src/machine/operations/table.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import type { Plan } from "../../src/commands/plan.ts";
 import { ALL, commandNamed, planCommand } from "../../src/commands/table.ts";

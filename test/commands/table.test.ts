@@ -10,7 +10,7 @@ import {
 } from "../../src/base/limits.ts";
 import { errorReply, isError, type MapReply, type Reply } from "../../src/base/reply.ts";
 import { ERROR_CODES } from "../../src/commands/error-codes.ts";
-import { operationKeys, soleKey } from "../../src/machine/operation.ts";
+import { operationKeys } from "../../src/machine/operations/table.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import type { CommandSpec } from "../../src/commands/spec.ts";
 import { ALL, commandNamed, lookup, planCommand } from "../../src/commands/table.ts";
@@ -142,11 +142,9 @@ suite("commands/table", (test) => {
         const planned = plan(args);
         if (planned.kind !== "operation") return;
         const found = replyOf(["command", "getkeys", ...args]);
-        const sole = soleKey(planned.operation);
-        const keys = sole === null ? operationKeys(planned.operation) : [sole];
+        const keys = operationKeys(planned.operation);
         // With a count of keys that makes no sense none is touched.
         assert.equal(isError(found) ? [] : found, keys);
-        if (sole !== null) assert.equal(operationKeys(planned.operation), [sole]);
       }),
       { numRuns: 3000 },
     );

@@ -5,7 +5,7 @@ import { errorReply, NIL_ARRAY, OK, status } from "../../src/base/reply.ts";
 import { OPERATION_BYTES_MAX } from "../../src/base/limits.ts";
 import type { Plan } from "../../src/commands/plan.ts";
 import { planCommand } from "../../src/commands/table.ts";
-import { isWrite } from "../../src/machine/operation.ts";
+import { isWrite } from "../../src/machine/operations/table.ts";
 import { Rig } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { fakeServer, fakeSession, textOf, words } from "./fakes.ts";

@@ -22,7 +22,7 @@ import type {
   SetOperation,
   TimeToLiveOperation,
 } from "../../src/machine/operation.ts";
-import { isWrite } from "../../src/machine/operation.ts";
+import { isWrite } from "../../src/machine/operations/table.ts";
 import type { LockKeyOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { MachineCommands, ScriptEngine } from "../../src/machine/script/port.ts";
 import type { Checkpoint, MachineMeta, StateRow } from "../../src/machine/state.ts";

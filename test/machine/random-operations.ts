@@ -1,7 +1,7 @@
 /** Random operations on few keys, values and deadlines, so that they meet each other often. */
 import type { Prng } from "../../src/base/prng.ts";
 import type { ExpireMode, Operation } from "../../src/machine/operation.ts";
-import { isWrite } from "../../src/machine/operation.ts";
+import { isWrite } from "../../src/machine/operations/table.ts";
 import type { Program, Step } from "./machine-fixture.ts";
 import { bodyOf, evaluation, shaOf } from "./machine-fixture.ts";
 

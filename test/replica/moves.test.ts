@@ -4,7 +4,7 @@ import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
 import { OK } from "../../src/base/reply.ts";
 import { changeMapOperation } from "../../src/commands/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
-import { isWrite } from "../../src/machine/operation.ts";
+import { isWrite } from "../../src/machine/operations/table.ts";
 import { Lane } from "../../src/router/lane.ts";
 import { append, get, many, mset, set } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";

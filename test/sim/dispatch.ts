@@ -4,7 +4,7 @@ import { END_OF_CURSOR, parseCursor, planPage } from "../../src/commands/cursor.
 import type { EveryGroupPlan, GroupPlan, Plan } from "../../src/commands/plan.ts";
 import type { LockListOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation, ScanOperation } from "../../src/machine/operation.ts";
-import { isWrite } from "../../src/machine/operation.ts";
+import { isWrite } from "../../src/machine/operations/table.ts";
 import { isMoved } from "../../src/machine/results.ts";
 import type { Replica } from "../../src/replica/replica.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";

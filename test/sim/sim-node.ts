@@ -7,7 +7,7 @@ import type { Recovery, Scheduler } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
-import { isWrite } from "../../src/machine/operation.ts";
+import { isWrite } from "../../src/machine/operations/table.ts";
 import type { MachineParts, RecoveryOptions } from "../../src/node/recovery.ts";
 import { newGroup, newMachine, recoverGroups } from "../../src/node/recovery.ts";
 import type { ReplySink } from "../../src/group/request.ts";

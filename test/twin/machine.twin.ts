@@ -9,7 +9,7 @@ import type { Entry } from "../../src/machine/entry.ts";
 import { SCRIPT_BODY_NEEDED } from "../../src/machine/machine.ts";
 import type { LockKeyOperation, LockOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { isWrite } from "../../src/machine/operation.ts";
+import { isWrite } from "../../src/machine/operations/table.ts";
 import type { ScriptRow } from "../../src/machine/script-cache.ts";
 import type { StateRow } from "../../src/machine/state.ts";
 import type { Program } from "../machine/machine-fixture.ts";

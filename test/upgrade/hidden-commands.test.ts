@@ -8,7 +8,7 @@ import { present } from "../../src/base/assert.ts";
 import type { MapChange } from "../../src/machine/cluster-map.ts";
 import { commandNamed } from "../../src/commands/table.ts";
 import type { Machine } from "../../src/machine/machine.ts";
-import { needsGuard } from "../../src/machine/moves/guard.ts";
+import { needsGuard } from "../../src/machine/operations/table.ts";
 import type { MoveStep } from "../../src/machine/moves/move-steps.ts";
 import type { PacketRow } from "../../src/machine/moves/packet.ts";
 import { decodePacket } from "../../src/machine/moves/packet.ts";

@@ -7,7 +7,7 @@ import type { Reply } from "../../src/base/reply.ts";
 import type { Plan } from "../../src/commands/plan.ts";
 import type { Machine } from "../../src/machine/machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { isWrite } from "../../src/machine/operation.ts";
+import { isWrite } from "../../src/machine/operations/table.ts";
 import { decodeEntry, encodeEntry } from "../../src/wire/entry-codec.ts";
 import {
   decodeGroupMeta,

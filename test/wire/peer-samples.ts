@@ -2,7 +2,7 @@
 import { FIRST_TENANT_DATABASE, STATE_DATABASES } from "../../src/base/limits.ts";
 import fc from "fast-check";
 import { errorReply } from "../../src/base/reply.ts";
-import { isWrite } from "../../src/machine/operation.ts";
+import { isWrite } from "../../src/machine/operations/table.ts";
 import type { PaxosMessage } from "../../src/paxos/messages.ts";
 import type { AcceptedEntry } from "../../src/paxos/records.ts";
 import type { PeerMessage, SnapshotRow } from "../../src/wire/peer-messages.ts";

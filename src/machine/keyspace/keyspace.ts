@@ -41,9 +41,7 @@ import { FEATURES } from "../feature-level.ts";
 import { Documents } from "../documents.ts";
 import { Ownership } from "../moves/ownership.ts";
 import { ticketId } from "../locks/ticket-id.ts";
-import { isTenantDatabase, keyNames, nameIn } from "../namespace.ts";
-import type { Operation } from "../operation.ts";
-import { isWrite } from "../operation.ts";
+import { isTenantDatabase, nameIn } from "../namespace.ts";
 import { COPY } from "../row-fields.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { markOf, NOT_STORED } from "../row-ledger.ts";
@@ -256,13 +254,6 @@ export class Keyspace implements KeyspacePort {
     if (item === null) this.misses += 1;
     else this.hits += 1;
     return item;
-  }
-
-  /** Tells who listens what an operation reads that changes nothing. */
-  tellLook(operation: Operation): void {
-    if (this.listener === null || isWrite(operation)) return;
-    const names = keyNames(operation);
-    if (names.length > 0) this.listener.looked(names);
   }
 
   /** True when an item counts as gone for the running operation. */

@@ -6,11 +6,8 @@
  * *guard* that says what their node takes for granted. Without one they run only where no slot has ever moved.
  */
 import type { KeySlot } from "../../base/key-slots.ts";
-import { GIVE_UP } from "../locks/release.ts";
-import { FIND_TICKET } from "../locks/tickets.ts";
 import type { CommandOperation, Operation } from "../operation.ts";
-import { isWrite } from "../operation.ts";
-import { slotsOf } from "./operation-slots.ts";
+import { isWrite, needsGuard, slotsOf } from "../operations/table.ts";
 import type { Ownership } from "./ownership.ts";
 
 /** The group owns this slot; or it has this version of its ownership, and so the slots that the node knows of. */
@@ -32,25 +29,6 @@ export function unguarded(ownership: Ownership, { args }: CommandOperation): Ope
       ? ownership.slots.has(expected.slot)
       : ownership.facts.version === expected.version;
   return isMet ? operation : null;
-}
-
-const OVER_ALL_KEYS: ReadonlySet<Operation["kind"]> = new Set([
-  ...(["flush", "scan", "dbsize", "randomkey", "lock-list"] as const),
-]);
-
-/** True when an operation reads or changes all keys of a database. */
-export function isOverAllKeys({ kind }: Operation): boolean {
-  return OVER_ALL_KEYS.has(kind);
-}
-
-/** True when an operation concerns keys that it does not name. */
-export function needsGuard(operation: Operation): boolean {
-  const { kind } = operation;
-  if (kind === "lock-withdraw" || kind === "lock-ticket" || kind === "lock-cancel") return true;
-  if (kind !== "command") return isOverAllKeys(operation);
-  const [name, , , step] = operation.args;
-  if (name === "tenant") return step === "adopt" || step === "forget";
-  return name === GIVE_UP || name === FIND_TICKET || name === "lock.ticket";
 }
 
 /** True when an operation that came as it is must not run in a group whose slots have moved. */

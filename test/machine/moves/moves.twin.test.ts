@@ -6,7 +6,8 @@
 import * as assert from "uvu/assert";
 import { Prng } from "../../../src/base/prng.ts";
 import { ticketId } from "../../../src/machine/locks/ticket-id.ts";
-import { guarded, needsGuard } from "../../../src/machine/moves/guard.ts";
+import { guarded } from "../../../src/machine/moves/guard.ts";
+import { needsGuard } from "../../../src/machine/operations/table.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { suite } from "../../support/suite.ts";
 import { Comparison } from "../../twin/lock-comparison.ts";

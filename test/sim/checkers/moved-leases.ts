@@ -1,6 +1,6 @@
 /** A key has no less of its lease left as it enters a group than as it left the other. */
 import { keySlot } from "../../../src/base/key-slots.ts";
-import { slotsOf } from "../../../src/machine/moves/operation-slots.ts";
+import { slotsOf } from "../../../src/machine/operations/table.ts";
 import { isQueued } from "../lock-history.ts";
 import type { Checker, Step, Transfer } from "./checker.ts";
 import { Violation } from "./checker.ts";

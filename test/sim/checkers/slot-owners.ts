@@ -12,7 +12,7 @@ import { isError } from "../../../src/base/reply.ts";
 import type { Machine } from "../../../src/machine/machine.ts";
 import type { MoveStep } from "../../../src/machine/moves/move-steps.ts";
 import { departureOf, MOVE_STEP, REFUSED, TAKEN } from "../../../src/machine/moves/move-steps.ts";
-import { slotsOf } from "../../../src/machine/moves/operation-slots.ts";
+import { slotsOf } from "../../../src/machine/operations/table.ts";
 import type { Packet } from "../../../src/machine/moves/packet.ts";
 import { decodePacket } from "../../../src/machine/moves/packet.ts";
 import type { Operation } from "../../../src/machine/operation.ts";

@@ -1,0 +1,275 @@
+/**
+ * Operations that change locks. The command parser has validated their fields, and the apply function
+ * checks them against the state of the lock. Durations are milliseconds of group time.
+ */
+import {
+  LOCK_DATA_BYTES_MAX,
+  LOCK_OWNER_BYTES_MAX,
+  LOCK_REASON_BYTES_MAX,
+} from "../../base/limits.ts";
+import { confirm } from "../legacy/confirm.ts";
+import { acquire, acquireAll } from "../locks/acquire.ts";
+import { beginDeadlockSearch, refuseVictim } from "../locks/deadlock-victim.ts";
+import { LOCK_MODES, LOCK_POLICIES } from "../locks/lock-operation.ts";
+import { breakLock, release, renew, setOptions, withdraw } from "../locks/release.ts";
+import { detachSession, nodeLost, sessionAttach } from "../locks/sessions.ts";
+import { ticket } from "../locks/tickets.ts";
+import { defineOperation } from "./definition.ts";
+import {
+  ASKER,
+  db,
+  flag,
+  key,
+  keys,
+  limitedText,
+  node,
+  nullable,
+  number,
+  oneOf,
+  optional,
+  requestError,
+  text,
+  texts,
+  value,
+  varint,
+} from "./fields.ts";
+import { recordOf } from "./record.ts";
+
+/** The fields that LOCK.ACQUIRE and LOCK.ACQUIREALL have in common. */
+const ACQUISITION = {
+  ...ASKER,
+  db,
+  owner: limitedText("an owner", LOCK_OWNER_BYTES_MAX),
+  /** The lease. 0 means no lease, and is allowed only together with `bind`. */
+  ttlMs: number,
+  /** How long the request may wait in the queue. 0 means that it never waits. */
+  waitMs: number,
+  mode: oneOf(...LOCK_MODES),
+  /** The number of permits to take. It is 1 unless the mode is `permits`. */
+  permits: varint,
+  /** The semaphore limit that the client expects. It is 0 unless the mode is `permits`. */
+  limit: varint,
+  /** From 0 to 9. Higher priorities are granted first. */
+  priority: varint,
+  reentrant: flag,
+  /** If set, the lock is released when the session ends. */
+  bind: flag,
+  /** How long the lock stays unavailable if the hold ends without a release. 0 uses the lock's options. */
+  delayMs: number,
+  /** Client data that the inspection commands return. */
+  data: limitedText("the data of a lock", LOCK_DATA_BYTES_MAX),
+};
+
+/** LOCK.ACQUIRE. Returns a grant, nil or a ticket, or reports that the request was queued. */
+export const LOCK_ACQUIRE = defineOperation({
+  kind: "lock-acquire",
+  code: 32,
+  fields: {
+    ...ACQUISITION,
+    key,
+    /** If set, the reply is a ticket, and the client does not block. */
+    async: flag,
+    /** How long a lock that was granted to the ticket may stay unclaimed. */
+    claimMs: number,
+  },
+}).implement({ isWrite: true, apply: acquire });
+
+/** LOCK.ACQUIREALL: acquires all of the keys or none. */
+export const LOCK_ACQUIRE_ALL = defineOperation({
+  kind: "lock-acquire-all",
+  code: 33,
+  fields: {
+    ...ACQUISITION,
+    /** The keys contain no duplicates. */
+    keys,
+    /**
+     * Only old releases set this, for a request that spans groups. The grant has no lease until
+     * {@link LOCK_CONFIRM}, and it ends with the session or with the requesting node.
+     */
+    provisional: flag,
+  },
+}).implement({ isWrite: true, apply: acquireAll });
+
+/**
+ * Makes a provisional grant permanent and starts its lease, after all groups have granted their keys.
+ * It carries the identity of the request that was granted.
+ *
+ * Returns `[remaining-ms]` of the shortest lease (-1 if no lease ends), or 0 if the request has lost
+ * one of its keys. Returns 2 if the owner already held some of the keys: those holds keep their old
+ * terms until all groups have confirmed and the operation is repeated with `last`.
+ */
+export const LOCK_CONFIRM = defineOperation({
+  kind: "lock-confirm",
+  code: 34,
+  fields: {
+    db,
+    keys,
+    owner: text,
+    tokens: texts,
+    ...ASKER,
+    ttlMs: number,
+    reentrant: flag,
+    bind: flag,
+    last: flag,
+  },
+}).implement({
+  isWrite: true,
+  isValid: (grant) => grant.keys.length === grant.tokens.length,
+  limitError: (grant) => requestError(grant.keys, grant.tokens),
+  apply: confirm,
+});
+
+/** An owner that is only compared. A lock that was taken with SET can have any value as its owner. */
+const comparedOwner = value;
+
+/** LOCK.RELEASE. Returns 1 or 0. */
+export const LOCK_RELEASE = defineOperation({
+  kind: "lock-release",
+  code: 35,
+  fields: {
+    db,
+    key,
+    owner: comparedOwner,
+    /** The fencing token that the holder must have, in decimal. An empty string matches any token. */
+    token: text,
+    /** If set, all holds of a reentrant lock are released. */
+    all: flag,
+  },
+}).implement({ isWrite: true, apply: release });
+
+/** LOCK.RENEW. Returns `[token, remaining-ms]` or nil. */
+export const LOCK_RENEW = defineOperation({
+  kind: "lock-renew",
+  code: 36,
+  fields: { db, key, owner: comparedOwner, ttlMs: number, token: text },
+}).implement({ isWrite: true, apply: renew });
+
+/** LOCK.SETOPTIONS. Null leaves an option unchanged, and 0 removes it. Returns OK. */
+export const LOCK_SET_OPTIONS = defineOperation({
+  kind: "lock-set-options",
+  code: 37,
+  fields: {
+    db,
+    key,
+    limit: nullable(number),
+    policy: nullable(oneOf(...LOCK_POLICIES)),
+    maxTtlMs: nullable(number),
+    delayMs: nullable(number),
+    maxWaiters: nullable(number),
+  },
+}).implement({ isWrite: true, apply: setOptions });
+
+const reason = limitedText("a reason", LOCK_REASON_BYTES_MAX);
+
+/** LOCK.REVOKE, sent by the client at `address`. Returns the number of affected holders. */
+export const LOCK_REVOKE = defineOperation({
+  kind: "lock-revoke",
+  code: 38,
+  fields: { db, key, reason, address: text },
+}).implement({ isWrite: true, apply: breakLock });
+
+/** LOCK.BREAK, sent by the client at `address`. Returns the number of affected holders. */
+export const LOCK_BREAK = defineOperation({
+  kind: "lock-break",
+  code: 39,
+  fields: { db, key, reason, address: text },
+}).implement({ isWrite: true, apply: breakLock });
+
+const TICKET = {
+  /** The id of the ticket's waiter. */
+  ticket: varint,
+  /**
+   * The request that claims the ticket. Until another request claims it, {@link LOCK_WITHDRAW} for this
+   * request releases the grant. If absent, the claim cannot be withdrawn.
+   */
+  claimer: optional(recordOf(ASKER)),
+};
+
+/** LOCK.TICKET: claims the grant, if there is one. Returns the ticket's state, or nil for an unknown ticket. */
+export const LOCK_TICKET = defineOperation({
+  kind: "lock-ticket",
+  code: 40,
+  fields: TICKET,
+}).implement({
+  isWrite: true,
+  needsGuard: true,
+  apply: ticket,
+});
+
+/** LOCK.CANCEL. Returns the ticket's state, or nil for an unknown ticket. */
+export const LOCK_CANCEL = defineOperation({
+  kind: "lock-cancel",
+  code: 41,
+  fields: TICKET,
+}).implement({
+  isWrite: true,
+  needsGuard: true,
+  apply: ticket,
+});
+
+/**
+ * Withdraws a request whose client has disconnected or has received a different reply. The request
+ * leaves the queue without an outcome, and its grant is released. The grant is kept if the owner has
+ * sent another LOCK.ACQUIRE since, because that client may rely on it.
+ *
+ * Returns 1 if the request was waiting or holding the lock, and 0 otherwise.
+ */
+export const LOCK_WITHDRAW = defineOperation({
+  kind: "lock-withdraw",
+  code: 42,
+  fields: { session: text, node, boot: varint, request: varint },
+}).implement({
+  isWrite: true,
+  needsGuard: true,
+  apply: withdraw,
+});
+
+/**
+ * Reports that a session's connection has closed. Its bound locks and waits end after `graceMs`. Has no
+ * effect if the session has resumed on another node or boot. Returns 1 or 0.
+ */
+export const LOCK_SESSION_END = defineOperation({
+  kind: "lock-session-end",
+  code: 43,
+  fields: { session: text, node, boot: varint, graceMs: number },
+}).implement({ isWrite: true, apply: detachSession });
+
+/** Resumes a session on a node, so that it keeps its bound locks and waits. Returns 1 or 0. */
+export const LOCK_SESSION_ATTACH = defineOperation({
+  kind: "lock-session-attach",
+  code: 44,
+  fields: { session: text, node, boot: varint },
+}).implement({ isWrite: true, apply: sessionAttach });
+
+/**
+ * Ends the sessions of a node that has failed or restarted, up to and including `boot`. If a session has
+ * resumed elsewhere, only its provisional grants end. Returns the number of sessions that end.
+ */
+export const LOCK_NODE_LOST = defineOperation({
+  kind: "lock-node-lost",
+  code: 45,
+  fields: { node, boot: varint, graceMs: number },
+}).implement({ isWrite: true, apply: nodeLost });
+
+/**
+ * Starts the deadlock search with the unique number `look`, which invalidates the results of earlier
+ * searches. Returns 1, or 0 if the group has already seen this number or a higher one.
+ */
+export const LOCK_LOOK = defineOperation({
+  kind: "lock-look",
+  code: 54,
+  fields: { look: varint },
+}).implement({ isWrite: true, apply: beginDeadlockSearch });
+
+/** Rejects a waiter to break a deadlock, unless a newer search has started. Returns 1 or 0. */
+export const LOCK_VICTIM = defineOperation({
+  kind: "lock-victim",
+  code: 46,
+  fields: {
+    /** The search that confirmed the cycle, see {@link LOCK_LOOK}. */
+    look: varint,
+    waiter: varint,
+    /** The owners in the cycle, for the error message. The victim is listed first and last. */
+    cycle: texts,
+  },
+}).implement({ isWrite: true, apply: refuseVictim });

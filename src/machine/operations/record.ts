@@ -1,0 +1,89 @@
+/**
+ * Combines fields into a record: an object that is encoded field by field.
+ *
+ * The functions of a record are generated once, at startup. A loop over the fields would access every
+ * property by a computed name, which is several times slower in V8, and would build objects whose
+ * hidden class differs from that of an object literal. For `{ db, key }` the generated code is:
+ *
+ *     write   (writer, record) => { f0.write(writer, record.db); f1.write(writer, record.key); }
+ *     read    (reader) => { const v0 = f0.read(reader), v1 = f1.read(reader); return { db: v0, key: v1 }; }
+ *
+ * Only names from the operation definitions appear in that code, never client data.
+ */
+import { assert } from "../../base/assert.ts";
+import type { ErrorReply } from "../../base/reply.ts";
+import type { Field, Fields, ValuesOf } from "./fields.ts";
+
+export interface RecordField<Value> extends Field<Value> {
+  size(record: Value): number;
+  /** Checks the keys first, and then the other fields in order. */
+  limitError(record: Value): ErrorReply | null;
+  /** Returns the values of the key fields, in order. */
+  keysOf(record: Value): readonly string[];
+}
+
+/** A field, and the names under which the generated code refers to it. */
+interface Member {
+  readonly name: string;
+  readonly field: Field;
+  /** The variable that holds the field type. */
+  readonly type: string;
+  /** The variable that holds the decoded value. */
+  readonly decoded: string;
+}
+
+/** If `kind` is given, each decoded object has it as its first property. It is not encoded. */
+export function recordOf<Set extends Fields>(
+  fields: Set,
+  kind?: string,
+): RecordField<ValuesOf<Set>> {
+  const members = Object.entries(fields).map(([name, field], index): Member => {
+    assert(/^[a-z]\w*$/.test(name), "a field name is an identifier");
+    return { name, field, type: `f${index}`, decoded: `v${index}` };
+  });
+  const keys = members.filter(({ field }) => field.keys !== undefined);
+  const keysFirst = [...new Set([...keys, ...members])];
+  const writes = members.map(({ name, type }) => `${type}.write(writer, record.${name});`);
+  const reads = members.map(({ type, decoded }) => `const ${decoded} = ${type}.read(reader);`);
+  const source = `"use strict"; return {
+    write(writer, record) { ${writes.join(" ")} },
+    read(reader) { ${reads.join(" ")} return ${objectSource(members, kind)}; },
+    size: (record) => ${[...calls(members, "size"), "0"].join(" + ")},
+    limitError: (record) => ${[...calls(keysFirst, "limitError"), "null"].join(" ?? ")},
+    keysOf: (record) => ${keysSource(keys)},
+  };`;
+  const create = new Function(...members.map(({ type }) => type), source);
+  return create(...Object.values(fields)) as RecordField<ValuesOf<Set>>;
+}
+
+/** Returns a call of `method` for each member whose field type has that method. */
+function calls(members: readonly Member[], method: "size" | "limitError"): string[] {
+  return members
+    .filter(({ field }) => method in field)
+    .map(({ name, type }) => `${type}.${method}(record.${name})`);
+}
+
+/**
+ * Returns the expression that builds a decoded object. It chooses between one object literal per
+ * combination of optional properties, because adding a property later changes the hidden class.
+ */
+function objectSource(members: readonly Member[], kind: string | undefined): string {
+  const literal = (properties: readonly string[], [next, ...rest]: readonly Member[]): string => {
+    if (next === undefined) return `({ ${properties.join(", ")} })`;
+    const withNext = literal([...properties, `${next.name}: ${next.decoded}`], rest);
+    return next.field.isOptional === true
+      ? `(${next.decoded} === undefined ? ${literal(properties, rest)} : ${withNext})`
+      : withNext;
+  };
+  return literal(kind === undefined ? [] : [`kind: ${JSON.stringify(kind)}`], members);
+}
+
+function keysSource(keys: readonly Member[]): string {
+  const [first] = keys;
+  // The most common case for a list needs no copy.
+  if (keys.length === 1 && first?.field.keys === "list") return `record.${first.name}`;
+  const items = keys.map(
+    ({ name, field }) => `${field.keys === "list" ? "..." : ""}record.${name}`,
+  );
+  return `[${items.join(", ")}]`;
+}

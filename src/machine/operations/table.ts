@@ -1,0 +1,198 @@
+/**
+ * The operation table: one definition for each kind of operation, see `definition.ts`. The functions
+ * here accept an operation of any kind and look up its definition.
+ */
+import { assert, present } from "../../base/assert.ts";
+import type { ByteReader, ByteWriter } from "../../base/bytes.ts";
+import type { KeySlot } from "../../base/key-slots.ts";
+import { keySlot } from "../../base/key-slots.ts";
+import { USERS_DATABASE } from "../../base/limits.ts";
+import type { ErrorReply, Reply } from "../../base/reply.ts";
+import { FEATURES } from "../feature-level.ts";
+import type { Keyspace } from "../keyspace/keyspace.ts";
+import { nameIn, namesIn } from "../namespace.ts";
+import type { Operation, TransactionOperation } from "../operation.ts";
+import * as command from "./command.ts";
+import type { Definition, OperationHost } from "./definition.ts";
+import { defineOperation } from "./definition.ts";
+import type { Field } from "./fields.ts";
+import { db, key, listOf, NO_TEXTS, requestError, text } from "./fields.ts";
+import * as keys from "./keys.ts";
+import * as lockReads from "./lock-reads.ts";
+import * as locks from "./locks.ts";
+import { recordOf } from "./record.ts";
+import * as scripts from "./scripts.ts";
+import * as strings from "./strings.ts";
+
+/** Added to the estimated size of each operation, for its code and its small fields. */
+const OPERATION_OVERHEAD_BYTES = 32;
+
+const TRANSACTION_CODE = 56;
+
+/** An operation inside another operation. Decoding rejects the `excluded` codes, which limits the depth. */
+function nested(...excluded: readonly number[]): Field<Operation> {
+  return {
+    write: writeOperation,
+    read(reader) {
+      const code = reader.u8();
+      const operation = excluded.includes(code) ? null : readOperation(reader, code);
+      if (operation === null) reader.fail();
+      return operation ?? { kind: "script-flush" };
+    },
+    size: sizeOf,
+  };
+}
+
+/** EXEC. It is defined here because it contains other operations. */
+const TRANSACTION: Definition<TransactionOperation> = defineOperation({
+  kind: "transaction",
+  code: TRANSACTION_CODE,
+  fields: {
+    watched: listOf({
+      ...recordOf({ db, key, version: text }),
+      size: (watched) => OPERATION_OVERHEAD_BYTES + watched.key.length,
+    }),
+    operations: listOf(nested(TRANSACTION_CODE)),
+  },
+}).implement({
+  isWrite: ({ operations }) => operations.some(isWrite),
+  level: ({ operations }) =>
+    operations.reduce<number>(
+      (level, part) => Math.max(level, levelOf(part)),
+      FEATURES.commandsInLog,
+    ),
+  keys: ({ watched, operations }) => [
+    ...watched.map((each) => each.key),
+    ...operations.flatMap(operationKeys),
+  ],
+  limitError: (transaction) => requestError(operationKeys(transaction), NO_TEXTS),
+  apply: (_, transaction, host) => host.runTransaction(transaction),
+});
+
+/** Every export of these modules must be a definition. */
+const TABLE = { ...strings, ...keys, ...locks, ...lockReads, ...scripts, ...command, TRANSACTION };
+
+type ShapeOf<Row> = Row extends Definition<infer Shape> ? Shape : never;
+
+declare module "../operation.ts" {
+  interface OperationTable {
+    readonly operation: ShapeOf<(typeof TABLE)[keyof typeof TABLE]>;
+  }
+}
+
+const BY_KIND = new Map<string, Definition<Operation>>();
+const READERS: (((reader: ByteReader) => Operation) | undefined)[] = [];
+
+for (const definition of Object.values<Definition<Operation>>(TABLE)) {
+  assert(!BY_KIND.has(definition.kind), `the operation ${definition.kind} is defined once`);
+  BY_KIND.set(definition.kind, definition);
+  for (const [code, read] of definition.readers) {
+    assert(READERS[code] === undefined, `the operation code ${code} is used once`);
+    READERS[code] = read;
+  }
+}
+
+function definitionOf({ kind }: Operation): Definition<Operation> {
+  return present(BY_KIND.get(kind), "every kind of operation has a definition");
+}
+
+/** Runs an operation at the current time of the keyspace. */
+export function applyOperation(
+  keyspace: Keyspace,
+  operation: Operation,
+  host: OperationHost,
+): Reply {
+  return definitionOf(operation).apply(keyspace, operation, host);
+}
+
+export function writeOperation(writer: ByteWriter, operation: Operation): void {
+  definitionOf(operation).write(writer, operation);
+}
+
+/**
+ * Decodes the operation that follows `code`. Returns null if this release does not know the code. On
+ * malformed input the reader is marked as failed, and the caller must discard the result.
+ */
+export function readOperation(reader: ByteReader, code: number): Operation | null {
+  return READERS[code]?.(reader) ?? null;
+}
+
+/** Estimates the encoded size in bytes, for limiting the size of log entries and queues. */
+export function sizeOf(operation: Operation): number {
+  return OPERATION_OVERHEAD_BYTES + definitionOf(operation).size(operation);
+}
+
+/** Returns the error for the first size limit that the operation exceeds, or null. */
+export function limitError(operation: Operation): ErrorReply | null {
+  return definitionOf(operation).limitError(operation);
+}
+
+/** True if the operation may change the state and must therefore go through the log. */
+export function isWrite(operation: Operation): boolean {
+  return definitionOf(operation).isWrite(operation);
+}
+
+/** The feature level that a group must have before the operation is sent to it. */
+export function levelOf(operation: Operation): number {
+  return definitionOf(operation).level(operation);
+}
+
+/** True if the operation reads or changes all keys of a database. */
+export function isOverAllKeys(operation: Operation): boolean {
+  return definitionOf(operation).isOverAllKeys;
+}
+
+/** True if the operation affects keys that it does not name, see `moves/guard.ts`. */
+export function needsGuard(operation: Operation): boolean {
+  return definitionOf(operation).needsGuard(operation);
+}
+
+/** True if the work can far exceed the size of the operation. Acquiring, renewing and releasing a lock are cheap. */
+export function isCostly(operation: Operation): boolean {
+  return definitionOf(operation).isCostly(operation);
+}
+
+/** Returns the keys that the operation names, in order. */
+export function operationKeys(operation: Operation): readonly string[] {
+  return definitionOf(operation).keys(operation);
+}
+
+/** Returns the database that the operation works in, or 0 if it names none. */
+export function databaseOf(operation: Operation): number {
+  if (operation.kind === "transaction") {
+    const [first] = operation.operations;
+    return first === undefined ? 0 : databaseOf(first);
+  }
+  return "db" in operation ? (operation.db ?? 0) : 0;
+}
+
+/** Returns the key slots that a group must own to run the operation, in key order and with duplicates. */
+export function slotsOf(operation: Operation): KeySlot[] {
+  if (operation.kind === "transaction") {
+    const watched = operation.watched.map((each) => keySlot(each.db, each.key));
+    return [...watched, ...operation.operations.flatMap(slotsOf)];
+  }
+  const database = databaseOf(operation);
+  // User and tenant records always stay in group 0.
+  if (database === USERS_DATABASE) return [];
+  const definition = definitionOf(operation);
+  const slots = definition.keys(operation).map((name) => keySlot(database, name));
+  const extraKey = definition.extraKey(operation);
+  if (extraKey !== null) slots.push(keySlot(database, extraKey));
+  return slots;
+}
+
+/** Returns the operation's keys, each qualified by its tenant, see `namespace.ts`. */
+export function keyNames(operation: Operation): readonly string[] {
+  if (operation.kind !== "transaction")
+    return namesIn(databaseOf(operation), operationKeys(operation));
+  const watched = operation.watched.map((each) => nameIn(each.db, each.key));
+  return [...watched, ...operation.operations.flatMap(keyNames)];
+}
+
+/** Reports the keys of a read to the keyspace's listener, for client tracking. */
+export function reportRead({ listener }: Keyspace, operation: Operation): void {
+  if (listener === null || isWrite(operation)) return;
+  const names = keyNames(operation);
+  if (names.length > 0) listener.looked(names);
+}
