@@ -1,4 +1,4 @@
-/** A load that uses the features of levels 2 to 4, and the queries that show what it has left. */
+/** A load that uses the features of levels 2 to 5, and the queries that show what it has left. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Words } from "../support/moves.ts";
 import { beginMove, eventually, followMove, openGroups, taken, textOf } from "../support/moves.ts";
@@ -58,6 +58,7 @@ export class FeatureLoad {
     this.queries.push({ words: ["GET", `${name}:vote`], port: "redlock" });
     if (level >= 3) await this.#moves(client, name);
     await this.#sharedWhileAway(client, name);
+    if (level >= 5) await this.#level5(client, name);
   }
 
   async #usersAndTenants(client: RespClient, name: string): Promise<void> {
@@ -175,6 +176,25 @@ export class FeatureLoad {
     await taken(client, "LOCK.RELEASE", key, "writer");
     await taken(await this.connect(), "LOCK.SESSION", "RESUME", session);
     this.queries.push({ words: ["LOCK.TOKEN", key] });
+  }
+
+  /** Uses LOCK.TOKEN with OWNER in a script, a pop that finds an element at once, and a tenant's script cache. */
+  async #level5(client: RespClient, name: string): Promise<void> {
+    const [lock, token, list] = [`{${name}}:owned`, `{${name}}:token`, `${name}:ready`];
+    const script =
+      "return redis.call('set', KEYS[2], redis.call('lock.token', KEYS[1], 'owner', 'me'))";
+    await taken(client, "LOCK.ACQUIRE", lock, "me", LEASE_MS);
+    await taken(client, "EVAL", script, 2, lock, token);
+    await taken(client, "RPUSH", list, "a", "b");
+    await taken(client, "BLPOP", list, 0);
+    const [user, tenant] = [`${name}-user`, await this.connect()];
+    await taken(tenant, "AUTH", user, PASSWORD);
+    const sha = textOf(await taken(tenant, "SCRIPT", "LOAD", `return '${name}'`));
+    this.queries.push(
+      { words: ["GET", token] },
+      { words: ["LRANGE", list, 0, -1] },
+      { words: ["EVALSHA", sha, 0], user },
+    );
   }
 
   /** Sends a blocking command, by default on a new connection. Returns the id of the connection once it waits. */
