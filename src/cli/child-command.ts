@@ -13,7 +13,7 @@ import { randomUUID } from "node:crypto";
 import { constants } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Alarm, BOOTTIME } from "../client/clock.ts";
-import { EXIT } from "./cluster-client.ts";
+import { EXIT, warn } from "./complain.ts";
 import { suspendSelf, type SignalReceiver } from "./exec-signals.ts";
 import { JobGuard } from "./job-guard.ts";
 import { jobRuns, ownSession, signalJob, stoppedPart, type Job } from "./job-processes.ts";
@@ -74,7 +74,7 @@ export class ChildCommand {
     this.#job = { pid, session: detached ? pid : ownSession(), mark };
     if (pid !== 0) guard.watch(this.#job);
     this.#killAlarm = new Alarm(BOOTTIME, () => {
-      process.stderr.write("paxlock: the command did not stop in time; sending SIGKILL\n");
+      warn("the command did not stop in time; sending SIGKILL");
       this.#killedMs = performance.now();
       this.#signal("SIGKILL");
     });
@@ -102,7 +102,7 @@ export class ChildCommand {
       });
       this.#child.once("error", (error: NodeJS.ErrnoException) => {
         if (this.#child.pid !== undefined) return;
-        process.stderr.write(`paxlock: cannot run ${program}: ${error.message}\n`);
+        warn(`cannot run ${program}: ${error.message}`);
         end(error.code === "ENOENT" ? EXIT.notFound : EXIT.notExecutable);
       });
     });
@@ -173,9 +173,7 @@ export class ChildCommand {
       if (!jobRuns(this.#job)) return;
       const nowMs = performance.now();
       if (nowMs > this.#killedMs + KILLING_MS_MAX) {
-        process.stderr.write(
-          "paxlock: some processes that the command started are still running after SIGKILL\n",
-        );
+        warn("some processes that the command started are still running after SIGKILL");
         return;
       }
       // Among thousands of processes a look takes a while, and SIGKILL must not come late for it.

@@ -10,20 +10,22 @@ import {
 } from "../transport/tls-files.ts";
 import { policyOptions } from "../transport/tls-policy.ts";
 import { CLIENT_OPTIONS } from "../transport/tls.ts";
+import { UsageError, warn } from "./complain.ts";
 
-/** The port to ask at: that with TLS where there is one. */
+/** Returns the port to connect to, preferring the TLS port. */
 export function askedPort({ port, tlsPort }: Configuration): number {
   return tlsPort > 0 ? tlsPort : port;
 }
 
 /**
- * Returns the options for `tls.connect`, or what is wrong with a file. The server's certificate is always verified,
+ * Returns the options for `tls.connect`. Throws a `UsageError` if a file is unusable.
+ * The server's certificate is always verified,
  * except when a command reaches a node over loopback by that node's own `tls-port`, as a health check does.
  */
 export function clientTls(
   configuration: Configuration,
   endpoints: readonly Endpoint[],
-): ConnectionOptions | string {
+): ConnectionOptions {
   const { tlsPort, tlsFiles, tlsPolicy } = configuration;
   const isOwnNode = tlsPort > 0 && endpoints.every(({ host }) => isLocal(host));
   try {
@@ -36,7 +38,7 @@ export function clientTls(
     };
   } catch (thrown) {
     if (!(thrown instanceof TlsFileError)) throw thrown;
-    return thrown.message;
+    throw new UsageError(thrown.message);
   }
 }
 
@@ -58,10 +60,6 @@ function clientCertificate(configuration: Configuration): ConnectionOptions {
     warn(`no client certificate is presented: --tls-cert-file ${tlsFiles.cert} ${problem}`);
   }
   return {};
-}
-
-function warn(line: string): void {
-  process.stderr.write(`paxlock: ${line}\n`);
 }
 
 function isLocal(host: string): boolean {

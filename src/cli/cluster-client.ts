@@ -8,55 +8,41 @@ import {
   UnavailableError,
 } from "../client/errors.ts";
 import { fromBytes, quote } from "../config/values.ts";
-import { complain } from "./complain.ts";
+import { complain, EXIT } from "./complain.ts";
 import { ownNumber, type SplitOptions } from "./own-options.ts";
 import { targetOf } from "./target.ts";
 import { tlsFailure } from "./tls-failure.ts";
 
-/** Exit codes of the commands about locks. Those from 64 to 78 are in the sense of sysexits.h. */
-export const EXIT = {
-  failed: 1,
-  usage: 2,
-  /** No node answered, or none had a majority. */
-  unavailable: 69,
-  /** Somebody else had the lock for as long as was to be waited. */
-  notAcquired: 73,
-  /** The lock was lost while the command ran. */
-  lost: 75,
-  /** The command cannot be executed, and is not there, as in a shell. */
-  notExecutable: 126,
-  notFound: 127,
-} as const;
-
-type Options = Extract<SplitOptions, { readonly ok: true }>;
-
 const DATABASE_MAX = 15;
 
-/** A client as the options say, or what is wrong with them. */
-export function openClient({ own, serve }: Options, name: string): Client | string {
-  const db = ownNumber(own.get("db"), { name: "db", min: 0, max: DATABASE_MAX, otherwise: 0 });
-  const target = targetOf(serve, own);
-  if (typeof target === "string") return target;
-  if (typeof db === "string") return db;
-  const { endpoints, user, password, tls } = target;
-  return new Client({
+/** Runs `use` with a client for the cluster that the options name. Reports client errors, and closes the client. */
+export async function withClient(
+  options: SplitOptions,
+  name: string,
+  use: (client: Client) => Promise<void>,
+): Promise<void> {
+  const { endpoints, user, password, tls } = targetOf(options);
+  const db = ownNumber(options.own, { name: "db", min: 0, max: DATABASE_MAX, otherwise: 0 });
+  const client = new Client({
     addresses: endpoints.map(formatEndpoint),
     db,
     name,
     ...(user === undefined ? {} : { username: user }),
-    // Configuration is kept as bytes.
+    // The configuration stores the password as a byte string.
     ...(password === "" ? {} : { password: fromBytes(password) ?? password }),
     ...(tls === undefined ? {} : { tls }),
   });
+  try {
+    await use(client);
+  } catch (thrown) {
+    if (!(thrown instanceof PaxlockError)) throw thrown;
+    complain(messageOf(thrown), exitCodeOf(thrown));
+  } finally {
+    await client.close();
+  }
 }
 
-/** Says what went wrong and sets the exit code; anything but an error of the client is a bug. */
-export function failed(thrown: unknown): void {
-  if (!(thrown instanceof PaxlockError)) throw thrown;
-  complain(messageOf(thrown), exitCodeOf(thrown));
-}
-
-/** The client's own advice names its options, which have other names here. */
+/** The client library's messages mention its own options, so they are reworded for the command line. */
 function messageOf(error: PaxlockError): string {
   if (error instanceof NotAcquiredError) {
     const [key = ""] = error.keys;

@@ -1,5 +1,30 @@
-/** Prints an error on standard error and sets the exit code, without exiting the process. */
+/** How commands report failure: one line on standard error, and an exit code. */
+
+/** The codes from 64 to 78 follow sysexits.h, and those from 126 follow the shell. */
+export const EXIT = {
+  failed: 1,
+  usage: 2,
+  /** No node replied, or no node could reach a majority. */
+  unavailable: 69,
+  bug: 70,
+  /** Another client held the lock for the whole wait time. */
+  notAcquired: 73,
+  /** The lock was lost while the command ran. */
+  lost: 75,
+  notExecutable: 126,
+  notFound: 127,
+  interrupted: 130,
+} as const;
+
+/** An invalid command line or configuration. `main.ts` prints the message and exits with `EXIT.usage`. */
+export class UsageError extends Error {}
+
+/** Prints the message and sets the exit code. The process keeps running until it has nothing left to do. */
 export function complain(message: string, exitCode: number): void {
-  process.stderr.write(`paxlock: ${message}\n`);
+  warn(message);
   process.exitCode = exitCode;
+}
+
+export function warn(message: string): void {
+  process.stderr.write(`paxlock: ${message}\n`);
 }

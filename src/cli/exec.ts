@@ -19,11 +19,11 @@ import type { Lock } from "../client/lock.ts";
 import type { AcquireOptions, LockMode } from "../client/options.ts";
 import { quote } from "../config/values.ts";
 import { ChildCommand } from "./child-command.ts";
-import { EXIT, failed, openClient } from "./cluster-client.ts";
-import { complain } from "./complain.ts";
+import { withClient } from "./cluster-client.ts";
+import { complain, EXIT, UsageError, warn } from "./complain.ts";
 import { ExecSignals, suspendSelf } from "./exec-signals.ts";
 import { EXEC_COMMAND, EXEC_MS } from "./own-commands.ts";
-import { ownDuration, ownNumber, splitOptions } from "./own-options.ts";
+import { ownDuration, ownNumber, splitOptions, type SplitOptions } from "./own-options.ts";
 
 const PRIORITY_MAX = 9;
 const DATA_LENGTH_MAX = 200;
@@ -40,50 +40,27 @@ interface Request {
   readonly options: AcquireOptions;
 }
 
-/** Runs the command to its end; the exit code is set, not taken. */
 export async function exec(argv: readonly string[]): Promise<void> {
   const split = splitOptions(argv, EXEC_COMMAND);
-  if (!split.ok) {
-    complain(split.message, EXIT.usage);
-    return;
-  }
   const request = readRequest(split);
-  const client = typeof request === "string" ? request : openClient(split, "paxlock-exec");
-  if (typeof request === "string" || typeof client === "string") {
-    complain(String(client), EXIT.usage);
-    return;
-  }
-  const signals = new ExecSignals();
-  try {
+  await withClient(split, "paxlock-exec", async (client) => {
+    const signals = new ExecSignals();
     const lock = await acquire(client, request, signals);
     if (lock !== null) await runUnder(lock, request, signals);
-  } catch (thrown) {
-    failed(thrown);
-  } finally {
-    await client.close();
-  }
+  });
 }
 
-type Given = Extract<ReturnType<typeof splitOptions>, { readonly ok: true }>;
-
-/** The request that the options describe, or the problem with them. */
-function readRequest({ own, operands, command }: Given): Request | string {
+function readRequest({ own, operands, command }: SplitOptions): Request {
   const { ttl, wait, killAfter } = EXEC_MS;
-  const ttlMs = ownDuration(own.get("ttl"), { name: "ttl", ...ttl, otherwise: ttl.default });
-  const waitMs = ownDuration(own.get("wait"), { name: "wait", min: 0, ...wait, otherwise: -1 });
-  const killAfterMs = ownDuration(own.get("kill-after"), {
+  const ttlMs = ownDuration(own, { name: "ttl", ...ttl, otherwise: ttl.default });
+  const waitMs = ownDuration(own, { name: "wait", min: 0, ...wait, otherwise: -1 });
+  const killAfterMs = ownDuration(own, {
     name: "kill-after",
     ...killAfter,
     otherwise: killAfter.default,
   });
-  const bounds = { name: "priority", min: 0, max: PRIORITY_MAX, otherwise: 0 };
-  const priority = ownNumber(own.get("priority"), bounds);
+  const priority = ownNumber(own, { name: "priority", min: 0, max: PRIORITY_MAX, otherwise: 0 });
   const mode = readMode(own);
-  if (typeof ttlMs === "string") return ttlMs;
-  if (typeof waitMs === "string") return waitMs;
-  if (typeof killAfterMs === "string") return killAfterMs;
-  if (typeof priority === "string") return priority;
-  if (typeof mode === "object" && "problem" in mode) return mode.problem;
   const owner = own.get("owner");
   const stopMs = Math.min(killAfterMs + KILLING_MS, Math.floor(ttlMs / 3));
   return {
@@ -103,15 +80,15 @@ function readRequest({ own, operands, command }: Given): Request | string {
   };
 }
 
-function readMode(own: ReadonlyMap<string, string>): LockMode | { readonly problem: string } {
+function readMode(own: ReadonlyMap<string, string>): LockMode {
   const text = own.get("permits");
   if (text === undefined) return own.has("shared") ? "shared" : "exclusive";
-  if (own.has("shared")) return { problem: "--shared and --permits cannot be used together" };
+  if (own.has("shared")) throw new UsageError("--shared and --permits cannot be used together");
   const [, permits, limit] = /^([1-9][0-9]{0,4})\/([1-9][0-9]{0,4})$/.exec(text) ?? [];
   if (permits !== undefined && limit !== undefined && Number(permits) <= Number(limit)) {
     return { permits: Number(permits), limit: Number(limit) };
   }
-  return { problem: `--permits: ${quote(text)} is not n/m with n up to m, such as 1/3` };
+  throw new UsageError(`--permits: ${quote(text)} is not n/m with n up to m, such as 1/3`);
 }
 
 function describeSelf(command: readonly string[]): string {
@@ -153,7 +130,7 @@ async function runUnder(
   const child = new ChildCommand(command, { env, killAfterMs, unrenewedMs });
   signals.receiver = child.receive;
   const terminate = (): void => {
-    process.stderr.write(`paxlock: ${reasonOf(lock.signal)}; the command is being stopped\n`);
+    warn(`${reasonOf(lock.signal)}; the command is being stopped`);
     // A lock that was taken away may have a new holder already; one that was not renewed has the rest of its lease.
     const { reason } = lock.signal;
     if (reason?.reason === "lease-over") child.stopUnrenewed(reason.lateMs);
@@ -162,7 +139,7 @@ async function runUnder(
   if (lock.signal.aborted) terminate();
   else lock.signal.addEventListener("abort", terminate, { once: true });
   lock.revoked.addEventListener("abort", () => {
-    process.stderr.write(`paxlock: ${lock.revoked.reason?.message ?? ""}\n`);
+    warn(lock.revoked.reason?.message ?? "");
   });
   const code = await child.ended;
   lock.signal.removeEventListener("abort", terminate);
@@ -178,7 +155,7 @@ async function runUnder(
   } catch (thrown) {
     // The command has done its work under the lock; the lease ends by itself.
     if (!(thrown instanceof UnavailableError)) throw thrown;
-    process.stderr.write(`paxlock: ${thrown.message}\n`);
+    warn(thrown.message);
   }
 }
 

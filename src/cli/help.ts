@@ -61,37 +61,24 @@ export function generalHelp(): string {
   ].join("\n");
 }
 
-/** The help of one command; null where there is no such command. */
+/** Returns the help page of a command, or null for an unknown command. */
 export function commandHelp(name: string): string | null {
-  switch (name) {
-    case "serve":
-      return serveHelp();
-    case "local":
-      return localHelp();
-    case "status":
-      return statusHelp();
-    case "log":
-      return logHelp();
-    case "exec":
-      return execHelp();
-    case "locks":
-      return locksHelp();
-    case "info":
-      return infoHelp();
-    case "break":
-      return breakHelp();
-    case "tenants":
-      return tenantsHelp();
-    case "move":
-      return moveHelp();
-    default:
-      return COMMANDS.has(name) ? generalHelp() : null;
-  }
+  if (name === "serve") return serveHelp();
+  const page = PAGES.find(({ command }) => command.name.split(" ")[0] === name);
+  if (page !== undefined) return pageText(page);
+  return COMMANDS.has(name) ? generalHelp() : null;
 }
 
-/** The text of `paxlock help local`. */
-export function localHelp(): string {
-  return ownHelp(LOCAL_COMMAND, {
+interface Page {
+  readonly command: OwnCommand;
+  readonly does: string;
+  readonly usage: string;
+  readonly paragraphs: readonly string[];
+}
+
+const PAGES: readonly Page[] = [
+  {
+    command: LOCAL_COMMAND,
     does: "starts a cluster on this machine, with one process per node.",
     usage: "paxlock local [--nodes number] [--serve-option value]...",
     paragraphs: [
@@ -100,12 +87,9 @@ export function localHelp(): string {
       "SIGTERM, SIGINT (Ctrl-C) and closing the terminal stop all nodes gracefully. A second signal stops them immediately, without losing acknowledged writes. Under nohup, they keep running without the terminal. The nodes also stop if this process is killed.",
       "Exit codes: 0 graceful stop; 1 a node could not start, or all nodes exited; 2 invalid option.",
     ],
-  });
-}
-
-/** The text of `paxlock help status`. */
-export function statusHelp(): string {
-  return ownHelp(STATUS_COMMAND, {
+  },
+  {
+    command: STATUS_COMMAND,
     does: "shows the status of a cluster.",
     usage: "paxlock status [--address host:port] [--json | --watch | --quick]",
     paragraphs: [
@@ -114,24 +98,18 @@ export function statusHelp(): string {
       WHERE,
       "Exit codes: 0 healthy; 1 a group has no leader, or a node is down or does not reply (the reason is printed); 2 invalid option.",
     ],
-  });
-}
-
-/** The text of `paxlock help log`. */
-export function logHelp(): string {
-  return ownHelp(LOG_DUMP_COMMAND, {
+  },
+  {
+    command: LOG_DUMP_COMMAND,
     does: "prints the log of a stopped node.",
     usage: "paxlock log dump --dir directory [--group number] [--from index] [--json]",
     paragraphs: [
       "For each group, prints the promised ballot, the log index of the latest checkpoint, and every later log record with its index, ballot, timestamps and operations. An index can appear again with a higher ballot, in which case the last record is the valid one. The command changes nothing. It cannot read a directory that a node has open, so stop the node first.",
       "Exit codes: 0 success; 1 the directory is in use, damaged or not a Paxlock data directory; 2 invalid option.",
     ],
-  });
-}
-
-/** The text of `paxlock help tenants`. */
-export function tenantsHelp(): string {
-  return ownHelp(TENANTS_COMMAND, {
+  },
+  {
+    command: TENANTS_COMMAND,
     does: "shows the tenants of a cluster.",
     usage: "paxlock tenants [--address host:port] [--json]",
     paragraphs: [
@@ -139,12 +117,9 @@ export function tenantsHelp(): string {
       WHERE,
       "Exit codes: 0 success; 1 no reply, or the server returned an error; 2 invalid option.",
     ],
-  });
-}
-
-/** The text of `paxlock help move`. */
-export function moveHelp(): string {
-  return ownHelp(MOVE_COMMAND, {
+  },
+  {
+    command: MOVE_COMMAND,
     does: "moves a key, hash slots or a tenant to another group.",
     usage:
       "paxlock move [--key key] [--slots first-last] [--tenant name] [--to group] [--json]\n" +
@@ -155,12 +130,9 @@ export function moveHelp(): string {
       WHERE,
       "Exit codes: 0 all slots moved, or --cancel succeeded; 1 the server returned an error, some slots could not move, or the move was cancelled; 2 invalid option; 69 no reply; 130 interrupted. After 69 and 130, a move that has started continues.",
     ],
-  });
-}
-
-/** The text of `paxlock help exec`. */
-export function execHelp(): string {
-  return ownHelp(EXEC_COMMAND, {
+  },
+  {
+    command: EXEC_COMMAND,
     does: "runs a command while holding a lock.",
     usage: "paxlock exec [--option value]... KEY [--] command [argument]...",
     paragraphs: [
@@ -173,12 +145,9 @@ export function execHelp(): string {
       WHERE,
       "Exit codes: the command's exit code, or 128 plus the number of the signal that killed it; 1 the server returned an error; 2 invalid option; 69 no node replied or had a majority; 73 the lock was not acquired within --wait; 75 the lock was lost; 126 the command is not executable; 127 the command was not found. If paxlock itself exits with 1, 2, 69 or 73, the command never started, and the reason is printed to standard error.",
     ],
-  });
-}
-
-/** The text of `paxlock help locks`. */
-export function locksHelp(): string {
-  return ownHelp(LOCKS_COMMAND, {
+  },
+  {
+    command: LOCKS_COMMAND,
     does: "lists locks with their holders and waiters.",
     usage:
       "paxlock locks [--watch] [--match pattern] [--owner name] [--held | --queued]\n" +
@@ -188,12 +157,9 @@ export function locksHelp(): string {
       WHERE,
       "Exit codes: 0 success; 1 the server returned an error; 2 invalid option; 69 no node replied or had a majority.",
     ],
-  });
-}
-
-/** The text of `paxlock help info`. */
-export function infoHelp(): string {
-  return ownHelp(INFO_COMMAND, {
+  },
+  {
+    command: INFO_COMMAND,
     does: "shows the details of one lock.",
     usage: "paxlock info [--json] KEY",
     paragraphs: [
@@ -201,12 +167,9 @@ export function infoHelp(): string {
       WHERE,
       "Exit codes: 0 success, even if the lock is free; 1 the server returned an error; 2 invalid option; 69 no node replied or had a majority.",
     ],
-  });
-}
-
-/** The text of `paxlock help break`. */
-export function breakHelp(): string {
-  return ownHelp(BREAK_COMMAND, {
+  },
+  {
+    command: BREAK_COMMAND,
     does: "releases a lock by force.",
     usage: "paxlock break [--reason text] [--yes] KEY",
     paragraphs: [
@@ -214,20 +177,17 @@ export function breakHelp(): string {
       WHERE,
       "Exit codes: 0 the lock was broken; 1 the lock was free, you declined, or the server returned an error; 2 invalid option, or no terminal for the confirmation; 69 no node replied or had a majority.",
     ],
-  });
-}
+  },
+];
 
-function ownHelp(
-  command: OwnCommand,
-  text: { readonly does: string; readonly usage: string; readonly paragraphs: readonly string[] },
-): string {
-  const lines = [`paxlock ${command.name}: ${text.does}`, "", `Usage: ${text.usage}`];
-  for (const paragraph of text.paragraphs) lines.push("", ...wrap(paragraph, ""));
+function pageText({ command, does, usage, paragraphs }: Page): string {
+  const lines = [`paxlock ${command.name}: ${does}`, "", `Usage: ${usage}`];
+  for (const paragraph of paragraphs) lines.push("", ...wrap(paragraph, ""));
   lines.push("", "Options:");
   for (const { name, placeholder, meaning, default: value } of command.options) {
-    lines.push("", `  --${name}${placeholder === null ? "" : ` <${placeholder}>`}`);
+    lines.push("", `  --${name}${placeholder === undefined ? "" : ` <${placeholder}>`}`);
     lines.push(...wrap(meaning, "      "));
-    if (value !== null) lines.push(...wrap(`Default: ${value}.`, "      "));
+    if (value !== undefined) lines.push(...wrap(`Default: ${value}.`, "      "));
   }
   if (command.takesServeOptions) {
     lines.push(

@@ -15,7 +15,7 @@ import { createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Configuration } from "../config/configuration.ts";
 import { VERSION } from "../config/version.ts";
-import { complain } from "./complain.ts";
+import { complain, EXIT, UsageError } from "./complain.ts";
 import {
   LocalFolderError,
   nodePaths,
@@ -31,9 +31,6 @@ import { loadProcessConfiguration, ownNumber, splitOptions } from "./own-options
 import { Screen } from "./screen.ts";
 import { reachable } from "./target.ts";
 import { onHangup } from "./terminal.ts";
-
-const EXIT_FAILED = 1;
-const EXIT_USAGE = 2;
 
 /** From the port for clients to the one for the other nodes. */
 const PEER_PORT_DISTANCE = 10_000;
@@ -52,37 +49,26 @@ const SET_HERE = ["node-id", "peers", "join", "peer-bind"] as const;
 /** Runs the command to its end. */
 export async function local(argv: readonly string[]): Promise<void> {
   const split = splitOptions(argv, LOCAL_COMMAND);
-  if (!split.ok) {
-    complain(split.message, EXIT_USAGE);
-    return;
-  }
-  const nodes = ownNumber(split.own.get("nodes"), {
+  const nodes = ownNumber(split.own, {
     name: "nodes",
     min: 1,
     max: LOCAL_NODES.max,
     otherwise: LOCAL_NODES.default,
   });
-  const loaded = loadProcessConfiguration(split.serve);
-  if (typeof nodes === "string" || !loaded.ok) {
-    complain(typeof nodes === "string" ? nodes : loaded.ok ? "" : loaded.message, EXIT_USAGE);
-    return;
-  }
+  const configuration = loadProcessConfiguration(split.serve);
   try {
     if (nodes === 1) {
-      refuseCluster(loaded.configuration.directory);
+      refuseCluster(configuration.directory);
       // Loaded only now: a supervisor needs no logger and no database.
       await (await import("./serve.ts")).serve(split.serve);
       return;
     }
-    const problem = clusterProblem(loaded.configuration, nodes);
-    if (problem !== null) {
-      complain(problem, EXIT_USAGE);
-      return;
-    }
-    await runCluster({ configuration: loaded.configuration, nodes, serve: split.serve });
+    const problem = clusterProblem(configuration, nodes);
+    if (problem !== null) throw new UsageError(problem);
+    await runCluster({ configuration, nodes, serve: split.serve });
   } catch (thrown) {
     if (!(thrown instanceof LocalFolderError)) throw thrown;
-    complain(thrown.message, EXIT_FAILED);
+    complain(thrown.message, EXIT.failed);
   }
 }
 
@@ -126,7 +112,7 @@ async function runCluster({ configuration, nodes: count, serve }: ClusterOptions
     ids.map((id) => port + id - 1),
   );
   if (taken !== null) {
-    complain(taken, EXIT_FAILED);
+    complain(taken, EXIT.failed);
     return;
   }
   openLocalFolder(directory, { nodes: count, port });
@@ -192,8 +178,8 @@ class Supervisor {
       this.#show();
       if (this.#stopSignal !== null || this.#unstarted !== null) break;
       if (this.#nodes.every(({ state }) => state === "ended")) {
-        complain("all nodes have exited", EXIT_FAILED);
-        return EXIT_FAILED;
+        complain("all nodes have exited", EXIT.failed);
+        return EXIT.failed;
       }
       await this.#pause();
     }
@@ -224,14 +210,14 @@ class Supervisor {
     if (unstarted !== null && this.#stopSignal === null) {
       const { id } = unstarted.options;
       const why = unstarted.complaint === "" ? unstarted.ending : unstarted.complaint;
-      const code = unstarted.exitCode ?? EXIT_FAILED;
+      const code = unstarted.exitCode ?? EXIT.failed;
       complain(`node ${id} could not start: ${why}; its log is ${unstarted.options.logFile}`, code);
-      return code === 0 ? EXIT_FAILED : code;
+      return code === 0 ? EXIT.failed : code;
     }
     const failed = this.#nodes.find(({ exitCode }) => exitCode !== 0);
     if (late && failed !== undefined) {
-      complain(`node ${failed.options.id} did not stop in time and was killed`, EXIT_FAILED);
-      return EXIT_FAILED;
+      complain(`node ${failed.options.id} did not stop in time and was killed`, EXIT.failed);
+      return EXIT.failed;
     }
     return 0;
   }

@@ -6,44 +6,32 @@
 import { createInterface } from "node:readline/promises";
 import type { Client } from "../client/client.ts";
 import { quote } from "../config/values.ts";
-import { EXIT, failed, openClient } from "./cluster-client.ts";
-import { complain } from "./complain.ts";
+import { withClient } from "./cluster-client.ts";
+import { complain, EXIT, UsageError } from "./complain.ts";
 import { lookAt } from "./lock-info.ts";
 import { infoText } from "./locks-text.ts";
 import { BREAK_COMMAND } from "./own-commands.ts";
 import { splitOptions } from "./own-options.ts";
 
-/** Runs the command; the exit code is set, not taken. */
 export async function breakLock(argv: readonly string[]): Promise<void> {
   const split = splitOptions(argv, BREAK_COMMAND);
-  const client = split.ok ? openClient(split, "paxlock-break") : split.message;
-  if (!split.ok || typeof client === "string") {
-    complain(String(client), EXIT.usage);
-    return;
-  }
   const [key = ""] = split.operands;
-  try {
+  await withClient(split, "paxlock-break", async (client) => {
     if (!split.own.has("yes")) {
       if (!process.stdin.isTTY) {
-        complain(
+        throw new UsageError(
           "cannot ask for confirmation without a terminal; add --yes to break the lock",
-          EXIT.usage,
         );
-        return;
       }
       if (!(await confirmed(client, key))) return;
     }
     const count = await client.break(key, { reason: split.own.get("reason") ?? "" });
     if (count === 0) complain(`nobody holds ${quote(key)}`, EXIT.failed);
     else process.stdout.write(`${quote(key)} was taken from ${holders(count)}.\n`);
-  } catch (thrown) {
-    failed(thrown);
-  } finally {
-    await client.close();
-  }
+  });
 }
 
-/** Shows who would lose the lock, and asks. */
+/** Prints the lock's holders and asks for confirmation. */
 async function confirmed(client: Client, key: string): Promise<boolean> {
   const lock = await lookAt(client, key);
   if (lock === null || lock.holders.length === 0) {
@@ -56,7 +44,7 @@ async function confirmed(client: Client, key: string): Promise<boolean> {
     `${holders(lock.holders.length)}? [y/N] `;
   const terminal = createInterface({ input: process.stdin, output: process.stdout });
   try {
-    // Ctrl-C and Ctrl-D are a no.
+    // Ctrl-C and Ctrl-D count as "no".
     const closed = new Promise<string>((resolve) => {
       terminal.once("close", () => {
         resolve("");

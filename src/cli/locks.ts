@@ -7,8 +7,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, ListOptions } from "../client/client.ts";
 import { PaxlockError } from "../client/errors.ts";
 import type { LockEntry } from "../client/replies.ts";
-import { EXIT, failed, openClient } from "./cluster-client.ts";
-import { complain } from "./complain.ts";
+import { withClient } from "./cluster-client.ts";
+import { UsageError, warn } from "./complain.ts";
 import { lockJson, locksSignature, locksText, moreText, type ShownLock } from "./locks-text.ts";
 import { LOCKS_COMMAND, LOCKS_SHOWN } from "./own-commands.ts";
 import { ownNumber, splitOptions } from "./own-options.ts";
@@ -16,9 +16,9 @@ import { Screen } from "./screen.ts";
 import { stopSignal, unlessStopped } from "./unless-stopped.ts";
 
 const WATCH_INTERVAL_MS = 1_000;
-/** Waiters that are shown of each lock. */
+/** The maximum number of waiters to show per lock. */
 const QUEUE_SHOWN = 5;
-/** Requests on the way at once for the queues of the locks that are shown. */
+/** The maximum number of concurrent LOCK.QUEUE requests. */
 const QUEUES_AT_ONCE = 32;
 
 interface Wanted {
@@ -29,46 +29,32 @@ interface Wanted {
 
 interface Picture {
   readonly locks: readonly ShownLock[];
-  /** True when there are more than the limit. */
+  /** True if `--limit` cut the list short. */
   readonly more: boolean;
 }
 
-/** Runs the command; the exit code is set, not taken. */
 export async function locks(argv: readonly string[]): Promise<void> {
   const split = splitOptions(argv, LOCKS_COMMAND);
-  if (!split.ok) {
-    complain(split.message, EXIT.usage);
-    return;
-  }
   const { own } = split;
   const { default: otherwise, max } = LOCKS_SHOWN;
-  const limit = ownNumber(own.get("limit"), { name: "limit", min: 1, max, otherwise });
+  const limit = ownNumber(own, { name: "limit", min: 1, max, otherwise });
   const filter = filterOf(own);
-  const problem = [limit, filter].find((each) => typeof each === "string");
-  const client = problem ?? openClient(split, "paxlock-locks");
-  if (typeof client !== "object" || !("list" in client)) {
-    complain(String(client), EXIT.usage);
-    return;
-  }
-  if (typeof limit === "string" || typeof filter === "string") return;
   const wanted = { filter, limit, json: own.has("json") };
-  try {
+  await withClient(split, "paxlock-locks", async (client) => {
     if (own.has("watch")) await watch(client, wanted);
     else {
       const picture = await look(client, wanted);
       process.stdout.write(text(picture, wanted));
-      // The table says so itself.
-      if (picture.more && wanted.json) process.stderr.write(`paxlock: ${moreText(limit)}\n`);
+      // The table has its own line for this; JSON output does not.
+      if (picture.more && wanted.json) warn(moreText(limit));
     }
-  } catch (thrown) {
-    failed(thrown);
-  } finally {
-    await client.close();
-  }
+  });
 }
 
-function filterOf(own: ReadonlyMap<string, string>): ListOptions | string {
-  if (own.has("held") && own.has("queued")) return "--held and --queued cannot be used together";
+function filterOf(own: ReadonlyMap<string, string>): ListOptions {
+  if (own.has("held") && own.has("queued")) {
+    throw new UsageError("--held and --queued cannot be used together");
+  }
   const match = own.get("match");
   const owner = own.get("owner");
   return {
@@ -78,7 +64,7 @@ function filterOf(own: ReadonlyMap<string, string>): ListOptions | string {
   };
 }
 
-/** Goes on while no node answers: it may be a failover. */
+/** Keeps polling while no node replies, because the cluster may be failing over. */
 async function watch(client: Client, wanted: Wanted): Promise<void> {
   const stop = stopSignal();
   const screen = new Screen(process.stdout);

@@ -10,46 +10,33 @@ import { openFolder } from "../storage/folder.ts";
 import { DATA_FILE, LMDB_FILE } from "../storage/format.ts";
 import { StorageOpenError } from "../storage/folder-storage.ts";
 import { scan } from "../storage/recovery.ts";
-import { complain } from "./complain.ts";
+import { complain, EXIT, UsageError } from "./complain.ts";
 import type { DumpRange } from "./log-text.ts";
 import { dump, lineText } from "./log-text.ts";
 import { LOG_DUMP_COMMAND } from "./own-commands.ts";
 import { ownNumber, splitOptions } from "./own-options.ts";
 
-const EXIT_FAILED = 1;
-const EXIT_USAGE = 2;
 /** Text that is gathered before it is written. */
 const CHUNK_LENGTH = 65_536;
 
-/** Runs `paxlock log <what>`; the exit code is set, not taken. */
 export async function log(argv: readonly string[]): Promise<void> {
   const [what, ...rest] = argv;
   if (what !== "dump") {
-    complain('missing subcommand: use paxlock log dump; see "paxlock help log"', EXIT_USAGE);
-    return;
+    throw new UsageError('missing subcommand: use paxlock log dump; see "paxlock help log"');
   }
-  const split = splitOptions(rest, LOG_DUMP_COMMAND);
-  if (!split.ok) {
-    complain(split.message, EXIT_USAGE);
-    return;
-  }
-  const { own } = split;
-  const group = ownNumber(own.get("group"), {
+  const { own } = splitOptions(rest, LOG_DUMP_COMMAND);
+  const group = ownNumber(own, {
     name: "group",
     min: 0,
     max: GROUPS_MAX - 1,
     otherwise: -1,
   });
-  const from = ownNumber(own.get("from"), {
+  const from = ownNumber(own, {
     name: "from",
     min: 1,
     max: Number.MAX_SAFE_INTEGER,
     otherwise: 1,
   });
-  if (typeof group === "string" || typeof from === "string") {
-    complain(typeof group === "string" ? group : String(from), EXIT_USAGE);
-    return;
-  }
   const directory = resolve(own.get("dir") ?? "paxlock-data");
   const range = { group: group === -1 ? null : group, from };
   await print(directory, range, own.has("json"));
@@ -61,7 +48,7 @@ async function print(directory: string, range: DumpRange, json: boolean): Promis
     return (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0) > 0;
   });
   if (!hasData) {
-    complain(`${directory} is not a Paxlock data directory: it has no ${DATA_FILE}`, EXIT_FAILED);
+    complain(`${directory} is not a Paxlock data directory: it has no ${DATA_FILE}`, EXIT.failed);
     return;
   }
   try {
@@ -82,7 +69,7 @@ async function print(directory: string, range: DumpRange, json: boolean): Promis
       const { recovery } = scan(folder);
       const { groups } = recovery;
       if (range.group !== null && range.group >= groups) {
-        complain(`--group: the data directory has groups 0 to ${groups - 1}`, EXIT_USAGE);
+        complain(`--group: the data directory has groups 0 to ${groups - 1}`, EXIT.usage);
         return;
       }
       const head = { kind: "folder", cluster: clusterId, node: nodeId, groups };
@@ -101,6 +88,6 @@ async function print(directory: string, range: DumpRange, json: boolean): Promis
     }
   } catch (thrown) {
     if (!(thrown instanceof StorageOpenError)) throw thrown;
-    complain(thrown.message, EXIT_FAILED);
+    complain(thrown.message, EXIT.failed);
   }
 }

@@ -7,34 +7,39 @@
 import { closest } from "../config/closest.ts";
 import { quote } from "../config/values.ts";
 import { VERSION } from "../config/version.ts";
-import { complain } from "./complain.ts";
+import { complain, EXIT, UsageError } from "./complain.ts";
 import { commandHelp, COMMANDS, generalHelp } from "./help.ts";
 
-/** A wrong command or option. */
-const EXIT_USAGE = 2;
+type Run = (argv: readonly string[]) => Promise<void>;
+
+/** Commands are loaded on demand, so that help and version do not pay for the logger and the storage engine. */
+const LOADERS = new Map<string, () => Promise<Run>>([
+  ["serve", async () => (await import("./serve.ts")).serve],
+  ["local", async () => (await import("./local.ts")).local],
+  ["status", async () => (await import("./status.ts")).status],
+  ["log", async () => (await import("./log-dump.ts")).log],
+  ["exec", async () => (await import("./exec.ts")).exec],
+  ["locks", async () => (await import("./locks.ts")).locks],
+  ["info", async () => (await import("./lock-info.ts")).info],
+  ["break", async () => (await import("./lock-break.ts")).breakLock],
+  ["tenants", async () => (await import("./tenants.ts")).tenants],
+  ["move", async () => (await import("./move.ts")).move],
+]);
 
 // The reader of our output may go away (`paxlock help serve | head`, a closed terminal). That is no reason to crash,
 // least of all for a node that serves locks.
 for (const stream of [process.stdout, process.stderr]) stream.on("error", () => undefined);
 
-await main(process.argv.slice(2));
+try {
+  await main(process.argv.slice(2));
+} catch (thrown) {
+  if (!(thrown instanceof UsageError)) throw thrown;
+  complain(thrown.message, EXIT.usage);
+}
 
 async function main(argv: readonly string[]): Promise<void> {
   const [command, ...rest] = argv;
   switch (command) {
-    case "serve":
-    case "local":
-    case "status":
-    case "log":
-    case "exec":
-    case "locks":
-    case "info":
-    case "break":
-    case "tenants":
-    case "move":
-      if (asksForHelp(rest)) help([command]);
-      else await run(command, rest);
-      return;
     case "help":
       help(rest);
       return;
@@ -48,49 +53,22 @@ async function main(argv: readonly string[]): Promise<void> {
       return;
     case undefined:
       process.stderr.write(generalHelp());
-      process.exitCode = EXIT_USAGE;
+      process.exitCode = EXIT.usage;
       return;
-    default:
-      complain(unknownCommand(command), EXIT_USAGE);
-  }
-}
-
-/** Each command is loaded only now, so that help and version need no logger and no database. */
-async function run(
-  command:
-    | ("serve" | "local" | "status" | "log" | "tenants" | "move")
-    | ("exec" | "locks" | "info" | "break"),
-  rest: readonly string[],
-): Promise<void> {
-  switch (command) {
-    case "serve":
-      return (await import("./serve.ts")).serve(rest);
-    case "local":
-      return (await import("./local.ts")).local(rest);
-    case "status":
-      return (await import("./status.ts")).status(rest);
-    case "log":
-      return (await import("./log-dump.ts")).log(rest);
-    case "exec":
-      return (await import("./exec.ts")).exec(rest);
-    case "locks":
-      return (await import("./locks.ts")).locks(rest);
-    case "info":
-      return (await import("./lock-info.ts")).info(rest);
-    case "break":
-      return (await import("./lock-break.ts")).breakLock(rest);
-    case "tenants":
-      return (await import("./tenants.ts")).tenants(rest);
-    case "move":
-      return (await import("./move.ts")).move(rest);
+    default: {
+      const load = LOADERS.get(command);
+      if (load === undefined) throw new UsageError(unknownCommand(command));
+      if (asksForHelp(rest)) help([command]);
+      else await (await load())(rest);
+    }
   }
 }
 
 function help(topics: readonly string[]): void {
   const [topic = "help"] = topics;
   const text = commandHelp(topic);
-  if (text === null) complain(unknownCommand(topic), EXIT_USAGE);
-  else process.stdout.write(text);
+  if (text === null) throw new UsageError(unknownCommand(topic));
+  process.stdout.write(text);
 }
 
 function unknownCommand(name: string): string {
@@ -101,7 +79,7 @@ function unknownCommand(name: string): string {
   return `unknown command ${quote(name)}${guess === null ? "" : ` (did you mean ${guess}?)`}; see "paxlock --help"`;
 }
 
-/** Arguments behind `--` are for the command that `paxlock exec` runs. */
+/** Arguments after `--` belong to the command that `paxlock exec` runs. */
 function asksForHelp(argv: readonly string[]): boolean {
   const dashes = argv.indexOf("--");
   const own = dashes < 0 ? argv : argv.slice(0, dashes);

@@ -9,7 +9,7 @@ import { GROUPS_MAX } from "../base/limits.ts";
 import { toBytes } from "../config/values.ts";
 import type { ClientReply } from "../resp/reply-parser.ts";
 import { isErrorReply } from "../resp/reply-parser.ts";
-import { complain } from "./complain.ts";
+import { complain, EXIT, UsageError } from "./complain.ts";
 import type { MoveProgress } from "./layout.ts";
 import { readMoves } from "./layout.ts";
 import { moveText } from "./move-text.ts";
@@ -20,8 +20,6 @@ import { ownNumber, splitOptions } from "./own-options.ts";
 import { Screen } from "./screen.ts";
 import { addressOf } from "./target.ts";
 import { stopSignal, unlessStopped } from "./unless-stopped.ts";
-
-const EXIT = { failed: 1, usage: 2, unavailable: 69, stopped: 130 } as const;
 
 /** Longer than a node waits, by default, before it says why it cannot answer. */
 const ANSWER_MS = 10_000;
@@ -37,19 +35,10 @@ type Order =
   | { readonly kind: "begin"; readonly words: readonly string[] }
   | { readonly kind: "follow" | "cancel"; readonly id: number };
 
-/** Runs the command; the exit code is set, not taken. */
 export async function move(argv: readonly string[]): Promise<void> {
   const split = splitOptions(argv, MOVE_COMMAND);
-  if (!split.ok) {
-    complain(split.message, EXIT.usage);
-    return;
-  }
   const order = orderOf(split.own);
-  const address = addressOf(split.serve, split.own);
-  if (typeof order === "string" || typeof address === "string") {
-    complain(typeof order === "string" ? order : String(address), EXIT.usage);
-    return;
-  }
+  const address = addressOf(split);
   const follower = new MoveFollower(address, split.own.has("json"));
   try {
     await follower.run(order);
@@ -61,22 +50,23 @@ export async function move(argv: readonly string[]): Promise<void> {
   }
 }
 
-/** The request in the options, or their fault. */
-export function orderOf(own: ReadonlyMap<string, string>): Order | string {
+/** Converts the options into a request. Throws a `UsageError` if they are invalid. */
+export function orderOf(own: ReadonlyMap<string, string>): Order {
   const given = ["follow", "cancel", "key", "slots", "tenant", "to"].filter((name) =>
     own.has(name),
   );
   const [kind, other] = given;
   if (kind === "follow" || kind === "cancel") {
-    if (other !== undefined) return `--${kind} cannot be used with --${other}`;
-    const id = ownNumber(own.get(kind), { name: kind, min: 1, max: 1e15 - 1, otherwise: 0 });
-    return typeof id === "string" ? id : { kind, id };
+    if (other !== undefined) throw new UsageError(`--${kind} cannot be used with --${other}`);
+    const id = ownNumber(own, { name: kind, min: 1, max: 1e15 - 1, otherwise: 0 });
+    return { kind, id };
   }
   if (kind === undefined || kind === "to") {
-    return 'specify what to move with --key, --slots or --tenant; see "paxlock help move"';
+    throw new UsageError(
+      'specify what to move with --key, --slots or --tenant; see "paxlock help move"',
+    );
   }
-  const to = ownNumber(own.get("to"), { name: "to", min: 0, max: GROUPS_MAX - 1, otherwise: 0 });
-  if (typeof to === "string") return to;
+  const to = ownNumber(own, { name: "to", min: 0, max: GROUPS_MAX - 1, otherwise: 0 });
   const words = given.flatMap((name) => {
     const text = toBytes(own.get(name) ?? "");
     const values = name === "slots" ? text.split(",") : [name === "to" ? String(to) : text];
@@ -135,7 +125,7 @@ class MoveFollower {
       }
       await sleep(LOOK_MS, null, { signal: stop }).catch(() => null);
     }
-    complain(goesOn, EXIT.stopped);
+    complain(goesOn, EXIT.interrupted);
   }
 
   /** A text says why there is no answer just now. */

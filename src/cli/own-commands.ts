@@ -1,36 +1,33 @@
 /**
- * Defines the options and help texts of all subcommands except `serve`.
+ * Defines the options of all subcommands except `serve`.
  *
- * To add a subcommand, define it here, add it to `COMMANDS` and the help texts in `help.ts`, and handle it in
- * `main.ts`.
+ * To add a subcommand, define it here, add it to `COMMANDS` and `PAGES` in `help.ts`, and to `LOADERS` in `main.ts`.
  */
 
-/** An option of one command. */
 export interface OwnOption {
   readonly name: string;
-  /** The word that stands for the value in help; null for an option that takes none. */
-  readonly placeholder: string | null;
+  /** The name of the value in the help text. Omit it for a flag that takes no value. */
+  readonly placeholder?: string;
   readonly meaning: string;
-  /** As help shows it; null where there is none to show. */
-  readonly default: string | null;
-  /** May be given several times; the values are then put together with commas. */
+  /** The default, as the help text describes it. */
+  readonly default?: string;
+  /** True if the option may be repeated. The values are joined with commas. */
   readonly repeats?: boolean;
 }
 
-/** A command and its options. */
 export interface OwnCommand {
-  /** As in `paxlock help local`; the first word is the one that help knows. */
+  /** The full name, such as `log dump`. Its first word is the topic for `paxlock help`. */
   readonly name: string;
   readonly options: readonly OwnOption[];
-  /** True when it takes the options of `serve`, too. */
+  /** True if the command also accepts the options of `serve`. */
   readonly takesServeOptions: boolean;
-  /** Arguments that must be given besides options, in order, such as `KEY`. */
+  /** The names of the required positional arguments, such as `KEY`. */
   readonly operands?: readonly string[];
-  /** True when a command to run follows, behind `--` if it has options of its own. */
+  /** True if a command line to run follows. It must come after `--` if it has options of its own. */
   readonly takesCommand?: boolean;
 }
 
-/** Nodes of `paxlock local`. */
+/** The number of nodes that `paxlock local` starts. */
 export const LOCAL_NODES = { default: 3, max: 9 } as const;
 
 export const LOCAL_COMMAND = {
@@ -53,7 +50,7 @@ const USER_OPTION = {
   default: "the default user",
 } as const satisfies OwnOption;
 
-/** Where the cluster is, and who asks. */
+/** The options that select the nodes to connect to and the user. */
 const NODE_OPTIONS = [
   {
     name: "address",
@@ -82,25 +79,16 @@ export const STATUS_COMMAND = {
   takesServeOptions: true,
   options: [
     ...NODE_OPTIONS,
-    {
-      name: "json",
-      placeholder: null,
-      meaning: "Prints one line of JSON.",
-      default: null,
-    },
+    { name: "json", meaning: "Prints one line of JSON." },
     {
       name: "watch",
-      placeholder: null,
       meaning:
         "Prints the status every second until interrupted, for example to watch a new node catch up.",
-      default: null,
     },
     {
       name: "quick",
-      placeholder: null,
       meaning:
         "Runs a health check: exits with 0 and prints nothing if this node can serve requests. Needs no valid login.",
-      default: null,
     },
     {
       name: "wait",
@@ -133,18 +121,13 @@ export const LOG_DUMP_COMMAND = {
       meaning: "First log index to print.",
       default: "1",
     },
-    {
-      name: "json",
-      placeholder: null,
-      meaning: "Prints one JSON object per line.",
-      default: null,
-    },
+    { name: "json", meaning: "Prints one JSON object per line." },
   ],
 } as const satisfies OwnCommand;
 
 // --- commands about locks ---------------------------------------------------------------------------
 
-/** The same, and the database. */
+/** The connection options of the lock commands, which also select a database. */
 const ADDRESS_OPTIONS = [
   ...NODE_OPTIONS,
   {
@@ -155,7 +138,7 @@ const ADDRESS_OPTIONS = [
   },
 ] as const satisfies readonly OwnOption[];
 
-/** Times of `paxlock exec`, in ms. */
+/** The defaults and limits of the time options of `paxlock exec`. */
 export const EXEC_MS = {
   ttl: { default: 30_000, min: 300, max: 86_400_000 },
   wait: { max: 2 ** 31 - 1 },
@@ -171,16 +154,13 @@ export const EXEC_COMMAND = {
     ...ADDRESS_OPTIONS,
     {
       name: "shared",
-      placeholder: null,
       meaning: "Acquires the lock in shared mode, which excludes only exclusive holders.",
-      default: null,
     },
     {
       name: "permits",
       placeholder: "n/m",
       meaning:
         "Acquires n of m permits. For example, 1/3 lets three commands run at once. All users of the key must give the same m.",
-      default: null,
     },
     {
       name: "wait",
@@ -226,7 +206,7 @@ export const EXEC_COMMAND = {
   ],
 } as const satisfies OwnCommand;
 
-/** Locks that `paxlock locks` shows. */
+/** The number of locks that `paxlock locks` shows. */
 export const LOCKS_SHOWN = { default: 100, max: 100_000 } as const;
 
 export const LOCKS_COMMAND = {
@@ -236,10 +216,8 @@ export const LOCKS_COMMAND = {
     ...ADDRESS_OPTIONS,
     {
       name: "watch",
-      placeholder: null,
       meaning:
         "Runs until interrupted. On a terminal, the table is updated in place. Otherwise, a new table is printed after each change.",
-      default: null,
     },
     {
       name: "match",
@@ -255,16 +233,12 @@ export const LOCKS_COMMAND = {
     },
     {
       name: "held",
-      placeholder: null,
       meaning: "Shows only held locks. With --owner, shows only locks that this owner holds.",
-      default: null,
     },
     {
       name: "queued",
-      placeholder: null,
       meaning:
         "Shows only locks with waiters. With --owner, shows only locks that this owner waits for.",
-      default: null,
     },
     {
       name: "limit",
@@ -274,9 +248,7 @@ export const LOCKS_COMMAND = {
     },
     {
       name: "json",
-      placeholder: null,
       meaning: "Prints one line of JSON per lock. With --watch, an empty line ends each update.",
-      default: null,
     },
   ],
 } as const satisfies OwnCommand;
@@ -285,15 +257,7 @@ export const INFO_COMMAND = {
   name: "info",
   takesServeOptions: true,
   operands: ["KEY"],
-  options: [
-    ...ADDRESS_OPTIONS,
-    {
-      name: "json",
-      placeholder: null,
-      meaning: "Prints one line of JSON.",
-      default: null,
-    },
-  ],
+  options: [...ADDRESS_OPTIONS, { name: "json", meaning: "Prints one line of JSON." }],
 } as const satisfies OwnCommand;
 
 export const BREAK_COMMAND = {
@@ -306,29 +270,15 @@ export const BREAK_COMMAND = {
       name: "reason",
       placeholder: "text",
       meaning: "Reason for breaking the lock. paxlock info shows it for an hour.",
-      default: null,
     },
-    {
-      name: "yes",
-      placeholder: null,
-      meaning: "Skips the confirmation. Required without a terminal.",
-      default: null,
-    },
+    { name: "yes", meaning: "Skips the confirmation. Required without a terminal." },
   ],
 } as const satisfies OwnCommand;
 
 export const TENANTS_COMMAND = {
   name: "tenants",
   takesServeOptions: true,
-  options: [
-    ...NODE_OPTIONS,
-    {
-      name: "json",
-      placeholder: null,
-      meaning: "Prints one line of JSON per tenant.",
-      default: null,
-    },
-  ],
+  options: [...NODE_OPTIONS, { name: "json", meaning: "Prints one line of JSON per tenant." }],
 } as const satisfies OwnCommand;
 
 export const MOVE_COMMAND = {
@@ -339,21 +289,18 @@ export const MOVE_COMMAND = {
       name: "key",
       placeholder: "key",
       meaning: "Moves the hash slot of this key, including all other keys in that slot.",
-      default: null,
     },
     {
       name: "slots",
       placeholder: "first-last",
       meaning:
         "Moves a range of hash slots between 0 and 16383, such as 0-8191. Separate several ranges with commas.",
-      default: null,
       repeats: true,
     },
     {
       name: "tenant",
       placeholder: "name",
       meaning: "Moves this tenant's keys. Add --key or --slots to move only some of them.",
-      default: null,
     },
     {
       name: "to",
@@ -366,21 +313,17 @@ export const MOVE_COMMAND = {
       name: "follow",
       placeholder: "move",
       meaning: "Shows the progress of the existing move with this number until it ends.",
-      default: null,
     },
     {
       name: "cancel",
       placeholder: "move",
       meaning:
         "Cancels the move with this number. Slots that have already moved stay in their new group.",
-      default: null,
     },
     ...NODE_OPTIONS,
     {
       name: "json",
-      placeholder: null,
       meaning: "Prints one JSON object per line. The last one contains the outcome.",
-      default: null,
     },
   ],
 } as const satisfies OwnCommand;

@@ -6,26 +6,25 @@
  */
 import { readFileSync } from "node:fs";
 import { closest } from "../config/closest.ts";
+import type { Configuration } from "../config/configuration.ts";
 import { loadConfiguration } from "../config/load.ts";
 import { OPTIONS } from "../config/options.ts";
 import { parseDuration, quote, showDuration } from "../config/values.ts";
+import { UsageError } from "./complain.ts";
 import type { OwnCommand, OwnOption } from "./own-commands.ts";
 
-export type SplitOptions =
-  | {
-      readonly ok: true;
-      /** By name; the empty text for an option without a value. */
-      readonly own: ReadonlyMap<string, string>;
-      /** Options of `serve` with their values, as they were given. */
-      readonly serve: readonly string[];
-      /** The arguments besides options; none is missing. */
-      readonly operands: readonly string[];
-      /** The command to run; empty where none is taken. */
-      readonly command: readonly string[];
-    }
-  | { readonly ok: false; readonly message: string };
+export interface SplitOptions {
+  /** The command's own options by name. A flag without a value maps to the empty string. */
+  readonly own: ReadonlyMap<string, string>;
+  /** The options of `serve` and their values, unparsed. */
+  readonly serve: readonly string[];
+  /** The positional arguments. All required ones are present. */
+  readonly operands: readonly string[];
+  /** The command line that `paxlock exec` runs. Empty for other commands. */
+  readonly command: readonly string[];
+}
 
-/** Splits the arguments behind a command, or says in one line what is wrong with them. */
+/** Splits the arguments that follow the command name. Throws a `UsageError` if they are invalid. */
 export function splitOptions(argv: readonly string[], command: OwnCommand): SplitOptions {
   const own = new Map<string, string>();
   const serve: string[] = [];
@@ -33,9 +32,8 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
   const dashes = takesCommand ? argv.indexOf("--") : -1;
   const before = dashes < 0 ? argv : argv.slice(0, dashes);
   const words: string[] = [];
-  // A key may begin with dashes, too.
+  // A key that begins with dashes can be given after `--`.
   const wordsFrom = takesCommand || names.length === 0 ? -1 : argv.indexOf("--");
-  const refuse = (message: string): SplitOptions => ({ ok: false, message });
   for (let index = 0; index < before.length; index += 1) {
     const argument = before[index] ?? "";
     if (index === wordsFrom) continue;
@@ -46,9 +44,9 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
         continue;
       }
     }
-    if (words.length > names.length) return refuse(needsDashes(argument));
+    if (words.length > names.length) throw new UsageError(needsDashes(argument));
     if (isWord || !argument.startsWith("--")) {
-      return refuse(
+      throw new UsageError(
         `unexpected argument ${quote(argument)}: options are written --name value; ${seeHelp(command)}`,
       );
     }
@@ -57,18 +55,18 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
     const option = command.options.find((each) => each.name === name);
     const known = OPTIONS.find((each) => each.name === name);
     if (option === undefined && (known === undefined || !command.takesServeOptions)) {
-      return refuse(unknownOption(name, command));
+      throw new UsageError(unknownOption(name, command));
     }
-    if (option?.placeholder === null) {
-      if (equals >= 0) return refuse(`--${name} takes no value`);
+    if (option !== undefined && option.placeholder === undefined) {
+      if (equals >= 0) throw new UsageError(`--${name} takes no value`);
       own.set(name, "");
       continue;
     }
     const value = equals >= 0 ? argument.slice(equals + 1) : before[index + 1];
-    // "--dir --json" is a forgotten folder, not a folder named "--json".
+    // "--dir --json" is a missing value, not a directory named "--json".
     if (value === undefined || (equals < 0 && value.startsWith("--"))) {
       const placeholder = option?.placeholder ?? known?.placeholder ?? "value";
-      return refuse(`--${name} needs a value: --${name} <${placeholder}>`);
+      throw new UsageError(`--${name} needs a value: --${name} <${placeholder}>`);
     }
     if (option === undefined) serve.push(`--${name}`, value);
     else own.set(name, joined(own.get(name), option, value));
@@ -77,15 +75,15 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
   const operands = words.slice(0, names.length);
   const run = dashes < 0 ? words.slice(names.length) : argv.slice(dashes + 1);
   const missing = names[operands.length] ?? (takesCommand && run.length === 0 ? "command" : null);
-  if (missing !== null) return refuse(`the ${missing} is missing; ${seeHelp(command)}`);
-  return { ok: true, own, serve, operands, command: run };
+  if (missing !== null) throw new UsageError(`the ${missing} is missing; ${seeHelp(command)}`);
+  return { own, serve, operands, command: run };
 }
 
 function joined(before: string | undefined, { repeats }: OwnOption, value: string): string {
   return before === undefined || repeats !== true ? value : `${before},${value}`;
 }
 
-/** Without `--` nobody could tell whose option it is. */
+/** Without `--`, an option could belong either to paxlock or to the command that it runs. */
 function needsDashes(argument: string): string {
   return `put -- before a command that has options of its own, such as ${quote(argument)}`;
 }
@@ -94,31 +92,35 @@ interface NumberOption {
   readonly name: string;
   readonly min: number;
   readonly max: number;
-  /** Where none was given. */
+  /** The value if the option is omitted. */
   readonly otherwise: number;
 }
 
-/** A whole number within bounds, the default where none was given, or what is wrong. */
+/** Reads an integer option. Throws a `UsageError` if it is invalid or out of range. */
 export function ownNumber(
-  text: string | undefined,
+  own: ReadonlyMap<string, string>,
   { name, min, max, otherwise }: NumberOption,
-): number | string {
+): number {
+  const text = own.get(name);
   if (text === undefined) return otherwise;
   const value = /^[0-9]{1,15}$/.test(text) ? Number(text) : Number.NaN;
   if (value >= min && value <= max) return value;
-  return `--${name}: ${quote(text)} is not a whole number from ${min} to ${max}`;
+  throw new UsageError(`--${name}: ${quote(text)} is not a whole number from ${min} to ${max}`);
 }
 
-/** A time in milliseconds within bounds, `otherwise` where none was given, or what is wrong. */
+/** Reads a duration option in milliseconds. Throws a `UsageError` if it is invalid or out of range. */
 export function ownDuration(
-  text: string | undefined,
+  own: ReadonlyMap<string, string>,
   { name, min, max, otherwise }: NumberOption,
-): number | string {
+): number {
+  const text = own.get(name);
   if (text === undefined) return otherwise;
   const value = parseDuration(text, "milliseconds");
   if (value !== null && Number.isInteger(value) && value >= min && value <= max) return value;
   const bounds = `${showDuration(min, "milliseconds")} to ${showDuration(max, "milliseconds")}`;
-  return `--${name}: ${quote(text)} is not a time from ${bounds}, such as 500ms or 30s`;
+  throw new UsageError(
+    `--${name}: ${quote(text)} is not a time from ${bounds}, such as 500ms or 30s`,
+  );
 }
 
 function unknownOption(name: string, command: OwnCommand): string {
@@ -133,14 +135,14 @@ function seeHelp({ name }: OwnCommand): string {
   return `see "paxlock help ${name.split(" ")[0] ?? name}"`;
 }
 
-/** The configuration by the options, the environment and the configuration file of this process. */
-export function loadProcessConfiguration(
-  argv: readonly string[],
-): ReturnType<typeof loadConfiguration> {
-  return loadConfiguration({
+/** Loads the configuration from `argv`, the environment and the configuration file. Throws a `UsageError` if invalid. */
+export function loadProcessConfiguration(argv: readonly string[]): Configuration {
+  const loaded = loadConfiguration({
     argv,
     env: process.env,
     workingDirectory: process.cwd(),
     readFile: (path) => readFileSync(path),
   });
+  if (!loaded.ok) throw new UsageError(loaded.message);
+  return loaded.configuration;
 }

@@ -17,14 +17,10 @@ import { slackenSmallHeap } from "../node/memory.ts";
 import { createLog, isPretty, streamSink } from "../node/log.ts";
 import type { RunningNode } from "../node/node.ts";
 import { StartError } from "../node/start-error.ts";
+import { EXIT, warn } from "./complain.ts";
 import { loadProcessConfiguration } from "./own-options.ts";
 import { readyText, tryLine } from "./ready.ts";
 import { onHangup } from "./terminal.ts";
-
-const EXIT_FAILED = 1;
-const EXIT_USAGE = 2;
-/** EX_SOFTWARE of sysexits.h. */
-const EXIT_BUG = 70;
 
 /** How long a reader of the log may take for the last lines. */
 const LOG_DRAIN_MS = 1_000;
@@ -38,13 +34,7 @@ const ORPHAN_LIMIT_MS = 20_000;
 
 /** Runs a node until it is stopped, then ends the process. */
 export async function serve(argv: readonly string[]): Promise<void> {
-  const loaded = loadProcessConfiguration(argv);
-  if (!loaded.ok) {
-    complain(loaded.message);
-    process.exitCode = EXIT_USAGE;
-    return;
-  }
-  const { configuration } = loaded;
+  const configuration = loadProcessConfiguration(argv);
   const output = { format: configuration.logFormat, terminal: onTerminal() };
   const sink = streamSink(process.stdout);
   const log = createLog({ ...output, level: configuration.logLevel, sink });
@@ -81,7 +71,7 @@ async function run(configuration: Configuration, log: Logger, sink: LogSink): Pr
     node = await starting;
   } catch (thrown) {
     if (!(thrown instanceof StartError)) throw thrown;
-    complain(thrown.message);
+    warn(thrown.message);
     return thrown.exitCode;
   }
   announce(node, { configuration, log, sink });
@@ -95,12 +85,12 @@ async function run(configuration: Configuration, log: Logger, sink: LogSink): Pr
     if (thrown instanceof BugError) throw thrown;
     if (thrown instanceof StartError) {
       log.fatal(thrown.message);
-      complain(thrown.message);
+      warn(thrown.message);
       return thrown.exitCode;
     }
     log.fatal({ err: thrown }, "the node failed; acknowledged locks are safe on disk");
-    complain(`the node failed: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
-    return EXIT_FAILED;
+    warn(`the node failed: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
+    return EXIT.failed;
   }
   log.info("stopped");
   return 0;
@@ -115,7 +105,7 @@ function stopSignal(): Promise<StopSignal | "SIGHUP" | "disconnect"> {
     let signals = 0;
     const orphaned = (): void => {
       signals += 1;
-      setTimeout(() => process.exit(EXIT_FAILED), ORPHAN_LIMIT_MS).unref();
+      setTimeout(() => process.exit(EXIT.failed), ORPHAN_LIMIT_MS).unref();
       resolve("disconnect");
     };
     if (process.connected) process.once("disconnect", orphaned);
@@ -160,17 +150,13 @@ function announce(
 function endByBug(thrown: unknown, log: Logger): never {
   try {
     log.fatal({ err: thrown }, "stopped by a bug; acknowledged locks are safe on disk");
-    complain(`stopped by a bug: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
+    warn(`stopped by a bug: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
   } finally {
-    process.exit(EXIT_BUG);
+    process.exit(EXIT.bug);
   }
 }
 
 /** True when a person sees the output; Node leaves `isTTY` undefined where it is no terminal. */
 function onTerminal(): boolean {
   return Boolean(process.stdout.isTTY);
-}
-
-function complain(message: string): void {
-  process.stderr.write(`paxlock: ${message}\n`);
 }

@@ -11,7 +11,7 @@ import { readStatus } from "../commands/paxos-status.ts";
 import { isErrorReply } from "../resp/reply-parser.ts";
 import type { ClusterView } from "../commands/cluster-view.ts";
 import { viewCluster } from "../commands/cluster-view.ts";
-import { complain } from "./complain.ts";
+import { complain, EXIT } from "./complain.ts";
 import type { Layout } from "./layout.ts";
 import { askLayout } from "./layout.ts";
 import type { NodeAddress } from "./node-client.ts";
@@ -23,8 +23,6 @@ import { statusJson, statusText } from "./status-text.ts";
 import { addressOf } from "./target.ts";
 import { stopSignal } from "./unless-stopped.ts";
 
-const EXIT_FAILED = 1;
-const EXIT_USAGE = 2;
 const WATCH_INTERVAL_MS = 1_000;
 
 interface Asked {
@@ -33,24 +31,15 @@ interface Asked {
   readonly json: boolean;
 }
 
-/** Runs the command; the exit code is set, not taken. */
 export async function status(argv: readonly string[]): Promise<void> {
   const split = splitOptions(argv, STATUS_COMMAND);
-  if (!split.ok) {
-    complain(split.message, EXIT_USAGE);
-    return;
-  }
-  const timeoutMs = ownNumber(split.own.get("wait"), {
+  const address = addressOf(split);
+  const timeoutMs = ownNumber(split.own, {
     name: "wait",
     min: 1,
     max: STATUS_WAIT_MS.max,
     otherwise: STATUS_WAIT_MS.default,
   });
-  const address = addressOf(split.serve, split.own);
-  if (typeof timeoutMs === "string" || typeof address === "string") {
-    complain(typeof address === "string" ? address : String(timeoutMs), EXIT_USAGE);
-    return;
-  }
   const asked = { address, timeoutMs, json: split.own.has("json") };
   if (split.own.has("quick")) await quick(asked);
   else if (split.own.has("watch")) await watch(asked);
@@ -79,7 +68,7 @@ async function quick({ address, timeoutMs }: Asked): Promise<void> {
     if (!(thrown instanceof NodeUnreachable)) throw thrown;
     reason ??= thrown.message;
   }
-  if (reason !== null) complain(reason, EXIT_FAILED);
+  if (reason !== null) complain(reason, EXIT.failed);
 }
 
 /** Why a node cannot serve all that clients ask of it; null while it can. */
@@ -104,7 +93,7 @@ async function once(asked: Asked): Promise<void> {
   try {
     const { view, layout } = await askCluster(asked.address, asked.timeoutMs);
     process.stdout.write((asked.json ? statusJson : statusText)(view, layout));
-    if (view.problems.length > 0) process.exitCode = EXIT_FAILED;
+    if (view.problems.length > 0) process.exitCode = EXIT.failed;
   } catch (thrown) {
     failed(thrown);
   }
@@ -170,5 +159,5 @@ export async function askStatus(
 
 function failed(thrown: unknown): void {
   if (!(thrown instanceof NodeUnreachable)) throw thrown;
-  complain(thrown.message, EXIT_FAILED);
+  complain(thrown.message, EXIT.failed);
 }

@@ -5,11 +5,12 @@ import { present } from "../base/assert.ts";
 import { parseNodeAddress, type Credentials } from "../client/node-address.ts";
 import { quote, toBytes } from "../config/values.ts";
 import { askedPort, clientTls } from "./client-tls.ts";
+import { UsageError } from "./complain.ts";
 import type { NodeAddress } from "./node-client.ts";
-import { loadProcessConfiguration } from "./own-options.ts";
+import { loadProcessConfiguration, type SplitOptions } from "./own-options.ts";
 
 export interface Target {
-  /** In the order in which they are tried; at least one. */
+  /** At least one endpoint. They are tried in order. */
   readonly endpoints: readonly Endpoint[];
   readonly user: string | undefined;
   /** Byte string; empty if there is none. */
@@ -17,27 +18,22 @@ export interface Target {
   readonly tls: ConnectionOptions | undefined;
 }
 
-/** Returns the target, or what is wrong with the options. An option overrides the login of a URL. */
-export function targetOf(
-  serve: readonly string[],
-  own: ReadonlyMap<string, string>,
-): Target | string {
-  const loaded = loadProcessConfiguration(serve);
-  if (!loaded.ok) return loaded.message;
-  const { configuration } = loaded;
+/** Throws a `UsageError` if the options are invalid. `--user` and `--requirepass` override the login in a URL. */
+export function targetOf({ serve, own }: SplitOptions): Target {
+  const configuration = loadProcessConfiguration(serve);
   const port = askedPort(configuration);
   const endpoints: Endpoint[] = [];
   const logins: Credentials[] = [];
   for (const text of own.get("address")?.split(",") ?? []) {
     const parsed = parseNodeAddress(text);
-    if (!parsed.ok) return addressProblem(text, parsed.problem);
+    if (!parsed.ok) throw addressError(text, parsed.problem);
     endpoints.push(parsed.endpoint);
     if (parsed.login !== undefined) logins.push(parsed.login);
   }
   for (const host of own.get("host")?.split(",") ?? []) {
     const text = formatEndpoint({ host: host.replace(/^\[(.*)\]$/, "$1"), port });
     const parsed = parseNodeAddress(text);
-    if (!parsed.ok) return addressProblem(text, parsed.problem);
+    if (!parsed.ok) throw addressError(text, parsed.problem);
     endpoints.push(parsed.endpoint);
   }
   if (endpoints.length === 0)
@@ -45,7 +41,6 @@ export function targetOf(
   // One rediss:// URL is enough: a password must never fall back to a connection without TLS.
   const isSecure = configuration.tlsPort > 0 || logins.some((login) => login.tls === true);
   const tls = isSecure ? clientTls(configuration, endpoints) : undefined;
-  if (typeof tls === "string") return tls;
   const [{ username, password = "" } = {}] = logins;
   return {
     endpoints,
@@ -55,19 +50,14 @@ export function targetOf(
   };
 }
 
-/** The same for commands that use a `NodeClient`. */
-export function addressOf(
-  serve: readonly string[],
-  own: ReadonlyMap<string, string>,
-): NodeAddress | string {
-  const target = targetOf(serve, own);
-  if (typeof target === "string") return target;
-  const { endpoints, ...login } = target;
+/** Like {@link targetOf}, in the form that a `NodeClient` takes. */
+export function addressOf(options: SplitOptions): NodeAddress {
+  const { endpoints, ...login } = targetOf(options);
   const [first, ...fallbacks] = endpoints;
   return { ...present(first, "a target has an endpoint"), fallbacks, ...login };
 }
 
-/** An address to connect to, for one to listen on. */
+/** Converts a bind address into an address that a local client can connect to. */
 export function reachable(address: string): string {
   const bound = address.replace(/^-/, "");
   return bound === "*" || bound === "0.0.0.0" || bound === ""
@@ -77,6 +67,6 @@ export function reachable(address: string): string {
       : bound;
 }
 
-function addressProblem(text: string, problem: string): string {
-  return `the address ${quote(text.replace(/\/\/.*@/, "//…@"))} ${problem}`;
+function addressError(text: string, problem: string): UsageError {
+  return new UsageError(`the address ${quote(text.replace(/\/\/.*@/, "//…@"))} ${problem}`);
 }

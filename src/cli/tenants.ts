@@ -1,7 +1,7 @@
 /** `paxlock tenants`: shows each tenant's usage and limits. */
 import { isErrorReply } from "../resp/reply-parser.ts";
 import type { ClientReply } from "../resp/reply-parser.ts";
-import { complain } from "./complain.ts";
+import { complain, EXIT } from "./complain.ts";
 import { shown, time } from "./locks-text.ts";
 import { NodeClient, NodeUnreachable } from "./node-client.ts";
 import { STATUS_WAIT_MS, TENANTS_COMMAND } from "./own-commands.ts";
@@ -9,42 +9,30 @@ import { splitOptions } from "./own-options.ts";
 import { table } from "./status-text.ts";
 import { addressOf } from "./target.ts";
 
-const EXIT_FAILED = 1;
-const EXIT_USAGE = 2;
-
 /** The fields of one tenant in TENANT LIST and TENANT USAGE, by their names. */
 type Fields = ReadonlyMap<string, string | number>;
 
-/** Runs the command; the exit code is set, not taken. */
 export async function tenants(argv: readonly string[]): Promise<void> {
   const split = splitOptions(argv, TENANTS_COMMAND);
-  if (!split.ok) {
-    complain(split.message, EXIT_USAGE);
-    return;
-  }
-  const address = addressOf(split.serve, split.own);
-  if (typeof address === "string") {
-    complain(address, EXIT_USAGE);
-    return;
-  }
+  const address = addressOf(split);
   try {
     const client = await NodeClient.open(address, STATUS_WAIT_MS.default);
     const replies = [await client.call("TENANT", "LIST"), await client.call("TENANT", "USAGE")];
     client.close();
     const refusal = replies.find(isErrorReply);
     if (refusal !== undefined) {
-      complain(refusal.text, EXIT_FAILED);
+      complain(refusal.text, EXIT.failed);
       return;
     }
     const [limits = [], uses = []] = replies.map(fieldsOf);
     process.stdout.write(split.own.has("json") ? json(limits, uses) : text(limits, uses));
   } catch (thrown) {
     if (!(thrown instanceof NodeUnreachable)) throw thrown;
-    complain(thrown.message, EXIT_FAILED);
+    complain(thrown.message, EXIT.failed);
   }
 }
 
-/** A tenant that comes or goes between the two answers has no use, or is left out. */
+/** Returns no fields for a tenant that was deleted between the two replies. */
 function useOf(limits: Fields, uses: readonly Fields[]): Fields {
   return uses.find((use) => use.get("name") === limits.get("name")) ?? new Map();
 }
@@ -78,7 +66,7 @@ function text(limits: readonly Fields[], uses: readonly Fields[]): string {
   return [...table(head, rows), ""].join("\n");
 }
 
-/** The maps of an answer, which come as flat lists. */
+/** Parses an array of maps. RESP2 encodes each map as a flat list of names and values. */
 function fieldsOf(reply: ClientReply): readonly Fields[] {
   const maps = Array.isArray(reply) ? (reply as readonly ClientReply[]) : [];
   return maps.map((flat) => {

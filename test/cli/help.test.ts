@@ -49,8 +49,8 @@ suite("cli/help", (test) => {
       const text = commandHelp(name.split(" ")[0] ?? "")?.replaceAll(/\s+/g, " ") ?? "";
       assert.match(text, `paxlock ${name}: `);
       for (const { name: option, placeholder, meaning, default: value } of own) {
-        const head = `--${option}${placeholder === null ? "" : ` <${placeholder}>`} ${meaning}`;
-        const parts = value === null ? [head] : [head, `Default: ${value}.`];
+        const head = `--${option}${placeholder === undefined ? "" : ` <${placeholder}>`} ${meaning}`;
+        const parts = value === undefined ? [head] : [head, `Default: ${value}.`];
         for (const part of parts) assert.ok(text.includes(part), `${name}: ${part}`);
       }
     }

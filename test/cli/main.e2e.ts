@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
-import { generalHelp, localHelp, logHelp, serveHelp, statusHelp } from "../../src/cli/help.ts";
+import { commandHelp, generalHelp, serveHelp } from "../../src/cli/help.ts";
 import { paxlockCommand, runPaxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
@@ -29,10 +29,10 @@ suite(
         [["help", "serve"], serveHelp()],
         [["serve", "--help"], serveHelp()],
         [["serve", "--port", "1", "-h"], serveHelp()],
-        [["help", "local"], localHelp()],
-        [["local", "--help"], localHelp()],
-        [["status", "-h"], statusHelp()],
-        [["log", "dump", "--help"], logHelp()],
+        [["help", "local"], commandHelp("local") ?? "missing"],
+        [["local", "--help"], commandHelp("local") ?? "missing"],
+        [["status", "-h"], commandHelp("status") ?? "missing"],
+        [["log", "dump", "--help"], commandHelp("log") ?? "missing"],
       ];
       for (const [args, expected] of cases) {
         const { code, stdout, stderr } = await runPaxlock(args);

@@ -6,6 +6,7 @@ import { moveText } from "../../src/cli/move-text.ts";
 import { statusText } from "../../src/cli/status-text.ts";
 import type { ClusterView, ViewGroup } from "../../src/commands/cluster-view.ts";
 import { suite } from "../support/suite.ts";
+import { valueOrUsageError } from "./usage-error.ts";
 
 const MOVE: MoveProgress = {
   ...{ id: 3, subject: "slots 0-8191", from: [1], to: 2, state: "moving", slots: 8192 },
@@ -89,7 +90,7 @@ suite("cli/move-text", (test) => {
 
   test("options become the words of PAXOS.MOVE, or say what is wrong", () => {
     const order = (options: Record<string, string>): unknown =>
-      orderOf(new Map(Object.entries(options)));
+      valueOrUsageError(() => orderOf(new Map(Object.entries(options))));
 
     assert.equal(order({ to: "2", slots: "0-9,20", key: "é,", tenant: "t" }), {
       kind: "begin",

@@ -10,11 +10,22 @@ import {
 } from "../../src/cli/own-commands.ts";
 import { ownDuration, ownNumber, splitOptions } from "../../src/cli/own-options.ts";
 import { suite } from "../support/suite.ts";
+import { valueOrUsageError } from "./usage-error.ts";
 
 function refusal(command: OwnCommand, ...argv: readonly string[]): string {
-  const split = splitOptions(argv, command);
-  assert.is(split.ok, false, argv.join(" "));
-  return split.ok ? "" : split.message;
+  const split = valueOrUsageError(() => splitOptions(argv, command));
+  assert.type(split, "string", argv.join(" "));
+  return typeof split === "string" ? split : "";
+}
+
+function read(
+  option: typeof ownNumber,
+  text: string | undefined,
+  bounds: Parameters<typeof ownNumber>[1],
+): number | string {
+  return valueOrUsageError(() =>
+    option(new Map(text === undefined ? [] : [[bounds.name, text]]), bounds),
+  );
 }
 
 suite("cli/own-options", (test) => {
@@ -25,7 +36,6 @@ suite("cli/own-options", (test) => {
     );
 
     assert.equal(split, {
-      ok: true,
       own: new Map([
         ["json", ""],
         ["host", "::1"],
@@ -60,8 +70,8 @@ suite("cli/own-options", (test) => {
 
   test("a key and a command are told from options, and -- ends these", () => {
     const parts = (...argv: readonly string[]): unknown => {
-      const split = splitOptions(argv, EXEC_COMMAND);
-      return split.ok ? [split.operands, split.command, [...split.own]] : split.message;
+      const split = valueOrUsageError(() => splitOptions(argv, EXEC_COMMAND));
+      return typeof split !== "string" ? [split.operands, split.command, [...split.own]] : split;
     };
 
     assert.equal(parts("a", "make", "all"), [["a"], ["make", "all"], []]);
@@ -87,8 +97,8 @@ suite("cli/own-options", (test) => {
 
   test("a key that begins with dashes is named behind --", () => {
     const parts = (...argv: readonly string[]): unknown => {
-      const split = splitOptions(argv, BREAK_COMMAND);
-      return split.ok ? [split.operands, [...split.own]] : split.message;
+      const split = valueOrUsageError(() => splitOptions(argv, BREAK_COMMAND));
+      return typeof split !== "string" ? [split.operands, [...split.own]] : split;
     };
 
     assert.equal(parts("--yes", "--", "--yes"), [["--yes"], [["yes", ""]]]);
@@ -102,30 +112,41 @@ suite("cli/own-options", (test) => {
     const argv = ["--address", "a:1", "--address=b:2,c:3", "--host", "x", "--host", "y", "k"];
     const split = splitOptions([...argv, "--reason", "1", "--reason", "2"], BREAK_COMMAND);
 
-    assert.equal(split.ok ? [...split.own] : [], [
-      ["address", "a:1,b:2,c:3"],
-      ["host", "x,y"],
-      ["reason", "2"],
-    ]);
+    assert.equal(
+      [...split.own],
+      [
+        ["address", "a:1,b:2,c:3"],
+        ["host", "x,y"],
+        ["reason", "2"],
+      ],
+    );
   });
 
   test("a time has a unit, or is in milliseconds, and is within its bounds", () => {
     const bounds = { name: "ttl", min: 300, max: 86_400_000, otherwise: 7 };
     assert.equal(
-      [undefined, "300", "300ms", "5s", "2M", "24h"].map((text) => ownDuration(text, bounds)),
+      [undefined, "300", "300ms", "5s", "2M", "24h"].map((text) => read(ownDuration, text, bounds)),
       [7, 300, 300, 5_000, 120_000, 86_400_000],
     );
     for (const text of ["", "0", "299", "25h", "-1", "1.5s", "5 s", "soon"]) {
-      assert.match(String(ownDuration(text, bounds)), "is not a time from 300ms to 24h", text);
+      assert.match(
+        String(read(ownDuration, text, bounds)),
+        "is not a time from 300ms to 24h",
+        text,
+      );
     }
   });
 
   test("a number is whole and within its bounds", () => {
     const bounds = { name: "nodes", min: 1, max: 9, otherwise: 3 };
-    assert.is(ownNumber(undefined, bounds), 3);
-    assert.is(ownNumber("9", bounds), 9);
+    assert.is(read(ownNumber, undefined, bounds), 3);
+    assert.is(read(ownNumber, "9", bounds), 9);
     for (const text of ["0", "10", "", "x", "1.5", "-1", "1e0", "9".repeat(400)]) {
-      assert.match(String(ownNumber(text, bounds)), "is not a whole number from 1 to 9", text);
+      assert.match(
+        String(read(ownNumber, text, bounds)),
+        "is not a whole number from 1 to 9",
+        text,
+      );
     }
   });
 });
