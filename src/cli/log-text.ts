@@ -6,6 +6,8 @@ import type { OperationOrigin, Proposal } from "../machine/entry.ts";
 import { GUARD } from "../machine/moves/guard.ts";
 import { MOVE_STEP } from "../machine/moves/move-steps.ts";
 import type { CommandOperation, Operation } from "../machine/operation.ts";
+import type { Fields } from "../machine/operations/fields.ts";
+import { definitionOf } from "../machine/operations/table.ts";
 import { describeBallot } from "../paxos/ballot.ts";
 import type { Member } from "../paxos/membership.ts";
 import { decodeMembers, isMembersValue } from "../paxos/members.ts";
@@ -185,29 +187,6 @@ function memberText({ id, voter, address }: Member): string {
   return `${id}${address === "" ? "" : `=${address}`}${voter ? "" : " (learner)"}`;
 }
 
-/** Fields that hold what clients sent; the others hold words and numbers of ours. */
-const DATA_FIELDS: ReadonlySet<string> = new Set([
-  "address",
-  "args",
-  "body",
-  "compare",
-  "cycle",
-  "data",
-  "key",
-  "keys",
-  "match",
-  "newKey",
-  "owner",
-  "reason",
-  "session",
-  "sha",
-  "token",
-  "tokens",
-  "type",
-  "value",
-  "values",
-]);
-
 /** An operation with its fields by name: `set db 0, key "a", value "me", when nx`. */
 function operationText(operation: Operation, origin: OperationOrigin | null): string {
   if (operation.kind === "transaction") {
@@ -221,7 +200,7 @@ function operationText(operation: Operation, origin: OperationOrigin | null): st
       ? ""
       : `; from node ${origin.node}, start ${origin.boot}, number ${origin.sequence}`;
   const ofMoves = operation.kind === "command" ? moveText(operation) : null;
-  return `${ofMoves ?? `${operation.kind}${fieldsText(operation)}`}${from}`;
+  return `${ofMoves ?? `${operation.kind}${fieldsText(operation, definitionOf(operation).fields)}`}${from}`;
 }
 
 /** A step of a move, or an operation in a guard, which the log has as JSON; null for any other command. */
@@ -237,12 +216,12 @@ function moveText({ args: [name, json = "", packet = ""] }: CommandOperation): s
   return `slots-${step}${fieldsText(rest)}${bounds}${size}`;
 }
 
-/** Each field by name, behind a space. */
-function fieldsText(of: object): string {
+/** Formats each field as ` name value`. Strings are quoted unless `fields` declares them as words. */
+function fieldsText(of: object, fields: Fields = {}): string {
   return Object.entries(of)
     .filter(([name, value]) => name !== "kind" && value !== "" && value !== null)
     .map(
-      ([name, value]) => ` ${words(name)} ${DATA_FIELDS.has(name) ? shown(value) : String(value)}`,
+      ([name, value]) => ` ${words(name)} ${fields[name]?.isWord ? String(value) : shown(value)}`,
     )
     .join(",");
 }
@@ -267,5 +246,5 @@ function shown(value: unknown): string {
     if (value.length > LIST_LENGTH_MAX) items.push(`… (${value.length})`);
     return `[${items.join(" ")}]`;
   }
-  return String(value);
+  return typeof value === "object" && value !== null ? `{${fieldsText(value)} }` : String(value);
 }

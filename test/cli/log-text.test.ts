@@ -83,6 +83,11 @@ suite("cli/log-text", (test) => {
         { kind: "lock-break", db: 0, key: "k", reason: "\x1b[2J", address: "10.0.0.9:1" },
         { kind: "lock-release", db: 0, key: "k", owner: "\x1b[2J", token: "12", all: false },
         { kind: "lock-victim", look: 259, waiter: 5, cycle: ["\x1b[2J", "b"] },
+        {
+          kind: "lock-ticket",
+          ticket: 7,
+          claimer: { session: "\x1b[2J", node: 1, boot: 2, request: 3, address: "" },
+        },
       ],
       proposal: null,
       origins: NO_ORIGINS,
@@ -96,6 +101,7 @@ suite("cli/log-text", (test) => {
       `    lock-break db 0, key "k", reason "\\u001b[2J", address "10.0.0.9:1"
     lock-release db 0, key "k", owner "\\u001b[2J", token "12", all false
     lock-victim look 259, waiter 5, cycle ["\\u001b[2J" "b"]
+    lock-ticket ticket 7, claimer { session "\\u001b[2J", node 1, boot 2, request 3 }
 `,
     );
   });

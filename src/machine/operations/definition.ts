@@ -73,6 +73,7 @@ interface Implementation<Shape> {
 /** A row of the operation table. All rows have the same properties, so that lookups stay monomorphic. */
 export interface Definition<Shape> {
   readonly kind: string;
+  readonly fields: Fields;
   /** The functions that decode the bytes after a code, by code. */
   readonly readers: ReadonlyMap<number, (reader: ByteReader) => Shape>;
   readonly isOverAllKeys: boolean;
@@ -123,6 +124,7 @@ function createDefinition<Shape>(
   if (variant !== undefined) readers.set(variant.code, variantCodec.read);
   return {
     kind,
+    fields,
     readers,
     isOverAllKeys,
     write(writer, operation) {

@@ -36,6 +36,8 @@ export interface Field<Value = unknown> {
   limitError?(value: Value): ErrorReply | null;
   /** Set if the field holds one key or a list of keys. Operations are routed by their keys. */
   readonly keys?: "one" | "list";
+  /** Set if the value is one of a fixed list of words. */
+  readonly isWord?: true;
   /** Set if the property may be absent from the operation. */
   readonly isOptional?: true;
 }
@@ -155,6 +157,7 @@ export function oneOf<Word extends string>(...words: readonly [Word, ...Word[]])
   return {
     write: (writer, word) => writeWord(writer, words, word),
     read: (reader) => readWord(reader, words),
+    isWord: true,
   };
 }
 
@@ -170,6 +173,7 @@ export function optional<Value>(field: Field<Value>): OptionalField<Value> {
 
 function orAbsent<Value, Absent>(field: Field<Value>, absent: Absent): Field<Value | Absent> {
   return {
+    ...(field.isWord && { isWord: true }),
     write(writer, item) {
       writeFlag(writer, item !== absent);
       if (item !== absent) field.write(writer, item as Value);

@@ -92,7 +92,7 @@ for (const definition of Object.values<Definition<Operation>>(TABLE)) {
   }
 }
 
-function definitionOf({ kind }: Operation): Definition<Operation> {
+export function definitionOf({ kind }: Operation): Definition<Operation> {
   return present(BY_KIND.get(kind), "every kind of operation has a definition");
 }
 
