@@ -1,5 +1,5 @@
 /**
- * Log entries as bytes, for ever: an old log must replay alike under every later version.
+ * The binary encoding of log entries. Every later release must be able to decode it.
  *
  * ```
  * entry    = version:u8 (2)  parts:varint (1 proposal + 2 origins + 4 chained + 8 × level)
@@ -8,14 +8,16 @@
  * proposal = node:u8  boot:varint  number:varint  [back:varint]
  * origin   = gap:varint  node:u8  boot:varint  sequence:varint  behind:varint
  * ```
- * Back is there in a chained entry and says how far the proposal it builds on lies before it, 1 or
- * more. The gap is the number of operations between this origin's and the one before; behind is how
- * far the floor lies below the sequence. The primitives are those of `base/bytes.ts`, the operations those
- * of `machine/operations/`. The first byte is never 0xFF: that marks a value of the consensus itself.
- * An entry carries no checksum of its own: the log record or the message around it does.
+ * `back` is present in a chained entry. It is the distance, at least 1, to the proposal that the entry
+ * depends on. `gap` is the number of operations between this origin's operation and that of the previous
+ * origin. `behind` is the sequence number minus the floor.
  *
- * Version 3 has `stateBytesMax:varint` behind wallMs, and is written only where an entry names that.
- * Version 1, still read, has neither parts nor what they announce.
+ * `base/bytes.ts` defines the primitives, and `machine/operations/` defines the operations. The first
+ * byte is never 0xFF, which marks the values that Paxos itself writes. An entry has no checksum, because
+ * the log record or peer message that contains it has one.
+ *
+ * Version 3 adds `stateBytesMax:varint` after `wallMs`, and is written only for entries that set this
+ * limit. Version 1 is read but no longer written. It has no `parts`, proposal or origins.
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
@@ -26,37 +28,37 @@ import { nativeLatin1 } from "../resp/latin-buffer.ts";
 import { readNode, writeNode } from "../base/fields.ts";
 import { readOperation, writeOperation } from "../machine/operations/table.ts";
 
-/** The newest format. */
+/** The newest version of the entry format. */
 export const ENTRY_VERSION = 3;
 
-/** The format of entries that name no bound for the state. */
-const UNBOUNDED_VERSION = 2;
+/** The format version of entries without `stateBytesMax`. */
+const NO_LIMIT_VERSION = 2;
 
-/** The format before there were several nodes. */
-const LONE_VERSION = 1;
+/** The format version of the first release, which had no clusters. */
+const SINGLE_NODE_VERSION = 1;
 
-/** Bounds the work of one slot; a batch is cut well before. */
+/** Limits the work of applying one entry. Batches are closed long before they reach this size. */
 export const MAXIMUM_OPERATIONS = 65_536;
 
 const HAS_PROPOSAL = 1;
 const HAS_ORIGINS = 2;
 const IS_CHAINED = 4;
-/** The level counts from here. */
-const LEVELS = 8;
+/** The feature level is multiplied by this, which places it above the three flag bits. */
+const LEVEL_FACTOR = 8;
 
-/** Gap, node, boot, sequence, behind. */
-const LEAST_ORIGIN_BYTES = 5;
+/** Each of an origin's five fields takes at least one byte. */
+const ORIGIN_BYTES_MIN = 5;
 
-/** Used again for every entry; {@link encodeEntry} never calls itself. */
+/** Reused for every entry. This is safe because {@link encodeEntry} is never re-entered. */
 const scratch = new ByteWriter(16 * 1024);
 
-/** The bytes of an entry, in a buffer of their own that nobody changes afterwards. */
+/** Encodes an entry into a new buffer, which the caller may keep. */
 export function encodeEntry(entry: Entry): Uint8Array {
   const { operations, proposal, origins, stateBytesMax } = entry;
   assert(operations.length <= MAXIMUM_OPERATIONS, "an entry holds a bounded number of operations");
   scratch.reset();
-  scratch.u8(stateBytesMax === undefined ? UNBOUNDED_VERSION : ENTRY_VERSION);
-  scratch.varint(partsOf(entry) + LEVELS * entry.level);
+  scratch.u8(stateBytesMax === undefined ? NO_LIMIT_VERSION : ENTRY_VERSION);
+  scratch.varint(partsOf(entry) + LEVEL_FACTOR * entry.level);
   scratch.number(entry.nowMs);
   scratch.number(entry.wallMs);
   if (stateBytesMax !== undefined) scratch.varint(stateBytesMax);
@@ -67,42 +69,42 @@ export function encodeEntry(entry: Entry): Uint8Array {
   return scratch.take();
 }
 
-/** The entry of the bytes, or null when they are not one; {@link entryFault} says why. */
+/** Decodes an entry. Returns null for malformed input, and {@link entryFault} then gives the reason. */
 export function decodeEntry(bytes: Uint8Array): Entry | null {
   const result = decode(bytes);
   return typeof result === "string" ? null : result;
 }
 
-/** Why the bytes are no entry, for an error message; null when they are one. */
+/** Returns the reason why the bytes cannot be decoded, or null if they are a valid entry. */
 export function entryFault(bytes: Uint8Array): string | null {
   const result = decode(bytes);
   return typeof result === "string" ? result : null;
 }
 
-/** The feature level of a value of the log without reading it all; 0 where it is no entry. */
+/** Reads only the feature level of a log value. Returns 0 if the value is not an entry. */
 export function featureLevelOf(value: Uint8Array): number {
   const reader = new ByteReader(value);
   const version = reader.u8();
-  const hasLevel = version === UNBOUNDED_VERSION || version === ENTRY_VERSION;
-  return hasLevel ? Math.floor(reader.varint() / LEVELS) : 0;
+  const hasLevel = version === NO_LIMIT_VERSION || version === ENTRY_VERSION;
+  return hasLevel ? Math.floor(reader.varint() / LEVEL_FACTOR) : 0;
 }
 
 function decode(bytes: Uint8Array): Entry | string {
   const reader = new ByteReader(bytes, nativeLatin1);
   const version = reader.u8();
   if (reader.failed()) return "the entry is empty";
-  if (version < LONE_VERSION || version > ENTRY_VERSION) {
+  if (version < SINGLE_NODE_VERSION || version > ENTRY_VERSION) {
     return `the entry has format ${version}, this version of Paxlock reads 1 to ${ENTRY_VERSION}`;
   }
-  const levelAndParts = version === LONE_VERSION ? 0 : reader.varint();
-  const parts = levelAndParts % LEVELS;
-  const level = (levelAndParts - parts) / LEVELS;
+  const levelAndParts = version === SINGLE_NODE_VERSION ? 0 : reader.varint();
+  const parts = levelAndParts % LEVEL_FACTOR;
+  const level = (levelAndParts - parts) / LEVEL_FACTOR;
   if ((parts & ~HAS_ORIGINS) === IS_CHAINED) {
     return `the entry has the unknown parts ${parts}`;
   }
   const nowMs = reader.number();
   const wallMs = reader.number();
-  const bound = version === ENTRY_VERSION ? { stateBytesMax: reader.varint() } : null;
+  const limit = version === ENTRY_VERSION ? { stateBytesMax: reader.varint() } : null;
   const proposal = (parts & HAS_PROPOSAL) === 0 ? null : readProposal(reader, parts);
   if (reader.failed()) return "the entry is cut off or malformed before its operations";
   const count = reader.count(1);
@@ -122,7 +124,7 @@ function decode(bytes: Uint8Array): Entry | string {
   if (reader.failed()) return "the origins are cut off or malformed";
   if (!reader.finished()) return `${reader.remaining} bytes are left after the end of the entry`;
   const entry = { level, nowMs, wallMs, operations, proposal, origins };
-  return bound === null ? entry : { ...entry, ...bound };
+  return limit === null ? entry : { ...entry, ...limit };
 }
 
 function partsOf({ proposal, origins }: Entry): number {
@@ -132,7 +134,7 @@ function partsOf({ proposal, origins }: Entry): number {
 }
 
 function writeProposal(writer: ByteWriter, { node, boot, number, after }: Proposal): void {
-  assert(after >= 0 && after < Math.max(number, 1), "a proposal builds on an earlier one");
+  assert(after >= 0 && after < Math.max(number, 1), "a proposal depends on an earlier one");
   writeNode(writer, node);
   writer.varint(boot);
   writer.varint(number);
@@ -168,8 +170,8 @@ function writeOrigins(
 }
 
 function readOrigins(reader: ByteReader, operations: number): OperationOrigin[] {
-  const count = reader.count(LEAST_ORIGIN_BYTES);
-  // An entry without origins says so in its parts; each entry has one form of bytes.
+  const count = reader.count(ORIGIN_BYTES_MIN);
+  // An entry without origins clears HAS_ORIGINS instead, so that each entry has only one encoding.
   if (count === 0) reader.fail();
   const origins: OperationOrigin[] = [];
   let next = 0;
