@@ -67,6 +67,6 @@ export class LostNodes {
   #endSessions(group: GroupId, node: NodeId, boot: number): void {
     const graceMs = this.#context.timings.sessionGraceMs;
     const name = `lost ${group} ${node} ${boot}`;
-    this.#cleanups.do(group, { kind: "lock-node-lost", node, boot, graceMs }, { name });
+    this.#cleanups.send(group, { kind: "lock-node-lost", node, boot, graceMs }, { name });
   }
 }

@@ -238,7 +238,6 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
   const locks = new LockPlans({
     replica,
     log: lockLog,
-    scheduler: systemScheduler,
   });
   new LockChannels(server.pubsub, replica.locks.feed);
   server.tracking.hear(replica);

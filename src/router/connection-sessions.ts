@@ -1,18 +1,16 @@
 /**
- * The sessions of this node's clients: one per connection that has asked for a lock, made with its
- * first request. What belongs to a session ends with it: its requests that wait, and what it holds with
- * BIND.
+ * Opens, resumes and ends the lock sessions of this node's clients. A connection gets a session with its first lock
+ * request. The session owns the connection's queued requests and the locks that it holds with BIND.
  *
- * A group knows a session while something there belongs to it; a session remembers which groups that
- * may be, and those are told when it ends. One that may be resumed (LOCK.SESSION) waits out its grace
- * there, with its place in the queues; else what waits ends with the connection.
+ * A session records the groups in which it may own something, and those groups are notified when it ends. A resumable
+ * session (LOCK.SESSION) keeps its queue positions for the grace period. Any other session loses them at once.
  *
- * Several connections may have one session, since a client comes back before its node knows that the old
- * connection is gone, or is carried out late at a node that it has given up. The last one of this node that
- * closes ends it here; at other nodes it lives on.
+ * Several connections can share a session: a client may reconnect before its node notices that the old connection is
+ * gone, or a node that the client has left may run its RESUME late. The session ends on this node when its last
+ * connection here closes, and may live on at other nodes.
  *
- * The end goes through the same queue of each group as what was asked before, and is sent again until
- * it is carried out. Should the session be resumed at this node meanwhile, it is not sent any more.
+ * The end of a session is sent after the session's requests, and is retried until it is applied or the session is
+ * resumed on this node.
  */
 import type { GroupId } from "../base/ids.ts";
 import { LOCK_REQUESTS_MAX } from "../base/limits.ts";
@@ -20,6 +18,7 @@ import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { SessionView } from "../machine/locks/lock-event.ts";
 import { attachmentOf, clearLossOperation } from "../machine/locks/lost-sessions.ts";
+import type { Operation } from "../machine/operation.ts";
 import type { ReplySink } from "../group/request.ts";
 import { isMoved } from "../machine/results.ts";
 import type { LockContext } from "./lock-context.ts";
@@ -30,7 +29,7 @@ import { LockSession } from "./lock-session.ts";
 export class LockSessions {
   readonly #context: LockContext;
   readonly #cleanups: LockCleanups;
-  /** By id: the connections of this node that have the session. */
+  /** By session id, with one element for each connection that uses the session. */
   readonly #open = new Map<string, readonly LockSession[]>();
 
   constructor(context: LockContext, cleanups: LockCleanups) {
@@ -38,21 +37,16 @@ export class LockSessions {
     this.#cleanups = cleanups;
   }
 
-  /** How many sessions the connections of this node have. */
   get size(): number {
     return this.#open.size;
   }
 
-  all(): readonly LockSession[] {
-    return [...this.#open.values()].flat();
-  }
-
-  /** True when a connection of this node has the session. */
+  /** True if a connection to this node uses the session. */
   isOpen(id: string): boolean {
     return this.#open.has(id);
   }
 
-  /** Begins a session for a client at `address`. */
+  /** Opens a new session for a client at `address`. */
   open(address: string): LockSession {
     const session = new LockSession(this.#context.options.newSessionId(), address);
     this.#open.set(session.id, [session]);
@@ -60,8 +54,8 @@ export class LockSessions {
   }
 
   /**
-   * Resumes the session `id` for a client at `address`. Other connections may have the same session. The connection
-   * has the session at once, and `sink` receives the result of {@link attach}.
+   * Resumes the session `id` for a client at `address`. Other connections may use the same session. The connection
+   * can use the session at once, and `sink` receives the result of {@link attach}.
    */
   resume(id: string, address: string, sink: ReplySink): LockSession {
     const others = this.#open.get(id) ?? [];
@@ -81,12 +75,14 @@ export class LockSessions {
     const { self, boot, groups, routing } = this.#context;
     session.isResuming = true;
     const attach = { kind: "lock-session-attach", session: id, node: self, boot } as const;
-    const tell = (replies: readonly Reply[]): void => {
+    const finish = (replies: readonly Reply[]): void => {
       this.#attached(session, replies, (reply) => {
         if (!isError(reply)) session.isResuming = false;
         sink.resolve(reply);
       });
     };
+    const isEnd = (operation: Operation): boolean =>
+      operation.kind === "lock-session-end" && operation.session === id;
     const replies = groups.map((): Reply => null);
     const { length } = replies;
     let missing = length;
@@ -96,19 +92,19 @@ export class LockSessions {
         replies[group] = reply;
         missing -= 1;
         if (missing === 0) {
-          // Some of what belongs to it may have been in a packet, which would bring the end of its grace along.
-          if (replies.some(isMoved)) routing.everyGroup.send(attach, { resolve: tell });
-          else tell(replies);
+          // Part of the session may be in transit between groups, and would arrive with its grace period still running.
+          if (replies.some(isMoved)) routing.everyGroup.send(attach, { resolve: finish });
+          else finish(replies);
         }
         session.replied(group);
       };
-      // The next end of the session goes behind this, as this goes behind the last one.
+      // The session's next end must follow this attachment, and this attachment must follow the previous end.
       session.asked(group);
-      this.#cleanups.cancelEndsOf(id, group, () => this.#context.write(group, attach, { resolve }));
+      this.#cleanups.cancel(group, isEnd, () => this.#context.write(group, attach, { resolve }));
     }
   }
 
-  /** Combines the replies of all groups, which are in order of group. */
+  /** Combines the replies of all groups, which are ordered by group id. */
   #attached(session: LockSession, replies: readonly Reply[], done: (reply: Reply) => void): void {
     const error = replies.find(isError);
     if (error !== undefined) {
@@ -137,7 +133,7 @@ export class LockSessions {
     }
   }
 
-  /** Sessions come to a group with moving slots: it has to hear of their end, which may have passed it by. */
+  /** A slot move can bring a session into a group that has missed its end, or that the session has not recorded. */
   findMoved(group: GroupId, views: Iterable<SessionView>): void {
     const { self, boot } = this.#context;
     for (const { session: id, node, boot: itsBoot, endsMs } of views) {
@@ -148,14 +144,14 @@ export class LockSessions {
     }
   }
 
-  /** Refuses what would have to be ended later when too much of that is due already; else null. */
+  /** Returns an error if this node cannot guarantee to clean up after another session or request, and otherwise null. */
   refusal(): Reply {
     return this.#cleanups.full || this.#open.size >= LOCK_REQUESTS_MAX
       ? errors.TOO_MANY_LOCK_REQUESTS
       : null;
   }
 
-  /** The connection has closed: its requests and its session end. Does nothing the second time. */
+  /** Ends the requests and the session of a connection that has closed. Idempotent. */
   close(session: LockSession): void {
     if (session.closed) return;
     for (const request of [...session.requests]) {
@@ -165,17 +161,12 @@ export class LockSessions {
     this.#end(session);
   }
 
-  /** The node stops: its requests end with `reply` where that can be told, its session as by {@link close}. */
-  stop(session: LockSession, reply: Reply): void {
-    if (session.closed) return;
-    // One that may be resumed keeps its place: its client is told when its end is in the log.
-    if (!session.resumable) {
-      for (const request of [...session.requests]) if (request.waits) request.interrupt(reply);
-    }
-    this.#end(session);
+  /** Ends all sessions at shutdown. Their requests are ended by the table of blocked requests. */
+  endAll(): void {
+    for (const session of [...this.#open.values()].flat()) if (!session.closed) this.#end(session);
   }
 
-  /** A connection has its session no more, which ends in its groups with the last one. */
+  /** Detaches one connection. The groups are notified when the session's last connection on this node is detached. */
   #end(session: LockSession): void {
     session.closed = true;
     const others = (this.#open.get(session.id) ?? []).filter((one) => one !== session);
@@ -190,6 +181,6 @@ export class LockSessions {
   #endIn(group: GroupId, session: string, options: CleanupOptions): void {
     const { self: node, boot, timings } = this.#context;
     const graceMs = timings.sessionGraceMs;
-    this.#cleanups.do(group, { kind: "lock-session-end", session, node, boot, graceMs }, options);
+    this.#cleanups.send(group, { kind: "lock-session-end", session, node, boot, graceMs }, options);
   }
 }

@@ -1,9 +1,6 @@
 /**
- * Operations that this node owes the groups: a withdrawn request, a session that ended, a grant given
- * back. Nobody waits for their answers, so they are sent again until the group has carried them out.
- *
- * Unless marked `atMostOnce`, they are idempotent. Those that undo what a client has asked for wait until that was
- * answered: operations that were lost on the way to a leader are sent again, and overtaken by later ones.
+ * Delivers the operations that clean up after clients: withdrawals, session ends and elements that are put back. No
+ * client would retry them, so this node retries each one until its group has applied it.
  */
 import type { GroupId } from "../base/ids.ts";
 import { LOCK_CLEANUPS_MAX } from "../base/limits.ts";
@@ -15,62 +12,60 @@ import { isUnknown, mayHaveFailed } from "../group/reply-outcome.ts";
 import type { Anchor, RoutedSink } from "./lane.ts";
 
 export interface CleanupOptions {
-  /** Called with the group's answer. */
+  /** Receives the group's final reply. */
   readonly done?: ((reply: Reply) => void) | undefined;
-  /** It goes behind what this session has asked of the group before. */
+  /** Waits for the replies to this session's operations in the group, so that the cleanup cannot overtake them. */
   readonly behind?: LockSession;
-  /** It is owed at once, and sent so many ticks later. */
+  /** Delays the first attempt. The cleanup counts as pending during the delay. */
   readonly delayTicks?: number;
-  /** The lock that it is about: it goes to the group that has that by then. */
+  /** Routes each attempt to the group that owns this lock at the time. */
   readonly anchor?: Anchor;
-  /** It is not idempotent, so it is retried only after an error which says that nothing was done. */
+  /** For an operation that is not idempotent: retries only after an error that guarantees that nothing was done. */
   readonly atMostOnce?: boolean;
-  /** Nothing is done while another one with this name is owed. */
+  /** Drops the cleanup if another one with this name is pending. */
   readonly name?: string;
 }
 
-/** An operation on its way, or due again. */
 interface Cleanup extends RoutedSink {
   readonly group: GroupId;
   readonly operation: Operation;
-  /** It has lost its sense: whatever becomes of what is on its way, it is not sent again. */
+  /** True if the cleanup is obsolete. An attempt in flight may still be applied, but there is no further attempt. */
   cancelled: boolean;
-  /** To be done when it is carried out or given up. */
+  /** Callbacks that run once the cleanup is applied or dropped. */
   readonly after: (() => void)[];
 }
 
 export class LockCleanups {
   readonly #context: LockContext;
-  readonly #onDone: () => void;
-  /** By name; one without is its own. */
-  readonly #open = new Map<string | Cleanup, Cleanup>();
-  /** Sendings by the tick in which they are due. */
+  readonly #onIdle: () => void;
+  /** A cleanup without a name is its own key. */
+  readonly #pending = new Map<string | Cleanup, Cleanup>();
+  /** Scheduled attempts, by the tick in which they are due. */
   readonly #due = new Map<number, (() => void)[]>();
 
-  /** `onDone` is called whenever nothing is owed any more. */
-  constructor(context: LockContext, onDone: () => void) {
+  /** `onIdle` is called whenever the last pending cleanup ends. */
+  constructor(context: LockContext, onIdle: () => void) {
     this.#context = context;
-    this.#onDone = onDone;
+    this.#onIdle = onIdle;
   }
 
-  /** How many are not carried out yet. */
   get size(): number {
-    return this.#open.size;
+    return this.#pending.size;
   }
 
-  /** True when the queue is full: new lock requests are refused. */
+  /** While this is true, new lock requests are rejected. */
   get full(): boolean {
-    return this.#open.size >= LOCK_CLEANUPS_MAX;
+    return this.#pending.size >= LOCK_CLEANUPS_MAX;
   }
 
-  /** Sees to it that the group carries out `operation`. */
-  do(group: GroupId, operation: Operation, options: CleanupOptions): void {
+  /** Sends `operation` to the group, and retries until it is applied. */
+  send(group: GroupId, operation: Operation, options: CleanupOptions): void {
     const { done, behind, delayTicks = 0, anchor, name, atMostOnce = false } = options;
-    if (name !== undefined && this.#open.has(name)) return;
+    if (name !== undefined && this.#pending.has(name)) return;
     const end = (): void => {
-      this.#open.delete(name ?? cleanup);
+      this.#pending.delete(name ?? cleanup);
       for (const task of cleanup.after) task();
-      if (this.#open.size === 0) this.#onDone();
+      if (this.#pending.size === 0) this.#onIdle();
     };
     const send = (): void => {
       if (cleanup.cancelled) end();
@@ -85,26 +80,24 @@ export class LockCleanups {
       else this.#later(Math.ceil(this.#context.requestTicks / 10), send);
     };
     const cleanup: Cleanup = { group, operation, anchor, resolve, cancelled: false, after: [] };
-    this.#open.set(name ?? cleanup, cleanup);
+    this.#pending.set(name ?? cleanup, cleanup);
     const begin = behind === undefined ? send : () => behind.behind(group, send);
     if (delayTicks === 0) begin();
     else this.#later(delayTicks, begin);
   }
 
   /**
-   * A session goes on, here: its ends in the group are not sent any more, and `task` is done when those that are on
-   * their way are carried out or given up. Those that begin later go behind the task, so it does not wait for them.
+   * Cancels the pending cleanups of a group that match `isObsolete`. Calls `task` once none of them is in flight any
+   * more. It does not wait for cleanups that are added later.
    */
-  cancelEndsOf(session: string, group: GroupId, task: () => void): void {
+  cancel(group: GroupId, isObsolete: (operation: Operation) => boolean, task: () => void): void {
     let left = 0;
     const oneLess = (): void => {
       left -= 1;
       if (left === 0) task();
     };
-    for (const cleanup of this.#open.values()) {
-      const { operation } = cleanup;
-      if (cleanup.group !== group || operation.kind !== "lock-session-end") continue;
-      if (operation.session !== session) continue;
+    for (const cleanup of this.#pending.values()) {
+      if (cleanup.group !== group || !isObsolete(cleanup.operation)) continue;
       left += 1;
       cleanup.cancelled = true;
       cleanup.after.push(oneLess);
@@ -112,7 +105,7 @@ export class LockCleanups {
     if (left === 0) task();
   }
 
-  /** Sends what is due, for the first time or again; to be called in every tick. */
+  /** Starts the attempts that are due. The caller must not skip a tick. */
   tick(): void {
     const { tick } = this.#context;
     for (const send of this.#due.get(tick) ?? []) send();

@@ -1,105 +1,167 @@
-/** A request of a client for locks or an element, and how far it has come: see `lock-request-table.ts`. */
-import type { HeapItem } from "../base/heap.ts";
+/**
+ * The state machine of one request for locks, for an element of a list or sorted set, or for the grant of a ticket.
+ *
+ *     ┌─ waiting ─────────────────────────────────────┐
+ *     │  sent ──────┬─ QUEUED ────────────▶ queued    │── reply, or end of the wait ──▶ answered, settled
+ *     │   ▼         │                         ▲       │                                    ▲
+ *     │  missed ────┴─ UNKNOWN ─▶ uncertain ──┘       │── UNBLOCK, shutdown ─▶ cancelling ─┤
+ *     └───────────────────────────────────────────────┘                                    │
+ *            └─ disconnect, deadline ─▶ answered, or for a pop: reclaiming ────────────────┘
+ *
+ * A request that ends without the group's decision is *withdrawn*: a `lock-withdraw` operation removes it from its
+ * queue and releases whatever it was granted in the meantime. A client never receives a grant that is being withdrawn,
+ * and an element is delivered or put back at most once.
+ */
 import { NOT_IN_HEAP } from "../base/heap.ts";
 import type { GroupId, Millis } from "../base/ids.ts";
-import type { Reply } from "../base/reply.ts";
-import { causeOf } from "../base/reply.ts";
-import type { ElementRequest } from "../machine/locks/elements.ts";
-import { canPutBack } from "../machine/locks/elements.ts";
-import type {
-  LockAcquireAllOperation,
-  LockAcquireOperation,
-} from "../machine/locks/lock-operation.ts";
-import type { LockSession } from "./lock-session.ts";
+import type { ErrorReply, Reply } from "../base/reply.ts";
+import * as errors from "../group/error-replies.ts";
+import { isUnknown } from "../group/reply-outcome.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
-import type { Anchor, ClientContext, Lane, RoutedSink } from "./lane.ts";
+import { FEATURES } from "../machine/feature-level.ts";
+import type { ElementRequest } from "../machine/locks/elements.ts";
+import { canPutBack, putBackOperation } from "../machine/locks/elements.ts";
+import type { RequestState, WaitEnd } from "../machine/locks/find-request.ts";
+import type { LockWithdrawOperation } from "../machine/locks/lock-operation.ts";
+import { giveUpOperation } from "../machine/locks/release.ts";
+import type { Operation } from "../machine/operation.ts";
+import { isQueued } from "../machine/results.ts";
+import { BlockedRequest } from "./blocked-request.ts";
+import type { BlockedTable, Wait } from "./blocked-table.ts";
+import type { LockSessions } from "./connection-sessions.ts";
+import type { Anchor, ClientContext, RoutedSink } from "./lane.ts";
+import type { LockCleanups } from "./lock-cleanups.ts";
+import type { LockContext } from "./lock-context.ts";
+import type { LockRequestOperation } from "./lock-replies.ts";
+import { grantAfter, isNegative, isWait, ticketState } from "./lock-replies.ts";
+import type { LockSession } from "./lock-session.ts";
 
-/** Operations that may put a client into a queue. */
-export type LockRequestOperation = LockAcquireOperation | LockAcquireAllOperation | ElementRequest;
-
-/** True when the answer may take as long as the operation says. */
-export function isWait(operation: LockRequestOperation): boolean {
-  return operation.waitMs > 0 && !(operation.kind === "lock-acquire" && operation.async);
+/** A grant that the client has not received yet. Its lease started at `sinceMs` (boot time) or later. */
+interface HeldBackGrant {
+  readonly reply: Reply;
+  readonly sinceMs: Millis;
 }
 
-/** All requests of this node, as one of them needs them. */
-interface RequestTable {
-  replied(request: LockRequest, reply: Reply): void;
-  withdraw(request: LockRequest, reply: Reply): void;
-  interrupt(request: LockRequest): void;
+/** The states in which the client waits. They differ in what this node knows about the request in its group. */
+type Waiting =
+  /** The command was sent. The group is not known to have queued it. */
+  | { readonly kind: "sent" }
+  /** As `sent`, and a lookup did not find the request: it has not arrived yet, or has already ended. */
+  | { readonly kind: "missed" }
+  /** The command failed with UNKNOWN. The client receives `error` unless a lookup finds the request. */
+  | { readonly kind: "uncertain"; readonly error: Reply }
+  /**
+   * The group has queued the request. `grant` is a grant that arrived late and awaits confirmation by a lookup.
+   * `error` is carried over from `uncertain` until a lookup has found the request.
+   */
+  | { readonly kind: "queued"; readonly grant: HeldBackGrant | null; readonly error: Reply };
+
+type State =
+  | Waiting
+  /**
+   * A withdrawal is in flight, and the client receives `error` or nil when it completes. It receives `grant` instead
+   * if the withdrawal finds nothing to release. `progress` continues to track the request in its group.
+   */
+  | {
+      readonly kind: "cancelling";
+      readonly error: ErrorReply | null;
+      readonly grant: HeldBackGrant | null;
+      readonly progress: Waiting;
+    }
+  /** A withdrawn pop whose client no longer waits. It stays in the table until it is known whether it got an element. */
+  | { readonly kind: "reclaiming"; readonly progress: Waiting }
+  /** The request has left the table. If the command's reply still brings an element, the element is put back. */
+  | { readonly kind: "answered" }
+  /** As `answered`, and the element was delivered or put back. Further reports of that element are ignored. */
+  | { readonly kind: "settled" };
+
+const SENT: Waiting = { kind: "sent" };
+const MISSED: Waiting = { kind: "missed" };
+const QUEUED: Waiting = { kind: "queued", grant: null, error: null };
+const ANSWERED: State = { kind: "answered" };
+const SETTLED: State = { kind: "settled" };
+
+/** The services that a request uses: see `LockRequestTracker`. */
+export interface RequestHost {
+  readonly context: LockContext;
+  readonly table: BlockedTable<LockRequest>;
+  readonly cleanups: LockCleanups;
+  readonly sessions: LockSessions;
+  lookUp(requests: readonly LockRequest[]): void;
+  lookUpInAllGroups(request: LockRequest): void;
+  lateSinceMs(request: LockRequest): Millis | null;
 }
 
-/** One request of a client, from its command to its answer. */
-export class LockRequest implements RoutedSink, Anchor, HeapItem {
+/** The request is also the sink, the context and the anchor of its own command, which saves three allocations. */
+export class LockRequest extends BlockedRequest implements Wait, RoutedSink, ClientContext, Anchor {
   heapIndex = NOT_IN_HEAP;
   readonly number: number;
-  /** The group that was last known to have its locks. */
-  group: GroupId;
-  /** The group under which its session counts it as asked. */
-  readonly askedGroup: GroupId;
-  /** The first of its keys; or, of a claim, its ticket. */
-  readonly db: number = 0;
-  readonly key: string = "";
-  readonly ticket: number = 0;
   readonly session: LockSession;
-  /** The tick after which this node waits no longer. */
-  endsTick = 0;
+  /** The group under which the session counts the command as in flight. */
+  readonly firstGroup: GroupId;
+  /** The group that was last known to own the keys. */
+  group: GroupId;
+  /** The tick of the last lookup, or of the command before the first lookup. */
+  lookupTick: number;
+  readonly db: number = 0;
+  /** The first key of the request. */
+  readonly key: string = "";
+  /** The id of the ticket whose grant is claimed, or 0. */
+  readonly ticket: number = 0;
+  /** True if the group may queue the request while the client waits. */
   readonly waits: boolean = false;
-  /** It claims what a ticket was granted. */
-  readonly claims: boolean = false;
-  /** How many locks it asks for. */
-  readonly keys: number = 1;
-  /** The grant ends with its session. */
-  readonly bound: boolean = false;
-  /** The element that it asks for; null when it asks for locks. */
-  readonly element: ElementRequest | null = null;
-  /** The group has told that the request is in a queue. */
-  queued = false;
-  /** Nothing that comes is for the client any more. */
-  answered = false;
-  /** As it was granted, its session lived at other nodes, too. */
-  elsewhere = false;
-  /** The tick in which the group was asked about it last, or it was made. */
-  askedTick = 0;
-  /** The group did not know it then: its command was on its way, or had come to its end. */
-  wasUnknown = false;
-  /** The reply to its client if the group does not know the request: nobody knew of its command. */
-  refusal: Reply = null;
-  /**
-   * The grant that this node was told of late, or after the wait was interrupted, and the earliest time at which it
-   * can have been made.
-   */
-  doubtful: { readonly reply: Reply; readonly sinceMs: Millis } | null = null;
-  readonly #requests: RequestTable;
-  #sink: RoutedSink | null;
-  /** The reply to the client when its wait is interrupted; undefined while it is not. */
-  #interruption: Reply | undefined = undefined;
+  readonly deadlineTick: number = 0;
+  readonly #keyCount: number = 1;
+  /** True for BIND: the grant ends with the session. */
+  readonly #isBound: boolean = false;
+  /** Null unless the request is a pop. */
+  readonly #pop: ElementRequest | null = null;
+  readonly #host: RequestHost;
+  #state: State = SENT;
 
-  /** `what` is the operation, or the id of the ticket that is claimed. */
+  /** `subject` is the operation, or the id of the ticket to claim. */
   constructor(
-    requests: RequestTable,
+    host: RequestHost,
     { number, group, session }: Pick<LockRequest, "number" | "group" | "session">,
-    what: LockRequestOperation | number,
+    subject: LockRequestOperation | number,
     sink: RoutedSink,
   ) {
-    this.#requests = requests;
-    this.#sink = sink;
+    super(sink);
+    const { tick, timings, requestTicks } = host.context;
+    this.#host = host;
     this.number = number;
-    this.group = group;
-    this.askedGroup = group;
     this.session = session;
-    if (typeof what === "number") {
-      this.ticket = what;
-      this.claims = true;
+    this.firstGroup = group;
+    this.group = group;
+    this.lookupTick = tick;
+    if (typeof subject === "number") {
+      this.ticket = subject;
       return;
     }
-    this.db = what.db;
-    this.key = what.kind === "lock-acquire" ? what.key : (what.keys[0] ?? "");
-    this.keys = what.kind === "lock-acquire" ? 1 : what.keys.length;
-    this.waits = isWait(what);
-    if (what.kind === "element") this.element = what;
-    else this.bound = what.bind;
+    this.db = subject.db;
+    this.key = subject.kind === "lock-acquire" ? subject.key : (subject.keys[0] ?? "");
+    this.#keyCount = subject.kind === "lock-acquire" ? 1 : subject.keys.length;
+    this.waits = isWait(subject);
+    this.deadlineTick = tick + Math.ceil(subject.waitMs / timings.tickMs) + requestTicks;
+    if (subject.kind === "element") this.#pop = subject;
+    else this.#isBound = subject.bind;
   }
+
+  get isQueued(): boolean {
+    return this.#progress?.kind === "queued";
+  }
+
+  /** True once the request has left the table for good. */
+  get isFinished(): boolean {
+    return this.#progress === null;
+  }
+
+  /** True if a wait that ends with `reply` has received a lock, which may have a lease. */
+  isGrant(reply: Reply): boolean {
+    return this.#pop === null && !isNegative(reply);
+  }
+
+  // ── the command's sink ──────────────────────────────────────────────────────────────────────────
 
   get context(): ClientContext {
     return this;
@@ -109,94 +171,328 @@ export class LockRequest implements RoutedSink, Anchor, HeapItem {
     return this;
   }
 
-  get lane(): Lane | undefined {
-    return this.#sink?.context?.lane;
+  get trace(): RequestTrace | null {
+    return this.client?.trace ?? null;
+  }
+
+  get isAbandoned(): boolean {
+    return !this.hasClient || this.client?.isAbandoned === true;
   }
 
   sentTo(group: GroupId): void {
     if (group === this.group) return;
     this.group = group;
-    if (this.session.touched.has(this.askedGroup)) this.session.touched.add(group);
+    if (this.session.touched.has(this.firstGroup)) this.session.touched.add(group);
   }
 
-  /** The answer of the operation itself. */
   resolve(reply: Reply): void {
-    this.#requests.replied(this, reply);
+    this.#commandReplied(reply);
+    this.session.replied(this.firstGroup);
   }
 
-  /**
-   * Nobody waits for it any more: it leaves its queue, and what it got is given back. Whoever has a
-   * ticket may ask for it again over another connection, and has a while to do so.
-   */
-  abandon(): void {
-    this.#sink = null;
-    if (!this.answered && !this.claims) this.#requests.withdraw(this, null);
+  // ── events from the client and the table ────────────────────────────────────────────────────────
+
+  interrupt(error: ErrorReply | null): void {
+    this.#cancel(error, { isGivenUp: true });
   }
 
-  /** Its client may come back elsewhere: the session's end decides. An element would find nobody. */
+  /** An element that was popped in the meantime is put back. One that BLMOVE has moved cannot be, and is delivered. */
+  override deny(error: ErrorReply): void {
+    if (this.#isAnswered || this.#pop === null || !canPutBack(this.#pop)) this.#cancel(error);
+    else this.withdraw(error);
+  }
+
+  /** The client may resume its session and keep its queue position, so only a pop is withdrawn now. */
   gone(): void {
-    if (this.takes) this.abandon();
-    this.#sink = null;
+    if (this.#pop !== null) this.abandon();
+    this.dropClient();
   }
 
-  /** Tells the client, and nothing after that; a request that has not ended may go on over another connection. */
-  hand(reply: Reply): void {
-    const sink = this.#sink;
-    this.#sink = null;
-    if (sink !== null) sink.resolve(reply);
+  /** The client cannot come back to this request. A claim is left alone: see {@link #withdrawAfterGrace}. */
+  abandon(): void {
+    this.dropClient();
+    if (!this.#isAnswered && this.ticket === 0) this.withdraw(null);
   }
 
-  /** Ends the wait: the client is told `reply`, and a grant that came before it knows is given back. */
-  interrupt(reply: Reply): void {
-    if (this.answered || this.#interruption !== undefined) return;
-    this.#interruption = reply;
-    this.#requests.interrupt(this);
+  /** The request of a resumable session keeps its queue position, so that the client can continue on another node. */
+  stop(): void {
+    if (!this.session.resumable) this.#cancel(errors.WAIT_STOPPED);
+  }
+
+  expire(): void {
+    const state = this.#state;
+    if (this.#pop !== null) this.withdraw(errors.POP_UNKNOWN);
+    else if (state.kind !== "queued" || state.grant === null) this.withdraw(errors.WAIT_UNKNOWN);
+    else this.#grantUnconfirmed(state.grant, errors.WAIT_DOUBTFUL);
+  }
+
+  // ── events from the group ───────────────────────────────────────────────────────────────────────
+
+  #commandReplied(reply: Reply): void {
+    if (isQueued(reply)) {
+      const wasMissed = this.#progress === MISSED;
+      this.#markQueued();
+      // A command that was resent receives its original reply, even if the wait has ended since.
+      if (wasMissed) this.#host.lookUp([this]);
+    } else if (this.#isAnswered) {
+      this.#putBack(reply, 0);
+    } else if (isUnknown(reply)) {
+      this.#commandFailed(reply);
+    } else if (isNegative(reply) || (this.ticket !== 0 && ticketState(reply) !== "claimed")) {
+      this.#answer(reply);
+    } else {
+      const sinceMs = this.waits && this.#pop === null ? this.#host.lateSinceMs(this) : null;
+      // A lookup could not confirm this grant if the owner already held the lock through another request.
+      if (sinceMs !== null) this.#grantUnconfirmed({ reply, sinceMs }, errors.WAIT_UNKNOWN);
+      else this.#grant(reply, false);
+    }
+  }
+
+  /** The command may or may not have run. If the group has a leader, it can tell whether the request is there. */
+  #commandFailed(error: Reply): void {
+    if (this.isQueued) return;
+    if (this.waits && this.#host.context.group(this.group).summary.leader !== 0) {
+      this.#setProgress({ kind: "uncertain", error });
+      this.#host.lookUp([this]);
+    } else if (this.ticket === 0) {
+      this.withdraw(error);
+    } else {
+      this.#answer(error);
+      this.#withdrawAfterGrace();
+    }
+  }
+
+  /** The wait has ended, according to a source that is up to date. */
+  ended({ reply, elsewhere, endsMs }: WaitEnd): void {
+    if (this.#isAnswered) {
+      this.#finish(null);
+      this.#putBack(reply, endsMs);
+      return;
+    }
+    this.#markQueued();
+    if (this.isGrant(reply)) this.#grant(reply, elsewhere);
+    // The element has left its key, so the client receives it even if the wait is being cancelled.
+    else if (this.#pop !== null && reply !== null) this.#finish(reply);
+    else this.#answer(reply);
+  }
+
+  /** A grant was reported that may be out of date. `grant` is null if the age of the report is unknown. */
+  confirmGrant(grant: HeldBackGrant | null): void {
+    this.#markQueued();
+    if (grant !== null) this.#holdBack(grant);
+    this.#host.lookUp([this]);
+  }
+
+  /** A lookup has returned the state of the request in its group. */
+  lookedUp(found: Exclude<RequestState, "moved">): void {
+    if (found === "unknown") {
+      this.#notFound();
+      return;
+    }
+    const progress = this.#progress;
+    this.#setProgress(progress?.kind === "queued" ? { ...progress, error: null } : QUEUED);
+    if (found === "waiting") return;
+    // The lookup omits locks that the owner held through other requests, so the reply would be incomplete.
+    const isPartial = found.keys < this.#keyCount && this.isGrant(found.reply);
+    if (isPartial) this.withdraw(errors.WAIT_UNKNOWN);
+    else this.ended(found);
+  }
+
+  /** A lookup gave no usable result. If the command failed as well, the client receives the command's error. */
+  lookupFailed(): void {
+    const progress = this.#progress;
+    if (this.#isAnswered || progress === null || !("error" in progress)) return;
+    if (progress.error !== null) this.withdraw(progress.error);
+  }
+
+  /** The end of the wait can no longer be found out. */
+  lost(): void {
+    this.#cancel(errors.WAIT_LOST);
+  }
+
+  /** No group knows what became of this pop. */
+  elementLost(): void {
+    this.#finish(errors.ELEMENT_LOST);
+  }
+
+  #notFound(): void {
+    if (this.#progress === SENT) this.#setProgress(MISSED);
+    this.lookupFailed();
+    // A request that was never seen in the queue may still be on its way there.
+    if (!this.isQueued) return;
+    const { routes, tick, requestTicks } = this.#host.context;
+    if (this.#pop !== null) {
+      if (routes.hasMoved) this.#host.lookUpInAllGroups(this);
+      else this.elementLost();
+    } else if (this.deadlineTick - requestTicks <= tick) {
+      this.#answer(null);
+    } else if (this.#state.kind === "queued") {
+      // A grant that was held back has ended since.
+      this.#state = QUEUED;
+      this.lost();
+    }
+  }
+
+  // ── grants ──────────────────────────────────────────────────────────────────────────────────────
+
+  /** `isElsewhere` is true if the session was also attached to another node at the time of the grant. */
+  #grant(reply: Reply, isElsewhere: boolean): void {
+    const { context, sessions } = this.#host;
+    if (this.#state.kind === "cancelling") {
+      this.#holdBack({ reply, sinceMs: context.clock.boottimeMs() });
+      return;
+    }
+    const { hasClient } = this;
+    this.#finish(reply);
+    if (hasClient) return;
+    // The grant stays if it ends with the session anyway, or if the client has reconnected and can ask for it again.
+    const isKept = this.#isBound || isElsewhere || sessions.isOpen(this.session.id);
+    if (this.ticket !== 0 || !isKept) this.#withdrawAfterGrace();
+  }
+
+  /** Delivers a late grant with the part of its lease that is certain to be left. Withdraws it if nothing may be left. */
+  #grantUnconfirmed(grant: HeldBackGrant, error: ErrorReply): void {
+    const reply = this.#remainderOf(grant);
+    if (reply === null) this.withdraw(error);
+    else this.#grant(reply, false);
+  }
+
+  /** Returns the grant with its lease shortened by the delay, or null if the grant may have ended. */
+  #remainderOf({ reply, sinceMs }: HeldBackGrant): Reply {
+    const { clock, timings } = this.#host.context;
+    const lateMs = Math.ceil(clock.boottimeMs() - sinceMs);
+    // After this long, the other nodes may have ended this node's sessions and released their bound locks.
+    if (this.#isBound && lateMs >= timings.sessionTimeoutMs) return null;
+    return grantAfter(reply, lateMs);
+  }
+
+  #holdBack(grant: HeldBackGrant): void {
+    const state = this.#state;
+    if (state.kind === "cancelling" || state.kind === "queued") this.#state = { ...state, grant };
+  }
+
+  // ── withdrawals ─────────────────────────────────────────────────────────────────────────────────
+
+  /** Replies at once, and then withdraws the request. The request must not have been answered yet. */
+  withdraw(reply: Reply): void {
+    const progress = this.#progress ?? SENT;
+    this.#answer(reply);
+    if (this.#pop !== null) {
+      this.#state = { kind: "reclaiming", progress };
+      this.#host.table.addWait(this, false);
+    }
+    this.#sendWithdrawal(this.#withdrawal(), (found) => {
+      if (found === 0) this.#findElement();
+      else this.#finish(null);
+    });
+  }
+
+  /** Withdraws the request, and replies only afterwards. `isGivenUp` means that the client asked for this. */
+  #cancel(error: ErrorReply | null, { isGivenUp } = { isGivenUp: false }): void {
+    const progress = this.#progress;
+    if (progress === null || progress !== this.#state) return;
+    const grant = progress.kind === "queued" ? progress.grant : null;
+    this.#state = { kind: "cancelling", error, grant, progress };
+    const withdrawal = this.#withdrawal();
+    const { level } = this.#host.context.group(this.group).summary;
+    const givesUp = isGivenUp && level >= FEATURES.givenUpTogether;
+    this.#sendWithdrawal(givesUp ? giveUpOperation(withdrawal) : withdrawal, (found) => {
+      this.#cancelled(found === 0);
+    });
+  }
+
+  /** `wasTooLate` is true if the withdrawal found neither a queued request nor a grant to release. */
+  #cancelled(wasTooLate: boolean): void {
+    if (wasTooLate && this.#pop !== null) {
+      this.#findElement();
+      return;
+    }
+    // A grant is not released if the owner held the lock before this request. The client must then learn its new terms.
+    const grant = wasTooLate && this.#state.kind === "cancelling" ? this.#state.grant : null;
+    const kept = grant === null ? null : this.#remainderOf(grant);
+    if (kept === null) this.#answer(null);
+    else this.#finish(kept);
+  }
+
+  /** The wait of a pop ended before its withdrawal arrived. A lookup tells whether it got an element. */
+  #findElement(): void {
+    if (this.isFinished) return;
+    this.#markQueued();
+    this.#host.lookUp([this]);
   }
 
   /**
-   * Ends the wait of a client that has lost the permission. An element that was popped for it meanwhile is put back. An
-   * element that was moved to another list cannot be, so that client still gets its reply.
+   * Puts back an element that no client has received. This is not idempotent, so it is not retried after an UNKNOWN
+   * error. The element may then be lost, as it would be if this node crashed.
    */
-  deny(reply: Reply): void {
-    if (this.answered || this.element === null || !canPutBack(this.element)) this.interrupt(reply);
-    else this.#requests.withdraw(this, reply);
+  #putBack(reply: Reply, endsMs: Millis): void {
+    if (this.#pop === null || this.#state === SETTLED) return;
+    const { group } = this;
+    const { context, table, cleanups } = this.#host;
+    const { nowMs } = context.group(group).summary;
+    const operation = putBackOperation(this.#pop, reply, endsMs, { group, nowMs });
+    if (operation === null) return;
+    this.#state = SETTLED;
+    table.removeWait(this);
+    cleanups.send(group, operation, { anchor: this, atMostOnce: true });
   }
 
-  /** For the table: it was granted what cannot be taken back; its client is told that. */
-  interruptedInVain(): void {
-    this.#interruption = undefined;
+  /** Gives the client time to reconnect and ask for its grant again, in which case the withdrawal has no effect. */
+  #withdrawAfterGrace(): void {
+    const { sessionGraceMs, tickMs } = this.#host.context.timings;
+    const delayTicks = Math.max(1, Math.ceil(sessionGraceMs / tickMs));
+    const options = { behind: this.session, delayTicks, anchor: this };
+    this.#host.cleanups.send(this.firstGroup, this.#withdrawal(), options);
   }
 
-  /** Its client has ended the wait, with CLIENT UNBLOCK; a node that stops does so, too. */
-  get isGivenUp(): boolean {
-    const why = this.#interruption;
-    return why === null || (why !== undefined && causeOf(why)?.type === "unblocked");
+  /** Sends the operation after the request's own command, to the group that owns the keys by then. */
+  #sendWithdrawal(operation: Operation, done: (found: Reply) => void): void {
+    const options = { done, behind: this.session, anchor: this };
+    this.#host.cleanups.send(this.firstGroup, operation, options);
   }
 
-  get interrupted(): boolean {
-    return this.#interruption !== undefined;
+  #withdrawal(): LockWithdrawOperation {
+    const { self: node, boot } = this.#host.context;
+    return { kind: "lock-withdraw", session: this.session.id, node, boot, request: this.number };
   }
 
-  /** For the table: tells the client. */
-  answer(reply: Reply): void {
-    this.answered = true;
-    if (this.queued) this.trace?.reached("waited", { group: this.group });
-    this.hand(this.#interruption ?? reply);
+  // ── state ───────────────────────────────────────────────────────────────────────────────────────
+
+  /** Finishes with `reply`, unless the request is being cancelled with an error of its own. */
+  #answer(reply: Reply): void {
+    this.#finish(this.#state.kind === "cancelling" ? (this.#state.error ?? reply) : reply);
   }
 
-  get trace(): RequestTrace | null {
-    return this.#sink?.context?.trace ?? null;
+  #finish(reply: Reply): void {
+    if (this.isFinished) return;
+    if (this.isQueued) this.trace?.reached("waited", { group: this.group });
+    this.#state = this.#pop !== null && Array.isArray(reply) ? SETTLED : ANSWERED;
+    this.session.requests.delete(this);
+    this.#host.table.removeWait(this);
+    this.replyToClient(reply);
   }
 
-  get takes(): boolean {
-    return this.element !== null;
+  get #isAnswered(): boolean {
+    return this.#state.kind === "reclaiming" || this.isFinished;
   }
 
-  get hasClient(): boolean {
-    return this.#sink !== null;
+  /** What this node knows about the request in its group. Null once the request is finished. */
+  get #progress(): Waiting | null {
+    const state = this.#state;
+    if (state.kind === "answered" || state.kind === "settled") return null;
+    return state.kind === "cancelling" || state.kind === "reclaiming" ? state.progress : state;
   }
 
-  get isAbandoned(): boolean {
-    return this.#sink === null || this.#sink.context?.isAbandoned === true;
+  #setProgress(progress: Waiting): void {
+    const state = this.#state;
+    if ("progress" in state) this.#state = { ...state, progress };
+    else if (!this.isFinished) this.#state = progress;
+  }
+
+  #markQueued(): void {
+    const progress = this.#progress;
+    if (progress?.kind === "uncertain") {
+      this.#setProgress({ kind: "queued", grant: null, error: progress.error });
+    } else if (progress?.kind !== "queued") this.#setProgress(QUEUED);
   }
 }

@@ -7,8 +7,6 @@
  *     time    ──▶ tick ─▶ LockRequestTable · LockCleanups · LostNodes · Deadlocks
  */
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
-import { LOCK_WATCHERS_MAX } from "../base/limits.ts";
-import type { ErrorReply } from "../base/reply.ts";
 import type { LockStatistics } from "../commands/statistics.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { LockOutcome } from "../machine/locks/lock-event.ts";
@@ -16,13 +14,14 @@ import { ticketId } from "../machine/locks/ticket-id.ts";
 import type { WaitAnswerMessage } from "../wire/peer-messages.ts";
 import type { LockContext } from "./lock-context.ts";
 import { Deadlocks } from "../cluster/deadlocks.ts";
-import * as errors from "../group/error-replies.ts";
 import type { GroupReplica } from "../replica/group-replica.ts";
 import { LockChanges } from "./lock-changes.ts";
 import { LockCleanups } from "./lock-cleanups.ts";
 import { LockFeed } from "./lock-feed.ts";
-import { grantAfter, LockRequestTable } from "./lock-request-table.ts";
-import type { LockSession } from "./lock-session.ts";
+import { grantAfter } from "./lock-replies.ts";
+import { LockRequestTracker } from "./lock-request-tracker.ts";
+import type { LockRequest } from "./lock-request.ts";
+import { BlockedTable } from "./blocked-table.ts";
 import { Watchers } from "./lock-watchers.ts";
 import { LockSessions } from "./connection-sessions.ts";
 import { LostNodes } from "../cluster/lost-nodes.ts";
@@ -43,8 +42,9 @@ export interface TicketName {
 export class LockService {
   readonly feed: LockFeed;
   readonly sessions: LockSessions;
-  readonly requests: LockRequestTable;
-  readonly #context: LockContext;
+  readonly blocked: BlockedTable<LockRequest>;
+  readonly requests: LockRequestTracker;
+  readonly context: LockContext;
   readonly #cleanups: LockCleanups;
   readonly #lostNodes: LostNodes;
   readonly #staleness: StalenessGuard;
@@ -52,21 +52,21 @@ export class LockService {
   readonly #changes = new Map<GroupId, LockChanges>();
   /** Those who wait for news of a ticket, by its id. */
   readonly #tickets = new Watchers<number>();
-  /** Those who wait for news of any kind. */
-  readonly #onStop = new Set<(told: ErrorReply) => void>();
-  #stopping: {
-    readonly done: () => void;
-    readonly endsTick: number;
-    readonly sessions: readonly LockSession[];
-  } | null = null;
+  #stopping: { readonly done: () => void; readonly endsTick: number } | null = null;
 
   constructor(context: LockContext) {
-    this.#context = context;
+    this.context = context;
     this.#cleanups = new LockCleanups(context, () => this.#stopped());
     this.sessions = new LockSessions(context, this.#cleanups);
-    this.requests = new LockRequestTable(context, this.#cleanups, this.sessions);
+    this.blocked = new BlockedTable(context.options.scheduler);
+    this.requests = new LockRequestTracker({
+      context,
+      table: this.blocked,
+      cleanups: this.#cleanups,
+      sessions: this.sessions,
+    });
     this.#staleness = new StalenessGuard(context, (group, sinceMs) => {
-      this.requests.heardLate(group, sinceMs);
+      this.requests.noteDelay(group, sinceMs);
     });
     this.#lostNodes = new LostNodes(context, this.#cleanups);
     this.#deadlocks = new Deadlocks(context);
@@ -75,12 +75,10 @@ export class LockService {
 
   get statistics(): LockStatistics {
     let waiters = 0;
-    for (const { machine } of this.#context.groups) waiters += machine.waiterCount;
-    let watchers = this.#tickets.size;
-    for (const changes of this.#changes.values()) watchers += changes.watcherCount;
+    for (const { machine } of this.context.groups) waiters += machine.waiterCount;
     return {
-      requests: this.requests.size,
-      watchers,
+      requests: this.blocked.waits.size,
+      watchers: this.blocked.pollCount,
       sessions: this.sessions.size,
       cleanups: this.#cleanups.size,
       waiters,
@@ -90,18 +88,13 @@ export class LockService {
 
   // ── clients ─────────────────────────────────────────────────────────────────────────────────────
 
-  /** True when one more may wait for news. */
-  get mayWatch(): boolean {
-    return this.statistics.watchers < LOCK_WATCHERS_MAX;
-  }
-
   /** Calls `listener` after each entry applied here that changes the lock; the answer ends that. */
   watch(
     group: GroupId,
     lock: { readonly db: number; readonly key: string },
     listener: () => void,
   ): () => void {
-    return this.#changesOf(group).watch(this.#context.group(group).machine, lock, listener);
+    return this.#changesOf(group).watch(this.context.group(group).machine, lock, listener);
   }
 
   /** True when the lock has changed after `version`, as far as is applied here; true if nobody can tell. */
@@ -115,20 +108,12 @@ export class LockService {
 
   /** How far this node has applied the group's log, as a version of LOCK.WATCH. */
   appliedVersion(group: GroupId): number {
-    return this.#context.group(group).machine.lockVersion;
+    return this.context.group(group).machine.lockVersion;
   }
 
   /** Calls `listener` when the ticket is granted or ends; the answer ends that. */
   watchTicket({ group, ticket }: TicketName, listener: () => void): () => void {
     return this.#tickets.add(ticketId(group, ticket), listener);
-  }
-
-  /** Calls `listener` with what its client is told when this node stops; the answer ends that. */
-  whenStopping(listener: (told: ErrorReply) => void): () => void {
-    this.#onStop.add(listener);
-    return () => {
-      this.#onStop.delete(listener);
-    };
   }
 
   // ── groups ──────────────────────────────────────────────────────────────────────────────────────
@@ -142,14 +127,15 @@ export class LockService {
     const { ageMs } = group;
     for (const outcome of outcomes) {
       if (outcome.ticket !== 0) this.#tickets.call(ticketId(group.id, outcome.ticket));
-      else if (group.machine.level < FEATURES.leaderAnswers) this.requests.found(group.id, outcome);
+      else if (group.machine.level < FEATURES.leaderAnswers)
+        this.requests.foundInLog(group.id, outcome);
       else if (group.isLeader) this.#answer(group.id, outcome, ageMs);
     }
   }
 
   /** The leader tells the client's node what a wait has come to. */
   #answer(group: GroupId, outcome: LockOutcome, ageMs: Millis | null): void {
-    const { self, outbound } = this.#context;
+    const { self, outbound } = this.context;
     const { node, boot, request, elsewhere, endsMs } = outcome;
     const reply = ageMs === null ? null : grantAfter(outcome.reply, ageMs);
     const message: WaitAnswerMessage = {
@@ -168,14 +154,14 @@ export class LockService {
 
   /** Another node leads a group, or the link to the one that does is new: its answers may have got lost. */
   askAgain(): void {
-    this.requests.askAboutAll();
+    this.requests.lookUpAll();
   }
 
   /** A snapshot has taken the place of the group's state. */
   installed(group: GroupReplica): void {
     this.feed.installed(group.machine);
     this.#changes.get(group.id)?.installed(group.machine);
-    this.requests.installed(group.id);
+    this.requests.skippedLog(group.id);
     // Tickets of any group may have been there.
     for (const name of this.#tickets.names()) this.#tickets.call(name);
   }
@@ -194,15 +180,16 @@ export class LockService {
   // ── time ────────────────────────────────────────────────────────────────────────────────────────
 
   tick(): void {
-    const { tick, timings } = this.#context;
+    const { tick, timings } = this.context;
     this.#staleness.tick();
+    this.blocked.expireWaits(tick);
     this.requests.tick();
     this.#cleanups.tick();
     this.#deadlocks.tick();
     const lookTicks = Math.max(1, Math.floor(timings.sessionTimeoutMs / 8 / timings.tickMs));
     if (tick % lookTicks === 0) {
       this.#lostNodes.run();
-      for (const { id, machine } of this.#context.groups) {
+      for (const { id, machine } of this.context.groups) {
         if (machine.ownership.hasMoved) this.sessions.findMoved(id, machine.sessionViews());
         this.#changes.get(id)?.tick(machine, tick, WATCH_PATIENCE_MS / timings.tickMs);
       }
@@ -215,12 +202,11 @@ export class LockService {
    * replica still takes writes then.
    */
   stop(done: () => void): void {
-    const { tick, timings } = this.#context;
-    const sessions = this.sessions.all();
-    for (const listener of [...this.#onStop]) listener(errors.WAIT_STOPPED);
-    for (const session of sessions) this.sessions.stop(session, errors.WAIT_STOPPED);
+    const { tick, timings } = this.context;
+    this.blocked.stop();
+    this.sessions.endAll();
     // Only now: between two sessions nothing may be owed, either.
-    this.#stopping = { done, sessions, endsTick: tick + Math.ceil(STOP_MS / timings.tickMs) };
+    this.#stopping = { done, endsTick: tick + Math.ceil(STOP_MS / timings.tickMs) };
     if (this.#cleanups.size === 0) this.#stopped();
   }
 
@@ -228,9 +214,7 @@ export class LockService {
     const stopping = this.#stopping;
     if (stopping === null) return;
     this.#stopping = null;
-    for (const { requests } of stopping.sessions) {
-      for (const request of [...requests]) if (request.waits) request.hand(errors.WAIT_STOPPED);
-    }
+    this.blocked.dismissWaits();
     stopping.done();
   }
 

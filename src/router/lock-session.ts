@@ -1,78 +1,69 @@
-/** One client's connection, as the groups of its locks see it; several may share a session. */
+/** The lock session of one connection. `connection-sessions.ts` describes the life cycle of sessions. */
 import type { GroupId } from "../base/ids.ts";
-import type { Reply } from "../base/reply.ts";
 
-/** A session's request that has no answer yet. */
-export interface SessionRequest {
-  /** True when the answer may take long. */
-  readonly waits: boolean;
-  /** Nobody waits for it any more: it ends, and what it got is given back. */
+/** A request of the session that has not been answered yet. */
+interface SessionRequest {
+  /** The connection has closed for good: the request is withdrawn, along with any grant. */
   abandon(): void;
-  /** Its client may come back: the end of the session decides. */
+  /** The connection has closed, but the client may resume the session. */
   gone(): void;
-  /** Its client is told `reply`, and may go on with the request at another node. */
-  hand(reply: Reply): void;
-  /** Ends the wait with `reply`. */
-  interrupt(reply: Reply): void;
 }
 
-/** In whose name a connection asks for locks. */
 export class LockSession {
   /** 32 hexadecimal digits. */
   readonly id: string;
-  /** Of the client, for those who look. */
+  /** The client's address, as shown by LOCK.INFO. */
   readonly address: string;
-  /** Its id was told to the client, who may come back with it. */
+  /** True once the client knows the id, and so can resume the session. */
   resumable = false;
   /** True while LOCK.SESSION RESUME has no definite result: a retry must ask the groups again. */
   isResuming = false;
-  /** The connection has ended. */
+  /** True once the connection no longer uses the session. */
   closed = false;
-  /** Groups in which something may belong to the session beside what waits. */
+  /** The groups that must be notified when the session ends, because it may own locks, tickets or queue positions there. */
   readonly touched: Set<GroupId>;
-  /** Its requests that have no answer yet. */
   readonly requests = new Set<SessionRequest>();
 
-  /** By group: what was asked there and has no answer yet, and what has to come after that. */
-  readonly #open: Map<GroupId, { count: number; readonly behind: (() => void)[] }>;
+  /** For each group, the number of operations in flight and the tasks that wait for their replies. */
+  readonly #inFlight: Map<GroupId, { count: number; readonly behind: (() => void)[] }>;
 
-  /** `other` is a connection of this node with the same session: what ends that comes behind both. */
+  /** `other` is the same session on another connection to this node. The session's end waits for the operations of both. */
   constructor(id: string, address: string, other: LockSession | null = null) {
     this.id = id;
     this.address = address;
     this.touched = other?.touched ?? new Set();
-    this.#open = other === null ? new Map() : other.#open;
+    this.#inFlight = other === null ? new Map() : other.#inFlight;
   }
 
-  /** Its id is told to the client: from now on what is on its way may leave something behind, too. */
+  /** Makes the session resumable. From now on, operations that are already in flight may leave state behind as well. */
   keep(): void {
     this.resumable = true;
-    for (const group of this.#open.keys()) this.touched.add(group);
+    for (const group of this.#inFlight.keys()) this.touched.add(group);
   }
 
-  /** An operation is on its way to the group. */
+  /** Records that an operation was sent to the group. Each call must be matched by a call to {@link replied}. */
   asked(group: GroupId): void {
-    const open = this.#open.get(group);
-    if (open === undefined) this.#open.set(group, { count: 1, behind: [] });
+    const open = this.#inFlight.get(group);
+    if (open === undefined) this.#inFlight.set(group, { count: 1, behind: [] });
     else open.count += 1;
   }
 
-  /** The group has answered an operation, or nobody waits for that any more: it comes no more. */
+  /** Records that an operation has its final reply and will not be resent. */
   replied(group: GroupId): void {
-    const open = this.#open.get(group);
+    const open = this.#inFlight.get(group);
     if (open === undefined) return;
     open.count -= 1;
     if (open.count > 0) return;
-    this.#open.delete(group);
+    this.#inFlight.delete(group);
     for (const task of open.behind) task();
   }
 
   /**
-   * Does what must not overtake the operations that are on their way to the group, at once where there
-   * are none. What is lost on the way is sent again, and may come behind what was sent after it.
+   * Runs `task` once the session has no operation in flight to the group, which may be at once. Sending in order is not
+   * enough, because an operation that is lost and resent arrives after later ones.
    */
   behind(group: GroupId, task: () => void): void {
-    const open = this.#open.get(group);
+    const open = this.#inFlight.get(group);
     if (open === undefined) task();
     else open.behind.push(task);
   }

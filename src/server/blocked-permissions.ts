@@ -3,8 +3,8 @@ import { present } from "../base/assert.ts";
 import { ticketCheck } from "../commands/lock-ticket.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { denialOf, lookup } from "../commands/table.ts";
+import { TicketWait } from "../router/ticket-wait.ts";
 import type { Connection } from "./connection.ts";
-import { TicketWait } from "./lock-ticket.ts";
 
 /** Ends the wait with NOPERM if the user may no longer send `args`, the command that the connection is blocked in. */
 export function recheckBlockedCommand(

@@ -12,7 +12,7 @@ import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { LockEvent } from "../machine/locks/lock-event.ts";
 import type { Operation } from "../machine/operation.ts";
-import type { LockRequestOperation } from "../router/lock-request.ts";
+import type { LockRequestOperation } from "../router/lock-replies.ts";
 import type { LockEventSource } from "./lock-channels.ts";
 
 const LOOK_MS: Millis = 1_000;

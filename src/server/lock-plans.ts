@@ -7,40 +7,35 @@
  */
 import { unreachable } from "../base/assert.ts";
 import type { GroupId } from "../base/ids.ts";
-import type { Scheduler } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
 import type { LockPlan } from "../commands/plan.ts";
 import type { LockPort } from "../commands/server-port.ts";
 import { elementOperation } from "../machine/locks/elements.ts";
 import { ticketId } from "../machine/locks/ticket-id.ts";
 import { aboutTicket } from "../router/lane.ts";
-import { isWait } from "../router/lock-request.ts";
+import { isWait } from "../router/lock-replies.ts";
 import type { LockSession } from "../router/lock-session.ts";
+import { LockWatch } from "../router/lock-watch.ts";
+import { TicketWait } from "../router/ticket-wait.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Connection } from "./connection.ts";
 import * as errors from "./error-replies.ts";
 import type { LockConnection } from "./lock-connection.ts";
 import type { LockLog } from "./lock-log.ts";
 import { LockPushes } from "./lock-pushes.ts";
-import { TicketWait } from "./lock-ticket.ts";
-import type { LockWaitParts } from "./lock-watch.ts";
-import { LockWatch } from "./lock-watch.ts";
 
 export class LockPlans {
   readonly #replica: Replica;
-  readonly #parts: LockWaitParts;
   readonly #pushes: LockPushes;
   readonly #log: LockLog | null;
 
   constructor(options: {
     readonly replica: Replica;
-    readonly scheduler: Scheduler;
     /** Told of waits and holds. @default null */
     readonly log?: LockLog | null;
   }) {
     this.#log = options.log ?? null;
     this.#replica = options.replica;
-    this.#parts = options;
     this.#pushes = new LockPushes(options.replica.locks.feed);
   }
 
@@ -51,11 +46,11 @@ export class LockPlans {
         this.#ask(plan, args, connection);
         return;
       case "lock-watch":
-        if (!this.#replica.locks.mayWatch) {
+        if (!this.#replica.locks.blocked.acceptsPoll) {
           connection.reply(errors.TOO_MANY_WATCHERS, args);
           return;
         }
-        connection.blockedBy(new LockWatch(this.#parts, plan, connection.block(undefined)));
+        connection.blockedBy(new LockWatch(this.#replica.locks, plan, connection.block(undefined)));
         return;
       case "lock-ticket":
         this.#ticket(plan, args, connection);
@@ -135,13 +130,12 @@ export class LockPlans {
       else locks.requests.claim(this.#sessionOf(connection), { group, ticket }, sink);
       return;
     }
-    if (refusal !== null || !locks.mayWatch) {
+    if (refusal !== null || !locks.blocked.acceptsPoll) {
       connection.reply(refusal ?? errors.TOO_MANY_WATCHERS, args);
       return;
     }
     const session = this.#sessionOf(connection);
-    const parts = { replica: this.#replica, scheduler: this.#parts.scheduler, session };
-    connection.blockedBy(new TicketWait(parts, plan, connection.block(undefined)));
+    connection.blockedBy(new TicketWait(locks, session, plan, connection.block(undefined)));
   }
 
   #session(resume: string | null, args: readonly string[], connection: LockConnection): void {

@@ -43,11 +43,8 @@ function halfLost(world: ClusterWorld): string {
 }
 
 /** A connection to the node. The function sends LOCK.SESSION over it, with RESUME unless the id is null. */
-function sessionCommands(
-  world: ClusterWorld,
-  { replica }: TestNode,
-): (id: string | null) => Answer {
-  const plans = new LockPlans({ replica, scheduler: world.scheduler });
+function sessionCommands({ replica }: TestNode): (id: string | null) => Answer {
+  const plans = new LockPlans({ replica });
   let answer = new Answer();
   const connection: LockConnection = {
     session: { address: "client", name: "", blocked: false, protocol: 2, lockSession: null },
@@ -72,7 +69,7 @@ suite("replica/connection-sessions", (test) => {
     const world = ClusterWorld.ready();
     const client = bound(world, world.node(1), "0k");
     const id = client.id();
-    const session = sessionCommands(world, world.node(3));
+    const session = sessionCommands(world.node(3));
     client.close();
     world.cut(3);
     assert.match(textOf(world.answered(session(id))), /^(?:CLUSTERDOWN|UNKNOWN) /);
@@ -85,7 +82,7 @@ suite("replica/connection-sessions", (test) => {
   test("after a partial loss the connection has a new session", () => {
     const world = ClusterWorld.ready();
     const id = halfLost(world);
-    const session = sessionCommands(world, world.node(2));
+    const session = sessionCommands(world.node(2));
 
     assert.is(world.answered(session(id)), null);
 

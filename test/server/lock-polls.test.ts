@@ -3,8 +3,8 @@ import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { LockWatch } from "../../src/server/lock-watch.ts";
-import { TicketWait } from "../../src/server/lock-ticket.ts";
+import { LockWatch } from "../../src/router/lock-watch.ts";
+import { TicketWait } from "../../src/router/ticket-wait.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
 import { acquire, holderOf, LockClient, release } from "../replica/lock-world.ts";
@@ -27,31 +27,30 @@ function staged(): { world: ClusterWorld; node: TestNode; client: LockClient; ti
 class Poll extends Answer {
   readonly wait: TicketWait;
 
-  constructor(world: ClusterWorld, client: LockClient, ticket: number, waitMs: number) {
+  constructor(client: LockClient, ticket: number, waitMs: number) {
     super();
     const { session, node } = client;
     const { replica } = node;
     const operation = { kind: "lock-ticket", ticket } as const;
     const plan = { kind: "lock-ticket", group: 0, operation, waitMs } as const;
-    this.wait = new TicketWait({ replica, scheduler: world.scheduler, session }, plan, this);
+    this.wait = new TicketWait(replica.locks, session, plan, this);
   }
 }
 
 function pollLock(
-  world: ClusterWorld,
   node: TestNode,
   { version, waitMs }: { version: number; waitMs: number },
 ): Answer {
   const answer = new Answer();
   const plan = { kind: "lock-watch", operation: STATE, version, waitMs } as const;
   const { replica } = node;
-  new LockWatch({ replica, scheduler: world.scheduler }, plan, answer);
+  new LockWatch(replica.locks, plan, answer);
   return answer;
 }
 
 /** The version that LOCK.WATCH answers at once. */
 function versionOf(world: ClusterWorld, node: TestNode): number {
-  const reply = world.answered(pollLock(world, node, { version: 0, waitMs: 0 }));
+  const reply = world.answered(pollLock(node, { version: 0, waitMs: 0 }));
   assert.ok(Array.isArray(reply));
   return Number(reply[0]);
 }
@@ -71,7 +70,7 @@ suite("server/lock-polls", (test) => {
   test("a ticket that waits still when its time is over is answered as it is then", () => {
     const { world, client, ticket } = staged();
     const late = Number(world.answered(client.ask(acquire("0j", "late", { async: true }))));
-    const answer = new Poll(world, client, late, 2_000);
+    const answer = new Poll(client, late, 2_000);
     world.pass(1_000);
     world.answered(client.node.write(0, { kind: "lock-cancel", ticket }));
 
@@ -85,7 +84,7 @@ suite("server/lock-polls", (test) => {
   test("what is claimed for a connection that is gone is given back, after the session's grace", () => {
     const { world, node, client, ticket } = staged();
     const gone = new LockClient(node);
-    const poll = new Poll(world, gone, ticket, 60_000);
+    const poll = new Poll(gone, ticket, 60_000);
     world.pass(100);
     // Its node learns of the grant and claims it; the connection closes before the answer is there.
     client.release("0j", "holder");
@@ -102,7 +101,7 @@ suite("server/lock-polls", (test) => {
   test("a client that is back in time with its ticket keeps what was claimed for it", () => {
     const { world, node, client, ticket } = staged();
     const gone = new LockClient(node);
-    const poll = new Poll(world, gone, ticket, 60_000);
+    const poll = new Poll(gone, ticket, 60_000);
     world.pass(100);
     client.release("0j", "holder");
     world.until("it claims", () => gone.session.requests.size > 0);
@@ -110,7 +109,7 @@ suite("server/lock-polls", (test) => {
     gone.close();
     world.pass(100);
 
-    const back = new Poll(world, new LockClient(node), ticket, 1);
+    const back = new Poll(new LockClient(node), ticket, 1);
     assert.is(field(world.answered(back), "state"), "claimed");
     world.pass(5_000);
 
@@ -119,7 +118,7 @@ suite("server/lock-polls", (test) => {
 
   test("whoever polls a ticket and is cut off from the others is told so when its time is over", () => {
     const { world, node, client, ticket } = staged();
-    const answer = new Poll(world, client, ticket, 2_000);
+    const answer = new Poll(client, ticket, 2_000);
     world.pass(500);
     world.cut(node.id);
 
@@ -131,10 +130,10 @@ suite("server/lock-polls", (test) => {
   test("a watch says that nothing is new only where all that was acknowledged is known", () => {
     const { world, node } = staged();
     const version = versionOf(world, node);
-    const quiet = pollLock(world, node, { version, waitMs: 1_000 });
+    const quiet = pollLock(node, { version, waitMs: 1_000 });
     assert.is(world.answered(quiet), null);
 
-    const answer = pollLock(world, node, { version, waitMs: 2_000 });
+    const answer = pollLock(node, { version, waitMs: 2_000 });
     world.pass(500);
     world.cut(node.id);
     world.until("another leads", () => world.ledByAnother(0, node));
@@ -149,8 +148,8 @@ suite("server/lock-polls", (test) => {
       const { world, node, client, ticket } = staged();
       const version = versionOf(world, node);
       world.cut(node.id);
-      const watch = pollLock(world, node, { version, waitMs });
-      const poll = new Poll(world, client, ticket, waitMs);
+      const watch = pollLock(node, { version, waitMs });
+      const poll = new Poll(client, ticket, waitMs);
 
       world.pass(4_900);
       assert.equal([...watch.replies, ...poll.replies], []);
@@ -168,10 +167,10 @@ suite("server/lock-polls", (test) => {
   test("a node that stops tells those who poll to ask another, and of a grant that they claim", () => {
     const { world, node, client, ticket } = staged();
     const late = Number(world.answered(client.ask(acquire("0j", "late", { async: true }))));
-    const watch = pollLock(world, node, { version: 1_000_000, waitMs: 60_000 });
-    const poll = new Poll(world, new LockClient(node), late, 60_000);
+    const watch = pollLock(node, { version: 1_000_000, waitMs: 60_000 });
+    const poll = new Poll(new LockClient(node), late, 60_000);
     const claimer = new LockClient(node);
-    const claim = new Poll(world, claimer, ticket, 60_000);
+    const claim = new Poll(claimer, ticket, 60_000);
     world.pass(100);
     client.release("0j", "holder");
     world.until("it claims", () => claimer.session.requests.size > 0);
@@ -191,7 +190,7 @@ suite("server/lock-polls", (test) => {
     world.answered(leader.write(0, { kind: "lock-cancel", ticket }));
     world.pass(100);
     const version = versionOf(world, node);
-    const answer = pollLock(world, node, { version, waitMs: 1_000 });
+    const answer = pollLock(node, { version, waitMs: 1_000 });
     world.pass(996);
     // Acknowledged by the others, and here with the next word of the leader.
     assert.is(world.answered(leader.write(0, release("0j", "holder")), 4), 1);
@@ -207,7 +206,7 @@ suite("server/lock-polls", (test) => {
   test("other locks of the group wake no watch whose time is over", () => {
     const { world, node, client } = staged();
     const version = versionOf(world, node);
-    const answer = pollLock(world, node, { version, waitMs: 1_000 });
+    const answer = pollLock(node, { version, waitMs: 1_000 });
     for (let round = 0; round < 60; round += 1) {
       client.node.write(0, acquire(`0other${round}`, "x"));
       world.pass(20);

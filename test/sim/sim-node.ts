@@ -202,7 +202,7 @@ export class SimNode {
         },
         compiles: (sha, body) => nativeScripts.compile(sha, body, FEATURE_LEVEL) === null,
       });
-      const plans = new LockPlans({ replica, scheduler });
+      const plans = new LockPlans({ replica });
       for (const group of recoverGroups({ ...this.#groupOptions(), recovery })) {
         replica.addGroup(this.#observed(group));
       }

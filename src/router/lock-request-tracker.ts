@@ -1,0 +1,316 @@
+/**
+ * Sends the lock requests of this node's clients, and finds out how the queued ones end.
+ *
+ * The leader that applies the deciding entry notifies this node. A notification can be lost, so this node also looks
+ * its waits up by their numbers: in the next tick after a leader change or a reconnect, and otherwise periodically.
+ *
+ * After a pause of this process or of the network, old notifications arrive as if they were new, although the lease
+ * that they grant may have expired. A grant that may be late is therefore confirmed by a lookup as well.
+ */
+import { groupBy } from "../base/group-by.ts";
+import type { GroupId, Millis, NodeId } from "../base/ids.ts";
+import { keySlot } from "../base/key-slots.ts";
+import { LOCK_REQUESTS_ASKED_MAX, LOCK_REQUESTS_CONNECTION_MAX } from "../base/limits.ts";
+import { isError } from "../base/reply.ts";
+import * as errors from "../group/error-replies.ts";
+import { FEATURES } from "../machine/feature-level.ts";
+import { elementOperation } from "../machine/locks/elements.ts";
+import type { RequestState } from "../machine/locks/find-request.ts";
+import { lookUpOperation, requestStates } from "../machine/locks/find-request.ts";
+import type { LockOutcome } from "../machine/locks/lock-event.ts";
+import type { Asker } from "../machine/locks/lock-operation.ts";
+import { acquireAllOperation, acquireOperation } from "../machine/locks/lock-operation.ts";
+import { ticketId } from "../machine/locks/ticket-id.ts";
+import type { Operation } from "../machine/operation.ts";
+import type { WaitAnswerMessage } from "../wire/peer-messages.ts";
+import type { BlockedTable } from "./blocked-table.ts";
+import type { LockSessions } from "./connection-sessions.ts";
+import type { RoutedSink } from "./lane.ts";
+import type { LockCleanups } from "./lock-cleanups.ts";
+import type { LockContext } from "./lock-context.ts";
+import type { LockRequestOperation } from "./lock-replies.ts";
+import { isWait } from "./lock-replies.ts";
+import type { RequestHost } from "./lock-request.ts";
+import { LockRequest } from "./lock-request.ts";
+import type { LockSession } from "./lock-session.ts";
+import { NO_GROUP } from "./routes.ts";
+
+/** A period in which messages from a group's leader may have been delayed. */
+interface Delay {
+  /** The earliest boot time at which a delayed message can have been sent. */
+  readonly sinceMs: Millis;
+  /** The number of the last request before the delay was noticed. Replies to later requests are not affected. */
+  readonly lastNumber: number;
+  readonly noticedTick: number;
+}
+
+export class LockRequestTracker implements RequestHost {
+  readonly context: LockContext;
+  /** The tracker keeps the waits in the order of their last lookup, oldest first. */
+  readonly table: BlockedTable<LockRequest>;
+  readonly cleanups: LockCleanups;
+  readonly sessions: LockSessions;
+  readonly #delays = new Map<GroupId, Delay>();
+  #lastNumber = 0;
+  /** Notifications up to this tick may have been lost. */
+  #lostTick = -1;
+
+  constructor(parts: Pick<RequestHost, "context" | "table" | "cleanups" | "sessions">) {
+    this.context = parts.context;
+    this.table = parts.table;
+    this.cleanups = parts.cleanups;
+    this.sessions = parts.sessions;
+  }
+
+  /**
+   * Requests locks or an element for a session, and fills in the operation's `Asker` fields. `group` is the current
+   * route of the keys. Returns null if a limit rejects the request, in which case `sink` has received the error.
+   */
+  ask(
+    session: LockSession,
+    { group, operation }: { readonly group: GroupId; readonly operation: LockRequestOperation },
+    sink: RoutedSink,
+  ): LockRequest | null {
+    const isFull = !this.table.acceptsWait || this.cleanups.full;
+    if (isWait(operation) && (isFull || session.requests.size >= LOCK_REQUESTS_CONNECTION_MAX)) {
+      sink.resolve(errors.TOO_MANY_LOCK_REQUESTS);
+      return null;
+    }
+    const request = this.#create(session, group === NO_GROUP ? 0 : group, operation, sink);
+    if (request.waits) this.table.addWait(request, true);
+    if (leavesSessionState(operation, session.resumable)) session.touched.add(request.group);
+    const command = withAsker(operation, this.#askerOf(request));
+    this.context.routing.router.send(group, command, "write", request);
+    return request;
+  }
+
+  /**
+   * Reads a ticket and claims its grant for a session. If the client does not receive the reply, the grant is released
+   * after the session's grace period, unless the client has claimed it again by then.
+   */
+  claim(
+    session: LockSession,
+    { group: issuer, ticket }: { readonly group: GroupId; readonly ticket: number },
+    sink: RoutedSink,
+  ): LockRequest {
+    const { routes, routing } = this.context;
+    const group = routes.knows(issuer) ? issuer : 0;
+    const request = this.#create(session, group, ticketId(issuer, ticket), sink);
+    const claimer = this.#askerOf(request);
+    routing.router.send(issuer, { kind: "lock-ticket", ticket, claimer }, "write", request);
+    return request;
+  }
+
+  #create(
+    session: LockSession,
+    group: GroupId,
+    subject: LockRequestOperation | number,
+    sink: RoutedSink,
+  ): LockRequest {
+    this.#lastNumber += 1;
+    const number = this.#lastNumber;
+    const request = new LockRequest(this, { number, group, session }, subject, sink);
+    session.requests.add(request);
+    session.asked(group);
+    return request;
+  }
+
+  #askerOf({ session, number }: LockRequest): Asker {
+    const { self, boot } = this.context;
+    return { session: session.id, node: self, boot, request: number, address: session.address };
+  }
+
+  // ── notifications ───────────────────────────────────────────────────────────────────────────────
+
+  /** Handles a leader's notification that a wait has ended. */
+  told(from: NodeId, end: WaitAnswerMessage): void {
+    const request = this.#find(end.group, end);
+    if (request === null) return;
+    const { reply } = end;
+    const sinceMs = this.lateSinceMs(request);
+    const isFromLeader = from === this.context.group(end.group).summary.leader && end.isCurrent;
+    if (!request.isGrant(reply) || (isFromLeader && sinceMs === null)) request.ended(end);
+    else request.confirmGrant(isFromLeader && sinceMs !== null ? { reply, sinceMs } : null);
+  }
+
+  /** Below the level `leaderAnswers` there are no notifications: each node finds the end of a wait in its own log. */
+  foundInLog(group: GroupId, end: LockOutcome): void {
+    const request = end.node === this.context.self ? this.#find(group, end) : null;
+    if (request === null) return;
+    const isLateGrant = request.isGrant(end.reply) && this.#delays.has(group);
+    if (isLateGrant) request.withdraw(errors.WAIT_DOUBTFUL);
+    else request.ended(end);
+  }
+
+  /** This node has installed a snapshot of the group. If it reads its own log, it has skipped the ends of some waits. */
+  skippedLog(group: GroupId): void {
+    if (!this.#readsOwnLog(group)) return;
+    for (const request of [...this.table.waits.values()]) {
+      if (request.group === group && request.isQueued) request.lost();
+    }
+  }
+
+  /** Returns the wait that a group reports on, and records that this group had its keys last. */
+  #find(group: GroupId, end: LockOutcome | WaitAnswerMessage): LockRequest | null {
+    // Request numbers start again with each boot.
+    if (end.boot !== this.context.boot) return null;
+    const request = this.table.waits.get(end.request) ?? null;
+    if (request !== null) request.group = group;
+    return request;
+  }
+
+  /** Messages from the group's leader may have been delayed since `sinceMs`. The next successful lookup ends the doubt. */
+  noteDelay(group: GroupId, sinceMs: Millis): void {
+    // All waits count, because any of them may have moved to this group.
+    const numbers = [...this.table.waits.keys()];
+    if (numbers.length === 0) return;
+    const earlier = this.#delays.get(group);
+    const isOpen = earlier !== undefined && numbers.some((number) => number <= earlier.lastNumber);
+    this.#delays.set(group, {
+      sinceMs: isOpen ? Math.min(earlier.sinceMs, sinceMs) : sinceMs,
+      lastNumber: this.#lastNumber,
+      noticedTick: this.context.tick,
+    });
+    this.lookUpAll();
+  }
+
+  /** Returns the earliest time at which a delayed message about the request can have been sent, or null without a delay. */
+  lateSinceMs({ group, number }: LockRequest): Millis | null {
+    const delay = this.#delays.get(group);
+    return delay !== undefined && number <= delay.lastNumber ? delay.sinceMs : null;
+  }
+
+  // ── lookups ─────────────────────────────────────────────────────────────────────────────────────
+
+  /** Notifications may have been lost. All waits are looked up in batches, starting in the next tick. */
+  lookUpAll(): void {
+    this.#lostTick = this.context.tick;
+  }
+
+  /** Starts the lookups that are due. */
+  tick(): void {
+    const { tick, timings, requestTicks } = this.context;
+    for (const [group, { noticedTick }] of this.#delays) {
+      // No lookup can end a delay in such a group.
+      if (this.#readsOwnLog(group) && noticedTick + requestTicks <= tick)
+        this.#delays.delete(group);
+    }
+    const retryTicks = Math.ceil(timings.forwardRetryMs / timings.tickMs);
+    const dueTick = Math.max(this.#lostTick, tick - retryTicks);
+    const due: LockRequest[] = [];
+    for (const request of this.table.waits.values()) {
+      if (request.lookupTick > dueTick || due.length === LOCK_REQUESTS_ASKED_MAX) break;
+      due.push(request);
+    }
+    this.#lookUpByGroup(due);
+  }
+
+  #lookUpByGroup(all: readonly LockRequest[]): void {
+    for (const requests of groupBy(all, ({ group }) => group).values()) this.lookUp(requests);
+  }
+
+  /** Asks a group for the state of some waits, which must all be in that group. */
+  lookUp(requests: readonly LockRequest[]): void {
+    const group = requests[0]?.group;
+    if (group === undefined) return;
+    const { self: node, boot, tick } = this.context;
+    for (const request of requests) {
+      request.lookupTick = tick;
+      this.table.moveToEnd(request);
+    }
+    const names = requests.map(({ session, number, db, key }) => ({
+      session: session.id,
+      request: number,
+      slot: keySlot(db, key),
+    }));
+    const delayBefore = this.#delays.get(group);
+    const wereQueued = requests.map(({ isQueued }) => isQueued);
+    this.context.read(group, lookUpOperation({ node, boot }, names), {
+      resolve: (reply) => {
+        const delay = this.#delays.get(group);
+        const mayBeLate = delay !== undefined && delay !== delayBefore;
+        // A node that reads its own log ignores the result, which may be ahead of that log.
+        if (isError(reply) || mayBeLate || this.#readsOwnLog(group)) {
+          for (const request of requests) request.lookupFailed();
+          return;
+        }
+        this.#delays.delete(group);
+        this.#lookedUp({ group, requests, wereQueued }, requestStates(reply));
+      },
+    });
+  }
+
+  /** `states` may cover only the first requests, if the reply became too large. */
+  #lookedUp(
+    lookup: {
+      readonly group: GroupId;
+      readonly requests: readonly LockRequest[];
+      readonly wereQueued: readonly boolean[];
+    },
+    states: readonly RequestState[],
+  ): void {
+    const { group, requests, wereQueued } = lookup;
+    const moved: LockRequest[] = [];
+    for (const [index, state] of states.entries()) {
+      const request = requests[index];
+      // If another group has reported on the request in the meantime, that report is newer.
+      if (request?.group !== group || request.isFinished) continue;
+      // The lookup may have run before the command, whose reply then overtook it.
+      const isOutdated = state === "unknown" && request.isQueued && wereQueued[index] === false;
+      if (isOutdated) this.lookUpAll();
+      else if (state !== "moved") request.lookedUp(state);
+      else if (this.#followMove(request)) moved.push(request);
+    }
+    this.lookUp(requests.slice(states.length).filter((request) => request.group === group));
+    this.#lookUpByGroup(moved);
+  }
+
+  /** Points the request at the new owner of its key. Returns false if this node does not know the new owner yet. */
+  #followMove(request: LockRequest): boolean {
+    const group = this.context.routes.groupOf(request.db, request.key);
+    const isKnown = group !== NO_GROUP && group !== request.group;
+    if (isKnown) request.group = group;
+    else this.lookUpAll();
+    return isKnown;
+  }
+
+  /** The result of a pop stays in the group that served it, and its key may have moved through that group unnoticed. */
+  lookUpInAllGroups(request: LockRequest): void {
+    const { self: node, boot, routing } = this.context;
+    const name = { session: request.session.id, request: request.number };
+    routing.everyGroup.send(lookUpOperation({ node, boot }, [name]), {
+      resolve: (replies) => {
+        if (request.isFinished || replies.some(isError)) return;
+        const states = replies.flatMap(requestStates);
+        const group = states.findIndex((state) => state !== "unknown");
+        const state = states[group];
+        // A lookup without a hash slot never returns "moved".
+        if (state === undefined || state === "moved") {
+          request.elementLost();
+          return;
+        }
+        request.group = group;
+        request.lookedUp(state);
+      },
+    });
+  }
+
+  /** True if the group's level is too old for notifications: see {@link foundInLog}. */
+  #readsOwnLog(group: GroupId): boolean {
+    return this.context.group(group).summary.level < FEATURES.leaderAnswers;
+  }
+}
+
+function withAsker(operation: LockRequestOperation, asker: Asker): Operation {
+  if (operation.kind === "element") return elementOperation(operation, asker);
+  return operation.kind === "lock-acquire"
+    ? acquireOperation(operation, operation, asker)
+    : acquireAllOperation(operation, operation, asker);
+}
+
+/** True if the operation can leave state in the group that has to be removed when the session ends. */
+function leavesSessionState(operation: LockRequestOperation, isResumable: boolean): boolean {
+  if (operation.kind === "element") return false;
+  if (operation.bind || (isResumable && operation.waitMs > 0)) return true;
+  return operation.kind === "lock-acquire" && operation.async;
+}
