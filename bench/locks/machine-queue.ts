@@ -161,7 +161,6 @@ export class MachineQueue {
       };
       const startedMs = performance.now();
       const replies = this.#machine.apply(entry, this.#machine.appliedSlot + 1);
-      this.#machine.takeOutcomes();
       took += performance.now() - startedMs;
       if (replies.some((reply) => reply === 0 || reply === null)) {
         throw new Error(`an operation did nothing: ${some[0]?.kind ?? ""}`);

@@ -5,13 +5,15 @@
  */
 import type { ServerPort } from "../../src/commands/server-port.ts";
 import { Metrics, type CommandListener } from "../../src/http/metrics.ts";
-import type { LockEvent } from "../../src/machine/locks/lock-event.ts";
+import { Subscriptions } from "../../src/group/subscriptions.ts";
+import type { LockEvent } from "../../src/machine/events.ts";
+import { lockEvent } from "../../test/support/events.ts";
 import { measureCases } from "../measure.ts";
 
 const BATCH = 50;
 
 let command: CommandListener = () => undefined;
-let happened: (event: LockEvent) => void = () => undefined;
+const table = new Subscriptions();
 
 const metrics = new Metrics({
   // Only figures that are read at a request come from it, and the time.
@@ -28,18 +30,14 @@ const metrics = new Metrics({
     command = listener;
     return () => undefined;
   },
-  onLockEvent: (listener) => {
-    happened = listener;
-    return () => undefined;
-  },
+  events: table,
 });
 // The listeners come with the first request, whatever becomes of that.
 await metrics.text().catch(() => undefined);
 
-const events = Array.from({ length: BATCH }, (_, index): LockEvent => {
-  const about = { slot: 1, token: "1", position: 0, session: "", reason: "" } as const;
-  return { ...about, kind: "acquired", db: 0, key: `lock:${index}`, owner: `owner-${index}` };
-});
+const events = Array.from({ length: BATCH }, (_, index) =>
+  lockEvent({ key: `lock:${index}`, owner: `owner-${index}` }),
+);
 const ends = events.map((event): LockEvent => ({ ...event, kind: "released" }));
 
 console.log(
@@ -55,8 +53,8 @@ console.log(
       name: "a lock that is taken and freed",
       operations: BATCH,
       run: () => {
-        for (const event of events) happened(event);
-        for (const event of ends) happened(event);
+        table.deliver("notify", events);
+        table.deliver("notify", ends);
       },
     },
   ]),

@@ -84,17 +84,15 @@ export class Deadlocks {
 
   constructor(context: NodeContext) {
     this.#context = context;
+    context.events.subscribe({ kinds: ["cycle-possible"] }, ([{ group }]) => {
+      if (context.group(group).hosted?.leads === true) this.#needsEarlySearch = true;
+      if (this.#needsEarlySearch) this.#searchIfDue();
+    });
   }
 
   /** The number of waiters that this node has aborted. */
   get victims(): number {
     return this.#victims;
-  }
-
-  /** Call this after each applied entry. Only the group's leader may pass true for `mayHaveClosedCycle`. */
-  applied(mayHaveClosedCycle: boolean): void {
-    if (mayHaveClosedCycle) this.#needsEarlySearch = true;
-    if (this.#needsEarlySearch) this.#searchIfDue();
   }
 
   tick(): void {
@@ -263,6 +261,7 @@ export class Deadlocks {
           this.#abortsInFlight -= 1;
           if (reply === 1) this.#victims += 1;
           else this.#backOff();
+          if (this.#needsEarlySearch) this.#searchIfDue();
         },
       });
     }

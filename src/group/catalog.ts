@@ -3,8 +3,6 @@ import type { TenantRecord } from "../machine/tenants.ts";
 import type { UserRecord } from "../machine/users.ts";
 
 export interface Catalog {
-  /** Increases whenever a user or a tenant may have changed, including when a snapshot is installed. */
-  readonly recordChanges: number;
   /** Records are immutable: a change replaces the record, so callers can compare by identity. */
   user(name: string): UserRecord | null;
   /** The names of the users that have a record, sorted. */

@@ -8,6 +8,7 @@ import type { InFlightLimit } from "./in-flight-limit.ts";
 import type { ReplicaEvent, ReplicaTimings } from "../replica/options.ts";
 import type { Outbound } from "./outbound.ts";
 import type { PeerReports } from "./peer-reports.ts";
+import type { Subscriptions } from "./subscriptions.ts";
 
 /**
  * This node's place in its cluster, as far as it knows: a `joining` node hears a leader that counts it as a
@@ -35,6 +36,7 @@ export interface ReplicaContext {
   /** Bytes of entries after which a group is checkpointed, and entries kept behind a checkpoint. */
   readonly checkpointBytes: number;
   readonly keptSlots: number;
+  readonly events: Subscriptions;
   readonly outbound: Outbound;
   readonly load: InFlightLimit;
   /** True when requests may have a trace. */
@@ -44,10 +46,6 @@ export interface ReplicaContext {
   nextProposal(): number;
   /** Bytes that the keys and values of a group may take on the node with the least memory. */
   groupStateBytesMax(group: GroupId): number;
-  /** A group may own other slots: to be called before anybody is answered, who may send something at once. */
-  refreshRoutes(): void;
-  /** A document of `group` has changed, or may have: its slots, its packet, the cluster map. */
-  documentsChanged(group: GroupId): void;
   /** Another membership of `group` is in force. */
   membersChanged(group: GroupId): void;
   /** Checkpoints `group` soon, though little may have changed. */

@@ -38,12 +38,12 @@ export interface EventFilter<Kind extends EventKind = EventKind> {
 }
 
 /** The tracking clients of this node that sent an entry's operations, indexed by the `operation` of a key event. */
-export type Witnesses = readonly (KeyWitness | null)[];
+export type Witnesses = readonly (KeyWitness | null | undefined)[];
 
 export const NO_WITNESSES: Witnesses = [];
 
 export type EventListener<Kind extends EventKind = EventKind> = (
-  events: readonly EventOf<Kind>[],
+  events: readonly [EventOf<Kind>, ...EventOf<Kind>[]],
   witnesses: Witnesses,
 ) => void;
 
@@ -55,7 +55,7 @@ interface Subscriber {
   readonly listener: EventListener;
   subscriptions: number;
   /** The events collected for the next call. */
-  batch: GroupEvent[] | null;
+  batch: [GroupEvent, ...GroupEvent[]] | null;
 }
 
 interface Subscription extends Pick<EventFilter, "kinds"> {

@@ -8,13 +8,14 @@ const SHOWN = 5;
 
 /** Listens to the events of a database for a second; every node has those of the whole cluster. */
 export async function hottestLocks(
-  source: Pick<MetricsSource, "onLockEvent">,
+  source: Pick<MetricsSource, "events">,
   db: number,
 ): Promise<Json> {
   const counts = new Map<string, number>();
-  const stop = source.onLockEvent((event) => {
-    if (event.kind !== "acquired" || event.db !== db) return;
-    counts.set(event.key, (counts.get(event.key) ?? 0) + 1);
+  const stop = source.events.subscribe({ kinds: ["acquired"] }, (events) => {
+    for (const event of events) {
+      if (event.db === db) counts.set(event.key, (counts.get(event.key) ?? 0) + 1);
+    }
   });
   await sleep(COUNTED_MS);
   stop();

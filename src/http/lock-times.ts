@@ -1,12 +1,15 @@
 /** Measures lock wait times and hold times from lock events. Locks acquired before measuring started are skipped. */
 import type { Millis } from "../base/ids.ts";
-import type { LockEvent } from "../machine/locks/lock-event.ts";
+import type { LockEvent } from "../machine/events.ts";
+import { HOLD_END_KINDS } from "../machine/events.ts";
 
 /** Locks whose holds are kept in mind. */
 const KEPT_MAX = 100_000;
 
 /** Characters of a key and its owner, past which they are left out: all that are kept take some 100 MB at most. */
 const NAMES_MAX = 256;
+
+const HOLD_ENDS: readonly LockEvent["kind"][] = HOLD_END_KINDS;
 
 export interface LockTimes {
   /** From the queue to the grant. */
@@ -17,32 +20,19 @@ export interface LockTimes {
 
 export class LockClock {
   readonly #times: LockTimes;
-  readonly #nowMs: () => number;
   readonly #holding = new Beginnings();
 
-  constructor(times: LockTimes, nowMs: () => number) {
+  constructor(times: LockTimes) {
     this.#times = times;
-    this.#nowMs = nowMs;
   }
 
-  happened(event: LockEvent): void {
-    if (event.waitedMs !== undefined) this.#times.waited(event.waitedMs / 1000);
+  happened(event: LockEvent, nowMs: Millis): void {
+    if (event.waitedMs !== null) this.#times.waited(event.waitedMs / 1000);
     if (event.key.length + event.owner.length > NAMES_MAX) return;
-    switch (event.kind) {
-      case "acquired":
-        this.#holding.add(event, this.#nowMs());
-        return;
-      case "queued":
-      case "renewed":
-      case "revoked":
-        return;
-      case "released":
-      case "expired":
-      case "broken":
-      case "lost": {
-        const sinceMs = this.#holding.take(event);
-        if (sinceMs !== null) this.#times.held((this.#nowMs() - sinceMs) / 1000);
-      }
+    if (event.kind === "acquired") this.#holding.add(event, nowMs);
+    else if (HOLD_ENDS.includes(event.kind)) {
+      const sinceMs = this.#holding.take(event);
+      if (sinceMs !== null) this.#times.held((nowMs - sinceMs) / 1000);
     }
   }
 }

@@ -8,7 +8,9 @@ import { collectDefaultMetrics, Counter, Gauge, Registry } from "prom-client";
 import type { ServerPort } from "../commands/server-port.ts";
 import { ALL } from "../commands/table.ts";
 import { usageByLimit } from "../commands/tenant.ts";
-import type { LockEvent, LockEventKind } from "../machine/locks/lock-event.ts";
+import type { EventSource } from "../group/subscriptions.ts";
+import type { LockEventKind } from "../machine/events.ts";
+import { LOCK_KINDS } from "../machine/events.ts";
 import { LockClock } from "./lock-times.ts";
 import { TimeHistogram, type Times } from "./time-histogram.ts";
 
@@ -16,8 +18,7 @@ export interface MetricsSource {
   readonly server: ServerPort;
   /** Calls the listener for each command that is answered without a wait for others; the answer ends that. */
   readonly onAnswered: (listener: CommandListener) => () => void;
-  /** Calls the listener for each thing that happens to a lock; the answer ends that. */
-  readonly onLockEvent: (listener: (event: LockEvent) => void) => () => void;
+  readonly events: EventSource;
 }
 
 /** `name` as the client has sent it, and the time from its arrival to the answer. */
@@ -219,8 +220,6 @@ export class Metrics {
   /** By name as clients have sent it, in which they may mix capitals. */
   readonly #timesBySpelling = new Map<string, Times>();
   readonly #events = new Map<LockEventKind, { count: number }>();
-  /** The time of the events in work: an entry of the log has many, and looking at the clock costs as much as all else. */
-  #eventsMs: number | null = null;
   readonly #clock: LockClock;
   #ends: (() => void)[] | null = null;
 
@@ -243,19 +242,16 @@ export class Metrics {
         for (const [event, { count }] of events) this.inc({ event }, count);
       },
     });
-    this.#clock = new LockClock(
-      {
-        waited: histogram(
-          "paxlock_lock_wait_seconds",
-          "Time that granted requests spent in the queue",
-        ),
-        held: histogram(
-          "paxlock_lock_hold_seconds",
-          "Time from the grant of a lock to the end of the hold",
-        ),
-      },
-      () => (this.#eventsMs ??= this.#look()),
-    );
+    this.#clock = new LockClock({
+      waited: histogram(
+        "paxlock_lock_wait_seconds",
+        "Time that granted requests spent in the queue",
+      ),
+      held: histogram(
+        "paxlock_lock_hold_seconds",
+        "Time from the grant of a lock to the end of the hold",
+      ),
+    });
     collectDefaultMetrics({ register: this.#registry });
     for (const row of ROWS) this.#add(row);
   }
@@ -270,21 +266,17 @@ export class Metrics {
         const times = this.#timesBySpelling.get(name) ?? this.#timesOf(name);
         times.add(seconds);
       }),
-      this.#source.onLockEvent((event) => {
-        const known = this.#events.get(event.kind);
-        if (known === undefined) this.#events.set(event.kind, { count: 1 });
-        else known.count += 1;
-        this.#clock.happened(event);
+      this.#source.events.subscribe({ kinds: LOCK_KINDS }, (events) => {
+        const nowMs = this.#source.server.monotonicMs();
+        for (const event of events) {
+          const known = this.#events.get(event.kind);
+          if (known === undefined) this.#events.set(event.kind, { count: 1 });
+          else known.count += 1;
+          this.#clock.happened(event, nowMs);
+        }
       }),
     ];
     return this.#registry.metrics();
-  }
-
-  #look(): number {
-    queueMicrotask(() => {
-      this.#eventsMs = null;
-    });
-    return this.#source.server.monotonicMs();
   }
 
   #timesOf(name: string): Times {

@@ -34,10 +34,10 @@ export class Documents {
   readonly #rows: RowLedger;
   readonly #byName = new Map<DocumentName, Document>();
   readonly #dirty = new Set<Document>();
-  /** Rises with each change; not part of the state. */
-  changes = 0;
+  readonly #onChange: (name: DocumentName) => void;
 
-  constructor(rows: RowLedger) {
+  constructor(rows: RowLedger, onChange: (name: DocumentName) => void) {
+    this.#onChange = onChange;
     this.#rows = rows;
   }
 
@@ -60,7 +60,7 @@ export class Documents {
     document.version += 1;
     document.text = text;
     this.#dirty.add(document);
-    this.changes += 1;
+    this.#onChange(name);
   }
 
   takeChanged(): DocumentRow[] {

@@ -2,9 +2,9 @@
  * The event stream of a group. Applying a log entry yields one ordered list of these events. They are plain data and
  * not part of the replicated state.
  *
- * [V1] An event and its number depend only on the log and on the code that applies it, never on who subscribes. An
+ * [E1] An event and its number depend only on the log and on the code that applies it, never on who subscribes. An
  *      event that nobody wants is not built, but it still uses up its position.
- * [V2] A script or transaction that is rolled back leaves no events.
+ * [E2] A script or transaction that is rolled back leaves no events.
  *
  * Three kinds are hints: `keys-read`, `lock-changed` and `cycle-possible`. A hint has no position of its own and
  * repeats that of the preceding event, so adding or dropping a hint renumbers nothing.
@@ -34,7 +34,9 @@ export const LOCK_KINDS = ["acquired", "queued", "renewed", "revoked", ...HOLD_E
  */
 export const DENIAL_KINDS = ["rejected", "timed-out", "cancelled", "deadlock"] as const;
 
-export type LockEventKind = (typeof LOCK_KINDS)[number] | (typeof DENIAL_KINDS)[number];
+export type DenialKind = (typeof DENIAL_KINDS)[number];
+
+export type LockEventKind = (typeof LOCK_KINDS)[number] | DenialKind;
 
 /** A change of one hold, or of one request for a lock. Strings and numbers that do not apply are empty or 0. */
 export interface LockEvent<Kind extends LockEventKind = LockEventKind> extends Numbered {
@@ -203,12 +205,17 @@ export type EventKind = GroupEvent["kind"];
 /** The events of the given kinds. */
 export type EventOf<Kind extends EventKind> = Extract<GroupEvent, { readonly kind: Kind }>;
 
+/** The kinds that are published to Pub/Sub clients. */
+export const PUBLISHED_KINDS: readonly EventKind[] = [
+  ...Object.values(NOTIFICATION_KINDS),
+  "message",
+];
+
 /** The kinds that a restarted node must not deliver again while it replays its log. */
 export const ANNOUNCEMENT_KINDS: readonly EventKind[] = [
   ...LOCK_KINDS,
   ...DENIAL_KINDS,
-  ...Object.values(NOTIFICATION_KINDS),
-  "message",
+  ...PUBLISHED_KINDS,
 ];
 
 export const EVENT_KINDS: readonly EventKind[] = [

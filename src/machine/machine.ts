@@ -36,21 +36,15 @@ import {
   TOO_MUCH_WORK,
   WHOLE_KEYSPACE,
 } from "./error-replies.ts";
+import type { EventDemand, GroupEvent } from "./events.ts";
 import { FEATURE_LEVEL, FEATURES, levelRefusal } from "./feature-level.ts";
 import type { Database } from "./keyspace/database.ts";
-import { KeyEvents } from "./keyspace/key-events.ts";
-import type { KeyListener } from "./keyspace/key-listener.ts";
 import { Keyspace } from "./keyspace/keyspace.ts";
 import { fenceVotes } from "./keyspace/redlock-votes.ts";
 import { strandedHolds } from "./legacy/provisional-holds.ts";
 import { handOutElements } from "./locks/elements.ts";
 import { expireDue } from "./locks/expiry.ts";
-import type {
-  LockChangeListener,
-  LockEvent,
-  LockOutcome,
-  SessionView,
-} from "./locks/lock-event.ts";
+import type { SessionView } from "./locks/lock-event.ts";
 import { LockRestore } from "./locks/lock-restore.ts";
 import type { OwnerVisitor, WaiterVisitor } from "./locks/wait-parties.ts";
 import { visitFronts, visitWaiting } from "./locks/wait-parties.ts";
@@ -75,9 +69,8 @@ import type {
   ScriptLoadOperation,
   TransactionOperation,
 } from "./operation.ts";
+import { MessageBudget } from "./message-budget.ts";
 import type { OperationHost } from "./operations/definition.ts";
-import type { PublishedMessage } from "./publications.ts";
-import { Publications } from "./publications.ts";
 import type { ReplyWindowLimits } from "./reply-window.ts";
 import { ReplyWindows } from "./reply-window.ts";
 import { escapeScriptReply } from "./result-encoding.ts";
@@ -151,9 +144,9 @@ export class Machine {
   readonly featureLevel: number;
   readonly #rows = new RowLedger();
   readonly #keyspace: Keyspace;
-  readonly #publications = new Publications();
+  readonly #messages = new MessageBudget();
   /** The state that scripts have their effects on. */
-  readonly #effects: { readonly keyspace: Keyspace; readonly publications: Publications };
+  readonly #effects: { readonly keyspace: Keyspace; readonly messages: MessageBudget };
   readonly #scripts: ScriptCache;
   /**
    * By SHA-1, the new scripts of the running transaction; null outside of one that can be rolled back. They enter the
@@ -186,7 +179,7 @@ export class Machine {
     });
     // All nodes knew of moves when such a group was founded, and it has to take slots while one of them is away.
     if (group >= groups) this.#keyspace.level = FEATURES.moves;
-    this.#effects = { keyspace: this.#keyspace, publications: this.#publications };
+    this.#effects = { keyspace: this.#keyspace, messages: this.#messages };
     this.#scripts = new ScriptCache(this.#rows);
     this.#tenantWork = new TenantWork(this.#keyspace);
     this.#replyWindows = new ReplyWindows(this.#rows, limits.replyWindow);
@@ -259,11 +252,6 @@ export class Machine {
     return this.#keyspace.locks.deadlockLook;
   }
 
-  /** True when a request that was queued since the last call may have closed a wait-for cycle within this group. */
-  takeMayHaveClosedCycle(): boolean {
-    return this.#keyspace.locks.waiters.takeMayHaveClosedCycle();
-  }
-
   /** Owners in front at the locks that others wait for, see `wait-parties.ts`. */
   visitFronts(visit: OwnerVisitor): void {
     visitFronts(this.#keyspace.locks, visit);
@@ -287,11 +275,6 @@ export class Machine {
   /** How many answers of forwarded operations are kept. */
   get keptReplies(): number {
     return this.#replyWindows.size;
-  }
-
-  /** Rises with each change of a user or a tenant; not part of the state. */
-  get recordChanges(): number {
-    return this.#keyspace.recordChanges;
   }
 
   /** The record of a user, which never changes: another one takes its place. */
@@ -334,7 +317,9 @@ export class Machine {
   apply(entry: Entry, slot: Slot, reads: readonly PlacedRead[] = NO_READS): Reply[] {
     assert(this.#restoring === null, "a restore must be finished first");
     assert(slot > this.#appliedSlot, "slots are applied in order, each once");
-    this.#publications.beginEntry();
+    const { events } = this.#keyspace;
+    events.beginEntry(slot);
+    this.#messages.beginEntry();
     if (this.isVoid(entry)) {
       assert(reads.length === 0, "nothing is read at a place in a void entry");
       this.#appliedSlot = slot;
@@ -348,11 +333,9 @@ export class Machine {
     if (entry.proposal !== null) this.#lastProposal = entry.proposal;
     this.#keyspace.begin(entry, false);
     this.#keyspace.boundState(entry.stateBytesMax);
-    this.#keyspace.locks.notifier.slot = slot;
     expireDue(this.#keyspace, this.#expiredPerEntryMax);
     this.#serveWaiters();
     const { operations, origins } = entry;
-    const { listener } = this.#keyspace;
     const replies: Reply[] = [];
     let nextRead = 0;
     let nextOrigin = 0;
@@ -360,14 +343,15 @@ export class Machine {
       if (nextRead < reads.length)
         nextRead = this.#runReads(reads, nextRead, entry, replies.length);
       const origin = nextOrigin < origins.length ? origins[nextOrigin] : undefined;
-      if (listener !== null) listener.operationBegins(replies.length);
-      if (origin?.index === replies.length) {
+      const isForwarded = origin?.index === replies.length;
+      events.beginOperation(replies.length, isForwarded ? origin : entry.proposal);
+      if (isForwarded) {
         nextOrigin += 1;
         replies.push(this.#executeOnce(operation, origin));
       } else {
         replies.push(this.#executeIfOwned(operation));
       }
-      if (listener !== null) listener.commandEnds();
+      events.endOperation();
       this.#serveWaiters();
     }
     assert(nextOrigin === origins.length, "every origin is that of an operation");
@@ -384,12 +368,12 @@ export class Machine {
 
   /** Runs the reads placed after `done` operations; returns the index of the next one. */
   #runReads(reads: readonly PlacedRead[], next: number, entry: Entry, done: number): number {
-    const { listener } = this.#keyspace;
+    const { events } = this.#keyspace;
     let index = next;
     for (let read = reads[index]; read !== undefined && read.after === done; read = reads[index]) {
-      if (listener !== null) listener.readBegins(index);
+      events.beginOperation(entry.operations.length + index, null);
       read.reply = this.read(read.operation, entry);
-      if (listener !== null) listener.commandEnds();
+      events.endOperation();
       index += 1;
     }
     if (index > next) this.#keyspace.begin(entry, false);
@@ -428,58 +412,14 @@ export class Machine {
 
   // --- locks, for the node of this replica ---
 
-  /** True when {@link takeEvents} has anything to tell; not part of the state. */
-  get wantsEvents(): boolean {
-    return this.#keyspace.locks.notifier.wantsEvents;
+  /** The events of the last applied entry, including those of its membership change. */
+  get events(): readonly GroupEvent[] {
+    return this.#keyspace.events.list;
   }
 
-  set wantsEvents(wants: boolean) {
-    this.#keyspace.locks.notifier.wantsEvents = wants;
-  }
-
-  /** The listener for changed locks, see {@link LockChangeListener}; not part of the state. */
-  get onLockChanged(): LockChangeListener | null {
-    return this.#keyspace.locks.notifier.onChanged;
-  }
-
-  set onLockChanged(listener: LockChangeListener | null) {
-    this.#keyspace.locks.notifier.onChanged = listener;
-  }
-
-  /** The listener for changes of keys as entries are applied; not part of the state. */
-  get keyListener(): KeyListener | null {
-    return this.#keyspace.listener;
-  }
-
-  set keyListener(listener: KeyListener | null) {
-    this.#keyspace.listener = listener;
-  }
-
-  /** Outcomes of waiting requests since this was last called. To be called after each entry. */
-  takeOutcomes(): readonly LockOutcome[] {
-    return this.#keyspace.locks.notifier.takeOutcomes();
-  }
-
-  /** Events of locks since this was last called, if {@link wantsEvents}. */
-  takeEvents(): readonly LockEvent[] {
-    return this.#keyspace.locks.notifier.takeEvents();
-  }
-
-  /**
-   * Key events that are published, as letters of `notify-keyspace-events`; not part of the state. They stand between
-   * the messages that scripts publish.
-   */
-  get keyEvents(): string {
-    return this.#keyspace.events?.letters ?? "";
-  }
-
-  set keyEvents(letters: string) {
-    this.#keyspace.events = letters === "" ? null : new KeyEvents(letters, this.#publications);
-  }
-
-  /** Messages that scripts of the last entry published, and key events: for the subscribers of this node alone. */
-  takePublished(): readonly PublishedMessage[] {
-    return this.#publications.take();
+  /** Selects the kinds of events to build. The machine reads `demand` anew for each event. */
+  buildEventsFor(demand: Readonly<EventDemand>): void {
+    this.#keyspace.events.demand = demand;
   }
 
   /** True when something here belongs to a session of a node. */
@@ -559,11 +499,6 @@ export class Machine {
   /** Empty for one that was never written. */
   document(name: DocumentName): string {
     return this.#keyspace.documents.get(name);
-  }
-
-  /** Rises with each change of a document, and so of the ownership; not part of the state. */
-  get documentChanges(): number {
-    return this.#keyspace.documents.changes;
   }
 
   /** The version that LOCK.WATCH shows of the applied state. */
@@ -692,7 +627,7 @@ export class Machine {
     assert(meta !== null, "the meta record comes first");
     this.#restoring = null;
     this.#appliedSlot = appliedSlot;
-    this.#keyspace.locks.notifier.slot = appliedSlot;
+    this.#keyspace.events.index = appliedSlot;
     this.ownership.restored();
     if (meta.stateBytesMax > 0) this.#keyspace.boundState(meta.stateBytesMax);
     const { storedRows, storedDigest } = this.#rows;
@@ -855,7 +790,7 @@ export class Machine {
     // Inside a transaction, an aborted script is rolled back together with the transaction.
     const ownsJournal = !reading && this.#newScripts === null;
     if (ownsJournal) this.#beginUndo(operation);
-    if (!reading) this.#publications.beginScript();
+    if (!reading) this.#messages.beginScript();
     keyspace.inScript = !reading;
     let outcome = this.#engine.run(run, host);
     keyspace.inScript = false;
@@ -869,21 +804,21 @@ export class Machine {
       outcome = withoutForeignKeys(outcome, host.foreignSlot);
     }
     if (reading) return outcome.reply;
-    const { refusal } = this.#publications;
-    if (refusal !== null) outcome = { kind: "aborted", reply: refusal };
+    const { error } = this.#messages;
+    if (error !== null) outcome = { kind: "aborted", reply: error };
     return ownsJournal ? this.#keepOrUndo(outcome) : outcome.reply;
   }
 
   #beginUndo(operation: EvalOperation | TransactionOperation): void {
     this.#keyspace.beginUndo(payerOf(operation));
-    this.#publications.beginUndo();
+    this.#messages.beginUndo();
   }
 
   /** A script that broke a bound never happened; one that failed in itself did as far as it came. */
   #keepOrUndo(outcome: ScriptOutcome): Reply {
     if (outcome.kind === "aborted") {
       this.#keyspace.undo();
-      this.#publications.undo();
+      this.#messages.undo();
     } else {
       this.#keyspace.keep();
     }

@@ -5,7 +5,13 @@
  * that identifies the tenant's database. That character is outside the byte range, so no client can forge it.
  * The prefix is removed before a name is sent to a client.
  */
-import { DATABASES, FIRST_TENANT_DATABASE, REDLOCK_DATABASES } from "../base/limits.ts";
+import {
+  DATABASES,
+  FIRST_TENANT_DATABASE,
+  REDLOCK_DATABASES,
+  TENANTS_DATABASE,
+  USERS_DATABASE,
+} from "../base/limits.ts";
 
 /** True when a database is that of a tenant. */
 export function isTenantDatabase(db: number): boolean {
@@ -15,6 +21,11 @@ export function isTenantDatabase(db: number): boolean {
 /** True for the databases that Redlock ports show. */
 export function isRedlockDatabase(db: number): boolean {
   return db >= DATABASES && db < DATABASES + REDLOCK_DATABASES;
+}
+
+/** True for the databases that store users and tenants, which no client can select. */
+export function isRecordDatabase(db: number): boolean {
+  return db === USERS_DATABASE || db === TENANTS_DATABASE;
 }
 
 /** True when both databases are of one tenant, or neither is of any. */

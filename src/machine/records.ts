@@ -36,26 +36,15 @@ export function writeRecord(
   const hash = Hash.from([...record].flat());
   assert(hash !== null && hash.size > 0, "a record has fields, with values");
   removeRecord(keyspace, db, name);
-  change(keyspace, () => {
-    keyspace.createContent(db, name, hash);
-  });
+  keyspace.createContent(db, name, hash);
+  keyspace.metadataChanged("record", name);
 }
 
 /** Answers whether there was such a record. */
 export function removeRecord(keyspace: Keyspace, db: number, name: string): boolean {
   const item = keyspace.database(db).get(name);
   if (item === undefined) return false;
-  change(keyspace, () => {
-    keyspace.displace(item);
-  });
+  keyspace.displace(item);
+  keyspace.metadataChanged("record", name);
   return true;
-}
-
-/** Clients that track keys hear nothing of it: a record has the name of a user, or of a tenant. */
-function change(keyspace: Keyspace, write: () => void): void {
-  const { listener } = keyspace;
-  keyspace.listener = null;
-  write();
-  keyspace.listener = listener;
-  keyspace.recordChanges += 1;
 }

@@ -19,7 +19,7 @@ import { nameIn } from "./namespace.ts";
 import type { EvalOperation, Operation } from "./operation.ts";
 import type { OperationHost } from "./operations/definition.ts";
 import { applyOperation, isWrite, operationKeys, reportRead } from "./operations/table.ts";
-import type { Publications } from "./publications.ts";
+import type { MessageBudget } from "./message-budget.ts";
 import { EVERY_SLOT } from "./results.ts";
 import type { DirectCommands, ScriptHost } from "./script/port.ts";
 import { isAffordableInDebt } from "./tenant-work.ts";
@@ -27,7 +27,7 @@ import { isAffordableInDebt } from "./tenant-work.ts";
 export class RunningScript implements ScriptHost, DirectCommands {
   readonly #keyspace: Keyspace;
   readonly #host: OperationHost;
-  readonly #publications: Publications;
+  readonly #messages: MessageBudget;
   readonly #access: string | undefined;
   readonly #keys: readonly string[];
   #readOnly: boolean;
@@ -41,12 +41,12 @@ export class RunningScript implements ScriptHost, DirectCommands {
   limitError: ErrorReply | null = null;
 
   constructor(
-    effects: { readonly keyspace: Keyspace; readonly publications: Publications },
+    effects: { readonly keyspace: Keyspace; readonly messages: MessageBudget },
     host: OperationHost,
     script: Pick<EvalOperation, "db" | "readOnly" | "access" | "keys" | "confinedTo">,
   ) {
     this.#keyspace = effects.keyspace;
-    this.#publications = effects.publications;
+    this.#messages = effects.messages;
     this.#host = host;
     this.#access = script.access;
     this.#keys = script.keys;
@@ -93,10 +93,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
       case "publish":
         // As in Redis. A read is run by one node alone, so nobody else would hear of it.
         if (this.#readOnly) return WRITE_IN_READ_ONLY_SCRIPT;
-        return this.#publications.add({
-          ...command,
-          channel: nameIn(this.#db, command.channel),
-        });
+        return this.#publish(nameIn(this.#db, command.channel), command.message, command.sharded);
       case "operation":
         if (this.#readOnly && (command.write || isWrite(command.operation))) {
           return WRITE_IN_READ_ONLY_SCRIPT;
@@ -105,6 +102,12 @@ export class RunningScript implements ScriptHost, DirectCommands {
           ? this.#run(command.operation)
           : command.finish(this.#run(command.operation));
     }
+  }
+
+  #publish(channel: string, message: string, sharded = false): Reply {
+    const error = this.#messages.charge(channel.length + message.length);
+    if (error === null) this.#keyspace.events.message(channel, message, sharded);
+    return error ?? 0;
   }
 
   get scanSteps(): number {
@@ -127,7 +130,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
 
   get(key: string): Reply {
     if (!this.#owns(key)) return FOREIGN_KEY;
-    this.#keyspace.listener?.looked([nameIn(this.#db, key)]);
+    this.#recordRead(key);
     return valueOf(this.#keyspace.look(this.#db, key));
   }
 
@@ -137,7 +140,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
 
   exists(key: string): Reply {
     if (!this.#owns(key)) return FOREIGN_KEY;
-    this.#keyspace.listener?.looked([nameIn(this.#db, key)]);
+    this.#recordRead(key);
     return exists(this.#keyspace, this.#db, key) ? 1 : 0;
   }
 
@@ -168,6 +171,11 @@ export class RunningScript implements ScriptHost, DirectCommands {
 
   timeToLive(key: string): Reply {
     return this.#run({ kind: "ttl", db: this.#db, key, unit: "ms", absolute: false });
+  }
+
+  #recordRead(key: string): void {
+    const { events } = this.#keyspace;
+    if (events.wantsReads) events.keysRead([nameIn(this.#db, key)]);
   }
 
   #owns(key: string): boolean {

@@ -23,6 +23,7 @@ import { NodeCore as Replica } from "../core/node-core.ts";
 import { ClientNodes } from "../server/client-nodes.ts";
 import { Dispatcher } from "../server/dispatcher.ts";
 import { LocalClient } from "../server/local-client.ts";
+import { EventMessages } from "../server/event-messages.ts";
 import { LockChannels } from "../server/lock-channels.ts";
 import { LockLog } from "../server/lock-log.ts";
 import { LockPlans } from "../server/lock-plans.ts";
@@ -239,11 +240,11 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     replica,
     log: lockLog,
   });
-  new LockChannels(server.pubsub, replica.locks.feed);
-  server.tracking.hear(replica);
-  replica.tellKeyEvents(settings.values.keyEvents);
+  new LockChannels(server.pubsub, replica.events);
+  server.tracking.hear(replica.events);
+  const eventMessages = new EventMessages(replica.events, server.pubsub, settings.values.keyEvents);
   settings.onChange(({ keyEvents }) => {
-    replica.tellKeyEvents(keyEvents);
+    eventMessages.configure(keyEvents);
   });
   const serverPort = createServerPort({
     clock: systemClock,
@@ -330,7 +331,8 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     };
   }
   const users = new UserWatch(
-    () => present(replica.groups[0], "there is a first group").machine,
+    replica.catalog,
+    replica.events,
     configuration.rescueDefaultUser ? DEFAULT_USER : null,
   );
   if (configuration.rescueDefaultUser) {
@@ -350,7 +352,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
         server.slowLog.onAnswered = null;
       };
     },
-    onLockEvent: (listener) => replica.locks.feed.subscribe(listener),
+    events: replica.events,
     connect: (user, trace) => new LocalClient(server, user, trace),
     traces,
   });
@@ -397,7 +399,7 @@ function openLockLog(
   if (waitMs === 0 && holdMs === 0) return null;
   return new LockLog({
     ...{ waitMs, holdMs, clock: systemClock, scheduler: systemScheduler },
-    feed: replica.locks.feed,
+    events: replica.events,
     tell: (line) => {
       logLock(log, line);
     },

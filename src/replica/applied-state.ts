@@ -141,18 +141,7 @@ export function localQueries(source: Source): GroupQueries {
 
 /** `first` returns the state machine of group 0. */
 export function localCatalog(first: () => Machine): Catalog {
-  let seen: Machine | null = null;
-  let seenChanges = 0;
-  let changes = 0;
   return {
-    get recordChanges() {
-      // A machine that was restored from a snapshot counts from zero again.
-      const machine = first();
-      if (machine !== seen || machine.recordChanges !== seenChanges) changes += 1;
-      seen = machine;
-      seenChanges = machine.recordChanges;
-      return changes;
-    },
     user: (name) => first().user(name),
     userNames: () => first().userNames(),
     tenant: (name) => first().tenant(name),

@@ -164,9 +164,9 @@ export class DiskQueue {
   #isDue(): boolean {
     const { marks, bytes, isHurried } = this.#gathering;
     if (isHurried) return true;
-    for (const { paxos, machine } of marks.keys()) {
+    for (const { paxos, announcesLocks } of marks.keys()) {
       // Events of entries that the log lacks would be told again after a crash.
-      if (paxos.awaitsDisk || machine.wantsEvents) return true;
+      if (paxos.awaitsDisk || announcesLocks) return true;
     }
     const sinceMs = this.#clock.monotonicMs() - this.#committingSinceMs;
     return bytes > UNHURRIED_LOG_BYTES_MAX || sinceMs >= this.#timings.tickMs / 2;

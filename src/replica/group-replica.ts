@@ -18,12 +18,12 @@ import type { StateWrite } from "../base/ports.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { Entry } from "../machine/entry.ts";
 import { NO_ORIGINS } from "../machine/entry.ts";
+import type { GroupEvent } from "../machine/events.ts";
+import { ANNOUNCEMENT_KINDS, LOCK_KINDS, PUBLISHED_KINDS } from "../machine/events.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { isLookUp } from "../machine/locks/find-request.ts";
-import type { LockOutcome } from "../machine/locks/lock-event.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
-import type { PublishedMessage } from "../machine/publications.ts";
 import type { Effect, Role } from "../paxos/effects.ts";
 import type { PaxosGroup } from "../paxos/group.ts";
 import type { Member, MemberChange } from "../paxos/members.ts";
@@ -46,8 +46,8 @@ import { runQuery } from "../group/queries.ts";
 import { localQueries, LocalSummary } from "./applied-state.ts";
 import { GroupTime } from "./group-time.ts";
 import type { InFlightLimit } from "../group/in-flight-limit.ts";
-import type { KeyFeedListener } from "./key-feed.ts";
-import { KeyFeed } from "./key-feed.ts";
+import { NO_WITNESSES } from "../group/subscriptions.ts";
+import { forwardedWitnesses, proposedWitnesses } from "./witnesses.ts";
 import type { RecoveredGroup } from "./options.ts";
 import { disksMissed } from "../group/peer-reports.ts";
 import type { InFlight } from "./proposals.ts";
@@ -65,18 +65,12 @@ export interface Decided {
   readonly members: readonly Member[] | null;
 }
 
-/** Waiters for locks get their outcome through these calls, as entries and snapshots are applied. */
-export interface LockHooks {
-  /** An entry of the group was applied; it decided about these waits. */
-  applied(group: GroupReplica, outcomes: readonly LockOutcome[]): void;
-  /** A snapshot has taken the place of the group's state. */
-  installed(group: GroupReplica): void;
-  /** Another node leads the group, or this one. */
-  askAgain(): void;
-}
+/** Every node acts on these events: it has Pub/Sub clients, checks permissions and routes requests. */
+const URGENT_KINDS = new Set([...PUBLISHED_KINDS, "record", "document"]);
 
-/** Messages that scripts published in an applied entry go to the subscribers of this node. */
-export type ScriptsPublished = (messages: readonly PublishedMessage[]) => void;
+function isPublished({ kind }: GroupEvent): boolean {
+  return PUBLISHED_KINDS.includes(kind);
+}
 
 /** A failover is over within two leases, one of them that of the leader which is gone. */
 const FAILOVER_LEASES = 3;
@@ -90,14 +84,13 @@ export class GroupReplica implements Group, HostedGroup {
   readonly forwards: ForwardQueue;
   readonly serving: ForwardedOperations;
   readonly #context: ReplicaContext;
-  readonly #onPublished: ScriptsPublished;
   readonly #onAnswer: (operation: Operation, node: NodeId, reply: Reply) => void;
   readonly #time: GroupTime;
   readonly #reads = new ReadIndexQueue();
   readonly #proposals: Proposals;
   readonly #window: CatchUpWindow;
-  readonly #locks: LockHooks;
-  readonly #keyFeed: KeyFeed;
+  readonly #onLeader: () => void;
+  readonly #onPublished: () => void;
   /** Other nodes whose clients learn by the newest entries what they wait for, or listen to. */
   readonly #awaitedBy = new Set<NodeId>();
   #machine: Machine;
@@ -136,10 +129,12 @@ export class GroupReplica implements Group, HostedGroup {
     options: {
       readonly context: ReplicaContext;
       readonly forwardLoad: InFlightLimit;
-      readonly onPublished: ScriptsPublished;
       /** Told by the leader of several nodes of each write, and through which node it came. */
       readonly onAnswer: (operation: Operation, node: NodeId, reply: Reply) => void;
-      readonly locks: LockHooks;
+      /** Called when the group has a new leader, which may be this node. */
+      readonly onLeader: () => void;
+      /** Called before the messages of an entry are published. */
+      readonly onPublished: () => void;
     },
   ) {
     const { context } = options;
@@ -148,15 +143,15 @@ export class GroupReplica implements Group, HostedGroup {
     this.#machine = recovered.machine;
     this.#context = context;
     this.#ledTick = context.tick;
-    this.#onPublished = options.onPublished;
     this.#onAnswer = options.onAnswer;
-    this.#locks = options.locks;
+    this.#onLeader = options.onLeader;
+    this.#onPublished = options.onPublished;
     this.#foundThrough = recovered.paxos.nextSlot - 1;
     this.#time = new GroupTime(context.clock);
     this.#proposals = new Proposals(context);
     this.forwards = new ForwardQueue(this.id, context, options.forwardLoad);
     this.serving = new ForwardedOperations(this.id, context);
-    this.#keyFeed = new KeyFeed({ node: context.self, boot: context.boot }, this.forwards);
+    this.#machine.buildEventsFor(context.events.demand);
     this.#members = recovered.paxos.members;
     this.#alone = this.#isAlone();
     this.#checkpointedSlot = recovered.machine.appliedSlot;
@@ -236,6 +231,12 @@ export class GroupReplica implements Group, HostedGroup {
     return this.forwards.size === 0 && this.#reads.size === 0 && !this.#proposals.hasClients;
   }
 
+  /** True while somebody on this node subscribes to lock events. */
+  get announcesLocks(): boolean {
+    const { demand } = this.#context.events;
+    return LOCK_KINDS.some((kind) => demand[kind] > 0);
+  }
+
   /** True when {@link notifyCommitIndex} has something to tell. */
   get isAwaited(): boolean {
     return this.#awaitedBy.size > 0;
@@ -244,17 +245,6 @@ export class GroupReplica implements Group, HostedGroup {
   /** Keys of one db, for INFO; the average is over the keys with a deadline, in milliseconds. */
   counts(db: number): GroupCounts {
     return this.summary.counts(db);
-  }
-
-  /** Tells `listener` of keys as entries are applied from now on; null tells nobody, at no cost. */
-  tellKeys(listener: KeyFeedListener | null): void {
-    this.#keyFeed.listener = listener;
-    this.#machine.keyListener = listener === null ? null : this.#keyFeed;
-  }
-
-  /** Tells subscribers of such events of keys from now on, see `Machine.keyEvents`. */
-  tellKeyEvents(letters: string): void {
-    this.#machine.keyEvents = letters;
   }
 
   // ── requests ──────────────────────────────────────────────────────────────────────────────────
@@ -477,10 +467,11 @@ export class GroupReplica implements Group, HostedGroup {
     // Handed out before the snapshot was put in that holds it.
     if (slot <= this.#installedSlot) return;
     const flight = this.#proposals.decided(slot);
-    const { documentChanges, recordChanges } = this.#machine;
     if (flight === undefined) this.#run(this.#decode(value), slot);
     else this.#applyFlight(flight, decided);
-    this.#tellOfLocks();
+    const events = this.#events();
+    this.#context.events.deliver("notify", events);
+    this.#context.events.deliver("answer", events);
     this.paxos.applied(slot);
     this.#window.applied(value.length);
     this.#bytesSinceCheckpoint += value.length;
@@ -494,13 +485,9 @@ export class GroupReplica implements Group, HostedGroup {
     }
     if (this.#role === "leader" && !this.leads && slot >= this.#recoveredThrough) this.#startTime();
     if (this.#proposals.hasLost || this.forwards.held) this.#settleLost();
-    // Each node checks permissions against its own copy of the users and tenants.
-    const changedRecords = this.#machine.recordChanges !== recordChanges;
-    if (changedRecords && this.#role === "leader") this.#awaitEverywhere();
-    if (this.#machine.documentChanges === documentChanges) return;
-    // Requests wait at every node until it knows where their slots are.
-    if (this.#role === "leader") this.#awaitEverywhere();
-    this.#context.documentsChanged(this.id);
+    if (this.#role === "leader") this.#noteAwaitingNodes(this.#events());
+    // A membership change may have added events.
+    this.#context.events.deliver("resume", this.#events());
   }
 
   /** Follows the group's role; a new leader first applies what it recovered. */
@@ -512,7 +499,7 @@ export class GroupReplica implements Group, HostedGroup {
     this.#time.stop();
     if (effect.role === "leader") this.#takeOver();
     else this.#follow(led);
-    if (this.#leader !== 0) this.#locks.askAgain();
+    if (this.#leader !== 0) this.#onLeader();
   }
 
   // ── checkpoints and snapshots ─────────────────────────────────────────────────────────────────
@@ -571,10 +558,8 @@ export class GroupReplica implements Group, HostedGroup {
   install(machine: Machine, members: readonly Member[]): void {
     const slot = machine.appliedSlot;
     assert(slot > this.#machine.appliedSlot, "a snapshot is ahead of the state it replaces");
-    machine.keyEvents = this.#machine.keyEvents;
     this.#machine = machine;
-    this.#context.refreshRoutes();
-    this.tellKeys(this.#keyFeed.listener);
+    machine.buildEventsFor(this.#context.events.demand);
     this.#installedSlot = slot;
     this.#checkpointedSlot = slot;
     this.#durableSlot = slot;
@@ -584,9 +569,7 @@ export class GroupReplica implements Group, HostedGroup {
     const skipped = this.#proposals.takeThrough(slot);
     this.paxos.installed(slot, members);
     // The state tells what became of requests for locks; of all else nobody here will learn it.
-    this.#context.documentsChanged(this.id);
-    this.#locks.installed(this);
-    this.#keyFeed.listener?.replaced();
+    this.#context.events.deliverGap(this.id, slot);
     for (const batch of skipped) batch.forget(errors.UNDECIDED_IN_TIME);
     const heldBack = this.#heldBack ?? [];
     this.#heldBack = null;
@@ -610,19 +593,27 @@ export class GroupReplica implements Group, HostedGroup {
 
   // ── inside ────────────────────────────────────────────────────────────────────────────────────
 
-  #tellOfLocks(): void {
-    const outcomes = this.#machine.takeOutcomes();
-    if (this.#role === "leader") {
-      const isToldByLog = this.#machine.level < FEATURES.leaderAnswers;
-      for (const { node, ticket } of outcomes) {
-        if (ticket !== 0) this.#awaitEverywhere();
-        else if (isToldByLog && node !== this.#context.self) this.#awaitedBy.add(node);
-      }
-    }
-    this.#locks.applied(this, outcomes);
+  /** The events of the last entry. Entries that are replayed after a restart announce nothing a second time. */
+  #events(): readonly GroupEvent[] {
+    const { events, appliedSlot } = this.#machine;
+    if (appliedSlot > this.#foundThrough) return events;
+    return events.filter(({ kind }) => !ANNOUNCEMENT_KINDS.includes(kind));
   }
 
-  /** Anybody may ask for a ticket, or hear what scripts publish, at any node. */
+  /** Notes the nodes that should apply this entry without waiting for the next heartbeat. */
+  #noteAwaitingNodes(events: readonly GroupEvent[]): void {
+    const { self } = this.#context;
+    let isForAll = false;
+    for (const event of events) {
+      if (event.kind !== "wait-ended") isForAll ||= URGENT_KINDS.has(event.kind);
+      else if (event.ticket !== 0) isForAll = true;
+      else if (this.#machine.level < FEATURES.leaderAnswers && event.node !== self) {
+        this.#awaitedBy.add(event.node);
+      }
+    }
+    if (isForAll) this.#awaitEverywhere();
+  }
+
   #awaitEverywhere(): void {
     for (const { id } of this.#members) if (id !== this.#context.self) this.#awaitedBy.add(id);
   }
@@ -640,21 +631,21 @@ export class GroupReplica implements Group, HostedGroup {
     this.#proposals.lose(flight);
   }
 
-  /** Applies an entry, and tells what its scripts publish before anybody is answered, as Redis does. */
+  /** Applies an entry. As in Redis, invalidations and messages are sent before the replies. */
   #run(entry: Entry, slot: Slot, batch: Batch | null = null): readonly Reply[] {
-    const isHeard = this.#keyFeed.listener !== null;
-    if (isHeard) this.#keyFeed.entryBegins(entry, batch);
-    const { documentChanges } = this.#machine;
     const replies = this.#machine.apply(entry, slot, batch?.reads);
-    if (this.#machine.documentChanges !== documentChanges) this.#context.refreshRoutes();
-    if (isHeard) this.#keyFeed.entryEnds();
-    const published = this.#machine.takePublished();
-    if (slot <= this.#foundThrough) this.#machine.takeEvents();
-    if (published.length > 0 && slot > this.#foundThrough) {
-      // Subscribers of other nodes hear of it when those apply the entry, too.
-      if (this.#role === "leader") this.#awaitEverywhere();
-      this.#onPublished(published);
+    const table = this.#context.events;
+    let witnesses = NO_WITNESSES;
+    if (table.demand["key-changed"] > 0 && replies.length + (batch?.reads.length ?? 0) > 0) {
+      witnesses =
+        batch === null
+          ? forwardedWitnesses(entry, this.forwards, this.#context)
+          : proposedWitnesses(batch);
     }
+    const events = this.#events();
+    table.deliver("invalidate", events, witnesses);
+    if (events.some(isPublished)) this.#onPublished();
+    table.deliver("publish", events);
     return replies;
   }
 

@@ -47,7 +47,7 @@ import { ExpiryTimer } from "./expiry-timer.ts";
 import { GroupFounder } from "./group-founder.ts";
 import { GroupReplica } from "./group-replica.ts";
 import { Inbox } from "../core/inbox.ts";
-import type { KeyFeedListener } from "./key-feed.ts";
+import { Subscriptions } from "../group/subscriptions.ts";
 import { LeadershipPolicy } from "../cluster/leadership-policy.ts";
 import { InFlightLimit } from "../group/in-flight-limit.ts";
 import type { LockContext } from "../router/lock-context.ts";
@@ -55,7 +55,6 @@ import { LockService } from "../router/lock-service.ts";
 import { advanceMemberships } from "../cluster/membership-policy.ts";
 import type {
   Ended,
-  OnPublished,
   RecoveredGroup,
   ReplicaEvent,
   ReplicaOptions,
@@ -99,6 +98,7 @@ export class Replica implements LockContext {
   readonly keptSlots: number;
   readonly traces: boolean;
   readonly onEvent: (event: ReplicaEvent) => void;
+  readonly events = new Subscriptions();
   readonly reports = new PeerReports();
   readonly outbound: Outbound;
   readonly load = new InFlightLimit({
@@ -122,7 +122,6 @@ export class Replica implements LockContext {
   readonly admin: Admin;
   readonly broadcast: Broadcast;
   readonly subscriptions: SubscriptionQueries;
-  readonly #onPublished: OnPublished;
   readonly #forwardLoad = new InFlightLimit({
     operations: FORWARDED_NODE_OPERATIONS_MAX,
     bytes: FORWARDED_BYTES_MAX,
@@ -135,7 +134,6 @@ export class Replica implements LockContext {
   readonly #receiver: SnapshotReceiver;
   readonly #mover: Mover;
   readonly #founder: GroupFounder;
-  #keyListener: KeyFeedListener | null = null;
   readonly #redlock = new RedlockWatch();
   readonly #inbox: Inbox;
   readonly #loop: ReplicaLoop;
@@ -166,7 +164,6 @@ export class Replica implements LockContext {
     this.keptSlots = options.keptSlots ?? CATCH_UP_SLOTS_MAX;
     this.traces = options.traces ?? false;
     this.onEvent = options.onEvent ?? (() => undefined);
-    this.#onPublished = options.onPublished ?? (() => undefined);
     this.outbound = new Outbound(transport, (to, messages) => {
       this.#dropped(to, messages);
     });
@@ -198,7 +195,7 @@ export class Replica implements LockContext {
     this.#sender = new SnapshotSender(this);
     this.#receiver = new SnapshotReceiver(this, this.#checkpoints);
     this.admin = new Admin(this, this.#leadership);
-    this.broadcast = new Broadcast(this, this.#onPublished);
+    this.broadcast = new Broadcast(this, options.onPublished ?? (() => undefined));
     this.subscriptions = new SubscriptionQueries(
       this,
       options.onSubscriptionsAsked ?? (() => null),
@@ -248,6 +245,7 @@ export class Replica implements LockContext {
         this.#announceReady();
       },
     });
+    this.#followDocuments();
     this.lastCheckpointWallMs = clock.wallMs();
     this.#startedAtMs = clock.monotonicMs();
   }
@@ -258,31 +256,27 @@ export class Replica implements LockContext {
     const group = new GroupReplica(recovered, {
       context: this,
       forwardLoad: this.#forwardLoad,
-      onPublished: (messages) => {
-        // Messages of entries that the log lacks would be told again after a crash.
-        this.#disk.hurry();
-        for (const { channel, message, sharded = false } of messages) {
-          this.#onPublished(channel, message, sharded);
-        }
-      },
       onAnswer: (operation, node, reply) => {
         if (this.#redlock.sees(operation, node, reply)) this.onEvent({ kind: "redlock" });
       },
-      locks: this.locks,
+      onPublished: () => {
+        // After a crash, the messages of an entry that is not yet in the log would be published again.
+        this.#disk.hurry();
+      },
+      onLeader: () => {
+        this.locks.askAgain();
+      },
     });
     this.#groups.push(group);
     // Several leaders would each spare another node: all would wake and flush as often, and relay on top of that.
     if (group.id > 0) for (const { paxos } of this.#groups) paxos.spareNobody();
-    this.refreshRoutes();
+    this.routes.refresh();
   }
 
   /** Adds a group to a replica that runs. */
   #found(recovered: RecoveredGroup): void {
     this.addGroup(recovered);
     const group = this.group(recovered.id);
-    group.tellKeys(this.#keyListener);
-    group.tellKeyEvents(this.group(0).machine.keyEvents);
-    this.locks.feed.installed(group.machine);
     this.#announceMembers();
     group.paxos.start();
     this.#loop.list(group);
@@ -380,17 +374,6 @@ export class Replica implements LockContext {
     const nowMs = this.clock.monotonicMs();
     const others = this.members.filter(({ id }) => id !== this.self);
     return others.map(({ id }) => this.reports.tenantDemandAt(id, nowMs));
-  }
-
-  /** Tells `listener` of keys as the entries of all groups are applied; null tells nobody. */
-  tellKeys(listener: KeyFeedListener | null): void {
-    this.#keyListener = listener;
-    for (const group of this.#groups) group.tellKeys(listener);
-  }
-
-  /** Tells subscribers of such events of keys in all groups, see `Machine.keyEvents`. */
-  tellKeyEvents(letters: string): void {
-    for (const group of this.#groups) group.tellKeyEvents(letters);
   }
 
   // ── requests of clients ───────────────────────────────────────────────────────────────────────
@@ -528,17 +511,19 @@ export class Replica implements LockContext {
     return Math.min(share, machine.entryBytesMax);
   }
 
-  refreshRoutes(): void {
-    this.routes.refresh();
-  }
-
-  documentsChanged(id: GroupId): void {
-    const group = this.group(id);
-    this.locks.slotsChanged(group);
-    if (this.isStopping) return;
-    this.#mover.deliver(group);
-    this.routing.router.goOn();
-    this.#founder.look(id);
+  /** Follows changes of slot ownership, packets and the cluster map. */
+  #followDocuments(): void {
+    const kinds = ["document", "gap"] as const;
+    // Routes must be current before any reply is sent, because its client may send the next command at once.
+    this.events.subscribe({ kinds, stage: "invalidate" }, () => {
+      this.routes.refresh();
+    });
+    this.events.subscribe({ kinds, stage: "resume" }, ([{ group }]) => {
+      if (this.isStopping) return;
+      this.#mover.deliver(this.group(group));
+      this.routing.router.goOn();
+      this.#founder.look(group);
+    });
   }
 
   // ── inside ────────────────────────────────────────────────────────────────────────────────────

@@ -1,126 +1,120 @@
 /**
- * Which locks of a group have changed lately, as far as this node has applied its log: what LOCK.WATCH
- * waits for.
+ * Remembers which locks of a group have changed recently, so that `LOCK.WATCH` knows whether it may wait. The history
+ * starts with the first watcher and is dropped some time after the last one.
  *
- *          forgotten, cannot tell │ since ─ ─ newest change per key ─ ─▶ applied
- *
- * Nothing is kept before the first watcher, nor for long after the last one.
+ *          unknown │ since ─ ─ latest change per key ─ ─▶ applied
  */
-import type { Slot } from "../base/ids.ts";
+import type { GroupId } from "../base/ids.ts";
+import { keySlot } from "../base/key-slots.ts";
 import { LOCK_CHANGES_KEPT_MAX } from "../base/limits.ts";
-import type { Machine } from "../machine/machine.ts";
-import { Watchers } from "./lock-watchers.ts";
+import type { EventSource } from "../group/subscriptions.ts";
+import type { GroupSummary } from "../group/summary.ts";
+import type { EventOf } from "../machine/events.ts";
+
+const KINDS = ["lock-changed", "document", "gap"] as const;
+
+interface LockName {
+  readonly db: number;
+  readonly key: string;
+}
+
+interface WatchedGroup {
+  readonly id: GroupId;
+  readonly summary: Pick<GroupSummary, "lockVersion" | "ownership" | "slots">;
+}
 
 export class LockChanges {
-  /** Every change after this slot is known; null while nothing is kept. */
-  #since: Slot | null = null;
-  /** The slot of the newest change by key, least recent first. */
-  readonly #changedAt = new Map<string, Slot>();
-  readonly #watchers = new Watchers<string>();
-  /** Keys that the entry in work has changed; a database's name alone stands for all its keys. */
-  #touched: string[] = [];
-  #idleSinceTick = 0;
-  /** That of the ownership which {@link #since} goes by. */
+  readonly #source: EventSource;
+  readonly #group: WatchedGroup;
+  /** Ends the recording of changes; null while none are recorded. */
+  #unsubscribe: (() => void) | null = null;
+  /** Every change after this lock version is known. */
+  #since = Infinity;
+  /** The version of the latest change by lock, least recent first. */
+  readonly #changedAt = new Map<string, number>();
+  /** The version of the group's slot ownership when {@link #since} was last reset. */
   #ownershipVersion = 0;
+  #watchers = 0;
+  #lastWatchedTick = 0;
+
+  constructor(source: EventSource, group: WatchedGroup) {
+    this.#source = source;
+    this.#group = group;
+  }
 
   get watcherCount(): number {
-    return this.#watchers.size;
+    return this.#watchers;
   }
 
-  /** Calls `listener` after each entry that changes the lock, or may have, from now on; the answer ends that. */
-  watch(
-    machine: Machine,
-    lock: { readonly db: number; readonly key: string },
-    listener: () => void,
-  ): () => void {
-    if (this.#since === null) this.#begin(machine);
-    return this.#watchers.add(nameOf(lock.db, lock.key), listener);
-  }
-
-  /** True when the lock has changed after `version`; true as well where this node cannot tell. */
-  mayHaveChanged(db: number, key: string, version: Slot): boolean {
-    if (this.#since === null || version < this.#since) return true;
-    return (this.#changedAt.get(nameOf(db, key)) ?? 0) > version;
-  }
-
-  /** An entry was applied. */
-  applied(machine: Machine): void {
-    if (this.#touched.length === 0) return;
-    const touched = this.#touched;
-    this.#touched = [];
-    const slot = machine.lockVersion;
-    const called = new Set<string>();
-    for (const name of touched) {
-      if (name.includes(":")) this.#changed(name, slot, called);
-      else this.#allChanged(`${name}:`, slot, called);
-    }
-    for (const name of called) this.#watchers.call(name);
-  }
-
-  /** Another state has taken the place of the group's: anything may have changed. */
-  installed(machine: Machine): void {
-    this.#touched = [];
-    if (this.#since === null) return;
-    this.#begin(machine);
-    for (const name of this.#watchers.names()) this.#watchers.call(name);
-  }
-
-  /** Of slots that have entered nothing is known from before; watchers of those that have left look again. */
-  slotsChanged({ ownership, lockVersion }: Machine): void {
-    if (this.#since === null || ownership.facts.version === this.#ownershipVersion) return;
-    this.#ownershipVersion = ownership.facts.version;
-    this.#since = lockVersion;
-    for (const name of this.#watchers.names()) {
-      const colon = name.indexOf(":");
-      if (ownership.owns(Number(name.slice(0, colon)), name.slice(colon + 1))) continue;
-      this.#watchers.call(name);
-    }
-  }
-
-  /** Stops keeping changes when nobody has watched for `patienceTicks`. */
-  tick(machine: Machine, tick: number, patienceTicks: number): void {
-    if (this.#since === null) return;
-    if (this.#watchers.size > 0) this.#idleSinceTick = tick;
-    else if (tick - this.#idleSinceTick > patienceTicks) {
-      this.#since = null;
-      this.#changedAt.clear();
-      this.#touched = [];
-      machine.onLockChanged = null;
-    }
-  }
-
-  #begin(machine: Machine): void {
-    this.#since = machine.lockVersion;
-    this.#ownershipVersion = machine.ownership.facts.version;
-    this.#changedAt.clear();
-    machine.onLockChanged = (db, key) => {
-      this.#touched.push(key === null ? String(db) : nameOf(db, key));
+  /**
+   * Calls `listener` after each entry that may have changed the lock or has moved it to another group. Returns the
+   * unsubscribe function.
+   */
+  watch({ db, key }: LockName, listener: () => void): () => void {
+    const { id: group, summary } = this.#group;
+    if (this.#unsubscribe === null) this.#startRecording();
+    const stop = this.#source.subscribe({ kinds: KINDS, group, about: { db, key } }, (events) => {
+      const hasChanged = events.some(({ kind }) => kind !== "document");
+      if (hasChanged || !summary.slots.has(keySlot(db, key))) listener();
+    });
+    this.#watchers += 1;
+    let isWatching = true;
+    return () => {
+      if (isWatching) this.#watchers -= 1;
+      isWatching = false;
+      stop();
     };
   }
 
-  #changed(name: string, slot: Slot, called: Set<string>): void {
+  /** Returns true if the lock has changed after `version`, or if this node cannot rule that out. */
+  mayHaveChanged(db: number, key: string, version: number): boolean {
+    return version < this.#since || (this.#changedAt.get(`${db}:${key}`) ?? 0) > version;
+  }
+
+  /** Drops the history once there has been no watcher for `keepTicks`. */
+  tick(tick: number, keepTicks: number): void {
+    if (this.#unsubscribe === null) return;
+    if (this.#watchers > 0) this.#lastWatchedTick = tick;
+    else if (tick - this.#lastWatchedTick > keepTicks) {
+      this.#unsubscribe();
+      this.#unsubscribe = null;
+      this.#since = Infinity;
+      this.#changedAt.clear();
+    }
+  }
+
+  #startRecording(): void {
+    this.#forgetHistory();
+    // The early stage keeps the history current for a client that watches again as soon as it has its reply.
+    const filter = { kinds: KINDS, group: this.#group.id, stage: "invalidate" } as const;
+    this.#unsubscribe = this.#source.subscribe(filter, (events) => {
+      for (const event of events) this.#record(event);
+    });
+  }
+
+  #record(event: EventOf<(typeof KINDS)[number]>): void {
+    if (event.kind === "document") {
+      // Nothing is known about the past of slots that have just arrived.
+      if (this.#group.summary.ownership.version !== this.#ownershipVersion) this.#forgetHistory();
+    } else if (event.kind === "gap" || event.key === null) this.#forgetHistory();
+    else this.#recordChange(`${event.db}:${event.key}`);
+  }
+
+  #recordChange(name: string): void {
     this.#changedAt.delete(name);
-    this.#changedAt.set(name, slot);
-    if (this.#watchers.has(name)) called.add(name);
+    this.#changedAt.set(name, this.#group.summary.lockVersion);
     if (this.#changedAt.size <= LOCK_CHANGES_KEPT_MAX) return;
-    for (const [oldest, changedAt] of this.#changedAt) {
+    for (const [oldest, version] of this.#changedAt) {
       this.#changedAt.delete(oldest);
-      this.#since = Math.max(this.#since ?? 0, changedAt);
+      this.#since = Math.max(this.#since, version);
       return;
     }
   }
 
-  #allChanged(prefix: string, slot: Slot, called: Set<string>): void {
-    // Which keys there were is not known: nobody can tell about any of them.
-    this.#since = slot;
-    for (const name of this.#watchers.names()) {
-      if (!name.startsWith(prefix)) continue;
-      called.add(name);
-      this.#changedAt.set(name, slot);
-    }
+  #forgetHistory(): void {
+    const { lockVersion, ownership } = this.#group.summary;
+    this.#since = lockVersion;
+    this.#ownershipVersion = ownership.version;
+    this.#changedAt.clear();
   }
-}
-
-function nameOf(db: number, key: string): string {
-  return `${db}:${key}`;
 }

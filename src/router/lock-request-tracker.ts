@@ -17,7 +17,7 @@ import { FEATURES } from "../machine/feature-level.ts";
 import { elementOperation } from "../machine/locks/elements.ts";
 import type { RequestState } from "../machine/locks/find-request.ts";
 import { lookUpOperation, requestStates } from "../machine/locks/find-request.ts";
-import type { LockOutcome } from "../machine/locks/lock-event.ts";
+import type { WaitEndedEvent } from "../machine/events.ts";
 import type { Asker } from "../machine/locks/lock-operation.ts";
 import { acquireAllOperation, acquireOperation } from "../machine/locks/lock-operation.ts";
 import { ticketId } from "../machine/locks/ticket-id.ts";
@@ -134,7 +134,7 @@ export class LockRequestTracker implements RequestHost {
   }
 
   /** Below the level `leaderAnswers` there are no notifications: each node finds the end of a wait in its own log. */
-  foundInLog(group: GroupId, end: LockOutcome): void {
+  foundInLog(group: GroupId, end: WaitEndedEvent): void {
     const request = end.node === this.context.self ? this.#find(group, end) : null;
     if (request === null) return;
     const isLateGrant = request.isGrant(end.reply) && this.#delays.has(group);
@@ -151,7 +151,7 @@ export class LockRequestTracker implements RequestHost {
   }
 
   /** Returns the wait that a group reports on, and records that this group had its keys last. */
-  #find(group: GroupId, end: LockOutcome | WaitAnswerMessage): LockRequest | null {
+  #find(group: GroupId, end: WaitEndedEvent | WaitAnswerMessage): LockRequest | null {
     // Request numbers start again with each boot.
     if (end.boot !== this.context.boot) return null;
     const request = this.table.waits.get(end.request) ?? null;

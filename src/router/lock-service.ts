@@ -3,26 +3,23 @@
  * sessions of its clients, news for those who watch, and what it owes to others.
  *
  *     clients ──▶ requests · sessions · watch
- *     groups  ──▶ applied, installed ─▶ LockRequestTable (answers) · LockFeed · LockChanges · Deadlocks
+ *     groups  ──▶ events ─▶ LockRequestTable (answers) · LockChanges · Deadlocks
  *     time    ──▶ tick ─▶ LockRequestTable · LockCleanups · LostNodes · Deadlocks
  */
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import type { LockStatistics } from "../commands/statistics.ts";
 import { FEATURES } from "../machine/feature-level.ts";
-import type { LockOutcome } from "../machine/locks/lock-event.ts";
+import type { EventOf, WaitEndedEvent } from "../machine/events.ts";
 import { ticketId } from "../machine/locks/ticket-id.ts";
 import type { WaitAnswerMessage } from "../wire/peer-messages.ts";
 import type { LockContext } from "./lock-context.ts";
 import { Deadlocks } from "../cluster/deadlocks.ts";
-import type { GroupReplica } from "../replica/group-replica.ts";
 import { LockChanges } from "./lock-changes.ts";
 import { LockCleanups } from "./lock-cleanups.ts";
-import { LockFeed } from "./lock-feed.ts";
 import { grantAfter } from "./lock-replies.ts";
 import { LockRequestTracker } from "./lock-request-tracker.ts";
 import type { LockRequest } from "./lock-request.ts";
 import { BlockedTable } from "./blocked-table.ts";
-import { Watchers } from "./lock-watchers.ts";
 import { LockSessions } from "./connection-sessions.ts";
 import { LostNodes } from "../cluster/lost-nodes.ts";
 import { StalenessGuard } from "./staleness-guard.ts";
@@ -40,7 +37,6 @@ export interface TicketName {
 }
 
 export class LockService {
-  readonly feed: LockFeed;
   readonly sessions: LockSessions;
   readonly blocked: BlockedTable<LockRequest>;
   readonly requests: LockRequestTracker;
@@ -50,8 +46,6 @@ export class LockService {
   readonly #staleness: StalenessGuard;
   readonly #deadlocks: Deadlocks;
   readonly #changes = new Map<GroupId, LockChanges>();
-  /** Those who wait for news of a ticket, by its id. */
-  readonly #tickets = new Watchers<number>();
   #stopping: { readonly done: () => void; readonly endsTick: number } | null = null;
 
   constructor(context: LockContext) {
@@ -70,7 +64,9 @@ export class LockService {
     });
     this.#lostNodes = new LostNodes(context, this.#cleanups);
     this.#deadlocks = new Deadlocks(context);
-    this.feed = new LockFeed(() => context.groups.map(({ machine }) => machine));
+    context.events.subscribe({ kinds: ["wait-ended", "gap"], stage: "answer" }, (events) => {
+      this.#waitsEnded(events);
+    });
   }
 
   get statistics(): LockStatistics {
@@ -94,7 +90,7 @@ export class LockService {
     lock: { readonly db: number; readonly key: string },
     listener: () => void,
   ): () => void {
-    return this.#changesOf(group).watch(this.context.group(group).machine, lock, listener);
+    return this.#changesOf(group).watch(lock, listener);
   }
 
   /** True when the lock has changed after `version`, as far as is applied here; true if nobody can tell. */
@@ -113,28 +109,28 @@ export class LockService {
 
   /** Calls `listener` when the ticket is granted or ends; the answer ends that. */
   watchTicket({ group, ticket }: TicketName, listener: () => void): () => void {
-    return this.#tickets.add(ticketId(group, ticket), listener);
+    const about = { ticket: ticketId(group, ticket) };
+    const filter = { kinds: ["wait-ended", "gap"], about, stage: "answer" } as const;
+    return this.context.events.subscribe(filter, () => listener());
   }
 
   // ── groups ──────────────────────────────────────────────────────────────────────────────────────
 
-  /** An entry of the group was applied, with these outcomes. */
-  applied(group: GroupReplica, outcomes: readonly LockOutcome[]): void {
-    this.#changes.get(group.id)?.applied(group.machine);
-    this.feed.applied(group.machine);
-    this.#deadlocks.applied(group.machine.takeMayHaveClosedCycle() && group.leads);
-    if (outcomes.length === 0) return;
-    const { ageMs } = group;
-    for (const outcome of outcomes) {
-      if (outcome.ticket !== 0) this.#tickets.call(ticketId(group.id, outcome.ticket));
-      else if (group.machine.level < FEATURES.leaderAnswers)
-        this.requests.foundInLog(group.id, outcome);
-      else if (group.isLeader) this.#answer(group.id, outcome, ageMs);
+  #waitsEnded(
+    events: readonly [EventOf<"wait-ended" | "gap">, ...EventOf<"wait-ended" | "gap">[]],
+  ): void {
+    const { id, summary, hosted } = this.context.group(events[0].group);
+    const ageMs = hosted?.ageMs ?? null;
+    for (const event of events) {
+      if (event.kind === "gap") this.requests.skippedLog(id);
+      else if (event.ticket !== 0) continue;
+      else if (summary.level < FEATURES.leaderAnswers) this.requests.foundInLog(id, event);
+      else if (hosted?.isLeader === true) this.#answer(id, event, ageMs);
     }
   }
 
   /** The leader tells the client's node what a wait has come to. */
-  #answer(group: GroupId, outcome: LockOutcome, ageMs: Millis | null): void {
+  #answer(group: GroupId, outcome: WaitEndedEvent, ageMs: Millis | null): void {
     const { self, outbound } = this.context;
     const { node, boot, request, elsewhere, endsMs } = outcome;
     const reply = ageMs === null ? null : grantAfter(outcome.reply, ageMs);
@@ -157,20 +153,6 @@ export class LockService {
     this.requests.lookUpAll();
   }
 
-  /** A snapshot has taken the place of the group's state. */
-  installed(group: GroupReplica): void {
-    this.feed.installed(group.machine);
-    this.#changes.get(group.id)?.installed(group.machine);
-    this.requests.skippedLog(group.id);
-    // Tickets of any group may have been there.
-    for (const name of this.#tickets.names()) this.#tickets.call(name);
-  }
-
-  /** Slots may have left a group, or entered it. */
-  slotsChanged(group: GroupReplica): void {
-    this.#changes.get(group.id)?.slotsChanged(group.machine);
-  }
-
   /** Another node has sent something, which is taken in next. */
   heard(node: NodeId): void {
     this.#staleness.heard(node);
@@ -191,7 +173,7 @@ export class LockService {
       this.#lostNodes.run();
       for (const { id, machine } of this.context.groups) {
         if (machine.ownership.hasMoved) this.sessions.findMoved(id, machine.sessionViews());
-        this.#changes.get(id)?.tick(machine, tick, WATCH_PATIENCE_MS / timings.tickMs);
+        this.#changes.get(id)?.tick(tick, WATCH_PATIENCE_MS / timings.tickMs);
       }
     }
     if (this.#stopping !== null && tick >= this.#stopping.endsTick) this.#stopped();
@@ -219,7 +201,8 @@ export class LockService {
   }
 
   #changesOf(group: GroupId): LockChanges {
-    const changes = this.#changes.get(group) ?? new LockChanges();
+    const changes =
+      this.#changes.get(group) ?? new LockChanges(this.context.events, this.context.group(group));
     this.#changes.set(group, changes);
     return changes;
   }

@@ -1,19 +1,15 @@
 /**
- * Lock events are published on channels: `__lock@<db>__:<key>`.
- *
- * Every replica makes the events of a lock as it applies its group's log, so each node notifies its own subscribers,
- * in the order of the log. Events are asked for only while a subscriber could get them.
+ * Publishes lock events on the channels `__lock@<db>__:<key>`, to this node's Pub/Sub clients and in log order. A
+ * channel subscribes to the events of its key, and a pattern to those of all keys.
  */
-import { bareName, eventChannel } from "../machine/namespace.ts";
-import type { LockEvent } from "../machine/locks/lock-event.ts";
 import { LOCK_CHANNEL_PREFIX } from "../commands/pubsub.ts";
+import type { EventFilter, EventSource } from "../group/subscriptions.ts";
+import type { LockEvent } from "../machine/events.ts";
+import { LOCK_KINDS } from "../machine/events.ts";
+import { bareName, eventChannel, ownerOf } from "../machine/namespace.ts";
 import type { Audience, PubSub, SubscriptionKind } from "./pubsub.ts";
 
-/** Where the events of all groups come from. */
-export interface LockEventSource {
-  /** Calls `listener` for each event from now on; the answer ends it. */
-  subscribe(listener: (event: LockEvent) => void): () => void;
-}
+const LOCK_CHANNEL = /^__lock@(\d+)__:(.*)$/s;
 
 /** True when a pattern could match the channel of a lock, going by what it begins with. */
 export function mayMatchLocks(pattern: string): boolean {
@@ -24,39 +20,39 @@ export function mayMatchLocks(pattern: string): boolean {
 }
 
 export class LockChannels implements Audience {
-  readonly #pubsub: PubSub;
-  readonly #source: LockEventSource;
-  /** Channels and patterns with subscribers that could hear of locks. */
-  #listening = 0;
-  #stop: (() => void) | null = null;
+  readonly #source: EventSource;
+  /** One listener for all subscriptions, so that an event is published once. */
+  readonly #publish: (events: readonly LockEvent[]) => void;
+  /** The unsubscribe functions, by the kind and name of the Pub/Sub subscription. */
+  readonly #stops = new Map<string, () => void>();
 
-  constructor(pubsub: PubSub, source: LockEventSource) {
-    this.#pubsub = pubsub;
+  constructor(pubsub: PubSub, source: EventSource) {
     this.#source = source;
+    this.#publish = (events) => {
+      for (const event of events) pubsub.deliverMade(lockChannel(event), event, lockMessage);
+    };
     pubsub.watch(this);
   }
 
   appeared(kind: SubscriptionKind, name: string): void {
-    if (!concernsLocks(kind, name)) return;
-    this.#listening += 1;
-    this.#stop ??= this.#source.subscribe((event) => {
-      this.#pubsub.deliverMade(lockChannel(event), event, lockMessage);
-    });
+    const filter = filterFor(kind, name);
+    if (filter === null) return;
+    this.#stops.set(`${kind} ${name}`, this.#source.subscribe(filter, this.#publish));
   }
 
   vanished(kind: SubscriptionKind, name: string): void {
-    if (!concernsLocks(kind, name)) return;
-    this.#listening -= 1;
-    if (this.#listening > 0) return;
-    this.#stop?.();
-    this.#stop = null;
+    this.#stops.get(`${kind} ${name}`)?.();
+    this.#stops.delete(`${kind} ${name}`);
   }
 }
 
-function concernsLocks(kind: SubscriptionKind, name: string): boolean {
-  if (kind === "shardChannel") return false;
-  const shown = bareName(name);
-  return kind === "channel" ? shown.startsWith(LOCK_CHANNEL_PREFIX) : mayMatchLocks(shown);
+/** Returns the events that a Pub/Sub subscription may receive, or null if it receives none. */
+function filterFor(kind: SubscriptionKind, name: string): EventFilter<LockEvent["kind"]> | null {
+  if (kind === "pattern") return mayMatchLocks(bareName(name)) ? { kinds: LOCK_KINDS } : null;
+  const [, db, key] = LOCK_CHANNEL.exec(bareName(name)) ?? [];
+  if (kind === "shardChannel" || key === undefined) return null;
+  // A tenant sees its database as number 0.
+  return { kinds: LOCK_KINDS, about: { db: ownerOf(name) || Number(db), key } };
 }
 
 /** The channel of the lock that an event is about. */
@@ -68,8 +64,8 @@ export function lockChannel({ db, key }: LockEvent): string {
 export function lockMessage(event: LockEvent): string {
   let json = `{"event":"${event.kind}","owner":${jsonText(event.owner)}`;
   if (event.token !== "") json += `,"token":"${event.token}"`;
-  json += `,"slot":${event.slot}`;
-  if (event.position > 0) json += `,"position":${event.position}`;
+  json += `,"slot":${event.index}`;
+  if (event.queuePosition > 0) json += `,"position":${event.queuePosition}`;
   if (event.reason !== "") json += `,"reason":${jsonText(event.reason)}`;
   return `${json}}`;
 }

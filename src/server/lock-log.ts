@@ -10,10 +10,11 @@ import type { Millis } from "../base/ids.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
-import type { LockEvent } from "../machine/locks/lock-event.ts";
+import type { EventSource } from "../group/subscriptions.ts";
+import type { LockEvent } from "../machine/events.ts";
+import { HOLD_END_KINDS } from "../machine/events.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { LockRequestOperation } from "../router/lock-replies.ts";
-import type { LockEventSource } from "./lock-channels.ts";
 
 const LOOK_MS: Millis = 1_000;
 
@@ -84,7 +85,7 @@ export class LockLog {
     readonly holdMs: Millis;
     readonly clock: Pick<Clock, "monotonicMs">;
     readonly scheduler: Pick<Scheduler, "after">;
-    readonly feed: LockEventSource;
+    readonly events: EventSource;
     readonly tell: (line: LockLogLine) => void;
   }) {
     this.#waitMs = options.waitMs;
@@ -92,8 +93,8 @@ export class LockLog {
     this.#clock = options.clock;
     this.#tell = options.tell;
     if (this.#holdMs > 0) {
-      options.feed.subscribe((event) => {
-        this.#happened(event);
+      options.events.subscribe({ kinds: ["acquired", ...HOLD_END_KINDS] }, (events) => {
+        for (const event of events) this.#happened(event);
       });
     }
     const lookAgain = (): void => {
@@ -147,29 +148,16 @@ export class LockLog {
 
   #happened(event: LockEvent): void {
     const name = textOf(event);
-    switch (event.kind) {
-      case "acquired": {
-        const client = this.#asked.get(name);
-        if (client === undefined) return;
-        this.#asked.delete(name);
-        this.#begin(event, client);
-        return;
-      }
-      case "released":
-      case "expired":
-      case "broken":
-      case "lost": {
-        this.#holds.delete(name);
-        const hold = this.#longHolds.get(name);
-        if (hold === undefined) return;
-        this.#longHolds.delete(name);
-        this.#write("ended", hold, event.kind);
-        return;
-      }
-      case "queued":
-      case "renewed":
-      case "revoked":
+    if (event.kind === "acquired") {
+      const client = this.#asked.get(name);
+      this.#asked.delete(name);
+      if (client !== undefined) this.#begin(event, client);
+      return;
     }
+    this.#holds.delete(name);
+    const hold = this.#longHolds.get(name);
+    this.#longHolds.delete(name);
+    if (hold !== undefined) this.#write("ended", hold, event.kind);
   }
 
   /** A repeated request continues the hold that there is. */

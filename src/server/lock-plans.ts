@@ -36,7 +36,7 @@ export class LockPlans {
   }) {
     this.#log = options.log ?? null;
     this.#replica = options.replica;
-    this.#pushes = new LockPushes(options.replica.locks.feed);
+    this.#pushes = new LockPushes(options.replica.events);
   }
 
   carryOut(plan: LockPlan, args: readonly string[], connection: LockConnection): void {

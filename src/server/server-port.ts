@@ -1,6 +1,5 @@
 /** Implements `ServerPort`, through which commands such as INFO, CONFIG and CLIENT access the running node. */
 import { createHash, randomBytes, randomInt } from "node:crypto";
-import { present } from "../base/assert.ts";
 import type { Clock } from "../base/ports.ts";
 import { AclLog } from "../commands/acl-log.ts";
 import type { ServerPort } from "../commands/server-port.ts";
@@ -188,7 +187,8 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     password: () => settings.values.password,
     user: (name) => server.user(name),
     aclLog: new AclLog(),
-    tenants: new Tenants(() => present(replica.groups[0], "there is a first group").machine, {
+    tenants: new Tenants(replica.catalog, {
+      events: replica.events,
       rates: options.tenantRates,
       held: (db) => heldIn(replica, db),
     }),

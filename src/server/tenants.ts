@@ -3,16 +3,13 @@ import type { ErrorReply } from "../base/reply.ts";
 import { tenantAboveRate } from "../commands/error-replies.ts";
 import type { TenantPort } from "../commands/server-port.ts";
 import type { TenantUsage } from "../commands/statistics.ts";
+import type { Catalog } from "../group/catalog.ts";
+import type { EventSource } from "../group/subscriptions.ts";
 import type { TenantRecord } from "../machine/tenants.ts";
 import { databaseOf } from "../machine/tenants.ts";
 import type { TenantRates } from "./tenant-rates.ts";
 
-/** The machine of group 0, which keeps the tenants. */
-export interface TenantSource {
-  readonly recordChanges: number;
-  tenantNames(): readonly string[];
-  tenant(name: string): TenantRecord | null;
-}
+type TenantSource = Pick<Catalog, "tenant" | "tenantNames">;
 
 interface RateLimit {
   readonly name: string;
@@ -20,17 +17,17 @@ interface RateLimit {
 }
 
 export class Tenants implements TenantPort {
-  readonly #source: () => TenantSource;
+  readonly #source: TenantSource;
   readonly #rates: TenantRates;
   readonly #held: (db: number) => Omit<TenantUsage, "rate">;
-  #seen: TenantSource | null = null;
-  #changes = 0;
+  #isStale = true;
   readonly #limits = new Map<number, RateLimit>();
 
-  /** The source may become another one: a snapshot brings a new machine. `held` tells what the groups have. */
+  /** `held` tells what the groups have. */
   constructor(
-    source: () => TenantSource,
+    source: TenantSource,
     parts: {
+      readonly events: EventSource;
       readonly rates: TenantRates;
       readonly held: (db: number) => Omit<TenantUsage, "rate">;
     },
@@ -38,6 +35,9 @@ export class Tenants implements TenantPort {
     this.#source = source;
     this.#rates = parts.rates;
     this.#held = parts.held;
+    parts.events.subscribe({ kinds: ["record", "gap"], group: 0, stage: "invalidate" }, () => {
+      this.#isStale = true;
+    });
   }
 
   request(db: number): ErrorReply | null {
@@ -62,7 +62,7 @@ export class Tenants implements TenantPort {
   }
 
   database(name: string): number | null {
-    const record = this.#source().tenant(name);
+    const record = this.#source.tenant(name);
     return record === null ? null : databaseOf(record);
   }
 
@@ -71,7 +71,7 @@ export class Tenants implements TenantPort {
   }
 
   records(): readonly (readonly [string, TenantRecord])[] {
-    const source = this.#source();
+    const source = this.#source;
     return source.tenantNames().flatMap((name) => {
       const record = source.tenant(name);
       return record === null ? [] : [[name, record] as const];
@@ -84,13 +84,8 @@ export class Tenants implements TenantPort {
   }
 
   #learnChanges(): void {
-    const source = this.#source();
-    if (source !== this.#seen || source.recordChanges !== this.#changes) this.#learn(source);
-  }
-
-  #learn(source: TenantSource): void {
-    this.#seen = source;
-    this.#changes = source.recordChanges;
+    if (!this.#isStale) return;
+    this.#isStale = false;
     this.#limits.clear();
     for (const [name, record] of this.records()) {
       const rate = Number(record.get("rate") ?? Infinity);

@@ -13,8 +13,9 @@ import { TRACKED_KEYS_MAX, TRACKED_NAMES_BYTES_MAX } from "../base/limits.ts";
 import { isSubscriber } from "../commands/pubsub.ts";
 import type { TrackingOptions } from "../commands/session.ts";
 import type { TrackingStatistics } from "../commands/statistics.ts";
+import type { EventSource, Witnesses } from "../group/subscriptions.ts";
+import type { EventOf } from "../machine/events.ts";
 import { bareName, nameIn, ownerOf } from "../machine/namespace.ts";
-import type { KeyFeedListener } from "../replica/key-feed.ts";
 import { Frame } from "./pubsub.ts";
 import type { TrackedCommand, TrackingClient, TrackingTable } from "./tracker.ts";
 import { ALL_KEYS, Tracker } from "./tracker.ts";
@@ -22,10 +23,7 @@ import { ALL_KEYS, Tracker } from "./tracker.ts";
 /** The channel on which a client of RESP2 hears what is redirected to it. */
 const CHANNEL = "__redis__:invalidate";
 
-/** The source of changes of keys; it is asked for them only while a client tracks any. */
-export interface KeyFeedSource {
-  tellKeys(listener: KeyFeedListener | null): void;
-}
+const KINDS = ["key-changed", "keys-read", "flushed", "gap"] as const;
 
 /** That a client has read a key. */
 interface Reading {
@@ -35,10 +33,11 @@ interface Reading {
   isHeld: boolean;
 }
 
-export class Tracking implements TrackingTable, KeyFeedListener {
+export class Tracking implements TrackingTable {
   readonly #clientWith: (id: number) => TrackingClient | undefined;
   readonly #itemsMax: number;
-  #source: KeyFeedSource | null = null;
+  #source: EventSource | null = null;
+  #unsubscribe: (() => void) | undefined;
   readonly #trackers = new Set<Tracker>();
   /** By key, the oldest first. */
   readonly #readings = new Map<string, Map<Tracker, Reading>>();
@@ -58,7 +57,7 @@ export class Tracking implements TrackingTable, KeyFeedListener {
   }
 
   /** Hears of keys from `source`; to be called before anybody tracks any. */
-  hear(source: KeyFeedSource): void {
+  hear(source: EventSource): void {
     this.#source = source;
   }
 
@@ -80,7 +79,12 @@ export class Tracking implements TrackingTable, KeyFeedListener {
     if (tracker === null) {
       tracker = new Tracker(client, { ...options, prefixes });
       client.session.tracking = tracker;
-      if (this.#trackers.size === 0) this.#source?.tellKeys(this);
+      this.#unsubscribe ??= this.#source?.subscribe(
+        { kinds: KINDS, stage: "invalidate" },
+        (events, witnesses) => {
+          this.#applyEvents(events, witnesses);
+        },
+      );
       this.#trackers.add(tracker);
     } else {
       tracker.options = { ...options, prefixes };
@@ -98,7 +102,9 @@ export class Tracking implements TrackingTable, KeyFeedListener {
     for (const key of tracker.keys) this.#forget(key, tracker);
     for (const prefix of tracker.prefixes) this.#leave(tracker.none + prefix, tracker);
     this.#concerned.delete(tracker);
-    if (this.#trackers.size === 0) this.#source?.tellKeys(null);
+    if (this.#trackers.size > 0) return;
+    this.#unsubscribe?.();
+    this.#unsubscribe = undefined;
   }
 
   remember(keys: readonly string[], command: TrackedCommand): void {
@@ -155,8 +161,26 @@ export class Tracking implements TrackingTable, KeyFeedListener {
     for (const { open } of this.#trackers) for (const command of open) command.tellBehind(ALL_KEYS);
   }
 
-  looked(): void {
-    // By clients of other nodes, who are told there.
+  #applyEvents(events: readonly EventOf<(typeof KINDS)[number]>[], witnesses: Witnesses): void {
+    // FLUSHALL flushes each database in turn, but one invalidation covers them all.
+    let flushedBy: number | null = null;
+    for (const event of events) {
+      if (event.kind === "gap") {
+        this.replaced();
+        continue;
+      }
+      const witness = witnesses[event.operation] ?? null;
+      if (event.kind === "key-changed") {
+        (witness ?? this).changed(nameIn(event.db, event.key));
+      } else if (event.kind === "flushed") {
+        if (flushedBy !== event.operation) (witness ?? this).flushed(nameIn(event.db, ""));
+        flushedBy = event.operation;
+      } else if (witness !== null) {
+        flushedBy = null;
+        witness.looked(event.names);
+      }
+    }
+    this.applied();
   }
 
   tell(tracker: Tracker, keys: Iterable<string> | typeof ALL_KEYS): void {

@@ -18,6 +18,7 @@ import { newEngine } from "../script/script-fixture.ts";
 import { suite } from "../support/suite.ts";
 import type { FakeSession } from "./fakes.ts";
 import { fakeServer, fakeSession, textOf, words } from "./fakes.ts";
+import { ALL_EVENTS, eventsOf } from "../support/events.ts";
 
 const WRONG_PASS = "WRONGPASS invalid username-password pair or user is disabled.";
 const NOT_THIS_KEY =
@@ -243,16 +244,16 @@ suite("commands/acl", (test) => {
   test("clients that track keys are not told the names of users", () => {
     const users = new Users();
     const told: string[] = [];
-    const ignore = (): void => undefined;
-    users.machine.keyListener = {
-      ...{ operationBegins: ignore, readBegins: ignore, commandEnds: ignore },
-      ...{ looked: ignore, flushed: ignore },
-      changed: (key) => told.push(key),
-    };
-    users.run("ACL SETUSER ann on");
-    users.run("ACL SETUSER ann off");
-    users.run("ACL DELUSER ann");
-    users.run("SET k v");
+    users.machine.buildEventsFor(ALL_EVENTS);
+    for (const line of [
+      "ACL SETUSER ann on",
+      "ACL SETUSER ann off",
+      "ACL DELUSER ann",
+      "SET k v",
+    ]) {
+      users.run(line);
+      told.push(...eventsOf(users.machine, "key-changed").map(({ key }) => key));
+    }
     assert.equal(told, ["k"]);
   });
 

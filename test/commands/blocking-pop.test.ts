@@ -12,13 +12,14 @@ import { Disk } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { CommandRig } from "./command-rig.ts";
 import { fakeServer, fakeSession, textOf } from "./fakes.ts";
+import { outcomesOf } from "../support/events.ts";
 
 class WaitingRig extends CommandRig {
   #requests = 0;
 
   override apply(...operations: readonly Operation[]): Reply {
     const reply = super.apply(...operations);
-    for (const { session, reply: told } of this.machine.takeOutcomes()) {
+    for (const { session, reply: told } of outcomesOf(this.machine)) {
       this.told.push([session, textOf(this.#finish.get(session)?.(told) ?? told)]);
     }
     return reply;

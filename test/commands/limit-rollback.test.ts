@@ -9,6 +9,7 @@ import { suite } from "../support/suite.ts";
 import type { FakeSession } from "./fakes.ts";
 import { fakeSession } from "./fakes.ts";
 import { Cluster } from "./tenant-fixture.ts";
+import { messagesOf } from "../support/events.ts";
 
 const BEFORE = { level: FEATURES.limitRollback - 1 };
 
@@ -71,7 +72,7 @@ suite("commands/limit-rollback", (test) => {
     const cluster = new Cluster({ stateBytesMax: 2_000 });
     const script = "redis.call('publish', 'c', 'm') redis.call('set', 'k', string.rep('x', 2000))";
     assert.match(cluster.text(take(script)), /^OOM /);
-    assert.equal(cluster.machine.takePublished(), []);
+    assert.equal(messagesOf(cluster.machine), []);
     assert.is(cluster.run("DBSIZE"), 0);
   });
 
@@ -130,7 +131,7 @@ suite("commands/limit-rollback", (test) => {
         exec(cluster, team, ...before, part, "FLUSHDB"),
         /^EXECABORT Transaction discarded because of: LIMIT /,
       );
-      assert.equal(cluster.machine.takePublished(), []);
+      assert.equal(messagesOf(cluster.machine), []);
       assert.equal(cluster.run("KEYS *", team), ["list", "held"]);
     }
     // The scripts that these transactions brought were cached after the rollback.

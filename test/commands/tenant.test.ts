@@ -8,6 +8,7 @@ import { Disk } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { fakeSession } from "./fakes.ts";
 import { Cluster, engine } from "./tenant-fixture.ts";
+import { outcomesOf } from "../support/events.ts";
 
 suite("commands/tenant", (test) => {
   test("two tenants and everybody else use the same names, each for itself", () => {
@@ -98,7 +99,7 @@ suite("commands/tenant", (test) => {
       assert.is(cluster.text("LOCK.ACQUIRE a she 1000 WAIT 1000", session), "QUEUED");
       cluster.run("LOCK.RELEASE a me", session);
       assert.equal(cluster.run("KEYS *", session), ["a"], limit);
-      assert.match(JSON.stringify(cluster.machine.takeOutcomes()), "QUOTA tenant orders", limit);
+      assert.match(JSON.stringify(outcomesOf(cluster.machine)), "QUOTA tenant orders", limit);
       assert.is(cluster.run("GET a", session), "she");
     }
   });

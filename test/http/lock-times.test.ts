@@ -1,38 +1,26 @@
 /** Times of waits and holds, out of events. */
 import * as assert from "uvu/assert";
 import { LockClock } from "../../src/http/lock-times.ts";
-import type { LockEvent, LockEventKind } from "../../src/machine/locks/lock-event.ts";
+import type { LockEventKind } from "../../src/machine/events.ts";
 import { LockRig, WAIT } from "../machine/locks/lock-rig.ts";
 import { suite } from "../support/suite.ts";
-
-const rest = { slot: 1, db: 0, token: "", position: 0, session: "", reason: "" } as const;
+import { lockEvent } from "../support/events.ts";
 
 /** The holds that are told after events at their times, in ms. */
 function holds(
   events: readonly (readonly [atMs: number, kind: LockEventKind, owner: string])[],
 ): number[] {
   const held: number[] = [];
-  let nowMs = 0;
-  const clock = new LockClock(
-    { waited: () => undefined, held: (seconds) => held.push(seconds) },
-    () => nowMs,
-  );
-  for (const [atMs, kind, owner] of events) {
-    nowMs = atMs;
-    const event: LockEvent = { ...rest, kind, owner, key: "k" };
-    clock.happened(event);
-  }
+  const clock = new LockClock({ waited: () => undefined, held: (seconds) => held.push(seconds) });
+  for (const [atMs, kind, owner] of events) clock.happened(lockEvent({ kind, owner }), atMs);
   return held;
 }
 
 /** The waits that are told after all that has happened to the locks of a machine. */
 function waits({ events }: LockRig): number[] {
   const waited: number[] = [];
-  const clock = new LockClock(
-    { waited: (seconds) => waited.push(seconds), held: () => undefined },
-    () => 0,
-  );
-  for (const event of events) clock.happened(event);
+  const clock = new LockClock({ waited: (seconds) => waited.push(seconds), held: () => undefined });
+  for (const event of events) clock.happened(event, 0);
   return waited;
 }
 
@@ -73,9 +61,9 @@ suite("http/lock-times", (test) => {
     const held: number[] = [];
     let nowMs = 0;
     const times = { waited: () => undefined, held: (seconds: number) => held.push(seconds) };
-    const clock = new LockClock(times, () => nowMs);
+    const clock = new LockClock(times);
     const happened = (kind: LockEventKind, key: number, owner = "a"): void => {
-      clock.happened({ ...rest, kind, owner, key: `job-${key}` });
+      clock.happened(lockEvent({ kind, owner, key: `job-${key}` }), nowMs);
     };
     for (let key = 0; key < 200_000; key += 1) happened("acquired", key);
     nowMs = 3_000;

@@ -1,21 +1,39 @@
 /** Keyspace notifications: what is told of keys after an entry, and that nothing else depends on it. */
 import * as assert from "uvu/assert";
 import { ENTRY_KEY_EVENTS_MAX } from "../../src/base/limits.ts";
+import { Subscriptions } from "../../src/group/subscriptions.ts";
+import { EventMessages } from "../../src/server/event-messages.ts";
 import { OK } from "../../src/base/reply.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { parseKeyEvents } from "../../src/machine/keyspace/key-events.ts";
 import { suite } from "../support/suite.ts";
 import { evaluation, many, mset, Rig, set } from "./machine-fixture.ts";
 
-function told({ machine }: Rig): string[] {
-  return machine.takePublished().map(({ channel, message }) => `${channel} ${message}`);
+/** A machine whose events go to a Pub/Sub stand-in. */
+class NotifyingRig extends Rig {
+  readonly messages: EventMessages;
+  #published: string[] = [];
+  readonly #table = new Subscriptions();
+
+  constructor(letters: string) {
+    super();
+    const deliver = (channel: string, message: string): number =>
+      this.#published.push(`${channel} ${message}`);
+    this.messages = new EventMessages(this.#table, { deliver }, letters);
+    this.machine.buildEventsFor(this.#table.demand);
+  }
+
+  /** Returns what the last entry publishes. */
+  publish(): string[] {
+    this.#published = [];
+    this.#table.deliver("publish", this.machine.events);
+    return this.#published;
+  }
 }
 
-function rigWith(letters: string): Rig {
-  const rig = new Rig();
-  rig.machine.keyEvents = letters;
-  return rig;
-}
+const told = (rig: NotifyingRig): string[] => rig.publish();
+
+const rigWith = (letters: string): NotifyingRig => new NotifyingRig(letters);
 
 suite("machine/key-events", (test) => {
   test("an event is told by key and by name, as the letters say", () => {
@@ -31,7 +49,7 @@ suite("machine/key-events", (test) => {
       many("delete", "l"),
     );
     assert.equal(told(deleted), ["__keyevent@0__:del l"]);
-    deleted.machine.keyEvents = "";
+    deleted.messages.configure("");
     deleted.apply(set("k", "v"), many("delete", "k"));
     assert.equal(told(deleted), []);
   });

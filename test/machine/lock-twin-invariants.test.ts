@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import type { MapReply, Reply } from "../../src/base/reply.ts";
 import { status } from "../../src/base/reply.ts";
-import type { LockOutcome } from "../../src/machine/locks/lock-event.ts";
+import type { LockOutcome } from "../support/events.ts";
 import type { LockAcquireOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";

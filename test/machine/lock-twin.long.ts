@@ -14,7 +14,8 @@ import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { edgesOf } from "../../src/commands/lock-deadlocks.ts";
 import type { Entry } from "../../src/machine/entry.ts";
-import type { LockEdge, LockEvent } from "../../src/machine/locks/lock-event.ts";
+import type { LockEvent } from "../../src/machine/events.ts";
+import type { LockEdge } from "../../src/machine/locks/lock-event.ts";
 import type { Machine } from "../../src/machine/machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
@@ -33,6 +34,7 @@ import {
 import type { TwinEvent } from "../twin/lock-state.twin.ts";
 import { stateOf } from "./locks/lock-rig.ts";
 import { Disk, localEntry, newMachine } from "./machine-fixture.ts";
+import { ALL_EVENTS, lockEventsOf, outcomesOf } from "../support/events.ts";
 
 const OPERATIONS = Number(process.env["LOCK_TWIN_OPERATIONS"] ?? 0);
 const SEED = Number(process.env["LOCK_TWIN_SEED"] ?? 1);
@@ -187,7 +189,7 @@ class Run {
 
   #newMachine(): Machine {
     const machine = newMachine(this.#options);
-    machine.wantsEvents = true;
+    machine.buildEventsFor(ALL_EVENTS);
     return machine;
   }
 
@@ -209,9 +211,9 @@ class Run {
 
     const expected = this.#twin.apply({ ...clock, operations: asked });
     const actual = this.#steady.apply(entry, this.#slot);
-    const outcomes = this.#steady.takeOutcomes();
-    const events = this.#steady.takeEvents();
-    this.#sameReplica(entry, { actual, outcomes, events });
+    const outcomes = outcomesOf(this.#steady);
+    const events = lockEventsOf(this.#steady);
+    this.#sameReplica(entry, actual);
     const wrong = this.#invariants.check(entry, actual, outcomes);
     if (wrong !== null) throw new Error(wrong);
     const twinOutcomes = this.#twin.takeOutcomes();
@@ -253,15 +255,12 @@ class Run {
     return operation;
   }
 
-  #sameReplica(
-    entry: Entry,
-    { actual, outcomes, events }: { actual: Reply[]; outcomes: unknown; events: unknown },
-  ): void {
+  #sameReplica(entry: Entry, actual: Reply[]): void {
     const replies = this.#other.apply(entry, this.#slot);
-    const others = [this.#other.takeOutcomes(), this.#other.takeEvents()];
+    const [others, events] = [this.#other.events, this.#steady.events];
     if (show(replies) !== show(actual)) throw new Difference("replica", replies, actual);
-    if (show(others) !== show([outcomes, events])) {
-      throw new Difference("what the replica tells", others, [outcomes, events]);
+    if (show(others) !== show(events)) {
+      throw new Difference("what the replica tells", others, events);
     }
     const digest = this.#other.digest();
     if (digest !== this.#steady.digest()) throw new Error("replicas differ");
@@ -292,7 +291,7 @@ class Run {
         throw new Difference(where, kinds(actual), kinds(expected));
       }
       expected.forEach((event, index) => {
-        const { token = "", position, session, reason } = actual[index] ?? {};
+        const { token = "", queuePosition: position, session, reason } = actual[index] ?? {};
         const at = `${where}[${index}] ${event.kind}`;
         if (event.token !== 0) this.#comparison.token(token, event.token, at);
         else if (token !== "") throw new Difference(at, token, "no token");
@@ -426,11 +425,9 @@ class Run {
   #restore(): void {
     this.#story?.push("restore");
     const restored = this.#disk.restore(this.#options);
-    restored.wantsEvents = true;
+    restored.buildEventsFor(ALL_EVENTS);
     for (const { slot, entry } of this.#log) {
       restored.apply(entry, slot);
-      restored.takeOutcomes();
-      restored.takeEvents();
     }
     if (restored.digest() !== this.#steady.digest()) throw new Error("restored replica differs");
     this.#other = restored;

@@ -12,6 +12,7 @@ import type { EvalOperation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
 import type { Program, PublishStep, Step } from "./machine-fixture.ts";
 import { Disk, evaluation, get, localEntry, Rig, set } from "./machine-fixture.ts";
+import { messagesOf } from "../support/events.ts";
 
 const READ_ONLY = errorReply("ERR Write commands are not allowed from read-only scripts.");
 
@@ -27,9 +28,9 @@ function scriptThat(end: Program["end"], steps: readonly (Step | PublishStep)[])
   return evaluation({ steps: steps as readonly Step[], end });
 }
 
-/** What was published since this was last asked, as `channel message`. */
+/** What was published by the last entry, as `channel message`. */
 function told({ machine }: Rig): string[] {
-  return machine.takePublished().map(({ channel, message }) => `${channel} ${message}`);
+  return messagesOf(machine).map(({ channel, message }) => `${channel} ${message}`);
 }
 
 function textOf(reply: Reply): string {
@@ -43,7 +44,6 @@ suite("machine/publications", (test) => {
 
     assert.equal(rig.apply(unlock), [0, OK, 0]);
     assert.equal(told(rig), ["a 1", "b 2"]);
-    assert.equal(told(rig), []);
     rig.apply(script(publish("\xff\0", "")), set("k", "w"), script(publish("c")));
     assert.equal(told(rig), ["\xff\0 ", "c m"]);
   });
@@ -52,12 +52,12 @@ suite("machine/publications", (test) => {
     const rig = new Rig();
     rig.apply(script({ ...publish("a"), sharded: true }));
     assert.equal(
-      rig.machine.takePublished().map(({ sharded }) => sharded),
+      messagesOf(rig.machine).map(({ sharded }) => sharded),
       [true],
     );
   });
 
-  test("what nobody has taken is forgotten with the next entry", () => {
+  test("the next entry does not repeat a message", () => {
     const rig = new Rig();
     rig.apply(script(publish("a")));
     rig.apply(set("k", "v"));
@@ -90,10 +90,10 @@ suite("machine/publications", (test) => {
     });
     machine.apply(entry(1, 0), 1);
     machine.apply(entry(3, 2), 2);
-    assert.equal(machine.takePublished(), []);
+    assert.equal(messagesOf(machine), []);
     machine.apply(entry(2, 1), 3);
     assert.equal(
-      machine.takePublished().map(({ channel }) => channel),
+      messagesOf(machine).map(({ channel }) => channel),
       ["2"],
     );
   });
@@ -112,7 +112,7 @@ suite("machine/publications", (test) => {
     const read = { operation: { ...script(get("k")), readOnly: true }, after: 1, reply: OK };
     machine.apply(localEntry({ nowMs: 1_000, wallMs: 0, operations: writes }), 1, [read]);
     assert.equal(
-      machine.takePublished().map(({ channel }) => channel),
+      messagesOf(machine).map(({ channel }) => channel),
       ["a", "b"],
     );
   });
@@ -163,13 +163,12 @@ suite("machine/publications", (test) => {
     const disk = new Disk();
     disk.write(rig.machine);
     const restored = disk.restore();
-    assert.equal(restored.takePublished(), []);
+    assert.equal(messagesOf(restored), []);
     const { nowMs, wallMs } = rig;
     const entry = localEntry({ nowMs, wallMs, operations: [script(publish("b"))] });
-    told(rig);
     const slot = rig.machine.appliedSlot + 1;
     assert.equal(restored.apply(entry, slot), rig.machine.apply(entry, slot));
-    assert.equal(restored.takePublished(), rig.machine.takePublished());
+    assert.equal(messagesOf(restored), messagesOf(rig.machine));
     assert.is(restored.digest(), rig.machine.digest());
   });
 });

@@ -357,6 +357,9 @@ export class TestNode {
       onSubscriptionsAsked: () => this.subscribers,
       compiles: () => true,
     });
+    replica.events.subscribe({ kinds: ["message"], stage: "publish" }, (messages) => {
+      for (const { channel, message } of messages) this.published.push([channel, message]);
+    });
     const initialMembers = this.#initialMembers;
     for (const group of recoverGroups({ ...parts, recovery, initialMembers }))
       replica.addGroup(group);

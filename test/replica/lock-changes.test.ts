@@ -2,30 +2,60 @@
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { LOCK_CHANGES_KEPT_MAX } from "../../src/base/limits.ts";
+import type { Machine } from "../../src/machine/machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { LockChanges } from "../../src/router/lock-changes.ts";
 import { suite } from "../support/suite.ts";
 import { Disk, get, localEntry, lock, many, mset, Rig, set } from "../machine/machine-fixture.ts";
+import { Subscriptions } from "../../src/group/subscriptions.ts";
 
 /** A group's machine with what is known of its changes. */
 class Stage {
   readonly rig = new Rig();
-  readonly changes = new LockChanges();
+  readonly table = new Subscriptions();
+  readonly changes: LockChanges;
+  machine = this.rig.machine;
   /** Keys whose watchers were called, in order. */
   called: string[] = [];
 
+  constructor() {
+    const machine = (): Machine => this.machine;
+    const summary = {
+      get lockVersion() {
+        return machine().lockVersion;
+      },
+      get ownership() {
+        return machine().ownership.facts;
+      },
+      get slots() {
+        return machine().ownership.slots;
+      },
+    };
+    this.changes = new LockChanges(this.table, { id: 0, summary });
+    this.machine.buildEventsFor(this.table.demand);
+  }
+
   get slot(): number {
-    return this.rig.machine.appliedSlot;
+    return this.machine.appliedSlot;
+  }
+
+  /** Replaces the machine, as a snapshot does. */
+  install(machine: Machine): void {
+    this.machine = machine;
+    machine.buildEventsFor(this.table.demand);
+    this.table.deliverGap(0, this.slot);
   }
 
   apply(...operations: readonly Operation[]): number {
-    this.rig.apply(...operations);
-    this.changes.applied(this.rig.machine);
+    const { nowMs, wallMs } = this.rig;
+    this.machine.apply(localEntry({ nowMs, wallMs, operations }), this.slot + 1);
+    this.table.deliver("invalidate", this.machine.events);
+    this.table.deliver("notify", this.machine.events);
     return this.slot;
   }
 
   watch(key: string, db = 0): () => void {
-    return this.changes.watch(this.rig.machine, { db, key }, () => {
+    return this.changes.watch({ db, key }, () => {
       this.called.push(db === 0 ? key : `${db}/${key}`);
     });
   }
@@ -42,7 +72,7 @@ suite("replica/lock-changes", (test) => {
     const stage = new Stage();
     stage.watch("a");
     stage.watch("b", 1);
-    stage.changes.watch(stage.rig.machine, { db: 0, key: "a" }, () => {
+    stage.changes.watch({ db: 0, key: "a" }, () => {
       stage.called.push(`slot ${stage.slot}, ${String(stage.rig.read(get("a")))}`);
     });
 
@@ -69,7 +99,7 @@ suite("replica/lock-changes", (test) => {
   test("whoever stops is called no more, also by the entry that made it stop; the others are", () => {
     const stage = new Stage();
     const stopFirst = stage.watch("a");
-    const stopSelf = stage.changes.watch(stage.rig.machine, { db: 0, key: "a" }, () => {
+    const stopSelf = stage.changes.watch({ db: 0, key: "a" }, () => {
       stage.called.push("self");
       stopSelf();
       // Begun in the call: it waits for the next entry.
@@ -130,16 +160,13 @@ suite("replica/lock-changes", (test) => {
     for (let count = 0; count < 5; count += 1) other.apply(set("a", `${count}`));
     disk.write(other.machine);
     const installed = disk.restore();
-    stage.changes.installed(installed);
+    stage.install(installed);
     assert.equal(stage.took(), ["a"]);
     assert.ok(stage.changes.mayHaveChanged(0, "a", before));
     assert.not(stage.changes.mayHaveChanged(0, "a", installed.appliedSlot));
-    assert.is.not(installed.onLockChanged, null);
+    stage.apply(set("a", "again"));
+    assert.equal(stage.took(), ["a"]);
     stop();
-    const unwatched = new LockChanges();
-    const silent = disk.restore();
-    unwatched.installed(silent);
-    assert.is(silent.onLockChanged, null);
   });
 
   test("a change that an entry began before another state came is not told of that", () => {
@@ -149,9 +176,9 @@ suite("replica/lock-changes", (test) => {
     const disk = new Disk();
     disk.write(stage.rig.machine);
     const installed = disk.restore();
-    stage.changes.installed(installed);
+    stage.install(installed);
     stage.took();
-    stage.changes.applied(installed);
+    stage.apply();
     assert.equal(stage.took(), []);
   });
 
@@ -180,16 +207,16 @@ suite("replica/lock-changes", (test) => {
 
   test("changes are kept for as long as somebody watches, and then no longer than patience lasts", () => {
     const stage = new Stage();
-    const { changes, rig } = stage;
+    const { changes, table } = stage;
     const stop = stage.watch("a");
-    for (let tick = 0; tick <= 100; tick += 10) changes.tick(rig.machine, tick, 20);
+    for (let tick = 0; tick <= 100; tick += 10) changes.tick(tick, 20);
     const version = stage.apply(set("b", "1"));
     stop();
-    changes.tick(rig.machine, 110, 20);
+    changes.tick(110, 20);
     assert.not(changes.mayHaveChanged(0, "b", version));
-    changes.tick(rig.machine, 121, 20);
+    changes.tick(121, 20);
     assert.ok(changes.mayHaveChanged(0, "b", version));
-    assert.is(rig.machine.onLockChanged, null);
+    assert.is(table.demand["lock-changed"], 0);
     stage.watch("a");
     assert.not(changes.mayHaveChanged(0, "b", version));
     stage.apply(set("a", "1"));
@@ -218,7 +245,7 @@ suite("replica/lock-changes", (test) => {
           const { nowMs, wallMs } = stage.rig;
           const entry = localEntry({ nowMs, wallMs, operations: [operation] });
           machine.apply(entry, machine.appliedSlot + 1);
-          stage.changes.applied(machine);
+          stage.table.deliver("invalidate", machine.events);
           for (const key of changed) changedAt.set(key, machine.appliedSlot);
         };
         for (const [at, { kind, key: index }] of steps.entries()) {
@@ -228,20 +255,20 @@ suite("replica/lock-changes", (test) => {
             // Of nothing it is no change.
             apply({ kind: "flush", db: 0 }, machine.counts(0).keys > 0 ? keys : []);
           } else if (kind === "watch") {
-            stops.push(stage.changes.watch(machine, { db: 0, key }, () => undefined));
+            stops.push(stage.changes.watch({ db: 0, key }, () => undefined));
           } else if (kind === "stop") stops.shift()?.();
           else if (kind === "idle") {
             for (const stop of stops) stop();
             stops = [];
             tick += 100;
-            stage.changes.tick(machine, tick, 10);
+            stage.changes.tick(tick, 10);
           } else {
             // What the others have decided meanwhile.
             apply(set(key, "meanwhile"), []);
             changedAt.set(key, machine.appliedSlot);
             disk.write(machine);
             machine = disk.restore();
-            stage.changes.installed(machine);
+            stage.install(machine);
           }
           for (const one of keys) {
             for (let version = 0; version <= machine.appliedSlot; version += 1) {

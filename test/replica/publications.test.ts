@@ -5,6 +5,7 @@ import { suite } from "../support/suite.ts";
 import type { TestNode } from "./cluster-world.ts";
 import { ClusterWorld } from "./cluster-world.ts";
 import { setNx } from "./world.ts";
+import { LOCK_KINDS } from "../../src/machine/events.ts";
 
 const SHA = "s".repeat(40);
 
@@ -121,7 +122,9 @@ suite("replica/publications", (test) => {
     const leader = world.leader(0);
     const listen = (node: TestNode): string[] => {
       const keys: string[] = [];
-      node.replica.locks.feed.subscribe(({ key }) => keys.push(key));
+      node.replica.events.subscribe({ kinds: LOCK_KINDS }, (events) => {
+        keys.push(...events.map(({ key }) => key));
+      });
       return keys;
     };
     const told = new Map(world.nodes.map((node) => [node, listen(node)]));

@@ -2,49 +2,28 @@
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
-import type { LockEvent } from "../../src/machine/locks/lock-event.ts";
+import type { LockEvent } from "../../src/machine/events.ts";
 import { LockChannels, lockMessage, mayMatchLocks } from "../../src/server/lock-channels.ts";
 import type { Frame, Subscriber } from "../../src/server/pubsub.ts";
 import { PubSub } from "../../src/server/pubsub.ts";
 import { suite } from "../support/suite.ts";
-
-function lockEvent(changes: Partial<LockEvent> = {}): LockEvent {
-  return {
-    kind: "acquired",
-    slot: 34,
-    db: 0,
-    key: "k",
-    owner: "me",
-    token: "12",
-    position: 0,
-    session: "",
-    reason: "",
-    ...changes,
-  };
-}
+import { lockEvent } from "../support/events.ts";
+import { Subscriptions } from "../../src/group/subscriptions.ts";
 
 interface Stage {
   readonly pubsub: PubSub;
   readonly subscriber: Subscriber;
   readonly heard: (readonly Reply[])[];
-  /** Listeners that the source has now. */
-  readonly listeners: Set<(event: LockEvent) => void>;
-  emit(event: LockEvent): void;
+  readonly table: Subscriptions;
+  emit(...events: readonly LockEvent[]): void;
   join(kind: "channel" | "pattern", ...names: readonly string[]): void;
   leave(kind: "channel" | "pattern", ...names: readonly string[]): void;
 }
 
 function stage(): Stage {
   const pubsub = new PubSub();
-  const listeners = new Set<(event: LockEvent) => void>();
-  new LockChannels(pubsub, {
-    subscribe: (listener) => {
-      listeners.add(listener);
-      return () => {
-        listeners.delete(listener);
-      };
-    },
-  });
+  const table = new Subscriptions();
+  new LockChannels(pubsub, table);
   const heard: (readonly Reply[])[] = [];
   const subscriber: Subscriber = {
     session: { db: 0, channels: 0, patterns: 0, shardChannels: 0 },
@@ -56,9 +35,9 @@ function stage(): Stage {
     pubsub,
     subscriber,
     heard,
-    listeners,
-    emit: (event) => {
-      for (const listener of listeners) listener(event);
+    table,
+    emit: (...events) => {
+      table.deliver("notify", events);
     },
     join: (kind, ...names) => {
       const verb = kind === "channel" ? "subscribe" : "psubscribe";
@@ -92,27 +71,40 @@ suite("server/lock-channels", (test) => {
     ]);
   });
 
+  test("events of several keys arrive in log order, once per Pub/Sub subscription", () => {
+    const { join, emit, heard } = stage();
+    join("channel", "__lock@0__:a", "__lock@0__:b\n");
+    join("pattern", "__lock@0__:a*");
+
+    emit(lockEvent({ key: "a" }), lockEvent({ key: "b\n" }), lockEvent({ key: "a" }));
+
+    assert.equal(
+      heard.map((items) => `${String(items[0])} ${String(items.at(-2)).slice(11)}`),
+      ["message a", "pmessage a", "message b\n", "message a", "pmessage a"],
+    );
+  });
+
   test("events are asked for only while a subscription could hear of locks", () => {
-    const { join, leave, listeners, pubsub, subscriber } = stage();
+    const { join, leave, table, pubsub, subscriber } = stage();
     join("channel", "news", "_", "__lock");
     join("pattern", "news.*", "__keyspace@*");
-    assert.is(listeners.size, 0);
+    assert.not(table.demand.acquired);
     join("channel", "__lock@0__:a", "__lock@0__:b");
     join("pattern", "*");
-    assert.is(listeners.size, 1);
+    assert.ok(table.demand.acquired);
     leave("channel", "__lock@0__:a", "__lock@0__:b");
-    assert.is(listeners.size, 1);
+    assert.ok(table.demand.acquired);
     leave("pattern", "*");
-    assert.is(listeners.size, 0);
+    assert.not(table.demand.acquired);
     join("pattern", "__l*");
-    assert.is(listeners.size, 1);
+    assert.ok(table.demand.acquired);
     pubsub.leaveAll(subscriber);
-    assert.is(listeners.size, 0);
+    assert.not(table.demand.acquired);
   });
 
   test("the message has no member that has nothing to say, and no session", () => {
     const session = "s".repeat(32);
-    const waiter = lockEvent({ kind: "queued", token: "", position: 3, session });
+    const waiter = lockEvent({ kind: "queued", token: "", queuePosition: 3, session });
     assert.is(lockMessage(waiter), '{"event":"queued","owner":"me","slot":34,"position":3}');
     const broken = lockEvent({ kind: "broken", reason: 'a "b"' });
     assert.is(

@@ -1,44 +1,19 @@
 /** What RESP3 clients are told of their locks unasked: who, of what, and in which words. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
-import type { LockEvent, LockEventKind } from "../../src/machine/locks/lock-event.ts";
-import type { LockListener } from "../../src/router/lock-feed.ts";
-import { LockFeed } from "../../src/router/lock-feed.ts";
+import type { LockEvent, LockEventKind } from "../../src/machine/events.ts";
 import { LockSession } from "../../src/router/lock-session.ts";
 import type { LockConnection } from "../../src/server/lock-connection.ts";
 import { LockPushes } from "../../src/server/lock-pushes.ts";
 import type { Frame } from "../../src/server/pubsub.ts";
 import { suite } from "../support/suite.ts";
+import { lockEvent } from "../support/events.ts";
+import { Subscriptions } from "../../src/group/subscriptions.ts";
 
 /** A feed whose events the test makes. */
-class HeldFeed extends LockFeed {
-  readonly listeners = new Set<LockListener>();
-
-  constructor() {
-    super(() => []);
-  }
-
-  override subscribe(listener: LockListener): () => void {
-    this.listeners.add(listener);
-    return () => {
-      this.listeners.delete(listener);
-    };
-  }
-
+class HeldFeed extends Subscriptions {
   emit(kind: LockEventKind, changes: Partial<LockEvent> = {}): void {
-    const event: LockEvent = {
-      kind,
-      slot: 7,
-      db: 0,
-      key: "k",
-      owner: "me",
-      token: "12",
-      position: 0,
-      session: "s1",
-      reason: "",
-      ...changes,
-    };
-    for (const listener of this.listeners) listener(event);
+    this.deliver("notify", [lockEvent({ kind, session: "s1", ...changes })]);
   }
 }
 
@@ -118,17 +93,17 @@ suite("server/lock-events", (test) => {
     const pushes = new LockPushes(feed);
     const [old, one, two] = [client(2), client(), client()];
     pushes.joined(old.connection, session("s0"));
-    assert.is(feed.listeners.size, 0);
+    assert.not(feed.demand.lost);
     pushes.joined(one.connection, session("s1"));
     pushes.joined(two.connection, session("s2"));
-    assert.is(feed.listeners.size, 1);
+    assert.ok(feed.demand.lost);
     pushes.left(one.connection, session("s1"));
     pushes.left(old.connection, session("s0"));
-    assert.is(feed.listeners.size, 1);
+    assert.ok(feed.demand.lost);
     pushes.left(two.connection, session("s2"));
-    assert.is(feed.listeners.size, 0);
+    assert.not(feed.demand.lost);
     pushes.joined(one.connection, session("s1"));
-    assert.is(feed.listeners.size, 1);
+    assert.ok(feed.demand.lost);
     feed.emit("lost");
     assert.is(one.told.length, 1);
   });
@@ -144,7 +119,7 @@ suite("server/lock-events", (test) => {
     assert.equal(before.told, []);
     assert.is(after.told.length, 1);
     pushes.left(after.connection, session());
-    assert.is(feed.listeners.size, 0);
+    assert.not(feed.demand.lost);
   });
 
   test("a client that goes back to RESP2 is told nothing", () => {
@@ -156,6 +131,6 @@ suite("server/lock-events", (test) => {
     feed.emit("lost");
     assert.equal(one.told, []);
     pushes.joined(one.connection, session());
-    assert.is(feed.listeners.size, 0);
+    assert.not(feed.demand.lost);
   });
 });

@@ -1,9 +1,11 @@
 /** The log of long waits and holds alone: when it tells, how much at once, and what it forgets. */
 import * as assert from "uvu/assert";
-import type { LockEvent, LockEventKind } from "../../src/machine/locks/lock-event.ts";
+import type { LockEventKind } from "../../src/machine/events.ts";
 import type { SetOperation } from "../../src/machine/operation.ts";
 import { LockLog, type LockLogLine } from "../../src/server/lock-log.ts";
 import { suite } from "../support/suite.ts";
+import { lockEvent } from "../support/events.ts";
+import { Subscriptions } from "../../src/group/subscriptions.ts";
 
 class Rig {
   readonly lines: LockLogLine[] = [];
@@ -11,7 +13,7 @@ class Rig {
   readonly client = { address: "a:1", name: "billing", blocked: false };
   #nowMs = 0;
   #task: () => void = () => undefined;
-  #listener: (event: LockEvent) => void = () => undefined;
+  readonly #events = new Subscriptions();
 
   constructor(thresholds: { readonly waitMs: number; readonly holdMs: number }) {
     this.log = new LockLog({
@@ -23,12 +25,7 @@ class Rig {
           return () => undefined;
         },
       },
-      feed: {
-        subscribe: (listener) => {
-          this.#listener = listener;
-          return () => undefined;
-        },
-      },
+      events: this.#events,
       tell: (line) => this.lines.push(line),
     });
   }
@@ -47,8 +44,7 @@ class Rig {
   }
 
   happens(kind: LockEventKind, key: string): void {
-    const rest = { slot: 1, token: "1", position: 0, session: "", reason: "" };
-    this.#listener({ kind, db: 0, key, owner: "me", ...rest });
+    this.#events.deliver("notify", [lockEvent({ kind, key })]);
   }
 
   get told(): string[] {

@@ -6,11 +6,11 @@ import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import type { TrackingOptions } from "../../src/commands/session.ts";
-import type { KeyFeedListener } from "../../src/replica/key-feed.ts";
 import type { Frame } from "../../src/server/pubsub.ts";
 import type { TrackedCommand, Tracker, TrackingClient } from "../../src/server/tracker.ts";
 import { Tracking } from "../../src/server/tracking.ts";
 import { suite } from "../support/suite.ts";
+import { Subscriptions } from "../../src/group/subscriptions.ts";
 
 const PLAIN: TrackingOptions = {
   redirect: 0,
@@ -83,13 +83,13 @@ const ALL: Reply = ["invalidate", null];
 function stage(itemsMax?: number): {
   readonly tracking: Tracking;
   readonly clients: Map<number, TrackingClient>;
-  readonly listeners: (KeyFeedListener | null)[];
+  readonly table: Subscriptions;
 } {
   const clients = new Map<number, TrackingClient>();
-  const listeners: (KeyFeedListener | null)[] = [];
+  const table = new Subscriptions();
   const tracking = new Tracking((id) => clients.get(id), itemsMax);
-  tracking.hear({ tellKeys: (listener) => listeners.push(listener) });
-  return { tracking, clients, listeners };
+  tracking.hear(table);
+  return { tracking, clients, table };
 }
 
 /** An entry in which somebody else, or `by`, changes keys. */
@@ -352,19 +352,20 @@ suite("server/tracking", (test) => {
   });
 
   test("news of keys are asked for while somebody tracks, and nothing is left of who has gone", () => {
-    const { tracking, listeners } = stage();
-    assert.equal(listeners, []);
+    const { tracking, table } = stage();
+    assert.is(table.demand["key-changed"], 0);
     const one = new Client(tracking, 1);
     const two = new Client(tracking, 2, { broadcast: true, prefixes: ["a"] });
     one.read("a", "b");
     const late = one.send();
     tracking.turnOff(one);
+    assert.is(table.demand["key-changed"], 1);
     late.looked(["c"]);
     one.receive(late, 1);
     tracking.turnOff(two);
     tracking.turnOff(two);
 
-    assert.equal(listeners, [tracking, null]);
+    assert.is(table.demand["key-changed"], 0);
     assert.equal(tracking.statistics, { clients: 0, keys: 0, items: 0, prefixes: 0 });
   });
 });

@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import type { Commit } from "../../src/base/ports.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
-import type { LockOutcome } from "../../src/machine/locks/lock-event.ts";
+import type { LockOutcome } from "../support/events.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { Acknowledged } from "./checkers/acknowledged.ts";
 import { Agreement, markOf } from "./checkers/agreement.ts";

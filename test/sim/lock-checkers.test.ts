@@ -7,7 +7,7 @@ import type { Reply } from "../../src/base/reply.ts";
 import { errorReply } from "../../src/base/reply.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { NOBODY } from "../../src/commands/lock-acquire-options.ts";
-import type { LockOutcome } from "../../src/machine/locks/lock-event.ts";
+import type { LockOutcome } from "../support/events.ts";
 import type {
   LockAcquireAllOperation,
   LockAcquireOperation,
@@ -29,6 +29,7 @@ import type { LockCall } from "./lock-history.ts";
 import { Tally } from "./tally.ts";
 import { localEntry, lock, newMachine } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
+import { outcomesOf } from "../support/events.ts";
 
 type Acquire = LockAcquireOperation;
 
@@ -133,7 +134,7 @@ class Rig {
       entry,
       isVoid: false,
       replies,
-      outcomes: this.#machine.takeOutcomes(),
+      outcomes: outcomesOf(this.#machine),
       machine: this.#machine,
       nowMs,
     };

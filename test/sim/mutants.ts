@@ -146,8 +146,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a hash that has changed is left out of checkpoints",
     file: "machine/keyspace/keyspace.ts",
-    find: "    this.#issueFencingToken(item);\n    item.writtenMs = this.nowMs;\n    database.touch(item);\n    if (",
-    replace: "    this.#issueFencingToken(item);\n    item.writtenMs = this.nowMs;\n    if (",
+    find: "    this.#issueFencingToken(item);\n    item.writtenMs = this.nowMs;\n    database.touch(item);\n    this.events",
+    replace:
+      "    this.#issueFencingToken(item);\n    item.writtenMs = this.nowMs;\n    this.events",
   },
   {
     title: "a restarted acceptor does not wait out the lease",
@@ -550,8 +551,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a request that is withdrawn keeps its place",
     file: "machine/locks/release.ts",
-    find: "    keyspace.locks.leave(waiter);\n    return 1;",
-    replace: "    return 1;",
+    find: "    keyspace.locks.leave(waiter);\n    keyspace.locks.notifier",
+    replace: "    keyspace.locks.notifier",
     flags: ["--lock-clients=12"],
   },
   {

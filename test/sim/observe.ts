@@ -1,14 +1,14 @@
 /**
  * Looking over the shoulder of production objects: what a group proposes and decides and what its
  * machine applies is told to the witness, and nothing is changed. Done from outside, by wrapping
- * four methods of each object, so that production code knows nothing of being watched.
+ * methods of each object, so that production code knows nothing of being watched.
  */
 import type { GroupId, Slot } from "../../src/base/ids.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import type { Entry } from "../../src/machine/entry.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
-import type { LockOutcome } from "../../src/machine/locks/lock-event.ts";
+import type { LockOutcome } from "../support/events.ts";
 import type { Machine } from "../../src/machine/machine.ts";
 import { GUARD } from "../../src/machine/moves/guard.ts";
 import type { Operation } from "../../src/machine/operation.ts";
@@ -16,6 +16,7 @@ import { isMoved } from "../../src/machine/results.ts";
 import type { Effect } from "../../src/paxos/effects.ts";
 import type { PaxosGroup } from "../../src/paxos/group.ts";
 import { NOTHING } from "../../src/router/staleness-guard.ts";
+import { outcomesOf } from "../support/events.ts";
 
 /** What a machine has applied. */
 export interface Applied {
@@ -64,24 +65,15 @@ function asExecuted(operation: Operation, reply: Reply = null): Operation {
 
 export function observeMachine(group: GroupId, machine: Machine, witness: GroupWitness): Machine {
   const apply = machine.apply.bind(machine);
-  const takeOutcomes = machine.takeOutcomes.bind(machine);
-  let kept: readonly LockOutcome[] = [];
   machine.apply = (entry, slot, reads) => {
     const isVoid = machine.isVoid(entry);
     const replies = apply(entry, slot, reads);
     const done = isVoid
       ? { ...entry, operations: [], origins: NO_ORIGINS }
       : { ...entry, operations: entry.operations.map((one, at) => asExecuted(one, replies[at])) };
-    // They are handed out once: kept for the replica, which asks next.
-    const outcomes = takeOutcomes();
-    kept = kept.length === 0 ? outcomes : [...kept, ...outcomes];
+    const outcomes = outcomesOf(machine);
     witness.applied(group, slot, { entry: done, isVoid, replies, outcomes, machine });
     return replies;
-  };
-  machine.takeOutcomes = () => {
-    const taken = kept;
-    kept = [];
-    return taken;
   };
   return machine;
 }

@@ -4,7 +4,7 @@
  */
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
-import type { LockOutcome } from "../../src/machine/locks/lock-event.ts";
+import type { LockOutcome } from "../support/events.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import type { Step } from "../machine/machine-fixture.ts";
 import { bodyOf, programOf, shaOf } from "../machine/machine-fixture.ts";

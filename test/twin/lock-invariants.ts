@@ -16,7 +16,7 @@
  */
 import type { Reply } from "../../src/base/reply.ts";
 import type { Entry } from "../../src/machine/entry.ts";
-import type { LockOutcome } from "../../src/machine/locks/lock-event.ts";
+import type { LockOutcome } from "../support/events.ts";
 import type { Acquisition } from "../../src/machine/locks/lock-operation.ts";
 import type { Machine } from "../../src/machine/machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";

@@ -4,7 +4,7 @@
  * other: its one holder's owner is the value.
  */
 import type { ErrorReply, StatusReply } from "../../src/base/reply.ts";
-import type { LockEventKind } from "../../src/machine/locks/lock-event.ts";
+import type { LockEventKind } from "../../src/machine/events.ts";
 import type { Acquisition, LockMode, LockPolicy } from "../../src/machine/locks/lock-operation.ts";
 
 /**

@@ -17,6 +17,7 @@ import {
 } from "../../src/wire/state-codec.ts";
 import { fakeServer, fakeSession, plan } from "../commands/fakes.ts";
 import { Disk, localEntry, newMachine } from "../machine/machine-fixture.ts";
+import { outcomesOf } from "../support/events.ts";
 
 export interface Result {
   /** JSON of the reply and of the waits that ended. */
@@ -66,9 +67,9 @@ export function execute(machine: Machine, bytes: string): Result & { readonly va
   const value = isWrite(operation)
     ? (machine.apply(entry, machine.appliedSlot + 1)[0] ?? null)
     : machine.read(operation, entry);
-  const ended = machine
-    .takeOutcomes()
-    .map(({ session, request, reply }) => [session, request, reply]);
+  const ended = (isWrite(operation) ? outcomesOf(machine) : []).map(
+    ({ session, request, reply }) => [session, request, reply],
+  );
   return { value, reply: JSON.stringify([value, ...ended], stablePart), digest: machine.digest() };
 }
 

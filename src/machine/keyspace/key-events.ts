@@ -1,17 +1,6 @@
-/**
- * Keyspace notifications: which kinds of events are told, in the letters of Redis's `notify-keyspace-events`, and the
- * messages that tell of one.
- *
- * Each node tells its own subscribers as it applies the log, as it does with what scripts publish. So its setting
- * concerns these alone, and nothing that replicas must agree on may depend on it.
- */
-import { eventChannel } from "../namespace.ts";
-import type { Publications } from "../publications.ts";
-
-/**
- * `g` keys of any type, `$` strings, `l` lists, `s` sets, `h` hashes, `z` sorted sets, `x` keys whose time is over.
- */
-export type KeyEventKind = "g" | "$" | "l" | "s" | "h" | "z" | "x";
+/** The syntax of keyspace notifications: the letters of Redis's `notify-keyspace-events`, and channel names. */
+import type { NotificationKind } from "../events.ts";
+import { NOTIFICATION_KINDS } from "../events.ts";
 
 /** Letters that `A` stands for, in Redis's order; `e`, `t` and `d` are for events that do not happen here. */
 const ALL = "g$lshzxetd";
@@ -37,28 +26,12 @@ export function parseKeyEvents(text: string): { readonly letters: string } | str
   return { letters: (kinds === ALL ? "A" : kinds) + [...PLACES].filter(has).join("") };
 }
 
-/** Tells of the kinds of events that are wanted. */
-export class KeyEvents {
-  /** As {@link parseKeyEvents} gives them. */
-  readonly letters: string;
-  readonly #kinds: string;
-  readonly #publications: Publications;
-
-  constructor(letters: string, publications: Publications) {
-    this.letters = letters;
-    this.#kinds = letters.replace("A", () => ALL);
-    this.#publications = publications;
-  }
-
-  tell(kind: KeyEventKind, event: string, db: number, key: string): void {
-    if (!this.#kinds.includes(kind)) return;
-    if (this.letters.includes("K")) {
-      this.#publications.tell({ channel: eventChannel("keyspace", db, key), message: event });
-    }
-    if (this.letters.includes("E")) {
-      this.#publications.tell({ channel: eventChannel("keyevent", db, event), message: key });
-    }
-  }
+/** Returns the event kinds that a parsed setting selects. Without `K` or `E` nothing is published. */
+export function notificationKinds(letters: string): NotificationKind[] {
+  if (![...PLACES].some((letter) => letters.includes(letter))) return [];
+  return Object.entries(NOTIFICATION_KINDS)
+    .filter(([letter]) => letters.includes("A") || letters.includes(letter))
+    .map(([, kind]) => kind);
 }
 
 /** The key that a keyspace notification is about; null for any other message. */

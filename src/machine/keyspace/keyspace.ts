@@ -37,11 +37,13 @@ import {
   VALUE_TOO_LONG,
   VOTE_FENCED,
 } from "../error-replies.ts";
+import { EventRecorder } from "../event-recorder.ts";
+import type { NotificationClass } from "../events.ts";
 import { FEATURES } from "../feature-level.ts";
 import { Documents } from "../documents.ts";
 import { Ownership } from "../moves/ownership.ts";
 import { ticketId } from "../locks/ticket-id.ts";
-import { isTenantDatabase, nameIn } from "../namespace.ts";
+import { isTenantDatabase } from "../namespace.ts";
 import { COPY } from "../row-fields.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { markOf, NOT_STORED } from "../row-ledger.ts";
@@ -58,8 +60,6 @@ import type { Content, ContentChange } from "./value-type.ts";
 import { CONTENTS } from "./value-decoder.ts";
 import type { ItemRow } from "./item.ts";
 import { expiresBefore, isDue, Item, NO_STRING, sizeOf, toItemRow } from "./item.ts";
-import type { KeyEventKind, KeyEvents } from "./key-events.ts";
-import type { KeyListener } from "./key-listener.ts";
 import { Leftovers } from "./leftovers.ts";
 import { List } from "./list.ts";
 import { PerDatabase } from "./per-database.ts";
@@ -88,12 +88,7 @@ export class Keyspace implements KeyspacePort {
   hits = 0;
   /** Lookups of reads on this node that found none. Not part of the replicated state. */
   misses = 0;
-  /** Changes of records, see `records.ts`, on this node since it started. Not part of the replicated state. */
-  recordChanges = 0;
-  /** Not part of the replicated state. */
-  listener: KeyListener | null = null;
-  /** Not part of the replicated state. */
-  events: KeyEvents | null = null;
+  readonly events: EventRecorder;
   /** Elements and keys that commands have gone through since a script last set this to 0; it pays for them. */
   scanned = 0;
   readonly work = new WorkCounter();
@@ -123,9 +118,8 @@ export class Keyspace implements KeyspacePort {
   /** Random numbers for entries, and the log index of the last entry that drew any. */
   #chance: Prng | null = null;
   #chanceSlot = 0;
-  /** Those of tenants, by their databases, as of so many changes of records. */
+  /** Those of tenants, by their databases, or null after a change of metadata. */
   #bounds: ReadonlyMap<number, TenantBounds> | null = null;
-  #boundsChanges = 0;
   /** Random numbers for reads of this node. Not part of the replicated state. */
   #readChance: Prng | null = null;
 
@@ -140,7 +134,8 @@ export class Keyspace implements KeyspacePort {
     },
   ) {
     this.#rows = rows;
-    this.documents = new Documents(rows);
+    this.events = new EventRecorder(options.group);
+    this.documents = new Documents(rows, (name) => this.metadataChanged("document", name));
     this.ownership = new Ownership(this.documents, options.group, options.groups);
     this.locks = new LockTable(rows, this);
     this.#tokenEpoch = options.tokenEpoch;
@@ -156,7 +151,7 @@ export class Keyspace implements KeyspacePort {
 
   /** The version of LOCK.WATCH: rises with each entry, and through a move. */
   get lockVersion(): number {
-    return this.locks.notifier.slot + this.ownership.facts.versionBase;
+    return this.events.index + this.ownership.facts.versionBase;
   }
 
   /** A ticket for a node that may take the answer for that of another group, see `ticket-id.ts`. */
@@ -222,7 +217,7 @@ export class Keyspace implements KeyspacePort {
       this.#readChance ??= new Prng(`read ${this.nowMs}`);
       return this.#readChance.below(bound);
     }
-    const { slot } = this.locks.notifier;
+    const slot = this.events.index;
     if (this.#chance === null || this.#chanceSlot !== slot) {
       this.#chance = new Prng(`${slot} ${this.nowMs}`);
       this.#chanceSlot = slot;
@@ -340,12 +335,14 @@ export class Keyspace implements KeyspacePort {
 
   /** The limits of the tenant with this database; null if there is none. */
   tenantBounds(db: number): TenantBounds | null {
-    const changes = this.recordChanges + this.documents.changes;
-    if (this.#bounds === null || this.#boundsChanges !== changes) {
-      this.#bounds = boundsByDatabase(this.database(TENANTS_DATABASE), this.ownership);
-      this.#boundsChanges = changes;
-    }
+    this.#bounds ??= boundsByDatabase(this.database(TENANTS_DATABASE), this.ownership);
     return this.#bounds.get(db) ?? null;
+  }
+
+  /** Must be called after each change of a document, a user or a tenant. */
+  metadataChanged(kind: "document" | "record", name: string): void {
+    this.#bounds = null;
+    this.events.metadata(kind, name);
   }
 
   /** A script keeps what it replaces until it has ended, for the case that it breaks a bound. */
@@ -396,7 +393,7 @@ export class Keyspace implements KeyspacePort {
 
   /** Makes a key present, which grants it: a new token. The key must be absent. */
   create(db: number, key: string, value: string, deadlineMs: Millis): void {
-    this.locks.notifier.notifyOfItem("acquired", this.createItem(db, key, value, deadlineMs), "");
+    this.locks.notifier.notifyOfItem("acquired", this.createItem(db, key, value, deadlineMs), null);
   }
 
   /** {@link create} for who tells of it. */
@@ -417,7 +414,7 @@ export class Keyspace implements KeyspacePort {
     database.append(item);
     database.touch(item);
     if (this.#journal !== null) this.#journal.records.push({ kind: "created", item });
-    if (this.listener !== null) this.listener.changed(nameIn(db, key));
+    this.events.keyChanged(db, key);
     this.locks.created(item);
     if (content !== null) this.locks.elements.fed(db, key);
     return item;
@@ -444,7 +441,7 @@ export class Keyspace implements KeyspacePort {
     this.#issueFencingToken(item);
     item.writtenMs = this.nowMs;
     database.touch(item);
-    if (this.listener !== null) this.listener.changed(nameIn(item.db, item.key));
+    this.events.keyChanged(item.db, item.key);
   }
 
   /**
@@ -464,13 +461,13 @@ export class Keyspace implements KeyspacePort {
     if (!regrant && !isShared && item.value === value) {
       this.extend(item, deadlineMs);
       if (lock !== null) this.locks.renewed(lock);
-      this.locks.notifier.notifyOfItem("renewed", item, lock?.exclusiveHolder?.session ?? "");
+      this.locks.notifier.notifyOfItem("renewed", item, lock?.exclusiveHolder ?? null);
       return;
     }
-    if (lock === null) this.locks.notifier.notifyOfItem("broken", item, "");
+    if (lock === null) this.locks.notifier.notifyOfItem("broken", item, null);
     else this.locks.overwritten(item, lock);
     this.retake(item, value, deadlineMs);
-    this.locks.notifier.notifyOfItem("acquired", item, "");
+    this.locks.notifier.notifyOfItem("acquired", item, null);
   }
 
   /** Sets the deadline of a key, whose owner stays. */
@@ -478,8 +475,7 @@ export class Keyspace implements KeyspacePort {
     this.#assertMayWrite(deadlineMs);
     if (this.#journal !== null) this.#journal.records.push(changeOf(item));
     // A client that extends a lease to the same end whenever it is notified would never come to rest.
-    if (this.listener !== null && item.deadlineMs !== deadlineMs)
-      this.listener.changed(nameIn(item.db, item.key));
+    if (item.deadlineMs !== deadlineMs) this.events.keyChanged(item.db, item.key);
     item.writtenMs = this.nowMs;
     const database = this.database(item.db);
     database.setDeadline(item, deadlineMs);
@@ -505,7 +501,7 @@ export class Keyspace implements KeyspacePort {
   }
 
   #write(item: Item, value: string, deadlineMs: Millis): void {
-    if (this.listener !== null) this.listener.changed(nameIn(item.db, item.key));
+    this.events.keyChanged(item.db, item.key);
     item.writtenMs = this.nowMs;
     const database = this.database(item.db);
     database.setValue(item, value);
@@ -513,9 +509,9 @@ export class Keyspace implements KeyspacePort {
     database.touch(item);
   }
 
-  /** Tells subscribers of an event, by its name in Redis, if they are to know of its kind. */
-  tellEvent(kind: KeyEventKind, event: string, { db, key }: Pick<Item, "db" | "key">): void {
-    if (this.events !== null) this.events.tell(kind, event, db, key);
+  /** Records a keyspace notification, with the class letter and the name that it has in Redis. */
+  tellEvent(letter: NotificationClass, name: string, { db, key }: Pick<Item, "db" | "key">): void {
+    this.events.notification(letter, name, db, key);
   }
 
   /** Frees a key, whoever holds it. */
@@ -529,9 +525,9 @@ export class Keyspace implements KeyspacePort {
   displace(item: Item, ending: Ending = "released", reason = ""): void {
     assert(!this.#reading, "a read changes nothing [K2]");
     const lock = lockOf(item);
-    if (lock === null) this.locks.notifier.notifyOfItem(ending, item, "", reason);
+    if (lock === null) this.locks.notifier.notifyOfItem(ending, item, null, reason);
     else this.locks.removing(item, lock, ending, reason);
-    if (this.listener !== null) this.listener.changed(nameIn(item.db, item.key));
+    this.events.keyChanged(item.db, item.key);
     this.database(item.db).remove(item);
     if (item.storedMark !== NOT_STORED) this.#rows.remove(item.row, item.storedMark);
     if (this.#journal !== null) {
@@ -547,7 +543,7 @@ export class Keyspace implements KeyspacePort {
     assert(!this.#reading, "a read changes nothing [K2]");
     const database = this.database(db);
     // As in Redis, also where there was nothing.
-    if (this.listener !== null) this.listener.flushed(nameIn(db, ""));
+    this.events.flushed(db);
     this.locks.endDelays(db);
     if (database.size === 0) return;
     this.locks.flush(db);
@@ -637,8 +633,8 @@ export class Keyspace implements KeyspacePort {
       nextRow: this.#rows.next,
       tokenCounter: this.#tokenCounter,
       expired: this.expired,
-      events: this.locks.notifier.eventCount,
     };
+    this.events.beginUndo();
   }
 
   /** Changes of the running script or transaction so far; null outside of one. */
@@ -662,7 +658,7 @@ export class Keyspace implements KeyspacePort {
     this.#rows.next = journal.nextRow;
     this.#tokenCounter = journal.tokenCounter;
     this.expired = journal.expired;
-    this.locks.notifier.cutEvents(journal.events);
+    this.events.undo();
   }
 
   // --- checkpoints ---

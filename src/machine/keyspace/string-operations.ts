@@ -38,14 +38,18 @@ export function set(keyspace: Keyspace, operation: SetOperation): Reply {
   // Waiters, a delay [L2], or votes at other Redlock ports keep a newcomer out as the key would.
   const isKept =
     item === null && operation.when === "nx" && (isFenced || keyspace.locks.isReserved(db, key));
-  if (isKept && answer === "old") return KEPT_FOR_OTHERS;
   if (isKept || !holds(operation.when, old, operation.compare)) {
+    if (operation.when === "nx") keyspace.locks.notifier.rejectedSet(operation, null);
+    if (isKept && answer === "old") return KEPT_FOR_OTHERS;
     return answer === "old" ? old : answer === "integer" ? 0 : null;
   }
   if (isFenced) return VOTE_FENCED;
   const refusal =
     keyspace.refusal(db, key, item, value.length) ?? leaseRefusal(keyspace, operation, item);
-  if (refusal !== null) return refusal;
+  if (refusal !== null) {
+    if (operation.when === "nx") keyspace.locks.notifier.rejectedSet(operation, refusal);
+    return refusal;
+  }
   write(keyspace, operation, item);
   return answer === "old" ? old : answer === "integer" ? 1 : OK;
 }

@@ -43,8 +43,6 @@ export interface UndoJournal {
   readonly nextRow: number;
   readonly tokenCounter: number;
   readonly expired: number;
-  /** How many events were told before. */
-  readonly events: number;
 }
 
 /** The record that restores an item's fields as they are now. */

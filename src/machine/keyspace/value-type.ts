@@ -4,12 +4,12 @@
  * A data type is a class that implements {@link Content} and is listed in `value-decoder.ts`. Its commands
  * modify it through `content-commands.ts`.
  */
-import type { KeyEventKind } from "./key-events.ts";
+import type { NotificationClass } from "../events.ts";
 
 export interface Content {
   /** Its name in `value-decoder.ts`, and the answer of TYPE. */
   readonly type: string;
-  readonly eventKind: KeyEventKind;
+  readonly eventKind: NotificationClass;
   /** How many elements it has; a key whose value has none is not there. */
   readonly size: number;
   /** Bytes that count for the bounds of a value and of the state, the same on every replica. */

@@ -8,6 +8,7 @@ import {
   LOCK_WAITERS_MAX,
 } from "../../base/limits.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
+import { isError } from "../../base/reply.ts";
 import {
   deadlock,
   ENDLESS_WITHOUT_BIND,
@@ -49,6 +50,14 @@ type Asked = LockAcquireOperation | LockAcquireAllOperation;
 
 /** LOCK.ACQUIRE. */
 export function acquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply {
+  const reply = tryAcquire(keyspace, operation);
+  if (reply === null || isError(reply)) {
+    keyspace.locks.notifier.rejected(operation, operation.key, reply);
+  }
+  return reply;
+}
+
+function tryAcquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply {
   const { db, key, owner, mode } = operation;
   if (operation.bind || (operation.waitMs > 0 && !operation.async)) keepAlive(keyspace, operation);
   const item = keyspace.lookup(db, key);
@@ -103,6 +112,14 @@ function isLate(
 
 /** LOCK.ACQUIREALL, for the keys of this group. */
 export function acquireAll(keyspace: Keyspace, operation: LockAcquireAllOperation): Reply {
+  const reply = tryAcquireAll(keyspace, operation);
+  if (reply === null || isError(reply)) {
+    for (const key of operation.keys) keyspace.locks.notifier.rejected(operation, key, reply);
+  }
+  return reply;
+}
+
+function tryAcquireAll(keyspace: Keyspace, operation: LockAcquireAllOperation): Reply {
   const { db, keys, owner, mode } = operation;
   if (operation.bind || operation.provisional || operation.waitMs > 0) {
     keepAlive(keyspace, operation);

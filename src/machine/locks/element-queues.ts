@@ -7,7 +7,6 @@ import { PerDatabase } from "../keyspace/per-database.ts";
 import { ElementAnswers } from "./element-answers.ts";
 import type { KeyspacePort } from "./keyspace-port.ts";
 import type { LockLedger } from "./lock-ledger.ts";
-import { LockNotifier } from "./lock-notifier.ts";
 import type { Lock, Waiter } from "./lock-records.ts";
 import { ElementQueue } from "./lock-records.ts";
 import type { SessionTable } from "./session-table.ts";
@@ -31,8 +30,8 @@ export class ElementQueues {
     };
     this.#host = host;
     this.answers = new ElementAnswers(parts.ledger);
-    // Nobody is told of them as of locks.
-    this.waiters = new WaiterTable(host, { ...parts, notifier: new LockNotifier(), touch });
+    // Element queues are not locks, so they produce no lock events.
+    this.waiters = new WaiterTable(host, { ...parts, notifier: null, touch });
   }
 
   /** The queue of a key, made where there is none. */

@@ -253,7 +253,7 @@ function handOutOne(keyspace: Keyspace, queue: Lock, commands: MachineCommands):
     const reply = take(keyspace, queue, taking, commands);
     forget(keyspace, waiter, "cancelled");
     keyspace.locks.elements.answered(waiter, reply, endsMs);
-    keyspace.locks.notifier.recordOutcome(waiter, reply, endsMs);
+    keyspace.locks.notifier.waitEnded(waiter, reply, endsMs);
     return true;
   }
   return false;

@@ -1,5 +1,6 @@
 /** The end of a wait that is no grant, and what a ticket that waits is worth. */
 import type { Reply } from "../../base/reply.ts";
+import type { DenialKind } from "../events.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { TicketState, Waiter } from "./lock-records.ts";
 import { ElementQueue } from "./lock-records.ts";
@@ -21,7 +22,13 @@ export function endWaitUngranted(
   const { elements, notifier } = keyspace.locks;
   forget(keyspace, waiter, state);
   if (waiter.lock instanceof ElementQueue) elements.answered(waiter, reply, 0);
-  notifier.recordOutcome(waiter, reply);
+  notifier.denied(denialKind(state, reply), waiter, reply);
+  notifier.waitEnded(waiter, reply);
+}
+
+function denialKind(state: TicketState, reply: Reply): DenialKind {
+  if (state === "timed-out" || state === "deadlock") return state;
+  return reply === null ? "cancelled" : "rejected";
 }
 
 /** {@link endWaitUngranted} without an answer to the client. */

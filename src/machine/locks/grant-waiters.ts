@@ -36,7 +36,7 @@ export function grantWaiters(keyspace: Keyspace): void {
   do {
     for (let lock = locks.takeTouched(index); lock !== null; lock = locks.takeTouched(index)) {
       index += 1;
-      if (locks.notifier.onChanged !== null) locks.notifier.onChanged(lock.db, lock.key);
+      locks.notifier.changed(lock.db, lock.key);
       lookAtHolders(keyspace, lock);
       if (lock.queue !== null) grantNextWaiters(keyspace, lock);
     }
@@ -159,9 +159,9 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
   if (waiter.bind || waiter.provisional) locks.sessions.meet(waiter);
   locks.waiters.leave(waiter);
   const had = async ? heldToken(keyspace, waiter) : "";
-  const { eventCount } = locks.notifier;
+  locks.notifier.granting = waiter;
   const grants = keys.map(({ db, key }) => grantLock(keyspace, db, key, waiter));
-  locks.notifier.noteWait(eventCount, Math.max(0, keyspace.nowMs - waiter.arrivedMs));
+  locks.notifier.granting = null;
   const [first] = grants;
   if (first === undefined) return;
   if (async) {
@@ -178,5 +178,5 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
   }
   const reply =
     waiter.others === null ? grantReply(keyspace, first) : grantsReply(keyspace, grants);
-  locks.notifier.recordOutcome(waiter, reply);
+  locks.notifier.waitEnded(waiter, reply);
 }

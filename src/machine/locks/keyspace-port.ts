@@ -1,5 +1,6 @@
 /** The keyspace as the records of locks need it. */
-import type { Millis } from "../../base/ids.ts";
+import type { Millis, WallMillis } from "../../base/ids.ts";
+import type { EventRecorder } from "../event-recorder.ts";
 import type { Database } from "../keyspace/database.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { UndoRecord } from "../keyspace/undo-journal.ts";
@@ -11,6 +12,9 @@ export interface KeyspacePort {
   /** The feature level, which decides how operations behave, see `feature-level.ts`. */
   readonly level: number;
   readonly nowMs: Millis;
+  readonly wallMs: WallMillis;
+  readonly lockVersion: number;
+  readonly events: EventRecorder;
   readonly reading: boolean;
   /** The memory limit of the group for this entry. */
   readonly entryBytesMax: number;

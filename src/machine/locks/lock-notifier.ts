@@ -1,87 +1,211 @@
-/** Notifications about locks for a replica's node: events, answers to requests that waited, changed keys. */
-import type { Millis, Slot } from "../../base/ids.ts";
+/** Builds the events about locks and waiting requests, see `events.ts`. */
+import type { Millis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
+import { isError } from "../../base/reply.ts";
+import type { EventRecorder } from "../event-recorder.ts";
+import type { DenialKind, LockEventKind } from "../events.ts";
 import type { Item } from "../keyspace/item.ts";
-import type { LockChangeListener, LockEvent, LockEventKind, LockOutcome } from "./lock-event.ts";
-import type { Holder, Waiter } from "./lock-records.ts";
+import type { SetOperation } from "../operation.ts";
 import { formatToken } from "./format-token.ts";
+import type { KeyspacePort } from "./keyspace-port.ts";
+import { locksOf } from "./lock-facts.ts";
+import type { Acquisition, Asker, LockMode } from "./lock-operation.ts";
+import type { Holder, Lock, Waiter } from "./lock-records.ts";
+import { ElementQueue } from "./lock-records.ts";
+
+type Client = Omit<Asker, "request">;
+
+/** The client of a plain Redis command, which the log does not record. */
+const NO_CLIENT: Client = { session: "", node: 0, boot: 0, address: "" };
+
+type Request = Pick<Acquisition, "owner" | "mode" | "ttlMs">;
+
+interface Key {
+  readonly db: number;
+  readonly key: string;
+}
+
+/** The fields that differ between a hold and a request. */
+interface Details {
+  readonly owner: string;
+  readonly token: string;
+  readonly mode: LockMode;
+  readonly leaseMs: Millis | null;
+  readonly reason: string;
+  readonly queuePosition: number;
+  readonly waitedMs: Millis | null;
+}
 
 export class LockNotifier {
-  /** The slot of the running entry. */
-  slot: Slot = 0;
-  /** True when somebody here wants to know; not part of the replicated state. */
-  wantsEvents = false;
-  onChanged: LockChangeListener | null = null;
-  #events: LockEvent[] = [];
-  #outcomes: LockOutcome[] = [];
+  readonly #host: KeyspacePort;
+  readonly #events: EventRecorder;
+  /** The waiter that is being granted its locks, if any. */
+  granting: Waiter | null = null;
 
-  get eventCount(): number {
-    return this.#events.length;
+  constructor(host: KeyspacePort) {
+    this.#host = host;
+    this.#events = host.events;
   }
 
-  /** Forgets the events after the first `count`. */
-  cutEvents(count: number): void {
-    this.#events.length = Math.min(count, this.#events.length);
+  /** Reports that `LOCK.WATCH` may show another state. A null key stands for the whole database. */
+  changed(db: number, key: string | null): void {
+    if (this.#events.demand["lock-changed"] === 0) return;
+    const { list, group, index, position } = this.#events;
+    const last = list.at(-1);
+    if (last?.kind === "lock-changed" && last.key === key && last.db === db) return;
+    list.push({ kind: "lock-changed", group, index, position, db, key });
   }
 
-  /** The grants among the events after the first `count` are those of a request that waited so long. */
-  noteWait(count: number, waitedMs: Millis): void {
-    for (let index = count; index < this.#events.length; index += 1) {
-      const event = this.#events[index];
-      if (event?.kind === "acquired") event.waitedMs = waitedMs;
-    }
+  cyclePossible(): void {
+    const { demand, list, group, index, position } = this.#events;
+    if (demand["cycle-possible"] > 0) list.push({ kind: "cycle-possible", group, index, position });
   }
 
-  takeEvents(): readonly LockEvent[] {
-    const taken = this.#events;
-    if (taken.length > 0) this.#events = [];
-    return taken;
-  }
-
-  takeOutcomes(): readonly LockOutcome[] {
-    const taken = this.#outcomes;
-    if (taken.length > 0) this.#outcomes = [];
-    return taken;
-  }
-
-  /** Tells of a key without a lock, or of a holder or waiter of one. */
-  tell(
-    kind: LockEventKind,
-    { db, key }: { readonly db: number; readonly key: string },
-    who: Pick<LockEvent, "owner" | "token" | "session">,
-    more: { readonly reason?: string; readonly position?: number } = {},
-  ): void {
-    const { owner, token, session } = who;
-    const { reason = "", position = 0 } = more;
-    this.#events.push({ kind, slot: this.slot, db, key, owner, token, position, session, reason });
-  }
-
-  /** Tells of the holder of an item. */
-  notifyOfItem(kind: LockEventKind, item: Item, session: string, reason = ""): void {
-    if (this.onChanged !== null) this.onChanged(item.db, item.key);
-    if (!this.wantsEvents || item.content !== null) return;
-    const token = formatToken(item.tokenEpoch, item.tokenCounter);
-    this.tell(kind, item, { owner: item.value, token, session }, { reason });
+  /** Reports on the exclusive hold that a string key represents. `holder` is null for a plain key. */
+  notifyOfItem(kind: LockEventKind, item: Item, holder: Holder | null, reason = ""): void {
+    this.changed(item.db, item.key);
+    if (item.content === null && this.#events.next(kind)) this.#addHold(kind, item, holder, reason);
   }
 
   notifyOfHolder(kind: LockEventKind, holder: Holder, reason = ""): void {
     const { lock } = holder;
     if (lock.exclusiveHolder === holder && lock.item !== null) {
-      this.notifyOfItem(kind, lock.item, holder.session, reason);
+      this.notifyOfItem(kind, lock.item, holder, reason);
       return;
     }
-    if (this.onChanged !== null) this.onChanged(lock.db, lock.key);
-    if (!this.wantsEvents) return;
-    const token = formatToken(holder.tokenEpoch, holder.tokenCounter);
-    this.tell(kind, lock, { owner: holder.owner, token, session: holder.session }, { reason });
+    this.changed(lock.db, lock.key);
+    if (this.#events.next(kind)) this.#addHold(kind, holder, holder, reason);
   }
 
-  /** Answers a request that waited; `endsMs` is the end of an element's key, 0 for none. */
-  recordOutcome(waiter: Waiter, reply: Reply, endsMs: Millis = 0): void {
-    const { session, node, boot, request, async } = waiter;
-    const ticket = async ? waiter.ticket : 0;
-    const elsewhere = waiter.belongsTo?.isElsewhere(waiter) === true;
-    // Field by field: a spread takes V8's slow way here, on every replica and for every grant.
-    this.#outcomes.push({ session, node, boot, request, ticket, reply, elsewhere, endsMs });
+  /** Reports the first `limit` string keys of a database as released, before a flush drops them. */
+  flushed(db: number, limit: number): void {
+    const events = this.#events;
+    // The keys are not counted unless somebody subscribes, so the flush reserves all positions [E1].
+    const end = events.position + limit;
+    if (events.demand.released > 0) {
+      this.#host.database(db).rows.visitAfter(0, (item) => {
+        if (item.content !== null) return true;
+        events.position += 1;
+        this.#addHold("released", item, (item.lock as Lock | null)?.exclusiveHolder ?? null, "");
+        return events.position < end;
+      });
+    }
+    events.position = end;
   }
+
+  queued(waiter: Waiter, lock: Lock): void {
+    this.changed(lock.db, lock.key);
+    if (!this.#events.next("queued")) return;
+    const queuePosition = (lock.queue?.placeOf(waiter) ?? 0) + 1;
+    this.#add("queued", lock, waiter, requestDetails(waiter, null, queuePosition, null));
+  }
+
+  /** Reports a request that was neither granted nor queued. `reply` is an error, or nil for a busy lock. */
+  rejected(request: Acquisition, key: string, reply: Reply): void {
+    if (!this.#events.next("rejected")) return;
+    this.#add(
+      "rejected",
+      { db: request.db, key },
+      request,
+      requestDetails(request, reply, 0, null),
+    );
+  }
+
+  /** Like {@link rejected}, for `SET NX`. */
+  rejectedSet(operation: SetOperation, reply: Reply): void {
+    if (!this.#events.next("rejected")) return;
+    const { value: owner, expireMode, expireMs } = operation;
+    const untilMs = expireMode === "at" ? Math.max(1, expireMs - this.#host.wallMs) : 0;
+    const ttlMs = expireMode === "after" ? expireMs : untilMs;
+    const details = requestDetails({ owner, mode: "exclusive", ttlMs }, reply, 0, null);
+    this.#add("rejected", operation, NO_CLIENT, details);
+  }
+
+  /** Reports a wait that ends without a grant, once for each of its locks. */
+  denied(kind: DenialKind, waiter: Waiter, reply: Reply): void {
+    if (waiter.lock instanceof ElementQueue) return;
+    for (const lock of locksOf(waiter)) {
+      if (!this.#events.next(kind)) continue;
+      this.#add(kind, lock, waiter, requestDetails(waiter, reply, 0, this.#waitedMs(waiter)));
+    }
+  }
+
+  /** Reports the reply to a request that waited. `endsMs` is the deadline of a popped element's key, or 0. */
+  waitEnded(waiter: Waiter, reply: Reply, endsMs: Millis = 0): void {
+    this.#events.position += 1;
+    const { list, group, index, position } = this.#events;
+    // Listed field by field, because a spread is slow and this runs on every replica for every hand-off.
+    list.push({
+      kind: "wait-ended",
+      group,
+      index,
+      position,
+      session: waiter.session,
+      node: waiter.node,
+      boot: waiter.boot,
+      request: waiter.request,
+      ticket: waiter.async ? waiter.ticket : 0,
+      reply,
+      elsewhere: waiter.belongsTo?.isElsewhere(waiter) === true,
+      endsMs,
+    });
+  }
+
+  #waitedMs({ arrivedMs }: Waiter): Millis {
+    return Math.max(0, this.#host.nowMs - arrivedMs);
+  }
+
+  /** `hold` stores owner, token and lease: it is the item of an exclusive hold, and the holder of any other. */
+  #addHold(kind: LockEventKind, hold: Item | Holder, holder: Holder | null, reason: string): void {
+    const isItem = "value" in hold;
+    const { granting } = this;
+    this.#add(kind, hold, holder ?? NO_CLIENT, {
+      owner: isItem ? hold.value : hold.owner,
+      token: formatToken(hold.tokenEpoch, hold.tokenCounter),
+      mode: isItem ? "exclusive" : hold.mode,
+      leaseMs: hold.deadlineMs === 0 ? null : Math.max(0, hold.deadlineMs - this.#host.nowMs),
+      reason,
+      queuePosition: 0,
+      waitedMs: kind === "acquired" && granting !== null ? this.#waitedMs(granting) : null,
+    });
+  }
+
+  #add(kind: LockEventKind, { db, key }: Key, client: Client, details: Details): void {
+    const { list, group, index, position, sender, senderAddress } = this.#events;
+    list.push({
+      kind,
+      group,
+      index,
+      position,
+      version: this.#host.lockVersion,
+      wallMs: this.#host.wallMs,
+      db,
+      key,
+      owner: details.owner,
+      token: details.token,
+      mode: details.mode,
+      leaseMs: details.leaseMs,
+      session: client.session,
+      node: client.node,
+      boot: client.boot,
+      address: client.address,
+      senderNode: sender.node,
+      senderBoot: sender.boot,
+      senderAddress,
+      reason: details.reason,
+      queuePosition: details.queuePosition,
+      waitedMs: details.waitedMs,
+    });
+  }
+}
+
+function requestDetails(
+  { owner, mode, ttlMs }: Request,
+  reply: Reply,
+  queuePosition: number,
+  waitedMs: Millis | null,
+): Details {
+  const reason = isError(reply) ? reply.text : "";
+  const leaseMs = ttlMs === 0 ? null : ttlMs;
+  return { owner, token: "", mode, leaseMs, reason, queuePosition, waitedMs };
 }

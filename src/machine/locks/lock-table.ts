@@ -29,7 +29,6 @@ import { LockLedger } from "./lock-ledger.ts";
 import { LockNotifier } from "./lock-notifier.ts";
 import type { DeadlockRecord, Holder, LockOptions, Waiter } from "./lock-records.ts";
 import { ElementQueue, Lock, NO_OPTIONS } from "./lock-records.ts";
-import { formatToken } from "./format-token.ts";
 import { hasAlready, nextInLine } from "./next-in-line.ts";
 import { SessionTable } from "./session-table.ts";
 import { TicketTable } from "./ticket-table.ts";
@@ -38,7 +37,7 @@ import { WaiterTable } from "./waiter-table.ts";
 export class LockTable {
   readonly #host: KeyspacePort;
   readonly ledger: LockLedger;
-  readonly notifier = new LockNotifier();
+  readonly notifier: LockNotifier;
   readonly sessions: SessionTable;
   readonly tickets: TicketTable;
   readonly holders: HolderTable;
@@ -58,14 +57,15 @@ export class LockTable {
 
   constructor(rows: RowLedger, host: KeyspacePort) {
     this.#host = host;
-    const { notifier } = this;
+    const notifier = new LockNotifier(host);
+    this.notifier = notifier;
     const ledger = new LockLedger(rows, host);
     const sessions = new SessionTable(ledger);
     this.ledger = ledger;
     this.sessions = sessions;
     this.tickets = new TicketTable(ledger, host);
     const changed = ({ db, key }: Lock): void => {
-      if (notifier.onChanged !== null) notifier.onChanged(db, key);
+      notifier.changed(db, key);
     };
     this.holders = new HolderTable(host, { rows, ledger, sessions, changed });
     const touch = (lock: Lock): void => {
@@ -273,7 +273,7 @@ export class LockTable {
       return;
     }
     if (lock.mode !== "exclusive") return;
-    this.notifier.notifyOfItem(ending, item, exclusiveHolder?.session ?? "", reason);
+    this.notifier.notifyOfItem(ending, item, exclusiveHolder, reason);
     this.#delay(lock, exclusiveHolder, ending);
     if (lock.suspendedSharedHold !== null) this.holders.detach(lock.suspendedSharedHold);
     if (exclusiveHolder === null) return;
@@ -296,7 +296,7 @@ export class LockTable {
       return true;
     }
     const { exclusiveHolder } = lock;
-    this.notifier.notifyOfItem(ending, item, exclusiveHolder?.session ?? "", reason);
+    this.notifier.notifyOfItem(ending, item, exclusiveHolder, reason);
     this.#delay(lock, exclusiveHolder, ending);
     this.holders.dropBonds({ lock, owner: "" });
     if (exclusiveHolder !== null) {
@@ -432,8 +432,7 @@ export class LockTable {
 
   /** Frees what a flush of the database cannot drop as a whole. */
   flush(db: number): void {
-    const { onChanged } = this.notifier;
-    if (onChanged !== null) onChanged(db, null);
+    this.notifier.changed(db, null);
     const items: Item[] = [];
     this.records.of(db).visitAfter(0, ({ item }) => {
       if (item !== null) items.push(item);
@@ -457,20 +456,8 @@ export class LockTable {
     for (const item of items) {
       if (this.#host.database(db).get(item.key) === item) this.#host.displace(item);
     }
-    if (this.notifier.wantsEvents) this.#tellFlushed(db);
+    this.notifier.flushed(db, LOCK_FLUSH_EVENTS_MAX);
     this.holders.dropRequests(db);
-  }
-
-  #tellFlushed(db: number): void {
-    let left = LOCK_FLUSH_EVENTS_MAX;
-    this.#host.database(db).rows.visitAfter(0, (item) => {
-      if (item.content !== null) return true;
-      const token = formatToken(item.tokenEpoch, item.tokenCounter);
-      const session = lockOf(item)?.exclusiveHolder?.session ?? "";
-      this.notifier.tell("released", item, { owner: item.value, token, session });
-      left -= 1;
-      return left > 0;
-    });
   }
 
   get deadlocks(): readonly DeadlockRecord[] {

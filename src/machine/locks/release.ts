@@ -80,7 +80,7 @@ export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply 
     // Its client may not know that it is answered for another right than the one it was told of.
     keyspace.locks.holders.setLease(suspendedSharedHold, deadlineMs);
   }
-  if (holder === null) keyspace.locks.notifier.notifyOfItem("renewed", item, "");
+  if (holder === null) keyspace.locks.notifier.notifyOfItem("renewed", item, null);
   else {
     keyspace.locks.claimTicket(holder);
     confirmIfProvisional(keyspace, grant, ttlMs);
@@ -136,6 +136,7 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
   const lock = locks.lockFor(db, key);
   locks.change(lock);
   const notice = { reason, address, atMs: keyspace.nowMs };
+  keyspace.events.senderAddress = address;
   if (isBreak) {
     // To free a lock is never refused; where there is no room for the note, it is all that is missing.
     if (refusal === null) lock.lastBreak = notice;
@@ -144,7 +145,7 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
   }
   lock.revoke = notice;
   if (lock.sharedHolders === null)
-    locks.notifier.notifyOfItem("revoked", item, lock.exclusiveHolder?.session ?? "", reason);
+    locks.notifier.notifyOfItem("revoked", item, lock.exclusiveHolder, reason);
   else
     for (const holder of inOrder(lock.sharedHolders))
       locks.notifier.notifyOfHolder("revoked", holder, reason);
@@ -157,6 +158,7 @@ export function withdraw(keyspace: Keyspace, operation: LockWithdrawOperation): 
   const waiter = keyspace.locks.sessions.waiterOf(operation);
   if (waiter !== null) {
     keyspace.locks.leave(waiter);
+    keyspace.locks.notifier.denied("cancelled", waiter, null);
     return 1;
   }
   let found = 0;

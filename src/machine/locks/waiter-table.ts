@@ -32,7 +32,7 @@ const HOLDERS_LOOKED_UP_MAX = 16;
 export class WaiterTable {
   readonly #host: KeyspacePort;
   readonly #ledger: LockLedger;
-  readonly #notifier: LockNotifier;
+  readonly #notifier: LockNotifier | null;
   readonly #sessions: SessionTable;
   readonly #touch: (lock: Lock) => void;
   readonly rows = new RowList<Waiter>();
@@ -46,13 +46,12 @@ export class WaiterTable {
   /** By owner, of whichever database: how many places in queues it has. */
   readonly #placesOf = new KeyMap<number>();
   #places = 0;
-  #mayHaveClosedCycle = false;
 
   constructor(
     host: KeyspacePort,
     parts: {
       readonly ledger: LockLedger;
-      readonly notifier: LockNotifier;
+      readonly notifier: LockNotifier | null;
       readonly sessions: SessionTable;
       /** Has a lock looked at when the operation ends. */
       readonly touch: (lock: Lock) => void;
@@ -88,13 +87,6 @@ export class WaiterTable {
     if (before > 0) this.#placesOf.remove(owner);
     if (before + places > 0) this.#placesOf.add(owner, before + places);
     this.#places += places;
-  }
-
-  /** True when a request was queued since the last call that may close a wait-for cycle; not part of the state. */
-  takeMayHaveClosedCycle(): boolean {
-    const may = this.#mayHaveClosedCycle;
-    this.#mayHaveClosedCycle = false;
-    return may;
   }
 
   /**
@@ -150,17 +142,9 @@ export class WaiterTable {
     this.rows.append(waiter);
     if (!waiter.async || waiter.bind) this.#sessions.follow(waiter);
     this.#line(waiter);
-    this.#mayHaveClosedCycle ||= this.#mayLeadOn(waiter.lock);
+    if (this.#mayLeadOn(waiter.lock)) this.#notifier?.cyclePossible();
     this.#ledger.markDirty(waiter);
-    if (this.#notifier.onChanged !== null)
-      for (const { db, key } of locks) this.#notifier.onChanged(db, key);
-    if (this.#notifier.wantsEvents) {
-      const { owner, session } = waiter;
-      for (const lock of locks) {
-        const position = (lock.queue?.placeOf(waiter) ?? 0) + 1;
-        this.#notifier.tell("queued", lock, { owner, session, token: "" }, { position });
-      }
-    }
+    for (const lock of locks) this.#notifier?.queued(waiter, lock);
     return waiter;
   }
 
@@ -201,7 +185,7 @@ export class WaiterTable {
       if (lock.queue?.size === 0) lock.queue = null;
       this.reserve(lock);
       this.#touch(lock);
-      if (this.#notifier.onChanged !== null) this.#notifier.onChanged(lock.db, lock.key);
+      this.#notifier?.changed(lock.db, lock.key);
     }
     this.#count(waiter, -1);
     this.bySlot.remove(waiter);
@@ -222,7 +206,7 @@ export class WaiterTable {
     queue.add(waiter);
     lock.next = undefined;
     this.#ledger.markDirty(waiter);
-    if (this.#notifier.onChanged !== null) this.#notifier.onChanged(lock.db, lock.key);
+    this.#notifier?.changed(lock.db, lock.key);
   }
 
   /** The waiter with a ticket. */

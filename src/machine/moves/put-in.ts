@@ -20,7 +20,7 @@ import type { Packet, PacketRow } from "./packet.ts";
 const ROUNDING_MS = 1;
 
 export function putIn(keyspace: Keyspace, packet: Packet): void {
-  const { ownership, locks } = keyspace;
+  const { ownership } = keyspace;
   if (ownership.slots.size === 0 && ownership.group !== 0) takeTenants(keyspace, packet);
   keyspace.goOnAbove(packet);
   const shiftMs = keyspace.nowMs - packet.nowMs + ROUNDING_MS;
@@ -46,7 +46,7 @@ export function putIn(keyspace: Keyspace, packet: Packet): void {
     version: version + 1,
     slots: ownership.slots.union(new KeySlots(packet.slots)).bounds,
     groups: packet.groups,
-    versionBase: Math.max(versionBase, packet.lockVersion + 1 - locks.notifier.slot),
+    versionBase: Math.max(versionBase, packet.lockVersion + 1 - keyspace.events.index),
   });
 }
 

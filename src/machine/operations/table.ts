@@ -190,9 +190,7 @@ export function keyNames(operation: Operation): readonly string[] {
   return [...watched, ...operation.operations.flatMap(keyNames)];
 }
 
-/** Reports the keys of a read to the keyspace's listener, for client tracking. */
-export function reportRead({ listener }: Keyspace, operation: Operation): void {
-  if (listener === null || isWrite(operation)) return;
-  const names = keyNames(operation);
-  if (names.length > 0) listener.looked(names);
+/** Records the keys of a read as an event, for client tracking. */
+export function reportRead({ events }: Keyspace, operation: Operation): void {
+  if (events.wantsReads && !isWrite(operation)) events.keysRead(keyNames(operation));
 }

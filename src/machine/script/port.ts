@@ -7,7 +7,6 @@
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { CommandOperation, Operation } from "../operation.ts";
-import type { PublishedMessage } from "../publications.ts";
 
 /** The machine as a running script may use it. */
 export interface ScriptHost {
@@ -95,7 +94,12 @@ export type ScriptCommand =
     }
   | { readonly kind: "select"; readonly db: number }
   /** A message for subscribers, if the script comes to its end. */
-  | ({ readonly kind: "publish" } & PublishedMessage)
+  | {
+      readonly kind: "publish";
+      readonly channel: string;
+      readonly message: string;
+      readonly sharded?: true;
+    }
   | { readonly kind: "time" }
   /** `write`: a command that writes was refused for its arguments. */
   | { readonly kind: "reply"; readonly reply: Reply; readonly write?: boolean };

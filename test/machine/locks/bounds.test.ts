@@ -18,6 +18,8 @@ import {
   WAIT,
   withOptions,
 } from "./lock-rig.ts";
+import { ALL_EVENTS, eventsOf } from "../../support/events.ts";
+import { demandFor } from "../../../src/machine/events.ts";
 
 /** Plain keys for every byte that is left, the last ones small. */
 function filling(rig: LockRig): Operation[] {
@@ -170,23 +172,21 @@ suite("machine/locks/bounds", (test) => {
 
   test("events are told to who wants them, in order, with the slot", () => {
     const rig = new LockRig();
-    rig.machine.wantsEvents = false;
+    rig.machine.buildEventsFor(demandFor([]));
     rig.acquire("k", "a");
     assert.equal(rig.events, []);
-    rig.machine.wantsEvents = true;
-    const changed: string[] = [];
-    rig.machine.onLockChanged = (db, key) => changed.push(`${db}/${key}`);
+    rig.machine.buildEventsFor(ALL_EVENTS);
     rig.acquire("k", "b", { ...WAIT, session: "s" });
     rig.release("k", "a");
 
     const { appliedSlot } = rig.machine;
     assert.equal(
-      rig.events.map(({ kind, owner, token, session, slot }) => [
+      rig.events.map(({ kind, owner, token, session, index }) => [
         kind,
         owner,
         token,
         session,
-        slot,
+        index,
       ]),
       [
         ["queued", "b", "", "s", appliedSlot - 1],
@@ -194,6 +194,7 @@ suite("machine/locks/bounds", (test) => {
         ["acquired", "b", "2", "s", appliedSlot],
       ],
     );
-    assert.ok(changed.length > 0 && changed.every((name) => name === "0/k"));
+    const changed = eventsOf(rig.machine, "lock-changed");
+    assert.ok(changed.length > 0 && changed.every(({ db, key }) => db === 0 && key === "k"));
   });
 });

@@ -2,7 +2,8 @@
 import type { Reply } from "../../../src/base/reply.ts";
 import type { RequestState } from "../../../src/machine/locks/find-request.ts";
 import { lookUpOperation, requestStates } from "../../../src/machine/locks/find-request.ts";
-import type { LockEvent, LockOutcome } from "../../../src/machine/locks/lock-event.ts";
+import type { LockEvent } from "../../../src/machine/events.ts";
+import type { LockOutcome } from "../../support/events.ts";
 import type {
   Asker,
   LockAcquireAllOperation,
@@ -13,6 +14,7 @@ import type {
 import type { Machine } from "../../../src/machine/machine.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { Rig } from "../machine-fixture.ts";
+import { ALL_EVENTS, lockEventsOf, outcomesOf } from "../../support/events.ts";
 
 export const SHARED = { mode: "shared" } as const;
 export const WAIT = { waitMs: 10_000 } as const;
@@ -108,13 +110,13 @@ export class LockRig extends Rig {
 
   constructor(options: ConstructorParameters<typeof Rig>[0] = {}) {
     super(options);
-    this.machine.wantsEvents = true;
+    this.machine.buildEventsFor(ALL_EVENTS);
   }
 
   override apply(...operations: readonly Operation[]): Reply {
     const reply = super.apply(...operations);
-    this.outcomes.push(...this.machine.takeOutcomes());
-    this.events.push(...this.machine.takeEvents());
+    this.outcomes.push(...outcomesOf(this.machine));
+    this.events.push(...lockEventsOf(this.machine));
     return reply;
   }
 

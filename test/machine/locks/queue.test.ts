@@ -39,6 +39,10 @@ suite("machine/locks/queue", (test) => {
 
     assert.equal(rig.outcomes, [
       {
+        kind: "wait-ended",
+        group: 0,
+        index: 3,
+        position: 6,
         session: "of b",
         node: 3,
         boot: 7,

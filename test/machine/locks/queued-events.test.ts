@@ -3,11 +3,12 @@ import * as assert from "uvu/assert";
 import { suite } from "../../support/suite.ts";
 import { Disk, localEntry } from "../machine-fixture.ts";
 import { asking, askingAll, LockRig, SHARED, WAIT, withOptions } from "./lock-rig.ts";
+import { ALL_EVENTS, lockEventsOf } from "../../support/events.ts";
 
 function places({ events }: LockRig): string[] {
   return events
     .filter(({ kind }) => kind === "queued")
-    .map(({ key, owner, position }) => `${key} ${owner} ${position}`);
+    .map(({ key, owner, queuePosition }) => `${key} ${owner} ${queuePosition}`);
 }
 
 suite("machine/locks/queued events", (test) => {
@@ -18,7 +19,9 @@ suite("machine/locks/queued events", (test) => {
     rig.apply(asking("k", "a", WAIT), asking("k", "b", { ...WAIT, priority: 2 }));
     rig.acquire("k", "c", { ...WAIT, priority: 1 });
     assert.equal(places(rig), ["k a 1", "k b 1", "k c 2"]);
-    assert.ok(rig.events.every(({ kind, position }) => kind === "queued" || position === 0));
+    assert.ok(
+      rig.events.every(({ kind, queuePosition }) => kind === "queued" || queuePosition === 0),
+    );
   });
 
   test("whoever waits for several locks has a place in the queue of each", () => {
@@ -47,13 +50,13 @@ suite("machine/locks/queued events", (test) => {
     const disk = new Disk();
     disk.write(rig.machine);
     const restored = disk.restore();
-    restored.wantsEvents = true;
+    restored.buildEventsFor(ALL_EVENTS);
     const { nowMs, wallMs } = rig;
     const operations = [asking("k", "last", WAIT)];
     const entry = localEntry({ nowMs, wallMs, operations });
     restored.apply(entry, rig.machine.appliedSlot + 1);
     assert.equal(
-      restored.takeEvents().map(({ owner, position }) => [owner, position]),
+      lockEventsOf(restored).map(({ owner, queuePosition }) => [owner, queuePosition]),
       [["last", 1_001]],
     );
   });

@@ -19,6 +19,7 @@ import {
   set,
 } from "../machine-fixture.ts";
 import { asking, askingAll, ending, releasing, renewing, withOptions } from "./lock-rig.ts";
+import { ALL_EVENTS } from "../../support/events.ts";
 
 const key = fc.constantFrom("a", "b", "c");
 const owner = fc.constantFrom("me", "you", "they");
@@ -195,10 +196,10 @@ interface Draft {
 
 function run(drafts: readonly Draft[], options: Partial<MachineOptions>): void {
   const steady = newMachine(options);
-  steady.wantsEvents = true;
+  steady.buildEventsFor(ALL_EVENTS);
   const disk = new Disk();
   let other = newMachine(options);
-  other.wantsEvents = true;
+  other.buildEventsFor(ALL_EVENTS);
   let log: { slot: number; entry: Entry }[] = [];
   let nowMs = 0;
   let slot = 0;
@@ -221,7 +222,7 @@ function run(drafts: readonly Draft[], options: Partial<MachineOptions>): void {
     }
     if (!restore) continue;
     other = disk.restore(options);
-    other.wantsEvents = true;
+    other.buildEventsFor(ALL_EVENTS);
     for (const missed of log) told(other, missed.entry, missed.slot);
     assert.is(other.digest(), steady.digest(), "after a restore");
   }
@@ -229,5 +230,5 @@ function run(drafts: readonly Draft[], options: Partial<MachineOptions>): void {
 
 function told(machine: Machine, entry: Entry, slot: number): unknown {
   const replies = machine.apply(entry, slot);
-  return [replies, machine.takeOutcomes(), machine.takeEvents()];
+  return [replies, machine.events];
 }

@@ -15,6 +15,7 @@ import { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
 import { BYTES_PER_OPERATION, DATABASES, KEYS, stepOf, World } from "../../twin/lock-scenario.ts";
 import { Disk, localEntry, programCommands } from "../machine-fixture.ts";
 import { Group } from "./move-rig.ts";
+import { outcomesOf } from "../../support/events.ts";
 
 const RUNS = Number(process.env["MOVES_TWIN_RUNS"] ?? 80);
 const ENTRIES = 40;
@@ -107,9 +108,9 @@ class Run {
     const entry = localEntry({ nowMs: group.nowMs, wallMs, operations });
     const replies = machine.apply(entry, machine.appliedSlot + 1);
 
-    const outcomes = machine
-      .takeOutcomes()
-      .map((one) => (one.ticket === 0 ? one : { ...one, ticket: ticketId(group.id, one.ticket) }));
+    const outcomes = outcomesOf(machine).map((one) =>
+      one.ticket === 0 ? one : { ...one, ticket: ticketId(group.id, one.ticket) },
+    );
     for (const reply of expected) {
       const isMade = reply !== null && typeof reply === "object" && "kind" in reply;
       if (isMade && reply.kind === "ticket") this.#world.tickets.push(reply.waiter);

@@ -2,7 +2,7 @@
  * No acknowledged write is lost and no refused one happens: a write that was answered is in an
  * applied entry by then, one that was refused never is.
  */
-import type { LockOutcome } from "../../../src/machine/locks/lock-event.ts";
+import type { LockOutcome } from "../../support/events.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import type { Action, Call } from "../history.ts";
 import { changes } from "../history.ts";

@@ -8,7 +8,7 @@ import type { KeySlots } from "../../../src/base/key-slots.ts";
 import type { Commit } from "../../../src/base/ports.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import type { Entry } from "../../../src/machine/entry.ts";
-import type { LockOutcome } from "../../../src/machine/locks/lock-event.ts";
+import type { LockOutcome } from "../../support/events.ts";
 import type { Packet } from "../../../src/machine/moves/packet.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import type { Call } from "../history.ts";

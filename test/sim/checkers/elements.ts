@@ -8,7 +8,7 @@ import type { GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
 import { keySlot } from "../../../src/base/key-slots.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
-import type { LockOutcome } from "../../../src/machine/locks/lock-event.ts";
+import type { LockOutcome } from "../../support/events.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { isArray } from "../lock-history.ts";
 import type { Checker, Step, Transfer } from "./checker.ts";

@@ -1,0 +1,116 @@
+/** Collects and numbers the events of the entry that is being applied. `locks/lock-notifier.ts` adds lock events. */
+import type { GroupId, NodeId, Slot } from "../base/ids.ts";
+import type { EventDemand, EventKind, GroupEvent, NotificationClass } from "./events.ts";
+import { demandFor, NO_OPERATION, NOTIFICATION_KINDS } from "./events.ts";
+import { isRecordDatabase } from "./namespace.ts";
+
+/** One run of a node's process. */
+interface Sender {
+  readonly node: NodeId;
+  readonly boot: number;
+}
+
+const NO_SENDER: Sender = { node: 0, boot: 0 };
+
+export class EventRecorder {
+  readonly group: GroupId;
+  demand: Readonly<EventDemand> = demandFor([]);
+  /** The events of the current entry. Each entry gets a new list, so a consumer may keep an old one. */
+  list: GroupEvent[] = [];
+  /** The log index of the current entry. */
+  index: Slot = 0;
+  /** The last position that was used. */
+  position = 0;
+  /** The origin of the running operation. */
+  sender = NO_SENDER;
+  senderAddress = "";
+  #operation = NO_OPERATION;
+  #undoLength = 0;
+  #undoPosition = 0;
+
+  constructor(group: GroupId) {
+    this.group = group;
+  }
+
+  beginEntry(index: Slot): void {
+    if (this.list.length > 0) this.list = [];
+    this.index = index;
+    this.position = 0;
+  }
+
+  beginOperation(operation: number, sender: Sender | null): void {
+    this.#operation = operation;
+    this.sender = sender ?? NO_SENDER;
+  }
+
+  endOperation(): void {
+    this.beginOperation(NO_OPERATION, null);
+    this.senderAddress = "";
+  }
+
+  /** Marks the point to which {@link undo} returns. */
+  beginUndo(): void {
+    this.#undoLength = this.list.length;
+    this.#undoPosition = this.position;
+  }
+
+  /** Drops the events of a script or transaction that is rolled back [E2]. */
+  undo(): void {
+    this.list.length = this.#undoLength;
+    this.position = this.#undoPosition;
+  }
+
+  /** Takes the next position [E1]. Returns true if the caller must build the event. */
+  next(kind: EventKind): boolean {
+    this.position += 1;
+    return this.demand[kind] > 0;
+  }
+
+  keyChanged(db: number, key: string): void {
+    this.position += 1;
+    // Every write passes here, and a constant property name is faster than the lookup in `next`.
+    if (this.demand["key-changed"] === 0) return;
+    // Users and tenants are stored as keys, but tracking clients must not learn their names.
+    if (isRecordDatabase(db)) return;
+    const { group, index, position } = this;
+    const operation = this.#operation;
+    this.list.push({ kind: "key-changed", group, index, position, operation, db, key });
+  }
+
+  /** True if {@link keysRead} must be called. A read outside an entry has no events. */
+  get wantsReads(): boolean {
+    return this.demand["keys-read"] > 0 && this.#operation !== NO_OPERATION;
+  }
+
+  keysRead(names: readonly string[]): void {
+    if (names.length === 0) return;
+    const { group, index, position } = this;
+    const operation = this.#operation;
+    this.list.push({ kind: "keys-read", group, index, position, operation, names });
+  }
+
+  flushed(db: number): void {
+    if (!this.next("flushed")) return;
+    const { group, index, position } = this;
+    this.list.push({ kind: "flushed", group, index, position, operation: this.#operation, db });
+  }
+
+  notification(letter: NotificationClass, name: string, db: number, key: string): void {
+    const kind = NOTIFICATION_KINDS[letter];
+    if (!this.next(kind)) return;
+    const { group, index, position } = this;
+    this.list.push({ kind, group, index, position, name, db, key });
+  }
+
+  message(channel: string, message: string, sharded: boolean): void {
+    this.position += 1;
+    const { group, index, position } = this;
+    this.list.push({ kind: "message", group, index, position, channel, message, sharded });
+  }
+
+  metadata(kind: "document" | "record", name: string): void {
+    this.position += 1;
+    const { group, index, position } = this;
+    this.list.push({ kind, group, index, position, name });
+  }
+}
