@@ -19,31 +19,31 @@ import type { EveryGroupPlan, Plan } from "./plan.ts";
 import { firstError } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 
-/** Groups a cursor can name. */
+/** The number of groups that a cursor can encode. */
 const CURSOR_GROUPS = BigInt(GROUPS_MAX);
 
-/** A cursor over all groups is this and the row to go on after. */
-const SIDE_BY_SIDE = 2n ** 52n;
+/** A cursor that scans all groups in parallel is this offset plus the last row returned. */
+const PARALLEL_CURSOR = 2n ** 52n;
 
 const UINT64 = 2n ** 64n;
 
-/** The reply to a cursor that this server never gave: an empty last page. */
+/** An empty last page: the reply to a cursor that this server cannot have issued. */
 export const END_OF_CURSOR: Reply = ["0", []];
 
-/** Where to go on. */
+/** The position at which a scan continues. */
 export interface CursorPlace {
-  /** Null for all. */
+  /** Null if all groups are scanned in parallel. */
   readonly group: GroupId | null;
-  /** The row to go on after; 0 to begin. */
+  /** The scan continues after this row id. 0 starts at the beginning. */
   readonly row: number;
 }
 
-/** Reads a cursor of a cluster with so many groups; null for one that this server never gave. */
+/** Decodes a cursor. Returns null if a cluster with this number of groups cannot have issued it. */
 export function parseCursor(argument: string, groups: number): CursorPlace | ErrorReply | null {
   const cursor = parseUnsigned(argument);
   if (cursor === null) return errors.INVALID_CURSOR;
-  if (cursor > SIDE_BY_SIDE && cursor < 2n * SIDE_BY_SIDE) {
-    return { group: null, row: Number(cursor - SIDE_BY_SIDE) };
+  if (cursor > PARALLEL_CURSOR && cursor < 2n * PARALLEL_CURSOR) {
+    return { group: null, row: Number(cursor - PARALLEL_CURSOR) };
   }
   const group = Number(cursor % CURSOR_GROUPS);
   const row = cursor / CURSOR_GROUPS;
@@ -51,7 +51,7 @@ export function parseCursor(argument: string, groups: number): CursorPlace | Err
   return { group, row: Number(row) };
 }
 
-/** The plan for one page, of an operation whose own cursor does not count. `server` is null in a script. */
+/** Plans one page at the given position, ignoring `operation.cursor`. `server` is null in a script. */
 export function planPage(
   operation: ScanOperation | LockListOperation,
   { group, row }: CursorPlace,
@@ -60,18 +60,21 @@ export function planPage(
   const own = { ...operation, cursor: row };
   const finish = (reply: Reply): Reply => finishPage(reply, group ?? 0, server?.groups ?? 1);
   if (server === null) return { kind: "group", group: 0, operation: own, finish };
-  const sideBySide = (cursor: number): EveryGroupPlan => {
-    const through = server.slots.pageEnd(operation.db, cursor, operation.count);
-    // Groups may have more than this node has applied; one that stops early makes the keys of others come twice.
-    const count = operation.count * (operation.kind === "scan" ? 2 : 1);
-    return {
-      kind: "every-group",
-      operation: { ...operation, cursor, count, through },
-      merge: mergePages,
-    };
-  };
-  if (group === null) return sideBySide(row);
-  return { kind: "group", group, operation: own, finish, afterMoves: () => sideBySide(0) };
+  const inParallel = (cursor: number): EveryGroupPlan => ({
+    kind: "every-group",
+    operation: { ...operation, cursor },
+    prepare: (send) => {
+      // The leaders may have more rows than the queried replicas. A group that reaches `count` before `through` moves
+      // the cursor back, which repeats the other groups' keys, so leave some room.
+      const count = operation.count * (operation.kind === "scan" ? 2 : 1);
+      server.slots.pageEnd(operation.db, cursor, operation.count, (through) => {
+        send({ ...operation, cursor, count, through });
+      });
+    },
+    merge: mergePages,
+  });
+  if (group === null) return inParallel(row);
+  return { kind: "group", group, operation: own, finish, afterMoves: () => inParallel(0) };
 }
 
 function mergePages(replies: readonly Reply[]): Reply {
@@ -79,11 +82,11 @@ function mergePages(replies: readonly Reply[]): Reply {
   if (error !== null) return error;
   const pages = replies as readonly (readonly [number, readonly Reply[]])[];
   const row = Math.min(...pages.map(([next]) => (next === 0 ? Infinity : next)));
-  const cursor = row === Infinity ? "0" : String(SIDE_BY_SIDE + BigInt(row));
+  const cursor = row === Infinity ? "0" : String(PARALLEL_CURSOR + BigInt(row));
   return [cursor, pages.flatMap(([, items]) => items)];
 }
 
-/** From a group's `[next row or 0, items]` to the answer, whose cursor leads on to the next group. */
+/** Converts a group's `[next row or 0, items]` into the reply. At the end of a group, the cursor moves to the next. */
 function finishPage(reply: Reply, group: GroupId, groups: number): Reply {
   if (!Array.isArray(reply)) return reply;
   const [next, items] = reply as readonly Reply[];
@@ -92,7 +95,7 @@ function finishPage(reply: Reply, group: GroupId, groups: number): Reply {
   return [group + 1 < groups ? String(group + 1) : "0", items ?? []];
 }
 
-/** As C's `strtoul` reads it, on which Redis relies: a sign wraps around, a zero byte ends it. */
+/** Parses like C's `strtoul`, which Redis uses: negative values wrap around, and a NUL byte ends the input. */
 function parseUnsigned(argument: string): bigint | null {
   const [text = ""] = argument.split("\0", 1);
   if (!/^[+-]?[0-9]*$/.test(text) || text.length > 40) return null;

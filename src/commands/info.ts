@@ -193,7 +193,7 @@ function keyspaceFields(server: ServerPort, session: Session): readonly Field[] 
       const { keys, withDeadline } =
         range === null
           ? { keys: allKeys, withDeadline: allLeased }
-          : server.slots.countsIn(db, range);
+          : server.slots.countHostedKeys(db, range);
       const counts = `keys=${keys},expires=${withDeadline},avg_ttl=${withDeadline === 0 ? 0 : averageLeftMs}`;
       return keys === 0 ? [] : [[`db${shownDatabase(db)}`, counts]];
     },

@@ -30,18 +30,7 @@ export type Plan =
   | GroupPlan
   | EveryGroupPlan
   | StepsPlan
-  /** Runs a script (EVAL, EVALSHA). The server adds the script's source if the group has not cached it. */
-  | {
-      readonly kind: "script";
-      readonly sha: string;
-      /** Null for EVALSHA. */
-      readonly body: string | null;
-      readonly keys: readonly string[];
-      readonly args: readonly string[];
-      readonly readOnly: boolean;
-      /** The user's ACL rules, or undefined if the user is unrestricted. */
-      readonly access: string | undefined;
-    }
+  | ScriptPlan
   /**
    * A pipeline barrier. `plan` is called after the connection's earlier commands have been answered, and later commands
    * wait for this command's reply.
@@ -52,10 +41,10 @@ export type Plan =
       /** Computes the reply inside a transaction, from local state only. Omit it to forbid the command in transactions. */
       readonly unasked?: () => Reply;
     }
-  /** Reads this node's own copy of the state, after the node has applied every write acknowledged before the command. */
+  /** Queries the groups' applied state, after waiting until it includes every write acknowledged before the command. */
   | {
       readonly kind: "local-read";
-      readonly read: () => Reply;
+      readonly read: (done: (reply: Reply) => void) => void;
       /** The plan to use in a transaction, which is executed by a group. */
       readonly inTransaction: EveryGroupPlan;
     }
@@ -84,6 +73,19 @@ export type Plan =
   | { readonly kind: "paxos"; readonly args: readonly string[] }
   | LockPlan;
 
+/** Runs a script (EVAL, EVALSHA). The server adds the script's source if the group has not cached it. */
+export interface ScriptPlan {
+  readonly kind: "script";
+  readonly sha: string;
+  /** Null for EVALSHA. */
+  readonly body: string | null;
+  readonly keys: readonly string[];
+  readonly args: readonly string[];
+  readonly readOnly: boolean;
+  /** The user's ACL rules, or undefined if the user is unrestricted. */
+  readonly access: string | undefined;
+}
+
 /** Executes an operation in a specific group. */
 export interface GroupPlan {
   readonly kind: "group";
@@ -103,6 +105,8 @@ export interface EveryGroupPlan {
   readonly kind: "every-group";
   readonly operation: Operation;
   readonly merge: (replies: readonly Reply[]) => Reply;
+  /** Queries the groups to build the operation that is sent instead of `operation`. Transactions skip this step. */
+  readonly prepare?: (send: (operation: Operation) => void) => void;
   /** Computes the reply inside a transaction, which cannot contact other groups. */
   readonly unasked?: () => Reply;
 }

@@ -2,31 +2,35 @@
 import type { Reply } from "../base/reply.ts";
 import { isError, OK } from "../base/reply.ts";
 import { isWrite } from "../machine/operations/table.ts";
+import type { EvalOperation } from "../machine/operation.ts";
+import { evalOperation } from "../machine/operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
 import * as errors from "./error-replies.ts";
-import type { Plan } from "./plan.ts";
+import type { Plan, ScriptPlan } from "./plan.ts";
 
-/** The answer to a script that calls what only a connection can. */
+/** The result when a script calls a command that needs a client connection. */
 export const NOT_ALLOWED_IN_SCRIPT: ScriptCommand = {
   kind: "reply",
   reply: errors.NOT_FROM_SCRIPT,
 };
 
-/** Answers at once. */
+/** Returns a plan that replies immediately. */
 export function answer(reply: Reply): Plan {
   return { kind: "reply", reply };
 }
 
-/** The first error of all groups, or null. */
+export function scriptOperation(plan: ScriptPlan, db: number, body: string | null): EvalOperation {
+  const { sha, keys, args, readOnly, access } = plan;
+  return evalOperation({ db, sha, body, keys, args, readOnly, access });
+}
+
+/** Returns the first error among the groups' replies, or null. */
 export function firstError(replies: readonly Reply[]): Reply {
   for (const reply of replies) if (isError(reply)) return reply;
   return null;
 }
 
-/**
- * OK when every group has done it. The error of one group says what is so in that group only, so it is
- * the answer only where no group has done anything.
- */
+/** Returns OK if every group succeeded, or a group's own error if all failed. A mixed outcome has a separate error. */
 export function mergeOk(replies: readonly Reply[]): Reply {
   const failed = replies.find(isError);
   if (failed === undefined) return OK;
@@ -35,14 +39,14 @@ export function mergeOk(replies: readonly Reply[]): Reply {
   return errors.partlyDone(done, replies.length, failed);
 }
 
-/** The sum of the integers that the groups answered. */
+/** Adds up the groups' integer replies, unless one is an error. */
 export function mergeSum(replies: readonly Reply[]): Reply {
   let sum = 0;
   for (const reply of replies) if (typeof reply === "number") sum += reply;
   return firstError(replies) ?? sum;
 }
 
-/** A plan for all groups as a script of the only group runs it. */
+/** Converts a plan for use in a script or transaction, which runs entirely in one group. */
 export function inScript(plan: Plan): ScriptCommand {
   switch (plan.kind) {
     case "reply":
@@ -79,7 +83,7 @@ export function inScript(plan: Plan): ScriptCommand {
   }
 }
 
-/** Answers a HELP subcommand: a headline, the given lines, and HELP itself, as status replies. */
+/** Replies to a HELP subcommand in Redis's format: a headline, the given lines, and an entry for HELP itself. */
 export function help(command: string, lines: readonly string[]): Plan {
   const text = [
     `${command} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`,

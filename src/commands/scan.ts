@@ -96,10 +96,10 @@ function planDatabaseSize(db: number): Plan {
   return { kind: "every-group", operation: { kind: "dbsize", db, pick: 0 }, merge: mergeSum };
 }
 
-/** The key counts by slot are local. A transaction cannot use them, and lists the keys instead. */
+/** A transaction cannot query the index by hash slot, so it lists the keys instead. */
 function planInRange(
   keys: EveryGroupPlan,
-  read: () => Reply,
+  read: (done: (reply: Reply) => void) => void,
   fromKeys: (keys: readonly Reply[]) => Reply,
 ): Plan {
   const merge = (replies: readonly Reply[]): Reply => {
@@ -115,7 +115,7 @@ function planReportedRandomKey(session: Session, server: ServerPort): Plan {
   if (range === null) return planRandomKey(db, server.random(), server.random());
   return planInRange(
     planKeys("*", db, range),
-    () => server.slots.randomKeyIn(db, range),
+    (done) => server.slots.randomKey(db, range, done),
     (keys) => keys[server.random() % Math.max(keys.length, 1)] ?? null,
   );
 }
@@ -126,7 +126,7 @@ function planReportedSize(session: Session, server: ServerPort): Plan {
   if (range === null) return planDatabaseSize(db);
   return planInRange(
     planKeys("*", db, range),
-    () => server.slots.countsIn(db, range).keys,
+    (done) => server.slots.countKeys(db, range, done),
     (keys) => keys.length,
   );
 }

@@ -102,12 +102,14 @@ export interface SlotsPort {
   isInOneGroup(db: number): boolean;
   /** Maps each tenant's name to its database. */
   tenantDatabases(): ReadonlyMap<string, number>;
-  /** Returns the row id at which a page of about `count` keys and locks after `cursor` ends, over all groups. */
-  pageEnd(db: number, cursor: number, count: number): number;
-  /** Counts a database's keys in a range of hash slots. */
-  countsIn(db: number, range: SlotRange): KeyCounts;
-  /** Returns a random key in a range of hash slots, or null if the range is empty. */
-  randomKeyIn(db: number, range: SlotRange): string | null;
+  /** Finds the row id at which a page of about `count` keys and locks after `cursor` ends, over all groups. */
+  pageEnd(db: number, cursor: number, count: number, done: (row: number) => void): void;
+  /** Counts the keys in a range of hash slots, but only in the groups that have a replica on this node. */
+  countHostedKeys(db: number, range: SlotRange): KeyCounts;
+  /** Counts the keys in a range of hash slots in all groups. */
+  countKeys(db: number, range: SlotRange, done: (count: number | ErrorReply) => void): void;
+  /** Picks a random key in a range of hash slots. The result is null if the range is empty. */
+  randomKey(db: number, range: SlotRange, done: (key: string | null | ErrorReply) => void): void;
 }
 
 /** This node's Pub/Sub subscriptions, for PUBSUB. */

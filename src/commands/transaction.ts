@@ -10,12 +10,11 @@ import { FEATURES } from "../machine/feature-level.ts";
 import { versionOf } from "../machine/keyspace/key-operations.ts";
 import { elementOperation } from "../machine/locks/elements.ts";
 import type { Operation, WatchedKey } from "../machine/operation.ts";
-import { evalOperation } from "../machine/operation.ts";
 import { isWrite } from "../machine/operations/table.ts";
 import * as errors from "./error-replies.ts";
 import { foreseeLogin } from "./hello.ts";
 import type { Plan } from "./plan.ts";
-import { answer, inScript, NOT_ALLOWED_IN_SCRIPT } from "./plans.ts";
+import { answer, inScript, NOT_ALLOWED_IN_SCRIPT, scriptOperation } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session, Transaction } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
@@ -167,10 +166,8 @@ function isOfData(spec: CommandSpec | null): boolean {
 function partOf(plan: Plan, db: number, server: ServerPort): Part {
   if (plan.kind === "local-read") return partOf(plan.inTransaction, db, server);
   if (plan.kind === "script") {
-    const { sha, keys, args, readOnly, access } = plan;
-    // The group does not ask for the body of a part.
-    const body = plan.body ?? server.script(sha);
-    return { operation: evalOperation({ db, sha, body, keys, args, readOnly, access }) };
+    // Nothing adds a missing body to an operation inside a transaction later, so it is looked up now.
+    return { operation: scriptOperation(plan, db, plan.body ?? server.script(plan.sha)) };
   }
   if (plan.kind === "publish") {
     const name = plan.sharded === true ? "spublish" : "publish";

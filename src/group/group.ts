@@ -39,3 +39,23 @@ export interface Group {
     done: (result: QueryResult<Name> | undefined) => void,
   ): void;
 }
+
+/** Runs a query on several groups. `done` receives the results that arrived, and whether every group returned one. */
+export function queryAll<Name extends QueryName>(
+  groups: readonly Group[],
+  name: Name,
+  args: QueryArguments<Name>,
+  done: (results: readonly QueryResult<Name>[], isComplete: boolean) => void,
+): void {
+  const results: QueryResult<Name>[] = [];
+  const asked = groups.length;
+  let pending = asked;
+  if (asked === 0) done(results, true);
+  for (const group of groups) {
+    group.query(name, args, (result) => {
+      if (result !== undefined) results.push(result);
+      pending -= 1;
+      if (pending === 0) done(results, results.length === asked);
+    });
+  }
+}

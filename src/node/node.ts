@@ -293,7 +293,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     await traces?.close();
     if (failure !== null) throw failure;
   };
-  const nodes = new ClientNodes({ replica, clock: systemClock, scheduler: systemScheduler });
+  const nodes = new ClientNodes({ node: replica, clock: systemClock, scheduler: systemScheduler });
   if (doors.has("sentinel")) {
     if (!configuration.sentinelAuth) server.pubsub.isolateSentinelPort();
     const names = { configured: configuration.sentinelMaster, asked: server.masterNames };
@@ -307,7 +307,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     });
   }
   const dispatcher = new Dispatcher({
-    replica,
+    node: replica,
     nodes,
     port: serverPort,
     pubsub: server.pubsub,

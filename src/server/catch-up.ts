@@ -6,7 +6,7 @@ import type { GroupId, Millis } from "../base/ids.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { wrapSink } from "../group/request.ts";
-import type { Replica } from "../replica/replica.ts";
+import type { NodeCore } from "../core/node-core.ts";
 import type { RoutedSink } from "../router/lane.ts";
 import { ANY_STATE, slotOf } from "../router/staleness-guard.ts";
 import * as errors from "./error-replies.ts";
@@ -15,10 +15,10 @@ import * as errors from "./error-replies.ts";
 const CHECK_INTERVAL_MAX_MS: Millis = 16;
 
 export class CatchUp {
-  readonly #replica: Replica;
+  readonly #node: NodeCore;
 
-  constructor(replica: Replica) {
-    this.#replica = replica;
+  constructor(node: NodeCore) {
+    this.#node = node;
   }
 
   /** Calls `done` once: with null when the groups are current here, or with the reason why they are not. */
@@ -47,10 +47,10 @@ export class CatchUp {
   }
 
   #waitFor(group: GroupId, done: (failure: ErrorReply | null) => void): void {
-    const { clock, timings, locks, options } = this.#replica;
+    const { clock, timings, options } = this.#node;
     const endsMs = clock.monotonicMs() + timings.requestTimeoutMs;
     const check = (version: number, intervalMs: Millis): void => {
-      if (locks.appliedVersion(group) >= version) done(null);
+      if (this.#node.group(group).summary.lockVersion >= version) done(null);
       else if (clock.monotonicMs() >= endsMs) done(errors.NODE_BEHIND);
       else {
         options.scheduler.after(intervalMs, () => {
@@ -58,7 +58,7 @@ export class CatchUp {
         });
       }
     };
-    this.#replica.read(group, ANY_STATE, {
+    this.#node.read(group, ANY_STATE, {
       resolve: (state) => {
         if (isError(state)) done(state);
         else check(slotOf(state) ?? Infinity, 1);

@@ -11,7 +11,7 @@ import type { NodeStatus } from "../commands/paxos-status.ts";
 import { readStatus } from "../commands/paxos-status.ts";
 import type { ClientNode } from "../commands/plan.ts";
 import { masterOf } from "../commands/sentinel.ts";
-import type { Replica } from "../replica/replica.ts";
+import type { NodeCore } from "../core/node-core.ts";
 
 /** Longer than a node that works takes to answer. */
 const ANSWER_MS: Millis = 500;
@@ -26,7 +26,7 @@ const LINKS_CHECK_MS: Millis = 50;
 type Told = (nodes: readonly ClientNode[]) => void;
 
 export class ClientNodes {
-  readonly #replica: Replica;
+  readonly #node: NodeCore;
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
   #known: { readonly atMs: Millis; readonly statuses: readonly NodeStatus[] } | null = null;
@@ -35,11 +35,11 @@ export class ClientNodes {
   #onKnown: Told | null = null;
 
   constructor(parts: {
-    readonly replica: Replica;
+    readonly node: NodeCore;
     readonly clock: Clock;
     readonly scheduler: Scheduler;
   }) {
-    this.#replica = parts.replica;
+    this.#node = parts.node;
     this.#clock = parts.clock;
     this.#scheduler = parts.scheduler;
   }
@@ -83,7 +83,7 @@ export class ClientNodes {
     this.#onKnown = listener;
     let askedLinks = "";
     const check = (): void => {
-      const { members, outbound } = this.#replica;
+      const { members, outbound } = this.#node;
       const links = members.map(({ id }) => (outbound.isConnected(id) ? id : 0)).join();
       const ageMs = this.#clock.monotonicMs() - (this.#known?.atMs ?? -Infinity);
       if (this.#waiting === null && (links !== askedLinks || ageMs >= WATCH_MS)) {
@@ -97,7 +97,7 @@ export class ClientNodes {
   }
 
   #askAll(): void {
-    const own = this.#replica.status();
+    const own = this.#node.status();
     const statuses: NodeStatus[] = [own];
     const others = own.nodes.filter(({ node, connected }) => connected && node !== own.node);
     let missing = others.length;
@@ -117,7 +117,7 @@ export class ClientNodes {
     }
     cancel = this.#scheduler.after(ANSWER_MS, done);
     for (const { node } of others) {
-      this.#replica.admin.request(["paxos.status", String(node)], {
+      this.#node.admin.request(["paxos.status", String(node)], {
         resolve: (reply) => {
           if (missing <= 0) return;
           const status = readStatus(reply);

@@ -1,29 +1,27 @@
 /**
- * Carries out the plan of a command: answers at once, or hands operations to the replica.
+ * Executes the plan of each client command, either by replying immediately or by sending operations to the groups.
  *
- * A read goes straight to the applied state where that is current, and to whoever has current state
- * where it is not. While its own connection still waits for a write, it runs behind the newest batch of
- * its group, so that a pipeline sees its own writes. Commands of
- * one pipeline that concern different groups may take effect in either order, as in a Redis cluster;
- * their replies keep the order of the pipeline.
+ * The leader answers a read from memory; other nodes route it. While the connection has unanswered commands, a read
+ * is queued after the group's pending writes, so that a pipeline sees its own writes. As in Redis Cluster, pipelined
+ * commands for different groups may take effect in any order, but their replies keep the order of the pipeline.
  */
-import { assert, unreachable } from "../base/assert.ts";
+import { unreachable } from "../base/assert.ts";
 import type { GroupId } from "../base/ids.ts";
 import { LOCK_SHOWN_BYTES } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { noteScriptDenial } from "../commands/acl-log.ts";
-import type { EveryGroupPlan, GroupPlan, Plan, StepsPlan } from "../commands/plan.ts";
+import type { EveryGroupPlan, GroupPlan, Plan, ScriptPlan } from "../commands/plan.ts";
+import { scriptOperation } from "../commands/plans.ts";
 import { publish } from "../commands/pubsub.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { planCommand } from "../commands/table.ts";
+import type { NodeCore } from "../core/node-core.ts";
+import { queryAll } from "../group/group.ts";
 import { isWrite, keyNames, needsGuard } from "../machine/operations/table.ts";
 import { namesIn } from "../machine/namespace.ts";
 import type { Operation } from "../machine/operation.ts";
-import { evalOperation } from "../machine/operation.ts";
 import { isMoved } from "../machine/results.ts";
-import type { Replica } from "../replica/replica.ts";
-import type { RoutedSink, Way } from "../router/lane.ts";
-import { aboutTicket } from "../router/lane.ts";
+import type { RoutedSink } from "../router/lane.ts";
 import type { Router } from "../router/router.ts";
 import type { Routes } from "../router/routes.ts";
 import { NO_GROUP } from "../router/routes.ts";
@@ -32,6 +30,7 @@ import { CatchUp } from "./catch-up.ts";
 import type { ClientNodes } from "./client-nodes.ts";
 import type { Connection } from "./connection.ts";
 import * as errors from "./error-replies.ts";
+import { runSteps, sendToAll, sendToGroup } from "./group-plans.ts";
 import type { LockLog } from "./lock-log.ts";
 import type { LockPlans } from "./lock-plans.ts";
 import { planAfterFailure } from "./planning-failure.ts";
@@ -39,14 +38,14 @@ import type { PubSub } from "./pubsub.ts";
 import type { Counters } from "./statistics.ts";
 import type { Tracking } from "./tracking.ts";
 
-/** The reply to a command whose client has gone, see `StaleInput`. */
-const LATE: Plan = { kind: "reply", reply: errors.CLIENT_LEFT };
+/** Replaces the plan of a command whose client has already disconnected, see `StaleInput`. */
+const CLIENT_LEFT: Plan = { kind: "reply", reply: errors.CLIENT_LEFT };
 
-/** As in Redis. */
+/** The minimum time between warnings that clients can trigger, so that they cannot flood the log. */
 const WARNING_INTERVAL_MS = 60_000;
 
 export class Dispatcher {
-  readonly #replica: Replica;
+  readonly #node: NodeCore;
   readonly #routes: Routes;
   readonly #router: Router;
   readonly #port: ServerPort;
@@ -54,7 +53,7 @@ export class Dispatcher {
   readonly #tracking: Tracking;
   readonly #locks: LockPlans;
   readonly #counters: Counters;
-  readonly #shutdown: (asker: Connection) => void;
+  readonly #shutdown: (caller: Connection) => void;
   readonly #nodes: Pick<ClientNodes, "ask">;
   readonly #warn: (text: string, address: string) => void;
   readonly #lockLog: LockLog | null;
@@ -62,24 +61,24 @@ export class Dispatcher {
   #warnedAtMs = -Infinity;
 
   constructor(options: {
-    readonly replica: Replica;
+    readonly node: NodeCore;
     readonly port: ServerPort;
     readonly pubsub: PubSub;
     readonly tracking: Tracking;
     readonly locks: LockPlans;
     readonly counters: Counters;
     readonly nodes: Pick<ClientNodes, "ask">;
-    readonly shutdown: (asker: Connection) => void;
-    /** For the log: what a client at an address has done. */
+    readonly shutdown: (caller: Connection) => void;
+    /** Logs a warning about the client at `address`. */
     readonly warn: (text: string, address: string) => void;
-    /** Told of what may take locks. Null where nobody wants to know. */
+    /** Notified of each write that may acquire a lock. Null if logging of long waits and holds is off. */
     readonly lockLog: LockLog | null;
   }) {
     this.#lockLog = options.lockLog;
-    this.#replica = options.replica;
-    this.#catchUp = new CatchUp(options.replica);
-    this.#routes = options.replica.routing.routes;
-    this.#router = options.replica.routing.router;
+    this.#node = options.node;
+    this.#catchUp = new CatchUp(options.node);
+    this.#routes = options.node.routing.routes;
+    this.#router = options.node.routing.router;
     this.#port = options.port;
     this.#pubsub = options.pubsub;
     this.#tracking = options.tracking;
@@ -97,14 +96,14 @@ export class Dispatcher {
     this.#counters.commandsProcessed += 1;
     const { tracking } = session;
     if (tracking !== null) connection.tracked = tracking.command(this.#tracking);
-    const plan = connection.hasLeft ? LATE : this.#plan(args, connection);
-    this.#carryOut(plan, args, connection);
+    const plan = connection.hasLeft ? CLIENT_LEFT : this.#plan(args, connection);
+    this.#execute(plan, args, connection);
     if (tracking === null) return;
     connection.tracked = null;
     tracking.commandEnds(session);
   }
 
-  /** Plans a command, or its deferred part `rest`. */
+  /** Plans a command or, if `rest` is given, the part of it that was deferred behind a pipeline barrier. */
   #plan(args: readonly string[], { session }: Connection, rest?: () => Plan): Plan {
     try {
       return rest === undefined ? planCommand(args, session, this.#port) : rest();
@@ -113,7 +112,7 @@ export class Dispatcher {
     }
   }
 
-  #carryOut(plan: Plan, args: readonly string[], connection: Connection): void {
+  #execute(plan: Plan, args: readonly string[], connection: Connection): void {
     switch (plan.kind) {
       case "reply":
         connection.reply(plan.reply, args);
@@ -123,44 +122,45 @@ export class Dispatcher {
         return;
       case "group":
         if (connection.lane.mayBeOvertaken) {
-          this.#alone(connection, () => {
-            this.#submitToGroup(plan, args, connection);
-          });
+          this.#runAlone(connection, () => this.#submitToGroup(plan, args, connection));
         } else this.#submitToGroup(plan, args, connection);
         return;
       case "every-group":
-        if (this.#mayBeRepeated(plan.operation) || connection.lane.mayBeOvertaken) {
-          this.#alone(connection, () => {
-            this.#submitEverywhere(plan, args, connection);
-          });
-        } else this.#submitEverywhere(plan, args, connection);
+        if (this.#mayBeRetried(plan.operation) || connection.lane.mayBeOvertaken) {
+          this.#runAlone(connection, () => this.#submitToAll(plan, args, connection));
+        } else this.#submitToAll(plan, args, connection);
         return;
       case "steps": {
         const pending = connection.defer(args, undefined, true);
-        this.#takeStep(plan, plan.changesAccess ? this.#catchUp.onceInForce(pending) : pending);
+        runSteps(
+          this.#node,
+          plan,
+          plan.changesAccess ? this.#catchUp.onceInForce(pending) : pending,
+        );
         return;
       }
       case "script":
         this.#submitScript(plan, args, connection);
         return;
       case "alone":
-        this.#alone(connection, () => {
-          this.#carryOut(this.#plan(args, connection, plan.plan), args, connection);
+        this.#runAlone(connection, () => {
+          this.#execute(this.#plan(args, connection, plan.plan), args, connection);
         });
         return;
       case "local-read":
-        this.#alone(connection, () => {
+        this.#runAlone(connection, () => {
           const pending = connection.defer(args, undefined, true);
-          const groups = this.#replica.groups.map(({ id }) => id);
+          const groups = this.#node.groups.map(({ id }) => id);
           this.#catchUp.wait(groups, (failure) => {
-            pending.resolve(failure ?? plan.read());
+            if (failure === null) plan.read((reply) => pending.resolve(reply));
+            else pending.resolve(failure);
           });
         });
         return;
       case "silent":
         return;
       case "close":
-        if (plan.warning !== undefined) this.#warnRarely(plan.warning, connection);
+        if (plan.warning !== undefined) this.#warnRateLimited(plan.warning, connection);
         if (plan.warning !== undefined && plan.reply === null) {
           connection.destroy();
           return;
@@ -186,7 +186,7 @@ export class Dispatcher {
       }
       case "subscriptions": {
         const finish = (reply: Reply): Reply => (Array.isArray(reply) ? plan.merge(reply) : reply);
-        this.#replica.subscriptions.ask(plan.question, connection.defer(args, finish, true));
+        this.#node.subscriptions.ask(plan.question, connection.defer(args, finish, true));
         return;
       }
       case "nodes": {
@@ -197,7 +197,7 @@ export class Dispatcher {
         return;
       }
       case "paxos":
-        this.#replica.admin.request(plan.args, connection.defer(args, undefined, true));
+        this.#node.admin.request(plan.args, connection.defer(args, undefined, true));
         return;
       case "lock-wait":
       case "element-wait":
@@ -206,7 +206,7 @@ export class Dispatcher {
       case "lock-session":
       case "lock-deadlocks":
         this.#locks.carryOut(plan, args, connection);
-        if (connection.blocker !== null) this.#followAccess(args, connection);
+        if (connection.blocker !== null) this.#recheckOnAclChange(args, connection);
         return;
       default:
         unreachable(plan);
@@ -214,15 +214,15 @@ export class Dispatcher {
   }
 
   /**
-   * True when an operation may be sent again for slots that were on their way, which must not be behind later commands.
-   * A write counts even with one group: this node may not have heard of others yet.
+   * True if the operation may be retried because slots are moving. It then needs a barrier, so that the retry cannot
+   * run after later commands. Writes always need one, because this node may not know yet that more groups exist.
    */
-  #mayBeRepeated(operation: Operation): boolean {
-    return needsGuard(operation) && (isWrite(operation) || this.#replica.groups.length > 1);
+  #mayBeRetried(operation: Operation): boolean {
+    return needsGuard(operation) && (isWrite(operation) || this.#node.groups.length > 1);
   }
 
-  /** Begins a command when all before it are answered; those behind it wait until it is, too. */
-  #alone(connection: Connection, begin: () => void): void {
+  /** A pipeline barrier: calls `begin` after all earlier commands are answered, and delays later ones until its reply. */
+  #runAlone(connection: Connection, begin: () => void): void {
     const { tracked } = connection;
     connection.inTurn(() => {
       connection.tracked = tracked;
@@ -232,14 +232,13 @@ export class Dispatcher {
     });
   }
 
-  #followAccess(args: readonly string[], connection: Connection): void {
+  #recheckOnAclChange(args: readonly string[], connection: Connection): void {
     connection.onAccessChanged = () => {
       recheckBlockedCommand(args, connection, this.#port);
     };
   }
 
-  /** Clients do not fill the log. */
-  #warnRarely(text: string, connection: Connection): void {
+  #warnRateLimited(text: string, connection: Connection): void {
     if (connection.commandAtMs - this.#warnedAtMs < WARNING_INTERVAL_MS) return;
     this.#warnedAtMs = connection.commandAtMs;
     this.#warn(text, connection.session.address);
@@ -258,7 +257,7 @@ export class Dispatcher {
       return;
     }
     connection.tracked?.looked(keyNames(operation));
-    const shown = locksShown(operation);
+    const shown = locksListed(operation);
     connection.expect(shown * LOCK_SHOWN_BYTES);
     this.#read(group, { operation, finish, fresh: shown > 0 }, from);
   }
@@ -274,8 +273,7 @@ export class Dispatcher {
   ): void {
     const { operation, finish, fresh } = read;
     const isFirst = connection.pendingReplies === 0;
-    const reply =
-      isFirst && group !== NO_GROUP ? this.#replica.tryRead(group, operation) : undefined;
+    const reply = isFirst && group !== NO_GROUP ? this.#node.tryRead(group, operation) : undefined;
     if (reply === undefined || isMoved(reply)) {
       const pending = connection.defer(args, finish, fresh);
       this.#router.send(group, operation, isFirst ? "read" : "readBehindWrites", pending);
@@ -287,10 +285,10 @@ export class Dispatcher {
   #submitToGroup(plan: GroupPlan, args: readonly string[], connection: Connection): void {
     const { afterMoves, operation } = plan;
     if (afterMoves !== undefined && this.#routes.hasMoved) {
-      this.#carryOut(afterMoves(), args, connection);
+      this.#execute(afterMoves(), args, connection);
       return;
     }
-    connection.expect(locksShown(operation) * LOCK_SHOWN_BYTES);
+    connection.expect(locksListed(operation) * LOCK_SHOWN_BYTES);
     const way = isWrite(operation)
       ? "write"
       : connection.pendingReplies === 0
@@ -298,112 +296,84 @@ export class Dispatcher {
         : "readBehindWrites";
     const pending = connection.defer(args, undefined, true);
     if (plan.changesAccess) connection.accessChange = pending;
-    this.#sendToGroup(plan, way, plan.changesAccess ? this.#catchUp.onceInForce(pending) : pending);
+    sendToGroup(
+      this.#node,
+      plan,
+      way,
+      plan.changesAccess ? this.#catchUp.onceInForce(pending) : pending,
+    );
   }
 
-  #sendToGroup(plan: GroupPlan, way: Way, sink: RoutedSink): void {
-    const { group, operation, ticket, afterMoves, finish = (reply: Reply) => reply } = plan;
-    const finishing: RoutedSink = {
-      context: sink.context,
-      isOvertaken: sink.context?.lane?.watchWrites(),
-      resolve: (reply) => {
-        if (afterMoves !== undefined && isMoved(reply)) this.#sendToAll(afterMoves(), sink);
-        else sink.resolve(finish(reply));
-      },
-    };
-    if (ticket === undefined) this.#replica[way](group, operation, finishing);
-    else this.#router.send(group, operation, way, aboutTicket(ticket, finishing));
-  }
-
-  #submitEverywhere(plan: EveryGroupPlan, args: readonly string[], connection: Connection): void {
-    const refusal = isWrite(plan.operation) ? this.#replica.refusalOfAll() : null;
-    connection.expect(locksShown(plan.operation) * LOCK_SHOWN_BYTES);
+  #submitToAll(plan: EveryGroupPlan, args: readonly string[], connection: Connection): void {
+    const refusal = isWrite(plan.operation) ? this.#node.refusalOfAll() : null;
+    connection.expect(locksListed(plan.operation) * LOCK_SHOWN_BYTES);
     if (refusal !== null) connection.reply(refusal, args);
-    else this.#sendToAll(plan, connection.defer(args, undefined, true));
+    else sendToAll(this.#node, plan, connection.defer(args, undefined, true));
   }
 
-  #sendToAll({ operation, merge }: EveryGroupPlan, sink: RoutedSink): void {
-    this.#replica.routing.everyGroup.send(operation, {
-      context: sink.context,
-      isOvertaken: sink.context?.lane?.watchWrites(),
-      resolve: (replies) => {
-        sink.resolve(merge(replies));
-      },
-    });
-  }
-
-  #takeStep({ first, next }: StepsPlan, sink: RoutedSink): void {
-    const taken: RoutedSink = {
-      resolve: (reply) => {
-        const plan = next(reply);
-        if (plan.kind === "steps") {
-          this.#takeStep(plan, sink);
-          return;
-        }
-        assert(plan.kind === "reply", "steps end in a reply");
-        sink.resolve(plan.reply);
-      },
-    };
-    if (first.kind === "every-group") this.#sendToAll(first, taken);
-    else this.#sendToGroup(first, isWrite(first.operation) ? "write" : "readBehindWrites", taken);
-  }
-
-  #submitScript(
-    plan: Extract<Plan, { kind: "script" }>,
-    args: readonly string[],
-    connection: Connection,
-  ): void {
-    const group = this.#routes.groupOfKeys(connection.session.db, plan.keys);
+  #submitScript(plan: ScriptPlan, args: readonly string[], connection: Connection): void {
+    const { session } = connection;
+    const { scripts, groups, hosted } = this.#node;
+    const group = this.#routes.groupOfKeys(session.db, plan.keys);
     const isKnown = group !== NO_GROUP;
-    const body =
-      plan.body ?? this.#replica.scriptBody(plan.sha) ?? connection.lane.scriptBody(plan.sha);
-    // A read-only script that the group lacks passes through the log, to be kept there, unless the
-    // disks take nothing.
-    const reads =
-      plan.readOnly &&
-      isKnown &&
-      (this.#replica.scripts.groupHas(group, plan.sha) || this.#replica.refusesWrites(group));
-    // With other nodes, a script may be loaded that this one has not heard of yet: the group knows.
-    if (body === null && (this.#replica.alone || reads)) {
-      connection.reply(errors.NO_SCRIPT, args);
-      return;
-    }
-    const operation = evalOperation({
-      db: connection.session.db,
-      sha: plan.sha,
-      // The replica leaves it out of the log where the group has it already.
-      body:
-        !reads && isKnown && this.#replica.scripts.leaderHas(group, plan.sha) ? plan.body : body,
-      keys: plan.keys,
-      args: plan.args,
-      readOnly: plan.readOnly,
-      access: plan.access,
-    });
+    const body = plan.body ?? scripts.body(plan.sha) ?? connection.lane.scriptBody(plan.sha);
     const finish =
       plan.access === undefined
         ? undefined
         : (reply: Reply): Reply => {
-            const { session } = connection;
             noteScriptDenial(reply, (args[0] ?? "").toLowerCase(), session, this.#port);
             return reply;
           };
-    if (!reads) {
-      this.#lockLog?.asks(connection.session, operation);
+    if (body === null && hosted.length < groups.length) {
+      this.#runAlone(connection, () => {
+        this.#fetchAndRunScript(plan, connection, connection.defer(args, finish, true));
+      });
+      return;
+    }
+    // A read-only script that the group has not cached goes through the log to be cached, unless the disks have failed.
+    const isRead =
+      plan.readOnly &&
+      isKnown &&
+      (scripts.groupHas(group, plan.sha) || this.#node.group(group).summary.refusesWrites);
+    // In a cluster, this node may not have applied a SCRIPT LOAD yet, so the group decides whether the script exists.
+    if (body === null && (this.#node.alone || isRead)) {
+      connection.reply(errors.NO_SCRIPT, args);
+      return;
+    }
+    // Don't forward a body that the leader has cached. The leader itself keeps cached bodies out of the log.
+    const isCached = !isRead && isKnown && scripts.leaderHas(group, plan.sha);
+    const operation = scriptOperation(plan, session.db, isCached ? plan.body : body);
+    if (!isRead) {
+      this.#lockLog?.asks(session, operation);
       this.#router.send(group, operation, "write", connection.defer(args, finish, true));
       return;
     }
-    connection.tracked?.looked(namesIn(operation.db, plan.keys));
+    connection.tracked?.looked(namesIn(session.db, plan.keys));
     this.#read(group, { operation, finish, fresh: true }, { args, connection });
+  }
+
+  /** EVAL caches a script in one group only, so EVALSHA must also search the groups that have no replica here. */
+  #fetchAndRunScript(plan: ScriptPlan, { session }: Connection, sink: RoutedSink): void {
+    const remote = this.#node.groups.filter(({ hosted }) => hosted === null);
+    queryAll(remote, "scriptBody", [plan.sha], (bodies) => {
+      const operation = scriptOperation(
+        plan,
+        session.db,
+        bodies.find((body) => body !== null) ?? null,
+      );
+      this.#lockLog?.asks(session, operation);
+      this.#router.send(this.#routes.groupOfKeys(session.db, plan.keys), operation, "write", sink);
+    });
   }
 }
 
-/** The host of an address, without brackets. */
+/** Returns the host of a `host:port` address, without the brackets around an IPv6 address. */
 function hostOf(address: string): string {
   return address.slice(0, address.lastIndexOf(":")).replace(/^\[(.*)\]$/, "$1");
 }
 
-/** How many locks or waiters an answer may describe; that takes memory which no key holds. */
-function locksShown(operation: Operation): number {
+/** Returns how many locks or waiters the reply may list, so that the connection can reserve memory for it. */
+function locksListed(operation: Operation): number {
   const { kind } = operation;
   if (kind === "lock-queue" || kind === "lock-list") return operation.count;
   return kind === "lock-info" ? 1 : 0;

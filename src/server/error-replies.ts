@@ -55,3 +55,7 @@ export const SUBSCRIPTIONS_FULL = errorReply(
   "OOM the subscriptions of this node have reached their limit of " +
     `${SUBSCRIPTIONS_BYTES_MAX} bytes; unsubscribe from some, or use another node`,
 );
+
+export const GROUP_UNREACHABLE = errorReply(
+  "TRYAGAIN this node cannot reach a replica of every group; retry in a moment, or on another node",
+);

@@ -1,44 +1,55 @@
-/** Where keys are, for commands: by this node's copies of the groups. */
+/** Implements `SlotsPort` with the node's routes and with queries to the groups. */
 import { randomInt } from "node:crypto";
 import { present } from "../base/assert.ts";
 import { groupOfKey } from "../base/hash-slot.ts";
 import type { SlotsPort } from "../commands/server-port.ts";
+import type { NodeCore } from "../core/node-core.ts";
+import { queryAll } from "../group/group.ts";
 import { databaseOf } from "../machine/tenants.ts";
-import type { Replica } from "../replica/replica.ts";
+import * as errors from "./error-replies.ts";
 
-export function slotsPort({ groups, routing: { routes } }: Replica): SlotsPort {
+export function slotsPort({ groups, hosted, catalog, routing: { routes } }: NodeCore): SlotsPort {
   const { foundingGroups } = routes;
   return {
     foundingGroups,
     firstGroupOf: (key) => groupOfKey(key, foundingGroups),
     ownedBy: (group) => routes.ownedBy(group),
-    isInOneGroup: (db) => groups.some(({ machine }) => machine.ownership.partOf(db) === 1),
+    isInOneGroup: (db) => groups.some(({ id }) => routes.ownsDatabase(id, db)),
     tenantDatabases: () => {
-      const { machine } = present(groups[0], "there is a first group");
       const entry = (name: string): [string, number] => [
         name,
-        databaseOf(present(machine.tenant(name), "a tenant has a record")),
+        databaseOf(present(catalog.tenant(name), "a tenant has a record")),
       ];
-      return new Map(machine.tenantNames().map(entry));
+      return new Map(catalog.tenantNames().map(entry));
     },
-    countsIn: (db, range) => {
+    countHostedKeys: (db, range) => {
       const total = { keys: 0, withDeadline: 0 };
-      for (const { machine } of groups) {
-        const { keys, withDeadline } = machine.keysBySlot(db).countsIn(range);
+      for (const { queries } of hosted) {
+        const { keys, withDeadline } = queries.countKeys(db, range);
         total.keys += keys;
         total.withDeadline += withDeadline;
       }
       return total;
     },
-    randomKeyIn: (db, range) => {
-      const keys = groups
-        .map(({ machine }) => machine.keysBySlot(db).keyIn(range, randomInt(2 ** 32)))
-        .filter((key) => key !== null);
-      return keys.length === 0 ? null : (keys[randomInt(keys.length)] ?? null);
+    countKeys: (db, range, done) => {
+      queryAll(groups, "countKeys", [db, range], (counts, isComplete) => {
+        done(
+          isComplete ? counts.reduce((sum, { keys }) => sum + keys, 0) : errors.GROUP_UNREACHABLE,
+        );
+      });
     },
-    pageEnd: (db, cursor, count) => {
-      const rows = groups.flatMap(({ machine }) => machine.rowsAfter(db, cursor, count));
-      return rows.sort((a, b) => a - b)[count - 1] ?? Number.MAX_SAFE_INTEGER;
+    randomKey: (db, range, done) => {
+      queryAll(groups, "randomKey", [db, range, randomInt(2 ** 32)], (results, isComplete) => {
+        const keys = results.filter((key) => key !== null);
+        if (keys.length > 0) done(keys[randomInt(keys.length)] ?? null);
+        else done(isComplete ? null : errors.GROUP_UNREACHABLE);
+      });
+    },
+    pageEnd: (db, cursor, count, done) => {
+      // A missing result is harmless: each group also limits its page by `count`.
+      queryAll(groups, "rowsAfter", [db, cursor, count], (rows) => {
+        done(rows.flat().sort((a, b) => a - b)[count - 1] ?? Number.MAX_SAFE_INTEGER);
+      });
     },
   };
 }

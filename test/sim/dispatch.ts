@@ -1,5 +1,4 @@
 /** Hands planned commands to a replica: the counterpart of `server/dispatcher.ts`, without its connection. */
-import type { Reply } from "../../src/base/reply.ts";
 import { END_OF_CURSOR, parseCursor, planPage } from "../../src/commands/cursor.ts";
 import type { EveryGroupPlan, GroupPlan, Plan } from "../../src/commands/plan.ts";
 import type { LockListOperation } from "../../src/machine/locks/lock-operation.ts";
@@ -8,8 +7,8 @@ import { isWrite } from "../../src/machine/operations/table.ts";
 import { isMoved } from "../../src/machine/results.ts";
 import type { Replica } from "../../src/replica/replica.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";
-import { aboutTicket } from "../../src/router/lane.ts";
 import { NO_GROUP } from "../../src/router/routes.ts";
+import { sendToAll, sendToGroup } from "../../src/server/group-plans.ts";
 import { slotsPort } from "../../src/server/slots-port.ts";
 
 /** One step of SCAN or LOCK.LIST: its plan depends on the node that is asked. */
@@ -32,7 +31,7 @@ export function dispatch(replica: Replica, ask: Ask, sink: RoutedSink, isFirst =
       submit(replica, ask.operation, sink, isFirst);
       return;
     case "group":
-      sendToGroup(replica, ask, sink);
+      submitToGroup(replica, ask, sink);
       return;
     case "every-group": {
       const refusal = isWrite(ask.operation) ? replica.refusalOfAll() : null;
@@ -60,33 +59,10 @@ function submit(replica: Replica, operation: Operation, sink: RoutedSink, isFirs
   else router.send(group, operation, isFirst ? "read" : "readBehindWrites", sink);
 }
 
-function sendToGroup(replica: Replica, plan: GroupPlan, sink: RoutedSink): void {
-  const { group, operation, ticket, afterMoves, finish = (reply: Reply) => reply } = plan;
-  const { routes, router } = replica.routing;
-  if (afterMoves !== undefined && routes.hasMoved) {
-    sendToAll(replica, afterMoves(), sink);
-    return;
-  }
-  const way = isWrite(operation) ? "write" : "read";
-  const finishing: RoutedSink = {
-    context: sink.context,
-    isOvertaken: sink.context?.lane?.watchWrites(),
-    resolve: (reply) => {
-      if (afterMoves !== undefined && isMoved(reply)) sendToAll(replica, afterMoves(), sink);
-      else sink.resolve(finish(reply));
-    },
-  };
-  if (ticket === undefined) replica[way](group, operation, finishing);
-  else router.send(group, operation, way, aboutTicket(ticket, finishing));
-}
-
-function sendToAll(replica: Replica, { operation, merge }: EveryGroupPlan, sink: RoutedSink): void {
-  replica.routing.everyGroup.send(operation, {
-    isOvertaken: sink.context?.lane?.watchWrites(),
-    resolve: (replies) => {
-      sink.resolve(merge(replies));
-    },
-  });
+function submitToGroup(replica: Replica, plan: GroupPlan, sink: RoutedSink): void {
+  if (plan.afterMoves !== undefined && replica.routing.routes.hasMoved) {
+    sendToAll(replica, plan.afterMoves(), sink);
+  } else sendToGroup(replica, plan, isWrite(plan.operation) ? "write" : "read", sink);
 }
 
 function pagePlan(replica: Replica, { operation, cursor }: PageAsk): Plan {

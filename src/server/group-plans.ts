@@ -1,0 +1,53 @@
+/** Executes the plans that name their groups. This needs no client connection, so the simulator uses it too. */
+import { assert } from "../base/assert.ts";
+import type { Reply } from "../base/reply.ts";
+import type { EveryGroupPlan, GroupPlan, StepsPlan } from "../commands/plan.ts";
+import type { NodeCore } from "../core/node-core.ts";
+import type { GroupsSink } from "../router/every-group.ts";
+import { isWrite } from "../machine/operations/table.ts";
+import { isMoved } from "../machine/results.ts";
+import type { RoutedSink, Way } from "../router/lane.ts";
+import { aboutTicket } from "../router/lane.ts";
+
+export function sendToGroup(node: NodeCore, plan: GroupPlan, way: Way, sink: RoutedSink): void {
+  const { group, operation, ticket, afterMoves, finish = (reply: Reply) => reply } = plan;
+  const finishing: RoutedSink = {
+    context: sink.context,
+    isOvertaken: sink.context?.lane?.watchWrites(),
+    resolve: (reply) => {
+      if (afterMoves !== undefined && isMoved(reply)) sendToAll(node, afterMoves(), sink);
+      else sink.resolve(finish(reply));
+    },
+  };
+  if (ticket === undefined) node[way](group, operation, finishing);
+  else node.routing.router.send(group, operation, way, aboutTicket(ticket, finishing));
+}
+
+export function sendToAll(node: NodeCore, plan: EveryGroupPlan, sink: RoutedSink): void {
+  const { everyGroup } = node.routing;
+  const merging: GroupsSink = {
+    context: sink.context,
+    isOvertaken: sink.context?.lane?.watchWrites(),
+    resolve: (replies) => {
+      sink.resolve(plan.merge(replies));
+    },
+  };
+  if (plan.prepare === undefined) everyGroup.send(plan.operation, merging);
+  else plan.prepare((operation) => everyGroup.send(operation, merging));
+}
+
+export function runSteps(node: NodeCore, { first, next }: StepsPlan, sink: RoutedSink): void {
+  const step: RoutedSink = {
+    resolve: (reply) => {
+      const plan = next(reply);
+      if (plan.kind === "steps") {
+        runSteps(node, plan, sink);
+        return;
+      }
+      assert(plan.kind === "reply", "the last step returns a reply");
+      sink.resolve(plan.reply);
+    },
+  };
+  if (first.kind === "every-group") sendToAll(node, first, step);
+  else sendToGroup(node, first, isWrite(first.operation) ? "write" : "readBehindWrites", step);
+}
