@@ -67,7 +67,7 @@ import { RedlockWatch } from "../cluster/redlock-watch.ts";
 import { clusterBytesMax } from "../cluster/memory-limit.ts";
 import { Departures } from "../router/departures.ts";
 import { EveryGroup } from "../router/every-group.ts";
-import type { Way } from "../router/lane.ts";
+import type { SendMethod } from "../router/lane.ts";
 import { Mover } from "../cluster/mover.ts";
 import { Router } from "../router/router.ts";
 import { Routes } from "../router/routes.ts";
@@ -521,7 +521,7 @@ export class Replica implements LockContext {
     this.events.subscribe({ kinds, stage: "resume" }, ([{ group }]) => {
       if (this.isStopping) return;
       this.#mover.deliver(this.group(group));
-      this.routing.router.goOn();
+      this.routing.router.retry();
       this.#founder.look(group);
     });
   }
@@ -535,7 +535,7 @@ export class Replica implements LockContext {
   }
 
   #read(
-    way: Exclude<Way, "write">,
+    way: Exclude<SendMethod, "write">,
     group: GroupReplica,
     operation: Operation,
     sink: ReplySink,

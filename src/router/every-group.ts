@@ -1,7 +1,9 @@
 /**
- * Operations for all groups. One that concerns all keys, such as FLUSHALL, must meet each slot once: a packet on its
- * way must not survive a flush. So it is sent when this node sees each slot in one group, and runs only in a group that
- * is still as seen. Where one is not, moves are paused for a moment and all groups are asked again.
+ * Sends an operation to every group and collects the replies.
+ *
+ * An operation on all keys, such as FLUSHALL, must visit each hash slot exactly once: a slot that is in transit must not
+ * survive a flush. Such an operation is sent only when this node sees every slot in some group, and it runs only in
+ * groups whose slots are still as this node saw them. Otherwise, moves are paused briefly and all groups are asked again.
  */
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
@@ -16,7 +18,7 @@ import type { NodeContext } from "./node-context.ts";
 import type { ReplySink } from "../group/request.ts";
 import { IGNORE_REPLY } from "../group/request.ts";
 
-/** Gets the answers in order of group, once. */
+/** Receives the replies of all groups in one call, ordered by group id. */
 export interface GroupsSink extends Omit<ReplySink, "resolve"> {
   resolve(replies: readonly Reply[]): void;
 }
@@ -25,8 +27,9 @@ interface Job {
   readonly operation: Operation;
   readonly sink: GroupsSink;
   readonly sinceTick: number;
-  /** Of the last attempt, and the routes that it went by. */
+  /** The replies that the caller receives if there is no further attempt. */
   replies: readonly Reply[];
+  /** The version of the routes at the last attempt. */
   version: number;
 }
 
@@ -46,8 +49,8 @@ export class EveryGroup {
     this.#attempt({ operation, sink, sinceTick, replies: [MOVED], version: -1 });
   }
 
-  /** The routes have changed, or time has passed. */
-  goOn(): void {
+  /** Retries the waiting operations, or ends those that have timed out. */
+  retry(): void {
     for (const job of this.#waiting.splice(0)) {
       if (this.#context.tick - job.sinceTick < this.#context.requestTicks) this.#attempt(job);
       else job.sink.resolve(job.replies);
@@ -61,31 +64,31 @@ export class EveryGroup {
   #attempt(job: Job): void {
     const { operation, sink } = job;
     const { groups, routes } = this.#context;
-    const meetsSlots = needsGuard(operation) || operation.kind === "lock-session-attach";
-    if (meetsSlots && (job.version === routes.version || (routes.hasMoved && !routes.isWhole))) {
+    const visitsSlots = needsGuard(operation) || operation.kind === "lock-session-attach";
+    if (visitsSlots && (job.version === routes.version || (routes.hasMoved && !routes.isWhole))) {
       this.#wait(job);
       return;
     }
     job.version = routes.version;
     const replies = groups.map((): Reply => null);
-    const way = isWrite(operation) ? "write" : "readBehindWrites";
+    const method = isWrite(operation) ? "write" : "readBehindWrites";
     // A write must run in all groups or in none, so it continues when its client gives up.
     const context = { witness: sink.context?.witness ?? null };
     let missing = groups.length;
-    for (const { id: group, machine } of groups) {
-      const { version } = machine.ownership.facts;
-      const own = meetsSlots && version !== 0 ? guarded(operation, { version }) : operation;
-      this.#context[way](group, own, {
+    for (const { id: group, summary } of groups) {
+      const { version } = summary.ownership;
+      const own = visitsSlots && version !== 0 ? guarded(operation, { version }) : operation;
+      this.#context[method](group, own, {
         context,
         isOvertaken: sink.isOvertaken,
         resolve: (reply) => {
           replies[group] = reply;
           missing -= 1;
           if (missing > 0) return;
-          // A write that an earlier attempt has done in part must not be told as not done at all.
-          if (way !== "write" || !replies.every(isError) || job.replies.every(isError))
+          // If an earlier attempt has applied the write in some groups, the reply must not say that nothing was done.
+          if (method !== "write" || !replies.every(isError) || job.replies.every(isError))
             job.replies = replies;
-          if (meetsSlots && replies.some(isMoved)) this.#attempt(job);
+          if (visitsSlots && replies.some(isMoved)) this.#attempt(job);
           else sink.resolve(job.replies);
         },
       });
@@ -96,8 +99,8 @@ export class EveryGroup {
     this.#waiting.push(job);
     if (this.#pausedTick === this.#context.tick) return;
     this.#pausedTick = this.#context.tick;
-    for (const { id, machine } of this.#context.groups) {
-      if (machine.level >= FEATURES.moves) this.#context.write(id, PAUSE, IGNORE_REPLY);
+    for (const { id, summary } of this.#context.groups) {
+      if (summary.level >= FEATURES.moves) this.#context.write(id, PAUSE, IGNORE_REPLY);
     }
   }
 }

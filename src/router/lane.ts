@@ -1,4 +1,4 @@
-/** The requests of one connection, on their way to the groups of their keys: see `router.ts`. */
+/** The state with which the router keeps the requests of one connection in order: see `router.ts`. */
 import type { GroupId } from "../base/ids.ts";
 import type { KeySlot } from "../base/key-slots.ts";
 import { keySlot } from "../base/key-slots.ts";
@@ -7,7 +7,7 @@ import { slotsOf } from "../machine/operations/table.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink, RequestContext } from "../group/request.ts";
 
-/** The lock of an operation that does not name it: its key, or its ticket by `ticketId` where that is not 0. */
+/** Identifies the lock that an operation without keys is about: by `ticket` (a `ticketId`), or by key if `ticket` is 0. */
 export interface Anchor {
   readonly db: number;
   readonly key: string;
@@ -23,11 +23,11 @@ export interface ClientContext extends RequestContext {
 /** A sink with the routing details of one operation. */
 export interface RoutedSink extends ReplySink<ClientContext> {
   readonly anchor?: Anchor | undefined;
-  /** The operation is handed to this group now; again if that has it no more. */
+  /** Called each time the operation is sent, so again after it has bounced. */
   sentTo?(group: GroupId): void;
 }
 
-/** A sink for an operation on the ticket with this id. */
+/** Wraps a sink so that its operation is routed to the group that has the ticket. */
 export function aboutTicket(ticket: number, sink: RoutedSink): RoutedSink {
   return {
     context: sink.context,
@@ -38,8 +38,8 @@ export function aboutTicket(ticket: number, sink: RoutedSink): RoutedSink {
   };
 }
 
-/** As the methods of the replica with these names. */
-export type Way = "write" | "read" | "readBehindWrites";
+/** The method of `Group` with which a request is sent. */
+export type SendMethod = "write" | "read" | "readBehindWrites";
 
 /**
  * The hash slots that a request can touch: those of its keys (`declared`); the same, enforced by the group for a script
@@ -47,53 +47,55 @@ export type Way = "write" | "read" | "readBehindWrites";
  */
 export type Reach = "declared" | "confined" | "any";
 
-/** Stands for the slots of a request that may touch any key. */
+/** A placeholder for the slots of a request that may touch any key. */
 const ANY_SLOT = -1;
 
 const NO_SLOTS: readonly KeySlot[] = [];
 
 export class Lane {
-  /** Not sent yet, or to be sent again; the oldest first. */
-  waiting: RoutedRequest[] = [];
-  /** That of the routes by which those in flight were sent; -1 when one of them has come back. */
+  /** Requests that have not been sent yet or have bounced, oldest first. */
+  parked: RoutedRequest[] = [];
+  /** The version of the routes by which the requests in flight were sent, or -1 once one of them has bounced. */
   version = 0;
   lastNumber = 0;
-  /** The slots of requests in flight that have several. */
-  linked: Set<KeySlot> | null = null;
+  /** The slots of the multi-slot requests in flight. Later requests on these slots are parked. */
+  reservedSlots: Set<KeySlot> | null = null;
   /** True while the request in flight must be the only one. */
   isExclusive = false;
-  /** The tick in which such a request last ran. The timeout of the requests that wait behind it starts again then. */
+  /** The tick in which an exclusive request last completed. It restarts the timeout of the parked requests. */
   progressTick = 0;
   isAdvancing = false;
-  /** How often requests were sent, how many replies have come, and the highest `sendIndex` among those. */
+  /** The number of sends and of replies, and the highest `sendIndex` that has a reply. */
   #sent = 0;
   #replied = 0;
   #lastReplied = -1;
-  /** Confined scripts in flight. */
+  /** The number of confined scripts in flight. */
   #confined = 0;
-  /** Reads in flight, and by slot the last write that was sent while there were any. */
+  /** The number of reads in flight. */
   #reads = 0;
+  /** For each slot, the number of the last write that was sent while a read was in flight. */
   #sentBehindReads: Map<KeySlot, number> | null = null;
   #lastWrite = 0;
-  /** By slot, the last request that ran while an earlier one had no final reply; and the last of them all. */
+  /** For each slot, the number of the last request that ran before an earlier request had its final reply. */
   #ranEarly: Map<KeySlot, number> | null = null;
+  /** The highest number ever stored in {@link #ranEarly}. */
   #lastRanEarly = 0;
 
   get inFlight(): number {
     return this.#sent - this.#replied;
   }
 
-  /** True while a command that bypasses the lane could overtake a request that waits, or a script that is run again. */
+  /** True while a command that bypasses the lane could overtake a parked request, or a script that has to be rerun. */
   get mayBeOvertaken(): boolean {
-    return this.waiting.length > 0 || this.#confined > 0 || this.isExclusive;
+    return this.parked.length > 0 || this.#confined > 0 || this.isExclusive;
   }
 
-  /** A request is sent. Slots are computed for writes behind reads alone. */
-  noteSent(request: RoutedRequest): void {
+  /** Computes the slots of a request only if it is a write that follows a read, because hashing keys is slow. */
+  recordSent(request: RoutedRequest): void {
     request.sendIndex = this.#sent;
     this.#sent += 1;
     if (request.reach === "confined") this.#confined += 1;
-    if (request.way !== "write") {
+    if (request.method !== "write") {
       this.#reads += 1;
       return;
     }
@@ -104,39 +106,41 @@ export class Lane {
       (this.#sentBehindReads ??= new Map()).set(slot, request.number);
   }
 
-  /** True when a write was sent behind request `number` that may touch these slots; without slots, any write. */
+  /** True if a write that may touch these slots was sent after request `number`. With no slots, any write counts. */
   hasWriteBehind(number: number, slots: readonly KeySlot[]): boolean {
     if (slots.length === 0) return this.#lastWrite > number;
     return [ANY_SLOT, ...slots].some((slot) => (this.#sentBehindReads?.get(slot) ?? 0) > number);
   }
 
-  /** {@link ReplySink.isOvertaken} for a read of all keys, which is sent now and not by the router. */
+  /** Returns the {@link ReplySink.isOvertaken} function for a read of all keys that bypasses the router and is sent now. */
   watchWrites(): () => boolean {
     const { lastNumber } = this;
     return () => this.hasWriteBehind(lastNumber, []);
   }
 
-  /** A request is sent while there are several groups: later ones on its slots wait if it has more than one. */
-  link(request: RoutedRequest): void {
-    request.isLinked = request.slots.length > 1;
-    if (request.isLinked) for (const slot of request.slots) (this.linked ??= new Set()).add(slot);
+  /** Reserves the slots of a multi-slot request until it has a reply. This is needed only if there are several groups. */
+  reserveSlots(request: RoutedRequest): void {
+    request.reservesSlots = request.slots.length > 1;
+    if (request.reservesSlots)
+      for (const slot of request.slots) (this.reservedSlots ??= new Set()).add(slot);
   }
 
-  /** A request has a reply. `mayHaveRun` is false if it has come back and will be sent again. */
-  noteReplied(request: RoutedRequest, mayHaveRun: boolean): void {
+  /** `mayHaveRun` is false if the request has bounced and will be sent again. */
+  recordReply(request: RoutedRequest, mayHaveRun: boolean): void {
     const { sendIndex, number } = request;
     const areEarlierReplied = sendIndex === this.#replied && sendIndex > this.#lastReplied;
-    const isEarly = !areEarlierReplied || (this.waiting[0]?.number ?? Infinity) < number;
+    const isEarly = !areEarlierReplied || (this.parked[0]?.number ?? Infinity) < number;
     this.#replied += 1;
     this.#lastReplied = Math.max(this.#lastReplied, sendIndex);
     this.isExclusive = false;
     if (request.reach === "confined") this.#confined -= 1;
-    if (request.way !== "write") this.#reads -= 1;
+    if (request.method !== "write") this.#reads -= 1;
     if (this.#reads === 0) this.#sentBehindReads = null;
-    if (this.inFlight === 0) this.linked = null;
-    else if (request.isLinked) for (const slot of request.slots) this.linked?.delete(slot);
+    if (this.inFlight === 0) this.reservedSlots = null;
+    else if (request.reservesSlots)
+      for (const slot of request.slots) this.reservedSlots?.delete(slot);
     if (!mayHaveRun) return;
-    if (this.inFlight === 0 && this.waiting.length === 0) this.#ranEarly = null;
+    if (this.inFlight === 0 && this.parked.length === 0) this.#ranEarly = null;
     else if (isEarly) this.#noteRanEarly(request);
   }
 
@@ -161,9 +165,9 @@ export class Lane {
     return [ANY_SLOT, ...slots].some((slot) => (this.#ranEarly?.get(slot) ?? 0) > number);
   }
 
-  /** The body of a script whose EVAL waits here: an EVALSHA later in the pipeline must find it. */
+  /** Returns the body of a script whose EVAL is parked, so that a later EVALSHA of the pipeline can use it. */
   scriptBody(sha: string): string | null {
-    for (const { operation } of this.waiting) {
+    for (const { operation } of this.parked) {
       if (operation.kind !== "eval" || operation.body === null) continue;
       if (operation.sha === sha) return operation.body;
     }
@@ -171,50 +175,53 @@ export class Lane {
   }
 }
 
+/** A request inside the router. It is the sink that the group replies to, and `sink` is the caller's. */
 export class RoutedRequest implements ReplySink {
   readonly operation: Operation;
-  readonly way: Way;
+  readonly method: SendMethod;
   readonly sink: RoutedSink;
   readonly lane: Lane;
-  /** Its place in the lane, and the tick in which its client began to wait. */
+  /** The position of the request in its lane. */
   number = 0;
+  /** The tick in which the client began to wait. */
   sinceTick = 0;
-  /** The group that it was meant for. */
+  /** The route that the caller passed to `Router.send`. */
   group: GroupId = 0;
-  /** The version of the routes as it was sent last, and the tick in which it came back; -1 before that. */
+  /** The version of the routes at the last send. */
   version = 0;
-  returnedTick = -1;
-  /** Its position among all that the lane has sent, as it was sent last. */
+  /** The tick in which the request last bounced, or -1. */
+  bouncedTick = -1;
+  /** The position of the request's last send among all sends of the lane. */
   sendIndex = 0;
-  /** Set each time before it is sent. */
+  /** Updated before each send. */
   reach: Reach = "declared";
-  /** How often its script has needed a slot of another group. */
+  /** The number of times that the script has needed a slot of another group. */
   reruns = 0;
-  /** The slots that its script has needed beyond those of its keys. */
+  /** The slots that the script has needed in addition to those of its declared keys. */
   extraSlots: readonly KeySlot[] = NO_SLOTS;
-  /** Its script needs too many slots to be confined to them. */
+  /** True if the script needs too many slots to be confined to them. */
   isUnconfinable = false;
-  /** Its slots are in {@link Lane.linked}. */
-  isLinked = false;
-  /** All groups are being asked for its ticket. */
+  /** True if the slots of the request are in {@link Lane.reservedSlots}. */
+  reservesSlots = false;
+  /** True once all groups have been asked for the slot of the request's ticket. */
   isSearching = false;
   #slots: KeySlot[] | null = null;
-  readonly #answered: (request: RoutedRequest, reply: Reply) => void;
+  readonly #onReply: (request: RoutedRequest, reply: Reply) => void;
 
   constructor(
     operation: Operation,
-    way: Way,
+    method: SendMethod,
     sink: RoutedSink,
-    answered: (request: RoutedRequest, reply: Reply) => void,
+    onReply: (request: RoutedRequest, reply: Reply) => void,
   ) {
     this.operation = operation;
-    this.way = way;
+    this.method = method;
     this.sink = sink;
     this.lane = sink.context?.lane ?? new Lane();
-    this.#answered = answered;
+    this.#onReply = onReply;
   }
 
-  /** Without repeats. The router adds those of a ticket, and those that a script turns out to need. */
+  /** The distinct slots of the request. The router adds the slot of a ticket, and any that a script turns out to need. */
   get slots(): KeySlot[] {
     if (this.#slots !== null) return this.#slots;
     const { anchor } = this.sink;
@@ -233,6 +240,6 @@ export class RoutedRequest implements ReplySink {
   }
 
   resolve(reply: Reply): void {
-    this.#answered(this, reply);
+    this.#onReply(this, reply);
   }
 }

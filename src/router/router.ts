@@ -1,13 +1,13 @@
 /**
- * Brings each request to the group that owns its keys, also while those move.
+ * Sends each request to the group that owns its keys, and keeps pipelines in order while hash slots move.
  *
  *     send ─┬─▶ in flight ─┬─▶ answered
- *           ▼       ▲      │ "moved": it has not run [M3]
- *           waiting ┘ ◀────┘ for its slots to arrive somewhere, or to be tied
+ *           ▼       ▲      │ "moved": the request has not run [M3]
+ *           parked ─┘ ◀────┘ until its slots have arrived in a group, or have been tied together
  *
- * The requests of a connection share a lane, which keeps their order: none is sent while an earlier one waits, or may
- * still come back from a group that had its slots by older routes. Their replies leave in that order in any case.
- * A request that has come back is rejected with TRYAGAIN if a later one has run on one of its slots in the meantime.
+ * The requests of a connection share a *lane*. A request is not sent while an earlier one is parked, or was sent by
+ * older routes and so may still *bounce*, that is, return "moved". A request that has bounced is rejected with TRYAGAIN
+ * if a later one has run on one of its slots in the meantime.
  */
 import { present } from "../base/assert.ts";
 import type { GroupId } from "../base/ids.ts";
@@ -33,14 +33,14 @@ import { InFlightLimit } from "../group/in-flight-limit.ts";
 import { mayHaveFailed } from "../group/reply-outcome.ts";
 import type { Departures } from "./departures.ts";
 import type { EveryGroup } from "./every-group.ts";
-import type { Lane, RoutedSink, Way } from "./lane.ts";
+import type { Lane, RoutedSink, SendMethod } from "./lane.ts";
 import { RoutedRequest } from "./lane.ts";
 import { NO_GROUP } from "./routes.ts";
 import { ScriptReach } from "./script-reach.ts";
 import { isSplittable, split } from "./split.ts";
 import { Ties } from "./ties.ts";
 
-/** So many requests of a pipeline have their slots tied at once. */
+/** Ties are requested for this many parked requests of a lane at a time. */
 const TIED_AHEAD = 256;
 
 export class Router {
@@ -48,9 +48,9 @@ export class Router {
   readonly #everyGroup: EveryGroup;
   readonly #departures: Departures;
   readonly #reach: ScriptReach;
-  /** Null where ties are switched off. */
+  /** Null if ties are disabled. */
   readonly #ties: Ties | null;
-  /** Lanes in which anything waits. */
+  /** The lanes that have parked requests. */
   readonly #stalled = new Set<Lane>();
   readonly #load = new InFlightLimit({
     operations: FORWARDED_NODE_OPERATIONS_MAX,
@@ -63,55 +63,55 @@ export class Router {
     this.#departures = departures;
     this.#reach = new ScriptReach(context);
     const onRefused = (slots: KeySlots, reply: Reply): void => {
-      this.#refuse((request) => this.#needsTie(request, slots), reply);
+      this.#reject((request) => this.#needsTie(request, slots), reply);
     };
     this.#ties = context.options.ties === false ? null : new Ties(context, departures, onRefused);
   }
 
   /**
-   * `group` is what the routes say of the operation just now, {@link NO_GROUP} included. One that names no key has the
-   * anchor of its sink, and `group` is where its lock was as long as no slot has moved.
+   * `group` is the operation's current route, which may be {@link NO_GROUP}. An operation without keys is routed by the
+   * anchor of its sink. In that case `group` is used only as long as no slot has ever moved.
    */
-  send(group: GroupId, operation: Operation, way: Way, sink: RoutedSink): void {
-    const request = new RoutedRequest(operation, way, sink, this.#answered);
+  send(group: GroupId, operation: Operation, method: SendMethod, sink: RoutedSink): void {
+    const request = new RoutedRequest(operation, method, sink, this.#onReply);
     const { lane } = request;
     const { tick, routes } = this.#context;
     lane.lastNumber += 1;
     request.number = lane.lastNumber;
     request.sinceTick = tick;
     request.group = group;
-    // A ticket may be of a group that this node has not heard of yet.
+    // A ticket may come from a group that this node does not know yet.
     const isKnown = routes.knows(group) && !(routes.hasMoved && needsGuard(operation));
-    if (isKnown && lane.waiting.length === 0 && this.#isItsTurn(request)) {
+    if (isKnown && lane.parked.length === 0 && this.#canSend(request)) {
       this.#dispatch(request, group);
     } else if (this.#load.full) {
       sink.resolve(errors.TOO_MANY_IN_FLIGHT);
     } else {
-      this.#park(request, lane.waiting.length);
-      if (lane.waiting.length === 1) this.#advance(lane);
+      this.#park(request, lane.parked.length);
+      if (lane.parked.length === 1) this.#advance(lane);
       this.#ties?.ask();
     }
   }
 
-  /** Routes have changed, or a group is ready for another packet. */
-  goOn(): void {
-    this.#everyGroup.goOn();
+  /** Retries the parked requests. Call it when the routes have changed or a group can start another slot transfer. */
+  retry(): void {
+    this.#everyGroup.retry();
     this.#advanceAll();
   }
 
   tick(): void {
-    this.#everyGroup.goOn();
+    this.#everyGroup.retry();
     const lateTick = this.#context.tick - this.#context.requestTicks;
     const isLate = ({ sinceTick, lane }: RoutedRequest): boolean =>
       Math.max(sinceTick, lane.progressTick) <= lateTick;
-    this.#refuse(isLate, errors.NOT_ARRIVED_IN_TIME);
+    this.#reject(isLate, errors.NOT_ARRIVED_IN_TIME);
     this.#advanceAll();
   }
 
-  /** Requests that wait for slots are told to try elsewhere. */
+  /** Rejects all parked requests, so that their clients retry on another node. */
   stop(): void {
     this.#everyGroup.stop();
-    this.#refuse(() => true, errors.STOPPING);
+    this.#reject(() => true, errors.STOPPING);
   }
 
   #advanceAll(): void {
@@ -121,15 +121,15 @@ export class Router {
     this.#ties?.ask();
   }
 
-  /** Also sets the reach with which the request is sent if it is its turn. */
-  #isItsTurn(request: RoutedRequest): boolean {
-    const { inFlight, version, linked, isExclusive } = request.lane;
+  /** True if the requests in flight on the lane allow this one to be sent. Also updates `request.reach`. */
+  #canSend(request: RoutedRequest): boolean {
+    const { inFlight, version, reservedSlots, isExclusive } = request.lane;
     request.reach = this.#reach.of(request);
     if (inFlight === 0) return true;
     if (isExclusive || this.#mustRunAlone(request)) return false;
     if (version !== this.#context.routes.version) return false;
-    // A request with several slots comes back when one of them has moved: none with another may run before it.
-    return linked === null || !request.slots.some((slot) => linked.has(slot));
+    // A request with several slots bounces if any of them has moved, so a later request on any of them must wait.
+    return reservedSlots === null || !request.slots.some((slot) => reservedSlots.has(slot));
   }
 
   /** A group runs requests in order, so a script of any reach can be pipelined if one group has all keys. */
@@ -137,7 +137,7 @@ export class Router {
     const { groups, routes } = this.#context;
     if (reach !== "any" || groups.length === 1) return false;
     const db = databaseOf(operation);
-    return groups[routes.groupOfSlots([], db)]?.machine.ownership.partOf(db) !== 1;
+    return !routes.ownsDatabase(routes.groupOfSlots([], db), db);
   }
 
   #dispatch(request: RoutedRequest, group: GroupId): void {
@@ -145,16 +145,16 @@ export class Router {
     lane.isExclusive = this.#mustRunAlone(request);
     lane.version = this.#context.routes.version;
     request.version = lane.version;
-    lane.noteSent(request);
-    if (this.#context.groups.length > 1) lane.link(request);
+    lane.recordSent(request);
+    if (this.#context.groups.length > 1) lane.reserveSlots(request);
     request.sink.sentTo?.(group);
-    this.#context[request.way](group, this.#operationFor(request, group), request);
+    this.#context[request.method](group, this.#operationFor(request, group), request);
   }
 
   #operationFor(request: RoutedRequest, group: GroupId): Operation {
     const { operation } = request;
     if (operation.kind === "eval") {
-      // The body was left out for another group.
+      // The body was omitted because the original group has the script. This group may not have it.
       const lacksBody = operation.body === null && group !== request.group;
       const confinedTo = request.reach === "confined" ? request.extraSlots : undefined;
       if (!lacksBody && confinedTo === undefined) return operation;
@@ -163,29 +163,29 @@ export class Router {
       return evalOperation({ db, sha, body, keys, args, readOnly, access, confinedTo });
     }
     if (!this.#context.routes.hasMoved || !needsGuard(operation)) return operation;
-    if (this.#context.groups[group]?.machine.ownership.hasMoved !== true) return operation;
+    if ((this.#context.groups[group]?.summary.ownership.version ?? 0) === 0) return operation;
     const slot = present(request.slots[0], "an operation without keys has an anchor");
     const ticket = request.sink.anchor?.ticket ?? 0;
     return guarded("ticket" in operation ? { ...operation, ticket } : operation, { slot });
   }
 
-  readonly #answered = (request: RoutedRequest, reply: Reply): void => {
+  readonly #onReply = (request: RoutedRequest, reply: Reply): void => {
     const { lane } = request;
-    const hasComeBack = isMoved(reply);
+    const hasBounced = isMoved(reply);
     if (lane.isExclusive && !mayHaveFailed(reply)) lane.progressTick = this.#context.tick;
-    lane.noteReplied(request, !hasComeBack);
-    if (hasComeBack) this.#cameBack(request, reply);
+    lane.recordReply(request, !hasBounced);
+    if (hasBounced) this.#bounced(request, reply);
     else request.sink.resolve(reply);
-    if (lane.waiting.length === 0) return;
+    if (lane.parked.length === 0) return;
     this.#advance(lane);
     this.#ties?.ask();
   };
 
-  #cameBack(request: RoutedRequest, reply: Reply): void {
+  #bounced(request: RoutedRequest, reply: Reply): void {
     const { lane, operation } = request;
     const needed = operation.kind === "eval" ? neededSlot(reply) : null;
     if (operation.kind !== "eval" || needed === null || request.slots.includes(needed)) {
-      request.returnedTick = this.#context.tick;
+      request.bouncedTick = this.#context.tick;
     } else {
       this.#reach.noteUndeclared(operation);
       if (needed === EVERY_SLOT) request.isUnconfinable = true;
@@ -196,7 +196,7 @@ export class Router {
       return;
     }
     lane.version = -1;
-    this.#park(request, lane.waiting.findLastIndex(({ number }) => number <= request.number) + 1);
+    this.#park(request, lane.parked.findLastIndex(({ number }) => number <= request.number) + 1);
   }
 
   /** A script needs one more slot. Only slots of other groups count against its limit of reruns. */
@@ -214,43 +214,43 @@ export class Router {
       request.sink.resolve(errors.STOPPING);
       return;
     }
-    request.lane.waiting.splice(index, 0, request);
+    request.lane.parked.splice(index, 0, request);
     this.#load.add(1, sizeOf(request.operation));
     this.#stalled.add(request.lane);
   }
 
   #takeFirst(lane: Lane): RoutedRequest {
-    const request = present(lane.waiting.shift(), "a request waits");
+    const request = present(lane.parked.shift(), "the lane has a parked request");
     this.#load.remove(1, sizeOf(request.operation));
-    if (lane.waiting.length === 0) this.#stalled.delete(lane);
+    if (lane.parked.length === 0) this.#stalled.delete(lane);
     return request;
   }
 
-  /** Sends the requests of a lane as far as they can go, and notes the ties that the rest needs. */
+  /** Sends as many parked requests of the lane as possible, and records the ties that the others need. */
   #advance(lane: Lane): void {
     if (lane.isAdvancing) return;
     lane.isAdvancing = true;
-    while (lane.waiting[0] !== undefined && this.#isItsTurn(lane.waiting[0])) {
-      if (!this.#step(lane.waiting[0])) break;
+    while (lane.parked[0] !== undefined && this.#canSend(lane.parked[0])) {
+      if (!this.#step(lane.parked[0])) break;
     }
     lane.isAdvancing = false;
     if (lane.inFlight > 0) return;
-    for (const { slots, operation } of lane.waiting.slice(0, TIED_AHEAD)) {
+    for (const { slots, operation } of lane.parked.slice(0, TIED_AHEAD)) {
       if (slots.length > 1 && !isSplittable(operation))
         this.#ties?.want(slots, databaseOf(operation));
     }
   }
 
-  /** Does the next thing for the first request of a lane; false where it has to wait. */
+  /** Sends, splits or rejects the first parked request of a lane. Returns false if the request must stay parked. */
   #step(request: RoutedRequest): boolean {
     const { lane, operation, sink } = request;
     const { routes } = this.#context;
-    if (request.way === "write" && sink.context?.isAbandoned === true) {
+    if (request.method === "write" && sink.context?.isAbandoned === true) {
       this.#takeFirst(lane).sink.resolve(errors.GIVEN_UP);
       return true;
     }
-    // This node has yet to apply what the group that refused it has.
-    if (request.returnedTick === this.#context.tick && request.version === routes.version) {
+    // The request has just bounced, and this node has not yet learned of the move that caused it.
+    if (request.bouncedTick === this.#context.tick && request.version === routes.version) {
       return false;
     }
     const { slots } = request;
@@ -279,7 +279,7 @@ export class Router {
     }
     this.#takeFirst(lane);
     for (const part of split(operation, sink, (key) => routes.groupOf(operation.db, key))) {
-      const child = new RoutedRequest(part.operation, request.way, part.sink, this.#answered);
+      const child = new RoutedRequest(part.operation, request.method, part.sink, this.#onReply);
       child.number = request.number;
       child.sinceTick = request.sinceTick;
       this.#park(child, 0);
@@ -288,11 +288,11 @@ export class Router {
     return true;
   }
 
-  /** True when the slot of the ticket is known. One that this node has not applied yet is asked for. */
+  /** Finds the slot of a ticket in the local replicas, or else by a read in every group. Returns false until that is done. */
   #findTicket(request: RoutedRequest, ticket: number): boolean {
     if (request.isSearching) return false;
-    for (const { machine } of this.#context.groups) {
-      const slot = machine.slotOfTicket(ticket);
+    for (const { queries } of this.#context.hosted) {
+      const slot = queries.slotOfTicket(ticket);
       if (slot === null) continue;
       request.slots.push(slot);
       return true;
@@ -302,28 +302,29 @@ export class Router {
       resolve: (replies) => {
         const slot = replies.find((reply) => typeof reply === "number");
         if (slot !== undefined) request.slots.push(slot);
-        else this.#refuseIn(request.lane, (one) => one === request, replies.find(isError) ?? null);
+        else
+          this.#rejectIn(request.lane, (other) => other === request, replies.find(isError) ?? null);
         this.#advance(request.lane);
       },
     });
-    // The answer may be there already.
-    return request.slots.length > 0 || request.lane.waiting[0] !== request;
+    // The reads may have completed synchronously.
+    return request.slots.length > 0 || request.lane.parked[0] !== request;
   }
 
-  #needsTie({ slots, operation }: RoutedRequest, of: KeySlots): boolean {
-    if (isSplittable(operation) || !slots.some((slot) => of.has(slot))) return false;
+  #needsTie({ slots, operation }: RoutedRequest, tied: KeySlots): boolean {
+    if (isSplittable(operation) || !slots.some((slot) => tied.has(slot))) return false;
     return slots.length > 1 && this.#context.routes.groupOfSlots(slots, 0) === NO_GROUP;
   }
 
-  #refuse(isRefused: (request: RoutedRequest) => boolean, reply: Reply): void {
-    for (const lane of [...this.#stalled]) this.#refuseIn(lane, isRefused, reply);
+  #reject(isRejected: (request: RoutedRequest) => boolean, reply: Reply): void {
+    for (const lane of [...this.#stalled]) this.#rejectIn(lane, isRejected, reply);
   }
 
-  #refuseIn(lane: Lane, isRefused: (request: RoutedRequest) => boolean, reply: Reply): void {
-    const refused = lane.waiting.filter(isRefused);
-    if (refused.length > 0) lane.waiting = lane.waiting.filter((request) => !isRefused(request));
-    if (lane.waiting.length === 0) this.#stalled.delete(lane);
-    for (const { operation, sink } of refused) {
+  #rejectIn(lane: Lane, isRejected: (request: RoutedRequest) => boolean, reply: Reply): void {
+    const rejected = lane.parked.filter(isRejected);
+    if (rejected.length > 0) lane.parked = lane.parked.filter((request) => !isRejected(request));
+    if (lane.parked.length === 0) this.#stalled.delete(lane);
+    for (const { operation, sink } of rejected) {
       this.#load.remove(1, sizeOf(operation));
       sink.resolve(reply);
     }

@@ -1,4 +1,4 @@
-/** DEL, EXISTS and their kin, with keys of several groups: each group gets its keys, and the answers are put together. */
+/** Splits a DEL, EXISTS, TOUCH or MGET whose keys are in several groups into one operation per group. */
 import type { GroupId } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
@@ -13,7 +13,7 @@ export function isSplittable(operation: Operation): operation is KeysOperation {
   return kind === "delete" || kind === "exists" || kind === "touch" || kind === "mget";
 }
 
-/** `sink` is resolved when all parts are. */
+/** Returns the parts. `sink` receives the merged reply once every part has replied. */
 export function split(
   operation: KeysOperation,
   sink: RoutedSink,

@@ -6,10 +6,15 @@ import type { NodeCore } from "../core/node-core.ts";
 import type { GroupsSink } from "../router/every-group.ts";
 import { isWrite } from "../machine/operations/table.ts";
 import { isMoved } from "../machine/results.ts";
-import type { RoutedSink, Way } from "../router/lane.ts";
+import type { RoutedSink, SendMethod } from "../router/lane.ts";
 import { aboutTicket } from "../router/lane.ts";
 
-export function sendToGroup(node: NodeCore, plan: GroupPlan, way: Way, sink: RoutedSink): void {
+export function sendToGroup(
+  node: NodeCore,
+  plan: GroupPlan,
+  way: SendMethod,
+  sink: RoutedSink,
+): void {
   const { group, operation, ticket, afterMoves, finish = (reply: Reply) => reply } = plan;
   const finishing: RoutedSink = {
     context: sink.context,

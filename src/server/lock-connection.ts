@@ -1,7 +1,4 @@
-/**
- * A connection as plans for locks use it: it keeps the place of the reply, and gives notice of its end. `Connection`
- * is one; the simulator has connections without sockets.
- */
+/** The part of a connection that `LockPlans` uses. `Connection` implements it, and so does the simulator without sockets. */
 import type { Reply } from "../base/reply.ts";
 import type { LockSession } from "../router/lock-session.ts";
 import type { RoutedSink } from "../router/lane.ts";
@@ -12,26 +9,26 @@ export interface LockConnection {
   readonly session: {
     readonly address: string;
     readonly name: string;
-    /** A command of it waits. */
+    /** True while a command blocks the connection. */
     readonly blocked: boolean;
     readonly protocol: 2 | 3;
-    /** In whose name it asks for locks; null before it does. */
+    /** Null until the first lock request. */
     lockSession: LockSession | null;
   };
-  /** Called once, when nothing can be told to the client any more. */
+  /** Called once, when the client can no longer receive replies. */
   onGone: (() => void) | null;
-  /** Answers the command at once. */
+  /** Replies to the command at once. */
   reply(reply: Reply, args: readonly string[]): void;
-  /** Keeps the place of the answer; `fresh` is one that takes memory of its own. */
+  /** Reserves the position of a later reply. A `fresh` reply counts against the output limit. */
   defer(
     args: readonly string[],
     finish: ((reply: Reply) => Reply) | undefined,
     fresh: boolean,
   ): RoutedSink;
-  /** Keeps the place of the answer, and holds up what the client sends behind it. */
+  /** Like {@link defer}, but later commands of the connection do not run until the reply is ready. */
   block(finish: ((reply: Reply) => Reply) | undefined): RoutedSink;
-  /** Says by what the wait of {@link block} can be ended; nothing when it is over. */
+  /** Registers the request that {@link block} waits for. Does nothing if the request has already replied. */
   blockedBy(blocker: Blocker): void;
-  /** Sends a message between the replies. */
+  /** Sends a push message. */
   push(frame: Frame): void;
 }

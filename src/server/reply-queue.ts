@@ -1,49 +1,47 @@
 /**
- * The replies of one connection in the order of its commands.
+ * Keeps the replies of one connection in the order of its commands.
  *
- * Commands of a pipeline finish in any order (other groups, reads, errors at once), yet RESP has no
- * request ids: a reply leaves only when all before it have left. A linked list keeps that cheap; a
- * connection that waits for nothing has an empty list and writes straight through.
+ * The commands of a pipeline can finish in any order, but RESP has no request ids, so a reply is written only after all
+ * earlier ones. The queue is a linked list. While it is empty, the connection writes replies directly.
  */
 import type { Reply } from "../base/reply.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
 import type { ClientContext, Lane, RoutedSink } from "../router/lane.ts";
 import type { TrackedCommand } from "./tracker.ts";
 
-/** The owner writes the replies that have come to the head of the queue. */
+/** The connection that owns a queue and writes the replies that reach its head. */
 export interface ReplyOwner {
-  /** `pending` was resolved; it may or may not be the head. */
+  /** Called when a reply is ready, whether or not it is at the head of the queue. */
   resolved(pending: PendingReply): void;
-  /** True when the client does not wait for the reply to `pending` any more. */
+  /** True if the client no longer waits for this reply. */
   hasGivenUp(pending: PendingReply): boolean;
-  /** Told how far each command has come; null for a client whose commands are not traced. */
+  /** Receives the progress of each command. Null if the connection is not traced. */
   readonly trace: RequestTrace | null;
-  /** Keeps its commands in order while their keys move. */
+  /** Keeps the connection's commands in order while their keys move between groups. */
   readonly lane: Lane;
 }
 
-/** The place of one command's reply in its connection's order. */
+/** A placeholder in the queue for the reply to one command. */
 export class PendingReply implements RoutedSink, ClientContext {
   next: PendingReply | null = null;
   reply: Reply = null;
   done = false;
-  /** A message, or what answers SUBSCRIBE: written also where replies are turned off. */
+  /** True for a Pub/Sub message or a subscription confirmation, which is written even after CLIENT REPLY OFF. */
   push = false;
-  /** Bytes of the reply where they were counted, see {@link ReplyOwner}. */
+  /** The size of the reply, or 0 if it is not counted: see {@link fresh}. */
   replyBytes = 0;
   readonly #owner: ReplyOwner;
-  /** For the slow log; empty once the command is done. */
+  /** Kept for the slow log, and cleared once the command is done. */
   args: readonly string[];
-  /** Bytes of the request. */
   readonly requestBytes: number;
   /** Monotonic milliseconds when the command was read, for the slow log. */
   readonly startedAtMs: number;
   readonly protocol: 2 | 3;
-  /** CLIENT REPLY OFF or SKIP was in force: the command runs, nothing is written. */
+  /** True if CLIENT REPLY OFF or SKIP applies: the command runs, but its reply is not written. */
   readonly silent: boolean;
-  /** True when the reply is memory of its own, which no key holds anyway. */
+  /** True if the reply is newly allocated instead of shared with a stored value, and so counts against the output limit. */
   readonly fresh: boolean;
-  /** Where the client tracks keys: told when the reply is written, and of what the command does. */
+  /** With CLIENT TRACKING, this records the keys that the command uses and is notified when the reply is written. */
   readonly witness: TrackedCommand | null;
   readonly #finish: ((reply: Reply) => Reply) | undefined;
 
@@ -107,17 +105,17 @@ export class ReplyQueue {
     return this.#length;
   }
 
-  /** Bytes of the requests whose replies are here. */
+  /** The total size of the commands whose replies are in the queue. */
   get requestBytes(): number {
     return this.#requestBytes;
   }
 
-  /** Bytes of the finished replies that are here, as far as they were counted. */
+  /** The total size of the counted replies in the queue. */
   get replyBytes(): number {
     return this.#replyBytes;
   }
 
-  /** How many messages and confirmations are here. */
+  /** The number of Pub/Sub messages and subscription confirmations in the queue. */
   get pushes(): number {
     return this.#pushes;
   }
@@ -135,7 +133,7 @@ export class ReplyQueue {
     this.#requestBytes += pending.requestBytes;
   }
 
-  /** Queues a message or a confirmation behind what is here already. */
+  /** Appends a Pub/Sub message or a subscription confirmation. */
   pushDone(pending: PendingReply, reply: Reply, bytes: number): void {
     pending.push = true;
     pending.reply = reply;
@@ -145,20 +143,20 @@ export class ReplyQueue {
     this.holds(pending, bytes);
   }
 
-  /** Counts the reply of `pending`, which is in the queue, until it is taken. */
+  /** Records the size of a queued reply. It is counted until the reply leaves the queue. */
   holds(pending: PendingReply, bytes: number): void {
     this.#replyBytes += bytes - pending.replyBytes;
     pending.replyBytes = bytes;
   }
 
-  /** Takes the head if it is resolved, else null. */
+  /** Removes and returns the first reply if it is ready. Otherwise returns null. */
   takeDone(): PendingReply | null {
     const head = this.#head;
     if (head === null || !head.done) return null;
     this.#head = head.next;
     if (this.#head === null) this.#tail = null;
-    // One that has grown old, though nobody needs it, would keep the next from the collection of the
-    // young ones, that one the next, and so on: all of a busy connection until a full collection.
+    // A dead entry in the garbage collector's old generation would keep its successor alive, and through it every
+    // later reply of the connection, until the next full collection.
     head.next = null;
     this.#length -= 1;
     this.#requestBytes -= head.requestBytes;
@@ -167,7 +165,7 @@ export class ReplyQueue {
     return head;
   }
 
-  /** Lets go of everything: nobody will read it. */
+  /** Drops all replies of a connection that has closed. */
   clear(): void {
     this.#head = null;
     this.#tail = null;

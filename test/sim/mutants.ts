@@ -701,7 +701,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a command overtakes one of its pipeline that waits for its slot",
     file: "router/router.ts",
-    find: "if (isKnown && lane.waiting.length === 0 && this.#isItsTurn(request)) {",
+    find: "if (isKnown && lane.parked.length === 0 && this.#canSend(request)) {",
     replace: "if (isKnown) {",
     flags: [...MOVES, "--faults=none"],
     known: "mutant-3",
