@@ -235,7 +235,7 @@ function optionHelp(option: Option): string[] {
     `Default: ${describeDefault(option) ?? "empty"}.`,
     `Value: ${describeBounds(option)}${unit === null ? "" : ` (${unit})`}.`,
   ];
-  if (option.zero !== null) {
+  if (option.zero !== undefined) {
     value.push(
       option.zero.startsWith("empty: ") ? `Empty: ${option.zero.slice(7)}.` : `0: ${option.zero}.`,
     );

@@ -3,6 +3,7 @@ import { resolve } from "node:path";
 import { parseEndpoint, type Endpoint } from "../base/address.ts";
 import { assert } from "../base/assert.ts";
 import type { PeerAddress } from "../base/ports.ts";
+import type { TlsFiles, TlsPolicy } from "../base/tls-settings.ts";
 import {
   DEFAULT_CLUSTER_ID,
   type LOG_FORMATS,
@@ -16,13 +17,13 @@ export type LogFormat = (typeof LOG_FORMATS)[number];
 
 /** Values that CONFIG SET may change. */
 export interface RuntimeValues {
-  /** 0: no probes. */
+  /** 0 disables keepalive probes. */
   readonly tcpKeepaliveSeconds: number;
   /** 0: an idle client is never closed. */
   readonly idleTimeoutSeconds: number;
-  /** Bytes, one character each; empty: no password. */
+  /** A byte string (latin-1). Empty if no password is required. */
   readonly password: string;
-  /** The default user is here what it was before anybody changed it. */
+  /** If true, this node ignores all ACL changes to the default user. */
   readonly rescueDefaultUser: boolean;
   readonly protectedMode: boolean;
   readonly maxClients: number;
@@ -36,22 +37,22 @@ export interface RuntimeValues {
   readonly subscriberOutputBytesMax: number;
   readonly subscriberOutputSoftBytesMax: number;
   readonly subscriberOutputSoftSeconds: number;
-  /** As `parseKeyEvents` gives them; empty: nothing is told of keys. */
+  /** The letters of `notify-keyspace-events`, normalised by `parseKeyEvents`. Empty disables notifications. */
   readonly keyEvents: string;
-  /** 0: every command is slow; -1: none is. */
+  /** 0 logs every command, and -1 logs none. */
   readonly slowlogMicroseconds: number;
   readonly slowlogEntriesMax: number;
   readonly logLevel: LogLevel;
 }
 
 /**
- * The configuration of one node, as it was at start. `Settings` holds the present values of what
- * CONFIG SET may change. Bounds and the meaning of zero are in the table of options.
+ * A node's configuration at startup. `Settings` holds the current values of the fields that CONFIG SET can change.
+ * The range of each value and the meaning of 0 are defined in `options.ts`.
  */
 export interface Configuration extends RuntimeValues {
   /** 0: any free port. */
   readonly port: number;
-  /** 0: none. */
+  /** 0 disables this port. The same applies to the Sentinel, Cluster, HTTP and HTTPS ports. */
   readonly redlockPort: number;
   readonly sentinelPort: number;
   readonly sentinelMaster: string;
@@ -61,68 +62,60 @@ export interface Configuration extends RuntimeValues {
   readonly httpPort: number;
   readonly httpsPort: number;
   readonly httpAllowedHosts: readonly string[];
-  /** 0: none. With it, `port` 0 is none, too. */
+  /** 0 disables the TLS port. If it is enabled, `port` 0 disables the plaintext port. */
   readonly tlsPort: number;
-  /** Absolute paths of PEM files, for clients; an empty one was not given. */
-  readonly tlsFiles: TlsPaths;
+  /** The certificate files for client connections. */
+  readonly tlsFiles: TlsFiles;
   readonly tlsAuthClients: "yes" | "no" | "optional";
   readonly httpsAuthClients: "yes" | "no" | "optional";
-  /** The ports for Redlock, Sentinel and cluster clients speak TLS; never true without `tlsPort`. */
+  /** True if the Redlock, Sentinel and Cluster ports use TLS. Requires `tlsPort`. */
   readonly tlsCluster: boolean;
-  /** A node with peers has `peerTls` if this is true. */
+  /** If true, a node with peers requires `peerTls`. */
   readonly tlsReplication: boolean;
-  /** Bytes, one character each; empty: the key of `tlsFiles` is not encrypted. */
+  /** A byte string (latin-1). Empty if the key in `tlsFiles` is not encrypted. */
   readonly tlsKeyPassphrase: string;
-  /** See `TlsPolicy` in the transport. */
-  readonly tlsPolicy: {
-    readonly protocols: string;
-    readonly ciphers: string;
-    readonly ciphersuites: string;
-    readonly preferServerCiphers: boolean;
-    readonly sessionTimeoutSeconds: number;
-    readonly dhParamsFile: string;
-  };
+  readonly tlsPolicy: TlsPolicy;
   /** The advertised port of each listener; 0: the port that it listens on. */
   readonly announcePorts: Readonly<
     Record<"plain" | "tls" | "sentinel" | "cluster" | "redlock", number>
   >;
-  /** Empty: as peers have it, or as the client does. */
+  /** The advertised host. If empty, the node's peer address is used, or else the address that the client connected to. */
   readonly announceHost: string;
-  /** IP addresses or host names, or only `*` for every address; `-` before one: if it is there. */
+  /** IP addresses or host names, or just `*` for all addresses. A leading `-` makes an address optional. */
   readonly bind: readonly string[];
   /** Absolute path. */
   readonly directory: string;
-  /** For a new folder, and to be checked against an old one when `given` has "groups". */
+  /** Applies to a new data directory. If given explicitly, it must match an existing directory. */
   readonly groups: number;
-  /** For a new folder, and to be checked against an old one when `given` has "node-id". */
+  /** Applies to a new data directory. If given explicitly, it must match an existing directory. */
   readonly nodeId: number;
-  /** Empty: whatever cluster the folder belongs to. Never empty with peers. */
+  /** If empty, the id stored in the data directory is used. Never empty for a node with peers. */
   readonly clusterId: string;
-  /** All founding nodes, this one among them, by id; empty: a node on its own. Canonical addresses. */
+  /** The initial members, including this node, sorted by id and with canonical addresses. Empty for a single node. */
   readonly peers: readonly PeerAddress[];
-  /** This node founds no cluster but is added to a running one. */
+  /** True if this node joins a running cluster instead of bootstrapping one. */
   readonly join: boolean;
   /** False: an empty data directory is an error, unless the node joins. */
   readonly bootstrap: boolean;
   readonly bootstrapWaitMs: number;
   readonly ties: boolean;
-  /** Where to listen for other nodes, `*` for every address; null: a node on its own. */
+  /** The address to listen on for peers; the host `*` means all addresses. Null for a single node. */
   readonly peerBind: Endpoint | null;
-  /** Absolute paths of PEM files for mutual TLS between nodes; null: no TLS. */
-  readonly peerTls: TlsPaths | null;
+  /** The certificate files for mutual TLS between nodes, or null for plaintext. */
+  readonly peerTls: TlsFiles | null;
   readonly peerQueueBytesMax: number;
   readonly requestTimeoutMs: number;
   /** 0: a session ends with its connection. */
   readonly sessionGraceMs: number;
   readonly sessionTimeoutMs: number;
-  /** The tick of all groups: half a heartbeat, so that one that is late by a tick does no harm. */
+  /** The tick interval of all groups: half the heartbeat interval, so that a delay of one tick is harmless. */
   readonly tickMs: number;
   readonly heartbeatTicks: number;
   readonly electionTicksMin: number;
   readonly electionTicksMax: number;
   readonly leaderLeaseMs: number;
   readonly logFormat: LogFormat;
-  /** 0: the log tells of no wait, or of no hold. */
+  /** Lock waits and holds longer than these thresholds are logged. 0 disables the logging. */
   readonly lockWaitLogMs: number;
   readonly lockHoldLogMs: number;
   /** Empty: no traces. */
@@ -130,17 +123,10 @@ export interface Configuration extends RuntimeValues {
   readonly traceSlowCommands: boolean;
   /** Absolute path, or empty when there is no configuration file. */
   readonly configFile: string;
-  /** Lines of a redis.conf that mean nothing here, as `save (line 12)`. */
+  /** The redis.conf directives that do not apply to Paxlock, formatted like `save (line 12)`. */
   readonly ignoredLines: readonly string[];
-  /** The options that were given by flag, environment or file: the rest are defaults. */
+  /** The options that were set explicitly, by flag, environment variable or file. */
   readonly given: ReadonlySet<OptionName>;
-}
-
-/** PEM files for TLS with other nodes, or with clients, by absolute path. */
-export interface TlsPaths {
-  readonly cert: string;
-  readonly key: string;
-  readonly ca: string;
 }
 
 /** Ticks in a heartbeat interval. */
@@ -152,7 +138,7 @@ export interface ParsedOptions {
   readonly given: ReadonlySet<OptionName>;
   /** The password, from `requirepass` or read from `requirepass-file`. */
   readonly password: string;
-  /** Where relative paths start. */
+  /** The base directory for relative paths. */
   readonly workingDirectory: string;
   readonly ignoredLines: readonly string[];
 }
@@ -238,7 +224,7 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
 
 type Values = ParsedOptions["values"];
 
-/** Election timeouts in whole ticks, never shorter than asked for. */
+/** Converts the timing options to ticks. Election timeouts are rounded up. */
 function ticks(
   values: Values,
 ): Pick<Configuration, "tickMs" | "heartbeatTicks" | "electionTicksMin" | "electionTicksMax"> {
@@ -252,7 +238,7 @@ function ticks(
   };
 }
 
-/** Where to listen: as given, else as the others dial this node. */
+/** Returns `--peer-bind`, which defaults to this node's address in `--peers`. */
 function peerBind(values: Values, peers: readonly PeerAddress[]): Endpoint | null {
   if (peers.length === 0) return null;
   const given = text(values, "peer-bind");
@@ -264,7 +250,7 @@ function peerBind(values: Values, peers: readonly PeerAddress[]): Endpoint | nul
   return parsed.endpoint;
 }
 
-function peerTls(values: Values, workingDirectory: string): TlsPaths | null {
+function peerTls(values: Values, workingDirectory: string): TlsFiles | null {
   if (text(values, "peer-tls-cert") === "") return null;
   const path = (name: OptionName): string => resolve(workingDirectory, text(values, name));
   return Object.freeze({
@@ -280,7 +266,7 @@ function tlsCluster(values: Values): boolean {
   return word === "auto" ? isAlone : word === "yes";
 }
 
-function tlsPolicy(values: Values, workingDirectory: string): Configuration["tlsPolicy"] {
+function tlsPolicy(values: Values, workingDirectory: string): TlsPolicy {
   const dhParamsFile = text(values, "tls-dh-params-file");
   const resumes = boolean(values, "tls-session-caching");
   return Object.freeze({
@@ -293,7 +279,7 @@ function tlsPolicy(values: Values, workingDirectory: string): Configuration["tls
   });
 }
 
-function clientTls(values: Values, workingDirectory: string): TlsPaths {
+function clientTls(values: Values, workingDirectory: string): TlsFiles {
   const path = (name: OptionName): string => {
     const given = text(values, name);
     return given === "" ? "" : resolve(workingDirectory, given);

@@ -46,7 +46,7 @@ interface OptionBase {
   readonly placeholder: string;
   readonly meaning: string;
   /** The special meaning of 0 or of the empty string, if it has one. */
-  readonly zero: string | null;
+  readonly zero?: string;
   /** The risk of a bad value, or how to avoid it. */
   readonly danger: string;
   /** True if the option is not allowed in the configuration file. */
@@ -201,15 +201,20 @@ function announcedPort<const Listener extends string>(listener: Listener, where:
   } as const;
 }
 
+// The fields that options of the same type share.
+const PORT = { kind: "integer", placeholder: "port", min: 0, max: 65_535 } as const;
+const MILLISECONDS = { kind: "duration", unit: "milliseconds", placeholder: "time" } as const;
+const SECONDS = { kind: "duration", unit: "seconds", placeholder: "time" } as const;
+const SIZE = { kind: "size", placeholder: "size" } as const;
+const YES_OR_NO = { kind: "boolean", placeholder: "yes|no" } as const;
+const FILE = { kind: "path", placeholder: "file", default: "" } as const;
+
 export const OPTIONS = [
   {
     name: "port",
     section: "Network",
-    kind: "integer",
-    placeholder: "port",
+    ...PORT,
     default: 6379,
-    min: 0,
-    max: 65_535,
     meaning: "TCP port for Redis clients.",
     zero: "any free port, which is printed at startup",
     danger: "Clients must use this port.",
@@ -222,17 +227,13 @@ export const OPTIONS = [
     default: ["127.0.0.1"],
     countMax: 16,
     meaning: "Addresses to listen on, separated by spaces or commas. * means all addresses.",
-    zero: null,
     danger: "Set a password before you listen on a non-loopback address.",
   },
   {
     name: "redlock-port",
     section: "Network",
-    kind: "integer",
-    placeholder: "port",
+    ...PORT,
     default: 0,
-    min: 0,
-    max: 65_535,
     meaning:
       "TCP port for Redlock clients. Each node serves a separate replicated database on this port, so Redlock clients see independent Redis servers. Configure clients with every node's Redlock address.",
     zero: "disabled",
@@ -242,11 +243,8 @@ export const OPTIONS = [
   {
     name: "sentinel-port",
     section: "Network",
-    kind: "integer",
-    placeholder: "port",
+    ...PORT,
     default: 0,
-    min: 0,
-    max: 65_535,
     meaning:
       "TCP port for Redis Sentinel clients. Sentinel replies name the leader of group 0 as the master, whatever master name is requested.",
     zero: "disabled",
@@ -261,28 +259,22 @@ export const OPTIONS = [
     lengthMax: 253,
     meaning:
       "Master name returned by SENTINEL MASTERS. Clients such as redis-py must be configured with this name.",
-    zero: null,
     danger: "Use the same name on all nodes.",
   },
   {
     name: "sentinel-auth",
     section: "Network",
-    kind: "boolean",
-    placeholder: "yes|no",
+    ...YES_OR_NO,
     default: true,
     meaning:
       "Whether address discovery on sentinel-port requires a login. Choose no if your clients send no password to Sentinel. If set to no, the port publishes only failover messages (+switch-master).",
-    zero: null,
     danger: "If set to no, anyone can read the node addresses and master names.",
   },
   {
     name: "cluster-port",
     section: "Network",
-    kind: "integer",
-    placeholder: "port",
+    ...PORT,
     default: 0,
-    min: 0,
-    max: 65_535,
     meaning:
       "TCP port for Redis Cluster clients. Each node that enables this port advertises a share of the hash slots.",
     zero: "disabled",
@@ -292,11 +284,8 @@ export const OPTIONS = [
   {
     name: "tls-port",
     section: "Network",
-    kind: "integer",
-    placeholder: "port",
+    ...PORT,
     default: 0,
-    min: 0,
-    max: 65_535,
     meaning: "TCP port for Redis clients over TLS.",
     zero: "disabled",
     danger: "The plaintext port stays open unless you set --port 0.",
@@ -304,9 +293,7 @@ export const OPTIONS = [
   {
     name: "tls-cert-file",
     section: "Network",
-    kind: "path",
-    placeholder: "file",
-    default: "",
+    ...FILE,
     meaning:
       "PEM or DER file with the certificate chain that the node presents to clients. The file may also contain the private key. If you replace the file with a valid one, new connections use it without a restart.",
     zero: "empty: no TLS for clients",
@@ -315,9 +302,7 @@ export const OPTIONS = [
   {
     name: "tls-key-file",
     section: "Network",
-    kind: "path",
-    placeholder: "file",
-    default: "",
+    ...FILE,
     meaning: "PEM or DER file with the private key of tls-cert-file.",
     zero: "empty: no TLS for clients",
     danger: "Anyone who can read the key file can impersonate this node.",
@@ -336,9 +321,7 @@ export const OPTIONS = [
   {
     name: "tls-ca-cert-file",
     section: "Network",
-    kind: "path",
-    placeholder: "file",
-    default: "",
+    ...FILE,
     meaning:
       "PEM or DER file with the CA certificates that verify clients. The paxlock command-line tools use the same file to verify the node's certificate.",
     zero: "empty: client certificates cannot be verified, so set --tls-auth-clients no",
@@ -353,7 +336,6 @@ export const OPTIONS = [
     choices: ["yes", "no", "optional"],
     meaning:
       "Whether Redis clients must present a TLS certificate. The value optional verifies a certificate only if the client sends one.",
-    zero: null,
     danger: "If set to no, only passwords authenticate clients.",
   },
   {
@@ -365,17 +347,14 @@ export const OPTIONS = [
     choices: ["auto", "yes", "no"],
     meaning:
       "Enables TLS on redlock-port, sentinel-port and cluster-port, and makes Sentinel replies advertise tls-port. The value auto enables TLS if --tls-port is set and --port is 0.",
-    zero: null,
     danger: "Use the same value on all nodes. For TLS between nodes, see peer-tls-cert.",
   },
   {
     name: "tls-replication",
     section: "Network",
-    kind: "boolean",
-    placeholder: "yes|no",
+    ...YES_OR_NO,
     default: false,
     meaning: "If set to yes, a node with --peers refuses to start without peer-tls-cert.",
-    zero: null,
     danger: "Without peer-tls-cert, replication traffic is unencrypted.",
   },
   {
@@ -416,19 +395,15 @@ export const OPTIONS = [
   {
     name: "tls-prefer-server-ciphers",
     section: "Network",
-    kind: "boolean",
-    placeholder: "yes|no",
+    ...YES_OR_NO,
     default: true,
     meaning: "Uses the node's cipher preference instead of the client's.",
-    zero: null,
     danger: "If set to no, a client can choose the weakest allowed cipher.",
   },
   {
     name: "tls-dh-params-file",
     section: "Network",
-    kind: "path",
-    placeholder: "file",
-    default: "",
+    ...FILE,
     meaning: "PEM or DER file with Diffie-Hellman parameters for TLS 1.2.",
     zero: "empty: OpenSSL chooses the parameters for DHE ciphers",
     danger: "Use at least 2048 bits.",
@@ -436,19 +411,15 @@ export const OPTIONS = [
   {
     name: "tls-session-caching",
     section: "Network",
-    kind: "boolean",
-    placeholder: "yes|no",
+    ...YES_OR_NO,
     default: true,
     meaning: "Allows clients to resume TLS sessions.",
-    zero: null,
     danger: "Without resumption, every connection needs a full handshake.",
   },
   {
     name: "tls-session-cache-timeout",
     section: "Network",
-    kind: "duration",
-    unit: "seconds",
-    placeholder: "time",
+    ...SECONDS,
     default: 300,
     min: 0,
     max: SECONDS_MAX,
@@ -459,11 +430,8 @@ export const OPTIONS = [
   {
     name: "http-port",
     section: "Network",
-    kind: "integer",
-    placeholder: "port",
+    ...PORT,
     default: 0,
-    min: 0,
-    max: 65_535,
     meaning: "TCP port for the HTTP API, the dashboard, /metrics, /livez and /readyz.",
     zero: "disabled",
     danger: "The health checks need no password.",
@@ -471,11 +439,8 @@ export const OPTIONS = [
   {
     name: "https-port",
     section: "Network",
-    kind: "integer",
-    placeholder: "port",
+    ...PORT,
     default: 0,
-    min: 0,
-    max: 65_535,
     meaning: "TCP port for HTTPS, using tls-cert-file and tls-key-file.",
     zero: "disabled",
     danger: "Probes and monitoring must trust the certificate's CA.",
@@ -489,7 +454,6 @@ export const OPTIONS = [
     choices: ["yes", "no", "optional"],
     meaning:
       "Whether HTTPS clients must present a certificate signed by tls-ca-cert-file. The value optional verifies a certificate only if the client sends one.",
-    zero: null,
     danger: "If set to yes, even health probes and browsers need certificates.",
   },
   {
@@ -511,9 +475,7 @@ export const OPTIONS = [
   {
     name: "tcp-keepalive",
     section: "Network",
-    kind: "duration",
-    unit: "seconds",
-    placeholder: "time",
+    ...SECONDS,
     default: 300,
     min: 0,
     max: SECONDS_MAX,
@@ -524,9 +486,7 @@ export const OPTIONS = [
   {
     name: "timeout",
     section: "Network",
-    kind: "duration",
-    unit: "seconds",
-    placeholder: "time",
+    ...SECONDS,
     default: 0,
     min: 0,
     max: SECONDS_MAX,
@@ -552,7 +512,6 @@ export const OPTIONS = [
     placeholder: "directory",
     default: "./paxlock-data",
     meaning: "Directory for this node's log and state, created if missing.",
-    zero: null,
     danger: "Use a local disk, because network file systems may not honour fsync.",
   },
   {
@@ -565,18 +524,15 @@ export const OPTIONS = [
     max: GROUPS_MAX,
     meaning:
       "Number of Paxos groups in a new cluster. Add or remove groups later with PAXOS.GROUPS. A joining node must set --groups to the cluster's original group count. When restarting a node, omit --groups or leave it unchanged.",
-    zero: null,
     danger: "More groups increase CPU time per lock operation.",
   },
   {
     name: "ties",
     section: "Data",
-    kind: "boolean",
-    placeholder: "yes|no",
+    ...YES_OR_NO,
     default: true,
     meaning:
       "Allows commands, scripts and transactions whose keys are in several Paxos groups. If a command's keys span groups, Paxlock first moves their hash slots into the lowest-numbered of those groups. If set to no, commands that span groups fail with CROSSSLOT.",
-    zero: null,
     danger: "Multi-key commands on unrelated keys can eventually gather all hash slots in group 0.",
   },
   {
@@ -589,7 +545,6 @@ export const OPTIONS = [
     max: NODE_ID_MAX,
     meaning:
       "ID of this node, required if --peers is set. The ID is stored in the data directory and cannot change.",
-    zero: null,
     danger: "Two nodes with the same ID break all guarantees.",
   },
   {
@@ -620,33 +575,27 @@ export const OPTIONS = [
   {
     name: "join",
     section: "Cluster",
-    kind: "boolean",
-    placeholder: "yes|no",
+    ...YES_OR_NO,
     default: false,
     meaning:
       "Makes a node with an empty data directory wait for PAXOS.ADDNODE instead of bootstrapping a cluster. In --peers, list the running nodes and this node.",
-    zero: null,
     danger:
       "A node that has lost its data must join under a new ID, because it has forgotten its Paxos votes.",
   },
   {
     name: "bootstrap",
     section: "Cluster",
-    kind: "boolean",
-    placeholder: "yes|no",
+    ...YES_OR_NO,
     default: true,
     meaning:
       "Whether a node with an empty data directory may start a new cluster. If set to no, an empty node exits unless it is joining a cluster (--join yes). In production, set bootstrap to no once every initial member has connected.",
-    zero: null,
     danger:
       "If set to yes, nodes that lose their data while isolated can start a second cluster and grant the same locks again.",
   },
   {
     name: "bootstrap-wait",
     section: "Cluster",
-    kind: "duration",
-    unit: "milliseconds",
-    placeholder: "time",
+    ...MILLISECONDS,
     // Peers redial within 1 s, or within 3 s while their packets are dropped (transport/timing.ts).
     default: 3_500,
     min: 0,
@@ -671,9 +620,7 @@ export const OPTIONS = [
   {
     name: "peer-tls-cert",
     section: "Cluster",
-    kind: "path",
-    placeholder: "file",
-    default: "",
+    ...FILE,
     meaning:
       "PEM or DER file with the certificate chain for mutual TLS between nodes. The certificate must name this node's host as written in --peers. The certificate's extended key usage must include serverAuth and clientAuth. If you replace the file, new connections use it without a restart.",
     zero: "empty: no TLS between nodes",
@@ -683,9 +630,7 @@ export const OPTIONS = [
   {
     name: "peer-tls-key",
     section: "Cluster",
-    kind: "path",
-    placeholder: "file",
-    default: "",
+    ...FILE,
     meaning: "PEM or DER file with the unencrypted private key of peer-tls-cert.",
     zero: "empty: no TLS between nodes",
     danger: "Anyone who can read the key file can impersonate this node.",
@@ -693,9 +638,7 @@ export const OPTIONS = [
   {
     name: "peer-tls-ca",
     section: "Cluster",
-    kind: "path",
-    placeholder: "file",
-    default: "",
+    ...FILE,
     meaning: "PEM or DER file with the CA certificates that verify peers.",
     zero: "empty: no TLS between nodes",
     danger: "Any certificate from these CAs is accepted as a node, so use a dedicated CA.",
@@ -703,24 +646,19 @@ export const OPTIONS = [
   {
     name: "request-timeout",
     section: "Cluster",
-    kind: "duration",
-    unit: "milliseconds",
-    placeholder: "time",
+    ...MILLISECONDS,
     default: 5_000,
     min: 100,
     max: 600_000,
     meaning:
       "How long a command waits for a leader's reply before it fails with CLUSTERDOWN, TRYAGAIN or UNKNOWN.",
-    zero: null,
     danger:
       "Keep this timeout above the failover time (about three times election-timeout) and below client timeouts.",
   },
   {
     name: "session-grace",
     section: "Cluster",
-    kind: "duration",
-    unit: "milliseconds",
-    placeholder: "time",
+    ...MILLISECONDS,
     default: 1_000,
     min: 0,
     max: 600_000,
@@ -733,74 +671,60 @@ export const OPTIONS = [
   {
     name: "session-timeout",
     section: "Cluster",
-    kind: "duration",
-    unit: "milliseconds",
-    placeholder: "time",
+    ...MILLISECONDS,
     default: 5_000,
     min: 500,
     max: 600_000,
     meaning:
       "How long a node may be unreachable before its clients lose their sessions, BIND locks and queue positions.",
-    zero: null,
     danger:
       "Use the same value on all nodes. Choose a timeout longer than a failover or process pause. A longer timeout delays the release of BIND locks after a node dies.",
   },
   {
     name: "heartbeat-interval",
     section: "Cluster",
-    kind: "duration",
-    unit: "milliseconds",
-    placeholder: "time",
+    ...MILLISECONDS,
     default: 100,
     min: 10,
     max: 10_000,
     meaning:
       "How often a leader sends heartbeats, which renew its lease. Choose an interval of a few network round trips.",
-    zero: null,
     danger:
       "The interval must be at most a third of leader-lease, so that the lease survives two lost heartbeats. Shorter intervals use more CPU, especially with many Paxos groups.",
   },
   {
     name: "election-timeout",
     section: "Cluster",
-    kind: "duration",
-    unit: "milliseconds",
-    placeholder: "time",
+    ...MILLISECONDS,
     default: 600,
     min: 50,
     max: 60_000,
     meaning:
       "How long a leader may be silent before another node starts an election. Each node adds a random delay of up to two thirds of this timeout, so that nodes rarely start elections at the same time.",
-    zero: null,
     danger:
       "This timeout must not be shorter than --leader-lease. Low values cause needless elections under load, and high values slow failover.",
   },
   {
     name: "leader-lease",
     section: "Cluster",
-    kind: "duration",
-    unit: "milliseconds",
-    placeholder: "time",
+    ...MILLISECONDS,
     default: 600,
     min: 30,
     max: 60_000,
     meaning:
       "After each heartbeat, followers promise not to elect another leader for this long. During the lease, the leader answers reads without contacting the followers. A restarted node waits one lease period before it votes in an election.",
-    zero: null,
     danger:
       "A longer lease slows failover. Nodes with different values reject each other, so stop all nodes before changing leader-lease.",
   },
   {
     name: "peer-queue-bytes",
     section: "Cluster",
-    kind: "size",
-    placeholder: "size",
+    ...SIZE,
     default: 64 * MB,
     min: MB,
     max: 4 * GB,
     meaning:
       "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. A message larger than this limit is still sent if the queue is empty.",
-    zero: null,
     danger: "A larger queue uses more memory when a peer stalls.",
   },
   {
@@ -818,9 +742,7 @@ export const OPTIONS = [
   {
     name: "requirepass-file",
     section: "Access",
-    kind: "path",
-    placeholder: "file",
-    default: "",
+    ...FILE,
     meaning:
       "File with the default user's password, read at startup. One trailing newline is ignored.",
     zero: "empty: no file",
@@ -829,22 +751,18 @@ export const OPTIONS = [
   {
     name: "rescue-default-user",
     section: "Access",
-    kind: "boolean",
-    placeholder: "yes|no",
+    ...YES_OR_NO,
     default: false,
     meaning:
       "On this node only, grants the default user all permissions and resets its password to requirepass. Use this option when nobody can log in.",
-    zero: null,
     danger: "Remove the option after repairing the ACL users.",
   },
   {
     name: "protected-mode",
     section: "Access",
-    kind: "boolean",
-    placeholder: "yes|no",
+    ...YES_OR_NO,
     default: true,
     meaning: "Rejects clients from other machines while no password is set.",
-    zero: null,
     danger: "Without protected mode or a password, anyone can acquire and release locks.",
   },
   {
@@ -870,38 +788,32 @@ export const OPTIONS = [
     max: 1_000_000,
     meaning:
       "Maximum number of Redis client connections. At the limit, a new connection replaces the oldest unauthenticated one, or is rejected if there is none.",
-    zero: null,
     danger: "The open file limit (ulimit -n) must be higher than maxclients.",
   },
   {
     name: "proto-max-bulk-len",
     section: "Limits",
-    kind: "size",
-    placeholder: "size",
+    ...SIZE,
     default: REQUEST_BULK_BYTES_MAX,
     min: MB,
     max: REQUEST_BULK_BYTES_MAX,
     meaning: "Command arguments longer than this size cause a protocol error.",
-    zero: null,
     danger: `Raising this option does not raise the ${VALUE_BYTES_MAX / MB}mb limit on stored values.`,
   },
   {
     name: "client-query-buffer-limit",
     section: "Limits",
-    kind: "size",
-    placeholder: "size",
+    ...SIZE,
     default: REQUEST_BYTES_MAX,
     min: MB,
     max: 256 * MB,
     meaning: "A client is disconnected if one request exceeds this size.",
-    zero: null,
     danger: `Use at least ${(2 * OPERATION_BYTES_MAX) / MB}mb, so that a client exceeding the fixed ${OPERATION_BYTES_MAX / MB}mb command limit receives an error instead of being disconnected.`,
   },
   {
     name: "output-buffer-limit",
     section: "Limits",
-    kind: "size",
-    placeholder: "size",
+    ...SIZE,
     default: 256 * MB,
     min: 0,
     max: 64 * GB,
@@ -913,8 +825,7 @@ export const OPTIONS = [
   {
     name: "output-buffer-soft-limit",
     section: "Limits",
-    kind: "size",
-    placeholder: "size",
+    ...SIZE,
     default: 64 * MB,
     min: 0,
     max: 64 * GB,
@@ -926,9 +837,7 @@ export const OPTIONS = [
   {
     name: "output-buffer-soft-time",
     section: "Limits",
-    kind: "duration",
-    unit: "seconds",
-    placeholder: "time",
+    ...SECONDS,
     default: 60,
     min: 0,
     max: SECONDS_MAX,
@@ -939,8 +848,7 @@ export const OPTIONS = [
   {
     name: "pubsub-output-buffer-limit",
     section: "Limits",
-    kind: "size",
-    placeholder: "size",
+    ...SIZE,
     default: 32 * MB,
     min: 0,
     max: 64 * GB,
@@ -951,8 +859,7 @@ export const OPTIONS = [
   {
     name: "pubsub-output-buffer-soft-limit",
     section: "Limits",
-    kind: "size",
-    placeholder: "size",
+    ...SIZE,
     default: 8 * MB,
     min: 0,
     max: 64 * GB,
@@ -964,9 +871,7 @@ export const OPTIONS = [
   {
     name: "pubsub-output-buffer-soft-time",
     section: "Limits",
-    kind: "duration",
-    unit: "seconds",
-    placeholder: "time",
+    ...SECONDS,
     default: 60,
     min: 0,
     max: SECONDS_MAX,
@@ -1003,9 +908,7 @@ export const OPTIONS = [
   {
     name: "log-lock-waits-longer-than",
     section: "Logs",
-    kind: "duration",
-    unit: "milliseconds",
-    placeholder: "time",
+    ...MILLISECONDS,
     default: 0,
     min: 0,
     max: SECONDS_MAX,
@@ -1017,9 +920,7 @@ export const OPTIONS = [
   {
     name: "log-lock-holds-longer-than",
     section: "Logs",
-    kind: "duration",
-    unit: "milliseconds",
-    placeholder: "time",
+    ...MILLISECONDS,
     default: 0,
     min: 0,
     max: SECONDS_MAX,
@@ -1036,7 +937,6 @@ export const OPTIONS = [
     default: "info",
     choices: LOG_LEVELS,
     meaning: "Lowest severity that is logged.",
-    zero: null,
     danger: "Levels above warn hide some failures. Trace and debug logging slow the node.",
   },
   {
@@ -1048,7 +948,6 @@ export const OPTIONS = [
     choices: LOG_FORMATS,
     meaning:
       "Log format. The value auto writes human-readable lines to a terminal, and JSON otherwise.",
-    zero: null,
     danger: "Log collectors need json.",
   },
   {
@@ -1065,20 +964,16 @@ export const OPTIONS = [
   {
     name: "trace-slow-commands",
     section: "Logs",
-    kind: "boolean",
-    placeholder: "yes|no",
+    ...YES_OR_NO,
     default: false,
     meaning:
       "Sends an OpenTelemetry span for each Redis command slower than slowlog-log-slower-than, up to 100 per second.",
-    zero: null,
     danger: "Tracing many commands slows the node.",
   },
   {
     name: "config",
     section: "Configuration file",
-    kind: "path",
-    placeholder: "file",
-    default: "",
+    ...FILE,
     notInFile: true,
     meaning:
       "Configuration file in redis.conf format: one name and value per line. Quote values that contain spaces. Lines starting with # are comments.",

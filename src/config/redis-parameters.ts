@@ -16,9 +16,9 @@ import { parseKeyEvents } from "../machine/keyspace/key-events.ts";
 
 /** Values that only a running node knows. */
 export interface RunningValues {
-  /** The port that is listened on, which `--port 0` leaves open. */
+  /** The actual listening port, which differs from the option with `--port 0`. */
   readonly port: number;
-  /** Bytes that keys and values may take, by the memory of the nodes. */
+  /** The limit on the size of all keys and values, derived from the nodes' memory. */
   readonly maxMemory: number;
 }
 
@@ -28,7 +28,7 @@ export interface ParameterSource extends RunningValues {
   readonly values: RuntimeValues;
 }
 
-/** The changes a new value makes, or the reason why it is refused, in Redis's words. */
+/** The settings that a new value changes, or Redis's error text if the value is rejected. */
 export type Change = Partial<RuntimeValues> | string;
 
 /** One parameter. Values are byte strings. */
@@ -40,6 +40,9 @@ export interface RedisParameter {
 }
 
 const IMMUTABLE = "can't set immutable config";
+
+const INTEGER = { parse: wholeNumber, invalid: "argument couldn't be parsed into an integer" };
+const SIZE = { parse: parseSize, invalid: "argument must be a memory value" };
 
 type NumberField = {
   [Field in keyof RuntimeValues]: RuntimeValues[Field] extends number ? Field : never;
@@ -53,8 +56,8 @@ export const REDIS_PARAMETERS: readonly RedisParameter[] = [
   number("tcp-keepalive", "tcpKeepaliveSeconds"),
   number("timeout", "idleTimeoutSeconds"),
   number("maxclients", "maxClients"),
-  size("proto-max-bulk-len", "bulkBytesMax"),
-  size("client-query-buffer-limit", "queryBufferBytesMax"),
+  number("proto-max-bulk-len", "bulkBytesMax", SIZE),
+  number("client-query-buffer-limit", "queryBufferBytesMax", SIZE),
   number("slowlog-log-slower-than", "slowlogMicroseconds"),
   number("slowlog-max-len", "slowlogEntriesMax"),
   {
@@ -101,7 +104,7 @@ export const REDIS_PARAMETERS: readonly RedisParameter[] = [
   {
     name: "maxmemory",
     print: ({ maxMemory }) => String(maxMemory),
-    // It follows from the memory of the nodes, to which 0 leaves it in Redis, too.
+    // Only 0 is accepted. As in Redis, it means that the available memory is the limit.
     change: (value) => (parseSize(value) === 0 ? {} : IMMUTABLE),
   },
   only("maxmemory-policy", "noeviction", "Paxlock never evicts a lock"),
@@ -131,12 +134,12 @@ export const REDIS_PARAMETERS: readonly RedisParameter[] = [
   immutable("logfile", () => ""),
 ];
 
-/** A parameter that is the same as long as the node runs. */
+/** A parameter that is fixed at startup. */
 function immutable(name: string, print: (source: ParameterSource) => string): RedisParameter {
   return { name, print, change: () => IMMUTABLE };
 }
 
-/** A parameter with one possible value; setting that one changes nothing and is fine. */
+/** A parameter with only one possible value. Setting that value succeeds and has no effect. */
 function only(name: string, value: string, reason: string): RedisParameter {
   return {
     name,
@@ -146,45 +149,24 @@ function only(name: string, value: string, reason: string): RedisParameter {
   };
 }
 
-function number(name: OptionName, field: NumberField): RedisParameter {
+/** A numeric parameter with the range of the option that has the same name. */
+function number(name: OptionName, field: NumberField, syntax = INTEGER): RedisParameter {
   return {
     name,
     print: ({ values }) => String(values[field]),
     change: (text) => {
-      const value = wholeNumber(text);
-      if (value === null) return "argument couldn't be parsed into an integer";
-      return bounded({ name, field, value });
+      const value = syntax.parse(text);
+      if (value === null) return syntax.invalid;
+      if (withinBounds(name, value) !== null) return { [field]: value };
+      const { min, max } = boundsOf(name);
+      return `argument must be between ${min} and ${max} inclusive`;
     },
   };
-}
-
-function size(name: OptionName, field: NumberField): RedisParameter {
-  return {
-    name,
-    print: ({ values }) => String(values[field]),
-    change: (text) => {
-      const value = parseSize(text);
-      return value === null ? "argument must be a memory value" : bounded({ name, field, value });
-    },
-  };
-}
-
-/** The bounds are those of the option with the same name. */
-function bounded(change: {
-  readonly name: OptionName;
-  readonly field: NumberField;
-  readonly value: number;
-}): Change {
-  const option = findOption(change.name);
-  assert(option !== undefined && "min" in option, "the option has bounds");
-  return change.value >= option.min && change.value <= option.max
-    ? { [change.field]: change.value }
-    : `argument must be between ${option.min} and ${option.max} inclusive`;
 }
 
 /**
- * `normal <hard> <soft> <seconds>` or `pubsub …`, also several times, of which the last of a class
- * counts. Redis's class `replica` is for connections that Paxlock has none of.
+ * Parses one or more `<class> <hard> <soft> <seconds>` groups; the last group for a class wins. The class is `normal`
+ * or `pubsub`. Redis's `replica` class is rejected, because Paxlock has no such connections.
  */
 function changeOutputLimits(value: string): Change {
   const words = splitWords(value) ?? [];
@@ -222,12 +204,17 @@ function changeOutputLimits(value: string): Change {
 }
 
 function withinBounds(name: OptionName, value: number | null): number | null {
-  const option = findOption(name);
-  assert(option !== undefined && "min" in option, "the option has bounds");
-  return value !== null && value >= option.min && value <= option.max ? value : null;
+  const { min, max } = boundsOf(name);
+  return value !== null && value >= min && value <= max ? value : null;
 }
 
-/** Redis's levels and ours, from most to least talkative. */
+function boundsOf(name: OptionName): { readonly min: number; readonly max: number } {
+  const option = findOption(name);
+  assert(option !== undefined && "min" in option, "the option has bounds");
+  return option;
+}
+
+/** Maps Redis's log levels to ours, from most to least verbose. */
 const LEVELS: ReadonlyMap<string, LogLevel> = new Map([
   ["debug", "trace"],
   ["verbose", "debug"],

@@ -105,29 +105,10 @@ export function describeBounds(option: Option): string {
   }
 }
 
-/** How the value is written, with an example where there are several ways; null when obvious. */
+/** Returns the unit of a value without a suffix, or null if the option has no unit. */
 export function describeUnit(option: Option): string | null {
-  switch (option.kind) {
-    case "size":
-      return "bytes";
-    case "duration":
-      return option.unit;
-    case "integer":
-    case "boolean":
-    case "choice":
-    case "addresses":
-    case "peers":
-    case "listen-address":
-    case "text":
-    case "syntax":
-    case "key-events":
-    case "url":
-    case "secret":
-    case "path":
-      return null;
-    default:
-      return unreachable(option);
-  }
+  if (option.kind === "duration") return option.unit;
+  return option.kind === "size" ? "bytes" : null;
 }
 
 /** The default as a person would write it; null when it is empty. */

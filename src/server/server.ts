@@ -271,10 +271,6 @@ export class Server {
     this.#pacer = new TenantPacer(this.#clock, this.#scheduler, rateOf);
   }
 
-  get connectionCount(): number {
-    return this.#connections.size;
-  }
-
   connections(): Iterable<Connection> {
     return this.#connections.values();
   }

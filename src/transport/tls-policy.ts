@@ -1,21 +1,7 @@
 /** Translates the Redis options for TLS versions, ciphers and sessions into options of Node's TLS. */
 import { constants } from "node:crypto";
 import { DEFAULT_CIPHERS, type SecureContextOptions } from "node:tls";
-
-/** Applies to every TLS connection of a node: clients, HTTPS and peers. */
-export interface TlsPolicy {
-  /** `TLSv1.2`, `TLSv1.3` or both, with a space between them. Empty: both. */
-  readonly protocols: string;
-  /** OpenSSL cipher list for TLS 1.2. Empty: Node's default. */
-  readonly ciphers: string;
-  /** Cipher suites for TLS 1.3, with colons between them. Empty: Node's default. */
-  readonly ciphersuites: string;
-  readonly preferServerCiphers: boolean;
-  /** 0: sessions are not resumed. */
-  readonly sessionTimeoutSeconds: number;
-  /** Absolute path. Empty: OpenSSL chooses the parameters. */
-  readonly dhParamsFile: string;
-}
+import type { TlsPolicy } from "../base/tls-settings.ts";
 
 export const DEFAULT_TLS_POLICY: TlsPolicy = {
   protocols: "",

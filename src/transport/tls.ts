@@ -1,6 +1,7 @@
 /** The TLS identity of a node for peers and for clients: loaded at startup, and reloaded when its files change. */
 import { statSync } from "node:fs";
 import { createSecureContext, type Server as TlsServer, type TLSSocket } from "node:tls";
+import type { TlsFiles, TlsPolicy } from "../base/tls-settings.ts";
 import { callerCertificateError, NO_CERTIFICATE } from "./caller-certificate.ts";
 import type { OptionFile, Usage } from "./tls-files.ts";
 import {
@@ -10,16 +11,8 @@ import {
   readKeyPair,
   TlsFileError,
 } from "./tls-files.ts";
-import type { PolicyOptions, TlsPolicy } from "./tls-policy.ts";
+import type { PolicyOptions } from "./tls-policy.ts";
 import { DEFAULT_TLS_POLICY, policyOptions } from "./tls-policy.ts";
-
-/** Paths of certificate and key files. */
-export interface TlsFiles {
-  readonly cert: string;
-  readonly key: string;
-  /** Empty: the authorities that Node knows. */
-  readonly ca: string;
-}
 
 /** The options that name the files, for messages. */
 const PEER_OPTIONS: TlsFiles = { cert: "peer-tls-cert", key: "peer-tls-key", ca: "peer-tls-ca" };

@@ -38,7 +38,7 @@ suite("config/options", (test) => {
   test("zero is explained wherever it is a number within bounds, and nowhere else", () => {
     for (const option of options) {
       if (!("min" in option)) continue;
-      assert.is(option.zero !== null, option.min <= 0, option.name);
+      assert.is(option.zero !== undefined, option.min <= 0, option.name);
     }
   });
 

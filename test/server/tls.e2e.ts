@@ -14,7 +14,7 @@ import { freePort } from "../support/ports.ts";
 import { contents, RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import type { TlsFiles } from "../../src/transport/tls.ts";
+import type { TlsFiles } from "../../src/base/tls-settings.ts";
 import { Authority } from "../transport/certificates.ts";
 
 const HOST = "127.0.0.1";

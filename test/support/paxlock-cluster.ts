@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { viewCluster, type ClusterView } from "../../src/commands/cluster-view.ts";
 import { readStatus, type NodeStatus } from "../../src/commands/paxos-status.ts";
-import type { TlsFiles } from "../../src/transport/tls.ts";
+import type { TlsFiles } from "../../src/base/tls-settings.ts";
 import type { FlakyNetwork } from "./flaky-proxy.ts";
 import { Paxlock } from "./paxlock-process.ts";
 import { freePort } from "./ports.ts";

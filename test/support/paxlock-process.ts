@@ -6,7 +6,7 @@
  */
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import type { TlsFiles } from "../../src/transport/tls.ts";
+import type { TlsFiles } from "../../src/base/tls-settings.ts";
 import { ManagedProcess, type Exit } from "./managed-process.ts";
 import { freePort } from "./ports.ts";
 import { RespClient } from "./resp-client.ts";

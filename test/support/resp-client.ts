@@ -9,7 +9,7 @@ import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import RedisParser from "redis-parser";
-import type { TlsFiles } from "../../src/transport/tls.ts";
+import type { TlsFiles } from "../../src/base/tls-settings.ts";
 import { Resp3Reader, RespError, type RespValue } from "./resp3-reader.ts";
 
 export interface ConnectOptions {

@@ -225,7 +225,7 @@ function optionRow(option: Option): string[] {
     option.meaning,
     option.danger,
     allowedValues(option),
-    option.zero === null ? null : `${specialValue(option.zero)}.`,
+    option.zero === undefined ? null : `${specialValue(option.zero)}.`,
     minusOne === undefined ? null : `-1: ${minusOne}.`,
   ];
   const unit = option.kind === "duration" ? ` (${option.unit})` : "";

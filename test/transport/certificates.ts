@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import type { TlsFiles } from "../../src/transport/tls.ts";
+import type { TlsFiles } from "../../src/base/tls-settings.ts";
 
 const run = promisify(execFile);
 

@@ -3,7 +3,8 @@ import { once } from "node:events";
 import type { AddressInfo } from "node:net";
 import { connect, createServer, type ConnectionOptions } from "node:tls";
 import * as assert from "uvu/assert";
-import type { ClientTls, TlsFiles } from "../../src/transport/tls.ts";
+import type { TlsFiles } from "../../src/base/tls-settings.ts";
+import type { ClientTls } from "../../src/transport/tls.ts";
 import {
   listenerOptions,
   loadClientTls,

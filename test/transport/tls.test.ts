@@ -2,7 +2,7 @@
 import { copyFile, readFile, utimes, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
-import type { TlsFiles } from "../../src/transport/tls.ts";
+import type { TlsFiles } from "../../src/base/tls-settings.ts";
 import { loadPeerTls, TlsIdentity } from "../../src/transport/tls.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
