@@ -25,7 +25,7 @@ export interface Wait extends BlockedRequest, HeapItem {
 
 /** The functions that release what a poll holds. */
 interface PollResources {
-  readonly unsubscribe: () => void;
+  readonly unsubscribe: (() => void) | null;
   cancelTimer: (() => void) | null;
 }
 
@@ -74,7 +74,7 @@ export class BlockedTable<W extends Wait = Wait> {
   }
 
   /** `unsubscribe` is called when the poll is removed. */
-  addPoll(poll: BlockedRequest, unsubscribe: () => void): void {
+  addPoll(poll: BlockedRequest, unsubscribe: (() => void) | null): void {
     this.#polls.set(poll, { unsubscribe, cancelTimer: null });
   }
 
@@ -90,7 +90,7 @@ export class BlockedTable<W extends Wait = Wait> {
   /** Removes a poll and replies to its client. Does nothing the second time. */
   endPoll(poll: BlockedRequest, reply: Reply): void {
     this.setDeadline(poll, null);
-    this.#polls.get(poll)?.unsubscribe();
+    this.#polls.get(poll)?.unsubscribe?.();
     this.#polls.delete(poll);
     poll.replyToClient(reply);
   }

@@ -16,7 +16,7 @@ import type { GroupId } from "../base/ids.ts";
 import { LOCK_REQUESTS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
-import type { SessionView } from "../machine/locks/lock-event.ts";
+import type { Group } from "../group/group.ts";
 import { attachmentOf, clearLossOperation } from "../machine/locks/lost-sessions.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink } from "../group/request.ts";
@@ -133,15 +133,18 @@ export class LockSessions {
     }
   }
 
-  /** A slot move can bring a session into a group that has missed its end, or that the session has not recorded. */
-  findMoved(group: GroupId, views: Iterable<SessionView>): void {
+  /** Finds this node's sessions that slot moves have brought into the group, and makes sure that the group learns of their end. */
+  findMoved(group: Group): void {
+    if (group.summary.ownership.version === 0) return;
     const { self, boot } = this.#context;
-    for (const { session: id, node, boot: itsBoot, endsMs } of views) {
-      if (node !== self || itsBoot !== boot || endsMs !== 0) continue;
-      const [open] = this.#open.get(id) ?? [];
-      if (open !== undefined) open.touched.add(group);
-      else this.#endIn(group, id, { name: `moved ${group} ${id}` });
-    }
+    group.query("sessions", [], (views = []) => {
+      for (const view of views) {
+        if (view.node !== self || view.boot !== boot || view.endsMs !== 0) continue;
+        const [open] = this.#open.get(view.session) ?? [];
+        if (open !== undefined) open.touched.add(group.id);
+        else this.#endIn(group.id, view.session, { name: `moved ${group.id} ${view.session}` });
+      }
+    });
   }
 
   /** Returns an error if this node cannot guarantee to clean up after another session or request, and otherwise null. */

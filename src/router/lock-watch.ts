@@ -17,6 +17,7 @@ import * as errors from "../group/error-replies.ts";
 import { BlockedRequest } from "./blocked-request.ts";
 import type { BlockedTable } from "./blocked-table.ts";
 import type { RoutedSink } from "./lane.ts";
+import type { LockChanges } from "./lock-changes.ts";
 import type { LockContext } from "./lock-context.ts";
 import { NO_GROUP } from "./routes.ts";
 import { NOTHING, slotOf } from "./staleness-guard.ts";
@@ -40,8 +41,7 @@ type State =
 interface WatchHost {
   readonly context: LockContext;
   readonly blocked: BlockedTable;
-  watch(group: GroupId, lock: WatchPlan["operation"], listener: () => void): () => void;
-  mayHaveChanged(group: GroupId, lock: WatchPlan["operation"], version: number): boolean;
+  changesOf(group: GroupId): LockChanges;
 }
 
 export class LockWatch extends BlockedRequest {
@@ -63,9 +63,11 @@ export class LockWatch extends BlockedRequest {
       // A change that this node applies late may already be included in the client's version.
       if (this.#appliedVersion > version || this.#currentGroup !== group) this.#changed();
     };
-    const isMoving = group === NO_GROUP;
-    host.blocked.addPoll(this, isMoving ? () => undefined : host.watch(group, operation, onChange));
-    if (isMoving || version === 0 || host.mayHaveChanged(group, operation, version)) {
+    // A key that is in transit between groups cannot be watched.
+    const changes = group === NO_GROUP ? null : host.changesOf(group);
+    host.blocked.addPoll(this, changes?.watch(operation, onChange) ?? null);
+    const { db, key } = operation;
+    if (changes === null || version === 0 || changes.mayHaveChanged(db, key, version)) {
       this.#changed();
       return;
     }

@@ -37,7 +37,6 @@ interface TicketHost {
   readonly context: LockContext;
   readonly blocked: BlockedTable;
   readonly requests: LockRequestTracker;
-  watchTicket(name: { group: GroupId; ticket: number }, listener: () => void): () => void;
 }
 
 export class TicketWait extends BlockedRequest {
@@ -56,7 +55,9 @@ export class TicketWait extends BlockedRequest {
     this.#session = session;
     this.#name = { group: plan.group, ticket: plan.operation.ticket };
     // Subscribe first, so that no event is missed while the first claim is in flight.
-    const unsubscribe = host.watchTicket(this.#name, () => this.#wake("claim-again"));
+    const about = { ticket: ticketId(plan.group, plan.operation.ticket) };
+    const filter = { kinds: ["wait-ended", "gap"], about, stage: "answer" } as const;
+    const unsubscribe = host.context.events.subscribe(filter, () => this.#wake("claim-again"));
     host.blocked.addPoll(this, unsubscribe);
     host.blocked.setDeadline(this, plan.waitMs);
     this.recheck(plan.check);

@@ -3,8 +3,10 @@ import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import type { BlockedRequest } from "../../src/router/blocked-request.ts";
 import { LockWatch } from "../../src/router/lock-watch.ts";
 import { TicketWait } from "../../src/router/ticket-wait.ts";
+import { UNBLOCKED } from "../../src/server/error-replies.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
 import { acquire, holderOf, LockClient, release } from "../replica/lock-world.ts";
@@ -184,6 +186,37 @@ suite("server/lock-polls", (test) => {
     assert.is(field(world.answered(claim), "state"), "claimed");
   });
 
+  test("a poll leaves the table of blocked requests however it ends", () => {
+    const ends: Record<string, (poll: BlockedRequest) => void> = {
+      deadline: () => undefined,
+      unblocked: (poll) => poll.interrupt(null),
+      "unblocked with an error": (poll) => poll.interrupt(UNBLOCKED),
+      disconnected: (poll) => poll.gone(),
+      stopped: (poll) => poll.stop(),
+    };
+    const { world, node, client, ticket } = staged();
+    const { locks } = node.replica;
+    for (const [name, end] of Object.entries(ends)) {
+      const version = versionOf(world, node);
+      const plan = { kind: "lock-watch", operation: STATE, version, waitMs: 300 } as const;
+      const watched = new Answer();
+      const watch = new LockWatch(locks, plan, watched);
+      const poll = new Poll(client, ticket, 300);
+      world.pass(100);
+      assert.is(locks.statistics.watchers, 2, name);
+
+      end(watch);
+      end(poll.wait);
+      world.pass(100);
+      assert.is(locks.statistics.watchers, name === "deadline" ? 2 : 0, name);
+      world.pass(300);
+
+      assert.is(locks.statistics.watchers, 0, name);
+      assert.is(locks.changesOf(0).watcherCount, 0, name);
+      assert.equal([watched.replies.length, poll.replies.length], [1, 1], name);
+    }
+  });
+
   test("a watch whose time is over hears of what is on its way to its node", () => {
     const { world, node, ticket } = staged();
     const leader = world.leader(0);
@@ -195,7 +228,7 @@ suite("server/lock-polls", (test) => {
     // Acknowledged by the others, and here with the next word of the leader.
     assert.is(world.answered(leader.write(0, release("0j", "holder")), 4), 1);
     assert.equal(answer.replies, []);
-    assert.ok(node.replica.locks.appliedVersion(0) < leader.replica.locks.appliedVersion(0));
+    assert.ok(node.group(0).summary.lockVersion < leader.group(0).summary.lockVersion);
 
     const reply = world.answered(answer);
 

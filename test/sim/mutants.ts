@@ -557,9 +557,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "who has its turn is not told",
-    file: "router/lock-service.ts",
-    find: "else outbound.add(node, message);",
-    replace: "else if (node === 0) outbound.add(node, message);",
+    file: "router/wait-notifier.ts",
+    find: "else context.outbound.add(event.node, message);",
+    replace: "",
     scenario: { file: "replica/lock-waits.test.ts", title: "without a heartbeat in between" },
   },
   {
@@ -676,8 +676,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "the end of a session is lost while its locks move",
     file: "router/lock-service.ts",
-    find: "if (machine.ownership.hasMoved) this.sessions.findMoved(id, machine.sessionViews());",
-    replace: "if (id < 0) this.sessions.findMoved(id, machine.sessionViews());",
+    find: "this.sessions.findMoved(group);",
+    replace: "",
     flags: [...MOVES, "--faults=none", "--lock-clients=6"],
     known: "mutant-10",
   },

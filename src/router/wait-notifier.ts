@@ -1,0 +1,51 @@
+/**
+ * Reports the end of each wait to the node of its client. The leader sends the notification when it applies the deciding
+ * entry, so the client does not have to wait until its own node has applied that entry.
+ */
+import { FEATURES } from "../machine/feature-level.ts";
+import type { GroupId, Millis } from "../base/ids.ts";
+import type { WaitEndedEvent } from "../machine/events.ts";
+import type { WaitAnswerMessage } from "../wire/peer-messages.ts";
+import { grantAfter } from "./lock-replies.ts";
+import type { LockRequestTracker } from "./lock-request-tracker.ts";
+import type { NodeContext } from "./node-context.ts";
+
+/** `requests` receives the notifications for this node's own clients. */
+export function notifyEndedWaits(context: NodeContext, requests: LockRequestTracker): void {
+  context.events.subscribe({ kinds: ["wait-ended", "gap"], stage: "answer" }, (events) => {
+    const { id, summary, hosted } = context.group(events[0].group);
+    const ageMs = hosted?.ageMs ?? null;
+    for (const event of events) {
+      if (event.kind === "gap") requests.skippedLog(id);
+      // A ticket has no client node: every `TicketWait` subscribes for itself.
+      else if (event.ticket !== 0) continue;
+      else if (summary.level < FEATURES.leaderAnswers) requests.foundInLog(id, event);
+      else if (hosted?.isLeader === true) {
+        const message = notificationOf(id, event, ageMs);
+        if (event.node === context.self) requests.told(context.self, message);
+        else context.outbound.add(event.node, message);
+      }
+    }
+  });
+}
+
+/** `ageMs` is the age of the deciding entry, by which a lease is shortened. It is null if another node may lead by now. */
+function notificationOf(
+  group: GroupId,
+  end: WaitEndedEvent,
+  ageMs: Millis | null,
+): WaitAnswerMessage {
+  const { boot, request, elsewhere, endsMs } = end;
+  const current = ageMs === null ? null : grantAfter(end.reply, ageMs);
+  const reply = current ?? end.reply;
+  return {
+    kind: "wait-answer",
+    group,
+    boot,
+    request,
+    reply,
+    elsewhere,
+    endsMs,
+    isCurrent: current !== null,
+  };
+}
