@@ -6,9 +6,29 @@
  * each group has a fixed share of the limit, and group 0's log entries record that share. After a move the shares vary,
  * so the cluster map records the limit itself.
  */
+import type { GroupId } from "../base/ids.ts";
 import { NODE_STATE_BYTES_MAX } from "../base/limits.ts";
 import { FEATURES } from "../machine/feature-level.ts";
+import { groupStateBytesMax, movedGroupBytesMax } from "../machine/state-bytes.ts";
 import type { NodeContext } from "../router/node-context.ts";
+
+/** Returns a group's share of the memory limit, which its leader puts in the next entry. */
+export function groupBytesMax(context: NodeContext, group: GroupId): number {
+  const { routes, groups, reports, self } = context;
+  const { summary } = context.group(group);
+  const known = routes.hasMoved ? clusterBytesMax(context) : null;
+  const bytesMax = known ?? context.stateBytesMax;
+  const share = routes.hasMoved
+    ? movedGroupBytesMax(summary.stateBytes, {
+        bytes: groups.reduce((bytes, each) => bytes + each.summary.stateBytes, 0),
+        bytesMax,
+        groups: routes.map.openGroups,
+      })
+    : groupStateBytesMax(routes.foundingGroups, bytesMax);
+  if (known !== null || reports.hasHeardOf(summary.members, self)) return share;
+  // A member that is down cannot report its limit, so the share must not exceed the one in the last entry.
+  return Math.min(share, summary.entryBytesMax);
+}
 
 /** Returns the memory limit in bytes, or null if a member is down and an older release did not record the limit. */
 export function clusterBytesMax(context: NodeContext): number | null {

@@ -16,7 +16,7 @@ export function raiseRedlockLevel(context: NodeContext): void {
   const behind = context.groups.filter(({ summary }) => summary.level < FEATURES.voteFence);
   if (behind.length === 0 || context.isStopping) return;
   for (const { id } of behind) context.write(id, NOTHING, { resolve: () => undefined });
-  context.options.scheduler.after(RETRY_MS, () => {
+  context.scheduler.after(RETRY_MS, () => {
     raiseRedlockLevel(context);
   });
 }

@@ -1,2 +1,415 @@
-/** The groups, the router and the cluster tasks of one node. */
-export { Replica as NodeCore } from "../replica/replica.ts";
+/**
+ * Connects the replica, the router and the cluster tasks of one node, and fixes the order in which they start, tick
+ * and stop. The RESP server, the HTTP server and the simulator all use a node through this class.
+ *
+ *     clients ─▶ Router ─▶ GroupClient ─┬─▶ Replica          if this node is the leader
+ *                                       └─▶ the leader's node
+ *     peers ───▶ inbox ──▶ Replica, GroupClient, Admin, ...
+ */
+import { assert, present } from "../base/assert.ts";
+import type { GroupId, Millis, NodeId } from "../base/ids.ts";
+import {
+  BYTES_IN_FLIGHT_MAX,
+  FORWARDED_BYTES_MAX,
+  FORWARDED_NODE_OPERATIONS_MAX,
+  NODE_STATE_BYTES_MAX,
+  OPERATIONS_IN_FLIGHT_MAX,
+} from "../base/limits.ts";
+import type { Clock, Scheduler } from "../base/ports.ts";
+import type { Reply } from "../base/reply.ts";
+import { startTicker } from "../base/ticker.ts";
+import { Admin } from "../cluster/admin.ts";
+import { LeadershipPolicy } from "../cluster/leadership-policy.ts";
+import { advanceMemberships } from "../cluster/membership-policy.ts";
+import { groupBytesMax } from "../cluster/memory-limit.ts";
+import { Mover } from "../cluster/mover.ts";
+import { RedlockWatch } from "../cluster/redlock-watch.ts";
+import { nodeStatus } from "../cluster/status.ts";
+import type { NodeStatus } from "../commands/paxos-status.ts";
+import type { Catalog } from "../group/catalog.ts";
+import type { MembershipState } from "../group/context.ts";
+import type { HostedGroup } from "../group/hosted-group.ts";
+import { InFlightLimit } from "../group/in-flight-limit.ts";
+import type { NodeEvent } from "../group/node-event.ts";
+import { Outbound } from "../group/outbound.ts";
+import { PeerReports, reportMessage } from "../group/peer-reports.ts";
+import type { ReplicaPort } from "../group/ports.ts";
+import type { ReplySink } from "../group/request.ts";
+import { Subscriptions } from "../group/subscriptions.ts";
+import type { Timings } from "../group/timings.ts";
+import { DEFAULT_TIMINGS } from "../group/timings.ts";
+import type { Operation } from "../machine/operation.ts";
+import type { Member } from "../paxos/members.ts";
+import type { Ended, RecoveredGroup, ReplicaHooks } from "../replica/options.ts";
+import { Replica } from "../replica/replica.ts";
+import { Broadcast } from "../router/broadcast.ts";
+import { Departures } from "../router/departures.ts";
+import { EveryGroup } from "../router/every-group.ts";
+import { ForwardQueue } from "../router/forwarding.ts";
+import type { RemoteGroup } from "../router/group-client.ts";
+import { GroupClient } from "../router/group-client.ts";
+import type { LockContext } from "../router/lock-context.ts";
+import { LockService } from "../router/lock-service.ts";
+import { Router } from "../router/router.ts";
+import { Routes } from "../router/routes.ts";
+import { Scripts } from "../router/scripts.ts";
+import { SubscriptionQueries } from "../router/subscription-queries.ts";
+import type { PeerMessage } from "../wire/peer-messages.ts";
+import { GroupFounder } from "./group-founder.ts";
+import { receiveBody } from "./inbox.ts";
+import type { CoreOptions } from "./options.ts";
+
+/** A healthy node reports to its peers on every fifth run of the policies, which is about once per second. */
+const POLICY_RUNS_PER_REPORT = 5;
+
+const HOUSEKEEPING_MS = 1_000;
+
+export class NodeCore implements LockContext {
+  readonly options: CoreOptions;
+  readonly self: NodeId;
+  readonly boot: number;
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  readonly timings: Timings;
+  readonly requestTicks: number;
+  readonly traces: boolean;
+  readonly onEvent: (event: NodeEvent) => void;
+  readonly events = new Subscriptions();
+  readonly reports = new PeerReports();
+  readonly outbound: Outbound;
+  readonly load = new InFlightLimit({
+    operations: OPERATIONS_IN_FLIGHT_MAX,
+    bytes: BYTES_IN_FLIGHT_MAX,
+  });
+  tick = 0;
+  isStopping = false;
+  /** For startup and tests. All other code uses {@link groups} and {@link hosted}. */
+  readonly replica: Replica;
+  readonly #groups: GroupClient[] = [];
+  readonly groups: readonly GroupClient[] = this.#groups;
+  readonly hosted: readonly HostedGroup[];
+  readonly catalog: Catalog;
+  readonly routes: Routes;
+  readonly routing: LockContext["routing"] & { readonly routes: Routes };
+  readonly locks: LockService;
+  readonly scripts: Scripts;
+  readonly admin: Admin;
+  readonly broadcast: Broadcast;
+  readonly subscriptions: SubscriptionQueries;
+  /** The groups without a local replica. The replica drives the forward queues of the others. */
+  readonly #remote: GroupClient[] = [];
+  readonly #forwardLoad = new InFlightLimit({
+    operations: FORWARDED_NODE_OPERATIONS_MAX,
+    bytes: FORWARDED_BYTES_MAX,
+  });
+  readonly #leadership: LeadershipPolicy;
+  readonly #mover: Mover;
+  readonly #founder: GroupFounder;
+  readonly #startedAtMs: number;
+  #stopTicks: (() => void) | null = null;
+  #stopHousekeeping: (() => void) | null = null;
+  /** The tick at which the shutdown began. Null before that, and once the leaderships have been transferred. */
+  #handoverSinceTick: number | null = null;
+
+  constructor(options: CoreOptions) {
+    this.options = options;
+    this.self = options.self;
+    this.boot = options.boot;
+    this.clock = options.clock;
+    this.scheduler = options.scheduler;
+    this.timings = { ...DEFAULT_TIMINGS, ...options.timings };
+    this.requestTicks = Math.max(1, Math.ceil(this.timings.requestTimeoutMs / this.timings.tickMs));
+    this.traces = options.traces ?? false;
+    this.onEvent = options.onEvent ?? (() => undefined);
+    this.outbound = new Outbound(options.transport, (to, messages) => this.#dropped(to, messages));
+    this.replica = new Replica(this, options, this.#replicaHooks());
+    this.hosted = this.replica.groups;
+    this.catalog = this.replica.catalog;
+    this.routes = new Routes(this.#groups, this.catalog);
+    this.scripts = new Scripts(this);
+    this.#leadership = new LeadershipPolicy(this);
+    this.admin = new Admin(this, this.#leadership);
+    this.broadcast = new Broadcast(this, options.onPublished ?? (() => undefined));
+    this.subscriptions = new SubscriptionQueries(
+      this,
+      options.onSubscriptionsAsked ?? (() => null),
+    );
+    const departures = new Departures(this);
+    const everyGroup = new EveryGroup(this);
+    const router = new Router(this, everyGroup, departures);
+    this.routing = { routes: this.routes, router, everyGroup };
+    this.#mover = new Mover(this, departures);
+    this.#founder = new GroupFounder(this, this.replica, (id, members) => {
+      this.addGroup(options.newGroup(id, members));
+      this.replica.startGroup(id);
+    });
+    this.locks = new LockService(this);
+    this.#followDocuments();
+    this.#startedAtMs = this.clock.monotonicMs();
+  }
+
+  // ── groups ────────────────────────────────────────────────────────────────────────────────────
+
+  /** Adds a group that this node hosts. Groups must be added in the order of their ids, starting with group 0. */
+  addGroup(recovered: RecoveredGroup): void {
+    const forwards = new ForwardQueue(recovered.id, this, this.#forwardLoad);
+    this.#addClient(this.replica.addGroup(recovered, forwards), forwards);
+  }
+
+  /** Adds a group that runs only on other nodes. Call {@link wake} whenever its summary has changed. */
+  addRemoteGroup(group: RemoteGroup): void {
+    this.#remote.push(this.#addClient(group, new ForwardQueue(group.id, this, this.#forwardLoad)));
+  }
+
+  #addClient(source: ReplicaPort | RemoteGroup, forwards: ForwardQueue): GroupClient {
+    assert(source.id === this.#groups.length, "groups are added in order of their ids");
+    const client = new GroupClient(this, source, { forwards, scripts: this.scripts });
+    this.#groups.push(client);
+    this.routes.refresh();
+    return client;
+  }
+
+  group(id: GroupId): GroupClient {
+    return present(this.#groups[id], "the routing names an existing group");
+  }
+
+  write(group: GroupId, operation: Operation, sink: ReplySink): void {
+    this.group(group).write(operation, sink);
+  }
+
+  read(group: GroupId, operation: Operation, sink: ReplySink): void {
+    this.group(group).read(operation, sink);
+  }
+
+  readBehindWrites(group: GroupId, operation: Operation, sink: ReplySink): void {
+    this.group(group).readBehindWrites(operation, sink);
+  }
+
+  tryRead(group: GroupId, operation: Operation): Reply | undefined {
+    return this.group(group).tryRead(operation);
+  }
+
+  /** Returns the error with which any group would reject a write, or null. Check it before writing to all groups. */
+  refusalOfAll(): Reply {
+    return this.#groups.find(({ writeError }) => writeError !== null)?.writeError ?? null;
+  }
+
+  scriptBody(sha: string): string | null {
+    return this.scripts.body(sha);
+  }
+
+  wake(group?: GroupId): void {
+    this.replica.wake(group);
+  }
+
+  // ── state of the node ─────────────────────────────────────────────────────────────────────────
+
+  get members(): readonly Member[] {
+    return this.replica.groups[0]?.members ?? [];
+  }
+
+  get membership(): MembershipState {
+    if (this.members.some(({ id }) => id === this.self)) return "member";
+    return this.replica.group(0).paxos.hearsLeader ? "joining" : "stranger";
+  }
+
+  /** True if this node is the only one in its cluster. */
+  get alone(): boolean {
+    return this.#groups.every(({ hosted }) => hosted?.alone === true);
+  }
+
+  /** The size of all keys and values in all groups, which {@link stateBytesMax} limits. */
+  get stateBytes(): number {
+    return this.#groups.reduce((bytes, { summary }) => bytes + summary.stateBytes, 0);
+  }
+
+  get stateBytesMax(): number {
+    const { stateBytesMax: own = NODE_STATE_BYTES_MAX } = this.options;
+    return Math.min(own, this.reports.stateBytesMax(this.members));
+  }
+
+  get diskFailure(): string {
+    return this.replica.disk.complaint;
+  }
+
+  get lastCheckpointWallMs(): number {
+    return this.replica.lastCheckpointWallMs;
+  }
+
+  status(): NodeStatus {
+    return nodeStatus(this, this.#startedAtMs);
+  }
+
+  // ── start and stop ────────────────────────────────────────────────────────────────────────────
+
+  /** Starts the groups and the timers. `Replica.start` describes when `ready` is called. */
+  start(ready: Ended): void {
+    this.replica.start((failure) => {
+      if (failure !== null) this.#stopTimers();
+      ready(failure);
+    });
+    this.#stopTicks = startTicker(this.scheduler, this.timings.tickMs, () => this.#onTick());
+    this.#stopHousekeeping = startTicker(this.scheduler, HOUSEKEEPING_MS, () => {
+      this.replica.housekeep();
+    });
+  }
+
+  /**
+   * Rejects new writes, transfers the leaderships, finishes the requests in flight and checkpoints every group. Then
+   * calls `done`, with an error if the disk has failed.
+   */
+  stop(done: Ended): void {
+    this.isStopping = true;
+    this.#handoverSinceTick = this.tick;
+    this.routing.router.stop();
+    this.#stopHousekeeping?.();
+    this.replica.stop((failure) => {
+      this.#stopTimers();
+      done(failure);
+    });
+    this.#handOverBeforeStop();
+    this.wake();
+    this.replica.abortStopIfDiskFailed();
+  }
+
+  #handOverBeforeStop(): void {
+    if (this.#handoverSinceTick === null) return;
+    const stillLeads = this.#leadership.giveUpAll();
+    const waitedMs = (this.tick - this.#handoverSinceTick) * this.timings.tickMs;
+    if (stillLeads && waitedMs < this.timings.stopHandoverMs) return;
+    this.#handoverSinceTick = null;
+    this.replica.drain();
+  }
+
+  #stopTimers(): void {
+    this.#stopTicks?.();
+    this.#stopHousekeeping?.();
+  }
+
+  // ── peers ─────────────────────────────────────────────────────────────────────────────────────
+
+  received(from: NodeId, body: Uint8Array): void {
+    if (!this.replica.isDrained) receiveBody(this, from, body);
+  }
+
+  connected(peer: NodeId): void {
+    this.#leadership.connected(peer);
+    this.#report();
+    for (const { id, forwards } of this.#groups) {
+      if (forwards.leader !== peer) continue;
+      forwards.resendAll();
+      this.locks.askAgain();
+      this.wake(id);
+    }
+    this.wake();
+  }
+
+  disconnected(peer: NodeId): void {
+    this.#leadership.disconnected(peer);
+    this.reports.disconnected(peer);
+    this.replica.disconnected(peer);
+    this.admin.disconnected(peer);
+    this.subscriptions.disconnected(peer);
+    for (const { forwards } of this.#groups) if (forwards.leader === peer) forwards.resendAll();
+    this.wake();
+  }
+
+  /** Reports to the peers immediately, because the request rates of tenants have changed. */
+  reportDemand(): void {
+    this.#report();
+    this.wake();
+  }
+
+  /** Returns the request rates of tenants that each other member last reported. */
+  demandsElsewhere(): readonly { readonly text: string; readonly ageMs: Millis }[] {
+    const nowMs = this.clock.monotonicMs();
+    const others = this.members.filter(({ id }) => id !== this.self);
+    return others.map(({ id }) => this.reports.tenantDemandAt(id, nowMs));
+  }
+
+  #report(): void {
+    const { stateBytesMax = NODE_STATE_BYTES_MAX } = this.options;
+    const tenantDemand = this.options.tenantDemand?.() ?? "";
+    const message = reportMessage({ diskFailure: this.diskFailure, stateBytesMax, tenantDemand });
+    for (const { id } of this.members) {
+      if (id !== this.self && this.outbound.isConnected(id)) this.outbound.add(id, message);
+    }
+  }
+
+  #dropped(to: NodeId, messages: readonly PeerMessage[]): void {
+    for (const message of messages) {
+      if (message.kind !== "forward") continue;
+      const forwards = this.#groups[message.group]?.forwards;
+      if (forwards?.leader === to) forwards.notSent(message.sequence);
+    }
+  }
+
+  // ── ticks and turns ───────────────────────────────────────────────────────────────────────────
+
+  #onTick(): void {
+    this.tick += 1;
+    this.replica.tick();
+    for (const { forwards } of this.#remote) forwards.expire();
+    if (this.#remote.length > 0) this.wake();
+    this.admin.tick();
+    this.subscriptions.expire();
+    this.routing.router.tick();
+    if (!this.isStopping) this.#mover.tick();
+    this.locks.tick();
+    if (this.isStopping) this.#handOverBeforeStop();
+    else if (this.tick % this.#policyTicks === 0) this.#runPolicies();
+    this.options.onAnswered();
+  }
+
+  get #policyTicks(): number {
+    return Math.max(1, Math.round(this.timings.policyMs / this.timings.tickMs));
+  }
+
+  #runPolicies(): void {
+    const { disk } = this.replica;
+    this.replica.checkDisks();
+    // Reports are repeated because any one of them may be lost.
+    if (disk.sick || this.tick % (POLICY_RUNS_PER_REPORT * this.#policyTicks) === 0) this.#report();
+    if (disk.sick) {
+      this.#leadership.giveUpForDisk();
+      return;
+    }
+    advanceMemberships(this, this.#leadership);
+    this.#leadership.giveBack();
+  }
+
+  #replicaHooks(): ReplicaHooks {
+    const redlock = new RedlockWatch();
+    return {
+      groupBytesMax: (id) => groupBytesMax(this, id),
+      leaderElected: () => this.locks.askAgain(),
+      writeApplied: (operation, origin, reply) => {
+        if (redlock.sees(operation, origin, reply)) this.onEvent({ kind: "redlock" });
+      },
+      checkpointed: (id) => this.#founder.check(id),
+      diskFailed: () => this.#runPolicies(),
+      diskRecovered: () => this.#report(),
+      beforeSend: () => {
+        for (const group of this.#remote) {
+          if (group.followSummary()) this.locks.askAgain();
+          group.forwards.flush();
+        }
+      },
+      hasRemoteRequests: () => this.#remote.some(({ forwards }) => forwards.size > 0),
+    };
+  }
+
+  /** Follows changes of slot ownership, packets and the cluster map. */
+  #followDocuments(): void {
+    const kinds = ["document", "gap"] as const;
+    // Routes must be current before any reply is sent, because its client may send the next command at once.
+    this.events.subscribe({ kinds, stage: "invalidate" }, () => this.routes.refresh());
+    this.events.subscribe({ kinds, stage: "resume" }, ([{ group }]) => {
+      if (this.isStopping) return;
+      const { hosted } = this.group(group);
+      if (hosted !== null) this.#mover.deliver(hosted);
+      this.routing.router.retry();
+      this.#founder.check(group);
+    });
+  }
+}

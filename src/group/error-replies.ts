@@ -1,7 +1,4 @@
-/**
- * The text of every error of a request that was not carried out, or of which nobody knows whether it
- * was, each once.
- */
+/** The errors for requests that did not reach a group, or whose outcome is unknown. */
 import type { NodeId } from "../base/ids.ts";
 import { ELEMENT_ANSWER_KEPT_MS, SCRIPT_RERUNS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
@@ -13,7 +10,7 @@ export const TOO_MANY_IN_FLIGHT = errorReply(
   "TRYAGAIN too many commands are waiting for the disk or for other nodes; retry in a moment",
 );
 
-/** Between nodes: the operation goes on to whoever leads. Clients see it only at their deadline. */
+/** Sent between nodes. The origin retries with the next leader, so clients rarely see this error. */
 export const NOT_LEADING = errorReply(
   "CLUSTERDOWN this node does not lead the group of this key; retry in a moment",
 );
@@ -42,89 +39,85 @@ export const STOPPING = errorReply(
   "TRYAGAIN the node is stopping; retry on another node or after restart",
 );
 
-/** The deadline passed before the operation was handed to anybody. */
+/** The request timed out before it was sent or proposed. */
 export const NO_LEADER_IN_TIME = errorReply(
   "CLUSTERDOWN the group of this key had no leader before the request timed out: a " +
     "majority of its nodes cannot be reached; nothing was changed, retry in a moment",
 );
 
-/** The deadline passed and the operation may be on its way still. */
+/** The request timed out after it was sent or proposed. */
 export const UNDECIDED_IN_TIME = errorReply(
   "UNKNOWN the outcome is not known: the leader of the group did not reply before the " +
     "request timed out; the command may still take effect, so read before you retry",
 );
 
-/** The client closed its side while the operation waited for a leader. */
 export const GIVEN_UP = errorReply(
   "UNKNOWN the outcome is not known: the client closed the connection while the command waited for a " +
     "leader, and it is not sent again",
 );
 
-/** A node that nobody has added yet, or that was removed. */
 export const NO_MEMBER = errorReply(
   "CLUSTERDOWN this node is not a member of the cluster: it is waiting for PAXOS.ADDNODE " +
     "or was removed; use another node",
 );
 
-/** A node that was added and has not got so far in the log that it knows. */
 export const STILL_JOINING = errorReply(
   "CLUSTERDOWN this node was added to the cluster and is still catching up; nothing was " +
     "changed, retry in a moment or use another node",
 );
 
-/** As many clients of this node wait for locks as may, or too much of what they left is to be ended. */
+/** The node has reached its limit of waiting lock requests, or of pending cleanups for earlier ones. */
 export const TOO_MANY_LOCK_REQUESTS = errorReply(
   "TRYAGAIN too many clients of this node are waiting for locks; retry in a moment, or on another node",
 );
 
-/** A wait that the log has not decided in its time, and the time of a request. */
+/** The group did not report the end of a lock wait within the wait time plus the request timeout. */
 export const WAIT_UNKNOWN = errorReply(
   "UNKNOWN the outcome is not known: the group did not decide the lock request in time; a " +
     "late grant is released immediately, so retry",
 );
 
-/** The same for a blocking pop. */
+/** Like {@link WAIT_UNKNOWN}, for a blocking pop. */
 export const POP_UNKNOWN = errorReply(
   "UNKNOWN the outcome is not known: the group did not reply in time; a popped element is put back if this node " +
     `reaches the group within ${ELEMENT_ANSWER_KEPT_MS / 1000} seconds of the pop, and a moved one stays in its destination`,
 );
 
-/** A wait for an element has ended, and what the node missed of it is in a snapshot. */
+/** A blocking pop ended in entries that this node skipped by installing a snapshot. */
 export const ELEMENT_LOST = errorReply(
   "UNKNOWN the wait ended while this node was catching up with the cluster; an element may " +
     "have been popped and lost",
 );
 
-/** A wait ended in entries that a snapshot has replaced, and the snapshot does not have the request. */
+/** A lock wait ended without a grant in entries that this node skipped by installing a snapshot. */
 export const WAIT_LOST = errorReply(
   "TRYAGAIN the wait ended while this node was catching up with the cluster; nothing was " +
     "acquired, retry",
 );
 
-/** Nobody could be asked whether a grant that the node heard of late is one still. */
+/** A grant arrived late, and the leader could not be reached to confirm that it is still valid. */
 export const WAIT_DOUBTFUL = errorReply(
   "TRYAGAIN the lock was granted while this node was lagging, and may have another holder " +
     "by now; the grant is released, retry",
 );
 
-/** The node stops while a client waits. */
 export const WAIT_STOPPED = errorReply(
   "TRYAGAIN the node is stopping; retry on another node, where a session that is resumed " +
     "in time keeps its place in the queue",
 );
 
-/** The deadline of a node on its own passed before the write was handed to the disk. */
+/** A write on a standalone node timed out before it was passed to the disk. */
 export const DISK_TOO_SLOW = errorReply(
   "TRYAGAIN the disk did not complete earlier writes in time; nothing was changed, retry",
 );
 
-/** A read whose place in a pipeline was lost with the leader, or with the link to it. */
+/** A read cannot be retried, because it might see a later write of its pipeline. */
 export const READ_LOST = errorReply(
   "TRYAGAIN the leader of the group changed, or its reply was lost, while this read " +
     "waited; it had no effect, retry",
 );
 
-/** The reply to a write that never left this process. */
+/** Rejects a write because of the local disk. The write has no effect. */
 export function diskRefusal(reason: string): ErrorReply {
   return errorReply(
     `MISCONF the disk does not accept writes (${reason}); nothing was changed; free space or ` +
@@ -132,7 +125,7 @@ export function diskRefusal(reason: string): ErrorReply {
   );
 }
 
-/** The reply to a write when the leader knows that no majority can store it. */
+/** Rejects a write because no majority of disks could store it. */
 export function disksRefusal(nodes: readonly NodeId[], reason: string): ErrorReply {
   return errorReply(
     `MISCONF the disks of nodes ${nodes.join(", ")} do not accept writes (${reason}), and ` +
@@ -141,13 +134,13 @@ export function disksRefusal(nodes: readonly NodeId[], reason: string): ErrorRep
   );
 }
 
-/** The deadline passed of a write that no majority of disks has taken. */
+/** A proposed write timed out while no majority of disks was working. */
 export const UNSTORED_IN_TIME = errorReply(
   "UNKNOWN the outcome is not known: the write is not yet on disk on a majority of nodes; " +
     "it may still take effect, so read before you retry",
 );
 
-/** The reply to a write that the disk may still take. */
+/** Fails a write whose disk commit is still being retried. */
 export function diskUnknown(reason: string): ErrorReply {
   return errorReply(
     `UNKNOWN the outcome is not known: the disk has not completed the write yet (${reason}); ` +
@@ -157,7 +150,7 @@ export function diskUnknown(reason: string): ErrorReply {
 
 // --- PUBSUB -----------------------------------------------------------------------------------------
 
-/** A node that was added a moment ago may have subscribers, and the asking node know nothing of it. */
+/** A newly added node may have subscribers before the querying node knows about it. */
 export const MEMBERS_DIFFER = errorReply(
   "TRYAGAIN the cluster's membership is changing, so subscribers cannot be counted on all nodes; retry",
 );
@@ -171,7 +164,7 @@ export function subscribersUnknown(node: NodeId, self: NodeId): ErrorReply {
 
 // --- PAXOS.* ----------------------------------------------------------------------------------------
 
-/** Between nodes only: "nothing was begun here, and another node leads that group now". */
+/** Sent between nodes. The receiver retries the command with the new leader. */
 export const ASK_ANOTHER = errorReply(
   "CLUSTERDOWN another node leads that group by now; nothing was changed, retry",
   { type: "leader-changed" },

@@ -1,6 +1,6 @@
-/** Counts what is on its way, so that a flood is refused and never fills the memory. */
+/** Counts the operations and bytes in flight, so that excess load is rejected before it exhausts memory. */
 
-/** How much work something stands for. */
+/** An amount of work. */
 export interface Weight {
   readonly operations: number;
   readonly bytes: number;

@@ -1,7 +1,7 @@
-/** Hears what a command does, or what others do; names of keys are those of `machine/namespace.ts`. */
+/** Receives the keys that a command reads and changes, for client-side caching. Keys include their namespace. */
 export interface KeyWitness {
   looked(keys: readonly string[]): void;
   changed(key: string): void;
-  /** All keys of a database are gone; `none` is the empty name in it. */
+  /** Reports that a database was flushed. `none` is the empty key in its namespace. */
   flushed(none: string): void;
 }

@@ -1,9 +1,8 @@
 /**
- * Messages to other nodes leave as one body per peer and turn, each message not before the record that it speaks
- * of is durable.
+ * Collects the messages for each peer and sends them as one body per turn. A Paxos message is held until the records
+ * that it depends on are durable.
  *
- * Nothing is kept for a peer without a link: consensus repeats what matters, and forwarded operations
- * are sent again by the node that waits for their answers.
+ * Messages for a disconnected peer are dropped. Paxos retransmits its own, and the forward queue resends requests.
  */
 import { unreachable } from "../base/assert.ts";
 import { ByteWriter } from "../base/bytes.ts";
@@ -18,7 +17,7 @@ import { encodePeerBody } from "../wire/peer-codec.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
 import { sizeOf } from "../machine/operations/table.ts";
 
-/** Told about messages that the transport did not take. */
+/** Called with messages that the transport did not accept. */
 export type Dropped = (to: NodeId, messages: readonly PeerMessage[]) => void;
 
 interface Outbox {
@@ -32,7 +31,7 @@ interface Delayed {
   readonly after: number;
 }
 
-/** A body never takes more messages, whatever their size. */
+/** The limit on messages per body, regardless of their size. */
 const MESSAGES_MAX = PEER_BODY_MESSAGES_MAX / 4;
 
 const BODIES_BYTES = 64 * 1024;
@@ -40,10 +39,13 @@ const BODIES_BYTES = 64 * 1024;
 export class Outbound {
   readonly #transport: Transport | null;
   readonly #onDropped: Dropped;
-  /** Bodies lie one behind the other and are never overwritten: a buffer for each costs more than to encode it. */
+  /**
+   * Bodies are appended to a shared buffer and never overwritten. Allocating a buffer per body costs more than encoding
+   * it.
+   */
   #writer = new ByteWriter(BODIES_BYTES);
   readonly #outboxes = new Map<NodeId, Outbox>();
-  /** By group: consensus messages that wait for the disk, by rising mark. */
+  /** By group, the Paxos messages that wait for the disk, ordered by their `after` mark. */
   readonly #delayed = new Map<GroupId, Delayed[]>();
   readonly #stored = new Map<GroupId, number>();
 
@@ -52,7 +54,7 @@ export class Outbound {
     this.#onDropped = onDropped;
   }
 
-  /** The highest feature level that a node is known to know, see `feature-level.ts`. */
+  /** Returns the highest feature level that the node has announced: see `feature-level.ts`. */
   featureLevelOf(node: NodeId): number {
     return this.#transport?.featureLevelOf(node) ?? LEAST_FEATURE_LEVEL;
   }
@@ -61,7 +63,7 @@ export class Outbound {
     return this.#transport !== null && this.#transport.isConnected(to);
   }
 
-  /** A message of a group's consensus, once `after` is durable. */
+  /** Queues a Paxos message, which is sent once the group's records up to the mark `after` are durable. */
   consensus(group: GroupId, send: Delayed): void {
     if (!this.isConnected(send.to)) return;
     if (send.after <= (this.#stored.get(group) ?? 0)) {
@@ -73,7 +75,7 @@ export class Outbound {
     else delayed.push(send);
   }
 
-  /** Everything that the group recorded up to `mark` is durable. */
+  /** Releases the messages that were waiting for the group's records up to `mark`. */
   stored(group: GroupId, mark: number): void {
     this.#stored.set(group, mark);
     const delayed = this.#delayed.get(group);
@@ -87,7 +89,7 @@ export class Outbound {
     delayed.splice(0, ready);
   }
 
-  /** Adds a message to the body of this turn; without a link it is dropped in silence. */
+  /** Queues a message for the end of the turn. Drops it if the peer is not connected. */
   add(to: NodeId, message: PeerMessage): void {
     if (!this.isConnected(to)) {
       this.#onDropped(to, [message]);
@@ -105,7 +107,7 @@ export class Outbound {
     }
   }
 
-  /** Ends the turn: every peer gets what is for it. */
+  /** Sends all queued messages. Called at the end of a turn. */
   flush(): void {
     for (const [to, outbox] of this.#outboxes) {
       if (outbox.messages.length > 0) this.#send(to, outbox);
@@ -126,7 +128,7 @@ export class Outbound {
   }
 }
 
-/** Bytes of a message, roughly: what is small counts as one size. */
+/** Estimates the encoded size of a message. */
 function estimate(message: PeerMessage): number {
   switch (message.kind) {
     case "paxos":
@@ -160,7 +162,7 @@ function estimate(message: PeerMessage): number {
 
 const SMALL = 32;
 
-/** Bytes of a question to other nodes. */
+/** Estimates the encoded size of a PUBSUB query. */
 export function questionBytes(texts: readonly string[]): number {
   let bytes = SMALL;
   for (const text of texts) bytes += text.length + 1;

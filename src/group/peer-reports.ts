@@ -1,35 +1,33 @@
 /**
- * Nodes report to one another why their disk takes no writes and how much state they have room for, so that a
- * leader asks no node for what it cannot do. They also report how much tenants ask of them, so that all nodes
- * together keep to the tenants' limits.
+ * Each node reports its disk health and memory limit to its peers, so that a leader does not ask more of a node than it
+ * can do. It also reports the request rates of tenants, whose limits apply to the whole cluster.
  *
- * A report travels as an admin command without an answer to wait for, in names and values: nodes pass
- * over names that they do not know, and one of an older release refuses the command and goes on.
+ * A report is an admin command with name/value pairs, and its reply is ignored. A node skips names that it does not
+ * know. An older release rejects the whole command, which is harmless.
  */
 import type { Millis, NodeId } from "../base/ids.ts";
 import type { Member } from "../paxos/members.ts";
 import { Membership } from "../paxos/membership.ts";
 import type { AdminMessage } from "../wire/peer-messages.ts";
 
-/** The name of the command. */
 const REPORT = "PAXOS.REPORT";
 
-/** No task of `Admin` has this number, so answers find nobody. */
+/** `Admin` never uses this request id, so it ignores any reply to a report. */
 const NO_TASK = 0;
 
 export interface NodeReport {
-  /** Why the disk takes no writes; empty while it does. */
+  /** The reason why the disk is unhealthy, or an empty string. */
   readonly diskFailure: string;
-  /** Bytes that all keys and values may take there. */
+  /** The node's memory limit for keys and values. */
   readonly stateBytesMax: number;
-  /** The tenants' demand on the node, as text in the format of the node that reports it. */
+  /** The request rates of tenants, encoded by `server/tenant-rates.ts`. */
   readonly tenantDemand: string;
 }
 
 export class PeerReports {
   readonly #reports = new Map<NodeId, NodeReport & { readonly atMs: Millis }>();
 
-  /** Takes in what another node says of itself; false where the message is no report. */
+  /** Stores a report. Returns false if the message is a different admin command. */
   received(from: NodeId, { args }: AdminMessage, nowMs: Millis): boolean {
     if (args[0] !== REPORT) return false;
     const fields = new Map<string, string>();
@@ -46,7 +44,10 @@ export class PeerReports {
     return true;
   }
 
-  /** A node's disk failure and tenant demand are forgotten with its link; its memory limit holds when it is back. */
+  /**
+   * Forgets the node's disk failure and request rates. Its memory limit is kept, because the node is expected to
+   * return.
+   */
   disconnected(node: NodeId): void {
     const report = this.#reports.get(node);
     if (report !== undefined) {
@@ -54,43 +55,43 @@ export class PeerReports {
     }
   }
 
-  /** True when each of the other nodes has reported since this one started. */
+  /** Checks whether all the other nodes have reported since this node started. */
   hasHeardOf(nodes: readonly Member[], self: NodeId): boolean {
     return nodes.every(({ id }) => id === self || this.#reports.has(id));
   }
 
-  /** Bytes that all keys and values may take on each of the nodes that have reported it. */
+  /** Returns the lowest memory limit that any of the nodes has reported, or Infinity. */
   stateBytesMax(nodes: readonly Member[]): number {
     const bounds = nodes.map(({ id }) => this.#reports.get(id)?.stateBytesMax ?? Infinity);
     return Math.min(Infinity, ...bounds);
   }
 
-  /** The tenants' demand on a node, as it last reported; empty where nothing is known. */
+  /** Returns the request rates that a node last reported, and their age. The text is empty if there is no report. */
   tenantDemandAt(node: NodeId, nowMs: Millis): { readonly text: string; readonly ageMs: Millis } {
     const report = this.#reports.get(node);
     return { text: report?.tenantDemand ?? "", ageMs: nowMs - (report?.atMs ?? nowMs) };
   }
 
-  /** Why the disk of a node takes no writes, as it last said; empty where nothing is known. */
+  /** Returns the disk failure that a node last reported, or an empty string. */
   diskFailureOf(node: NodeId): string {
     return this.#reports.get(node)?.diskFailure ?? "";
   }
 }
 
-/** Voters without whose disks there is no majority, and why the first of them takes no writes. */
+/** The voters with failed disks, and the failure of the first one. */
 export interface DisksMissed {
   readonly nodes: readonly NodeId[];
   readonly reason: string;
 }
 
-/** Disk failures that a node knows of: why its own disk takes no writes, and what the others report. */
+/** A node's knowledge of its own disk and those of its peers. */
 export interface KnownDisks {
   readonly self: NodeId;
   readonly diskFailure: string;
   readonly reports: PeerReports;
 }
 
-/** Voters whose disks keep `members` from storing anything, as far as this node knows; null while a majority can. */
+/** Returns the voters with failed disks if the remaining voters are not a majority, and null otherwise. */
 export function disksMissed(
   { self, diskFailure, reports }: KnownDisks,
   members: readonly Member[],
@@ -104,7 +105,6 @@ export function disksMissed(
   return { nodes: failing.map(({ node }) => node), reason: first.why };
 }
 
-/** The message that tells others of this node. */
 export function reportMessage(report: NodeReport): AdminMessage {
   const { diskFailure, stateBytesMax, tenantDemand } = report;
   const args = [REPORT, "disk-failure", diskFailure, "state-bytes-max", String(stateBytesMax)];

@@ -1,17 +1,17 @@
-/** How far a request has come, for a trace that its client asks for. */
+/** Reports the progress of a request to its trace. */
 
 /**
- * `forwarded`: sent to the node that leads. `proposed`: in an entry of the log. `chosen`: by a majority.
- * `waited`: its time in the queue of a lock is over.
+ * `forwarded`: sent to the leader. `proposed`: added to a log entry. `chosen`: committed. `waited`: left the queue of a
+ * lock.
  */
 export type RequestStep = "forwarded" | "proposed" | "chosen" | "waited";
 
-/** A request that is sent again goes through a step once more. */
+/** A request that is retried reports the same step again. */
 export interface RequestTrace {
   reached(step: RequestStep, about: Readonly<Record<string, number>>): void;
 }
 
-/** Tells each trace among those who wait for a batch. */
+/** Reports a step for all traced requests of a batch. */
 export function tellTraces(
   sinks: readonly { readonly context?: { readonly trace?: RequestTrace | null } | undefined }[],
   step: RequestStep,

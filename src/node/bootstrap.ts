@@ -7,7 +7,7 @@ import { join } from "node:path";
 import type { NodeId } from "../base/ids.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Member } from "../paxos/members.ts";
-import type { Replica } from "../replica/replica.ts";
+import type { NodeCore } from "../core/node-core.ts";
 import { DATA_FILE, LMDB_FILE } from "../storage/format.ts";
 import { syncFolder } from "../storage/rewrite.ts";
 import { BootstrapCheck, isEmptyDirectory } from "../transport/bootstrap-check.ts";
@@ -95,7 +95,7 @@ export async function startPeers(
   { isEmpty, check, passed, emptied }: Bootstrap,
   parts: {
     readonly transport: PeerTransport;
-    readonly replica: Replica;
+    readonly replica: NodeCore;
     readonly startReplica: () => Promise<void>;
   },
 ): Promise<void> {

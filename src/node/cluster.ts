@@ -8,7 +8,7 @@ import type { Configuration } from "../config/configuration.ts";
 import { VERSION } from "../config/version.ts";
 import { FEATURE_LEVEL } from "../machine/feature-level.ts";
 import type { Member } from "../paxos/members.ts";
-import type { ReplicaEvent } from "../replica/options.ts";
+import type { NodeEvent } from "../group/node-event.ts";
 import type { PeerListener } from "../transport/listener.ts";
 import { listenForPeers } from "../transport/listener.ts";
 import { PeerTransport } from "../transport/peer-transport.ts";
@@ -137,7 +137,7 @@ function knownMembers(meta: Uint8Array | null): readonly Member[] {
 }
 
 /** One line for what operators of a cluster want to see. */
-export function logEvent(log: Logger, event: ReplicaEvent): void {
+export function logEvent(log: Logger, event: NodeEvent): void {
   switch (event.kind) {
     case "leader": {
       const { group, leader } = event;

@@ -19,7 +19,7 @@ import { createLuaEngine } from "../machine/script/engine.ts";
 import { missingHeapMb, nodeStateBytesMax } from "../machine/state-bytes.ts";
 import { raiseRedlockLevel } from "../cluster/redlock-level.ts";
 import { askSlotOfNow } from "../router/staleness-guard.ts";
-import { NodeCore as Replica } from "../core/node-core.ts";
+import { NodeCore } from "../core/node-core.ts";
 import { ClientNodes } from "../server/client-nodes.ts";
 import { Dispatcher } from "../server/dispatcher.ts";
 import { LocalClient } from "../server/local-client.ts";
@@ -147,7 +147,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
   };
   const groupParts = groupOptions(configuration, folder, machine);
   let transport: PeerTransport | null = null;
-  let replica: Replica;
+  let replica: NodeCore;
   const tenantRates = new TenantRates(systemClock, {
     reports: () => replica.demandsElsewhere(),
     tell: () => {
@@ -162,10 +162,10 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     if (peerListener !== null) {
       transport = createTransport({
         ...{ configuration, folder, listener: peerListener, bootstrap, log },
-        levelInUse: () => Math.max(...replica.groups.map((group) => group.machine.level)),
+        levelInUse: () => Math.max(...replica.groups.map((group) => group.summary.level)),
       });
     }
-    replica = new Replica({
+    replica = new NodeCore({
       self: meta.nodeId,
       boot: folder.boot,
       cluster: meta.clusterId,
@@ -374,19 +374,19 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
  * for a moment. Without a majority nobody can take or free a lock, so then the node does not wait for long, and answers
  * as far as it can.
  */
-async function usersApplied(replica: Replica, changesUsers: boolean): Promise<void> {
+async function usersApplied(replica: NodeCore, changesUsers: boolean): Promise<void> {
   const group = present(replica.groups[0], "there is a first group");
   const endMs = systemClock.monotonicMs() + USERS_WAIT_MS;
   const until = async (isApplied: () => boolean): Promise<void> => {
     while (!isApplied() && systemClock.monotonicMs() < endMs) await sleep(5);
   };
-  const last = group.paxos.nextSlot - 1;
-  const hasOwnLog = (): boolean => group.machine.appliedSlot >= last;
+  const last = present(group.hosted, "every node hosts group 0").progress.nextSlot - 1;
+  const hasOwnLog = (): boolean => group.summary.appliedSlot >= last;
   if (changesUsers) await until(hasOwnLog);
-  if (replica.alone || group.machine.userNames().length === 0) return;
+  if (replica.alone || replica.catalog.userNames().length === 0) return;
   let isCurrent = (): boolean => false;
   askSlotOfNow(replica, group.id, (version) => {
-    isCurrent = version === null ? hasOwnLog : () => group.machine.lockVersion >= version;
+    isCurrent = version === null ? hasOwnLog : () => group.summary.lockVersion >= version;
   });
   await until(() => isCurrent());
 }
@@ -394,7 +394,7 @@ async function usersApplied(replica: Replica, changesUsers: boolean): Promise<vo
 /** Null where the log is to tell of no waits and no holds. */
 function openLockLog(
   { lockWaitLogMs: waitMs, lockHoldLogMs: holdMs }: Configuration,
-  { replica, log }: { readonly replica: Replica; readonly log: Logger },
+  { replica, log }: { readonly replica: NodeCore; readonly log: Logger },
 ): LockLog | null {
   if (waitMs === 0 && holdMs === 0) return null;
   return new LockLog({
@@ -445,7 +445,7 @@ function groupOptions(
 }
 
 /** Resolves when every group serves; rejects when the disk does not take the first commits. */
-function started(replica: Replica, directory: string): Promise<void> {
+function started(replica: NodeCore, directory: string): Promise<void> {
   return new Promise((resolve, reject) => {
     replica.start((failure) => {
       if (failure === null) resolve();

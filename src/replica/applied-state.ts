@@ -1,115 +1,104 @@
 /** Read-only views of a replica for code outside `replica/`. They copy nothing: each getter reads the current state. */
 import type { Ballot, Millis, NodeId, Slot } from "../base/ids.ts";
 import type { KeySlots } from "../base/key-slots.ts";
-import type { ErrorReply } from "../base/reply.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { GroupCounts, GroupSummary } from "../group/summary.ts";
 import type { GroupQueries } from "../group/queries.ts";
 import { countFronts, findSuspects } from "../group/wait-suspects.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { OwnershipFacts } from "../machine/moves/ownership.ts";
-import type { PaxosGroup } from "../paxos/group.ts";
 import type { Member } from "../paxos/members.ts";
-
-/** The replica behind the views. Installing a snapshot replaces its `machine`. */
-interface Source {
-  readonly machine: Machine;
-  readonly paxos: PaxosGroup;
-  readonly members: readonly Member[];
-  readonly leader: NodeId;
-  readonly leaderless: boolean;
-  readonly diskRefusal: ErrorReply | null;
-}
+import type { GroupState } from "./group-state.ts";
 
 export class LocalSummary implements GroupSummary {
-  readonly #source: Source;
+  readonly #group: GroupState;
 
-  constructor(source: Source) {
-    this.#source = source;
+  constructor(group: GroupState) {
+    this.#group = group;
   }
 
   get leader(): NodeId {
-    return this.#source.leader;
+    return this.#group.leader;
   }
 
   get leaderless(): boolean {
-    return this.#source.leaderless;
+    return this.#group.leaderless;
   }
 
   get ballot(): Ballot {
-    return this.#source.paxos.ballot;
+    return this.#group.paxos.ballot;
   }
 
   get leaseMs(): Millis {
-    return this.#source.paxos.leaseMs;
+    return this.#group.paxos.leaseMs;
   }
 
   get members(): readonly Member[] {
-    return this.#source.members;
+    return this.#group.members;
   }
 
   get refusesWrites(): boolean {
-    return this.#source.diskRefusal !== null;
+    return this.#group.diskRefusal !== null;
   }
 
   get level(): number {
-    return this.#source.machine.level;
+    return this.#group.machine.level;
   }
 
   get chosenSlot(): Slot {
-    return this.#source.paxos.chosenSlot;
+    return this.#group.paxos.chosenSlot;
   }
 
   get appliedSlot(): Slot {
-    return this.#source.machine.appliedSlot;
+    return this.#group.machine.appliedSlot;
   }
 
   get nowMs(): Millis {
-    return this.#source.machine.nowMs;
+    return this.#group.machine.nowMs;
   }
 
   get lockVersion(): number {
-    return this.#source.machine.lockVersion;
+    return this.#group.machine.lockVersion;
   }
 
   get slots(): KeySlots {
-    return this.#source.machine.ownership.slots;
+    return this.#group.machine.ownership.slots;
   }
 
   get ownership(): OwnershipFacts {
-    return this.#source.machine.ownership.facts;
+    return this.#group.machine.ownership.facts;
   }
 
   get stateBytes(): number {
-    return this.#source.machine.stateBytes;
+    return this.#group.machine.stateBytes;
   }
 
   get entryBytesMax(): number {
-    return this.#source.machine.entryBytesMax;
+    return this.#group.machine.entryBytesMax;
   }
 
   get waiterCount(): number {
-    return this.#source.machine.waiterCount;
+    return this.#group.machine.waiterCount;
   }
 
   get deadlockLook(): number {
-    return this.#source.machine.deadlockLook;
+    return this.#group.machine.deadlockLook;
   }
 
   get expiredKeys(): number {
-    return this.#source.machine.expiredKeys;
+    return this.#group.machine.expiredKeys;
   }
 
   get keyspaceHits(): number {
-    return this.#source.machine.keyspaceHits;
+    return this.#group.machine.keyspaceHits;
   }
 
   get keyspaceMisses(): number {
-    return this.#source.machine.keyspaceMisses;
+    return this.#group.machine.keyspaceMisses;
   }
 
   counts(db: number): GroupCounts {
-    const { machine } = this.#source;
+    const { machine } = this.#group;
     const { deadlineSumMs, ...counts } = machine.counts(db);
     const averageMs =
       counts.withDeadline === 0 ? 0 : deadlineSumMs / counts.withDeadline - machine.nowMs;
@@ -117,25 +106,25 @@ export class LocalSummary implements GroupSummary {
   }
 }
 
-export function localQueries(source: Source): GroupQueries {
+export function localQueries(group: GroupState): GroupQueries {
   return {
-    hasScript: (sha) => source.machine.hasScript(sha),
-    scriptBody: (sha) => source.machine.scriptBody(sha),
-    scriptShas: () => [...source.machine.scriptShas()],
-    sessions: () => [...source.machine.sessionViews()],
-    lockFronts: () => countFronts(source.machine),
-    deadlockSuspects: (fronts) => findSuspects(source.machine, fronts),
+    hasScript: (sha) => group.machine.hasScript(sha),
+    scriptBody: (sha) => group.machine.scriptBody(sha),
+    scriptShas: () => [...group.machine.scriptShas()],
+    sessions: () => [...group.machine.sessionViews()],
+    lockFronts: () => countFronts(group.machine),
+    deadlockSuspects: (fronts) => findSuspects(group.machine, fronts),
     waitEdges: (count) => {
-      const { machine } = source;
+      const { machine } = group;
       return machine.read(
         { kind: "lock-edges", count, waiters: [] },
         { nowMs: machine.nowMs, wallMs: 0 },
       );
     },
-    slotOfTicket: (ticket) => source.machine.slotOfTicket(ticket),
-    rowsAfter: (db, cursor, count) => source.machine.rowsAfter(db, cursor, count),
-    countKeys: (db, range) => source.machine.keysBySlot(db).countsIn(range),
-    randomKey: (db, range, random) => source.machine.keysBySlot(db).keyIn(range, random),
+    slotOfTicket: (ticket) => group.machine.slotOfTicket(ticket),
+    rowsAfter: (db, cursor, count) => group.machine.rowsAfter(db, cursor, count),
+    countKeys: (db, range) => group.machine.keysBySlot(db).countsIn(range),
+    randomKey: (db, range, random) => group.machine.keysBySlot(db).keyIn(range, random),
   };
 }
 

@@ -1,9 +1,9 @@
 /**
- * A batch: the operations that will share one slot, with those who wait for the answers.
+ * The operations that share one log entry, and the sinks for their replies.
  *
- * Operations and sinks lie in parallel arrays, so that adding a command to a batch allocates
- * nothing. Reads that must see a write of this batch wait here too, each at its place between the
- * writes: a later write of the same pipeline may undo what the read must see.
+ * Operations and sinks are kept in parallel arrays, so adding a command allocates nothing. A read that must see a write
+ * of this batch is stored here too, with its position among the writes, because a later write of the same pipeline
+ * could change its result.
  */
 import { present } from "../base/assert.ts";
 import type { Reply } from "../base/reply.ts";
@@ -14,14 +14,8 @@ import { sizeOf } from "../machine/operations/table.ts";
 import type { OriginSink, ReplySink } from "../group/request.ts";
 import { isOriginSink } from "../group/request.ts";
 
-/** Which operation of which node it is, see {@link OperationOrigin}. */
+/** Identifies a forwarded operation across resends. */
 export type OriginName = Omit<OperationOrigin, "index">;
-
-/** Takes the operations and reads of a batch back, in the order in which they came. */
-export interface BatchVisitor {
-  operation(operation: Operation, sink: ReplySink): void;
-  read(operation: Operation, sink: ReplySink): void;
-}
 
 export class Batch {
   readonly operations: Operation[] = [];
@@ -29,20 +23,20 @@ export class Batch {
   readonly reads: PlacedRead[] = [];
   readonly readSinks: ReplySink[] = [];
   readonly origins: OperationOrigin[] = [];
-  /** The tick of its oldest request. */
+  /** The arrival tick of the oldest request. */
   sinceTick: number;
-  /** Estimated bytes of the entry. */
+  /** The estimated size of the entry. */
   bytes = 0;
-  /** True when an operation may change which scripts the group has. */
+  /** True if an operation may change the script cache. */
   changesScripts = false;
-  #answered = false;
+  #isClaimed = false;
   #abandoned = false;
 
   constructor(tick: number) {
     this.sinceTick = tick;
   }
 
-  /** Adds an operation; returns its estimated bytes. */
+  /** Returns the estimated size of the operation. */
   add(operation: Operation, sink: ReplySink): number {
     this.operations.push(operation);
     this.sinks.push(sink);
@@ -51,7 +45,7 @@ export class Batch {
     return bytes;
   }
 
-  /** Adds an operation that was forwarded; returns its estimated bytes. */
+  /** Like {@link add}, for an operation that a node has forwarded. */
   addForwarded(operation: Operation, sink: OriginSink, origin: OriginName): number {
     const { node, boot, sequence, floor } = origin;
     this.origins.push({ index: this.operations.length, node, boot, sequence, floor });
@@ -63,7 +57,7 @@ export class Batch {
     this.readSinks.push(sink);
   }
 
-  /** True when anybody waits who can only be answered by this batch. */
+  /** True if a local client may be waiting for this batch. Unlike an origin node, it will not resend its request. */
   get hasLocal(): boolean {
     return (
       !this.#abandoned &&
@@ -71,26 +65,26 @@ export class Batch {
     );
   }
 
-  /** True when no read can wait here any more: those who waited have their answer. */
+  /** True if local clients have had their replies, so a read that was added now would get none. */
   get closedToReads(): boolean {
-    return this.#answered || this.#abandoned;
+    return this.#isClaimed || this.#abandoned;
   }
 
-  /** True when the clients of this node were told that nobody knows; origins wait on. */
+  /** True if local clients have received an error. Origin nodes are still waiting. */
   get abandoned(): boolean {
     return this.#abandoned;
   }
 
-  /** True once: whoever gets it answers everybody who waits for this batch. */
-  takeAnswering(): boolean {
-    const mayAnswer = !this.#answered;
-    this.#answered = true;
-    return mayAnswer;
+  /** Returns true only on the first call. That caller must reply to all requests in the batch. */
+  claimReplies(): boolean {
+    const isFirst = !this.#isClaimed;
+    this.#isClaimed = true;
+    return isFirst;
   }
 
-  /** It was never proposed and never will be: everybody is told so. */
+  /** Fails all requests of a batch that will never be proposed. */
   refuse(reply: Reply): void {
-    if (!this.takeAnswering()) return;
+    if (!this.claimReplies()) return;
     for (const sinks of [this.sinks, this.readSinks]) {
       for (const sink of sinks) {
         if (isOriginSink(sink)) sink.refused(reply);
@@ -99,18 +93,18 @@ export class Batch {
     }
   }
 
-  /** Clients of this node stop waiting; it may still be applied, and then origins are answered. */
+  /** Fails the requests of local clients. The batch may still be applied, and origin nodes then get their replies. */
   abandon(reply: Reply): void {
-    if (this.#answered || this.#abandoned) return;
+    if (this.#isClaimed || this.#abandoned) return;
     this.#abandoned = true;
     for (const sinks of [this.sinks, this.readSinks]) {
       for (const sink of sinks) if (!isOriginSink(sink)) sink.resolve(reply);
     }
   }
 
-  /** Nobody here will learn what became of it. */
+  /** Ends all requests of a batch whose outcome this node will never learn. */
   forget(reply: Reply): void {
-    if (!this.takeAnswering()) return;
+    if (!this.claimReplies()) return;
     for (const sinks of [this.sinks, this.readSinks]) {
       for (const sink of sinks) {
         if (isOriginSink(sink)) sink.forgotten();
@@ -119,40 +113,35 @@ export class Batch {
     }
   }
 
-  /**
-   * Operations and reads of other nodes, to be proposed again. Those of this node's clients are left out: they
-   * were answered that theirs was not done, or may not be.
-   */
+  /** Returns a new batch with only the forwarded requests, to retry an abandoned batch. */
   forOrigins(): Batch {
     const rest = new Batch(this.sinceTick);
     let next = 0;
-    this.takeBack({
-      operation: (operation, sink) => {
-        if (!isOriginSink(sink)) return;
+    this.drain((operation, read, sink) => {
+      if (!isOriginSink(sink)) return;
+      if (read) rest.addRead(operation, sink);
+      else {
         rest.addForwarded(operation, sink, present(this.origins[next], "each was forwarded"));
         next += 1;
-      },
-      read: (operation, sink) => {
-        if (isOriginSink(sink)) rest.addRead(operation, sink);
-      },
+      }
     });
     return rest;
   }
 
-  /** Hands everything over that still waits; nobody is answered by this batch any more. */
-  takeBack(visitor: BatchVisitor): void {
-    if (!this.takeAnswering()) return;
+  /** Passes the requests that are still waiting to `visit` in their original order. `visit` takes over their sinks. */
+  drain(visit: (operation: Operation, read: boolean, sink: ReplySink) => void): void {
+    if (!this.claimReplies()) return;
     let nextRead = 0;
     for (let index = 0; index <= this.operations.length; index += 1) {
       for (; this.reads[nextRead]?.after === index; nextRead += 1) {
         const read = present(this.reads[nextRead], "within bounds");
         const sink = present(this.readSinks[nextRead], "each read has a sink");
-        if (!this.#abandoned || isOriginSink(sink)) visitor.read(read.operation, sink);
+        if (!this.#abandoned || isOriginSink(sink)) visit(read.operation, true, sink);
       }
       if (index === this.operations.length) return;
       const operation = present(this.operations[index], "within bounds");
       const sink = present(this.sinks[index], "each operation has a sink");
-      if (!this.#abandoned || isOriginSink(sink)) visitor.operation(operation, sink);
+      if (!this.#abandoned || isOriginSink(sink)) visit(operation, false, sink);
     }
   }
 }

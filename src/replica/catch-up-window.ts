@@ -1,14 +1,14 @@
 /**
- * Applied entries are kept behind the checkpoint for nodes that were away for a short while.
+ * Decides how many applied entries the log keeps after they have been checkpointed.
  *
- * A node that lacks only these gets them one by one; one that lacks more needs a snapshot, which costs the
- * whole state of the group.
+ * A follower that lacks only kept entries catches up from the log. One that is further behind needs a snapshot of the
+ * whole group.
  */
 import type { Slot } from "../base/ids.ts";
 import type { Weight } from "../group/in-flight-limit.ts";
 
 export class CatchUpWindow {
-  /** Bytes of the applied entries from the slot after {@link cut} on. */
+  /** The size of each applied entry after the truncation point. */
   #bytes: number[] = [];
   #total = 0;
   #cut: Slot;
@@ -17,13 +17,13 @@ export class CatchUpWindow {
     this.#cut = cut;
   }
 
-  /** The next slot is applied. */
+  /** Records the size of the next applied entry. */
   applied(bytes: number): void {
     this.#bytes.push(bytes);
     this.#total += bytes;
   }
 
-  /** Moves the cut as far as `max` asks for and returns it. */
+  /** Advances the truncation point until the kept entries fit into `max`, and returns its log index. */
   advance(max: Weight): Slot {
     let gone = 0;
     while (this.#bytes.length - gone > max.operations || this.#total > max.bytes) {
@@ -35,7 +35,7 @@ export class CatchUpWindow {
     return this.#cut;
   }
 
-  /** A snapshot has replaced everything. */
+  /** Empties the window after a snapshot at log index `cut` was installed. */
   restart(cut: Slot): void {
     this.#bytes = [];
     this.#total = 0;

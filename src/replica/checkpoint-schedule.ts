@@ -1,7 +1,4 @@
-/**
- * When each group's state goes to the disk: after much has changed, in quiet moments, and when
- * somebody needs a snapshot.
- */
+/** Picks the group to checkpoint next: one with many changes, or one for which a checkpoint has been requested. */
 import type { GroupId } from "../base/ids.ts";
 import { CATCH_UP_BYTES_MAX } from "../base/limits.ts";
 import type { DiskQueue } from "./disk-queue.ts";
@@ -10,14 +7,14 @@ import type { GroupReplica } from "./group-replica.ts";
 export class CheckpointSchedule {
   readonly #disk: DiskQueue;
   readonly #groups: readonly GroupReplica[];
-  /** Groups that may be due, in the order in which they get their turn: few of many change in a turn. */
+  /** The groups that may be due, in round-robin order. This avoids checking every group in every turn. */
   readonly #changed = new Set<GroupReplica>();
   #stopping = false;
-  /** Groups that are checkpointed soon though little has changed. */
+  /** The groups for which a checkpoint was requested. */
   readonly #wanted = new Set<GroupId>();
-  /** The group whose checkpoint is in flight. */
+  /** The group whose checkpoint is being written. */
   #writing: GroupId | null = null;
-  /** Groups whose state is being replaced: no checkpoint may come between. */
+  /** The groups that are receiving a snapshot. They must not be checkpointed until it is installed or aborted. */
   readonly #blocked = new Set<GroupId>();
 
   constructor(disk: DiskQueue, groups: readonly GroupReplica[]) {
@@ -26,12 +23,11 @@ export class CheckpointSchedule {
   }
 
   /**
-   * Every group that has something new, soon, and each of them once: those who go on would otherwise
-   * have something new again whenever the last one is done, and a quiet moment of a node would leave
-   * it with tiny checkpoints, one after the other, until nobody wants anything of it.
+   * Requests one checkpoint of each group that has changes now. Later changes do not renew the request, because a node
+   * that becomes busy again would otherwise write an endless series of tiny checkpoints.
    */
   wantAll(): void {
-    for (const group of this.#groups) if (this.#hasNews(group)) this.want(group);
+    for (const group of this.#groups) if (this.#hasChanges(group)) this.want(group);
   }
 
   want(group: GroupReplica): void {
@@ -39,12 +35,15 @@ export class CheckpointSchedule {
     this.#changed.add(group);
   }
 
-  /** The group may be due: an entry was applied, or nobody has looked at it for a while. */
+  /** Makes the next {@link start} check whether the group is due. */
   changed(group: GroupReplica): void {
     this.#changed.add(group);
   }
 
-  /** Only what entries have changed is worth a checkpoint from now on. */
+  /**
+   * From now on, checkpoints only groups with newly applied entries. Rows left over from a flush can wait for the next
+   * start.
+   */
   stopping(): void {
     this.#stopping = true;
   }
@@ -61,23 +60,26 @@ export class CheckpointSchedule {
     return this.#writing === group;
   }
 
-  /** The checkpoint in flight is durable. */
+  /** Call this when the checkpoint in flight has become durable. */
   written(): void {
     this.#writing = null;
   }
 
-  /** Hands over the next checkpoint that is due; false when there is none. Only while none is in flight. */
+  /**
+   * Starts the next checkpoint that is due, and returns false if there is none. No other checkpoint may be in flight.
+   */
   start(): boolean {
     for (const group of this.#changed) {
       if (this.#blocked.has(group.id)) continue;
       this.#changed.delete(group);
       if (!this.#isDue(group)) continue;
-      // Rows left over by a flush may take several checkpoints. The group has had its turn: others come first.
+      // Deleting the rows of a flushed database may take several checkpoints, so the group rejoins the end of the
+      // queue.
       this.#changed.add(group);
       this.#wanted.delete(group.id);
       this.#writing = group.id;
       const keepBytes = Math.floor(CATCH_UP_BYTES_MAX / this.#groups.length);
-      this.#disk.checkpoint(group.takeCheckpoint(keepBytes));
+      this.#disk.checkpoint(group.checkpoints.take(keepBytes));
       return true;
     }
     return false;
@@ -85,10 +87,10 @@ export class CheckpointSchedule {
 
   #isDue(group: GroupReplica): boolean {
     if (this.#wanted.has(group.id)) return true;
-    return group.checkpointDue && (!this.#stopping || group.behindCheckpoint);
+    return group.checkpoints.isDue && (!this.#stopping || group.checkpoints.isBehind);
   }
 
-  #hasNews(group: GroupReplica): boolean {
-    return group.behindCheckpoint || (!this.#stopping && group.machine.dirtyRows() > 0);
+  #hasChanges(group: GroupReplica): boolean {
+    return group.checkpoints.isBehind || (!this.#stopping && group.machine.dirtyRows() > 0);
   }
 }

@@ -1,9 +1,8 @@
 /**
- * The disk takes one commit for all groups, and beside it one checkpoint at a time. While one commit is being
- * written the next gathers.
+ * Serialises the disk writes of all groups. At most one log commit and one checkpoint are in flight, and the next
+ * commit collects records in the meantime.
  *
- * A write that fails (full or broken disk) is tried again as it is: nothing in it has been
- * acknowledged, and nothing after it may overtake it.
+ * A failed write is retried unchanged. Nothing in it has been acknowledged, and no later write may overtake it.
  */
 import type { Millis } from "../base/ids.ts";
 import {
@@ -11,26 +10,27 @@ import {
   LOG_SEGMENT_BYTES,
   UNHURRIED_LOG_BYTES_MAX,
 } from "../base/limits.ts";
-import type { Clock, Commit, Scheduler, StateWrite, Storage } from "../base/ports.ts";
+import type { Commit, StateWrite, Storage } from "../base/ports.ts";
+import type { PeerContext } from "../group/context.ts";
+import { LOCK_KINDS } from "../machine/events.ts";
 import type { PersistEffect } from "../paxos/effects.ts";
 import type { GroupReplica } from "./group-replica.ts";
-import type { ReplicaTimings } from "./options.ts";
 
-/** By group, the newest mark that a commit made durable. */
+/** For each group, the mark of its last records in a commit. Paxos uses marks to learn which records are durable. */
 export type Marks = ReadonlyMap<GroupReplica, number>;
 
 export interface DiskEvents {
   stored(marks: Marks): void;
   checkpointed(write: StateWrite): void;
-  /** A write has failed; `isNew` when all was well before. */
+  /** Called after each failed attempt. `isNew` is true if the disk was working until now. */
   failed(failure: Error, isNew: boolean): void;
-  /** A commit has been failing for a while: nobody can tell what will become of it. */
-  patienceLost(failure: Error): void;
-  /** All is well again. */
+  /** Called when a commit has been failing for `storagePatienceMs`. */
+  stalled(failure: Error): void;
+  /** Called when no write is failing any more. */
   recovered(): void;
 }
 
-/** A commit under construction, with the marks to report to each group once it is durable. */
+/** A commit that is collecting records. */
 class PendingCommit {
   readonly log: Commit["log"][number][] = [];
   readonly promises: Commit["promises"][number][] = [];
@@ -39,35 +39,26 @@ class PendingCommit {
   isHurried = false;
 }
 
-/** Bytes that a record counts in addition to its value. */
+/** The size that is charged for a record in addition to its value. */
 const RECORD_BYTES = 64;
 
 export class DiskQueue {
   readonly #storage: Storage;
-  readonly #clock: Clock;
-  readonly #scheduler: Scheduler;
-  readonly #timings: Required<ReplicaTimings>;
+  readonly #context: PeerContext;
   readonly #events: DiskEvents;
   #gathering = new PendingCommit();
   #committing = false;
   #committingSinceMs: Millis = 0;
   #checkpointing = false;
-  /** Why the last try of the commit in flight failed, or null. */
+  /** The error from the last attempt of the commit in flight, or null. */
   #commitFailure: Error | null = null;
-  /** Why the last try of the checkpoint in flight failed, or null. */
+  /** The error from the last attempt of the checkpoint in flight, or null. */
   #checkpointFailure: Error | null = null;
-  /** The storage is about to be closed: it is handed nothing more, and nothing is tried again. */
-  #gaveUp = false;
+  #isClosed = false;
 
-  constructor(
-    ports: { readonly storage: Storage; readonly clock: Clock; readonly scheduler: Scheduler },
-    timings: Required<ReplicaTimings>,
-    events: DiskEvents,
-  ) {
-    this.#storage = ports.storage;
-    this.#clock = ports.clock;
-    this.#scheduler = ports.scheduler;
-    this.#timings = timings;
+  constructor(context: PeerContext, storage: Storage, events: DiskEvents) {
+    this.#context = context;
+    this.#storage = storage;
     this.#events = events;
   }
 
@@ -79,31 +70,31 @@ export class DiskQueue {
     return this.#checkpointing;
   }
 
-  get gaveUp(): boolean {
-    return this.#gaveUp;
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
-  /** Why writes are refused, or null. */
+  /** The error of a write that is being retried, or null. */
   get failure(): Error | null {
     return this.#commitFailure ?? this.#checkpointFailure;
   }
 
-  /** True when it takes so long, or fails, that this node should not lead and takes on nothing more. */
+  /** True if the disk is failing or so slow that this node should not be a leader. */
   get sick(): boolean {
     return this.failure !== null || this.#slow;
   }
 
   /**
-   * True when nothing more of a group should gather: commits fail or hang, or checkpoints fail and its log, which they
-   * would cut, is long. On a full disk checkpoints fail first, and the log has room that was made for it: enough
-   * for many elections while writes are refused.
+   * Checks whether the group must stop accepting records. That is so if commits fail or hang, or if checkpoints fail
+   * and the log has outgrown one segment. On a full disk, checkpoints fail first. The preallocated segment then still
+   * has room for many elections.
    */
   isBlocked(group: GroupReplica): boolean {
     if (this.#commitFailure !== null || this.#slow) return true;
     return this.#checkpointFailure !== null && this.#storage.logBytes(group.id) > LOG_SEGMENT_BYTES;
   }
 
-  /** Why it is {@link sick}, in words; empty while it is not. */
+  /** The reason why the disk is {@link sick}, or an empty string. */
   get complaint(): string {
     if (this.failure !== null) return this.failure.message;
     return this.#slow ? "it does not respond in time" : "";
@@ -112,11 +103,11 @@ export class DiskQueue {
   get #slow(): boolean {
     if (!this.#committing) return false;
     if (this.#gathering.bytes > DISK_BACKLOG_BYTES_MAX) return true;
-    const busyMs = this.#clock.monotonicMs() - this.#committingSinceMs;
-    return busyMs > this.#timings.diskPatienceMs;
+    const busyMs = this.#context.clock.monotonicMs() - this.#committingSinceMs;
+    return busyMs > this.#context.timings.diskPatienceMs;
   }
 
-  /** Puts records into the next commit. */
+  /** Adds records to the next commit. */
   add(group: GroupReplica, effect: PersistEffect): void {
     const gathering = this.#gathering;
     for (const record of effect.records) {
@@ -132,73 +123,76 @@ export class DiskQueue {
     gathering.marks.set(group, effect.mark);
   }
 
-  /** Hands over what has gathered, unless a commit is in flight or, but for `atOnce`, nobody waits for it. */
+  /**
+   * Starts the next commit unless one is in flight. Without `atOnce`, records that nobody waits for are delayed
+   * briefly.
+   */
   commitIfIdle(atOnce: boolean): void {
-    if (this.#committing || this.#gaveUp || this.#gathering.marks.size === 0) return;
+    if (this.#committing || this.#isClosed || this.#gathering.marks.size === 0) return;
     if (!atOnce && !this.#isDue()) return;
     const commit = this.#gathering;
     this.#gathering = new PendingCommit();
     this.#committing = true;
-    this.#committingSinceMs = this.#clock.monotonicMs();
-    this.#handCommit(commit);
+    this.#committingSinceMs = this.#context.clock.monotonicMs();
+    this.#writeCommit(commit);
   }
 
-  /** The records that have gathered go to the disk as soon as it is free. */
+  /** Writes the collected records as soon as the disk is free. */
   hurry(): void {
     this.#gathering.isHurried = this.#gathering.marks.size > 0;
     this.commitIfIdle(false);
   }
 
-  /** Hands over a checkpoint; only while none is in flight. */
+  /** Starts a checkpoint. No other checkpoint may be in flight. */
   checkpoint(write: StateWrite): void {
     this.#checkpointing = true;
-    this.#handCheckpoint(write);
+    this.#writeCheckpoint(write);
   }
 
-  /** From now on nothing is handed over, and nothing that failed is tried again. */
-  giveUp(): void {
-    this.#gaveUp = true;
+  /** Stops all further writes and retries, because the storage is about to be closed. */
+  close(): void {
+    this.#isClosed = true;
   }
 
-  /** Each tick brings a turn, so the last commit is soon long enough ago. */
+  /** No timer is needed for delayed records, because every tick runs a turn. */
   #isDue(): boolean {
     const { marks, bytes, isHurried } = this.#gathering;
     if (isHurried) return true;
-    for (const { paxos, announcesLocks } of marks.keys()) {
-      // Events of entries that the log lacks would be told again after a crash.
-      if (paxos.awaitsDisk || announcesLocks) return true;
-    }
-    const sinceMs = this.#clock.monotonicMs() - this.#committingSinceMs;
-    return bytes > UNHURRIED_LOG_BYTES_MAX || sinceMs >= this.#timings.tickMs / 2;
+    for (const { paxos } of marks.keys()) if (paxos.awaitsDisk) return true;
+    // After a crash, the lock events of an entry that is not yet on disk would be announced again.
+    const { demand } = this.#context.events;
+    if (LOCK_KINDS.some((kind) => demand[kind] > 0)) return true;
+    const sinceMs = this.#context.clock.monotonicMs() - this.#committingSinceMs;
+    return bytes > UNHURRIED_LOG_BYTES_MAX || sinceMs >= this.#context.timings.tickMs / 2;
   }
 
-  #handCommit(commit: PendingCommit): void {
+  #writeCommit(commit: PendingCommit): void {
     this.#storage.commit(commit, (failure) => {
       if (failure === null) {
         this.#committing = false;
         const failedBefore = this.failure !== null;
         this.#commitFailure = null;
-        this.#reportIfWell(failedBefore);
+        this.#reportRecovery(failedBefore);
         this.#events.stored(commit.marks);
         return;
       }
       const isNew = this.failure === null;
-      if (this.#commitFailure === null) this.#losePatienceLater();
+      if (this.#commitFailure === null) this.#reportStallLater();
       this.#commitFailure = failure;
       this.#events.failed(failure, isNew);
       this.#retryLater(() => {
-        this.#handCommit(commit);
+        this.#writeCommit(commit);
       });
     });
   }
 
-  #handCheckpoint(write: StateWrite): void {
+  #writeCheckpoint(write: StateWrite): void {
     this.#storage.checkpoint(write, (failure) => {
       if (failure === null) {
         this.#checkpointing = false;
         const failedBefore = this.failure !== null;
         this.#checkpointFailure = null;
-        this.#reportIfWell(failedBefore);
+        this.#reportRecovery(failedBefore);
         this.#events.checkpointed(write);
         return;
       }
@@ -206,25 +200,25 @@ export class DiskQueue {
       this.#checkpointFailure = failure;
       this.#events.failed(failure, isNew);
       this.#retryLater(() => {
-        this.#handCheckpoint(write);
+        this.#writeCheckpoint(write);
       });
     });
   }
 
-  #reportIfWell(failedBefore: boolean): void {
+  #reportRecovery(failedBefore: boolean): void {
     if (failedBefore && this.failure === null) this.#events.recovered();
   }
 
   #retryLater(retry: () => void): void {
-    if (this.#gaveUp) return;
-    this.#scheduler.after(this.#timings.storageRetryMs, () => {
-      if (!this.#gaveUp) retry();
+    if (this.#isClosed) return;
+    this.#context.scheduler.after(this.#context.timings.storageRetryMs, () => {
+      if (!this.#isClosed) retry();
     });
   }
 
-  #losePatienceLater(): void {
-    this.#scheduler.after(this.#timings.storagePatienceMs, () => {
-      if (this.#commitFailure !== null) this.#events.patienceLost(this.#commitFailure);
+  #reportStallLater(): void {
+    this.#context.scheduler.after(this.#context.timings.storagePatienceMs, () => {
+      if (this.#commitFailure !== null) this.#events.stalled(this.#commitFailure);
     });
   }
 }

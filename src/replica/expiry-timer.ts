@@ -1,57 +1,59 @@
 /**
- * Sees to it that time goes on in the logs of the groups this node leads: an entry when a deadline
- * comes due and nothing else carries the time, and now and then where there are leases at all.
+ * Advances group time in the idle groups that this node leads. Keys and waits expire only when an entry is applied, so
+ * the timer proposes an empty entry when a deadline passes.
  */
 import { EXPIRY_INTERVAL_MS, TIME_CARRIED_INTERVAL_MS } from "../base/limits.ts";
+import type { PeerContext } from "../group/context.ts";
 import type { GroupReplica } from "./group-replica.ts";
-import type { NodeContext } from "../router/node-context.ts";
 
 export class ExpiryTimer {
-  readonly #context: NodeContext;
+  readonly #context: PeerContext;
+  readonly #groups: readonly GroupReplica[];
   #atMs = Infinity;
   #cancel: () => void = () => undefined;
   #lastMs = -Infinity;
-  #carriedAtMs = 0;
+  #advancedAtMs = 0;
   #stopped = false;
 
-  constructor(context: NodeContext) {
+  constructor(context: PeerContext, groups: readonly GroupReplica[]) {
+    this.#groups = groups;
     this.#context = context;
   }
 
-  /** The earliest deadline of `group` may have changed, or whether this node stamps its entries. */
+  /** Reschedules the timer. Call it when the group's earliest deadline or its leader may have changed. */
   watch(group: GroupReplica): void {
     if (this.#stopped) return;
-    const waitMs = group.msUntilDue();
+    const waitMs = group.proposer.msUntilDue();
     if (waitMs === null) return;
     const now = this.#context.clock.monotonicMs();
-    // A flood of keys that are due is behind its time: its entries follow one another. One that nobody
-    // else accepts is no reason for haste: when it is applied, this is asked again.
-    const hurries = waitMs < -EXPIRY_INTERVAL_MS && !group.proposes;
-    const earliestMs = hurries ? now : this.#lastMs + EXPIRY_INTERVAL_MS;
+    // If a backlog of expired keys has built up, entries follow each other without a pause. That does not apply while
+    // an entry is still in flight: this method is called again when it has been applied.
+    const hasBacklog = waitMs < -EXPIRY_INTERVAL_MS && !group.proposer.isBusy;
+    const earliestMs = hasBacklog ? now : this.#lastMs + EXPIRY_INTERVAL_MS;
     const atMs = Math.max(now + waitMs, earliestMs);
     if (atMs >= this.#atMs) return;
     this.#atMs = atMs;
     this.#cancel();
-    this.#cancel = this.#context.options.scheduler.after(Math.max(0, Math.ceil(atMs - now)), () => {
+    this.#cancel = this.#context.scheduler.after(Math.max(0, Math.ceil(atMs - now)), () => {
       this.#expire();
     });
   }
 
   /**
-   * Group time goes on from the last applied stamp after a restart, so what was not stamped is given
-   * to every lease once more. Groups with leases therefore stamp now and then, also without traffic.
+   * Calls {@link advanceTime} periodically. After a restart, group time continues from the last stamp, so any time that
+   * was not stamped would extend every lease.
    */
-  proposeTimeAdvanceIfDue(): void {
-    if (this.#context.clock.monotonicMs() - this.#carriedAtMs >= TIME_CARRIED_INTERVAL_MS)
-      this.proposeTimeAdvance();
+  advanceTimeIfDue(): void {
+    if (this.#context.clock.monotonicMs() - this.#advancedAtMs >= TIME_CARRIED_INTERVAL_MS)
+      this.advanceTime();
   }
 
-  /** Stamps the time in every group with leases. */
-  proposeTimeAdvance(): void {
-    this.#carriedAtMs = this.#context.clock.monotonicMs();
-    for (const group of this.#context.groups) {
-      if (group.msUntilDue() === null) continue;
-      group.proposeTimeAdvance();
+  /** Proposes an entry in every group that has a deadline. */
+  advanceTime(): void {
+    this.#advancedAtMs = this.#context.clock.monotonicMs();
+    for (const group of this.#groups) {
+      if (group.proposer.msUntilDue() === null) continue;
+      group.proposer.advanceTime();
       this.#context.wake(group.id);
     }
   }
@@ -61,15 +63,15 @@ export class ExpiryTimer {
     this.#cancel();
   }
 
-  /** Lets an entry carry the time forward in each group where something is due. */
+  /** Proposes an entry in every group whose earliest deadline has passed. */
   #expire(): void {
     this.#atMs = Infinity;
     this.#lastMs = this.#context.clock.monotonicMs();
-    for (const group of this.#context.groups) {
-      const waitMs = group.msUntilDue();
+    for (const group of this.#groups) {
+      const waitMs = group.proposer.msUntilDue();
       if (waitMs === null) continue;
       if (waitMs <= 0) {
-        group.proposeTimeAdvance();
+        group.proposer.advanceTime();
         this.#context.wake(group.id);
       }
       this.watch(group);

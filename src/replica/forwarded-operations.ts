@@ -1,39 +1,43 @@
 /**
- * The leader's side of forwarding: operations that other nodes send for a group this node leads.
+ * The leader's side of forwarding: runs the operations that other nodes send to one group.
  *
- * An operation in progress is known by its origin and sequence, so that a repeat costs nothing and keeps its
- * place. One that was answered already is known to the group's state: a repeat of it gets the answer that is
- * kept there.
+ * An operation is identified by its origin node and sequence number. A duplicate of an operation in progress is
+ * dropped, so the original keeps its position. A duplicate of a finished write gets the reply that the state machine
+ * has stored for it.
  */
-import type { GroupId, NodeId } from "../base/ids.ts";
+import type { NodeId } from "../base/ids.ts";
 import { PEER_REPLY_BYTES_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { SequenceMap } from "../base/sequence-map.ts";
-import { replyBytes } from "../resp/reply-size.ts";
-import type { ForwardMessage } from "../wire/peer-messages.ts";
-import type { OriginSink } from "../group/request.ts";
-import type { ReplicaContext } from "../group/context.ts";
+import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
+import { isNoOp } from "../group/no-op.ts";
+import type { OriginSink } from "../group/request.ts";
+import { replyBytes } from "../resp/reply-size.ts";
+import type { ForwardedMessage, ForwardMessage } from "../wire/peer-messages.ts";
+import type { GroupState } from "./group-state.ts";
+import type { LeaderReads } from "./leader-reads.ts";
+import type { Proposals } from "./proposals.ts";
 
-/** One node that sends operations, as of one of its starts. */
+/** The operations in progress that one node has sent since its last start. */
 interface Origin {
   readonly boot: number;
-  readonly working: SequenceMap<Served>;
-  /** How many of those are writes. */
+  readonly running: SequenceMap<ForwardedSink>;
+  /** The number of writes in `running`. */
   writes: number;
 }
 
-/** An operation of another node on its way through the log of this one. */
-export class Served implements OriginSink {
+/** Sends the reply to one operation back to its origin. */
+class ForwardedSink implements OriginSink {
   readonly origin: NodeId;
   readonly boot: number;
   readonly sequence: number;
   readonly attempt: number;
   readonly read: boolean;
-  readonly #serving: ForwardedOperations;
+  readonly #owner: ForwardedOperations;
 
-  constructor(serving: ForwardedOperations, origin: NodeId, message: ForwardMessage) {
-    this.#serving = serving;
+  constructor(owner: ForwardedOperations, origin: NodeId, message: ForwardMessage) {
+    this.#owner = owner;
     this.origin = origin;
     this.boot = message.boot;
     this.sequence = message.sequence;
@@ -42,72 +46,96 @@ export class Served implements OriginSink {
   }
 
   resolve(reply: Reply): void {
-    this.#serving.answer(this, "reply", reply);
+    this.#owner.finish(this, "reply", reply);
   }
 
   refused(reason: Reply): void {
-    this.#serving.answer(this, "refused", reason);
+    this.#owner.finish(this, "refused", reason);
   }
 
   forgotten(): void {
-    this.#serving.forget(this);
+    this.#owner.forget(this);
   }
 }
 
 export class ForwardedOperations {
-  readonly #group: GroupId;
-  readonly #context: ReplicaContext;
+  readonly #group: GroupState;
+  readonly #context: PeerContext;
+  readonly #proposals: Proposals;
+  readonly #reads: LeaderReads;
   readonly #origins = new Map<NodeId, Origin>();
-  /** The leader as far as this node knows, named to nodes whose operations it refuses; 0 for none. */
-  leader: NodeId = 0;
 
-  constructor(group: GroupId, context: ReplicaContext) {
+  constructor(group: GroupState, context: PeerContext, proposals: Proposals, reads: LeaderReads) {
     this.#group = group;
     this.#context = context;
+    this.#proposals = proposals;
+    this.#reads = reads;
   }
 
-  /** Where the answer goes, or null when the operation is being worked on, or is of an earlier start. */
-  begin(from: NodeId, message: ForwardMessage): Served | null {
+  received(from: NodeId, message: ForwardMessage, isDiskSick: boolean): void {
+    const { boot, sequence, attempt, floor, operation, read } = message;
+    const rejection = this.#rejection(read, isDiskSick);
+    if (rejection !== null) {
+      const header = { kind: "forwarded", group: this.#group.id, boot, sequence, attempt } as const;
+      this.#context.outbound.add(from, { ...header, outcome: "refused", ...rejection });
+      return;
+    }
     let origin = this.#origins.get(from);
-    if (origin === undefined || origin.boot < message.boot) {
-      origin = { boot: message.boot, working: new SequenceMap(), writes: 0 };
+    if (origin === undefined || origin.boot < boot) {
+      origin = { boot, running: new SequenceMap(), writes: 0 };
       this.#origins.set(from, origin);
     }
-    if (origin.boot > message.boot || origin.working.has(message.sequence)) return null;
-    const served = new Served(this, from, message);
-    origin.working.add(message.sequence, served);
-    if (!message.read) origin.writes += 1;
-    return served;
+    const name = { node: from, boot, sequence, floor };
+    if (origin.boot > boot || origin.running.has(sequence)) {
+      // The origin cancels a write by resending its sequence number with a no-op.
+      if (isNoOp(operation)) this.#proposals.replace(name, operation);
+      return;
+    }
+    const sink = new ForwardedSink(this, from, message);
+    origin.running.add(sequence, sink);
+    if (!read) {
+      origin.writes += 1;
+      this.#context.load.add(1, this.#proposals.building().addForwarded(operation, sink, name));
+    } else if (origin.writes > 0) this.#reads.readBehindWrites(operation, sink);
+    else this.#reads.read(operation, sink);
   }
 
-  /** True when a read of this node must wait for a write that came before it. */
-  hasWritesOf(from: NodeId): boolean {
-    return (this.#origins.get(from)?.writes ?? 0) > 0;
-  }
-
-  /** Answers the origin; nothing more happens here when it has gone. */
-  answer(served: Served, outcome: "reply" | "refused", reply: Reply): void {
-    if (!this.forget(served)) return;
-    const { origin, boot, sequence, attempt } = served;
+  /** Sends the reply, unless the origin has restarted in the meantime. */
+  finish(sink: ForwardedSink, outcome: ForwardedMessage["outcome"], reply: Reply): void {
+    if (!this.forget(sink)) return;
+    const { origin, boot, sequence, attempt } = sink;
     const isLong = replyBytes(reply, PEER_REPLY_BYTES_MAX) > PEER_REPLY_BYTES_MAX;
     this.#context.outbound.add(origin, {
       kind: "forwarded",
-      group: this.#group,
+      group: this.#group.id,
       boot,
       sequence,
       attempt,
       outcome,
       reply: isLong ? errors.REPLY_TOO_LONG : reply,
-      leader: this.leader,
+      leader: this.#group.leader,
     });
   }
 
-  /** Works on it no more; false when that was so already. */
-  forget(served: Served): boolean {
-    const origin = this.#origins.get(served.origin);
-    if (origin?.working.get(served.sequence) !== served) return false;
-    origin.working.delete(served.sequence);
-    if (!served.read) origin.writes -= 1;
+  /** Stops tracking the operation. Returns false if it was no longer tracked. */
+  forget(sink: ForwardedSink): boolean {
+    const origin = this.#origins.get(sink.origin);
+    if (origin?.running.get(sink.sequence) !== sink) return false;
+    origin.running.delete(sink.sequence);
+    if (!sink.read) origin.writes -= 1;
     return true;
+  }
+
+  /** Returns null if the operation is accepted. If `leader` is this node, the origin gives the error to its client. */
+  #rejection(read: boolean, isDiskSick: boolean): { reply: Reply; leader: NodeId } | null {
+    const { self, load, isStopping } = this.#context;
+    const { isLeader, leader, diskRefusal } = this.#group;
+    if (!isLeader) return { reply: errors.NOT_LEADING, leader };
+    if (diskRefusal !== null && !isStopping) {
+      return read ? null : { reply: diskRefusal, leader: self };
+    }
+    // This node is about to transfer the leadership.
+    if (isStopping || isDiskSick) return { reply: errors.NOT_LEADING, leader: 0 };
+    return load.full ? { reply: errors.TOO_MANY_IN_FLIGHT, leader: self } : null;
   }
 }

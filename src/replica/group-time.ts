@@ -1,18 +1,17 @@
 /**
- * Group time: the clock that leases live by.
+ * Group time is the clock that TTLs and leases are measured on.
  *
- * A leader counts from the last applied stamp with its own monotonic clock, so that group time
- * never jumps, never runs faster than real time, and stands still while there is no leader. A lease
- * may outlive its nominal end by the length of a failover; it is never cut short.
+ * A leader continues from the last applied stamp using its own monotonic clock. Group time therefore never jumps, never
+ * runs faster than real time, and stops while there is no leader. A failover can extend a lease but never shorten it.
  */
 import { assert } from "../base/assert.ts";
 import type { Millis, WallMillis } from "../base/ids.ts";
 import type { Clock } from "../base/ports.ts";
 
-/** Two clocks in whole milliseconds differ by one more or one less, depending on the moment. */
+/** The difference between two clocks that count whole milliseconds varies by this much from rounding alone. */
 const ROUNDING_MS = 1;
 
-/** On a machine so busy that the process is held up each time, the last reading has to do. */
+/** If the process is preempted during this many measurements in a row, the last one is used anyway. */
 const ATTEMPTS_MAX = 5;
 
 export class GroupTime {
@@ -26,13 +25,12 @@ export class GroupTime {
     this.#baseMs = 0;
   }
 
-  /** This node leads now and everything chosen before is applied: goes on from the last applied stamp. */
+  /** Starts the clock. Call it when this node is the leader and has applied all earlier entries. */
   start(lastAppliedMs: Millis): void {
     this.#baseMs = lastAppliedMs;
     this.#startedAtMs = this.#clock.monotonicMs();
   }
 
-  /** This node no longer leads. */
   stop(): void {
     this.#startedAtMs = null;
   }
@@ -41,25 +39,24 @@ export class GroupTime {
     return this.#startedAtMs !== null;
   }
 
-  /** The present stamp in whole milliseconds, rounded down; only while running. */
+  /** Returns the group time, rounded down to a millisecond. The clock must be running. */
   nowMs(): Millis {
     assert(this.#startedAtMs !== null, "only a leader stamps");
     return this.#baseMs + Math.floor(this.#clock.monotonicMs() - this.#startedAtMs);
   }
 
   /**
-   * The wall clock at the stamp `nowMs`, to the millisecond before or after. Both clocks go together
-   * until the wall clock is set or has drifted, so that a point of time that a client gives becomes
-   * the same deadline each time, and reads as the same point of time.
+   * Returns the wall time that corresponds to group time `nowMs`, within one millisecond. The offset between the two
+   * stays fixed until the wall clock is set or drifts, so PEXPIREAT and PEXPIRETIME convert a timestamp consistently.
    */
   wallMs(nowMs: Millis): WallMillis {
     const offMs = Math.abs(this.#clock.wallMs() - nowMs - this.#wallAheadMs);
-    // At the start there is nothing to compare with, and `offMs` no number.
+    // The negated comparison also catches the initial NaN.
     if (!(offMs <= ROUNDING_MS)) this.#measureWall();
     return nowMs + this.#wallAheadMs;
   }
 
-  /** Reads both clocks again, until nothing has come between the two readings. */
+  /** Measures the offset between the clocks, and retries if the process was preempted between the two readings. */
   #measureWall(): void {
     for (let attempt = 1; ; attempt += 1) {
       const beforeMs = this.nowMs();

@@ -1,16 +1,16 @@
 /**
- * The batches of one group on this node, from their first operation to the answer.
+ * Tracks the batches of one group from their first operation until they are applied.
  *
- *     waiting ─▶ in flight, by slot ─┬─▶ its own bytes are chosen: answered
- *        ▲                           └─▶ others are: lost ─┐
- *        └──────────── this node leads (again) ────────────┤
- *                                                          └─▶ it does not: to the next leader
+ *     waiting ─▶ in flight ─┬─▶ the batch is committed: replies
+ *        ▲                  └─▶ another entry is: lost ─┐
+ *        └────────── this node is the leader ───────────┤
+ *                                                       └─▶ it is not: forward to the next leader
  *
- * Several may be in flight: each names the one before it and is void without it, see `Proposal`. So
- * when one is lost, all behind it are.
+ * Several batches may be in flight. Each names its predecessor and has no effect unless that was executed (see
+ * `Proposal`), so losing one batch loses all later ones.
  *
- * Lost batches go on only when no slot of a batch of this node is undecided any more: until then an
- * earlier one may still turn out to have been executed, or not.
+ * Lost batches are retried only when the outcome of every batch with local clients is known. Otherwise a retry could
+ * overtake an earlier request.
  */
 import { present } from "../base/assert.ts";
 import type { Millis, Slot, WallMillis } from "../base/ids.ts";
@@ -31,54 +31,58 @@ import type { PaxosGroup } from "../paxos/group.ts";
 import { encodeEntry } from "../wire/entry-codec.ts";
 import type { OriginName } from "./batch.ts";
 import { Batch } from "./batch.ts";
-import type { ReplicaContext } from "../group/context.ts";
+import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import { tellTraces } from "../group/request-trace.ts";
 
-/** A proposed batch, kept as objects so that the proposer need not decode its own entry. */
+/** A proposed batch. `entry` is kept so that the leader need not decode its own bytes. */
 export interface InFlight {
   readonly slot: Slot;
-  /** When it was proposed, by the monotonic clock. */
+  /** The monotonic time of the proposal. */
   readonly sinceMs: Millis;
   readonly batch: Batch;
   readonly entry: Entry;
   readonly bytes: Uint8Array;
 }
 
-/** A batch takes no more requests after this part of their time, so that none waits much too short. */
+/** A batch closes after a fifth of the request timeout, because all its requests time out with the oldest one. */
 const BATCH_AGE_PARTS = 5;
 
-/** By so much the fastest slot counts as slower with each one behind it. */
-const FORGOTTEN_MS = 0.005;
+/** Added to the lowest commit latency after each entry, so that an old minimum is gradually forgotten. */
+const LATENCY_DECAY_MS = 0.005;
 
-/** Field by field: copying by spread costs a microsecond. */
-function bodiless(operation: EvalOperation): EvalOperation {
+/** Copies the fields one by one, because a spread costs a microsecond. */
+function withoutBody(operation: EvalOperation): EvalOperation {
   const { db, sha, keys, args, readOnly, access, confinedTo } = operation;
   return evalOperation({ db, sha, body: null, keys, args, readOnly, access, confinedTo });
 }
 
 export class Proposals {
-  readonly #context: ReplicaContext;
+  readonly #context: PeerContext;
+  readonly #nextNumber: () => number;
   /** Oldest first; the last one takes new operations. */
   readonly #waiting: Batch[] = [];
-  /** Oldest first. In a Map all that passes through would grow old, see `base/sequence-map.ts`. */
+  /**
+   * Oldest first. This is an array because a Map would promote its values to the old heap: see `base/sequence-map.ts`.
+   */
   readonly #inFlight: InFlight[] = [];
   /** Oldest first. */
   #lost: Batch[] = [];
-  /** The youngest batch in flight. */
+  /** The newest batch in flight. */
   #lastProposed: Batch | null = null;
   /**
-   * The number of the youngest proposal while it is in flight, else 0. What an earlier reign left in
-   * flight is decided before the next one proposes.
+   * The number of the newest proposal while it is in flight, otherwise 0. Proposals from an earlier term of this node
+   * are always decided before it proposes again.
    */
   #openNumber = 0;
-  /** Batches in flight that may change which scripts the group has. */
+  /** The number of batches in flight that may change the script cache. */
   #scriptChangesInFlight = 0;
-  /** The time of the fastest slot of late: that of links and disks, without waits for a processor. */
+  /** The lowest recent commit latency. It reflects the network and the disks, without waits for a CPU. */
   #fastestMs = Infinity;
 
-  constructor(context: ReplicaContext) {
+  constructor(context: PeerContext, nextNumber: () => number) {
     this.#context = context;
+    this.#nextNumber = nextNumber;
   }
 
   get isEmpty(): boolean {
@@ -89,14 +93,16 @@ export class Proposals {
     return this.#waiting.length > 0;
   }
 
-  /** True when what waits should wait on for an open slot: it is little, and a slot takes next to no time. */
-  get gathers(): boolean {
+  /**
+   * True if the waiting batch should keep filling until the entry in flight commits: it is small and commits are fast.
+   */
+  get shouldGather(): boolean {
     const operations = this.#waiting[0]?.operations.length ?? 0;
     if (this.#waiting.length > 1 || operations >= GATHERED_OPERATIONS) return false;
     return this.#fastestMs <= GATHERING_SLOT_MS_MAX;
   }
 
-  /** How many slots were proposed here and are not decided. */
+  /** The number of proposed entries that are not decided yet. */
   get inFlight(): number {
     return this.#inFlight.length;
   }
@@ -105,23 +111,23 @@ export class Proposals {
     return this.#lost.length > 0;
   }
 
-  /** True when a client of this node waits for a slot that is not decided yet. */
+  /** True if a local client is waiting for a batch in flight. */
   get hasUndecided(): boolean {
     for (const { batch } of this.#inFlight) if (batch.hasLocal) return true;
     return false;
   }
 
-  /** True when a client of this node waits at all. */
+  /** True if a local client may be waiting for any batch. */
   get hasClients(): boolean {
     return this.hasLost || this.hasUndecided || this.#waiting.some((batch) => batch.hasLocal);
   }
 
-  /** The batch that the newest operation is in, or null; reads behind writes wait there. */
+  /** The batch that holds the newest operation, or null. A read that must follow all writes joins this batch. */
   get newest(): Batch | null {
     return this.#waiting.at(-1) ?? this.#lastProposed;
   }
 
-  /** The batch that takes new operations. `sinceTick` is when the client began to wait. */
+  /** Returns the batch to which a request should be added. `sinceTick` is the arrival tick of the request. */
   building(sinceTick: number = this.#context.tick): Batch {
     const last = this.#waiting.at(-1);
     if (
@@ -138,8 +144,8 @@ export class Proposals {
     return batch;
   }
 
-  /** Puts `operation` in the place of one that was forwarded, if that was not proposed yet. */
-  takeBack({ node, boot, sequence }: OriginName, operation: Operation): void {
+  /** Replaces a forwarded operation, unless it has already been proposed. */
+  replace({ node, boot, sequence }: OriginName, operation: Operation): void {
     for (const { origins, operations } of [...this.#lost, ...this.#waiting]) {
       for (const origin of origins) {
         if (origin.sequence !== sequence || origin.node !== node || origin.boot !== boot) continue;
@@ -148,7 +154,7 @@ export class Proposals {
     }
   }
 
-  /** Proposes the oldest batch that waits; only while there is one and the group takes proposals. */
+  /** Proposes the oldest waiting batch. There must be one, and `paxos.canPropose()` must be true. */
   propose(
     paxos: PaxosGroup,
     machine: Machine,
@@ -182,17 +188,17 @@ export class Proposals {
     if (this.#context.traces) tellTraces(batch.sinks, "proposed", { slot });
   }
 
-  /** A slot is decided: takes out what was proposed for it here, or gives undefined. */
+  /** Removes and returns the batch that this node proposed for a committed log index, if there is one. */
   decided(slot: Slot): InFlight | undefined {
     const flight = this.#inFlight.find((open) => open.slot === slot);
     if (flight === undefined) return undefined;
     const tookMs = this.#context.clock.monotonicMs() - flight.sinceMs;
-    this.#fastestMs = Math.min(tookMs, this.#fastestMs + FORGOTTEN_MS);
-    this.#left(flight);
+    this.#fastestMs = Math.min(tookMs, this.#fastestMs + LATENCY_DECAY_MS);
+    this.#removeInFlight(flight);
     return flight;
   }
 
-  /** A batch was not executed and will not be: neither will those that were proposed behind it. */
+  /** Marks a batch as lost, together with all later batches that depend on it. */
   lose(flight: InFlight): void {
     this.#lost.push(flight.batch);
     let lost = flight.entry.proposal?.number ?? 0;
@@ -200,19 +206,19 @@ export class Proposals {
       const { proposal } = next.entry;
       if (proposal === null || proposal.after === 0 || proposal.after !== lost) return;
       lost = proposal.number;
-      this.#left(next);
+      this.#removeInFlight(next);
       this.#lost.push(next.batch);
     }
   }
 
-  /** A snapshot has replaced the entries up to `slot`: hands over the batches whose outcome is thus unknown. */
+  /** Removes and returns the batches up to `slot`, whose outcome is unknown because a snapshot has replaced them. */
   takeThrough(slot: Slot): readonly Batch[] {
     const taken = this.#inFlight.filter((open) => open.slot <= slot);
-    for (const flight of taken) this.#left(flight);
+    for (const flight of taken) this.#removeInFlight(flight);
     return taken.map(({ batch }) => batch);
   }
 
-  /** This node does not lead any more: hands over what was not proposed. */
+  /** Removes and returns the unproposed batches, after this node has lost the leadership. */
   takeWaiting(): readonly Batch[] {
     this.#lastProposed = null;
     const taken = this.#waiting.splice(0);
@@ -220,14 +226,13 @@ export class Proposals {
     return taken;
   }
 
-  /** Hands over what was lost. */
   takeLost(): readonly Batch[] {
     const taken = this.#lost;
     this.#lost = [];
     return taken;
   }
 
-  /** Proposes what was lost again, before everything else. */
+  /** Queues the lost batches again, ahead of all waiting ones. */
   proposeLostAgain(): void {
     const lost = this.takeLost()
       .map((batch) => (batch.abandoned ? batch.forOrigins() : batch))
@@ -236,25 +241,25 @@ export class Proposals {
     this.#waiting.unshift(...lost);
   }
 
-  /** Answers what has not been proposed; it never happens. */
-  refuseWaiting(reply: Reply): void {
+  /** Fails the requests that have not been proposed. They will have no effect. */
+  rejectWaiting(reply: Reply): void {
     for (const batch of this.#waiting.splice(0)) this.#refuse(batch, reply);
   }
 
-  /** Tells the clients of what has been proposed and not applied that nobody knows. */
+  /** Fails the local requests in flight. They may still take effect, so `reply` must be an UNKNOWN error. */
   abandonInFlight(reply: Reply): void {
     for (const { batch } of this.#inFlight) batch.abandon(reply);
   }
 
-  /** Ends what began to wait at or before `lateTick`. */
-  expire(lateTick: number, told: { readonly waiting: Reply; readonly inFlight: Reply }): void {
+  /** Fails the batches whose oldest request arrived at or before `lateTick`. */
+  expire(lateTick: number, replies: { readonly waiting: Reply; readonly inFlight: Reply }): void {
     for (let batch = this.#waiting[0]; batch !== undefined; batch = this.#waiting[0]) {
       if (batch.sinceTick > lateTick) break;
       this.#waiting.shift();
-      this.#refuse(batch, told.waiting);
+      this.#refuse(batch, replies.waiting);
     }
     for (const { batch } of this.#inFlight) {
-      if (batch.sinceTick <= lateTick) batch.abandon(told.inFlight);
+      if (batch.sinceTick <= lateTick) batch.abandon(replies.inFlight);
     }
     for (const batch of this.#lost) {
       if (batch.sinceTick <= lateTick) batch.abandon(errors.NO_LEADER_IN_TIME);
@@ -266,17 +271,16 @@ export class Proposals {
     batch.refuse(reply);
   }
 
-  /** Names a proposal, and the open one that it builds on. */
+  /** Numbers a new proposal and links it to the previous one, if that is still in flight. */
   #nextName(): Proposal {
     const { self, boot } = this.#context;
-    const number = this.#context.nextProposal();
+    const number = this.#nextNumber();
     const after = this.#openNumber;
     this.#openNumber = number;
     return { node: self, boot, number, after };
   }
 
-  /** The batch is no longer in flight. */
-  #left(flight: InFlight): void {
+  #removeInFlight(flight: InFlight): void {
     const { batch, entry } = flight;
     this.#inFlight.splice(this.#inFlight.indexOf(flight), 1);
     if (this.#lastProposed === batch) this.#lastProposed = null;
@@ -286,28 +290,29 @@ export class Proposals {
   }
 
   /**
-   * Leaves the bodies of scripts out of the log where the group is sure to have them when the entry is
-   * applied: it has them now, and nothing on its way before them changes that.
+   * Omits the body of a script from the entry if the script is cached now and no earlier pending operation can evict
+   * it.
    */
   #stripScripts(batch: Batch, machine: Machine): void {
     const { operations } = batch;
-    let sure = this.#scriptChangesInFlight === 0;
+    let isCacheStable = this.#scriptChangesInFlight === 0;
     for (let index = 0; index < operations.length; index += 1) {
       const operation = present(operations[index], "within bounds");
       if (changesScripts(operation)) {
-        sure = false;
+        isCacheStable = false;
       } else if (operation.kind === "eval" && operation.body !== null) {
-        if (sure && machine.hasScript(operation.sha)) operations[index] = bodiless(operation);
-        else sure = false;
+        if (isCacheStable && machine.hasScript(operation.sha))
+          operations[index] = withoutBody(operation);
+        else isCacheStable = false;
       } else {
         continue;
       }
-      if (!sure) batch.changesScripts = true;
+      if (!isCacheStable) batch.changesScripts = true;
     }
   }
 }
 
-/** True for an operation that may remove scripts from a group: evaluating one may evict another. */
+/** Checks whether an operation may remove scripts from the cache. Adding one script can evict another. */
 function changesScripts(operation: Operation): boolean {
   if (operation.kind === "transaction") {
     return operation.operations.some((part) => part.kind === "eval" && part.body !== null);

@@ -1,6 +1,6 @@
 /**
- * Reads of a leader whose lease is not valid: each waits for a round of heartbeats that began after
- * it came in and that a majority has answered [P9]. Reads of one turn share a round.
+ * Holds the reads of a leader that has no valid lease. A read is confirmed when a majority acknowledges a heartbeat
+ * round that started after the read arrived [P9]. The reads of one turn share a round.
  */
 import type { Slot } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
@@ -8,20 +8,19 @@ import type { Operation } from "../machine/operation.ts";
 import type { PaxosGroup } from "../paxos/group.ts";
 import type { ReplySink } from "../group/request.ts";
 
-/** A read that waits for its round. */
 export interface PendingRead {
   readonly operation: Operation;
   readonly sink: ReplySink;
   readonly sinceTick: number;
-  /** The reply is read at its place, before later writes are applied, and only has to be confirmed. */
+  /** The result is computed on arrival, before later writes are applied. The round only confirms it. */
   readonly reply: Reply;
 }
 
-/** A read whose round has begun. */
+/** A read whose heartbeat round has started. */
 interface BegunRead {
   readonly read: PendingRead;
   readonly round: number;
-  /** Everything chosen when the round began is below or at this. */
+  /** The commit index when the round started. The log must be applied up to here before the reply is sent. */
   readonly slot: Slot;
 }
 
@@ -38,7 +37,7 @@ export class ReadIndexQueue {
     this.#gathering.push(read);
   }
 
-  /** Begins a round for what has gathered. */
+  /** Starts a heartbeat round for the reads that have none yet. */
   begin(paxos: PaxosGroup, nowMs: number): void {
     if (this.#gathering.length === 0) return;
     const slot = Math.max(paxos.chosenSlot, paxos.recoveredSlot);
@@ -47,19 +46,19 @@ export class ReadIndexQueue {
     this.#gathering = [];
   }
 
-  /** The reads that may be answered now. */
+  /** Removes and returns the reads that can be answered now. */
   takeConfirmed({ confirmedRound, appliedSlot }: PaxosGroup): readonly PendingRead[] {
     const begun = this.#begun;
     const end = begun.findIndex(({ round, slot }) => round > confirmedRound || slot > appliedSlot);
     return begun.splice(0, end === -1 ? begun.length : end).map(({ read }) => read);
   }
 
-  /** Hands over all reads: this node does not lead any more, or in another ballot. */
+  /** Removes and returns all reads, after this node has lost the leadership. */
   takeAll(): readonly PendingRead[] {
     return [...this.#begun.splice(0).map(({ read }) => read), ...this.#gathering.splice(0)];
   }
 
-  /** Takes out the reads that came in at or before a tick. */
+  /** Removes and returns the reads that arrived at or before `tick`. */
   takeLate(tick: number): readonly PendingRead[] {
     const isLate = ({ sinceTick }: PendingRead): boolean => sinceTick <= tick;
     const late = [...this.#gathering, ...this.#begun.map(({ read }) => read)].filter(isLate);

@@ -1,19 +1,20 @@
 /**
- * One turn of the replica: proposes what has gathered, moves records to the disk, lets what is for
- * others leave, applies what is chosen, and answers.
+ * Runs the turns of all groups on a node. A turn proposes batches, starts a disk commit, applies committed entries and
+ * sends peer messages, in that order.
  *
- *     listed groups ─▶ propose ─▶ effects ─┬─▶ records ─▶ disk ─▶ stored ─▶ effects …
- *                                          ├─▶ messages ─▶ outbound, when their records are stored
- *                                          └─▶ commits ─▶ apply ─▶ answers
+ *     listed groups ─▶ propose ─▶ effects ─┬─▶ records ─▶ disk ─▶ stored ─▶ more effects
+ *                                          ├─▶ messages ─▶ sent once their records are durable
+ *                                          └─▶ commits ─▶ apply ─▶ replies
+ *
+ * The disk commit starts before entries are applied, so the disk and the CPU work in parallel.
  */
 import { present, unreachable } from "../base/assert.ts";
 import { RELAY_INTERVAL_MS } from "../base/limits.ts";
-import type { Scheduler } from "../base/ports.ts";
+import type { PeerContext } from "../group/context.ts";
+import type { CheckpointSchedule } from "./checkpoint-schedule.ts";
 import type { DiskQueue, Marks } from "./disk-queue.ts";
 import type { ExpiryTimer } from "./expiry-timer.ts";
 import type { Decided, GroupReplica } from "./group-replica.ts";
-import type { ReplicaEvent } from "./options.ts";
-import type { Outbound } from "../group/outbound.ts";
 import type { SnapshotReceiver } from "./snapshot-receiver.ts";
 
 interface Chosen extends Decided {
@@ -22,40 +23,32 @@ interface Chosen extends Decided {
 
 export interface TurnParts {
   readonly disk: DiskQueue;
-  readonly outbound: Outbound;
   readonly expiry: ExpiryTimer;
   readonly receiver: SnapshotReceiver;
-  readonly isStopping: () => boolean;
-  readonly onEvent: (event: ReplicaEvent) => void;
-  /** Called when an entry of a group was applied. */
-  readonly onApplied: (group: GroupReplica) => void;
-  /** Called at the end of each turn, when answers were given. */
-  readonly onTurn: () => void;
+  readonly checkpoints: CheckpointSchedule;
+  readonly beforeSend: () => void;
+  readonly afterTurn: () => void;
 }
 
 export class ReplicaLoop {
-  readonly #scheduler: Scheduler;
-  #parts: TurnParts | null = null;
-  /** Groups that have something to propose or effects to run. */
+  readonly #context: PeerContext;
+  readonly #parts: TurnParts;
+  /** The groups to process in the next turn. */
   #listed: GroupReplica[] = [];
-  /** Chosen entries to apply, in order per group. */
+  /** Committed entries that have not been applied yet, in log order within each group. */
   readonly #chosen: Chosen[] = [];
-  /** Groups whose newest entries clients of other nodes wait for. */
+  /** The groups whose followers need the commit index at the end of this turn. */
   readonly #awaited = new Set<GroupReplica>();
-  /** Groups with entries that some followers have not been sent; a timer runs while there are any. */
+  /** The groups with entries that were sent to only a majority. A timer relays them to the remaining followers. */
   readonly #relaying = new Set<GroupReplica>();
   #scheduled = false;
 
-  constructor(scheduler: Scheduler) {
-    this.#scheduler = scheduler;
-  }
-
-  /** Before the first turn: its parts themselves ask for turns. */
-  connect(parts: TurnParts): void {
+  constructor(context: PeerContext, parts: TurnParts) {
+    this.#context = context;
     this.#parts = parts;
   }
 
-  /** Gives a group its part in the next turn. */
+  /** Schedules a turn that processes the group. */
   list(group: GroupReplica): void {
     this.#listNow(group);
     this.schedule();
@@ -64,30 +57,24 @@ export class ReplicaLoop {
   schedule(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
-    this.#scheduler.defer(() => {
+    this.#context.scheduler.defer(() => {
       this.#scheduled = false;
-      this.#run(this.#connected);
+      this.#run();
     });
   }
 
   /**
-   * A commit is durable. The next one is handed over, in a turn that takes along what the event loop
-   * reads meanwhile, before its slots are applied: a turn in the middle of reading made smaller batches
-   * and more frames, and cost a seventh of the pairs at 10 and at 500 workers.
+   * Handles a durable commit. The next turn is deferred until the event loop has read all pending input. Running it
+   * immediately produced smaller batches and cost a seventh of the throughput, with 10 and with 500 clients.
    */
   stored(marks: Marks): void {
-    const parts = this.#connected;
     for (const [group, mark] of marks) {
-      parts.outbound.stored(group.id, mark);
+      this.#context.outbound.stored(group.id, mark);
       group.paxos.stored(mark);
-      this.#collect(group, parts);
+      this.#collect(group);
       this.#listNow(group);
     }
     this.schedule();
-  }
-
-  get #connected(): TurnParts {
-    return present(this.#parts, "the parts of a turn are there before the first");
   }
 
   #listNow(group: GroupReplica): void {
@@ -96,24 +83,25 @@ export class ReplicaLoop {
     this.#listed.push(group);
   }
 
-  #run(parts: TurnParts): void {
-    const { disk, outbound } = parts;
-    if (disk.gaveUp) return;
-    this.#proposeAndCollect(parts);
-    disk.commitIfIdle(parts.isStopping());
-    this.#applyChosen(parts);
-    outbound.flush();
-    parts.onTurn();
+  #run(): void {
+    const { disk, beforeSend, afterTurn } = this.#parts;
+    if (disk.isClosed) return;
+    this.#proposeAndCollect();
+    disk.commitIfIdle(this.#context.isStopping);
+    this.#applyChosen();
+    beforeSend();
+    this.#context.outbound.flush();
+    afterTurn();
   }
 
-  #proposeAndCollect(parts: TurnParts): void {
+  #proposeAndCollect(): void {
     const listed = this.#listed;
     this.#listed = [];
     for (const group of listed) {
       group.listed = false;
-      if (group.alone || !parts.disk.sick) group.propose();
-      group.serveReads();
-      this.#collect(group, parts);
+      if (group.alone || !this.#parts.disk.sick) group.proposer.propose();
+      group.reads.serve();
+      this.#collect(group);
       group.forwards.flush();
       if (group.paxos.mustRelay) this.#relayLater(group);
     }
@@ -123,7 +111,7 @@ export class ReplicaLoop {
     const isFirst = this.#relaying.size === 0;
     this.#relaying.add(group);
     if (!isFirst) return;
-    this.#scheduler.after(RELAY_INTERVAL_MS, () => {
+    this.#context.scheduler.after(RELAY_INTERVAL_MS, () => {
       for (const each of this.#relaying) {
         each.paxos.relay();
         this.list(each);
@@ -132,11 +120,11 @@ export class ReplicaLoop {
     });
   }
 
-  #collect(group: GroupReplica, parts: TurnParts): void {
+  #collect(group: GroupReplica): void {
     for (const effect of group.paxos.takeEffects()) {
       switch (effect.kind) {
         case "persist":
-          parts.disk.add(group, effect);
+          this.#parts.disk.add(group, effect);
           break;
         case "commit": {
           const { slot, value, members } = effect;
@@ -146,17 +134,18 @@ export class ReplicaLoop {
         case "role": {
           const leader = group.leader;
           group.roleChanged(effect);
-          parts.expiry.watch(group);
+          this.#parts.expiry.watch(group);
           if (group.leader !== leader) {
-            parts.onEvent({ kind: "leader", group: group.id, leader: group.leader });
+            this.#context.onEvent({ kind: "leader", group: group.id, leader: group.leader });
           }
           break;
         }
         case "send":
-          parts.outbound.consensus(group.id, effect);
+          this.#context.outbound.consensus(group.id, effect);
           break;
         case "needSnapshot":
-          if (!parts.isStopping()) parts.receiver.needed(group, effect.from, effect.slot);
+          if (!this.#context.isStopping)
+            this.#parts.receiver.needed(group, effect.from, effect.slot);
           break;
         default:
           unreachable(effect);
@@ -164,24 +153,24 @@ export class ReplicaLoop {
     }
   }
 
-  #applyChosen(parts: TurnParts): void {
-    const { expiry, onApplied } = parts;
+  #applyChosen(): void {
+    const { expiry, checkpoints } = this.#parts;
     const chosen = this.#chosen;
     for (let index = 0; index < chosen.length; index += 1) {
       const decided = present(chosen[index], "within bounds");
       const { group } = decided;
       group.apply(decided);
       if (group.isAwaited) this.#awaited.add(group);
-      // The window moved: what waits may be proposed, and new deadlines may have come. Or a handover is over.
+      // The window now has room for waiting batches, or the entry has completed a leadership transfer.
       if (!group.idle || group.isLeader !== group.paxos.isLeader) this.list(group);
       expiry.watch(group);
-      onApplied(group);
+      checkpoints.changed(group);
     }
     chosen.length = 0;
     if (this.#awaited.size === 0) return;
     for (const group of this.#awaited) {
       group.notifyCommitIndex();
-      this.#collect(group, parts);
+      this.#collect(group);
     }
     this.#awaited.clear();
   }

@@ -1,481 +1,250 @@
 /**
- * The replica of one node: runs the effects of all its groups in their durability order.
+ * Hosts this node's replicas of the Paxos groups. They share one turn loop, one disk queue and the snapshot transfers.
  *
- * A turn proposes what has gathered, moves `persist` effects into the next disk commit and hands
- * that over if it is due and the disk is free: one commit for all groups. While the disk works, the next
- * one gathers. When a commit is durable, the next is handed over *first* and then the slots that became
- * chosen are applied and answered, so that disk and processor work at the same time. What is for other
- * nodes leaves as one body for each.
+ *     peer messages ─┐                      ┌─▶ DiskQueue (commits, checkpoints)
+ *     requests ──────┼─▶ GroupReplica ──────┼─▶ Outbound (one body per peer)
+ *     ticks ─────────┘   (one per group)    └─▶ apply ─▶ replies
  *
- *     clients ──▶ write, read ─┐                     ┌─▶ DiskQueue (commits, checkpoints)
- *     nodes ────▶ received ────┼─▶ GroupReplica ─────┼─▶ Outbound (bodies by peer)
- *     time ─────▶ tick ────────┘   (one per group)   └─▶ apply ─▶ answers
- *
- * Where no majority of disks works, and so on a node on its own whose disk fails, the leader refuses
- * writes, with the reason, and goes on answering reads. Else a node whose disk fails hands over what it
- * leads, and takes in nothing that needs the disk.
+ * If no majority of a group's disks works, its leader rejects writes with the reason and still serves reads. That
+ * includes a standalone node whose disk fails. In other cases a node with a failed disk transfers its leaderships and
+ * drops the messages that would need a disk write.
  */
-import { assert, present } from "../base/assert.ts";
-import type { GroupId, Millis, NodeId } from "../base/ids.ts";
-import {
-  BYTES_IN_FLIGHT_MAX,
-  CATCH_UP_SLOTS_MAX,
-  CHECKPOINT_LOG_BYTES,
-  FORWARDED_BYTES_MAX,
-  FORWARDED_NODE_OPERATIONS_MAX,
-  NODE_STATE_BYTES_MAX,
-  OPERATIONS_IN_FLIGHT_MAX,
-} from "../base/limits.ts";
-import type { Clock, PeerAddress, StateWrite, Storage } from "../base/ports.ts";
-import type { ErrorReply, Reply } from "../base/reply.ts";
-import type { NodeStatus } from "../commands/paxos-status.ts";
-import type { Operation } from "../machine/operation.ts";
-import { groupStateBytesMax, movedGroupBytesMax } from "../machine/state-bytes.ts";
-import type { Member } from "../paxos/members.ts";
-import type { PeerMessage } from "../wire/peer-messages.ts";
-import { Admin } from "../cluster/admin.ts";
-import type { ReplySink } from "../group/request.ts";
-import { Broadcast } from "../router/broadcast.ts";
-import { CheckpointSchedule } from "./checkpoint-schedule.ts";
-import type { Standing } from "../group/context.ts";
+import { assert, present, unreachable } from "../base/assert.ts";
+import type { GroupId, NodeId } from "../base/ids.ts";
+import type { PeerAddress, StateWrite } from "../base/ports.ts";
+import type { ErrorReply } from "../base/reply.ts";
 import type { Catalog } from "../group/catalog.ts";
-import type { HostedGroup } from "../group/hosted-group.ts";
-import { localCatalog } from "./applied-state.ts";
-import { DiskQueue } from "./disk-queue.ts";
+import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
+import { disksMissed } from "../group/peer-reports.ts";
+import type { ForwardPort } from "../group/ports.ts";
+import type { PaxosMessage } from "../paxos/messages.ts";
+import type { PeerMessage } from "../wire/peer-messages.ts";
+import { localCatalog } from "./applied-state.ts";
+import { CheckpointSchedule } from "./checkpoint-schedule.ts";
+import { DiskQueue } from "./disk-queue.ts";
 import { ExpiryTimer } from "./expiry-timer.ts";
-import { GroupFounder } from "./group-founder.ts";
+import type { GroupHost } from "./group-replica.ts";
 import { GroupReplica } from "./group-replica.ts";
-import { Inbox } from "../core/inbox.ts";
-import { Subscriptions } from "../group/subscriptions.ts";
-import { LeadershipPolicy } from "../cluster/leadership-policy.ts";
-import { InFlightLimit } from "../group/in-flight-limit.ts";
-import type { LockContext } from "../router/lock-context.ts";
-import { LockService } from "../router/lock-service.ts";
-import { advanceMemberships } from "../cluster/membership-policy.ts";
-import type {
-  Ended,
-  RecoveredGroup,
-  ReplicaEvent,
-  ReplicaOptions,
-  ReplicaTimings,
-} from "./options.ts";
-import { DEFAULT_TIMINGS } from "./options.ts";
-import { Outbound } from "../group/outbound.ts";
-import { disksMissed, PeerReports, reportMessage } from "../group/peer-reports.ts";
-import { RedlockWatch } from "../cluster/redlock-watch.ts";
-import { clusterBytesMax } from "../cluster/memory-limit.ts";
-import { Departures } from "../router/departures.ts";
-import { EveryGroup } from "../router/every-group.ts";
-import type { SendMethod } from "../router/lane.ts";
-import { Mover } from "../cluster/mover.ts";
-import { Router } from "../router/router.ts";
-import { Routes } from "../router/routes.ts";
-import { Scripts } from "../router/scripts.ts";
+import type { Ended, RecoveredGroup, ReplicaHooks, ReplicaOptions } from "./options.ts";
+import { ReplicaLoop } from "./replica-loop.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
-import { nodeStatus } from "../cluster/status.ts";
-import { SubscriptionQueries } from "../router/subscription-queries.ts";
-import { startTicker } from "../base/ticker.ts";
-import { ReplicaLoop } from "./replica-loop.ts";
 
-/** A node that is well reports with each fifth look at its policies, about once a second. */
-const REPORT_POLICIES = 5;
+type ReplicaMessage = Extract<PeerMessage, { kind: "paxos" | "forward" | `snapshot-${string}` }>;
 
-/** How often a node looks whether all is quiet. */
-const QUIET_LOOK_MS = 1_000;
+/** The Paxos messages that make their receiver write to its disk. */
+const NEEDS_DISK: Readonly<Record<PaxosMessage["kind"], boolean>> = {
+  accept: true,
+  prepare: true,
+  learned: true,
+  handover: true,
+  probe: false,
+  "probe-ack": false,
+  promise: false,
+  accepted: false,
+  heartbeat: false,
+  "heartbeat-ack": false,
+  nack: false,
+  learn: false,
+};
 
-/** The parts of a replica see it as their context: `ReplicaContext` and `NodeContext` describe what they may use. */
-export class Replica implements LockContext {
+export class Replica implements GroupHost {
+  readonly context: PeerContext;
   readonly options: ReplicaOptions;
-  readonly self: NodeId;
-  readonly boot: number;
-  readonly clock: Clock;
-  readonly storage: Storage;
-  readonly timings: Required<ReplicaTimings>;
-  readonly requestTicks: number;
-  readonly checkpointBytes: number;
-  readonly keptSlots: number;
-  readonly traces: boolean;
-  readonly onEvent: (event: ReplicaEvent) => void;
-  readonly events = new Subscriptions();
-  readonly reports = new PeerReports();
-  readonly outbound: Outbound;
-  readonly load = new InFlightLimit({
-    operations: OPERATIONS_IN_FLIGHT_MAX,
-    bytes: BYTES_IN_FLIGHT_MAX,
-  });
+  readonly hooks: ReplicaHooks;
   readonly #groups: GroupReplica[] = [];
+  /** Indexed by group id. */
   readonly groups: readonly GroupReplica[] = this.#groups;
-  readonly hosted: readonly HostedGroup[] = this.#groups;
   readonly catalog: Catalog = localCatalog(() => this.group(0).machine);
-  readonly routes = new Routes(this.#groups);
-  tick = 0;
-  isStopping = false;
-  /** Wall time of the last checkpoint that reached the disk, or of the start. */
+  readonly disk: DiskQueue;
+  /** The wall time of the last durable checkpoint, or of the start if there has been none. */
   lastCheckpointWallMs: number;
-  /** Lock requests of this node's clients, and their answers. */
-  readonly locks: LockService;
-  /** Brings requests to the groups of their keys, also while those move: see `cluster/README.md`. */
-  readonly routing: LockContext["routing"] & { readonly routes: Routes };
-  readonly scripts: Scripts;
-  readonly admin: Admin;
-  readonly broadcast: Broadcast;
-  readonly subscriptions: SubscriptionQueries;
-  readonly #forwardLoad = new InFlightLimit({
-    operations: FORWARDED_NODE_OPERATIONS_MAX,
-    bytes: FORWARDED_BYTES_MAX,
-  });
-  readonly #disk: DiskQueue;
   readonly #checkpoints: CheckpointSchedule;
   readonly #expiry: ExpiryTimer;
-  readonly #leadership: LeadershipPolicy;
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
-  readonly #mover: Mover;
-  readonly #founder: GroupFounder;
-  readonly #redlock = new RedlockWatch();
-  readonly #inbox: Inbox;
   readonly #loop: ReplicaLoop;
-  #stopTicks: (() => void) | null = null;
-  #stopLooks: (() => void) | null = null;
   #proposals = 0;
-  readonly #startedAtMs: number;
-  /** Entries of all groups that were applied when it was last looked at, to know a quiet moment. */
+  /** The sum of all applied log indexes at the last {@link housekeep}. */
   #appliedBefore = 0;
-  #stopTick = 0;
-  /** Nothing is left to be done with others: what they send would keep a busy node from ever ending. */
-  #isLeaving = false;
-  /** Everything this node led is handed over, or could not be in time. */
-  #handedOver = false;
+  #isDraining = false;
+  #isDrained = false;
   #onReady: Ended | null = null;
   #onStopped: Ended | null = null;
 
-  constructor(options: ReplicaOptions) {
-    const { storage, clock, scheduler, transport } = options;
+  constructor(context: PeerContext, options: ReplicaOptions, hooks: ReplicaHooks) {
+    this.context = context;
     this.options = options;
-    this.self = options.self;
-    this.boot = options.boot;
-    this.storage = storage;
-    this.clock = clock;
-    this.timings = { ...DEFAULT_TIMINGS, ...options.timings };
-    this.requestTicks = Math.max(1, Math.ceil(this.timings.requestTimeoutMs / this.timings.tickMs));
-    this.checkpointBytes = options.checkpointBytes ?? CHECKPOINT_LOG_BYTES;
-    this.keptSlots = options.keptSlots ?? CATCH_UP_SLOTS_MAX;
-    this.traces = options.traces ?? false;
-    this.onEvent = options.onEvent ?? (() => undefined);
-    this.outbound = new Outbound(transport, (to, messages) => {
-      this.#dropped(to, messages);
-    });
-    this.#loop = new ReplicaLoop(scheduler);
-    this.#disk = new DiskQueue(options, this.timings, {
-      stored: (marks) => {
-        this.#loop.stored(marks);
-        if (this.#onReady !== null || this.isStopping) this.#loop.schedule();
-      },
-      checkpointed: (write) => {
-        this.#checkpointed(write);
-      },
-      failed: (failure, isNew) => {
-        this.#diskFailed(failure, isNew);
-      },
-      patienceLost: (failure) => {
-        this.#answerUnknown(failure);
-      },
+    this.hooks = hooks;
+    this.disk = new DiskQueue(context, options.storage, {
+      stored: (marks) => this.#loop.stored(marks),
+      checkpointed: (write) => this.#checkpointed(write),
+      failed: (failure, isNew) => this.#diskFailed(failure, isNew),
+      stalled: (failure) => this.#diskStalled(failure),
       recovered: () => {
         options.onStorage(null);
-        this.#judgeDisks();
-        this.#report();
+        this.checkDisks();
+        hooks.diskRecovered();
       },
     });
-    this.#checkpoints = new CheckpointSchedule(this.#disk, this.#groups);
-    this.#expiry = new ExpiryTimer(this);
-    this.scripts = new Scripts(this);
-    this.#leadership = new LeadershipPolicy(this);
-    this.#sender = new SnapshotSender(this);
-    this.#receiver = new SnapshotReceiver(this, this.#checkpoints);
-    this.admin = new Admin(this, this.#leadership);
-    this.broadcast = new Broadcast(this, options.onPublished ?? (() => undefined));
-    this.subscriptions = new SubscriptionQueries(
-      this,
-      options.onSubscriptionsAsked ?? (() => null),
-    );
-    const departures = new Departures(this);
-    const everyGroup = new EveryGroup(this);
-    const router = new Router(this, everyGroup, departures);
-    this.routing = { routes: this.routes, router, everyGroup };
-    this.#mover = new Mover(this, departures);
-    this.#founder = new GroupFounder(this, (group) => {
-      this.#found(group);
-    });
-    this.locks = new LockService(this);
-    const shared = {
-      disk: this.#disk,
-      receiver: this.#receiver,
-      isStopping: () => this.isStopping,
-      onEvent: this.onEvent,
-    };
-    this.#inbox = new Inbox(this, {
-      ...shared,
-      groups: this.#groups,
-      sender: this.#sender,
-      admin: this.admin,
-      broadcast: this.broadcast,
-      onHeard: (from) => {
-        this.locks.heard(from);
-      },
-      onWaitAnswer: (from, message) => {
-        this.locks.requests.told(from, message);
-      },
-      onReport: () => {
-        this.#judgeDisks();
-      },
-      subscriptions: this.subscriptions,
-    });
-    this.#loop.connect({
-      ...shared,
-      outbound: this.outbound,
+    this.#checkpoints = new CheckpointSchedule(this.disk, this.#groups);
+    this.#expiry = new ExpiryTimer(context, this.#groups);
+    this.#sender = new SnapshotSender(context, options.storage, (id) => this.wantCheckpoint(id));
+    this.#receiver = new SnapshotReceiver(context, options, this.#checkpoints);
+    this.#loop = new ReplicaLoop(context, {
+      disk: this.disk,
       expiry: this.#expiry,
-      onApplied: (group) => {
-        this.#checkpoints.changed(group);
-      },
-      onTurn: () => {
+      receiver: this.#receiver,
+      checkpoints: this.#checkpoints,
+      beforeSend: () => hooks.beforeSend(),
+      afterTurn: () => {
         options.onAnswered();
         this.#checkpointIfDue();
         this.#announceReady();
       },
     });
-    this.#followDocuments();
-    this.lastCheckpointWallMs = clock.wallMs();
-    this.#startedAtMs = clock.monotonicMs();
+    this.lastCheckpointWallMs = context.clock.wallMs();
   }
 
-  /** Adds the groups, by id from 0, before {@link start}. */
-  addGroup(recovered: RecoveredGroup): void {
+  /** True once a stopping node needs no more peer messages. Processing them could keep it running for ever. */
+  get isDrained(): boolean {
+    return this.#isDrained;
+  }
+
+  /** The group must be hosted here. */
+  group(id: GroupId): GroupReplica {
+    return present(this.#groups[id], "the group has a replica on this node");
+  }
+
+  /** Groups must be added in the order of their ids. One that is added after {@link start} needs {@link startGroup}. */
+  addGroup(recovered: RecoveredGroup, forwards: ForwardPort): GroupReplica {
     assert(recovered.id === this.#groups.length, "groups are added in order of their ids");
-    const group = new GroupReplica(recovered, {
-      context: this,
-      forwardLoad: this.#forwardLoad,
-      onAnswer: (operation, node, reply) => {
-        if (this.#redlock.sees(operation, node, reply)) this.onEvent({ kind: "redlock" });
-      },
-      onPublished: () => {
-        // After a crash, the messages of an entry that is not yet in the log would be published again.
-        this.#disk.hurry();
-      },
-      onLeader: () => {
-        this.locks.askAgain();
-      },
-    });
+    const group = new GroupReplica(recovered, forwards, this);
     this.#groups.push(group);
-    // Several leaders would each spare another node: all would wake and flush as often, and relay on top of that.
+    // Sending to a bare majority pays off only with one group. Different leaders would skip different followers, so
+    // every node would fsync as often as before and would relay entries as well.
     if (group.id > 0) for (const { paxos } of this.#groups) paxos.spareNobody();
-    this.routes.refresh();
+    return group;
   }
 
-  /** Adds a group to a replica that runs. */
-  #found(recovered: RecoveredGroup): void {
-    this.addGroup(recovered);
-    const group = this.group(recovered.id);
-    this.#announceMembers();
-    group.paxos.start();
-    this.#loop.list(group);
+  startGroup(id: GroupId): void {
+    this.#updatePeers();
+    this.group(id).paxos.start();
+    this.wake(id);
   }
-
-  // ── what it is ────────────────────────────────────────────────────────────────────────────────
-
-  get members(): readonly Member[] {
-    return this.#groups[0]?.members ?? [];
-  }
-
-  get standing(): Standing {
-    if (this.members.some(({ id }) => id === this.self)) return "member";
-    return this.group(0).paxos.hearsLeader ? "joining" : "stranger";
-  }
-
-  /** True when this node is the only one of its cluster. */
-  get alone(): boolean {
-    return this.#groups.every((group) => group.alone);
-  }
-
-  /** Bytes of all keys and values of this node, as {@link stateBytesMax} counts them. */
-  get stateBytes(): number {
-    return this.#groups.reduce((bytes, { machine }) => bytes + machine.stateBytes, 0);
-  }
-
-  /** The limit of {@link stateBytes}: every node of the cluster has room for as much. */
-  get stateBytesMax(): number {
-    const { stateBytesMax: own = NODE_STATE_BYTES_MAX } = this.options;
-    return Math.min(own, this.reports.stateBytesMax(this.members));
-  }
-
-  get diskFailure(): string {
-    return this.#disk.complaint;
-  }
-
-  /** The state of the cluster, as far as this node knows it. */
-  status(): NodeStatus {
-    return nodeStatus(this, this.#startedAtMs);
-  }
-
-  // ── start and stop ────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Starts all groups and calls `ready`: a node on its own once every group leads and can serve, one of
-   * several at once, since whoever leads is found out while clients wait. With the reason when the disk
-   * of a node on its own refuses the first commits.
+   * Starts all groups. A standalone node calls `ready` once it leads every group, or with an error if its disk fails
+   * first. A cluster member calls it after the first turn, and its clients wait for the election.
    */
   start(ready: Ended): void {
     this.#onReady = ready;
-    this.#announceMembers();
+    this.#updatePeers();
     for (const group of this.#groups) {
       group.paxos.start();
       this.#loop.list(group);
     }
-    this.#loop.schedule();
-    const { scheduler } = this.options;
-    this.#stopTicks = startTicker(scheduler, this.timings.tickMs, () => {
-      this.#ticked();
-    });
-    this.#stopLooks = startTicker(scheduler, QUIET_LOOK_MS, () => {
-      this.#looked();
-    });
   }
 
   /**
-   * Takes no more writes, hands over what it leads, finishes what is in flight, checkpoints every group
-   * (so that the next start replays nothing) and calls `done`; with the reason when the disk does not
-   * take it.
+   * Begins the shutdown. After {@link drain}, the replica finishes its requests and checkpoints every group, so that the
+   * next start replays nothing. Then it calls `done`, with an error if the disk has failed.
    */
   stop(done: Ended): void {
-    this.isStopping = true;
-    this.#stopTick = this.tick;
     this.#onStopped = done;
-    this.routing.router.stop();
-    this.#stopLooks?.();
     this.#expiry.stop();
-    this.#expiry.proposeTimeAdvance();
+    this.#expiry.advanceTime();
     this.#checkpoints.stopping();
     this.#receiver.close();
     this.#sender.close();
-    this.#goOnStopping();
-    this.#loop.schedule();
-    if (this.#disk.failure !== null) this.#giveUpStopping(this.#disk.failure);
   }
 
-  /** Tells the other nodes of this one before its time, as what tenants ask of it has changed. */
-  reportDemand(): void {
-    this.#report();
+  /** Lets the shutdown proceed. Call it when the leaderships have been transferred, or the time for that is up. */
+  drain(): void {
+    this.#isDraining = true;
     this.#loop.schedule();
   }
 
-  /** The tenants' demand on each of the other nodes, see `PeerReports.tenantDemandAt`. */
-  demandsElsewhere(): readonly { readonly text: string; readonly ageMs: Millis }[] {
-    const nowMs = this.clock.monotonicMs();
-    const others = this.members.filter(({ id }) => id !== this.self);
-    return others.map(({ id }) => this.reports.tenantDemandAt(id, nowMs));
+  /** Ends a shutdown immediately if the disk has failed. Nothing is lost, because unwritten entries are unacknowledged. */
+  abortStopIfDiskFailed(): void {
+    if (this.disk.failure !== null) this.#abortStop(this.disk.failure);
   }
 
-  // ── requests of clients ───────────────────────────────────────────────────────────────────────
+  /** Schedules a turn, which also processes `id` if that group is hosted here. */
+  wake(id?: GroupId): void {
+    const group = id === undefined ? undefined : this.#groups[id];
+    if (group === undefined) this.#loop.schedule();
+    else this.#loop.list(group);
+  }
 
-  /**
-   * Puts an operation on its way through the log, here or by way of the leader; `sink` is resolved when
-   * it is applied or refused, at the latest when its time is over.
-   */
-  write(groupId: GroupId, operation: Operation, sink: ReplySink): void {
-    const group = this.group(groupId);
-    const refusal = this.#refusal(group);
-    if (refusal !== null) {
-      sink.resolve(refusal);
-      return;
+  /** Checkpoints the group soon, however little has changed. */
+  wantCheckpoint(id: GroupId): void {
+    this.#checkpoints.want(this.group(id));
+    this.#loop.schedule();
+  }
+
+  received(from: NodeId, message: ReplicaMessage): void {
+    const group = this.#groups[message.group];
+    // The group may be so new that this node has not created it yet. The sender will retry.
+    if (group === undefined) return;
+    switch (message.kind) {
+      case "paxos":
+        this.#step(group, from, message.message);
+        break;
+      case "forward":
+        group.serving.received(from, message, this.disk.sick);
+        break;
+      case "snapshot-request":
+        if (!this.context.isStopping) this.#sender.requested(from, message);
+        break;
+      case "snapshot-chunk":
+        this.#receiver.received(from, message);
+        return;
+      case "snapshot-ack":
+        this.#sender.acknowledged(from, message);
+        return;
+      default:
+        unreachable(message);
     }
-    group.submitWrite(operation, this.scripts.track(groupId, operation, sink));
     this.#loop.list(group);
   }
 
-  /** Why a write to every group would be refused, or null: asked first, so that none runs in part. */
-  refusalOfAll(): Reply {
-    for (const group of this.#groups) {
-      const refusal = this.#refusal(group);
-      if (refusal !== null) return refusal;
-    }
-    return null;
-  }
-
-  /** Answers at once, from applied state, where that is current; else undefined, see {@link read}. */
-  tryRead(groupId: GroupId, operation: Operation): Reply | undefined {
-    return this.group(groupId).tryRead(operation);
-  }
-
-  /** Answers from state that includes everything acknowledged before now. */
-  read(groupId: GroupId, operation: Operation, sink: ReplySink): void {
-    this.#read("read", this.group(groupId), operation, sink);
-  }
-
-  /** Answers from the state that includes every write handed over so far. */
-  readBehindWrites(groupId: GroupId, operation: Operation, sink: ReplySink): void {
-    this.#read("readBehindWrites", this.group(groupId), operation, sink);
-  }
-
-  /** True when too few disks take the writes of a group, as far as this node knows. */
-  refusesWrites(groupId: GroupId): boolean {
-    return this.group(groupId).diskRefusal !== null;
-  }
-
-  /** The body of a script, as far as this node knows it. */
-  scriptBody(sha: string): string | null {
-    return this.scripts.body(sha);
-  }
-
-  // ── other nodes ───────────────────────────────────────────────────────────────────────────────
-
-  /** A body of another node has come; nothing in it is trusted but who sent it. */
-  received(from: NodeId, body: Uint8Array): void {
-    if (this.#isLeaving) return;
-    this.#inbox.received(from, body);
-  }
-
-  /** A link is up. */
-  connected(peer: NodeId): void {
-    this.#leadership.connected(peer);
-    this.#report();
-    for (const group of this.#groups) {
-      if (group.forwards.target !== peer) continue;
-      group.forwards.sendAgain();
-      this.locks.askAgain();
-      this.#loop.list(group);
-    }
-    this.#loop.schedule();
-  }
-
-  /** A link is gone. */
   disconnected(peer: NodeId): void {
-    this.#leadership.disconnected(peer);
-    this.reports.disconnected(peer);
     this.#sender.disconnected(peer);
     this.#receiver.disconnected(peer);
-    this.admin.disconnected(peer);
-    this.subscriptions.disconnected(peer);
+    for (const { paxos } of this.#groups) paxos.suspect(peer);
+  }
+
+  tick(): void {
+    const nowMs = this.context.clock.monotonicMs();
     for (const group of this.#groups) {
-      if (group.forwards.target === peer) group.forwards.sendAgain();
-      group.paxos.suspect(peer);
+      // A sole member whose log contains a membership change is elected by timeout, like any other member.
+      const needsTicks = !group.alone || !(group.isLeader || group.paxos.startedAlone);
+      if (needsTicks) group.paxos.tick(nowMs);
+      group.expire();
+      this.#checkpoints.changed(group);
+      if (needsTicks || !group.idle) this.#loop.list(group);
     }
+    this.#receiver.expire();
+    this.#sender.expire();
+  }
+
+  /** Advances group time in idle groups, and empties the log of an idle node by checkpointing every group. */
+  housekeep(): void {
+    this.#expiry.advanceTimeIfDue();
+    if (!this.#isIdle()) return;
+    this.#checkpoints.wantAll();
     this.#loop.schedule();
   }
 
-  /** Messages that did not leave: forwarded operations wait for their next chance. */
-  #dropped(to: NodeId, messages: readonly PeerMessage[]): void {
-    for (const message of messages) {
-      if (message.kind !== "forward") continue;
-      const group = this.#groups[message.group];
-      if (group?.forwards.target === to) group.forwards.notSent(message.sequence);
+  /** Rejects writes in each group where no majority of disks works. Call it when the state of a disk may have changed. */
+  checkDisks(): void {
+    for (const group of this.#groups) {
+      const refusal = this.#diskRefusal(group);
+      group.diskRefusal = refusal;
+      if (refusal !== null && group.isLeader) group.proposals.rejectWaiting(refusal);
     }
-  }
-
-  // ── for its parts ─────────────────────────────────────────────────────────────────────────────
-
-  group(id: GroupId): GroupReplica {
-    return present(this.#groups[id], "the routing names an existing group");
   }
 
   nextProposal(): number {
@@ -483,249 +252,109 @@ export class Replica implements LockContext {
     return this.#proposals;
   }
 
-  wake(group?: GroupId): void {
-    const woken = group === undefined ? undefined : this.#groups[group];
-    if (woken === undefined) this.#loop.schedule();
-    else this.#loop.list(woken);
+  membersChanged(group: GroupReplica): void {
+    const members = group.members
+      .map(({ id, voter }) => (voter ? `${id}` : `(${id} learns)`))
+      .join(" ");
+    this.context.onEvent({ kind: "members", group: group.id, members });
+    // A restarted node uses the members of its last checkpoint. If several nodes restarted with an old list whose other
+    // members are gone, they would never find the new members and could not form a majority.
+    this.#checkpoints.want(group);
+    this.#updatePeers();
   }
 
-  wantCheckpoint(group: GroupId): void {
-    this.#checkpoints.want(this.group(group));
-    this.#loop.schedule();
+  #step(group: GroupReplica, from: NodeId, message: PaxosMessage): void {
+    if (NEEDS_DISK[message.kind] && this.disk.isBlocked(group)) return;
+    // A stopping node must not accept the leadership: the group would soon need another election.
+    if (message.kind === "handover" && this.context.isStopping) return;
+    // The clock must be read after the message has arrived [P8].
+    group.paxos.step(from, message, this.context.clock.monotonicMs());
   }
 
-  groupStateBytesMax(group: GroupId): number {
-    const { routes } = this;
-    const { members, machine } = this.group(group);
-    const known = routes.hasMoved ? clusterBytesMax(this) : null;
-    const bytesMax = known ?? this.stateBytesMax;
-    const share = routes.hasMoved
-      ? movedGroupBytesMax(machine.stateBytes, {
-          bytes: this.stateBytes,
-          bytesMax,
-          groups: routes.map.openGroups,
-        })
-      : groupStateBytesMax(routes.foundingGroups, bytesMax);
-    if (known !== null || this.reports.hasHeardOf(members, this.self)) return share;
-    // A member that is away cannot report its memory, so the share that the last leader named is the upper limit.
-    return Math.min(share, machine.entryBytesMax);
-  }
-
-  /** Follows changes of slot ownership, packets and the cluster map. */
-  #followDocuments(): void {
-    const kinds = ["document", "gap"] as const;
-    // Routes must be current before any reply is sent, because its client may send the next command at once.
-    this.events.subscribe({ kinds, stage: "invalidate" }, () => {
-      this.routes.refresh();
-    });
-    this.events.subscribe({ kinds, stage: "resume" }, ([{ group }]) => {
-      if (this.isStopping) return;
-      this.#mover.deliver(this.group(group));
-      this.routing.router.retry();
-      this.#founder.look(group);
-    });
-  }
-
-  // ── inside ────────────────────────────────────────────────────────────────────────────────────
-
-  #refusal(group: GroupReplica): Reply {
-    if (this.isStopping) return errors.STOPPING;
-    if (this.load.full || group.forwards.full) return errors.TOO_MANY_IN_FLIGHT;
-    return group.isLeader ? group.diskRefusal : null;
-  }
-
-  #read(
-    way: Exclude<SendMethod, "write">,
-    group: GroupReplica,
-    operation: Operation,
-    sink: ReplySink,
-  ): void {
-    if (!group.isLeader && (this.isStopping || group.forwards.full)) {
-      sink.resolve(this.isStopping ? errors.STOPPING : errors.TOO_MANY_IN_FLIGHT);
-      return;
-    }
-    if (way === "read") group.submitRead(operation, sink);
-    else group.submitReadBehindWrites(operation, sink);
-    this.#loop.list(group);
-  }
-
-  // ── time ──────────────────────────────────────────────────────────────────────────────────────
-
-  #ticked(): void {
-    this.tick += 1;
-    const now = this.clock.monotonicMs();
-    for (const group of this.#groups) {
-      // An only member whose log holds a membership change is elected by timeout, like any other.
-      const needsTicks = !group.alone || !(group.isLeader || group.paxos.startedAlone);
-      if (needsTicks) group.paxos.tick(now);
-      group.expire();
-      this.#checkpoints.changed(group);
-      if (needsTicks || !group.idle) this.#loop.list(group);
-    }
-    this.#receiver.expire();
-    this.#sender.expire();
-    this.admin.tick();
-    this.subscriptions.expire();
-    this.routing.router.tick();
-    if (!this.isStopping) this.#mover.tick();
-    this.locks.tick();
-    if (this.isStopping) this.#goOnStopping();
-    else if (this.tick % this.#policyTicks === 0) this.#runPolicies();
-    this.options.onAnswered();
-  }
-
-  get #policyTicks(): number {
-    return Math.max(1, Math.round(this.timings.policyMs / this.timings.tickMs));
-  }
-
-  #runPolicies(): void {
-    this.#judgeDisks();
-    // A report may be lost.
-    if (this.#disk.sick || this.tick % (REPORT_POLICIES * this.#policyTicks) === 0) {
-      this.#report();
-    }
-    if (this.#disk.sick) {
-      this.#leadership.giveUpForDisk();
-      return;
-    }
-    advanceMemberships(this, this.#leadership);
-    this.#leadership.giveBack();
-  }
-
-  /** Hands over what it leads, as long as there is time for that; then the rest may end. */
-  #goOnStopping(): void {
-    if (this.#handedOver) return;
-    const leadsStill = this.#leadership.giveUpAll();
-    const waitedMs = (this.tick - this.#stopTick) * this.timings.tickMs;
-    if (leadsStill && waitedMs < this.timings.stopHandoverMs) return;
-    this.#handedOver = true;
-    this.#loop.schedule();
-  }
-
-  #looked(): void {
-    this.#expiry.proposeTimeAdvanceIfDue();
-    if (!this.#isQuiet()) return;
-    // A quiet node ends with everything in the state and an empty log.
-    this.#checkpoints.wantAll();
-    this.#loop.schedule();
-  }
-
-  /** True when this is a moment for a checkpoint of everything, which costs a busy node too much. */
-  #isQuiet(): boolean {
-    if (this.alone) return this.#groups.every((group) => group.idle);
-    // Entries that a follower applies are waited for on other nodes: it is quiet when none has come.
+  #isIdle(): boolean {
+    if (this.#groups.every(({ alone }) => alone)) return this.#groups.every(({ idle }) => idle);
+    // A follower cannot see the requests of other nodes, so it counts as idle only if it has applied nothing.
     let applied = 0;
-    for (const group of this.#groups) applied += group.machine.appliedSlot;
-    const isQuiet = applied === this.#appliedBefore;
+    for (const { machine } of this.#groups) applied += machine.appliedSlot;
+    const isIdle = applied === this.#appliedBefore;
     this.#appliedBefore = applied;
-    return isQuiet;
+    return isIdle;
   }
 
-  // ── the disk ──────────────────────────────────────────────────────────────────────────────────
-
-  /** Last in a turn, so that the rows of a checkpoint are encoded while the disk works on the commit. */
+  /** Runs at the end of a turn, so that the checkpoint is encoded while the disk writes the turn's commit. */
   #checkpointIfDue(): void {
-    if (this.#disk.checkpointing || this.#disk.gaveUp) return;
-    const idle = this.#handedOver && this.#groups.every((group) => group.settled);
-    if (idle) {
-      this.#isLeaving = true;
+    if (this.disk.checkpointing || this.disk.isClosed) return;
+    const isDrained =
+      this.#isDraining &&
+      this.#groups.every(({ settled }) => settled) &&
+      !this.hooks.hasRemoteRequests();
+    if (isDrained) {
+      this.#isDrained = true;
       this.#checkpoints.wantAll();
     }
     const started = this.#checkpoints.start();
-    if (idle && !this.#disk.committing && !started) this.#finishStop(null);
+    if (isDrained && !this.disk.committing && !started) this.#finishStop(null);
   }
 
-  #checkpointed({ group: id, appliedSlot, cutThrough }: StateWrite): void {
-    this.lastCheckpointWallMs = this.clock.wallMs();
-    const group = this.group(id);
+  #checkpointed(write: StateWrite): void {
+    const { group: id } = write;
+    this.lastCheckpointWallMs = this.context.clock.wallMs();
     this.#checkpoints.written();
-    group.checkpointed(appliedSlot);
-    // A snapshot may have moved the cut further.
-    if (cutThrough > group.paxos.cutSlot) group.paxos.compact(cutThrough);
+    this.group(id).checkpoints.written(write);
     this.#sender.checkpointed(id);
     this.#receiver.checkpointed(id);
-    this.#founder.look(id);
+    this.hooks.checkpointed(id);
     this.#checkpointIfDue();
     this.#loop.schedule();
   }
 
-  /** Tells the others how this node is. */
-  #report(): void {
-    const { stateBytesMax = NODE_STATE_BYTES_MAX } = this.options;
-    const tenantDemand = this.options.tenantDemand?.() ?? "";
-    const diskFailure = this.#disk.complaint;
-    const message = reportMessage({ diskFailure, stateBytesMax, tenantDemand });
-    for (const { id } of this.members) {
-      if (id !== this.self && this.outbound.isConnected(id)) this.outbound.add(id, message);
-    }
-  }
-
-  /** Finds out in which groups that this node leads no majority can store anything, and refuses writes. */
-  #judgeDisks(): void {
-    for (const group of this.#groups) {
-      const refusal = this.#diskRefusal(group);
-      group.diskRefusal = refusal;
-      if (refusal !== null && group.isLeader) group.refuseWaiting(refusal);
-    }
-  }
-
   #diskRefusal({ alone, members }: GroupReplica): ErrorReply | null {
-    const { failure } = this.#disk;
+    const { failure } = this.disk;
     if (alone) return failure === null ? null : errors.diskRefusal(failure.message);
-    const missed = disksMissed(this, members);
+    const missed = disksMissed(this.context, members);
     return missed === null ? null : errors.disksRefusal(missed.nodes, missed.reason);
   }
 
-  /**
-   * A failed write is tried again as it is. In groups of this node alone, clients whose commands are not in it are
-   * answered at once that nothing happened; commands that other nodes can carry out go on to those.
-   */
+  /** The disk queue retries the failed write. A node that is starting or stopping gives up instead. */
   #diskFailed(failure: Error, isNew: boolean): void {
     if (isNew) this.options.onStorage(failure);
-    this.#judgeDisks();
+    this.checkDisks();
     this.options.onAnswered();
-    if (this.#onReady !== null) {
-      const ready = this.#onReady;
+    const ready = this.#onReady;
+    if (ready !== null) {
       this.#onReady = null;
-      this.#disk.giveUp();
-      this.#endTimers();
+      this.#close();
       ready(failure);
-    } else if (this.#onStopped !== null) {
-      this.#giveUpStopping(failure);
-    } else if (isNew) {
-      this.#runPolicies();
-    }
+    } else if (this.#onStopped !== null) this.#abortStop(failure);
+    else if (isNew) this.hooks.diskFailed();
   }
 
-  #answerUnknown(failure: Error): void {
+  #diskStalled(failure: Error): void {
     const reply = errors.diskUnknown(failure.message);
-    for (const group of this.#groups) {
-      if (group.isLeader && group.diskRefusal !== null) group.abandonInFlight(reply);
+    for (const { isLeader, diskRefusal, proposals } of this.#groups) {
+      if (isLeader && diskRefusal !== null) proposals.abandonInFlight(reply);
     }
     this.options.onAnswered();
   }
 
-  /** The last commits cannot be made: nothing in them was acknowledged, so stopping loses nothing. */
-  #giveUpStopping(failure: Error): void {
-    this.#disk.giveUp();
+  #abortStop(failure: Error): void {
+    this.disk.close();
     const reply = errors.diskUnknown(failure.message);
-    for (const group of this.#groups) group.abandonInFlight(reply);
+    for (const { proposals } of this.#groups) proposals.abandonInFlight(reply);
     this.options.onAnswered();
     this.#finishStop(failure);
   }
 
   #finishStop(failure: Error | null): void {
-    // The storage is about to be closed, and others go on sending.
-    this.#disk.giveUp();
-    this.#endTimers();
+    this.#close();
     const done = this.#onStopped;
     this.#onStopped = null;
-    if (done !== null) done(failure);
+    done?.(failure);
   }
 
-  #endTimers(): void {
-    this.#stopTicks?.();
-    this.#stopLooks?.();
+  /** The storage is about to be closed, although peers may still be sending messages. */
+  #close(): void {
+    this.disk.close();
     this.#expiry.stop();
   }
 
@@ -737,26 +366,11 @@ export class Replica implements LockContext {
     ready(null);
   }
 
-  // ── members ───────────────────────────────────────────────────────────────────────────────────
-
-  membersChanged(groupId: GroupId): void {
-    const group = this.group(groupId);
-    const members = group.members
-      .map(({ id, voter }) => (voter ? `${id}` : `(${id} learns)`))
-      .join(" ");
-    this.onEvent({ kind: "members", group: group.id, members });
-    // A node that restarts goes by the members of its last checkpoint until it hears more. If those
-    // who were removed are gone for good, and enough others restart at once, nobody would know of those
-    // who were added: no majority could be found.
-    this.#checkpoints.want(group);
-    this.#announceMembers();
-  }
-
   /**
-   * Links follow the members of all groups: who is removed from group 0 still votes in the others for a
-   * moment. A node that nobody has added yet knows of none.
+   * Connects to the members of all groups, because a node that was removed from group 0 still votes in the others for a
+   * moment. A node that has not been added yet knows no members, and keeps its configured peers.
    */
-  #announceMembers(): void {
+  #updatePeers(): void {
     const peers = new Map<NodeId, PeerAddress>();
     for (const { members } of this.#groups) {
       for (const { id, address } of members) if (!peers.has(id)) peers.set(id, { id, address });

@@ -1,67 +1,69 @@
 /**
- * Takes a group's whole state from another node: the rows go to the disk beside the old state, and
- * into a machine of their own, and take the place of both at once.
+ * Receives a snapshot of a group. Its rows are written to disk next to the old state and loaded into a new state
+ * machine. When the last chunk has arrived, both replace the old state atomically.
  *
- *     needed ─▶ asked ─▶ receiving (write a chunk, acknowledge it, …) ─▶ swapping ─▶ installed
- *                 └──────────┴─ silence, a bad row, a link that is gone ─▶ given up, asked again
+ *     requested ─▶ receiving (write a chunk, acknowledge it, ...) ─▶ swapping ─▶ installed
+ *         └──────────┴─ timeout, invalid row or lost connection ─▶ aborted; Paxos requests it again
  *
- * Until the swap is durable the old state is the valid one. While it is being made durable, nothing is
- * applied to the old one.
+ * The old state remains valid until the swap is durable. No entries are applied during the swap.
  */
 import type { GroupId, NodeId, Slot } from "../base/ids.ts";
 import { SNAPSHOTS_RECEIVED_MAX } from "../base/limits.ts";
 import type { SnapshotInstall } from "../base/ports.ts";
+import type { PeerContext } from "../group/context.ts";
+import type { NodeEvent } from "../group/node-event.ts";
 import { levelRefusal } from "../machine/feature-level.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { Member } from "../paxos/members.ts";
 import type { SnapshotChunkMessage } from "../wire/peer-messages.ts";
 import { decodeGroupMeta, decodeStateRow } from "../wire/state-codec.ts";
 import type { CheckpointSchedule } from "./checkpoint-schedule.ts";
-import type { NodeContext } from "../router/node-context.ts";
 import type { GroupReplica } from "./group-replica.ts";
-import type { ReplicaEvent } from "./options.ts";
+import type { ReplicaOptions } from "./options.ts";
 
-/** A snapshot as its first chunk describes it, and the machine that its rows go into. */
+/** The header from the first chunk, and the machine into which the rows are loaded. */
 interface Snapshot extends Pick<SnapshotChunkMessage, "transfer" | "appliedSlot" | "meta"> {
   readonly members: readonly Member[];
   readonly machine: Machine;
 }
 
-interface Intake {
+interface Download {
   readonly group: GroupReplica;
   readonly from: NodeId;
   progressTick: number;
-  /** Chunks that came and wait for the disk, in order; never more than the sender may have out. */
+  /** The chunks that have not been written yet, in order. The sender's window limits their number. */
   readonly chunks: SnapshotChunkMessage[];
   nextIndex: number;
-  /** Null while it is only asked for. */
+  /** Null until the first chunk arrives. */
   snapshot: Snapshot | null;
   install: SnapshotInstall | null;
-  /** The write that is on its way to the disk. */
+  /** The disk write in progress. */
   writing: "rows" | "swap" | null;
 }
 
 const NOT_NEEDED = "it is no longer needed";
 
-type IntakeState = Extract<ReplicaEvent, { kind: "snapshot" }>["state"];
+type DownloadState = Extract<NodeEvent, { kind: "snapshot" }>["state"];
 
 export class SnapshotReceiver {
-  readonly #context: NodeContext;
+  readonly #context: PeerContext;
+  readonly #options: ReplicaOptions;
   readonly #checkpoints: CheckpointSchedule;
-  readonly #intakes = new Map<GroupId, Intake>();
-  /** Groups whose intake was given up while a write of it was on its way. */
-  readonly #ending = new Set<GroupId>();
+  readonly #downloads = new Map<GroupId, Download>();
+  /** The groups whose download was aborted during a disk write. They are cleaned up when the write completes. */
+  readonly #aborting = new Set<GroupId>();
 
-  constructor(context: NodeContext, checkpoints: CheckpointSchedule) {
+  constructor(context: PeerContext, options: ReplicaOptions, checkpoints: CheckpointSchedule) {
     this.#context = context;
+    this.#options = options;
     this.#checkpoints = checkpoints;
   }
 
-  /** A group lacks what only a snapshot has; `from` has one of at least `slot`. */
+  /** Requests a snapshot that includes log index `slot` from node `from`. */
   needed(group: GroupReplica, from: NodeId, slot: Slot): void {
-    if (this.#intakes.has(group.id) || this.#ending.has(group.id)) return;
-    if (this.#intakes.size >= SNAPSHOTS_RECEIVED_MAX) return;
-    const intake: Intake = {
+    if (this.#downloads.has(group.id) || this.#aborting.has(group.id)) return;
+    if (this.#downloads.size >= SNAPSHOTS_RECEIVED_MAX) return;
+    const download: Download = {
       group,
       from,
       progressTick: this.#context.tick,
@@ -71,56 +73,57 @@ export class SnapshotReceiver {
       install: null,
       writing: null,
     };
-    this.#intakes.set(group.id, intake);
+    this.#downloads.set(group.id, download);
     this.#context.outbound.add(from, { kind: "snapshot-request", group: group.id, slot });
-    this.#tell(intake, "begun", `from log index ${group.machine.appliedSlot}`);
+    this.#report(download, "begun", `from log index ${group.machine.appliedSlot}`);
   }
 
   received(from: NodeId, chunk: SnapshotChunkMessage): void {
-    const intake = this.#intakes.get(chunk.group);
-    if (intake?.from !== from || intake.writing === "swap") return;
-    if (chunk.index !== intake.nextIndex + intake.chunks.length) return;
-    const snapshot = intake.snapshot ?? this.#begin(intake.group, chunk);
+    const download = this.#downloads.get(chunk.group);
+    if (download?.from !== from || download.writing === "swap") return;
+    if (chunk.index !== download.nextIndex + download.chunks.length) return;
+    const snapshot = download.snapshot ?? this.#begin(download.group, chunk);
     if (typeof snapshot === "string") {
-      this.#giveUp(intake, snapshot);
+      this.#abort(download, snapshot);
       return;
     }
     if (chunk.transfer !== snapshot.transfer || chunk.appliedSlot !== snapshot.appliedSlot) return;
-    intake.snapshot = snapshot;
-    intake.progressTick = this.#context.tick;
-    intake.chunks.push(chunk);
-    this.#write(intake);
+    download.snapshot = snapshot;
+    download.progressTick = this.#context.tick;
+    download.chunks.push(chunk);
+    this.#write(download);
   }
 
-  /** A checkpoint of `group` is durable, behind which an intake may have waited. */
+  /** Resumes a download that was waiting for the group's checkpoint to finish. */
   checkpointed(group: GroupId): void {
-    const intake = this.#intakes.get(group);
-    if (intake !== undefined) this.#write(intake);
+    const download = this.#downloads.get(group);
+    if (download !== undefined) this.#write(download);
   }
 
   disconnected(peer: NodeId): void {
-    for (const intake of [...this.#intakes.values()]) {
-      if (intake.from === peer) this.#giveUp(intake, "the connection was lost");
+    for (const download of [...this.#downloads.values()]) {
+      if (download.from === peer) this.#abort(download, "the connection was lost");
     }
   }
 
-  /** Gives up what does not get on; the group asks again. */
+  /** Aborts the downloads that have stalled. */
   expire(): void {
     const { tick, timings } = this.#context;
     const late = tick - timings.snapshotPatienceMs / timings.tickMs;
-    for (const intake of [...this.#intakes.values()]) {
-      // A disk that takes its time is no silence.
-      if (intake.progressTick < late && intake.writing === null)
-        this.#giveUp(intake, "no data arrived in time");
+    for (const download of [...this.#downloads.values()]) {
+      // Time spent waiting for the local disk does not count as a stall.
+      if (download.progressTick < late && download.writing === null)
+        this.#abort(download, "no data arrived in time");
     }
   }
 
-  /** Clears away what is half there; the caller reports no need from then on. */
+  /** Aborts all downloads. Do not call {@link needed} afterwards. */
   close(): void {
-    for (const intake of [...this.#intakes.values()]) this.#giveUp(intake, "the node is stopping");
+    for (const download of [...this.#downloads.values()])
+      this.#abort(download, "the node is stopping");
   }
 
-  /** The snapshot that a first chunk begins, or why it is of no use. */
+  /** Validates the first chunk. Returns the snapshot, or the reason why it cannot be used. */
   #begin(group: GroupReplica, chunk: SnapshotChunkMessage): Snapshot | string {
     const { transfer, appliedSlot, meta } = chunk;
     const head = decodeGroupMeta(meta);
@@ -129,98 +132,98 @@ export class SnapshotReceiver {
     const { featureLevel } = group.machine;
     if (level > featureLevel) return levelRefusal("the state", level, featureLevel);
     if (appliedSlot <= group.machine.appliedSlot) return NOT_NEEDED;
-    const machine = this.#context.options.newMachine(group.id);
+    const machine = this.#options.newMachine(group.id);
     machine.restoreMeta(head.machine);
     this.#checkpoints.block(group.id);
     return { transfer, appliedSlot, meta, members: head.members, machine };
   }
 
-  #write(intake: Intake): void {
-    const chunk = intake.chunks[0];
-    const { snapshot, group } = intake;
-    if (intake.writing !== null || chunk === undefined || snapshot === null) return;
-    // One that was handed over before this began comes to its end first.
+  #write(download: Download): void {
+    const chunk = download.chunks[0];
+    const { snapshot, group } = download;
+    if (download.writing !== null || chunk === undefined || snapshot === null) return;
+    // A checkpoint that started before this download must finish first.
     if (this.#checkpoints.isWriting(group.id)) return;
     for (const { row, bytes } of chunk.rows) {
       const stateRow = decodeStateRow(bytes);
       if (stateRow === null || stateRow.row !== row || !snapshot.machine.restoreRow(stateRow)) {
-        this.#giveUp(intake, `row ${row} is incomplete`);
+        this.#abort(download, `row ${row} is incomplete`);
         return;
       }
     }
-    intake.install ??= this.#context.storage.install(group.id);
+    download.install ??= this.#options.storage.install(group.id);
     if (chunk.rows.length === 0) {
-      this.#written(intake, chunk);
+      this.#written(download, chunk);
       return;
     }
-    intake.writing = "rows";
-    intake.install.rows(chunk.rows, (failure) => {
-      intake.writing = null;
-      if (this.#ending.delete(group.id)) {
-        this.#abort(intake);
+    download.writing = "rows";
+    download.install.rows(chunk.rows, (failure) => {
+      download.writing = null;
+      if (this.#aborting.delete(group.id)) {
+        this.#cleanUp(download);
         this.#context.wake(group.id);
-      } else if (failure !== null) this.#giveUp(intake, failure.message);
-      else this.#written(intake, chunk);
+      } else if (failure !== null) this.#abort(download, failure.message);
+      else this.#written(download, chunk);
     });
   }
 
-  #written(intake: Intake, chunk: SnapshotChunkMessage): void {
-    intake.chunks.shift();
-    intake.nextIndex += 1;
-    intake.progressTick = this.#context.tick;
+  #written(download: Download, chunk: SnapshotChunkMessage): void {
+    download.chunks.shift();
+    download.nextIndex += 1;
+    download.progressTick = this.#context.tick;
     const { transfer, index } = chunk;
-    const group = intake.group.id;
-    this.#context.outbound.add(intake.from, { kind: "snapshot-ack", group, transfer, index });
-    if (chunk.last) this.#finish(intake);
-    else this.#write(intake);
+    const group = download.group.id;
+    this.#context.outbound.add(download.from, { kind: "snapshot-ack", group, transfer, index });
+    if (chunk.last) this.#finish(download);
+    else this.#write(download);
     this.#context.wake();
   }
 
-  #finish(intake: Intake): void {
-    const { group, snapshot, install } = intake;
+  #finish(download: Download): void {
+    const { group, snapshot, install } = download;
     if (snapshot === null || install === null) return;
     const { machine, appliedSlot, meta } = snapshot;
     const isBehind = group.machine.appliedSlot < appliedSlot;
     const fault = machine.finishRestore(appliedSlot) ?? (isBehind ? null : NOT_NEEDED);
     if (fault !== null) {
-      this.#giveUp(intake, fault);
+      this.#abort(download, fault);
       return;
     }
-    intake.writing = "swap";
-    group.holdBack();
+    download.writing = "swap";
+    group.pauseApplying();
     install.finish({ appliedSlot, meta, cutThrough: appliedSlot }, (failure) => {
-      this.#intakes.delete(group.id);
+      this.#downloads.delete(group.id);
       if (failure === null) {
         this.#checkpoints.unblock(group.id);
         group.install(machine, snapshot.members);
-        this.#tell(intake, "installed", `log index ${appliedSlot}`);
+        this.#report(download, "installed", `log index ${appliedSlot}`);
       } else {
-        this.#abort(intake);
-        group.goOn();
-        this.#tell(intake, "given up", failure.message);
+        this.#cleanUp(download);
+        group.resumeApplying();
+        this.#report(download, "given up", failure.message);
       }
       this.#context.wake(group.id);
     });
   }
 
-  #giveUp(intake: Intake, reason: string): void {
-    const { group, writing } = intake;
-    // Rows on their way to the disk are aborted when they have arrived; a swap cannot be called back.
+  #abort(download: Download, reason: string): void {
+    const { group, writing } = download;
+    // A swap in progress cannot be cancelled. A write of rows is cleaned up when it completes.
     if (writing === "swap") return;
-    this.#intakes.delete(group.id);
-    if (writing === "rows") this.#ending.add(group.id);
-    else this.#abort(intake);
-    this.#tell(intake, "given up", reason);
+    this.#downloads.delete(group.id);
+    if (writing === "rows") this.#aborting.add(group.id);
+    else this.#cleanUp(download);
+    this.#report(download, "given up", reason);
     this.#context.wake(group.id);
   }
 
-  /** Only now is the install over, and checkpoints of the group may go on. */
-  #abort({ group, install }: Intake): void {
+  /** Discards the rows that were written, and allows checkpoints of the group again. */
+  #cleanUp({ group, install }: Download): void {
     install?.abort();
     this.#checkpoints.unblock(group.id);
   }
 
-  #tell({ group, from }: Intake, state: IntakeState, detail: string): void {
+  #report({ group, from }: Download, state: DownloadState, detail: string): void {
     this.#context.onEvent({ kind: "snapshot", group: group.id, from, state, detail });
   }
 }

@@ -1,7 +1,6 @@
 /**
- * Gives a group's whole state to a node whose log ends before this one's begins: chunks of the newest
- * durable checkpoint, a few on their way at a time, read from a view that stays as it is while serving
- * goes on.
+ * Sends a snapshot of a group to a node that is too far behind to catch up from the log. The chunks come from a stable
+ * view of the latest durable checkpoint, and only a few are unacknowledged at a time.
  */
 import type { GroupId, NodeId, Slot } from "../base/ids.ts";
 import {
@@ -9,21 +8,21 @@ import {
   SNAPSHOT_CHUNKS_IN_FLIGHT,
   SNAPSHOTS_SENT_MAX,
 } from "../base/limits.ts";
-import { ReadFailure, type SnapshotView, type StoredRow } from "../base/ports.ts";
+import { ReadFailure, type SnapshotView, type Storage, type StoredRow } from "../base/ports.ts";
 import type { SnapshotAckMessage, SnapshotRequestMessage } from "../wire/peer-messages.ts";
-import type { ReplicaContext } from "../group/context.ts";
+import type { PeerContext } from "../group/context.ts";
 
 interface Transfer {
   readonly group: GroupId;
   readonly to: NodeId;
-  /** The least slot that the snapshot must have. */
+  /** The snapshot must include at least this log index. */
   readonly slot: Slot;
-  /** Null, and the number 0, while it waits for a checkpoint that is new enough. */
+  /** Null while the transfer waits for a recent enough checkpoint. `number` is 0 until then. */
   view: SnapshotView | null;
   number: number;
   nextIndex: number;
   acknowledged: number;
-  /** The rows of the next chunk; empty at the end. */
+  /** The rows of the next chunk. They are read in advance to find out whether the current chunk is the last. */
   ahead: readonly StoredRow[];
   done: boolean;
   progressTick: number;
@@ -32,15 +31,19 @@ interface Transfer {
 const NO_META = new Uint8Array(0);
 
 export class SnapshotSender {
-  readonly #context: ReplicaContext;
+  readonly #context: PeerContext;
+  readonly #storage: Storage;
+  readonly #wantCheckpoint: (group: GroupId) => void;
   #transfers: Transfer[] = [];
   #nextNumber = 1;
 
-  constructor(context: ReplicaContext) {
+  constructor(context: PeerContext, storage: Storage, wantCheckpoint: (group: GroupId) => void) {
     this.#context = context;
+    this.#storage = storage;
+    this.#wantCheckpoint = wantCheckpoint;
   }
 
-  /** Begins a transfer, or begins it anew if that node asks again. */
+  /** Starts a transfer. A repeated request restarts it. */
   requested(from: NodeId, { group, slot }: SnapshotRequestMessage): void {
     this.#drop((transfer) => transfer.to === from && transfer.group === group);
     if (this.#transfers.length >= SNAPSHOTS_SENT_MAX) return;
@@ -57,7 +60,7 @@ export class SnapshotSender {
       progressTick: this.#context.tick,
     };
     this.#transfers.push(transfer);
-    if (!this.#goOn(transfer)) this.#context.wantCheckpoint(group);
+    if (!this.#advance(transfer)) this.#wantCheckpoint(group);
   }
 
   acknowledged(from: NodeId, { group, transfer: number, index }: SnapshotAckMessage): void {
@@ -71,16 +74,16 @@ export class SnapshotSender {
     if (transfer.done && transfer.acknowledged === transfer.nextIndex) {
       this.#drop((other) => other === transfer);
     } else {
-      this.#goOn(transfer);
+      this.#advance(transfer);
     }
   }
 
-  /** A checkpoint of `group` is durable. */
+  /** Starts the transfers that were waiting for a checkpoint of the group. */
   checkpointed(group: GroupId): void {
     for (const transfer of this.#transfers) {
       if (transfer.group !== group || transfer.view !== null) continue;
-      // One that is too old even so asks again.
-      if (!this.#goOn(transfer)) this.#drop((other) => other === transfer);
+      // If the checkpoint is still too old, the receiver will repeat its request.
+      if (!this.#advance(transfer)) this.#drop((other) => other === transfer);
     }
   }
 
@@ -88,23 +91,23 @@ export class SnapshotSender {
     this.#drop(({ to }) => to === peer);
   }
 
-  /** Gives up transfers that do not get on. */
+  /** Aborts the transfers that have stalled. */
   expire(): void {
     const { tick, timings } = this.#context;
     const late = tick - timings.snapshotPatienceMs / timings.tickMs;
     this.#drop(({ progressTick }) => progressTick < late);
   }
 
-  /** Closes every view. */
+  /** Aborts all transfers. */
   close(): void {
     this.#drop(() => true);
   }
 
   /**
-   * Sends what it may; false without a checkpoint that is new enough. Where the disk cannot be read the transfer is
-   * given up: the other node asks again.
+   * Sends as many chunks as the window allows. Returns false if no checkpoint is recent enough. A read error aborts the
+   * transfer, and the receiver repeats its request.
    */
-  #goOn(transfer: Transfer): boolean {
+  #advance(transfer: Transfer): boolean {
     const { group, to } = transfer;
     try {
       const view = transfer.view ?? this.#begin(transfer);
@@ -119,7 +122,7 @@ export class SnapshotSender {
   }
 
   #begin(transfer: Transfer): SnapshotView | null {
-    const view = this.#context.storage.openSnapshot(transfer.group);
+    const view = this.#storage.openSnapshot(transfer.group);
     if (view === null || view.appliedSlot < transfer.slot) {
       view?.close();
       return null;

@@ -1,8 +1,8 @@
 /**
- * Messages that clients publish are sent by their node to every other node, at most once.
+ * Sends the Pub/Sub messages of local clients to all other nodes, at most once.
  *
- * As in Redis, a message that meets a broken link is lost there. Messages share the links with the
- * consensus of the groups, so a node takes no more of them than leaves room for that.
+ * As in Redis, a message is lost if a connection is down. The messages share connections with Paxos, so their bytes per
+ * tick are limited.
  */
 import { PUBLISHED_BYTES_PER_TICK_MAX } from "../base/limits.ts";
 import { FEATURES } from "../machine/feature-level.ts";
@@ -12,28 +12,30 @@ import type {
   ShardPublishMessage,
   TenantPublishMessage,
 } from "../wire/peer-messages.ts";
-import type { ReplicaContext } from "../group/context.ts";
-import type { OnPublished } from "../replica/options.ts";
+import type { PeerContext } from "../group/context.ts";
 
-/** Bytes that a message counts in addition to its channel and text. */
+/** Delivers a message to the subscribers on this node. */
+export type OnPublished = (channel: string, message: string, sharded: boolean) => void;
+
+/** The size that is charged for a message in addition to its channel and text. */
 const OVERHEAD_BYTES = 64;
 
 export class Broadcast {
-  readonly #context: ReplicaContext;
+  readonly #context: PeerContext;
   readonly #onPublished: OnPublished;
   #tick = 0;
-  /** Sent in this tick, to all nodes. */
+  /** The bytes sent to all nodes in the current tick. */
   #bytes = 0;
 
-  /** `onPublished` is told what clients of other nodes have published. */
-  constructor(context: ReplicaContext, onPublished: OnPublished) {
+  /** `onPublished` receives the messages from other nodes. */
+  constructor(context: PeerContext, onPublished: OnPublished) {
     this.#context = context;
     this.#onPublished = onPublished;
   }
 
   /**
-   * Sends a message to all other nodes, whose channel is named as in `machine/namespace.ts`; false where there have
-   * been too many in this tick.
+   * Returns false if the limit for this tick has been reached. `channel` includes its namespace: see
+   * `machine/namespace.ts`.
    */
   publish(channel: string, message: string, sharded = false): boolean {
     const { self, members, tick, outbound } = this.#context;
@@ -43,7 +45,7 @@ export class Broadcast {
     }
     if (this.#bytes >= PUBLISHED_BYTES_PER_TICK_MAX) return false;
     const published = messageOf(channel, message, sharded);
-    // Nobody hears a shard channel, or a tenant's, at a node that does not know them.
+    // A node of an older release has no subscribers to shard channels or tenant channels.
     const level = published.kind === "publish" ? 0 : FEATURES.shardChannels;
     for (const { id } of members) {
       if (id === self || !outbound.isConnected(id)) continue;

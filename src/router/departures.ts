@@ -1,4 +1,6 @@
-/** Asks groups to let slots leave, for ties and for moves alike. The leader of the group does the rest: see `mover.ts`. */
+/**
+ * Starts slot transfers, for ties and for moves. The leader of the source group completes them: see `cluster/mover.ts`.
+ */
 import type { GroupId } from "../base/ids.ts";
 import type { KeySlots } from "../base/key-slots.ts";
 import { FEATURES } from "../machine/feature-level.ts";
@@ -11,36 +13,36 @@ export interface Journey {
   readonly from: GroupId;
   readonly to: GroupId;
   readonly slots: KeySlots;
-  /** See `Outgoing`. */
+  /** The id of the move in the cluster map, or 0 if the transfer is not part of one. */
   readonly move: number;
-  /** See `leave`. */
+  /** For a tie, the database of the request that needs it. */
   readonly tiedFor?: number | undefined;
 }
 
 export class Departures {
   readonly #context: NodeContext;
-  /** Groups that were asked and have not answered. */
+  /** The source groups with a request in flight. */
   readonly #asked = new Set<GroupId>();
-  /** The tick in which a group has last answered without letting anything leave. */
+  /** By source group, the last tick in which a request moved no slots. It is not retried within that tick. */
   readonly #inVainTick = new Map<GroupId, number>();
 
   constructor(context: NodeContext) {
     this.#context = context;
   }
 
-  /** Does nothing where this is not the moment: the caller asks again when routes change, or time passes. */
+  /** Does nothing unless both groups are ready. The caller must retry on the next tick or route change. */
   ask({ from, to, slots, move, tiedFor }: Journey, told: (departure: Departure) => void): void {
     const source = this.#context.groups[from];
     const target = this.#context.groups[to];
-    // Slots that leave for a group without a leader would serve nobody meanwhile.
-    if (source === undefined || target === undefined || target.leader === 0) return;
-    if (target.leaderless || source.machine.ownership.facts.outgoing !== null) return;
+    // Slots are unavailable in transit, so they must not leave for a group without a leader.
+    if (source === undefined || target === undefined || target.summary.leader === 0) return;
+    if (target.summary.leaderless || source.summary.ownership.outgoing !== null) return;
     if (this.#asked.has(from) || this.#inVainTick.get(from) === this.#context.tick) return;
-    const behind = [source, target].find(({ machine }) => machine.level < FEATURES.moves);
+    const behind = [source, target].find(({ summary }) => summary.level < FEATURES.moves);
     const groups = this.#context.routes.map.openGroups;
     const leave = moveOperation({ step: "leave", slots: slots.bounds, to, move, groups, tiedFor });
     this.#asked.add(from);
-    // Any entry raises the feature level of a group, if all its members know of moves.
+    // If a group is below the feature level for moves, any entry raises it, provided that all members support it.
     this.#context.write(behind?.id ?? from, behind === undefined ? leave : NOTHING, {
       resolve: (reply) => {
         this.#asked.delete(from);
@@ -51,7 +53,7 @@ export class Departures {
     });
   }
 
-  /** True while a node that this one hears is of a release without moves. */
+  /** True if a connected member runs a release that does not support moves. */
   get hasOlderMember(): boolean {
     const { self, members, outbound } = this.#context;
     return members.some(

@@ -1,21 +1,18 @@
 /**
- * The origin's side of forwarding: what clients of this node want of a group that another node leads.
+ * The origin's side of forwarding: sends the requests of local clients to the node that leads a group.
  *
- *     add ─▶ unsent ──(leader known, not held)──▶ sent, by sequence ──▶ answered, refused, or too late
- *                                                   ▲      │
- *                                                   └──────┘ all of it again, in order:
- *                                                            new leader, new link, refused, silence
+ *     add ─▶ unsent ──(leader known, not held)──▶ sent ──▶ reply, rejection or timeout
+ *                                                 ▲  │
+ *                                                 └──┘ resend all, in order: after a new leader,
+ *                                                      a new connection, a rejection or silence
  *
- * One queue per group keeps the order of each connection's commands: nothing is sent before what came
- * earlier, and a repeat repeats everything. The group's state knows a repeat by its sequence, so each
- * write is executed once. A read is run each time, so it fails if it may have seen a later write of its connection.
+ * There is one queue per group, which preserves the order of each connection's commands. The state machine recognises a
+ * resent write by its sequence number and executes it only once. A resent read runs again, so it fails if it might have
+ * seen a later write of its own connection.
  *
- * Of what is sent again, a client may have given up on some, and may have gone on at another node: in its place
- * goes an operation that does nothing, with the same sequence. The state executes one of the two, and once. A leader
- * that has not proposed the first by then takes the second for it, see `Proposals.takeBack`.
- *
- * A leader that lost its role *holds* the queue while the slots of its own batches are undecided: what
- * they carry came earlier than what waits here.
+ * A client may disconnect and retry on another node. Its write is then resent as a no-op with the same sequence number,
+ * and the state machine executes only the version that it sees first. A leader that has not proposed the original yet
+ * replaces it: see `Proposals.replace`.
  */
 import { present, unreachable } from "../base/assert.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
@@ -25,47 +22,32 @@ import { isError } from "../base/reply.ts";
 import { SequenceMap } from "../base/sequence-map.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ForwardedMessage } from "../wire/peer-messages.ts";
-import type { OriginSink, ReplySink, RequestContext } from "../group/request.ts";
+import type { ReplySink, RequestContext } from "../group/request.ts";
 import { IGNORE_REPLY } from "../group/request.ts";
 import { sizeOf } from "../machine/operations/table.ts";
-import type { ReplicaContext } from "../group/context.ts";
+import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { InFlightLimit } from "../group/in-flight-limit.ts";
 import type { KeyWitness } from "../group/key-witness.ts";
+import { NO_OP } from "../group/no-op.ts";
+import type { ForwardPort, ForwardRequest, ForwardVisitor, SentRequest } from "../group/ports.ts";
 
-/** A client's operation for the group, and where its answer goes. */
-export interface ForwardRequest {
-  readonly operation: Operation;
-  /** True when it reads only and needs no entry of the log. */
-  readonly read: boolean;
-  /** Null where nobody waits for the answer. */
-  readonly sink: ReplySink | null;
-  /** The tick in which the client began to wait. */
-  readonly sinceTick: number;
-}
-
-/** Does nothing, in a slot of its own: see {@link ForwardQueue.proposeNoOp}. */
-const NO_OP_COMMAND: Operation = { kind: "delete", db: 0, keys: [] };
-
-/** The reply to {@link NO_OP_COMMAND}. */
-const NOTHING_DONE = 0;
-
-/** An operation that waits for its answer. */
-export class PendingForward implements OriginSink {
+/** A request in the queue. It is also the sink of its operation if this node becomes the leader. */
+class PendingForward implements SentRequest {
   #operation: Operation;
   readonly read: boolean;
   readonly sinceTick: number;
   readonly bytes: number;
   /** 0 until it is sent for the first time. */
   sequence = 0;
-  /** How many copies of it may be with other nodes. */
+  /** The number of copies that were sent and not rejected. Any of them may have been executed. */
   exposures = 0;
-  /** How often it was sent, or taken into the log of this node. */
+  /** The number of times that it was sent or added to this node's own log. */
   attempts = 0;
-  /** The newest attempt that was refused. */
+  /** The latest attempt that was rejected. */
   refusedAttempt = 0;
   readonly #queue: ForwardQueue;
-  readonly #sink: ReplySink | null;
+  readonly #sink: ReplySink;
 
   constructor(queue: ForwardQueue, request: ForwardRequest) {
     this.#queue = queue;
@@ -76,94 +58,86 @@ export class PendingForward implements OriginSink {
     this.bytes = sizeOf(request.operation);
   }
 
-  /** The operation to carry out: one that does nothing, once its client has given up. */
+  /** The operation to send. It becomes a no-op once the client has abandoned the request. */
   get operation(): Operation {
-    this.takeBack();
+    this.cancelIfAbandoned();
     return this.#operation;
   }
 
-  /** True for a write of which another copy than the newest was not refused. */
+  /** True for a write whose earlier copies were not all rejected, so one of them may have been executed. */
   get isDoubtfulWrite(): boolean {
     return !this.read && (this.exposures !== 1 || this.refusedAttempt !== this.attempts - 1);
   }
 
-  /** True once, when its client has given up. */
-  takeBack(): boolean {
-    if (this.read || this.#operation === NO_OP_COMMAND || this.context?.isAbandoned !== true)
-      return false;
-    this.#operation = NO_OP_COMMAND;
+  /** Replaces the write with a no-op if its client has abandoned it. Returns true if this call did so. */
+  cancelIfAbandoned(): boolean {
+    if (this.read || this.#operation === NO_OP || this.context?.isAbandoned !== true) return false;
+    this.#operation = NO_OP;
     return true;
   }
 
-  /** The leader has carried it out: another node, or this one by now. */
+  /** Handles the leader's reply to the given attempt. */
   resolve(reply: Reply, attempt = this.attempts): void {
-    const isOvertaken = this.read && attempt > 1 && this.#sink?.isOvertaken?.() === true;
-    const isLost = isOvertaken && this.#queue.mayHaveWrittenBehind(this);
+    const isOvertaken = this.read && attempt > 1 && this.#sink.isOvertaken?.() === true;
+    const isLost = isOvertaken && this.#queue.mayBeOvertaken(this);
     this.#queue.settle(this, isLost ? errors.READ_LOST : reply);
   }
 
-  /** This node led for a while and has not proposed it: it goes to the next leader. */
+  /** Called if this node took the request over but lost the leadership before proposing it. */
   refused(): void {
     this.exposures -= 1;
-    this.#queue.sendAgain();
+    this.#queue.resendAll();
   }
 
   forgotten(): void {
-    this.#queue.sendAgain();
+    this.#queue.resendAll();
   }
 
   get context(): RequestContext | undefined {
-    return this.#sink?.context;
+    return this.#sink.context;
   }
 
-  /** Tells the client. */
-  answer(reply: Reply): void {
-    // An earlier copy may have been executed, and answered alike.
-    const isLost = this.#operation === NO_OP_COMMAND && reply === NOTHING_DONE;
-    if (this.#sink !== null) this.#sink.resolve(isLost ? errors.GIVEN_UP : reply);
+  reply(reply: Reply): void {
+    // The reply may come from the no-op or from the original write, so the outcome is unknown.
+    const isLost = this.#operation === NO_OP && reply === 0;
+    this.#sink.resolve(isLost ? errors.GIVEN_UP : reply);
   }
 
-  /** The client's own sink, for an operation that goes through the log of this node after all. */
+  /** The sink to use if an unsent request goes into this node's own log. */
   get sink(): ReplySink {
-    if (this.#operation !== NO_OP_COMMAND) return this.#sink ?? IGNORE_REPLY;
+    if (this.#operation !== NO_OP) return this.#sink;
     return {
       resolve: (reply) => {
-        this.answer(reply);
+        this.reply(reply);
       },
     };
   }
 }
 
-/** True when an operation of an origin stands for one that its client has given up. */
-export function isTakenBack(operation: Operation): boolean {
-  return operation.kind === "delete" && operation.keys.length === 0;
-}
-
-export class ForwardQueue {
+export class ForwardQueue implements ForwardPort {
   readonly #group: GroupId;
-  readonly #context: ReplicaContext;
+  readonly #context: PeerContext;
   readonly #load: InFlightLimit;
   readonly #sent = new SequenceMap<PendingForward>();
-  /** The lowest sequence that waits for its answer, or else the next one. */
+  /** The lowest sequence number without a reply, or the next number if all have one. */
   #floor = 1;
   #unsent: PendingForward[] = [];
-  /** Of those that were answered before this node has applied them, by sequence. */
+  /** The key witnesses of writes that have a reply but have not been applied locally, by sequence number. */
   readonly #witnesses = new Map<number, KeyWitness>();
   #nextSequence = 1;
-  /** The highest sequences of a write that is over, and of one that may have run before the last repeat. */
+  /** The highest sequence numbers of a finished write, and of a write that may have run before the last resend. */
   #settledWrite = 0;
   #doubtfulWrite = 0;
-  /** Whom to send to; 0 while nobody is known to lead, or this node does. */
-  #target: NodeId = 0;
-  #mustRepeat = false;
-  /** Not before this tick, so that two nodes that each take the other for the leader stay calm. */
-  #repeatFromTick = 0;
+  /** 0 if no leader is known or if this node is the leader. */
+  #leader: NodeId = 0;
+  #mustResend = false;
+  /** Delays a resend, so that two nodes that each take the other for the leader do not loop. */
+  #resendFromTick = 0;
   #progressTick = 0;
   #noOp: PendingForward | null = null;
-  /** True while an earlier operation is undecided: later ones wait, since none may overtake it. */
   held = false;
 
-  constructor(group: GroupId, context: ReplicaContext, load: InFlightLimit) {
+  constructor(group: GroupId, context: PeerContext, load: InFlightLimit) {
     this.#group = group;
     this.#context = context;
     this.#load = load;
@@ -177,71 +151,67 @@ export class ForwardQueue {
     return this.size >= FORWARDED_OPERATIONS_MAX || this.#load.full;
   }
 
-  get target(): NodeId {
-    return this.#target;
+  get leader(): NodeId {
+    return this.#leader;
   }
 
-  /** Takes an operation over; `sinceTick` is when its client began to wait. */
-  add(operation: Operation, read: boolean, sink: ReplySink | null): void {
+  add(operation: Operation, read: boolean, sink: ReplySink): void {
     this.#push({ operation, read, sink, sinceTick: this.#context.tick });
   }
 
-  /** Takes over, in front of what was not sent yet, what was handed over earlier. */
-  addEarlier(requests: readonly ForwardRequest[]): void {
+  prepend(requests: readonly ForwardRequest[]): void {
     const later = this.#unsent;
     this.#unsent = [];
     for (const request of requests) this.#push(request);
     for (const item of later) this.#unsent.push(item);
   }
 
-  /** `leader` leads now, 0 for nobody or this node: everything that is out goes there, in order. */
-  leaderIs(leader: NodeId): void {
-    this.#target = leader;
-    this.sendAgain();
-    this.#repeatFromTick = 0;
+  setLeader(leader: NodeId): void {
+    this.#leader = leader;
+    this.resendAll();
+    this.#resendFromTick = 0;
   }
 
-  /** Operations without an answer may be lost: they are sent again once a leader can be reached. */
-  sendAgain(): void {
-    if (this.#sent.size > 0) this.#mustRepeat = true;
+  /** Makes the next {@link flush} resend all unanswered requests, which may have been lost. */
+  resendAll(): void {
+    if (this.#sent.size > 0) this.#mustResend = true;
   }
 
-  /** Sends what may be sent; called at the end of each turn that concerns the group. */
   flush(): void {
-    const target = this.#target;
-    if (target === 0 || !this.#context.outbound.isConnected(target)) return;
-    if (this.#mustRepeat) {
-      if (this.#context.tick < this.#repeatFromTick) return;
-      this.#mustRepeat = false;
+    const leader = this.#leader;
+    if (leader === 0 || !this.#context.outbound.isConnected(leader)) return;
+    if (this.#mustResend) {
+      if (this.#context.tick < this.#resendFromTick) return;
+      this.#mustResend = false;
       this.#progressTick = this.#context.tick;
-      this.#doubt(this.#settledWrite);
-      for (const item of this.#sentInOrder()) this.#send(target, item);
+      this.#markDoubtful(this.#settledWrite);
+      for (const item of this.#sentInOrder()) this.#send(leader, item);
     }
     if (this.held || this.#unsent.length === 0) return;
-    // A leader does not carry out operations of a node that is no member.
-    if (this.#context.standing !== "member") return;
+    // The state machine would reject operations from a node that is not a member.
+    if (this.#context.membership !== "member") return;
     if (this.#sent.size === 0) this.#progressTick = this.#context.tick;
     let sent = 0;
-    for (; sent < this.#unsent.length && this.#mayNumber; sent += 1) {
+    for (; sent < this.#unsent.length && this.#windowHasRoom; sent += 1) {
       const item = present(this.#unsent[sent], "within bounds");
-      this.#number(item);
-      this.#send(target, item);
+      this.#assignSequence(item);
+      this.#send(leader, item);
     }
     this.#unsent = sent === this.#unsent.length ? [] : this.#unsent.slice(sent);
   }
 
-  /** The transport did not take a message: it was never with the other node. */
+  /** Handles a message that the transport dropped, and that the leader therefore cannot have received. */
   notSent(sequence: number): void {
     const item = this.#sent.get(sequence);
     if (item === undefined) return;
     item.exposures -= 1;
-    this.#mustRepeat = true;
-    this.#repeatFromTick = this.#context.tick + 1;
-    if (!item.read) this.#doubt(sequence);
+    this.#mustResend = true;
+    this.#resendFromTick = this.#context.tick + 1;
+    if (!item.read) this.#markDoubtful(sequence);
   }
 
-  /** False when each later write can only have run behind the newest copy of a read, as after a handover. */
-  mayHaveWrittenBehind({ sequence }: PendingForward): boolean {
+  /** Checks whether a later write may have run before the latest attempt of this read. */
+  mayBeOvertaken({ sequence }: PendingForward): boolean {
     if (this.#doubtfulWrite > sequence) return true;
     for (let later = sequence + 1; later < this.#nextSequence; later += 1) {
       if (this.#sent.get(later)?.isDoubtfulWrite === true) return true;
@@ -249,8 +219,7 @@ export class ForwardQueue {
     return false;
   }
 
-  /** The answer of the leader, or of whoever was taken for it. */
-  answered(from: NodeId, message: ForwardedMessage): void {
+  received(from: NodeId, message: ForwardedMessage): void {
     if (message.boot !== this.#context.boot) return;
     const item = this.#sent.get(message.sequence);
     if (item === undefined) return;
@@ -262,45 +231,37 @@ export class ForwardQueue {
     } else this.#refused(from, item, message);
   }
 
-  /** The witness that hears of keys from the operation that this node applies now, see {@link RequestContext}. */
   witnessOf(sequence: number): KeyWitness | null {
     const witness =
       this.#sent.get(sequence)?.context?.witness ?? this.#witnesses.get(sequence) ?? null;
-    // They are executed in order, each once.
+    // Writes are applied in sequence order, so earlier witnesses are no longer needed.
     for (const earlier of this.#witnesses.keys()) {
       if (earlier <= sequence) this.#witnesses.delete(earlier);
     }
     return witness;
   }
 
-  /** Gives the answer and forgets the operation. */
+  /** Removes the request and replies to its client. */
   settle(item: PendingForward, reply: Reply): void {
     if (this.#sent.get(item.sequence) !== item) return;
     this.#sent.delete(item.sequence);
     while (this.#floor < this.#nextSequence && !this.#sent.has(this.#floor)) this.#floor += 1;
     if (!item.read) this.#settledWrite = Math.max(this.#settledWrite, item.sequence);
-    if (item.isDoubtfulWrite) this.#doubt(item.sequence);
+    if (item.isDoubtfulWrite) this.#markDoubtful(item.sequence);
     const witness = item.context?.witness ?? null;
     if (!item.read && witness !== null) this.#witnesses.set(item.sequence, witness);
     this.#load.remove(1, item.bytes);
     if (item === this.#noOp) this.#noOp = null;
-    item.answer(reply);
+    item.reply(reply);
   }
 
-  /**
-   * This node leads now: hands over everything, in order. What was sent before keeps its name, by which
-   * the state knows whether it was executed; `origin.floor` is the lowest sequence that waits.
-   */
-  takeOver(visitor: {
-    sent(item: PendingForward, floor: number): void;
-    unsent(item: PendingForward): void;
-  }): void {
-    this.#target = 0;
-    this.#mustRepeat = false;
-    this.#doubt(this.#settledWrite);
+  takeOver(visitor: ForwardVisitor): void {
+    this.#leader = 0;
+    this.#mustResend = false;
+    this.#markDoubtful(this.#settledWrite);
     const floor = this.#floor;
     for (const item of this.#sentInOrder()) {
-      // The log of this node is one more place where it may be.
+      // The local log counts as one more copy.
       item.exposures += 1;
       item.attempts += 1;
       visitor.sent(item, floor);
@@ -313,73 +274,68 @@ export class ForwardQueue {
     }
   }
 
-  /**
-   * Fills a slot of the new leader's log with nothing. A leader that lost its role learns what became
-   * of its own batches only when their slots are decided, and nobody else may have a reason to.
-   */
   proposeNoOp(): void {
-    if (this.#noOp !== null || this.#target === 0) return;
-    if (!this.#context.outbound.isConnected(this.#target) || this.#mustRepeat) return;
-    if (!this.#mayNumber) return;
+    if (this.#noOp !== null || this.#leader === 0) return;
+    if (!this.#context.outbound.isConnected(this.#leader) || this.#mustResend) return;
+    if (!this.#windowHasRoom) return;
     const sinceTick = this.#context.tick;
-    const proposeNoOp = new PendingForward(this, {
-      operation: NO_OP_COMMAND,
+    const noOp = new PendingForward(this, {
+      operation: NO_OP,
       read: false,
-      sink: null,
+      sink: IGNORE_REPLY,
       sinceTick,
     });
-    this.#noOp = proposeNoOp;
-    this.#load.add(1, proposeNoOp.bytes);
-    this.#number(proposeNoOp);
-    this.#send(this.#target, proposeNoOp);
+    this.#noOp = noOp;
+    this.#load.add(1, noOp.bytes);
+    this.#assignSequence(noOp);
+    this.#send(this.#leader, noOp);
   }
 
-  /** Answers those whose time is over, and sends again what nobody has answered for long. */
   expire(): void {
     const { tick, requestTicks, timings } = this.#context;
     for (const item of this.#sentInOrder()) {
       if (tick - item.sinceTick < requestTicks) break;
       const undecided = !item.read && item.exposures > 0;
-      this.settle(item, undecided ? this.#undecided : this.#noLeader);
+      this.settle(item, undecided ? this.#undecidedError : this.#noLeaderError);
     }
-    const { afterTicks, reply } = this.#unsentEnd();
+    const { afterTicks, reply } = this.#unsentTimeout();
     let late = 0;
     for (; late < this.#unsent.length; late += 1) {
       const item = present(this.#unsent[late], "within bounds");
       if (tick - item.sinceTick < afterTicks) break;
       this.#load.remove(1, item.bytes);
-      item.answer(reply);
+      item.reply(reply);
     }
     if (late > 0) this.#unsent.splice(0, late);
     if (this.#sent.size === 0) this.#progressTick = tick;
-    this.#takeBack();
-    if ((tick - this.#progressTick) * timings.tickMs >= timings.forwardRetryMs) this.sendAgain();
+    this.#cancelAbandoned();
+    if ((tick - this.#progressTick) * timings.tickMs >= timings.forwardRetryMs) this.resendAll();
   }
 
-  /** Tells the leader what clients have given up, which it may have in a batch still, or unread. */
-  #takeBack(): void {
-    const target = this.#target;
-    if (target === 0 || this.#mustRepeat || !this.#context.outbound.isConnected(target)) return;
-    for (const item of this.#sentInOrder()) if (item.takeBack()) this.#send(target, item);
+  /** Sends no-ops for abandoned writes, which the leader may not have proposed yet. */
+  #cancelAbandoned(): void {
+    const leader = this.#leader;
+    if (leader === 0 || this.#mustResend || !this.#context.outbound.isConnected(leader)) return;
+    for (const item of this.#sentInOrder()) if (item.cancelIfAbandoned()) this.#send(leader, item);
   }
 
-  /** Without a majority of disks nobody can be elected: who sees one fail here need not look further. */
-  get #noLeader(): Reply {
+  /** If the local disk has failed, the error names it: failed disks are the likely reason why there is no leader. */
+  get #noLeaderError(): Reply {
     const { diskFailure } = this.#context;
     return diskFailure === "" ? errors.NO_LEADER_IN_TIME : errors.diskRefusal(diskFailure);
   }
 
-  get #undecided(): Reply {
+  get #undecidedError(): Reply {
     const { diskFailure } = this.#context;
     return diskFailure === "" ? errors.UNDECIDED_IN_TIME : errors.diskUnknown(diskFailure);
   }
 
-  /** When what nobody was asked for has waited for long enough, and what it is told. */
-  #unsentEnd(): { readonly afterTicks: number; readonly reply: Reply } {
-    const { requestTicks, standing, timings } = this.#context;
-    switch (standing) {
+  /** Returns the timeout and the error for requests that have never been sent. */
+  #unsentTimeout(): { readonly afterTicks: number; readonly reply: Reply } {
+    const { requestTicks, membership, timings } = this.#context;
+    switch (membership) {
       case "member":
-        return { afterTicks: requestTicks, reply: this.#noLeader };
+        return { afterTicks: requestTicks, reply: this.#noLeaderError };
       case "joining":
         return { afterTicks: requestTicks, reply: errors.STILL_JOINING };
       case "stranger": {
@@ -387,7 +343,7 @@ export class ForwardQueue {
         return { afterTicks: Math.min(afterTicks, requestTicks), reply: errors.NO_MEMBER };
       }
       default:
-        return unreachable(standing);
+        return unreachable(membership);
     }
   }
 
@@ -397,23 +353,23 @@ export class ForwardQueue {
     this.#unsent.push(item);
   }
 
-  #doubt(write: number): void {
+  #markDoubtful(write: number): void {
     this.#doubtfulWrite = Math.max(this.#doubtfulWrite, write);
   }
 
-  #number(item: PendingForward): void {
+  #assignSequence(item: PendingForward): void {
     item.sequence = this.#nextSequence;
     this.#nextSequence += 1;
     this.#sent.add(item.sequence, item);
   }
 
-  #send(target: NodeId, item: PendingForward): void {
+  #send(leader: NodeId, item: PendingForward): void {
     const { boot, tick, requestTicks, timings, outbound } = this.#context;
     const { sequence, read, operation } = item;
     const deadlineMs = Math.max(0, item.sinceTick + requestTicks - tick) * timings.tickMs;
     item.exposures += 1;
     item.attempts += 1;
-    outbound.add(target, {
+    outbound.add(leader, {
       kind: "forward",
       group: this.#group,
       boot,
@@ -424,15 +380,15 @@ export class ForwardQueue {
       deadlineMs,
       operation,
     });
-    if (this.#context.traces) item.context?.trace?.reached("forwarded", { node: target });
+    if (this.#context.traces) item.context?.trace?.reached("forwarded", { node: leader });
   }
 
-  /** The group keeps answers for so many sequences from the floor on. */
-  get #mayNumber(): boolean {
+  /** The state machine stores replies for a limited window of sequence numbers, starting at the floor. */
+  get #windowHasRoom(): boolean {
     return this.#nextSequence - this.#floor < FORWARDED_OPERATIONS_MAX;
   }
 
-  /** They may be answered meanwhile. */
+  /** The caller may settle requests during the iteration. */
   *#sentInOrder(): Generator<PendingForward> {
     for (let sequence = this.#floor; sequence < this.#nextSequence; sequence += 1) {
       const item = this.#sent.get(sequence);
@@ -442,21 +398,21 @@ export class ForwardQueue {
 
   #refused(from: NodeId, item: PendingForward, message: ForwardedMessage): void {
     const { attempt, reply, leader } = message;
-    // A refusal may come twice and takes back one copy. One that comes after that of a later attempt
-    // is not counted: then nobody is told that nothing was done, which is always right.
+    // Duplicate and reordered rejections are ignored. That can only overestimate `exposures`, which is safe: the client
+    // then gets UNKNOWN instead of a definite error.
     if (attempt <= item.refusedAttempt || attempt > item.attempts) return;
     item.refusedAttempt = attempt;
     item.exposures -= 1;
-    const comesFromTheLeader = leader === from;
-    const nothingDone = item.read || item.exposures <= 0;
-    if (comesFromTheLeader && nothingDone && isError(reply)) {
-      // It leads and will not take it: for load, or as it stops. Nobody else has it.
+    const isFromLeader = leader === from;
+    const hadNoEffect = item.read || item.exposures <= 0;
+    if (isFromLeader && hadNoEffect && isError(reply)) {
+      // The leader itself has rejected the request, and no other copy exists, so the error is final.
       this.settle(item, reply);
       return;
     }
-    this.#mustRepeat = true;
-    this.#repeatFromTick = this.#context.tick + 1;
-    const mayBeRight = leader !== 0 && leader !== from && leader !== this.#context.self;
-    if (mayBeRight && this.#target === from) this.#target = leader;
+    this.#mustResend = true;
+    this.#resendFromTick = this.#context.tick + 1;
+    const isUsefulHint = leader !== 0 && leader !== from && leader !== this.#context.self;
+    if (isUsefulHint && this.#leader === from) this.#leader = leader;
   }
 }

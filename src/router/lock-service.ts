@@ -42,7 +42,7 @@ export class LockService {
     this.context = context;
     this.#cleanups = new LockCleanups(context, () => this.#stopped());
     this.sessions = new LockSessions(context, this.#cleanups);
-    this.blocked = new BlockedTable(context.options.scheduler);
+    this.blocked = new BlockedTable(context.scheduler);
     this.requests = new LockRequestTracker({
       context,
       table: this.blocked,

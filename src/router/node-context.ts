@@ -1,32 +1,45 @@
-/** The context of those parts of a replica that stand above its groups: they see all of them, and send to them. */
+/** The view of a node that `router/` and `cluster/` have. `NodeCore` implements it. */
 import type { GroupId } from "../base/ids.ts";
-import type { NodeStatus } from "../commands/paxos-status.ts";
-import type { Operation } from "../machine/operation.ts";
-import type { ReplySink } from "../group/request.ts";
+import type { ClientPorts, NodeStatus } from "../commands/paxos-status.ts";
 import type { Catalog } from "../group/catalog.ts";
+import type { PeerContext } from "../group/context.ts";
+import type { Group } from "../group/group.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
-import type { ReplicaContext } from "../group/context.ts";
-import type { GroupReplica } from "../replica/group-replica.ts";
-import type { ReplicaOptions } from "../replica/options.ts";
+import type { ReplySink } from "../group/request.ts";
+import type { Operation } from "../machine/operation.ts";
 import type { Routes } from "./routes.ts";
 
-export interface NodeContext extends ReplicaContext {
-  readonly options: ReplicaOptions;
-  /** By id; more come when they are founded. */
-  readonly groups: readonly GroupReplica[];
+export interface RouterOptions {
+  /** If false, a request with keys in several groups is rejected instead of moving them into one. @default true */
+  readonly ties?: boolean;
+  /** Returns 128 random bits as 32 hexadecimal digits. */
+  readonly newSessionId: () => string;
+  /** Checks whether a script is valid Lua. An invalid script is never cached. */
+  readonly compiles: (sha: string, body: string) => boolean;
+  /** PAXOS.STATUS reports this and the following options. */
+  readonly cluster?: string;
+  readonly version?: string;
+  readonly clients?: ClientPorts;
+  readonly rescuesDefaultUser?: boolean;
+}
+
+export interface NodeContext extends PeerContext {
+  readonly options: RouterOptions;
+  /** All groups of the cluster, indexed by id. The array grows when a group is added. */
+  readonly groups: readonly Group[];
   /** The groups that have a replica on this node, ordered by id. */
   readonly hosted: readonly HostedGroup[];
   readonly catalog: Catalog;
   readonly routes: Routes;
-  readonly isStopping: boolean;
-  /** The memory limit of the smallest member that has reported to this node. */
+  /** The lowest memory limit of this node and of the members that have reported theirs. */
   readonly stateBytesMax: number;
-  /** A group that the caller knows to be there. */
-  group(id: GroupId): GroupReplica;
-  /** These five are described at `Replica`. */
+  /** The group must exist. */
+  group(id: GroupId): Group;
+  /** These three are shorthands for the methods of {@link Group}. */
   write(group: GroupId, operation: Operation, sink: ReplySink): void;
   read(group: GroupId, operation: Operation, sink: ReplySink): void;
   readBehindWrites(group: GroupId, operation: Operation, sink: ReplySink): void;
+  /** Returns the body of a script that this node knows: see `Scripts.body`. */
   scriptBody(sha: string): string | null;
   status(): NodeStatus;
 }

@@ -1,36 +1,37 @@
 /**
- * The group of each key, as far as this node has applied the groups' logs. A route may be out of date: the group
- * then says so, which costs a hop and never a lock [M2].
+ * Maps keys to groups, based on the groups' summaries. A route may be stale. The group then rejects the request, which
+ * costs a retry but can never cause a double grant [M2].
  */
-import { present } from "../base/assert.ts";
 import { groupOfHashSlot, groupOfKey, HASH_SLOTS } from "../base/hash-slot.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { KeySlot } from "../base/key-slots.ts";
 import { keySlot, KeySlots, namespaceOf } from "../base/key-slots.ts";
+import type { Catalog } from "../group/catalog.ts";
+import type { Group } from "../group/group.ts";
 import type { ClusterMap } from "../machine/cluster-map.ts";
 import { decodeMap } from "../machine/cluster-map.ts";
-import type { Machine } from "../machine/machine.ts";
 import { databaseOf, slotsOf } from "../machine/operations/table.ts";
 import type { Operation } from "../machine/operation.ts";
-import type { GroupReplica } from "../replica/group-replica.ts";
 
-/** Stands for a group where the keys belong to several, or are on their way from one to another. */
+/** Returned instead of a group if the keys belong to several groups or are being moved. */
 export const NO_GROUP = -1;
 
 export class Routes {
-  readonly #groups: readonly GroupReplica[];
+  readonly #groups: readonly Group[];
+  readonly #catalog: Catalog;
   #foundingGroups = 1;
   #version = 0;
-  /** By namespace, made when it is asked for. */
+  /** The owner of each hash slot, by namespace. Built on demand. */
   readonly #owners = new Map<number, Int16Array>();
   #claims: { readonly owned: KeySlots; readonly contested: KeySlots } | null = null;
   #map: { readonly text: string; readonly map: ClusterMap } | null = null;
 
-  constructor(groups: readonly GroupReplica[]) {
+  constructor(groups: readonly Group[], catalog: Catalog) {
     this.#groups = groups;
+    this.#catalog = catalog;
   }
 
-  /** True once any slot is known to have left the group that it was in at first. */
+  /** True once a slot is known to have left its initial group. */
   get hasMoved(): boolean {
     return this.#version !== 0;
   }
@@ -39,40 +40,40 @@ export class Routes {
     return this.#foundingGroups;
   }
 
-  /** Another one whenever a route has changed. */
+  /** Changes whenever a route changes. */
   get version(): number {
     return this.#version;
   }
 
   get map(): ClusterMap {
-    const text = this.#first.document("cluster-map");
+    const text = this.#catalog.clusterMap;
     if (this.#map?.text !== text) this.#map = { text, map: decodeMap(text, this.#foundingGroups) };
     return this.#map.map;
   }
 
-  /** Slots that two groups seem to own, since this node has applied more of one log than of the other. */
+  /** The slots that two groups claim, because one of their summaries is older than the other. */
   get contested(): KeySlots {
     return this.#claimed().contested;
   }
 
-  /** True when each slot has one owner: none is on its way. */
+  /** True if every slot has exactly one owner, so no move is in transit. */
   get isWhole(): boolean {
     const { owned, contested } = this.#claimed();
     return owned.size === KeySlots.ALL.size && contested.size === 0;
   }
 
-  /** To be called when a group was added, or may own other slots. */
+  /** Call this when a group has been added or its slots may have changed. */
   refresh(): void {
     let version = 0;
-    for (const { machine } of this.#groups) version += machine.ownership.facts.version;
-    this.#foundingGroups = this.#first.ownership.foundingGroups;
+    for (const { summary } of this.#groups) version += summary.ownership.version;
+    this.#foundingGroups = this.#catalog.foundingGroups;
     if (version === this.#version) return;
     this.#version = version;
     this.#owners.clear();
     this.#claims = null;
   }
 
-  /** False for {@link NO_GROUP}, and for a group that this node has no replica of yet. */
+  /** Returns false for {@link NO_GROUP}, and for a group that is so new that this node has not added it yet. */
   knows(group: GroupId): boolean {
     return group !== NO_GROUP && group < this.#groups.length;
   }
@@ -102,14 +103,14 @@ export class Routes {
     return this.groupOfSlots(slotsOf(operation), databaseOf(operation));
   }
 
-  /** Without any slot it is the group of the first one of the database, which may own all of them. */
+  /** For an empty list, returns the owner of the database's first slot, which may own the whole database. */
   groupOfSlots(slots: readonly KeySlot[], db: number): GroupId {
     const group = this.groupOfSlot(slots[0] ?? namespaceOf(db) * HASH_SLOTS);
     return slots.every((slot) => this.groupOfSlot(slot) === group) ? group : NO_GROUP;
   }
 
   ownedBy(group: GroupId): KeySlots {
-    return this.#groups[group]?.machine.ownership.slots ?? KeySlots.NONE;
+    return this.#groups[group]?.summary.slots ?? KeySlots.NONE;
   }
 
   /** Checks whether the group owns every hash slot of the database. */
@@ -118,10 +119,6 @@ export class Routes {
     return (
       slots.size === KeySlots.ALL.size || slots.inNamespace(namespaceOf(db)).size === HASH_SLOTS
     );
-  }
-
-  get #first(): Machine {
-    return present(this.#groups[0], "there is a first group").machine;
   }
 
   #claimed(): { readonly owned: KeySlots; readonly contested: KeySlots } {

@@ -67,7 +67,7 @@ export class ScriptReach {
   #canConfine(): boolean {
     const { groups } = this.#context;
     if (groups.length === 1) return false;
-    this.#hasFeature ||= groups.some(({ machine }) => machine.level >= FEATURES.confinedScripts);
+    this.#hasFeature ||= groups.some(({ summary }) => summary.level >= FEATURES.confinedScripts);
     return this.#hasFeature;
   }
 }

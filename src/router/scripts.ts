@@ -1,8 +1,8 @@
 /**
- * Which scripts this node can tell the body of: those its groups have, and those on their way.
+ * Looks up script bodies in the local replicas and in requests that are still in flight.
  *
- * A pipeline may say SCRIPT FLUSH, SCRIPT LOAD, EVALSHA in one breath. What EVALSHA finds must follow
- * the order of the pipeline, although none of the three has passed through the log.
+ * A client may pipeline SCRIPT FLUSH, SCRIPT LOAD and EVALSHA. The lookup for EVALSHA must reflect the two earlier
+ * commands, although neither has been applied yet.
  */
 import type { GroupId } from "../base/ids.ts";
 import { FEATURES } from "../machine/feature-level.ts";
@@ -11,55 +11,64 @@ import type { ReplySink } from "../group/request.ts";
 import { wrapSink } from "../group/request.ts";
 import type { NodeContext } from "./node-context.ts";
 
-/** A script whose loading is on its way. */
+/** A script that a write in flight will cache. */
 interface LoadingScript {
   readonly body: string;
-  /** Writes that carry it and are not applied. */
+  /** The number of writes in flight that carry the body. */
   writes: number;
 }
 
 export class Scripts {
   readonly #context: NodeContext;
-  /** By hash: those that were dispatched after the last flush. */
+  /** By SHA-1, the scripts that were sent after the last flush. */
   readonly #loading = new Map<string, LoadingScript>();
-  /** While flushes are on their way, what groups have applied says nothing about what comes behind them. */
+  /** The number of flushes in flight. Until they are applied, the caches of the replicas must be ignored. */
   #flushes = 0;
 
   constructor(context: NodeContext) {
     this.#context = context;
   }
 
-  /** How many different scripts are cached. */
+  /** The number of distinct scripts in the local replicas. */
   get count(): number {
-    return new Set(this.#context.groups.flatMap(({ machine }) => [...machine.scriptShas()])).size;
+    return new Set(this.#context.hosted.flatMap(({ queries }) => queries.scriptShas())).size;
   }
 
-  /** True when the group has applied the script and nothing on its way takes it away. */
+  /** Checks that the group's local replica has the script and that no SCRIPT FLUSH is in flight. */
   groupHas(group: GroupId, sha: string): boolean {
-    return this.#flushes === 0 && this.#context.group(group).machine.hasScript(sha);
-  }
-
-  /** True when EVALSHA may go to another node without the body: NOSCRIPT from there is right, and final. */
-  leaderHas(group: GroupId, sha: string): boolean {
-    const { isLeader, machine } = this.#context.group(group);
-    return !isLeader && machine.level >= FEATURES.keptNoScript && this.groupHas(group, sha);
+    return (
+      this.#flushes === 0 && this.#context.group(group).hosted?.queries.hasScript(sha) === true
+    );
   }
 
   /**
-   * The body of a script that any group has, or is about to have by what was dispatched so far. While
-   * a SCRIPT FLUSH is on its way, only what was dispatched behind it is known.
+   * Checks whether EVALSHA can be forwarded without the body. A NOSCRIPT error from the leader is then correct and
+   * final.
+   */
+  leaderHas(group: GroupId, sha: string): boolean {
+    const { hosted, summary } = this.#context.group(group);
+    return (
+      hosted?.isLeader !== true &&
+      summary.level >= FEATURES.keptNoScript &&
+      this.groupHas(group, sha)
+    );
+  }
+
+  /**
+   * Returns the body of a script that is cached or being loaded. While a SCRIPT FLUSH is in flight, only scripts that
+   * were sent after it count.
    */
   body(sha: string): string | null {
     const loading = this.#loading.get(sha)?.body ?? null;
     if (loading !== null || this.#flushes > 0) return loading;
-    for (const group of this.#context.groups) {
-      const body = group.machine.scriptBody(sha);
+    for (const { queries } of this.#context.hosted) {
+      const body = queries.scriptBody(sha);
       if (body !== null) return body;
     }
     return null;
   }
 
-  /** Wraps the sinks of the rare operations that change which scripts are known. */
+  /** Tracks an operation that changes the script cache until its reply arrives. Returns the sink to send it with. */
   track(group: GroupId, operation: Operation, sink: ReplySink): ReplySink {
     if (operation.kind === "script-flush") {
       this.#flushes += 1;
@@ -84,7 +93,7 @@ export class Scripts {
     });
   }
 
-  /** While other groups are still to be flushed, what was loaded behind the flush stays known here. */
+  /** A script that was loaded after a flush is kept here until every group has applied the flush. */
   #forgetIfApplied(sha: string): void {
     if (this.#flushes === 0 && this.#loading.get(sha)?.writes === 0) this.#loading.delete(sha);
   }

@@ -1,8 +1,8 @@
 /**
- * The guard against stale answers: it notices when what other nodes have sent may be old.
+ * Detects when messages from other nodes may be stale.
  *
- * After a pause of this process, or of the network, what others have sent in the meantime comes first and
- * looks as if it had just happened: the grant of a lock, say, whose lease is over by now.
+ * After a pause of this process or of the network, the delayed messages arrive at once and look current. One of them
+ * could be the grant of a lock whose lease has already expired.
  */
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
 import { USERS_DATABASE } from "../base/limits.ts";
@@ -14,34 +14,34 @@ import type { NodeContext } from "./node-context.ts";
 /** Makes an entry and changes nothing. */
 export const NOTHING: Operation = { kind: "delete", db: 0, keys: [] };
 
-/** Answered with the slot of what it shows, see {@link slotOf}; by any group, since no record moves. */
+/** A read that any group can answer at any time. Its reply contains the group's lock version: see {@link slotOf}. */
 export const ANY_STATE: Operation = { kind: "lock-state", db: USERS_DATABASE, key: "" };
 
-/** Told that what a group's leader says may be old, and since when. */
-type HeardLate = (group: GroupId, sinceMs: Millis) => void;
+/** Called if messages from the group's leader may have been delayed since `sinceMs`. */
+type OnDelay = (group: GroupId, sinceMs: Millis) => void;
 
 export class StalenessGuard {
   readonly #context: NodeContext;
-  readonly #onLate: HeardLate;
+  readonly #onDelay: OnDelay;
   readonly #heardMs = new Map<NodeId, Millis>();
-  /** When this process is known to have run. */
+  /** The last time at which this process is known to have been running. */
   #ranMs: Millis;
 
-  constructor(context: NodeContext, onLate: HeardLate) {
+  constructor(context: NodeContext, onDelay: OnDelay) {
     this.#context = context;
-    this.#onLate = onLate;
+    this.#onDelay = onDelay;
     this.#ranMs = context.clock.boottimeMs();
   }
 
-  /** Another node has sent something; called before anything of it is taken in. */
+  /** Call this for each body from a peer, before processing its messages. */
   heard(node: NodeId): void {
     this.tick();
     const beforeMs = this.#heardMs.get(node) ?? this.#ranMs;
     this.#heardMs.set(node, this.#ranMs);
     if (this.#ranMs - beforeMs <= this.#silenceMs) return;
-    for (const { id, leader } of this.#context.groups) {
-      // A leader may have been replaced after such a silence.
-      if (leader === node || leader === 0) this.#onLate(id, beforeMs);
+    for (const { id, summary } of this.#context.groups) {
+      // After such a silence the node may also have been the leader of a group that now has none.
+      if (summary.leader === node || summary.leader === 0) this.#onDelay(id, beforeMs);
     }
   }
 
@@ -50,30 +50,30 @@ export class StalenessGuard {
     const ranMs = this.#ranMs;
     this.#ranMs = nowMs;
     if (nowMs - ranMs <= this.#silenceMs) return;
-    for (const { id } of this.#context.groups) this.#onLate(id, ranMs);
+    for (const { id } of this.#context.groups) this.#onDelay(id, ranMs);
   }
 
-  /** A leader lets more than one heartbeat go out in this time. */
+  /** Half a lease period. A leader sends more than one heartbeat in this time. */
   get #silenceMs(): Millis {
-    return (this.#context.groups[0]?.paxos.leaseMs ?? 0) / 2;
+    return (this.#context.groups[0]?.summary.leaseMs ?? 0) / 2;
   }
 }
 
-/** Tells the `lockVersion` with which the state of a group is of now, null where that cannot be known. */
+/** Calls `done` with a lock version that includes every write committed before this call, or with null on failure. */
 export function askSlotOfNow(
   node: NodeContext,
   group: GroupId,
-  tell: (slot: Slot | null) => void,
+  done: (slot: Slot | null) => void,
 ): void {
   node.write(group, NOTHING, {
     resolve: (reply) => {
-      if (isError(reply)) tell(null);
-      else node.read(group, ANY_STATE, { resolve: (state) => tell(slotOf(state)) });
+      if (isError(reply)) done(null);
+      else node.read(group, ANY_STATE, { resolve: (state) => done(slotOf(state)) });
     },
   });
 }
 
-/** The slot in the answer to `lock-state`; null for an error. */
+/** Extracts the lock version from a reply to `lock-state`. Returns null for an error. */
 export function slotOf(state: Reply): Slot | null {
   if (!Array.isArray(state)) return null;
   const [slot] = state as readonly Reply[];

@@ -1,9 +1,9 @@
 /**
- * PUBSUB asks all nodes for their subscribers.
+ * Runs a PUBSUB query on all nodes.
  *
- * A library may take a lock by being the only subscriber of a channel, so a count must never be too
- * low. The nodes are asked at the time of the question, which sees every subscription that was confirmed
- * before it. Where one cannot be asked, the answer is an error: its clients may be connected to it still.
+ * Some libraries take a lock by being the only subscriber of a channel, so a count must never be too low. Every node is
+ * asked when the command arrives, which covers all subscriptions that were confirmed before it. If a node cannot be
+ * reached, the command fails, because that node may still have subscribers.
  */
 import type { NodeId } from "../base/ids.ts";
 import {
@@ -16,7 +16,7 @@ import { isError } from "../base/reply.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { SubscriptionsMessage, SubscriptionsReplyMessage } from "../wire/peer-messages.ts";
 import type { ReplySink } from "../group/request.ts";
-import type { ReplicaContext } from "../group/context.ts";
+import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import { InFlightLimit } from "../group/in-flight-limit.ts";
 import { questionBytes } from "../group/outbound.ts";
@@ -31,7 +31,7 @@ interface Query {
 }
 
 export class SubscriptionQueries {
-  readonly #context: ReplicaContext;
+  readonly #context: PeerContext;
   readonly #answer: (question: readonly string[]) => Reply;
   readonly #load = new InFlightLimit({
     operations: SUBSCRIPTION_QUERIES_MAX,
@@ -41,20 +41,20 @@ export class SubscriptionQueries {
   readonly #queries = new Map<number, Query>();
   #nextId = 1;
 
-  /** `answer` speaks for the subscribers of this node. */
-  constructor(context: ReplicaContext, answer: (question: readonly string[]) => Reply) {
+  /** `answer` runs a query on this node's subscribers. */
+  constructor(context: PeerContext, answer: (question: readonly string[]) => Reply) {
     this.#context = context;
     this.#answer = answer;
   }
 
-  /** Asks all nodes; the sink gets an array with the answer of each, or one error. */
+  /** `sink` receives an array with the reply of each node, or a single error. */
   ask(question: readonly string[], sink: ReplySink): void {
-    const { self, members, standing, outbound, tick } = this.#context;
+    const { self, members, membership, outbound, tick } = this.#context;
     const nodes = members.map(({ id }) => id);
     const others = nodes.filter((id) => id !== self);
     const unreachable = others.find((id) => !outbound.isConnected(id));
-    if (standing !== "member") {
-      sink.resolve(standing === "joining" ? errors.STILL_JOINING : errors.NO_MEMBER);
+    if (membership !== "member") {
+      sink.resolve(membership === "joining" ? errors.STILL_JOINING : errors.NO_MEMBER);
     } else if (unreachable !== undefined) {
       sink.resolve(this.#notAnswered(unreachable));
     } else if (this.#load.full) {
@@ -73,7 +73,7 @@ export class SubscriptionQueries {
     }
   }
 
-  /** Another node asks. */
+  /** Answers a query from another node. */
   asked(from: NodeId, { id, nodes, question }: SubscriptionsMessage): void {
     const isWhole = this.#context.members.every((member) => nodes.includes(member.id));
     const answer = isWhole ? this.#answer(question) : errors.MEMBERS_DIFFER;
@@ -93,14 +93,14 @@ export class SubscriptionQueries {
     if (query.missing.size === 0) this.#end(id, query, query.answers);
   }
 
-  /** The link to a node is gone, and with it what that would have answered. */
+  /** Fails the queries that `peer` has not answered. */
   disconnected(peer: NodeId): void {
     for (const [id, query] of this.#queries) {
       if (query.missing.has(peer)) this.#end(id, query, this.#notAnswered(peer));
     }
   }
 
-  /** Gives up what has waited for too long; called once a tick. */
+  /** Fails the queries that have timed out. Called once per tick. */
   expire(): void {
     const { tick, requestTicks } = this.#context;
     for (const [id, query] of this.#queries) {

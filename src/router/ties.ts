@@ -1,7 +1,9 @@
 /**
- * Ties: slots that one request needs are brought together, in the lowest of their groups. So a slot never goes to and
- * fro between two programs, and nobody has to keep a record of ties. A group sends one packet at a time, which bounds
- * their rate: all slots that requests wait for meanwhile go in the next one.
+ * A tie moves the hash slots that one request needs into a single group. The destination is always the group with the
+ * lowest id, so slots never bounce between groups and ties need not be recorded.
+ *
+ * A group sends one packet of slots at a time, which limits the rate of ties. All slots that are requested in the
+ * meantime go into its next packet.
  */
 import type { GroupId } from "../base/ids.ts";
 import type { KeySlot } from "../base/key-slots.ts";
@@ -16,15 +18,15 @@ export class Ties {
   readonly #context: NodeContext;
   readonly #departures: Departures;
   readonly #onRefused: (slots: KeySlots, reply: ErrorReply) => void;
-  /** By the group that has them: slots for the first destination and namespace that were asked for. */
+  /** By source group, the slots to move. Only the first requested destination and namespace are kept. */
   readonly #wanted = new Map<
     GroupId,
     { readonly to: GroupId; readonly db: number; readonly slots: KeySlot[] }
   >();
-  /** By the group that sent it: the newest packet that this node has asked for. */
+  /** By source group, the latest packet that this node has requested. */
   readonly #packets = new Map<GroupId, { readonly number: number; readonly slots: KeySlots }>();
 
-  /** `onRefused` is told of slots that cannot be tied. */
+  /** `onRefused` is called with slots that cannot be tied. */
   constructor(
     context: NodeContext,
     departures: Departures,
@@ -35,7 +37,7 @@ export class Ties {
     this.#onRefused = onRefused;
   }
 
-  /** Notes that a request in a database needs these slots in one group. */
+  /** Records that a request needs these slots in one group. */
   want(slots: readonly KeySlot[], db: number): void {
     const groups = slots.map((slot) => this.#context.routes.groupOfSlot(slot));
     if (groups.includes(NO_GROUP)) return;
@@ -49,7 +51,7 @@ export class Ties {
     }
   }
 
-  /** Asks for what is wanted, as far as groups are ready for it, and forgets the rest. */
+  /** Requests the recorded ties. Those whose source group is busy are dropped, and the router records them again. */
   ask(): void {
     const wanted = [...this.#wanted];
     this.#wanted.clear();
@@ -62,10 +64,10 @@ export class Ties {
     }
   }
 
-  /** Looks for packets that have come back: their new group had no room. */
+  /** Reports the packets that were returned because their destination had no room. */
   findRefused(): void {
     for (const [from, { number, slots }] of this.#packets) {
-      const facts = this.#context.groups[from]?.machine.ownership.facts;
+      const facts = this.#context.groups[from]?.summary.ownership;
       if (facts === undefined || facts.sent < number || facts.outgoing?.number === number) continue;
       this.#packets.delete(from);
       if (facts.returned === number) this.#onRefused(slots, errors.NO_ROOM_TO_TIE);

@@ -17,7 +17,7 @@ import { isWait } from "../router/lock-replies.ts";
 import type { LockSession } from "../router/lock-session.ts";
 import { LockWatch } from "../router/lock-watch.ts";
 import { TicketWait } from "../router/ticket-wait.ts";
-import type { Replica } from "../replica/replica.ts";
+import type { NodeCore } from "../core/node-core.ts";
 import type { Connection } from "./connection.ts";
 import * as errors from "./error-replies.ts";
 import type { LockConnection } from "./lock-connection.ts";
@@ -25,12 +25,12 @@ import type { LockLog } from "./lock-log.ts";
 import { LockPushes } from "./lock-pushes.ts";
 
 export class LockPlans {
-  readonly #replica: Replica;
+  readonly #replica: NodeCore;
   readonly #pushes: LockPushes;
   readonly #log: LockLog | null;
 
   constructor(options: {
-    readonly replica: Replica;
+    readonly replica: NodeCore;
     /** Told of waits and holds. @default null */
     readonly log?: LockLog | null;
   }) {
@@ -213,7 +213,7 @@ export class LockPlans {
 
 /** The port for CLIENT UNBLOCK, RESET and INFO; `connection` finds a connection by its id. */
 export function lockPort(
-  replica: Replica,
+  replica: NodeCore,
   parts: {
     readonly connection: (id: number) => Connection | undefined;
     readonly plans: LockPlans;

@@ -7,7 +7,7 @@ import type { GroupStatistics, TenantUsage } from "../commands/statistics.ts";
 import type { Settings } from "../config/settings.ts";
 import { VERSION } from "../config/version.ts";
 import { describeBallot } from "../paxos/ballot.ts";
-import type { Replica } from "../replica/replica.ts";
+import type { NodeCore } from "../core/node-core.ts";
 import type { LockPlans } from "./lock-plans.ts";
 import { lockPort } from "./lock-plans.ts";
 import { fatalOnFailure } from "./planning-failure.ts";
@@ -33,7 +33,7 @@ export interface ServerPortOptions {
   readonly clock: Clock;
   readonly settings: Settings;
   readonly server: Server;
-  readonly replica: Replica;
+  readonly replica: NodeCore;
   readonly storage: StorageView;
   readonly locks: LockPlans;
   readonly tenantRates: TenantRates;
@@ -51,10 +51,10 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
   let baseline = { expiredKeys: 0, keyspaceHits: 0, keyspaceMisses: 0 };
   const machineTotals = (): typeof baseline => {
     const totals = { expiredKeys: 0, keyspaceHits: 0, keyspaceMisses: 0 };
-    for (const { machine } of replica.groups) {
-      totals.expiredKeys += machine.expiredKeys;
-      totals.keyspaceHits += machine.keyspaceHits;
-      totals.keyspaceMisses += machine.keyspaceMisses;
+    for (const { summary } of replica.groups) {
+      totals.expiredKeys += summary.expiredKeys;
+      totals.keyspaceHits += summary.keyspaceHits;
+      totals.keyspaceMisses += summary.keyspaceMisses;
     }
     return totals;
   };
@@ -68,7 +68,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     get groups() {
       return replica.groups.length;
     },
-    featureLevel: () => Math.min(...replica.groups.map(({ machine }) => machine.level)),
+    featureLevel: () => Math.min(...replica.groups.map(({ summary }) => summary.level)),
     nodeId: replica.self,
     cluster: replica.status().cluster,
     sentinelMaster: configuration.sentinelMaster,
@@ -76,7 +76,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     rememberMasterName: (db, name) => {
       server.masterNames.remember(db, name);
     },
-    nodes: () => Math.max(1, replica.groups[0]?.members.length ?? 0),
+    nodes: () => Math.max(1, replica.members.length),
     startedAtMs: clock.monotonicMs(),
     monotonicMs: () => clock.monotonicMs(),
     wallMicroseconds,
@@ -144,17 +144,17 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
       replica.groups.map((group): GroupStatistics => {
         const keyspace = new Map<number, readonly [number, number, number]>();
         for (let db = 0; db < DATABASES; db += 1) {
-          const { keys, withDeadline, averageTtlMs } = group.counts(db);
+          const { keys, withDeadline, averageTtlMs } = group.summary.counts(db);
           if (keys > 0) keyspace.set(db, [keys, withDeadline, averageTtlMs]);
         }
         return {
           group: group.id,
-          appliedSlot: group.machine.appliedSlot,
-          chosenSlot: group.paxos.chosenSlot,
-          ballot: group.paxos.ballot === 0 ? "-" : describeBallot(group.paxos.ballot),
-          leader: group.leaderless ? 0 : group.leader,
-          leaderless: group.leaderless,
-          refusesWrites: group.diskRefusal !== null,
+          appliedSlot: group.summary.appliedSlot,
+          chosenSlot: group.summary.chosenSlot,
+          ballot: group.summary.ballot === 0 ? "-" : describeBallot(group.summary.ballot),
+          leader: group.summary.leaderless ? 0 : group.summary.leader,
+          leaderless: group.summary.leaderless,
+          refusesWrites: group.summary.refusesWrites,
           logBytes: options.storage.logBytes(group.id),
           keyspace,
         };
@@ -206,10 +206,10 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
 }
 
 /** The usage of one database, over all groups. */
-function heldIn(replica: Replica, db: number): Omit<TenantUsage, "rate"> {
+function heldIn(replica: NodeCore, db: number): Omit<TenantUsage, "rate"> {
   const held = { locks: 0, waiters: 0, bytes: 0, leased: 0, averageLeftMs: 0 };
   for (const group of replica.groups) {
-    const { keys, withDeadline, averageTtlMs, bytes, waiters } = group.counts(db);
+    const { keys, withDeadline, averageTtlMs, bytes, waiters } = group.summary.counts(db);
     const leased = held.leased + withDeadline;
     const leftMs = held.averageLeftMs * held.leased + averageTtlMs * withDeadline;
     held.averageLeftMs = leased === 0 ? 0 : Math.floor(leftMs / leased);

@@ -14,7 +14,7 @@ import { parse, parseAllDocuments } from "yaml";
 import { present } from "../../src/base/assert.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
-import { DEFAULT_TIMINGS } from "../../src/replica/options.ts";
+import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
 import { suite } from "../support/suite.ts";
 
 interface Resource {

@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { PUBLISHED_BYTES_PER_TICK_MAX, VALUE_BYTES_MAX } from "../../src/base/limits.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { Broadcast } from "../../src/router/broadcast.ts";
-import type { ReplicaContext } from "../../src/group/context.ts";
+import type { PeerContext } from "../../src/group/context.ts";
 import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import { suite } from "../support/suite.ts";
 
@@ -42,7 +42,7 @@ function stage(): Stage {
     },
   };
   const broadcast = new Broadcast(
-    context as unknown as ReplicaContext,
+    context as unknown as PeerContext,
     (channel, message, sharded) => {
       heard.push([sharded ? `shard ${channel}` : channel, message]);
     },

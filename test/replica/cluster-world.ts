@@ -28,8 +28,9 @@ import type { Operation } from "../../src/machine/operation.ts";
 import { newGroup, newMachine, recoverGroups } from "../../src/node/recovery.ts";
 import type { Member } from "../../src/paxos/members.ts";
 import type { GroupReplica } from "../../src/replica/group-replica.ts";
-import type { ReplicaEvent, ReplicaTimings } from "../../src/replica/options.ts";
-import { Replica } from "../../src/replica/replica.ts";
+import type { NodeEvent } from "../../src/group/node-event.ts";
+import type { Timings } from "../../src/group/timings.ts";
+import { NodeCore } from "../../src/core/node-core.ts";
 import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import { decodePeerBody } from "../../src/wire/peer-codec.ts";
 import { Answer, echoEngine, ManualClock, ManualScheduler, sessionIds } from "./world.ts";
@@ -274,7 +275,7 @@ export interface ClusterOptions {
   readonly ties?: boolean;
   readonly nodes?: number;
   readonly groups?: number;
-  readonly timings?: ReplicaTimings;
+  readonly timings?: Partial<Timings>;
   /** What keys and values may take on each node, by its number. */
   readonly stateBytesMax?: Readonly<Record<NodeId, number>>;
   /** What the nodes know of each other's release. @default all of it */
@@ -285,7 +286,7 @@ export interface ClusterOptions {
 export class TestNode {
   readonly id: NodeId;
   readonly disk: TestDisk;
-  readonly events: ReplicaEvent[] = [];
+  readonly events: NodeEvent[] = [];
   /** What its subscribers would have been told since its last start. */
   published: (readonly [channel: string, message: string])[] = [];
   /** How many subscribers it has, which it answers to every question about them. */
@@ -296,7 +297,7 @@ export class TestNode {
   readonly #initialMembers: readonly Member[];
   readonly #clock: TestClock;
   #scheduler: NodeScheduler | null = null;
-  #replica: Replica | null = null;
+  #replica: NodeCore | null = null;
   peers: readonly NodeId[] = [];
   boot = 0;
 
@@ -308,7 +309,7 @@ export class TestNode {
     this.disk = new TestDisk(world.groupCount);
   }
 
-  get replica(): Replica {
+  get replica(): NodeCore {
     return present(this.#replica, `node ${this.id} runs`);
   }
 
@@ -331,7 +332,7 @@ export class TestNode {
       commands: machineCommands,
     };
     const parts = { self: this.id, machine, random };
-    const replica = new Replica({
+    const replica = new NodeCore({
       self: this.id,
       boot: this.boot,
       cluster: "test",
@@ -406,7 +407,7 @@ export class TestNode {
   }
 
   group(id: GroupId): GroupReplica {
-    return present(this.replica.groups[id], "the group exists");
+    return this.replica.replica.group(id);
   }
 
   write(group: GroupId, operation: Operation): Answer {
@@ -548,7 +549,7 @@ export class ClusterWorld {
   describe(): string {
     return this.up
       .flatMap((node) =>
-        node.replica.groups.map((group) => `${group.id}: ${group.paxos.describe()}`),
+        node.replica.replica.groups.map((group) => `${group.id}: ${group.paxos.describe()}`),
       )
       .join("\n");
   }

@@ -557,7 +557,7 @@ suite("replica/leadership", (test) => {
     const events = other.events.length;
     world.pass(10_000);
     assert.is(other.events.length, events, "the others keep what they have");
-    for (const group of sick.replica.groups) assert.is(group.isLeader, false);
+    for (const group of sick.replica.replica.groups) assert.is(group.isLeader, false);
     sick.disk.failing = null;
     world.until("it gets group 0 back", () => sick.group(0).leads, 20_000);
     assert.is(world.answered(sick.read(0, get("a"))), "me");

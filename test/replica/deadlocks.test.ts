@@ -66,7 +66,7 @@ function holdEdges(
 
 /** Makes a node's queries of a group asynchronous. Calling an element of the result delivers one query's result. */
 function delayQueries(node: TestNode, id: GroupId): (() => void)[] {
-  const group = node.group(id);
+  const group = node.replica.group(id);
   const query = group.query.bind(group);
   const delayed: (() => void)[] = [];
   group.query = (name, args, done) => {

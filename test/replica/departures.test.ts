@@ -17,7 +17,7 @@ function durableMembers(node: TestNode): number[] {
 
 function isGone(world: ClusterWorld, id: number): boolean {
   return world.up.every((node) =>
-    node.replica.groups.every(({ members }) => members.every((member) => member.id !== id)),
+    node.replica.replica.groups.every(({ members }) => members.every((member) => member.id !== id)),
   );
 }
 
@@ -52,7 +52,7 @@ suite("replica/departures", (test) => {
     away.kill();
     world.answered(leader.write(0, setNx("a", "me")));
     for (const { replica } of world.up) {
-      for (const { paxos } of replica.groups) paxos.compact(paxos.appliedSlot);
+      for (const { paxos } of replica.replica.groups) paxos.compact(paxos.appliedSlot);
     }
     away.start();
     const isInstalled = (): boolean =>

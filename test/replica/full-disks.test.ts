@@ -45,7 +45,7 @@ function readsOnly(world: ClusterWorld, unaware: readonly TestNode[] = []): void
       const value = world.answered(node.read(0, get("held")), 1_000);
       assert.is(value, "me", `node ${node.id}, second ${second}: ${textOf(value)}`);
       assert.is(world.answered(node.read(0, SCRIPT), 1_000), "body", `node ${node.id}`);
-      assert.is(node.replica.refusesWrites(0), true);
+      assert.is(node.replica.group(0).summary.refusesWrites, true);
       const { diskFailure, groups } = node.replica.status();
       assert.is(groups[0]?.refusesWrites, true, `node ${node.id}, second ${second}`);
       assert.is(

@@ -102,7 +102,7 @@ suite("replica/lock-feed", (test) => {
     world.pass(3_000);
     for (const node of world.nodes) {
       if (node === away) continue;
-      for (const group of node.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+      for (const group of node.replica.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
     }
     world.heal();
     world.until("it has a snapshot", () =>

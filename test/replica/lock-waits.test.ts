@@ -221,7 +221,7 @@ suite("replica/lock-waits", (test) => {
       for (let at = 0; at < 30; at += 1) leader.write(0, setNx(`0x${at}`, "v"));
       world.pass(3_000);
       for (const { replica } of [leader]) {
-        for (const group of replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+        for (const group of replica.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
       }
 
       world.heal();
@@ -498,7 +498,7 @@ suite("replica/lock-waits", (test) => {
     new LockClient(leader).ask(acquire("0k", "next"));
     // The group is checkpointed in a quiet moment, and once the lease is over the log goes on from there.
     world.pass(2_500);
-    for (const { paxos } of leader.replica.groups) paxos.compact(paxos.appliedSlot);
+    for (const { paxos } of leader.replica.replica.groups) paxos.compact(paxos.appliedSlot);
     world.pass(1_000);
     assert.is(holderOf(world, "0k"), "next");
 
@@ -528,7 +528,7 @@ suite("replica/lock-waits", (test) => {
         for (let at = 0; at < 30; at += 1) next.write(0, setNx(`0x${at}`, "v"));
         world.pass(200);
         for (const { replica } of [one, two]) {
-          for (const group of replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+          for (const group of replica.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
         }
 
         world.heal();
@@ -552,7 +552,7 @@ suite("replica/lock-waits", (test) => {
     world.cut(away.id);
     for (let at = 0; at < 30; at += 1) leader.write(0, setNx(`0x${at}`, "v"));
     world.pass(3_000);
-    for (const group of leader.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+    for (const group of leader.replica.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
     world.heal();
     const has = (state: string) => (): boolean =>
       away.events.some((event) => event.kind === "snapshot" && event.state === state);
@@ -585,7 +585,7 @@ suite("replica/lock-waits", (test) => {
     first.release("0j", "holder");
     for (let at = 0; at < 30; at += 1) leader.write(0, setNx(`0x${at}`, "v"));
     world.pass(3_000);
-    for (const group of leader.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+    for (const group of leader.replica.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
 
     world.heal();
 

@@ -31,7 +31,7 @@ function fill(world: ClusterWorld, node: TestNode, keys = 100): void {
 /** Cuts the logs of all nodes, as after thousands of entries. */
 function cutLogs(world: ClusterWorld): void {
   for (const node of world.up) {
-    for (const group of node.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+    for (const group of node.replica.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
   }
 }
 
@@ -253,14 +253,15 @@ suite("replica/members", (test) => {
     );
     assert.equal(world.answered(asked.admin("PAXOS.ADDNODE", "4", "host:4")), OK);
     const votesEverywhere = (): boolean =>
-      joining.replica.groups.every((group) => voters(world.node(1), group.id).includes(4));
+      joining.replica.replica.groups.every((group) => voters(world.node(1), group.id).includes(4));
     world.until("node 4 votes in every group", votesEverywhere, 30_000);
     assert.equal(world.answered(asked.admin("PAXOS.REMOVENODE", "3")), OK);
     const isGone = (): boolean =>
-      asked.replica.groups.every((group) => !voters(asked, group.id).includes(3));
+      asked.replica.replica.groups.every((group) => !voters(asked, group.id).includes(3));
     world.until("node 3 is gone everywhere", isGone, 30_000);
 
-    for (const group of asked.replica.groups) assert.equal(voters(asked, group.id), [1, 2, 4]);
+    for (const group of asked.replica.replica.groups)
+      assert.equal(voters(asked, group.id), [1, 2, 4]);
     assert.equal(asked.peers, [1, 2, 4], "links follow the members");
     // The new node counts: it and one other are a majority.
     world.node(2).kill();
@@ -358,7 +359,7 @@ suite("replica/members", (test) => {
 
         const reply = world.answered(removed);
         assert.equal(reply, OK, `by way of ${asked.id}, killed after ${ms} ms: ${textOf(reply)}`);
-        for (const group of asked.replica.groups) {
+        for (const group of asked.replica.replica.groups) {
           assert.ok(voters(asked, group.id).every((id) => id !== leaving.id));
         }
       }
@@ -467,7 +468,7 @@ suite("replica/members", (test) => {
     const answer = asked.admin("PAXOS.REMOVENODE", String(old.id));
 
     assert.equal(world.answered(answer, 4_000), OK);
-    for (const { members } of asked.replica.groups) {
+    for (const { members } of asked.replica.replica.groups) {
       assert.ok(members.every(({ id }) => id !== old.id));
     }
   });
@@ -513,9 +514,10 @@ suite("replica/members", (test) => {
 
     assert.ok(refusals.length > 0);
     for (const text of refusals) assert.match(text, /^ERR an earlier membership change is still/);
-    for (const group of asked.replica.groups) assert.ok(voters(asked, group.id).includes(4));
+    for (const group of asked.replica.replica.groups)
+      assert.ok(voters(asked, group.id).includes(4));
     const isGone = (): boolean =>
-      asked.replica.groups.every((group) => !voters(asked, group.id).includes(3));
+      asked.replica.replica.groups.every((group) => !voters(asked, group.id).includes(3));
     world.until("node 3 is gone everywhere", isGone, 30_000);
     assert.equal(world.answered(asked.write(0, setNx("b", "me"))), OK);
   });
@@ -534,7 +536,7 @@ suite("replica/members", (test) => {
     assert.equal(world.answered(asked.admin("PAXOS.REMOVENODE", "5")), OK);
 
     const isGone = (): boolean =>
-      asked.replica.groups.every(({ members }) => members.every(({ id }) => id !== 5));
+      asked.replica.replica.groups.every(({ members }) => members.every(({ id }) => id !== 5));
     world.until("node 5 is gone everywhere", isGone, 30_000);
   });
 

@@ -4,7 +4,7 @@ import { present } from "../../src/base/assert.ts";
 import { GATHERED_OPERATIONS, RELAY_INTERVAL_MS, WINDOW_SLOTS } from "../../src/base/limits.ts";
 import type { Proposal } from "../../src/machine/entry.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { DEFAULT_TIMINGS } from "../../src/replica/options.ts";
+import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
 import { decodeEntry } from "../../src/wire/entry-codec.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./cluster-world.ts";

@@ -75,11 +75,11 @@ suite("replica/read-order", (test) => {
 
       loseAnswers(world, follower);
       // The old leader gets no second copy.
-      follower.group(0).forwards.leaderIs(0);
-      follower.group(0).forwards.leaderIs = () => undefined;
+      follower.group(0).forwards.setLeader(0);
+      follower.group(0).forwards.setLeader = () => undefined;
       world.heal();
       world.pass(200);
-      Reflect.deleteProperty(follower.group(0).forwards, "leaderIs");
+      Reflect.deleteProperty(follower.group(0).forwards, "setLeader");
       assert.equal(world.answered(leader.admin("PAXOS.HANDOVER", "0", String(next?.id))), OK);
 
       assert.match(textOf(world.answered(read)), READ_LOST);
@@ -191,12 +191,12 @@ suite("replica/read-order", (test) => {
     // It finds an entry that it has to propose again.
     leader.write(0, set("other", "1"));
     leader.admin("PAXOS.HANDOVER", "0", String(follower.id));
-    group.holdBack();
+    group.pauseApplying();
     world.until("it is elected", () => group.isLeader);
     assert.is(group.leads, false);
     const send = connect(follower);
     const [read, write] = [send(get("k")), send(set("k", "new"))];
-    group.goOn();
+    group.resumeApplying();
 
     assert.equal(world.answered(write), OK);
     confirm();

@@ -335,7 +335,7 @@ suite("replica/time", (test) => {
     }
 
     assert.ok(world.storage.stored.length <= 100 / EXPIRY_INTERVAL_MS + 2);
-    assert.is(world.replica.groups[0]?.machine.counts(0).keys, 0);
+    assert.is(world.replica.replica.groups[0]?.machine.counts(0).keys, 0);
   });
 });
 
@@ -431,7 +431,7 @@ suite("replica/checkpoints", (test) => {
 
     assert.is(stopped, true);
     assert.is(world.storage.checkpoints.length, 1, "the flush is in it; the next start goes on");
-    assert.ok(present(world.replica.groups[0], "there is a group").machine.dirtyRows() > 0);
+    assert.ok(present(world.replica.replica.groups[0], "there is a group").machine.dirtyRows() > 0);
   });
 
   test("an idle node without leases writes nothing", () => {
@@ -464,7 +464,7 @@ suite("replica/checkpoints", (test) => {
     world.finishDisk();
 
     assert.ok(entries.length >= 10 && entries.length <= 13, `${entries.length} entries`);
-    assert.is(world.replica.groups[0]?.machine.nowMs, 61_500);
+    assert.is(world.replica.replica.groups[0]?.machine.nowMs, 61_500);
   });
 
   test("a checkpoint on disk cuts the log in memory too", () => {
@@ -478,7 +478,7 @@ suite("replica/checkpoints", (test) => {
         world.scheduler.pass(ms);
         world.finishDisk();
       }
-      const cut = present(world.replica.groups[0], "there is a group").paxos.cutSlot;
+      const cut = present(world.replica.replica.groups[0], "there is a group").paxos.cutSlot;
       assert.ok(cut > cutBefore, `cut ${cut} after ${cutBefore}`);
       cutBefore = cut;
     }
@@ -527,9 +527,9 @@ suite("replica/checkpoints", (test) => {
       [[OK], [OK], [OK]],
     );
     assert.is(world.storage.checkpointInFlight?.appliedSlot, 1, "the same one, still");
-    assert.is(world.replica.groups[0]?.paxos.cutSlot, 0);
+    assert.is(world.replica.replica.groups[0]?.paxos.cutSlot, 0);
     world.storage.succeedCheckpoint();
-    assert.is(world.replica.groups[0]?.paxos.cutSlot, 1);
+    assert.is(world.replica.replica.groups[0]?.paxos.cutSlot, 1);
   });
 
   test("a failed checkpoint refuses new writes and is tried again as it is", () => {

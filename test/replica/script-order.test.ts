@@ -113,7 +113,7 @@ suite("replica/script-order", (test) => {
     const world = ready({ groups: 1 });
     const founding = changeMapOperation({ kind: "groups", count: 2, spread: null });
     world.answered(world.node(1).write(0, founding));
-    world.until("there are two groups", () => world.node(1).replica.groups.length === 2);
+    world.until("there are two groups", () => world.node(1).replica.replica.groups.length === 2);
 
     assert.equal(run(world, script("a", "dbsize")), ["3"]);
     assert.equal(run(world, script("a", "dbsize", "new"), set("d", "")), ["TRYAGAIN", "OK"]);

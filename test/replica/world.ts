@@ -22,7 +22,7 @@ import type { ScriptEngine } from "../../src/machine/script/port.ts";
 import { PaxosGroup } from "../../src/paxos/group.ts";
 import type { ReplySink } from "../../src/group/request.ts";
 import type { RecoveredGroup } from "../../src/replica/options.ts";
-import { Replica } from "../../src/replica/replica.ts";
+import { NodeCore } from "../../src/core/node-core.ts";
 
 /** A clock that moves only when told. */
 export class ManualClock implements Clock {
@@ -203,13 +203,13 @@ export class World {
   readonly clock = new ManualClock();
   readonly scheduler = new ManualScheduler(this.clock);
   readonly storage: ManualStorage;
-  readonly replica: Replica;
+  readonly replica: NodeCore;
   readonly storageReports: (string | null)[] = [];
   answeredRounds = 0;
 
   constructor(options: { readonly groups?: number; readonly storage?: ManualStorage } = {}) {
     this.storage = options.storage ?? new ManualStorage();
-    this.replica = new Replica({
+    this.replica = new NodeCore({
       self: 1,
       boot: 1,
       transport: null,

@@ -5,7 +5,7 @@ import type { LockListOperation } from "../../src/machine/locks/lock-operation.t
 import type { Operation, ScanOperation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
 import { isMoved } from "../../src/machine/results.ts";
-import type { Replica } from "../../src/replica/replica.ts";
+import type { NodeCore } from "../../src/core/node-core.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";
 import { NO_GROUP } from "../../src/router/routes.ts";
 import { sendToAll, sendToGroup } from "../../src/server/group-plans.ts";
@@ -25,7 +25,7 @@ export type Ask =
   | PageAsk;
 
 /** `isFirst`: no earlier command of the connection waits for its answer. */
-export function dispatch(replica: Replica, ask: Ask, sink: RoutedSink, isFirst = true): void {
+export function dispatch(replica: NodeCore, ask: Ask, sink: RoutedSink, isFirst = true): void {
   switch (ask.kind) {
     case "operation":
       submit(replica, ask.operation, sink, isFirst);
@@ -47,7 +47,7 @@ export function dispatch(replica: Replica, ask: Ask, sink: RoutedSink, isFirst =
   }
 }
 
-function submit(replica: Replica, operation: Operation, sink: RoutedSink, isFirst: boolean): void {
+function submit(replica: NodeCore, operation: Operation, sink: RoutedSink, isFirst: boolean): void {
   const { routes, router } = replica.routing;
   const group = routes.groupOfOperation(operation);
   if (isWrite(operation)) {
@@ -59,14 +59,14 @@ function submit(replica: Replica, operation: Operation, sink: RoutedSink, isFirs
   else router.send(group, operation, isFirst ? "read" : "readBehindWrites", sink);
 }
 
-function submitToGroup(replica: Replica, plan: GroupPlan, sink: RoutedSink): void {
+function submitToGroup(replica: NodeCore, plan: GroupPlan, sink: RoutedSink): void {
   if (plan.afterMoves !== undefined && replica.routing.routes.hasMoved) {
     sendToAll(replica, plan.afterMoves(), sink);
   } else sendToGroup(replica, plan, isWrite(plan.operation) ? "write" : "read", sink);
 }
 
-function pagePlan(replica: Replica, { operation, cursor }: PageAsk): Plan {
-  const groups = replica.groups.length;
+function pagePlan(replica: NodeCore, { operation, cursor }: PageAsk): Plan {
+  const groups = replica.replica.groups.length;
   const place = parseCursor(cursor, groups);
   // It names a group that this node has not founded yet.
   if (place === null) return { kind: "reply", reply: END_OF_CURSOR };

@@ -227,7 +227,7 @@ export class FaultInjector {
     if (fault.leaderOf !== null) {
       const { leaderOf } = fault;
       const leader = living.find(
-        ({ replica }) => replica?.groups[leaderOf]?.paxos.isLeader === true,
+        ({ replica }) => replica?.replica.groups[leaderOf]?.paxos.isLeader === true,
       );
       if (leader !== undefined) return leader;
     }
@@ -249,10 +249,15 @@ export class FaultInjector {
     if (living.some((node) => node !== victim && (!node.up || node.disk.rotten > 0))) return false;
     // A group that is being founded has yet to find its majority.
     const wanted = living.map(({ replica }) => replica?.routing.routes.map.openGroups ?? 0);
-    const groups = Math.max(...wanted, ...living.map(({ replica }) => replica?.groups.length ?? 0));
+    const groups = Math.max(
+      ...wanted,
+      ...living.map(({ replica }) => replica?.replica.groups.length ?? 0),
+    );
     for (let group = 0; group < groups; group += 1) {
-      const leader = living.find(({ replica }) => replica?.groups[group]?.isLeader === true);
-      const members = leader?.replica?.groups[group]?.paxos.members ?? [];
+      const leader = living.find(
+        ({ replica }) => replica?.replica.groups[group]?.isLeader === true,
+      );
+      const members = leader?.replica?.replica.groups[group]?.paxos.members ?? [];
       const voters = members.filter(({ voter }) => voter).map(({ id }) => id);
       if (voters.length !== living.length) return false;
       if (living.some(({ id }) => !voters.includes(id))) return false;
@@ -345,7 +350,7 @@ export class FaultInjector {
     const { nodes, swarm } = this.#world;
     // In a cluster that grows from the start, most nodes are not members yet and could only refuse.
     const mayAsk = ({ replica }: SimNode): boolean =>
-      swarm.addedNodes === 0 || replica?.standing === "member";
+      swarm.addedNodes === 0 || replica?.membership === "member";
     const up = nodes.filter((node) => node.up && !node.retired && !node.isEmptied && mayAsk(node));
     const askAgain = (): void => {
       this.#runningErrands = false;

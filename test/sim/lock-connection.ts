@@ -5,7 +5,7 @@
  */
 import type { Reply } from "../../src/base/reply.ts";
 import type { LockSession } from "../../src/router/lock-session.ts";
-import type { Replica } from "../../src/replica/replica.ts";
+import type { NodeCore } from "../../src/core/node-core.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";
 import { Lane } from "../../src/router/lane.ts";
 import type { Blocker } from "../../src/server/connection.ts";
@@ -25,7 +25,7 @@ export interface ConnectionUser {
 /** The other end. */
 export interface ConnectionHost {
   readonly process: SimProcess;
-  readonly replica: Replica;
+  readonly replica: NodeCore;
   readonly plans: LockPlans;
   /** The connection is closed. */
   forget(connection: SimConnection): void;

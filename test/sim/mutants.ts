@@ -54,7 +54,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a feature is used before all nodes know it",
-    file: "replica/group-replica.ts",
+    file: "replica/proposer.ts",
     find: "if (id !== self) level = Math.min(level, outbound.featureLevelOf(id));",
     replace: "if (id === self) level = Math.max(level, outbound.featureLevelOf(id));",
   },
@@ -218,15 +218,15 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "reads are served without a lease",
     seed: "g",
-    file: "replica/group-replica.ts",
-    find: "return this.#hasReadLease() && !this.#hasReadDueKey ? reply : undefined;",
-    replace: "return this.#hasReadDueKey ? undefined : reply;",
+    file: "replica/leader-reads.ts",
+    find: "return this.hasLease() && !this.#sawExpiredKey ? reply : undefined;",
+    replace: "return this.#sawExpiredKey ? undefined : reply;",
   },
   {
     title: "a leader that was suspended goes on by its lease",
-    file: "replica/group-replica.ts",
-    find: "return this.paxos.canRead(nowMs, clock.awakeSinceMs(nowMs));",
-    replace: "return this.paxos.canRead(nowMs, -Infinity);",
+    file: "replica/leader-reads.ts",
+    find: "return this.#group.paxos.canRead(nowMs, clock.awakeSinceMs(nowMs));",
+    replace: "return this.#group.paxos.canRead(nowMs, -Infinity);",
     scenario: { file: "replica/cluster.test.ts", title: "whose machine was suspended" },
   },
   {
@@ -260,9 +260,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "what is sent again gets a new sequence",
     file: "router/forwarding.ts",
-    find: "for (const item of this.#sentInOrder()) this.#send(target, item);",
+    find: "for (const item of this.#sentInOrder()) this.#send(leader, item);",
     replace:
-      "for (const item of [...this.#sentInOrder()]) {\n        this.#sent.delete(item.sequence);\n        this.#number(item);\n        this.#send(target, item);\n      }",
+      "for (const item of [...this.#sentInOrder()]) {\n        this.#sent.delete(item.sequence);\n        this.#assignSequence(item);\n        this.#send(leader, item);\n      }",
     known: "mutant-2",
   },
   {
@@ -301,16 +301,16 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a snapshot comes without its members",
-    file: "replica/group-replica.ts",
-    find: "meta: encodeGroupMeta({ machine: checkpoint.meta, members: this.#members }),",
+    file: "replica/group-checkpoints.ts",
+    find: "meta: encodeGroupMeta({ machine: checkpoint.meta, members }),",
     replace: "meta: encodeGroupMeta({ machine: checkpoint.meta, members: [] }),",
     flags: ["--faults=members,crash"],
   },
   {
     title: "the log is cut beyond what the checkpoint holds",
-    file: "replica/group-replica.ts",
+    file: "replica/group-checkpoints.ts",
     find: "cutThrough: this.#window.advance(keep),",
-    replace: "cutThrough: this.paxos.nextSlot - 1,",
+    replace: "cutThrough: this.#group.paxos.nextSlot - 1,",
     known: "mutant-2",
   },
   {
@@ -619,7 +619,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "replica/group-replica.ts",
     find: "this.paxos.installed(slot, members);",
     replace:
-      "this.paxos.installed(slot, members);\n    for (const batch of skipped) batch.forget(UNDECIDED_IN_TIME);",
+      "this.paxos.installed(slot, members);\n    for (const batch of skipped) batch.forget(errors.UNDECIDED_IN_TIME);",
     scenario: {
       file: "replica/lock-waits.test.ts",
       title: "a node that led as it was cut off finds its waiters",
@@ -692,9 +692,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a group makes promises before the map that founds it is on the disk",
-    file: "replica/group-founder.ts",
-    find: "if (first.durableSlot < next.slot) {",
-    replace: "if (first.durableSlot < 0) {",
+    file: "core/group-founder.ts",
+    find: "if (checkpoints.durableSlot < pending.slot) {",
+    replace: "if (checkpoints.durableSlot < 0) {",
     flags: [...MOVES, "--faults=crash"],
     known: "mutant-14",
   },

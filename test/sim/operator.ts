@@ -68,8 +68,9 @@ export class Operator {
     if (replica === null) return null;
     const { map } = replica.routing.routes;
     const groups = Math.max(map.openGroups, foundedGroups(map));
-    if (replica.groups.length < groups) return `node ${id} has not founded group ${groups - 1}`;
-    for (const { id: group, machine } of replica.groups) {
+    if (replica.replica.groups.length < groups)
+      return `node ${id} has not founded group ${groups - 1}`;
+    for (const { id: group, machine } of replica.replica.groups) {
       const { facts, slots } = machine.ownership;
       if (facts.outgoing !== null || machine.document("packet") !== "") {
         return `group ${group} has a packet on its way`;

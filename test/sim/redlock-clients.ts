@@ -56,7 +56,7 @@ export class RedlockClients {
   start(): void {
     this.#after(200, () => {
       const { nodes } = this.#world;
-      if (nodes.some(({ up, replica }) => up && protectsVotes(replica?.groups ?? []))) {
+      if (nodes.some(({ up, replica }) => up && protectsVotes(replica?.replica.groups ?? []))) {
         for (let client = 0; client < CLIENTS; client += 1) this.#attempt(this.#currentList());
         this.#changeMembers();
         return;
@@ -90,7 +90,7 @@ export class RedlockClients {
 
   #currentList(): readonly NodeId[] {
     for (const { up, replica } of this.#world.nodes) {
-      const group = up ? replica?.groups[0] : undefined;
+      const group = up ? replica?.replica.groups[0] : undefined;
       if (group === undefined || group.machine.appliedSlot <= this.#members.slot) continue;
       if (group.members.length === 0) continue;
       this.#members = { ids: group.members.map(({ id }) => id), slot: group.machine.appliedSlot };

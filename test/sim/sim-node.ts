@@ -11,8 +11,10 @@ import { isWrite } from "../../src/machine/operations/table.ts";
 import type { MachineParts, RecoveryOptions } from "../../src/node/recovery.ts";
 import { newGroup, newMachine, recoverGroups } from "../../src/node/recovery.ts";
 import type { ReplySink } from "../../src/group/request.ts";
-import type { RecoveredGroup, ReplicaEvent, ReplicaTimings } from "../../src/replica/options.ts";
-import { Replica } from "../../src/replica/replica.ts";
+import type { NodeEvent } from "../../src/group/node-event.ts";
+import type { Timings } from "../../src/group/timings.ts";
+import type { RecoveredGroup } from "../../src/replica/options.ts";
+import { NodeCore } from "../../src/core/node-core.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";
 import { LockPlans } from "../../src/server/lock-plans.ts";
 import { BootstrapCheck, isEmptyDirectory } from "../../src/transport/bootstrap-check.ts";
@@ -44,7 +46,7 @@ export interface NodeWitness extends GroupWitness {
   killed(inFlight: { readonly kept: number; readonly lost: number }): void;
   /** `lost` writes went with the power. */
   powerLost(lost: number): void;
-  event(event: ReplicaEvent): void;
+  event(event: NodeEvent): void;
 }
 
 /** The options of a node on an emptied disk, and the observer of its {@link BootstrapCheck}. */
@@ -85,7 +87,7 @@ export class SimNode {
   #wallMs: number;
   #clock: NodeClock;
   #process: SimProcess | null = null;
-  #replica: Replica | null = null;
+  #replica: NodeCore | null = null;
   #plans: LockPlans | null = null;
   /** Connections to the process that runs. */
   readonly #connections = new Set<SimConnection>();
@@ -135,7 +137,7 @@ export class SimNode {
     return this.#process;
   }
 
-  get replica(): Replica | null {
+  get replica(): NodeCore | null {
     return this.#replica;
   }
 
@@ -175,12 +177,12 @@ export class SimNode {
       disk: this.disk,
       featureLevel: this.#featureLevel,
       levelInUse: () =>
-        Math.max(...(this.#replica?.groups ?? []).map(({ machine }) => machine.level), 0),
+        Math.max(...(this.#replica?.replica.groups ?? []).map(({ machine }) => machine.level), 0),
     };
     const transport = network.attach(release, process);
     const random = this.#random.split(`sessions of life ${this.life}`);
     process.enter(() => {
-      const replica = new Replica({
+      const replica = new NodeCore({
         self: this.id,
         boot: this.disk.boot,
         storage,
@@ -322,15 +324,16 @@ export class SimNode {
       id: this.id,
       clockMs: this.#clock.peekMs(),
       awakeSinceMs: this.#clock.peekAwakeSinceMs,
-      groups: this.up ? (this.#replica?.groups ?? []) : [],
+      groups: this.up ? (this.#replica?.replica.groups ?? []) : [],
     };
   }
 
   /** Between the two looks at the lease there is a reading of the clock, or several. */
-  #armStall(process: SimProcess, replica: Replica, ask: Ask): void {
+  #armStall(process: SimProcess, replica: NodeCore, ask: Ask): void {
     if (this.stallReadMs === 0 || !process.running) return;
     if (ask.kind !== "operation" || isWrite(ask.operation)) return;
-    if (!replica.groups[replica.routing.routes.groupOfOperation(ask.operation)]?.leads) return;
+    if (!replica.replica.groups[replica.routing.routes.groupOfOperation(ask.operation)]?.leads)
+      return;
     process.stallAfter(2, this.stallReadMs * 1000);
     this.stallReadMs = 0;
   }
@@ -372,7 +375,7 @@ export class SimNode {
     };
   }
 
-  #timings(): ReplicaTimings {
+  #timings(): Partial<Timings> {
     const { swarm } = this.#world.cluster;
     return {
       tickMs: tickMsOf(swarm),

@@ -422,7 +422,7 @@ export class Simulation implements World, FaultyWorld {
       const { id, life, replica, up, retired } = node;
       const state = retired ? "retired" : up ? "up" : "down";
       lines.push(`  node ${id}  ${state}  life ${life}  clock ${node.clock.peekMs().toFixed(3)}`);
-      for (const group of (up ? replica?.groups : undefined) ?? []) {
+      for (const group of (up ? replica?.replica.groups : undefined) ?? []) {
         lines.push(`    group ${group.id}  ${group.paxos.describe()}`);
       }
     }
@@ -494,7 +494,7 @@ export class Simulation implements World, FaultyWorld {
       event: (event) => {
         if (event.kind !== "snapshot" || event.state !== "installed") return;
         this.tally.add("snapshots installed");
-        const group = present(node().replica?.groups[event.group], "the group exists");
+        const group = present(node().replica?.replica.groups[event.group], "the group exists");
         this.line("install", id, group.id, group.machine.appliedSlot, NONE);
         this.#restored(node(), group);
       },
@@ -728,7 +728,7 @@ export class Simulation implements World, FaultyWorld {
       let leaders = 0;
       for (const node of this.#nodes) {
         if (node.retired) continue;
-        const replica = node.replica?.groups[group];
+        const replica = node.replica?.replica.groups[group];
         if (replica === undefined) return `node ${node.id} is down, or lacks group ${group}`;
         slots.add(replica.machine.appliedSlot);
         if (replica.paxos.canRead(node.clock.peekMs(), node.clock.peekAwakeSinceMs)) leaders += 1;
@@ -761,9 +761,10 @@ export class Simulation implements World, FaultyWorld {
     return this.#led.slice(0, this.#groups).map((before, group) => {
       const leader = this.#nodes.find(
         ({ replica, clock }) =>
-          replica?.groups[group]?.paxos.canRead(clock.peekMs(), clock.peekAwakeSinceMs) === true,
+          replica?.replica.groups[group]?.paxos.canRead(clock.peekMs(), clock.peekAwakeSinceMs) ===
+          true,
       );
-      const ballot = leader?.replica?.groups[group]?.paxos.ballot ?? 0;
+      const ballot = leader?.replica?.replica.groups[group]?.paxos.ballot ?? 0;
       const led = ballot === before.ballot ? before : { ballot, sinceMs: nowMs };
       this.#led[group] = led;
       return ballot === 0 ? 0 : nowMs - led.sinceMs;
@@ -802,7 +803,7 @@ export class Simulation implements World, FaultyWorld {
     this.tally.add("keys left unjudged", this.#linearizable.undecided);
     for (const node of this.#nodes) {
       this.tally.add("stalls", node.stalls);
-      for (const { machine } of node.replica?.groups ?? []) {
+      for (const { machine } of node.replica?.replica.groups ?? []) {
         this.tally.add("expiries", machine.expiredKeys);
       }
     }

@@ -89,7 +89,8 @@ export class TenantClient {
       ({ up, retired, replica }) =>
         up &&
         !retired &&
-        replica?.groups.every(({ machine }) => machine.level >= FEATURES.limitRollback) === true,
+        replica?.replica.groups.every(({ machine }) => machine.level >= FEATURES.limitRollback) ===
+          true,
     );
     if (ready.length === 0 || this.stopped) return;
     const later = (reply: Reply): void => {

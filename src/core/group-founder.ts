@@ -1,0 +1,47 @@
+/**
+ * Creates this node's replicas of the groups that are added to the cluster map [C3].
+ *
+ * A replica makes Paxos promises, which must be found again after a restart. It is therefore created only when the map
+ * that lists its members is in a checkpoint on this node's disk.
+ */
+import type { GroupId, Slot } from "../base/ids.ts";
+import type { ClusterMap } from "../machine/cluster-map.ts";
+import { foundedGroups, foundersOf } from "../machine/cluster-map.ts";
+import type { Member } from "../paxos/members.ts";
+import type { Replica } from "../replica/replica.ts";
+import type { NodeContext } from "../router/node-context.ts";
+
+type CreateGroup = (id: GroupId, members: readonly Member[]) => void;
+
+export class GroupFounder {
+  readonly #context: NodeContext;
+  readonly #replica: Replica;
+  readonly #create: CreateGroup;
+  /** A map with new groups, and the log index of group 0 that must be checkpointed before they are created. */
+  #pending: { readonly map: ClusterMap; readonly slot: Slot } | null = null;
+
+  constructor(context: NodeContext, replica: Replica, create: CreateGroup) {
+    this.#context = context;
+    this.#replica = replica;
+    this.#create = create;
+  }
+
+  /** Call this when the documents of a group may have changed, and when a checkpoint of it has become durable. */
+  check(group: GroupId): void {
+    const { groups, routes, isStopping } = this.#context;
+    if (group !== 0 || isStopping) return;
+    const { map } = routes;
+    if (foundedGroups(map) <= groups.length) return;
+    const { summary, checkpoints } = this.#replica.group(0);
+    const pending = (this.#pending ??= { map, slot: summary.appliedSlot });
+    if (checkpoints.durableSlot < pending.slot) {
+      this.#replica.wantCheckpoint(0);
+      return;
+    }
+    this.#pending = null;
+    for (let id = groups.length; id < foundedGroups(pending.map); id += 1) {
+      this.#create(id, foundersOf(pending.map, id));
+    }
+    this.check(0);
+  }
+}

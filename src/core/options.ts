@@ -1,0 +1,32 @@
+/** The options of a `NodeCore`. They include all of its I/O, so the simulator runs the same code as a real node. */
+import type { GroupId, NodeId } from "../base/ids.ts";
+import type { Clock, Scheduler } from "../base/ports.ts";
+import type { Reply } from "../base/reply.ts";
+import type { NodeEvent } from "../group/node-event.ts";
+import type { Timings } from "../group/timings.ts";
+import type { Member } from "../paxos/members.ts";
+import type { RecoveredGroup, ReplicaOptions } from "../replica/options.ts";
+import type { OnPublished } from "../router/broadcast.ts";
+import type { RouterOptions } from "../router/node-context.ts";
+
+export interface CoreOptions extends ReplicaOptions, RouterOptions {
+  readonly self: NodeId;
+  /** The number of times that the node has started with its data directory. */
+  readonly boot: number;
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  readonly timings?: Partial<Timings>;
+  /** The memory limit for all keys and values on this node. @default NODE_STATE_BYTES_MAX */
+  readonly stateBytesMax?: number;
+  /** Creates the empty replica of a group that is added while this node is running. */
+  readonly newGroup: (group: GroupId, members: readonly Member[]) => RecoveredGroup;
+  /** Reports the progress of requests that have a trace. @default false */
+  readonly traces?: boolean;
+  readonly onEvent?: (event: NodeEvent) => void;
+  /** Delivers a message from another node to the subscribers on this node. */
+  readonly onPublished?: OnPublished;
+  /** Answers a PUBSUB query for the subscribers on this node. */
+  readonly onSubscriptionsAsked?: (question: readonly string[]) => Reply;
+  /** Returns the encoded request rates of tenants on this node, which are reported to its peers. */
+  readonly tenantDemand?: () => string;
+}

@@ -1,0 +1,10 @@
+/** An operation that goes through the log without changing anything. */
+import type { Operation } from "../machine/operation.ts";
+
+/** Its reply is 0. */
+export const NO_OP: Operation = { kind: "delete", db: 0, keys: [] };
+
+/** Also recognises a copy that was decoded from a peer message. */
+export function isNoOp(operation: Operation): boolean {
+  return operation.kind === "delete" && operation.keys.length === 0;
+}

@@ -1,0 +1,27 @@
+/** Operational events that a node writes to its log for operators. */
+import type { GroupId, NodeId } from "../base/ids.ts";
+
+export type NodeEvent =
+  /** The leader of a group has changed. 0 means that the group has none. */
+  | { readonly kind: "leader"; readonly group: GroupId; readonly leader: NodeId }
+  /** A membership change has taken effect. `members` has the form `1 2 3 (4 learns)`. */
+  | { readonly kind: "members"; readonly group: GroupId; readonly members: string }
+  /** A peer has sent a message that cannot be decoded. */
+  | { readonly kind: "bad-body"; readonly from: NodeId; readonly reason: string }
+  /** A Redlock client treats the nodes of this cluster as independent servers, so it can never get a majority. */
+  | { readonly kind: "redlock" }
+  /** This node could not read a snapshot from its disk and has aborted the transfer. */
+  | {
+      readonly kind: "unread-snapshot";
+      readonly group: GroupId;
+      readonly to: NodeId;
+      readonly reason: string;
+    }
+  /** The progress of a snapshot that this node is receiving. */
+  | {
+      readonly kind: "snapshot";
+      readonly group: GroupId;
+      readonly from: NodeId;
+      readonly state: "begun" | "installed" | "given up";
+      readonly detail: string;
+    };

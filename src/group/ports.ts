@@ -1,0 +1,66 @@
+/**
+ * The two interfaces between the router and a local replica, which do not import each other.
+ *
+ *     GroupClient ── ReplicaPort ──▶ GroupReplica     requests, while this node is the leader
+ *     ForwardQueue ◀─ ForwardPort ── GroupReplica     requests that change hands with the leadership
+ */
+import type { NodeId } from "../base/ids.ts";
+import type { ErrorReply, Reply } from "../base/reply.ts";
+import type { Operation } from "../machine/operation.ts";
+import type { HostedGroup } from "./hosted-group.ts";
+import type { KeyWitness } from "./key-witness.ts";
+import type { OriginSink, ReplySink } from "./request.ts";
+
+/** The request methods are those of `Group`. Call all but `tryRead` only while `isLeader` is true. */
+export interface ReplicaPort extends HostedGroup {
+  /** The error with which the leader rejects writes because too many disks have failed, or null. */
+  readonly diskRefusal: ErrorReply | null;
+  write(operation: Operation, sink: ReplySink): void;
+  read(operation: Operation, sink: ReplySink): void;
+  readBehindWrites(operation: Operation, sink: ReplySink): void;
+  tryRead(operation: Operation): Reply | undefined;
+}
+
+/** A request of a local client that waits for a leader. */
+export interface ForwardRequest {
+  readonly operation: Operation;
+  readonly read: boolean;
+  readonly sink: ReplySink;
+  /** The tick at which the request arrived. Its timeout counts from there. */
+  readonly sinceTick: number;
+}
+
+/** A request that was sent to an earlier leader. The state machine recognises a duplicate by its `sequence`. */
+export interface SentRequest extends ForwardRequest, OriginSink {
+  readonly sequence: number;
+}
+
+/** Receives the contents of a forward queue in their original order. */
+export interface ForwardVisitor {
+  /** `floor` is the lowest sequence number that has no reply yet. */
+  sent(request: SentRequest, floor: number): void;
+  unsent(request: ForwardRequest): void;
+}
+
+export interface ForwardPort {
+  readonly size: number;
+  /** Blocks new requests while this node's proposals from its time as leader are undecided, to keep them in order. */
+  held: boolean;
+  /** Resends all unanswered requests to a new leader. Pass 0 if there is none. */
+  setLeader(leader: NodeId): void;
+  /** Inserts requests ahead of those that have not been sent yet. */
+  prepend(requests: readonly ForwardRequest[]): void;
+  /** Passes all requests to the local replica, which has become the leader. */
+  takeOver(visitor: ForwardVisitor): void;
+  /**
+   * Makes the new leader commit an empty entry. A former leader learns the outcome of its proposals only when their
+   * log indexes are committed, which might never happen in an idle group.
+   */
+  proposeNoOp(): void;
+  /** Sends the requests that are ready. Called in each turn that processes the group. */
+  flush(): void;
+  /** Handles timeouts and retries. Called once per tick. */
+  expire(): void;
+  /** Returns the key witness of a forwarded write that is being applied. Call it in sequence order. */
+  witnessOf(sequence: number): KeyWitness | null;
+}

@@ -1,0 +1,107 @@
+/** Delivers the events of a group's applied entries to the node's subscribers, and finds the followers that need them. */
+import type { NodeId, Slot } from "../base/ids.ts";
+import type { PeerContext } from "../group/context.ts";
+import type { KeyWitness } from "../group/key-witness.ts";
+import type { ForwardPort } from "../group/ports.ts";
+import type { Witnesses } from "../group/subscriptions.ts";
+import { NO_WITNESSES } from "../group/subscriptions.ts";
+import type { Entry } from "../machine/entry.ts";
+import type { GroupEvent } from "../machine/events.ts";
+import { ANNOUNCEMENT_KINDS, PUBLISHED_KINDS } from "../machine/events.ts";
+import { FEATURES } from "../machine/feature-level.ts";
+import type { Batch } from "./batch.ts";
+import type { GroupState } from "./group-state.ts";
+
+/** Every node acts on these events: it has Pub/Sub clients, checks permissions and routes requests. */
+const URGENT_KINDS = new Set([...PUBLISHED_KINDS, "record", "document"]);
+
+function isPublished({ kind }: GroupEvent): boolean {
+  return PUBLISHED_KINDS.includes(kind);
+}
+
+export class EntryEvents {
+  /** On the leader, the followers that should apply the latest entries without waiting for the next heartbeat. */
+  readonly awaitedBy = new Set<NodeId>();
+  readonly #group: GroupState;
+  readonly #context: PeerContext;
+  readonly #forwards: ForwardPort;
+  readonly #beforePublish: () => void;
+  /** The last log index that was on disk at startup. Entries up to here may have been announced before the restart. */
+  readonly #replayedThrough: Slot;
+
+  constructor(
+    group: GroupState,
+    context: PeerContext,
+    forwards: ForwardPort,
+    beforePublish: () => void,
+  ) {
+    this.#group = group;
+    this.#context = context;
+    this.#forwards = forwards;
+    this.#beforePublish = beforePublish;
+    this.#replayedThrough = group.paxos.nextSlot - 1;
+  }
+
+  /** As in Redis, invalidations and messages precede the replies. `batch` is null unless this node proposed the entry. */
+  beforeReplies(entry: Entry, batch: Batch | null, replyCount: number): void {
+    const table = this.#context.events;
+    // A void entry has no replies. Its operations will be resent, and must keep their witnesses until then.
+    const hasRun = replyCount + (batch?.reads.length ?? 0) > 0;
+    const witnesses =
+      hasRun && table.demand["key-changed"] > 0 ? this.#witnesses(entry, batch) : NO_WITNESSES;
+    const events = this.#events();
+    table.deliver("invalidate", events, witnesses);
+    if (events.some(isPublished)) this.#beforePublish();
+    table.deliver("publish", events);
+  }
+
+  afterReplies(): void {
+    const events = this.#events();
+    this.#context.events.deliver("notify", events);
+    this.#context.events.deliver("answer", events);
+  }
+
+  /** Call this last, because applying a membership change may add events. */
+  afterEntry(): void {
+    const events = this.#events();
+    if (this.#group.isLeader) this.#noteAwaitingNodes(events);
+    this.#context.events.deliver("resume", events);
+  }
+
+  awaitEverywhere(): void {
+    for (const { id } of this.#group.members) if (id !== this.#context.self) this.awaitedBy.add(id);
+  }
+
+  #events(): readonly GroupEvent[] {
+    const { events, appliedSlot } = this.#group.machine;
+    if (appliedSlot > this.#replayedThrough) return events;
+    return events.filter(({ kind }) => !ANNOUNCEMENT_KINDS.includes(kind));
+  }
+
+  /** Returns the tracking clients of this node that sent the entry's operations, followed by those of its reads. */
+  #witnesses(entry: Entry, batch: Batch | null): Witnesses {
+    if (batch !== null) {
+      return [...batch.sinks, ...batch.readSinks].map((sink) => sink.context?.witness ?? null);
+    }
+    const { self, boot } = this.#context;
+    const witnesses: (KeyWitness | null)[] = [];
+    for (const origin of entry.origins) {
+      if (origin.node !== self || origin.boot !== boot) continue;
+      witnesses[origin.index] = this.#forwards.witnessOf(origin.sequence);
+    }
+    return witnesses;
+  }
+
+  #noteAwaitingNodes(events: readonly GroupEvent[]): void {
+    const { self } = this.#context;
+    let isForAll = false;
+    for (const event of events) {
+      if (event.kind !== "wait-ended") isForAll ||= URGENT_KINDS.has(event.kind);
+      else if (event.ticket !== 0) isForAll = true;
+      else if (this.#group.machine.level < FEATURES.leaderAnswers && event.node !== self) {
+        this.awaitedBy.add(event.node);
+      }
+    }
+    if (isForAll) this.awaitEverywhere();
+  }
+}

@@ -1,0 +1,90 @@
+/**
+ * Moves the requests of local clients between the forward queue and the local log when the leader changes, in order.
+ *
+ * When this node loses the leadership, requests that it has not proposed go to the next leader. A proposed batch waits
+ * until its log index is committed. If the committed entry is that batch, its clients get their replies. Otherwise the
+ * batch was not executed, and it goes to the next leader ahead of all later requests.
+ */
+import type { PeerContext } from "../group/context.ts";
+import * as errors from "../group/error-replies.ts";
+import type { ForwardPort, ForwardRequest } from "../group/ports.ts";
+import { isOriginSink } from "../group/request.ts";
+import type { Batch } from "./batch.ts";
+import type { GroupState } from "./group-state.ts";
+import type { Proposals } from "./proposals.ts";
+import type { ReadIndexQueue } from "./read-index.ts";
+
+interface Queues {
+  readonly proposals: Proposals;
+  readonly reads: ReadIndexQueue;
+  readonly forwards: ForwardPort;
+}
+
+export class Failover {
+  readonly #group: GroupState;
+  readonly #context: PeerContext;
+  readonly #queues: Queues;
+
+  constructor(group: GroupState, context: PeerContext, queues: Queues) {
+    this.#group = group;
+    this.#context = context;
+    this.#queues = queues;
+  }
+
+  becomeLeader(): void {
+    const { self, boot, load } = this.#context;
+    const { proposals, forwards } = this.#queues;
+    forwards.held = false;
+    forwards.takeOver({
+      sent: (request, floor) => {
+        const batch = proposals.building(request.sinceTick);
+        const { operation, sequence } = request;
+        const origin = { node: self, boot, sequence, floor };
+        if (request.read) batch.addRead(operation, request);
+        else load.add(1, batch.addForwarded(operation, request, origin));
+      },
+      unsent: ({ operation, read, sink, sinceTick }) => {
+        const batch = proposals.building(sinceTick);
+        if (read) batch.addRead(operation, sink);
+        else load.add(1, batch.add(operation, sink));
+      },
+    });
+    this.retryLost();
+  }
+
+  becomeFollower(wasLeader: boolean): void {
+    const { proposals, forwards } = this.#queues;
+    if (wasLeader) this.#forward(proposals.takeWaiting());
+    this.retryLost();
+    const { leader } = this.#group;
+    forwards.setLeader(leader === this.#context.self ? 0 : leader);
+  }
+
+  /** Retries the batches whose log indexes went to other entries, once the outcome of every other batch is known. */
+  retryLost(): void {
+    const { proposals, forwards } = this.#queues;
+    const { isLeader } = this.#group;
+    const { hasUndecided } = proposals;
+    forwards.held = hasUndecided && !isLeader;
+    if (hasUndecided || !proposals.hasLost) return;
+    if (isLeader) proposals.proposeLostAgain();
+    else this.#forward(proposals.takeLost());
+  }
+
+  /** Queues the batches and the pending reads for the next leader. Other nodes resend their requests themselves. */
+  #forward(batches: readonly Batch[]): void {
+    const requests: ForwardRequest[] = [];
+    for (const batch of batches) {
+      batch.drain((operation, read, sink) => {
+        if (isOriginSink(sink)) sink.refused(errors.NOT_LEADING);
+        else requests.push({ operation, read, sink, sinceTick: batch.sinceTick });
+      });
+    }
+    for (const { operation, sink, sinceTick } of this.#queues.reads.takeAll()) {
+      if (isOriginSink(sink)) sink.refused(errors.NOT_LEADING);
+      else if (sink.isOvertaken?.() === true) sink.resolve(errors.READ_LOST);
+      else requests.push({ operation, read: true, sink, sinceTick });
+    }
+    this.#queues.forwards.prepend(requests);
+  }
+}

@@ -1,0 +1,90 @@
+/** Tracks how far a group's state has moved past its last checkpoint, and encodes the next checkpoint. */
+import type { Slot } from "../base/ids.ts";
+import {
+  CATCH_UP_SLOTS_MAX,
+  CHECKPOINT_LOG_BYTES,
+  CHECKPOINT_REMOVED_PER_ROW,
+  CHECKPOINT_ROWS,
+} from "../base/limits.ts";
+import type { StateWrite } from "../base/ports.ts";
+import { encodeGroupMeta, encodeRows } from "../wire/state-codec.ts";
+import { CatchUpWindow } from "./catch-up-window.ts";
+import type { GroupState } from "./group-state.ts";
+import type { ReplicaOptions } from "./options.ts";
+
+export class GroupCheckpoints {
+  /** The log index of the last checkpoint that is known to be on disk. */
+  durableSlot: Slot;
+  readonly #group: GroupState;
+  readonly #logBytesMax: number;
+  readonly #keptSlots: number;
+  readonly #window: CatchUpWindow;
+  /** The log index of the last checkpoint, which may still be on its way to the disk. */
+  #takenSlot: Slot;
+  #logBytes = 0;
+  /** Rows from this number on are in no checkpoint yet. 0 until the first checkpoint after the start. */
+  #firstNewRow = 0;
+
+  constructor(group: GroupState, options: ReplicaOptions) {
+    this.#group = group;
+    this.#logBytesMax = options.checkpointBytes ?? CHECKPOINT_LOG_BYTES;
+    this.#keptSlots = options.keptSlots ?? CATCH_UP_SLOTS_MAX;
+    this.durableSlot = group.machine.appliedSlot;
+    this.#takenSlot = this.durableSlot;
+    this.#window = new CatchUpWindow(this.durableSlot);
+  }
+
+  /** True if entries were applied since the last checkpoint. */
+  get isBehind(): boolean {
+    return this.#group.machine.appliedSlot > this.#takenSlot;
+  }
+
+  /** True if enough rows or log bytes have accumulated to justify a checkpoint. */
+  get isDue(): boolean {
+    const { machine } = this.#group;
+    const removed = machine.removedRows();
+    const others = machine.dirtyRows() - removed;
+    if (others + removed / CHECKPOINT_REMOVED_PER_ROW >= CHECKPOINT_ROWS) return true;
+    return this.#logBytes >= this.#logBytesMax && this.isBehind;
+  }
+
+  entryApplied(bytes: number): void {
+    this.#window.applied(bytes);
+    this.#logBytes += bytes;
+  }
+
+  /** Encodes the changes since the last checkpoint. The log is truncated to at most `keepBytes` of applied entries. */
+  take(keepBytes: number): StateWrite {
+    const { id, machine, members, alone } = this.#group;
+    const checkpoint = machine.takeCheckpoint();
+    const rows = encodeRows(checkpoint.changed, checkpoint.removed, this.#firstNewRow);
+    this.#firstNewRow = checkpoint.meta.nextRow;
+    this.#takenSlot = machine.appliedSlot;
+    this.#logBytes = 0;
+    const keep = alone
+      ? { operations: 0, bytes: 0 }
+      : { operations: this.#keptSlots, bytes: keepBytes };
+    return {
+      group: id,
+      appliedSlot: this.#takenSlot,
+      meta: encodeGroupMeta({ machine: checkpoint.meta, members }),
+      rows,
+      cutThrough: this.#window.advance(keep),
+    };
+  }
+
+  /** Records that a checkpoint is durable, and drops the truncated entries from memory. */
+  written({ appliedSlot, cutThrough }: StateWrite): void {
+    const { paxos } = this.#group;
+    // A snapshot that was installed in the meantime may be further ahead.
+    this.durableSlot = Math.max(this.durableSlot, appliedSlot);
+    if (cutThrough > paxos.cutSlot) paxos.compact(cutThrough);
+  }
+
+  snapshotInstalled(slot: Slot): void {
+    this.#takenSlot = slot;
+    this.durableSlot = slot;
+    this.#logBytes = 0;
+    this.#window.restart(slot);
+  }
+}

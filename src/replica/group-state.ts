@@ -1,0 +1,21 @@
+/** The state of a `GroupReplica` that its components may read. */
+import type { GroupId, NodeId } from "../base/ids.ts";
+import type { ErrorReply } from "../base/reply.ts";
+import type { HostedGroup } from "../group/hosted-group.ts";
+import type { Machine } from "../machine/machine.ts";
+import type { PaxosGroup } from "../paxos/group.ts";
+import type { Member } from "../paxos/members.ts";
+import type { GroupTime } from "./group-time.ts";
+
+export interface GroupState extends Pick<HostedGroup, "isLeader" | "leads" | "alone"> {
+  readonly id: GroupId;
+  readonly paxos: PaxosGroup;
+  /** Do not keep a reference: installing a snapshot replaces the machine. */
+  readonly machine: Machine;
+  readonly time: GroupTime;
+  /** The members as of the last applied entry. */
+  readonly members: readonly Member[];
+  readonly leader: NodeId;
+  readonly leaderless: boolean;
+  readonly diskRefusal: ErrorReply | null;
+}

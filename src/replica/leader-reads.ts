@@ -1,0 +1,120 @@
+/**
+ * Linearizable reads on the leader [P9]. A read takes the first of these paths that is available:
+ *
+ * 1. The lease is valid: the applied state is read immediately.
+ * 2. The read must follow a log entry: it joins a batch and runs at its position in that entry.
+ * 3. Otherwise the state is read now, and the result is returned once a heartbeat round confirms the leadership.
+ */
+import { present } from "../base/assert.ts";
+import type { Reply } from "../base/reply.ts";
+import type { PeerContext } from "../group/context.ts";
+import * as errors from "../group/error-replies.ts";
+import type { ReplySink } from "../group/request.ts";
+import { isOriginSink } from "../group/request.ts";
+import { isLookUp } from "../machine/locks/find-request.ts";
+import type { Operation } from "../machine/operation.ts";
+import type { Batch } from "./batch.ts";
+import type { GroupState } from "./group-state.ts";
+import type { Proposals } from "./proposals.ts";
+import { ReadIndexQueue } from "./read-index.ts";
+
+export class LeaderReads {
+  /** The reads that wait for a heartbeat round. */
+  readonly pending = new ReadIndexQueue();
+  readonly #group: GroupState;
+  readonly #context: PeerContext;
+  readonly #proposals: Proposals;
+
+  constructor(group: GroupState, context: PeerContext, proposals: Proposals) {
+    this.#group = group;
+    this.#context = context;
+    this.#proposals = proposals;
+  }
+
+  /**
+   * Checks that no other node can have become leader. Call it after reading the state: a lease that is valid now was
+   * also valid during the read.
+   */
+  hasLease(): boolean {
+    if (this.#group.alone) return true;
+    const { clock } = this.#context;
+    const nowMs = clock.monotonicMs();
+    return this.#group.paxos.canRead(nowMs, clock.awakeSinceMs(nowMs));
+  }
+
+  tryRead(operation: Operation): Reply | undefined {
+    if (!this.#group.leads) return undefined;
+    const reply = this.#readState(operation);
+    return this.hasLease() && !this.#sawExpiredKey ? reply : undefined;
+  }
+
+  read(operation: Operation, sink: ReplySink): void {
+    const sinceTick = this.#context.tick;
+    const reply = this.tryRead(operation);
+    if (reply !== undefined) sink.resolve(reply);
+    else if (!this.#group.leads || this.#sawExpiredKey)
+      this.#proposals.building().addRead(operation, sink);
+    else this.pending.add({ operation, sink, sinceTick, reply: this.#readState(operation) });
+  }
+
+  readBehindWrites(operation: Operation, sink: ReplySink): void {
+    const { newest } = this.#proposals;
+    if (newest === null || newest.closedToReads) this.read(operation, sink);
+    else newest.addRead(operation, sink);
+  }
+
+  /** Starts a heartbeat round for new pending reads, and replies to those whose round has completed. */
+  serve(): void {
+    const { paxos, isLeader } = this.#group;
+    if (!isLeader || !paxos.isLeader || this.pending.size === 0) return;
+    this.pending.begin(paxos, this.#context.clock.monotonicMs());
+    if (!this.#group.leads) return;
+    for (const { operation, sink, reply } of this.pending.takeConfirmed(paxos))
+      sink.resolve(this.#refreshed(operation, reply));
+  }
+
+  /** Replies to the reads of a batch that was just applied, unless another node may have become leader by now. */
+  replyTo({ reads, readSinks, abandoned, sinceTick }: Batch): void {
+    const isCurrent = this.hasLease();
+    for (let index = 0; index < readSinks.length; index += 1) {
+      const { operation, reply } = present(reads[index], "each sink has a read");
+      const sink = present(readSinks[index], "each read has a sink");
+      const isForwarded = isOriginSink(sink);
+      if (abandoned && !isForwarded) continue;
+      if (isCurrent) sink.resolve(this.#refreshed(operation, reply));
+      else if (this.#group.isLeader) this.pending.add({ operation, sink, sinceTick, reply });
+      else if (isForwarded) sink.refused(errors.NOT_LEADING);
+      else sink.resolve(errors.READ_LOST);
+    }
+  }
+
+  /** Fails the pending reads that arrived at or before `lateTick`. */
+  expire(lateTick: number): void {
+    for (const { sink } of this.pending.takeLate(lateTick)) {
+      if (isOriginSink(sink)) sink.refused(errors.NO_LEADER_IN_TIME);
+      else sink.resolve(errors.NO_LEADER_IN_TIME);
+    }
+  }
+
+  /**
+   * Repeats the lookup of a lock request just before replying, because the client counts its lease from the reply.
+   * Unlike other reads, a lookup has no position in a pipeline to preserve.
+   */
+  #refreshed(operation: Operation, reply: Reply): Reply {
+    return this.#group.leads && isLookUp(operation) ? this.#readState(operation) : reply;
+  }
+
+  #readState(operation: Operation): Reply {
+    const { machine, time } = this.#group;
+    const nowMs = time.nowMs();
+    return machine.read(operation, { nowMs, wallMs: time.wallMs(nowMs) });
+  }
+
+  /**
+   * True if the last read found a key whose TTL has run out. Such a read waits for an entry that deletes the key, so that
+   * the key cannot reappear under the next leader. While no entry can be stored, reads still return the key.
+   */
+  get #sawExpiredKey(): boolean {
+    return this.#group.machine.sawDue && this.#group.diskRefusal === null;
+  }
+}

@@ -1,0 +1,108 @@
+/** Decides when the leader of a group proposes an entry, and stamps it with the time, feature level and memory limit. */
+import type { Millis, NodeId } from "../base/ids.ts";
+import { LONE_WINDOW_SLOTS } from "../base/limits.ts";
+import type { PeerContext } from "../group/context.ts";
+import { disksMissed } from "../group/peer-reports.ts";
+import type { MemberChange } from "../paxos/members.ts";
+import { changed } from "../paxos/members.ts";
+import type { GroupState } from "./group-state.ts";
+import type { ReplicaHooks } from "./options.ts";
+import type { Proposals } from "./proposals.ts";
+
+export class Proposer {
+  readonly #group: GroupState;
+  readonly #context: PeerContext;
+  readonly #proposals: Proposals;
+  readonly #hooks: ReplicaHooks;
+
+  constructor(group: GroupState, context: PeerContext, proposals: Proposals, hooks: ReplicaHooks) {
+    this.#group = group;
+    this.#context = context;
+    this.#proposals = proposals;
+    this.#hooks = hooks;
+  }
+
+  /** True if a batch is waiting or in flight. */
+  get isBusy(): boolean {
+    return this.#proposals.hasWaiting || this.#proposals.inFlight > 0;
+  }
+
+  /** True if {@link propose} would propose an entry now. */
+  get isReady(): boolean {
+    const { leads, alone, paxos } = this.#group;
+    if (!this.#proposals.hasWaiting || !leads || !paxos.canPropose()) return false;
+    if (alone) return this.#proposals.inFlight < LONE_WINDOW_SLOTS;
+    return !paxos.expectsDecision || !this.#proposals.shouldGather;
+  }
+
+  /** Proposes waiting batches until the window of uncommitted entries is full. */
+  propose(): void {
+    const group = this.#group;
+    while (this.isReady) {
+      const nowMs = group.time.nowMs();
+      const stamp = {
+        level: this.#agreedLevel(),
+        nowMs,
+        wallMs: group.time.wallMs(nowMs),
+        named: !group.alone,
+        stateBytesMax: this.#hooks.groupBytesMax(group.id),
+      };
+      this.#proposals.propose(group.paxos, group.machine, stamp);
+    }
+  }
+
+  /** Queues an empty batch to advance group time, unless another batch will do that anyway. */
+  advanceTime(): void {
+    if (this.#group.leads && !this.isBusy) this.#proposals.building();
+  }
+
+  /** Returns the time until the next TTL or wait expires, which is negative if overdue. Null unless this node leads. */
+  msUntilDue(): Millis | null {
+    const { leads, machine, time } = this.#group;
+    const deadline = leads ? machine.nextDeadlineMs() : null;
+    // A key expires only when group time is strictly greater than its deadline.
+    return deadline === null ? null : deadline + 1 - time.nowMs();
+  }
+
+  openEntry(): void {
+    if (this.#proposals.inFlight > 0) return;
+    this.advanceTime();
+    this.propose();
+  }
+
+  handOver(to: NodeId): boolean {
+    const { paxos } = this.#group;
+    if (!paxos.mayHandOver(to)) return false;
+    // The next leader continues from the last stamp, so any time that is not in the log would extend all leases.
+    if (this.msUntilDue() !== null) {
+      this.advanceTime();
+      this.propose();
+    }
+    return paxos.handOver(to);
+  }
+
+  changeMembers(change: MemberChange): string | null {
+    const { paxos, alone } = this.#group;
+    const after = changed(paxos.members, change);
+    const missed = typeof after === "string" ? null : disksMissed(this.#context, after);
+    if (missed !== null) {
+      return (
+        `the disks of nodes ${missed.nodes.join(", ")} do not accept writes (${missed.reason}); ` +
+        "the other nodes would not be a majority"
+      );
+    }
+    // A single-member group gets no ticks, so its clock must be brought up to date before it has peers.
+    if (alone) paxos.tick(this.#context.clock.monotonicMs());
+    return paxos.changeMembers(change);
+  }
+
+  /** Returns the highest feature level that every member has announced since this node started. */
+  #agreedLevel(): number {
+    const { self, outbound } = this.#context;
+    let level = this.#group.machine.featureLevel;
+    for (const { id } of this.#group.members) {
+      if (id !== self) level = Math.min(level, outbound.featureLevelOf(id));
+    }
+    return level;
+  }
+}
