@@ -52,7 +52,7 @@ export function reading<T extends Content>(
   read: (value: T, args: readonly string[]) => Reply,
 ): Run {
   return (keyspace, [, key = "", ...args], db) => {
-    const item = keyspace.look(db, key);
+    const item = keyspace.lookupForRead(db, key);
     const value = item === null ? new type() : item.content;
     return value instanceof type ? read(value, args) : errors.WRONG_TYPE;
   };
@@ -70,8 +70,8 @@ export function changing<T extends Content>(
 }
 
 /** Tells subscribers what has been done to a value. */
-export function tellEvent({ keyspace, db, key, value }: Place<Content>, event: string): void {
-  keyspace.tellEvent(value.eventKind, event, { db, key });
+export function notifyKeyEvent({ keyspace, db, key, value }: Place<Content>, event: string): void {
+  keyspace.notifyKeyEvent(value.eventKind, event, { db, key });
 }
 
 /** How many elements a value gets, and by how many bytes it grows with them, see `Content.bytes`. */
@@ -115,12 +115,13 @@ export function apply<T extends Content>(
   const { keyspace, db, key, item, value } = place;
   if (growth.bytes > 0) {
     const grown = { size: value.size + growth.size, bytes: value.bytes + growth.bytes };
-    const refusal = growthError(place, grown) ?? keyspace.placeRefusal(db, key, item, grown.bytes);
+    const refusal =
+      growthError(place, grown) ?? keyspace.limits.checkValue(db, key, item, grown.bytes);
     if (refusal !== null) return refusal;
   }
   const target = item ?? keyspace.createContent(db, key, value);
   for (const change of changes()) keyspace.changeContent(target, change);
-  if (event !== null) tellEvent(place, event);
+  if (event !== null) notifyKeyEvent(place, event);
   if (value.size === 0) keyspace.remove(target);
   return null;
 }
@@ -139,7 +140,7 @@ export function store(
   keyspace.scanned += value.size;
   if (value.size > 0) {
     const refusal =
-      lengthError(value.type, value) ?? keyspace.placeRefusal(db, key, before, value.bytes);
+      lengthError(value.type, value) ?? keyspace.limits.checkValue(db, key, before, value.bytes);
     if (refusal !== null) return refusal;
   }
   if (value.size === 0) {
@@ -148,7 +149,7 @@ export function store(
   }
   if (before !== null) keyspace.displace(before);
   const item = keyspace.createContent(db, key, value);
-  tellEvent({ keyspace, db, key, item, value }, event);
+  notifyKeyEvent({ keyspace, db, key, item, value }, event);
   return value.size;
 }
 
@@ -196,7 +197,7 @@ export function scanning<T extends Content>(
   return (keyspace, [, key = "", cursor = "", ...options], db) => {
     const place = parseCursor(cursor, 1);
     if (place !== null && "kind" in place) return place;
-    const item = keyspace.look(db, key);
+    const item = keyspace.lookupForRead(db, key);
     // As in Redis, nobody looks at the options then.
     if (item === null) return ["0", []];
     const value = item.content;

@@ -16,7 +16,7 @@ function run(
   const start = parseInteger(first);
   const end = parseInteger(last);
   if (start === null || end === null) return errors.NOT_AN_INTEGER;
-  const value = valueOf(keyspace.look(db, key));
+  const value = valueOf(keyspace.lookupForRead(db, key));
   if (value === null) return "";
   return typeof value === "string" ? partOf(value, start, end) : value;
 }

@@ -6,7 +6,14 @@ import type { Keyspace } from "../machine/keyspace/keyspace.ts";
 import { bytesOf, List, scanError } from "../machine/keyspace/list.ts";
 import { isWord, parseInteger } from "./arguments.ts";
 import type { Place, Run } from "./content-commands.ts";
-import { apply, changing, NO_GROWTH, placeOf, reading, tellEvent } from "./content-commands.ts";
+import {
+  apply,
+  changing,
+  NO_GROWTH,
+  placeOf,
+  reading,
+  notifyKeyEvent,
+} from "./content-commands.ts";
 import * as errors from "./error-replies.ts";
 import type { CommandSpec } from "./spec.ts";
 import { KEY, keyAt, oneOf, token } from "./spec.ts";
@@ -94,7 +101,7 @@ function trim(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   const { value: list } = place;
   const [start, end] = bounds(list.size);
   if (end - start === list.size) {
-    if (place.item !== null) tellEvent(place, "ltrim");
+    if (place.item !== null) notifyKeyEvent(place, "ltrim");
     return OK;
   }
   apply(place, "ltrim", NO_GROWTH, function* () {
@@ -210,7 +217,7 @@ function move(
       yield list.splice(source === "left" ? 0 : list.size - 1, 1, []);
       yield list.splice(target === "left" ? 0 : list.size, 0, [outermost]);
     });
-    tellEvent(taken, `${LETTERS[source]}pop`);
+    notifyKeyEvent(taken, `${LETTERS[source]}pop`);
     return outermost;
   }
   const error = push(given, target, [outermost]);

@@ -18,7 +18,7 @@ import {
   SCAN_ARGUMENTS,
   scanning,
   store,
-  tellEvent,
+  notifyKeyEvent,
 } from "./content-commands.ts";
 import { drawing } from "./draw.ts";
 import * as errors from "./error-replies.ts";
@@ -65,7 +65,7 @@ function move(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   const added = put(target, [member], null);
   if (typeof added !== "number") return added;
   remove(source, [member]);
-  if (added > 0) tellEvent(target, "sadd");
+  if (added > 0) notifyKeyEvent(target, "sadd");
   return 1;
 }
 

@@ -229,12 +229,12 @@ export class Machine {
 
   /** The most that all keys and values may take where an entry names no less. */
   get stateBytesMax(): number {
-    return this.#keyspace.stateBytesMax;
+    return this.#keyspace.limits.stateBytesMax;
   }
 
   /** The most that all keys and values may take as the last entry says, whose leader knew the nodes' memory. */
   get entryBytesMax(): number {
-    return this.#keyspace.entryBytesMax;
+    return this.#keyspace.limits.entryBytesMax;
   }
 
   /** The bytes of all keys and values, as they count for the bound. */
@@ -332,7 +332,7 @@ export class Machine {
     if (entry.level > this.level) this.#raiseLevel(entry.level);
     if (entry.proposal !== null) this.#lastProposal = entry.proposal;
     this.#keyspace.begin(entry, false);
-    this.#keyspace.boundState(entry.stateBytesMax);
+    this.#keyspace.limits.setEntryBytesMax(entry.stateBytesMax);
     expireDue(this.#keyspace, this.#expiredPerEntryMax);
     this.#serveWaiters();
     const { operations, origins } = entry;
@@ -629,7 +629,7 @@ export class Machine {
     this.#appliedSlot = appliedSlot;
     this.#keyspace.events.index = appliedSlot;
     this.ownership.restored();
-    if (meta.stateBytesMax > 0) this.#keyspace.boundState(meta.stateBytesMax);
+    if (meta.stateBytesMax > 0) this.#keyspace.limits.setEntryBytesMax(meta.stateBytesMax);
     const { storedRows, storedDigest } = this.#rows;
     if (storedRows !== meta.storedRows) {
       return `${meta.storedRows} rows were written, ${storedRows} are there`;

@@ -131,7 +131,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
   get(key: string): Reply {
     if (!this.#owns(key)) return FOREIGN_KEY;
     this.#recordRead(key);
-    return valueOf(this.#keyspace.look(this.#db, key));
+    return valueOf(this.#keyspace.lookupForRead(this.#db, key));
   }
 
   delete(key: string): Reply {

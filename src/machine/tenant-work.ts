@@ -83,7 +83,7 @@ export class TenantWork {
     execute: () => Reply,
   ): Reply {
     const keyspace = this.#keyspace;
-    const bounds = keyspace.tenantBounds(db);
+    const bounds = keyspace.limits.ofTenant(db);
     if (bounds === null || bounds.rate === Infinity || keyspace.level < FEATURES.tenantWork) {
       return execute();
     }

@@ -60,13 +60,13 @@ export function expire(keyspace: Keyspace, operation: ExpireOperation): Reply {
   if (hasSharedHolders(item)) return WRONG_TYPE;
   const deadlineMs = deadlineOf(keyspace, operation.expireMode, operation.expireMs);
   if (!allows(operation.condition, item.deadlineMs, deadlineMs)) return 0;
-  const refusal = keyspace.tenantLeaseRefusal(operation.db, deadlineMs);
+  const refusal = keyspace.limits.checkTenantLease(operation.db, deadlineMs);
   if (refusal !== null) return refusal;
   if (isPast(keyspace, deadlineMs)) {
     keyspace.remove(item);
   } else {
     keyspace.update(item, item.value, deadlineMs);
-    keyspace.tellEvent("g", "expire", item);
+    keyspace.notifyKeyEvent("g", "expire", item);
   }
   return 1;
 }
@@ -94,10 +94,10 @@ export function persist(keyspace: Keyspace, operation: KeyOperation): Reply {
   const item = keyspace.lookup(operation.db, operation.key);
   if (hasSharedHolders(item)) return WRONG_TYPE;
   if (item === null || item.deadlineMs === 0) return 0;
-  const refusal = keyspace.tenantLeaseRefusal(operation.db, 0);
+  const refusal = keyspace.limits.checkTenantLease(operation.db, 0);
   if (refusal !== null) return refusal;
   keyspace.update(item, item.value, 0);
-  keyspace.tellEvent("g", "persist", item);
+  keyspace.notifyKeyEvent("g", "persist", item);
   return 1;
 }
 
@@ -108,7 +108,7 @@ const ENDLESS = -1;
 
 /** TTL, PTTL, EXPIRETIME, PEXPIRETIME; seconds are rounded to the nearest, as in Redis. */
 export function timeToLive(keyspace: Keyspace, operation: TimeToLiveOperation): Reply {
-  const item = keyspace.look(operation.db, operation.key);
+  const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item === null) return MISSING;
   const deadlineMs = lastDeadline(item);
   if (deadlineMs === 0) return ENDLESS;

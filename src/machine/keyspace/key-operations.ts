@@ -52,7 +52,7 @@ export function countPresent(keyspace: Keyspace, operation: KeysOperation): Repl
  * told so of a key that is kept for others, too, as SET NX would be [L2]. Who only looks sees what is there.
  */
 export function exists(keyspace: Keyspace, db: number, key: string): boolean {
-  if (keyspace.look(db, key) !== null) return true;
+  if (keyspace.lookupForRead(db, key) !== null) return true;
   return keyspace.inScript && keyspace.locks.isReserved(db, key);
 }
 
@@ -86,7 +86,7 @@ const NONE = status("none");
 
 /** TYPE. */
 export function type(keyspace: Keyspace, operation: KeyOperation): Reply {
-  const item = keyspace.look(operation.db, operation.key);
+  const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item === null) return NONE;
   return status(typeOf(item));
 }
@@ -105,12 +105,12 @@ export function rename(keyspace: Keyspace, operation: RenameOperation): Reply {
   if (key === newKey) return onlyIfNone ? 0 : OK;
   if (onlyIfNone && isTaken(keyspace, db, newKey)) return 0;
   const target = keyspace.lookup(db, newKey);
-  const refusal = target === null ? keyspace.renameRefusal(item, newKey) : null;
+  const refusal = target === null ? keyspace.limits.checkRename(item, newKey) : null;
   if (refusal !== null) return refusal;
   keyspace.displace(item);
   place(keyspace, { db, key: newKey, target, from: item });
-  keyspace.tellEvent("g", "rename_from", item);
-  keyspace.tellEvent("g", "rename_to", { db, key: newKey });
+  keyspace.notifyKeyEvent("g", "rename_from", item);
+  keyspace.notifyKeyEvent("g", "rename_to", { db, key: newKey });
   return onlyIfNone ? 1 : OK;
 }
 
@@ -126,11 +126,11 @@ export function copy(keyspace: Keyspace, operation: CopyOperation): Reply {
   const { value, deadlineMs, content } = item;
   const refusal =
     scanError(keyspace, content?.size ?? 0) ??
-    keyspace.placeRefusal(newDb, newKey, target, sizeOf(item));
+    keyspace.limits.checkValue(newDb, newKey, target, sizeOf(item));
   if (refusal !== null) return refusal;
   const from = { value, deadlineMs, content: content?.copy() ?? null };
   place(keyspace, { db: newDb, key: newKey, target, from });
-  keyspace.tellEvent("g", "copy_to", { db: newDb, key: newKey });
+  keyspace.notifyKeyEvent("g", "copy_to", { db: newDb, key: newKey });
   return 1;
 }
 

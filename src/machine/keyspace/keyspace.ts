@@ -1,49 +1,26 @@
 /**
- * The keys of one group: its databases, deadlines, fencing tokens, what changed since the last
- * checkpoint, and undo. Operations are built from the few changes below; nothing else writes items.
+ * Stores the keys of one group, with their deadlines and fencing tokens. Every write to an item goes through this
+ * class, which records it for the next checkpoint, for rollback and for event subscribers.
  *
- * [K1] A key that is due at the entry's stamp counts as gone for every operation of that entry.
- * [K2] A read shows only what applied entries have done: it never expires a key.
- * [K3] A token is larger than every token handed out before it in this group.
+ * A key is *due* when its deadline has passed but it has not been deleted yet.
+ *
+ * [K1] A key that is due at a log entry's timestamp is absent for every operation of that entry.
+ * [K2] A read sees only the effects of applied entries. It never expires a key.
+ * [K3] A fencing token is larger than every token that this group issued before it.
  * [K4] No write leaves a key that is already due.
- * [K5] The bytes of all keys never grow past their bound, and what makes them no larger is never
- *      refused for it.
+ * [K5] No write makes the total size exceed the memory limit, and the limit never rejects a write that does not
+ *      increase the size. Operations ensure this with the checks in `write-limits.ts`.
  */
 import { assert } from "../../base/assert.ts";
 import type { GroupId, Millis, WallMillis } from "../../base/ids.ts";
-import {
-  DATABASES,
-  STATE_DATABASES,
-  TENANTS_DATABASE,
-  KEY_BYTES_MAX,
-  NODE_STATE_BYTES_MAX,
-  TOKEN_EPOCH_MAX,
-  SCRIPT_REPLACED_BYTES_MAX,
-  VALUE_BYTES_MAX,
-} from "../../base/limits.ts";
+import { DATABASES, STATE_DATABASES, TOKEN_EPOCH_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
 import { Prng } from "../../base/prng.ts";
-import type { ErrorReply } from "../../base/reply.ts";
 import type { Digest } from "../digest.ts";
-import {
-  KEY_TOO_LONG,
-  SCRIPT_REPLACES_TOO_MUCH,
-  STATE_TOO_LARGE,
-  TENANT_GONE,
-  tenantHasBytes,
-  tenantHasLocks,
-  tenantHasWaiters,
-  tenantLeaseTooLong,
-  TOO_MANY_KEYS,
-  VALUE_TOO_LONG,
-  VOTE_FENCED,
-} from "../error-replies.ts";
 import { EventRecorder } from "../event-recorder.ts";
 import type { NotificationClass } from "../events.ts";
-import { FEATURES } from "../feature-level.ts";
 import { Documents } from "../documents.ts";
 import { Ownership } from "../moves/ownership.ts";
 import { ticketId } from "../locks/ticket-id.ts";
-import { isTenantDatabase } from "../namespace.ts";
 import { COPY } from "../row-fields.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { markOf, NOT_STORED } from "../row-ledger.ts";
@@ -54,7 +31,6 @@ import { lockOf } from "../locks/lock-facts.ts";
 import { LockTable } from "../locks/lock-table.ts";
 import { Holder } from "../locks/lock-records.ts";
 import type { MachineMeta } from "../state.ts";
-import { bytesOf } from "../state-bytes.ts";
 import { Database } from "./database.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 import { CONTENTS } from "./value-decoder.ts";
@@ -63,65 +39,53 @@ import { expiresBefore, isDue, Item, NO_STRING, sizeOf, toItemRow } from "./item
 import { Leftovers } from "./leftovers.ts";
 import { List } from "./list.ts";
 import { PerDatabase } from "./per-database.ts";
-import { isVoteFenced } from "./redlock-votes.ts";
-import type { TenantBounds } from "./tenant-bounds.ts";
-import { boundsByDatabase } from "./tenant-bounds.ts";
 import type { UndoJournal, UndoRecord } from "./undo-journal.ts";
 import { changeOf } from "./undo-journal.ts";
 import { WorkCounter } from "./work-counter.ts";
+import { WriteLimits } from "./write-limits.ts";
 
-/** Where the grant counter ends: its 48 bits last 8.9 years at a million grants per second. */
+/** The grant counter has 48 bits, which last 8.9 years at a million grants per second. */
 const TOKEN_COUNTER_MAX = 2 ** 48 - 1;
 
-const NO_USAGE: UndoJournal["before"] = { stateBytes: 0, tenantKeys: 0, tenantBytes: 0 };
-
 export class Keyspace implements KeyspacePort {
-  /** The feature level, which decides how operations behave, see `feature-level.ts`. */
+  /** The feature level, which determines how operations behave; see `feature-level.ts`. */
   level = 0;
-  /** Group time of the running entry or read. */
+  /** The group time of the current log entry or read. */
   nowMs: Millis = 0;
-  /** Wall clock of the running entry or read. */
+  /** The wall-clock time of the current log entry or read. */
   wallMs: WallMillis = 0;
-  /** Keys that expired on this node since it started. Not part of the replicated state. */
+  /** Counters for INFO since this node started: expired keys, and read hits and misses. They are not replicated. */
   expired = 0;
-  /** Lookups of reads on this node that found a key. Not part of the replicated state. */
   hits = 0;
-  /** Lookups of reads on this node that found none. Not part of the replicated state. */
   misses = 0;
   readonly events: EventRecorder;
-  /** Elements and keys that commands have gone through since a script last set this to 0; it pays for them. */
+  /** The number of keys and elements that commands have visited. A script resets it, and is charged for the count. */
   scanned = 0;
   readonly work = new WorkCounter();
   /** True while a script runs as part of a log entry. */
   inScript = false;
-  /** Set when a read comes across a key that is due. */
+  /** Set when a read finds a key that is due. The read must then wait for the log entry that expires the key. */
   sawDue = false;
-  /** Lock records, for all that items do not hold. */
+  /** The lock state that does not fit in an item: shared holders, queues, sessions and options. */
   readonly locks: LockTable;
   readonly documents: Documents;
   readonly ownership: Ownership;
+  readonly limits: WriteLimits;
   readonly #rows: RowLedger;
-  /** Of all databases: each write asks for it. */
+  /** The total size of all databases, kept as a running sum because every write checks it. */
   readonly #total = { bytes: 0 };
   readonly #databases = new PerDatabase(() => new Database(this.#total));
   readonly #flushedBelow: number[] = Array.from({ length: STATE_DATABASES }, () => 0);
   readonly #leftovers = new Leftovers();
-  readonly #databaseKeysMax: number;
-  /** The share of a group whose slots have never moved. */
-  readonly #foundingBytesMax: number;
-  /** The bound in the running entry. */
-  #entryBytesMax: number;
   #tokenEpoch: number;
   #tokenCounter = 0;
   #reading = false;
   #journal: UndoJournal | null = null;
-  /** Random numbers for entries, and the log index of the last entry that drew any. */
-  #chance: Prng | null = null;
-  #chanceSlot = 0;
-  /** Those of tenants, by their databases, or null after a change of metadata. */
-  #bounds: ReadonlyMap<number, TenantBounds> | null = null;
-  /** Random numbers for reads of this node. Not part of the replicated state. */
-  #readChance: Prng | null = null;
+  /** The random number generator for writes, and the log index for which it was seeded. */
+  #writeRandom: Prng | null = null;
+  #writeRandomIndex = 0;
+  /** The random number generator for reads. It is not replicated. */
+  #readRandom: Prng | null = null;
 
   constructor(
     rows: RowLedger,
@@ -134,27 +98,20 @@ export class Keyspace implements KeyspacePort {
     },
   ) {
     this.#rows = rows;
+    this.limits = new WriteLimits(this, options);
     this.events = new EventRecorder(options.group);
     this.documents = new Documents(rows, (name) => this.metadataChanged("document", name));
     this.ownership = new Ownership(this.documents, options.group, options.groups);
     this.locks = new LockTable(rows, this);
     this.#tokenEpoch = options.tokenEpoch;
-    this.#databaseKeysMax = options.databaseKeysMax;
-    this.#foundingBytesMax = options.stateBytesMax;
-    this.#entryBytesMax = options.stateBytesMax;
   }
 
-  /** The most that all keys may take where an entry names no less. Once slots have moved, entries name the share. */
-  get stateBytesMax(): number {
-    return this.ownership.hasMoved ? NODE_STATE_BYTES_MAX : this.#foundingBytesMax;
-  }
-
-  /** The version of LOCK.WATCH: rises with each entry, and through a move. */
+  /** The version that LOCK.WATCH reports. It increases with each entry, and keeps increasing when a key changes groups. */
   get lockVersion(): number {
     return this.events.index + this.ownership.facts.versionBase;
   }
 
-  /** A ticket for a node that may take the answer for that of another group, see `ticket-id.ts`. */
+  /** Formats a ticket for a reply. After slots have moved, the id includes the issuing group; see `ticket-id.ts`. */
   shownTicket(ticket: number): number {
     return this.ownership.hasMoved ? ticketId(this.ownership.group, ticket) : ticket;
   }
@@ -176,13 +133,13 @@ export class Keyspace implements KeyspacePort {
     return this.#rows.next;
   }
 
-  /** By database; those behind the first 16 up to the last that was flushed. */
+  /** For each database, the row id below which rows were flushed. Trailing zeros after the first 16 are omitted. */
   get flushedBelow(): readonly number[] {
     const last = this.#flushedBelow.findLastIndex((row) => row > 0);
     return this.#flushedBelow.slice(0, Math.max(DATABASES, last + 1));
   }
 
-  /** True when operations run as a read, which changes nothing. */
+  /** True during a read, which must not change the state. */
   get reading(): boolean {
     return this.#reading;
   }
@@ -198,34 +155,24 @@ export class Keyspace implements KeyspacePort {
     this.#reading = reading;
   }
 
-  /** The bound for the bytes of all keys, as the last entry names it. */
-  get entryBytesMax(): number {
-    return this.#entryBytesMax;
-  }
-
-  /** Sets what all keys may take for the entry that begins, where that is less than they may at most. */
-  boundState(bytesMax = Infinity): void {
-    this.#entryBytesMax = Math.min(bytesMax, this.stateBytesMax);
-  }
-
   /**
-   * A random number below `bound`. All replicas draw the same in an entry, whose slot and time they share. A read is
-   * answered by one node, which draws anew each time.
+   * Returns a random integer below `bound`. Writes seed the generator with the entry's log index and timestamp, so all
+   * replicas get the same numbers. Reads run on one node only, and continue a local sequence.
    */
   draw(bound: number): number {
     if (this.#reading) {
-      this.#readChance ??= new Prng(`read ${this.nowMs}`);
-      return this.#readChance.below(bound);
+      this.#readRandom ??= new Prng(`read ${this.nowMs}`);
+      return this.#readRandom.below(bound);
     }
     const slot = this.events.index;
-    if (this.#chance === null || this.#chanceSlot !== slot) {
-      this.#chance = new Prng(`${slot} ${this.nowMs}`);
-      this.#chanceSlot = slot;
+    if (this.#writeRandom === null || this.#writeRandomIndex !== slot) {
+      this.#writeRandom = new Prng(`${slot} ${this.nowMs}`);
+      this.#writeRandomIndex = slot;
     }
-    return this.#chance.below(bound);
+    return this.#writeRandom.below(bound);
   }
 
-  /** The item of a key, or null; in an entry, a key that is due expires here [K1] [K2]. */
+  /** Returns a key's item, or null. During a write, a key that is due is expired first [K1] [K2]. */
   lookup(db: number, key: string): Item | null {
     const item = this.database(db).get(key);
     if (item === undefined) return null;
@@ -243,160 +190,43 @@ export class Keyspace implements KeyspacePort {
     return lock.item === item ? item : null;
   }
 
-  /** {@link lookup} for an operation that reads; counts hits and misses. */
-  look(db: number, key: string): Item | null {
+  /** Like {@link lookup}, but also counts a keyspace hit or miss. */
+  lookupForRead(db: number, key: string): Item | null {
     const item = this.lookup(db, key);
     if (item === null) this.misses += 1;
     else this.hits += 1;
     return item;
   }
 
-  /** True when an item counts as gone for the running operation. */
+  /** True if the current write must treat the item as expired, although it has not been deleted yet. */
   isGone(item: Item): boolean {
     if (this.#reading || !isDue(item, this.nowMs)) return false;
     const lock = lockOf(item);
     return lock === null || !this.locks.goesOn(lock);
   }
 
-  /**
-   * Why `value` may not be written under the key, or null; `item` is the key's present item.
-   * `promised` is what other writes of the same operation will add to the bytes of the state. Who writes several keys
-   * asks {@link tenantRefusal} for all of them.
-   */
-  refusal(
-    db: number,
-    key: string,
-    item: Item | null,
-    valueLength: number,
-    promised = 0,
-  ): ErrorReply | null {
-    if (valueLength > VALUE_BYTES_MAX) return VALUE_TOO_LONG;
-    return this.placeRefusal(db, key, item, valueLength, promised);
-  }
-
-  /** {@link refusal} for a value whose length was looked at, and that counts so many bytes. */
-  placeRefusal(
-    db: number,
-    key: string,
-    item: Item | null,
-    valueBytes: number,
-    promised = 0,
-  ): ErrorReply | null {
-    if (this.#keepsTooMuch) return SCRIPT_REPLACES_TOO_MUCH;
-    if (item === null) {
-      if (this.database(db).size >= this.#databaseKeysMax) return TOO_MANY_KEYS;
-      if (key.length > KEY_BYTES_MAX) return KEY_TOO_LONG;
-      if (isVoteFenced(this, db, key)) return VOTE_FENCED;
-    }
-    const growth = growthOf(key, item, valueBytes);
-    const refusal = this.growthRefusal(growth, promised);
-    if (refusal !== null || !isTenantDatabase(db)) return refusal;
-    return this.tenantRefusal(db, { keys: item === null ? 1 : 0, bytes: growth });
-  }
-
-  /** Why the tenant of a database may not have so many more keys and bytes, or null; so for everybody else. */
-  tenantRefusal(
-    db: number,
-    more: { readonly keys: number; readonly bytes: number },
-  ): ErrorReply | null {
-    if (!isTenantDatabase(db) || (more.keys <= 0 && more.bytes <= 0)) return null;
-    const bounds = this.tenantBounds(db);
-    if (bounds === null) return TENANT_GONE;
-    const { size, bytes } = this.database(db);
-    const { tenantKeys, tenantBytes } = this.#reusable;
-    if (more.keys > 0 && size + more.keys > Math.max(bounds.locks, tenantKeys)) {
-      return tenantHasLocks(bounds);
-    }
-    const isOver = more.bytes > 0 && bytes + more.bytes > Math.max(bounds.bytes, tenantBytes);
-    return isOver ? tenantHasBytes(bounds) : null;
-  }
-
-  /** Why the tenant of a database may not have so many more waiters, or null; so for everybody else. */
-  tenantWaitRefusal(db: number, more = 1): ErrorReply | null {
-    if (!isTenantDatabase(db)) return null;
-    const bounds = this.tenantBounds(db);
-    if (bounds === null) return TENANT_GONE;
-    if (this.waitersIn(db) + more <= bounds.waiters) return null;
-    return tenantHasWaiters(bounds);
-  }
-
-  /** Why a key of a tenant may not live until then, 0 for without an end; null where it may, and for everybody else. */
-  tenantLeaseRefusal(db: number, deadlineMs: Millis): ErrorReply | null {
-    const bounds = isTenantDatabase(db) ? this.tenantBounds(db) : null;
-    if (bounds === null || bounds.leaseMs === Infinity) return null;
-    if (deadlineMs !== 0 && deadlineMs - this.nowMs <= bounds.leaseMs) return null;
-    return tenantLeaseTooLong(bounds.name, bounds.leaseMs);
-  }
-
-  /** How many requests wait in a database, for locks and for elements. */
+  /** Counts a database's queued lock requests and blocked pops. */
   waitersIn(db: number): number {
     return this.locks.waiters.countIn(db) + this.locks.elements.waiters.countIn(db);
   }
 
-  /** The limits of the tenant with this database; null if there is none. */
-  tenantBounds(db: number): TenantBounds | null {
-    this.#bounds ??= boundsByDatabase(this.database(TENANTS_DATABASE), this.ownership);
-    return this.#bounds.get(db) ?? null;
-  }
-
   /** Must be called after each change of a document, a user or a tenant. */
   metadataChanged(kind: "document" | "record", name: string): void {
-    this.#bounds = null;
+    this.limits.invalidateTenants();
     this.events.metadata(kind, name);
   }
 
-  /** A script keeps what it replaces until it has ended, for the case that it breaks a bound. */
-  get #keepsTooMuch(): boolean {
-    const kept = this.#journal?.bytes ?? 0;
-    return kept > SCRIPT_REPLACED_BYTES_MAX && this.level >= FEATURES.commandsInLog;
-  }
-
-  /** Why a key may not become present that is absent, whatever it takes, or null. */
-  roomRefusal(db: number, key: string): ErrorReply | null {
-    const database = this.database(db);
-    if (database.get(key) !== undefined) return null;
-    return database.size >= this.#databaseKeysMax ? TOO_MANY_KEYS : null;
-  }
-
-  /** Why nobody may wait for keys with these names, or null. */
-  keyRefusal(keys: readonly string[]): ErrorReply | null {
-    return keys.some(({ length }) => length > KEY_BYTES_MAX) ? KEY_TOO_LONG : null;
-  }
-
-  /** Why a key may not be given this name, where no other key has it, or null. */
-  renameRefusal(item: Item, key: string): ErrorReply | null {
-    if (key.length > KEY_BYTES_MAX) return KEY_TOO_LONG;
-    const growth = key.length - item.key.length;
-    return this.growthRefusal(growth) ?? this.tenantRefusal(item.db, { keys: 0, bytes: growth });
-  }
-
-  /** Why the state may not grow by so many bytes, or null. */
-  growthRefusal(growth: number, promised = 0): ErrorReply | null {
-    const bytesMax = Math.max(this.#entryBytesMax, this.#reusable.stateBytes);
-    if (growth <= 0 || this.stateBytes + promised + growth <= bytesMax) return null;
-    return STATE_TOO_LARGE;
-  }
-
-  /**
-   * A script or transaction may use again what it has freed, even above a limit. Otherwise a release that leaves a
-   * marker key, as Redisson's does, would be rolled back for as long as the limit is exceeded.
-   */
-  get #reusable(): UndoJournal["before"] {
-    const journal = this.#journal;
-    return journal === null || this.level < FEATURES.limitRollback ? NO_USAGE : journal.before;
-  }
-
-  /** The bytes of all keys of the group, as the bound counts them [K5]. */
+  /** The size of the group's keys and lock records, as counted against the memory limit [K5]. */
   get stateBytes(): number {
     return this.#total.bytes + this.locks.ledger.bytes;
   }
 
-  /** Makes a key present, which grants it: a new token. The key must be absent. */
+  /** Creates a string key, which must be absent. This acquires a lock, so the key gets a new fencing token. */
   create(db: number, key: string, value: string, deadlineMs: Millis): void {
     this.locks.notifier.notifyOfItem("acquired", this.createItem(db, key, value, deadlineMs), null);
   }
 
-  /** {@link create} for who tells of it. */
+  /** Like {@link create}, but the caller records the `acquired` event. */
   createItem(
     db: number,
     key: string,
@@ -420,24 +250,24 @@ export class Keyspace implements KeyspacePort {
     return item;
   }
 
-  /** Makes a key present whose value is no string. */
+  /** Creates a key that holds a hash, list, set or sorted set. */
   createContent(db: number, key: string, content: Content, deadlineMs: Millis = 0): Item {
     return this.createItem(db, key, NO_STRING, deadlineMs, content);
   }
 
-  /** Notes a change of an item's content, which has been made. */
+  /** Records a change that the caller has already made to an item's content. */
   changeContent(item: Item, { growth, undo }: ContentChange): void {
     this.#assertMayWrite(item.deadlineMs);
     const database = this.database(item.db);
     database.resized(item, growth);
     if (this.#journal !== null) {
-      const takeBack = (): void => {
+      const undoChange = (): void => {
         undo();
         database.resized(item, -growth);
       };
-      this.#journal.records.push(changeOf(item), { kind: "other", undo: takeBack });
+      this.#journal.records.push(changeOf(item), { kind: "other", undo: undoChange });
     }
-    // Each version of a row has a token of its own, see `markOf`.
+    // Checkpoints tell versions of a row apart by their tokens; see `markOf`.
     this.#issueFencingToken(item);
     item.writtenMs = this.nowMs;
     database.touch(item);
@@ -445,9 +275,9 @@ export class Keyspace implements KeyspacePort {
   }
 
   /**
-   * Writes a present key. Another value is another owner, who gets a new token; the same value is
-   * its owner extending the lease, as `SET key same PX` does, and keeps token and age. `regrant`
-   * gives a new token in any case, and so does a lock that was shared.
+   * Overwrites an existing key. A different value means a new owner, who gets a new token. The same value is a lease
+   * renewal (`SET key same PX …`), which keeps the token and the acquisition time. A new token is always issued if
+   * `regrant` is set or the lock was shared.
    */
   update(item: Item, value: string, deadlineMs: Millis, regrant = false): void {
     this.#assertMayWrite(deadlineMs);
@@ -470,11 +300,11 @@ export class Keyspace implements KeyspacePort {
     this.locks.notifier.notifyOfItem("acquired", item, null);
   }
 
-  /** Sets the deadline of a key, whose owner stays. */
+  /** Changes a key's deadline and keeps its owner. */
   extend(item: Item, deadlineMs: Millis): void {
     this.#assertMayWrite(deadlineMs);
     if (this.#journal !== null) this.#journal.records.push(changeOf(item));
-    // A client that extends a lease to the same end whenever it is notified would never come to rest.
+    // Otherwise a client that sets the same deadline after every invalidation would loop forever.
     if (item.deadlineMs !== deadlineMs) this.events.keyChanged(item.db, item.key);
     item.writtenMs = this.nowMs;
     const database = this.database(item.db);
@@ -482,7 +312,7 @@ export class Keyspace implements KeyspacePort {
     database.touch(item);
   }
 
-  /** Gives a present key to another owner, or to the same one anew: a new token. */
+  /** Grants an existing key again with a new token, to another owner or to the same one. */
   retake(item: Item, value: string, deadlineMs: Millis): void {
     this.#assertMayWrite(deadlineMs);
     if (this.#journal !== null) {
@@ -493,7 +323,7 @@ export class Keyspace implements KeyspacePort {
     this.#write(item, value, deadlineMs);
   }
 
-  /** Writes value and deadline of a key that keeps its token. */
+  /** Changes a key's value and deadline, and keeps its token. */
   rewrite(item: Item, value: string, deadlineMs: Millis): void {
     this.#assertMayWrite(deadlineMs);
     if (this.#journal !== null) this.#journal.records.push(changeOf(item));
@@ -510,18 +340,22 @@ export class Keyspace implements KeyspacePort {
   }
 
   /** Records a keyspace notification, with the class letter and the name that it has in Redis. */
-  tellEvent(letter: NotificationClass, name: string, { db, key }: Pick<Item, "db" | "key">): void {
+  notifyKeyEvent(
+    letter: NotificationClass,
+    name: string,
+    { db, key }: Pick<Item, "db" | "key">,
+  ): void {
     this.events.notification(letter, name, db, key);
   }
 
-  /** Frees a key, whoever holds it. */
+  /** Deletes a key, ends all holds on it, and sends a keyspace notification. */
   remove(item: Item, ending: Ending = "released", reason = ""): void {
     this.displace(item, ending, reason);
-    if (ending === "expired") this.tellEvent("x", "expired", item);
-    else this.tellEvent("g", "del", item);
+    if (ending === "expired") this.notifyKeyEvent("x", "expired", item);
+    else this.notifyKeyEvent("g", "del", item);
   }
 
-  /** Frees a key without the event of its end: another value or name takes its place, or all keys go. */
+  /** Like {@link remove}, without the keyspace notification. Used when a key is replaced, renamed or flushed. */
   displace(item: Item, ending: Ending = "released", reason = ""): void {
     assert(!this.#reading, "a read changes nothing [K2]");
     const lock = lockOf(item);
@@ -532,17 +366,17 @@ export class Keyspace implements KeyspacePort {
     if (item.storedMark !== NOT_STORED) this.#rows.remove(item.row, item.storedMark);
     if (this.#journal !== null) {
       this.#journal.records.push({ kind: "removed", item });
-      // One long list would use up all that a script may replace.
+      // The size is capped so that one long list cannot use up a script's whole allowance for replaced data.
       this.#journal.bytes +=
         item.content instanceof List ? Math.min(sizeOf(item), VALUE_BYTES_MAX) : sizeOf(item);
     }
   }
 
-  /** Drops all keys of a database, at no cost per key. */
+  /** Deletes all keys of a database without visiting them. Later checkpoints remove their rows from disk. */
   flush(db: number): void {
     assert(!this.#reading, "a read changes nothing [K2]");
     const database = this.database(db);
-    // As in Redis, also where there was nothing.
+    // As in Redis, tracking clients are invalidated even if the database was empty.
     this.events.flushed(db);
     this.locks.endDelays(db);
     if (database.size === 0) return;
@@ -560,7 +394,7 @@ export class Keyspace implements KeyspacePort {
     if (this.#journal !== null) this.#journal.records.push(record);
   }
 
-  /** Takes away a key that is due; false if it stays, see `LockTable.endItem`. */
+  /** Expires a key that is due. Returns false if the key remains; see `LockTable.endItem`. */
   expire(item: Item): boolean {
     const isGone = this.locks.endItem(item, "expired");
     if (isGone) this.expired += 1;
@@ -587,28 +421,28 @@ export class Keyspace implements KeyspacePort {
 
   // --- moves ---
 
-  /** A key goes to another group. */
+  /** Removes a key that is moving to another group. No event is recorded. */
   evict(item: Item): void {
     this.database(item.db).remove(item);
     if (item.storedMark !== NOT_STORED) this.#rows.remove(item.row, item.storedMark);
   }
 
-  /** A key comes from another group; false if it is here already. */
+  /** Adds a key that has moved from another group. Returns false if the key already exists. */
   admit(row: ItemRow): boolean {
     const item = this.#addRow(row);
     if (item !== null) this.database(item.db).touch(item);
     return item !== null;
   }
 
-  /** From now on tokens and row ids are above all that another group has handed out [M4]. */
-  goOnAbove(other: Pick<MachineMeta, "tokenEpoch" | "tokenCounter" | "nextRow">): void {
+  /** Ensures that future tokens and row ids are larger than all that the other group has issued [M4]. */
+  advanceCountersPast(other: Pick<MachineMeta, "tokenEpoch" | "tokenCounter" | "nextRow">): void {
     const above = Math.max(other.tokenEpoch, Math.min(other.tokenEpoch + 1, TOKEN_EPOCH_MAX));
     this.#tokenEpoch = Math.max(this.#tokenEpoch, above);
     this.#tokenCounter = Math.max(this.#tokenCounter, other.tokenCounter);
     this.#rows.next = Math.max(this.#rows.next, other.nextRow);
   }
 
-  /** Prepares up to `limit` more rows to be found by hash slot, so that no move has to do it for all at once; answers how many. */
+  /** Adds up to `limit` rows to the hash slot index and returns their number. Indexing in steps avoids a long pause. */
   indexSlots(limit: number): number {
     let left = limit;
     for (const { rows } of this.#databases.inUse) left -= rows.index(left);
@@ -618,7 +452,7 @@ export class Keyspace implements KeyspacePort {
 
   // --- undo ---
 
-  /** Starts to note changes. Ended by {@link keep} or {@link undo}. `tenantDb` is null for clients without a tenant. */
+  /** Starts an undo journal, which {@link keep} or {@link undo} must end. `tenantDb` is null unless a tenant is writing. */
   beginUndo(tenantDb: number | null): void {
     assert(this.#journal === null, "journals do not nest");
     const tenant = tenantDb === null ? null : this.database(tenantDb);
@@ -637,7 +471,12 @@ export class Keyspace implements KeyspacePort {
     this.events.beginUndo();
   }
 
-  /** Changes of the running script or transaction so far; null outside of one. */
+  /** Null outside a script or transaction. */
+  get journal(): UndoJournal | null {
+    return this.#journal;
+  }
+
+  /** The list to which other parts of the state add their undo records. Null outside a script or transaction. */
   get undoRecords(): UndoRecord[] | null {
     return this.#journal === null ? null : this.#journal.records;
   }
@@ -647,7 +486,7 @@ export class Keyspace implements KeyspacePort {
     this.#journal = null;
   }
 
-  /** Takes back every change since {@link beginUndo}: same keys, rows, deadlines and tokens. */
+  /** Rolls back every change since {@link beginUndo}, including row ids, deadlines and tokens. */
   undo(): void {
     const journal = this.#journal;
     assert(journal !== null, "undo needs a journal");
@@ -663,7 +502,7 @@ export class Keyspace implements KeyspacePort {
 
   // --- checkpoints ---
 
-  /** Rows that the next checkpoint hands out on behalf of keys, apart from removed ones. */
+  /** The number of changed rows that the next checkpoint will write for keys, not counting deletions. */
   get dirtySize(): number {
     let size = 0;
     for (const database of this.#databases.inUse) size += database.dirtySize;
@@ -674,7 +513,7 @@ export class Keyspace implements KeyspacePort {
     return this.#leftovers.size;
   }
 
-  /** Hands over the changed keys, and removes rows left over by flushes. */
+  /** Returns the rows changed since the last checkpoint, and marks up to `leftoversMax` flushed rows for deletion. */
   takeChanged(leftoversMax: number): (ItemRow | HolderRow)[] {
     assert(this.#journal === null, "checkpoints are taken between entries");
     const changed: (ItemRow | HolderRow)[] = [];
@@ -706,17 +545,14 @@ export class Keyspace implements KeyspacePort {
     }
   }
 
-  /** True when a row lies below the watermark of a flush; then it is cleared away in its turn. */
+  /** Returns true if a stored row belongs to a flushed database, and queues such a row for deletion. */
   restoreLeftover(db: number, row: number, mark: number): boolean {
     if (row >= (this.#flushedBelow[db] ?? 0)) return false;
     this.#leftovers.addRow(row, mark);
     return true;
   }
 
-  /**
-   * Takes a row of a checkpoint; rows come in ascending order of row id. Returns false for a key that
-   * another row has already.
-   */
+  /** Loads a checkpoint row; call it in ascending row id order. Returns false for a duplicate key or invalid content. */
   restoreRow(row: ItemRow): boolean {
     const mark = markOf(row);
     this.#rows.store(NOT_STORED, mark);
@@ -743,13 +579,13 @@ export class Keyspace implements KeyspacePort {
     return item;
   }
 
-  /** Adds everything that replicas must agree on. */
+  /** Adds the replicated state to the digest that is compared between replicas. */
   digest(digest: Digest): void {
     digest.addNumber(this.#tokenEpoch);
     digest.addNumber(this.#tokenCounter);
     for (let db = 0; db < STATE_DATABASES; db += 1) {
       const hasRows = this.hasKeysIn(db);
-      // Older releases know of no others.
+      // Older releases have only 16 databases, so unused higher ones must not affect the digest.
       if (db >= DATABASES && !hasRows && this.#flushedBelow[db] === 0) continue;
       const { rows } = this.database(db);
       digest.addNumber(this.#flushedBelow[db] ?? 0);
@@ -794,7 +630,7 @@ export class Keyspace implements KeyspacePort {
         const database = this.database(item.db);
         database.restore(item);
         if (item.storedMark !== NOT_STORED) this.#rows.unremove();
-        // It may have been clean; to hand it out once more does no harm.
+        // The item may be unchanged since the last checkpoint, but writing it again is harmless.
         database.touch(item);
         return;
       }
@@ -820,10 +656,4 @@ export class Keyspace implements KeyspacePort {
         return;
     }
   }
-}
-
-/** By how much a write of this length changes the bytes of the state. */
-export function growthOf(key: string, item: Item | null, valueLength: number): number {
-  if (item === null) return bytesOf(key.length, valueLength);
-  return valueLength - sizeOf(item);
 }

@@ -25,7 +25,7 @@ import type { Item } from "./item.ts";
 import { isDue } from "./item.ts";
 
 /** The part of the keyspace that the rules need. */
-interface VoteStore {
+export interface VoteStore {
   readonly level: number;
   readonly nowMs: Millis;
   readonly nextRow: number;

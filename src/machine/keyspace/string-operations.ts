@@ -24,7 +24,7 @@ import { isPast, lastDeadline, writeDeadline } from "./expire-operations.ts";
 import { add, parseInteger } from "./integers.ts";
 import type { Item } from "./item.ts";
 import type { Keyspace } from "./keyspace.ts";
-import { growthOf } from "./keyspace.ts";
+import { growthOf } from "./write-limits.ts";
 import { isVoteFenced } from "./redlock-votes.ts";
 
 /** SET, SETNX, SETEX, PSETEX, GETSET. */
@@ -45,7 +45,8 @@ export function set(keyspace: Keyspace, operation: SetOperation): Reply {
   }
   if (isFenced) return VOTE_FENCED;
   const refusal =
-    keyspace.refusal(db, key, item, value.length) ?? leaseRefusal(keyspace, operation, item);
+    keyspace.limits.checkString(db, key, item, value.length) ??
+    leaseRefusal(keyspace, operation, item);
   if (refusal !== null) {
     if (operation.when === "nx") keyspace.locks.notifier.rejectedSet(operation, refusal);
     return refusal;
@@ -62,12 +63,12 @@ function leaseRefusal(
 ): ErrorReply | null {
   if (!isTenantDatabase(operation.db)) return null;
   if (operation.expireMode === "keep" && item !== null) return null;
-  return keyspace.tenantLeaseRefusal(operation.db, writeDeadline(keyspace, operation, 0));
+  return keyspace.limits.checkTenantLease(operation.db, writeDeadline(keyspace, operation, 0));
 }
 
 /** Why a tenant may not begin a key by a command that names no lease: its value would hold the lock for ever. */
 function beginRefusal(keyspace: Keyspace, db: number, item: Item | null): ErrorReply | null {
-  return item === null ? keyspace.tenantLeaseRefusal(db, 0) : null;
+  return item === null ? keyspace.limits.checkTenantLease(db, 0) : null;
 }
 
 function write(keyspace: Keyspace, operation: SetOperation, item: Item | null): void {
@@ -83,9 +84,9 @@ function write(keyspace: Keyspace, operation: SetOperation, item: Item | null): 
   } else {
     keyspace.update(item, value, deadlineMs);
   }
-  keyspace.tellEvent("$", "set", operation);
-  if (timed) keyspace.tellEvent("g", "expire", operation);
-  if (isOver) keyspace.tellEvent("x", "expired", operation);
+  keyspace.notifyKeyEvent("$", "set", operation);
+  if (timed) keyspace.notifyKeyEvent("g", "expire", operation);
+  if (isOver) keyspace.notifyKeyEvent("x", "expired", operation);
 }
 
 /** True when a condition holds for the present value, null for a missing key. */
@@ -115,7 +116,7 @@ export function multiSet(keyspace: Keyspace, operation: MultiSetOperation): Repl
     const item = keyspace.lookup(db, key);
     if (item === null) keyspace.create(db, key, value, 0);
     else keyspace.update(item, value, 0);
-    keyspace.tellEvent("$", "set", { db, key });
+    keyspace.notifyKeyEvent("$", "set", { db, key });
   }
   return onlyIfNone ? 1 : OK;
 }
@@ -132,13 +133,13 @@ function multiSetRefusal(keyspace: Keyspace, operation: MultiSetOperation): Erro
     const item = keyspace.lookup(db, key);
     if (item === null) missing.add(key);
     const { length } = operation.values[index] ?? "";
-    const refusal = keyspace.refusal(db, key, item, length, promised);
+    const refusal = keyspace.limits.checkString(db, key, item, length, promised);
     if (refusal !== null) return refusal;
     promised += Math.max(0, growthOf(key, item, length));
   }
   return (
-    keyspace.tenantRefusal(db, { keys: missing.size, bytes: promised }) ??
-    keyspace.tenantLeaseRefusal(db, 0)
+    keyspace.limits.checkTenant(db, { keys: missing.size, bytes: promised }) ??
+    keyspace.limits.checkTenantLease(db, 0)
   );
 }
 
@@ -149,7 +150,7 @@ export function isTaken(keyspace: Keyspace, db: number, key: string): boolean {
 
 /** GET. */
 export function get(keyspace: Keyspace, operation: KeyOperation): Reply {
-  return valueOf(keyspace.look(operation.db, operation.key));
+  return valueOf(keyspace.lookupForRead(operation.db, operation.key));
 }
 
 /** GET's answer. */
@@ -169,7 +170,7 @@ export function getDelete(keyspace: Keyspace, operation: KeyOperation): Reply {
 
 /** GETEX. */
 export function getExpire(keyspace: Keyspace, operation: GetExpireOperation): Reply {
-  const item = keyspace.look(operation.db, operation.key);
+  const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item === null) return null;
   if (isNoString(item)) return WRONG_TYPE;
   const { expireMode } = operation;
@@ -181,8 +182,8 @@ export function getExpire(keyspace: Keyspace, operation: GetExpireOperation): Re
   else {
     const isChanged = deadlineMs !== item.deadlineMs;
     if (isChanged) keyspace.update(item, item.value, deadlineMs);
-    if (timed) keyspace.tellEvent("g", "expire", item);
-    else if (isChanged) keyspace.tellEvent("g", "persist", item);
+    if (timed) keyspace.notifyKeyEvent("g", "expire", item);
+    else if (isChanged) keyspace.notifyKeyEvent("g", "persist", item);
   }
   return item.value;
 }
@@ -190,14 +191,14 @@ export function getExpire(keyspace: Keyspace, operation: GetExpireOperation): Re
 /** MGET. */
 export function multiGet(keyspace: Keyspace, operation: KeysOperation): Reply {
   return operation.keys.map((key) => {
-    const item = keyspace.look(operation.db, key);
+    const item = keyspace.lookupForRead(operation.db, key);
     return item === null || isNoString(item) ? null : item.value;
   });
 }
 
 /** STRLEN. */
 export function stringLength(keyspace: Keyspace, operation: KeyOperation): Reply {
-  const item = keyspace.look(operation.db, operation.key);
+  const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item === null) return 0;
   return isNoString(item) ? WRONG_TYPE : item.value.length;
 }
@@ -225,11 +226,12 @@ export function put(
   value: string,
   event: string,
 ): ErrorReply | null {
-  const refusal = keyspace.refusal(db, key, item, value.length) ?? beginRefusal(keyspace, db, item);
+  const refusal =
+    keyspace.limits.checkString(db, key, item, value.length) ?? beginRefusal(keyspace, db, item);
   if (refusal !== null) return refusal;
   if (item === null) keyspace.create(db, key, value, 0);
   else keyspace.update(item, value, item.deadlineMs);
-  keyspace.tellEvent("$", event, { db, key });
+  keyspace.notifyKeyEvent("$", event, { db, key });
   return null;
 }
 
@@ -239,10 +241,11 @@ export function append(keyspace: Keyspace, operation: AppendOperation): Reply {
   const item = keyspace.lookup(db, key);
   if (isNoString(item)) return WRONG_TYPE;
   const length = operation.value.length + (item === null ? 0 : item.value.length);
-  const refusal = keyspace.refusal(db, key, item, length) ?? beginRefusal(keyspace, db, item);
+  const refusal =
+    keyspace.limits.checkString(db, key, item, length) ?? beginRefusal(keyspace, db, item);
   if (refusal !== null) return refusal;
   if (item === null) keyspace.create(db, key, operation.value, 0);
   else keyspace.update(item, item.value + operation.value, item.deadlineMs);
-  keyspace.tellEvent("$", "append", operation);
+  keyspace.notifyKeyEvent("$", "append", operation);
   return length;
 }

@@ -77,14 +77,14 @@ function tryAcquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply 
     (own === null ? null : reentryError(keyspace, own, operation));
   if (refusal !== null) return refusal;
   if (own !== null && isOwn) {
-    const full = keyspace.growthRefusal(
+    const full = keyspace.limits.checkGrowth(
       heldBytes(operation, own.holder === null) + takenOverBytes(keyspace, own.holder, operation),
     );
     return full ?? answerHeld(keyspace, operation, grantAgain(keyspace, own, operation));
   }
   if (own !== null && mode === "shared") {
     const growth = heldBytes(operation, true) + keyspace.locks.holders.grantBytes(operation);
-    const full = keyspace.growthRefusal(growth);
+    const full = keyspace.limits.checkGrowth(growth);
     return full ?? answerHeld(keyspace, operation, downgrade(keyspace, own, operation));
   }
   return grantOrEnqueue(keyspace, operation, [key]);
@@ -147,7 +147,7 @@ function tryAcquireAll(keyspace: Keyspace, operation: LockAcquireAllOperation): 
       ? key.length + keyspace.locks.holders.grantBytes(terms)
       : takenOverBytes(keyspace, holder, terms);
   }
-  const full = keyspace.growthRefusal(growth);
+  const full = keyspace.limits.checkGrowth(growth);
   if (full !== null) return full;
   return grantsReply(
     keyspace,
@@ -309,8 +309,8 @@ function grantRefusal(
     const more = promised + holderBytes + key.length;
     const refusal =
       item === null
-        ? keyspace.refusal(asked.db, key, null, valueLength, more)
-        : keyspace.growthRefusal(more + valueLength);
+        ? keyspace.limits.checkString(asked.db, key, null, valueLength, more)
+        : keyspace.limits.checkGrowth(more + valueLength);
     if (refusal !== null) return refusal;
     promised = more + valueLength + (item === null ? key.length : 0);
   }
@@ -383,12 +383,12 @@ function wait(
     if ((lock?.queue?.size ?? 0) >= most) return queueFull(most);
   }
   const isMore = place === null && old.length === 0;
-  const refusal = isMore ? keyspace.tenantWaitRefusal(db) : null;
+  const refusal = isMore ? keyspace.limits.checkTenantWaiters(db) : null;
   if (refusal !== null) return refusal;
   const freed = old.reduce((sum, one) => sum + locks.waiters.waiterBytes(keys, one), 0);
-  const full = keyspace.growthRefusal(locks.waiters.queuedBytes(keys, asked) - freed);
+  const full = keyspace.limits.checkGrowth(locks.waiters.queuedBytes(keys, asked) - freed);
   if (full !== null) return full;
-  const tooLong = keyspace.keyRefusal(keys);
+  const tooLong = keyspace.limits.checkKeyLengths(keys);
   if (tooLong !== null) return tooLong;
   for (const one of old) endWaitUngranted(keyspace, one, null, "cancelled");
   noteLimit(keyspace, asked, keys);

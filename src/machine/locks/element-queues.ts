@@ -48,7 +48,8 @@ export class ElementQueues {
   answered(waiter: Waiter, reply: Reply, endsMs: Millis): void {
     const { level, nowMs } = this.#host;
     if (level >= FEATURES.leaderAnswers) this.answers.keep(waiter, reply, { endsMs, nowMs });
-    if (level >= FEATURES.keptImmediatePops) this.answers.keepToShare(this.#host.entryBytesMax);
+    if (level >= FEATURES.keptImmediatePops)
+      this.answers.keepToShare(this.#host.limits.entryBytesMax);
   }
 
   /** A key has come to have elements. */

@@ -165,7 +165,7 @@ function takeOrWait(
       const { answers } = keyspace.locks.elements;
       answers.keep(asker, reply, { endsMs, nowMs: keyspace.nowMs });
       // A reply takes more memory than its element did, and a busy consumer must not fill the group.
-      answers.leaveRoom(keyspace.entryBytesMax - keyspace.stateBytes);
+      answers.leaveRoom(keyspace.limits.entryBytesMax - keyspace.stateBytes);
     }
     return reply;
   }
@@ -202,9 +202,9 @@ function wait(
   // A queue finds waiters by owner, of whom each must have few.
   const who = { owner: session, session, request, address };
   const refusal =
-    keyspace.keyRefusal(keys) ??
-    keyspace.tenantWaitRefusal(db) ??
-    keyspace.growthRefusal(waiters.queuedBytes(keys, { ...terms, ...who }));
+    keyspace.limits.checkKeyLengths(keys) ??
+    keyspace.limits.checkTenantWaiters(db) ??
+    keyspace.limits.checkGrowth(waiters.queuedBytes(keys, { ...terms, ...who }));
   if (refusal !== null) return refusal;
   const queues = keys.map((key) => locks.elements.queueFor(db, key));
   if (queues.some(({ queue }) => (queue?.size ?? 0) >= LOCK_WAITERS_MAX)) {

@@ -149,7 +149,7 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
   for (const lock of keys) {
     const { db, key } = lock;
     // Its bytes are counted already, but not its place among the keys.
-    const noRoom = keyspace.roomRefusal(db, key);
+    const noRoom = keyspace.limits.checkKeyCount(db, key);
     const own = grantOf(keyspace.lookup(db, key), lock, owner);
     const refusal = noRoom ?? (own === null ? null : reentryError(keyspace, own, waiter));
     if (refusal === null) continue;

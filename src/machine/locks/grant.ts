@@ -149,7 +149,7 @@ export function tenantLeaseRefusal(
   keyspace: Keyspace,
   { db, ttlMs }: { readonly db: number; readonly ttlMs: Millis },
 ): ErrorReply | null {
-  return keyspace.tenantLeaseRefusal(db, ttlMs === 0 ? 0 : keyspace.nowMs + ttlMs);
+  return keyspace.limits.checkTenantLease(db, ttlMs === 0 ? 0 : keyspace.nowMs + ttlMs);
 }
 
 /** Why the tenant of some locks may not have them beside what it has, or null. They are all of one database. */
@@ -165,7 +165,7 @@ export function tenantGrantRefusal(
   const valueLength = mode === "exclusive" ? owner.length : 0;
   let bytes = locks.length * keyspace.locks.holders.holderBytes(mode, terms);
   for (const { key } of free) bytes += bytesOf(key.length, valueLength);
-  return keyspace.tenantRefusal(db, { keys: free.length, bytes });
+  return keyspace.limits.checkTenant(db, { keys: free.length, bytes });
 }
 
 /** Sets the lease of a grant. */

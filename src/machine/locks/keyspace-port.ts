@@ -17,7 +17,7 @@ export interface KeyspacePort {
   readonly events: EventRecorder;
   readonly reading: boolean;
   /** The memory limit of the group for this entry. */
-  readonly entryBytesMax: number;
+  readonly limits: { readonly entryBytesMax: number };
   /** Changes of the running script so far; null outside of one. */
   readonly undoRecords: UndoRecord[] | null;
   database(db: number): Database;

@@ -17,7 +17,7 @@ import { formatToken } from "./format-token.ts";
 
 /** LOCK.TOKEN: the newest fencing token, or nil when nobody holds the lock. */
 export function lockToken(keyspace: Keyspace, operation: LockKeyOperation): Reply {
-  const item = keyspace.look(operation.db, operation.key);
+  const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item === null) return null;
   if (item.content !== null) return WRONG_TYPE;
   const { sharedHolders } = lockOf(item) ?? { sharedHolders: null };
@@ -31,7 +31,7 @@ export function lockToken(keyspace: Keyspace, operation: LockKeyOperation): Repl
 
 /** LOCK.CHECK: whether a token is that of a present holder. */
 export function checkToken(keyspace: Keyspace, operation: LockCheckOperation): Reply {
-  const item = keyspace.look(operation.db, operation.key);
+  const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item === null) return 0;
   const lock = lockOf(item);
   const { sharedHolders } = lock ?? { sharedHolders: null };
@@ -51,7 +51,7 @@ export function checkToken(keyspace: Keyspace, operation: LockCheckOperation): R
 
 /** LOCK.INFO: a map, or nil for a lock that nobody holds, waits for, or has set options of. */
 export function lockInfo(keyspace: Keyspace, operation: LockKeyOperation): Reply {
-  const item = keyspace.look(operation.db, operation.key);
+  const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item !== null && item.content !== null) return WRONG_TYPE;
   const lock = keyspace.locks.find(operation.db, operation.key);
   // In the middle of a script there may be a lock of which nothing is left.

@@ -102,9 +102,9 @@ export function setOptions(keyspace: Keyspace, operation: LockSetOptionsOperatio
     // Those of free locks take room as a lock does.
     const free = item === null ? 1 + locks.absent.of(db).size : 0;
     const refusal =
-      keyspace.keyRefusal([key]) ??
-      keyspace.growthRefusal(LOCK_RECORD_OVERHEAD_BYTES + key.length) ??
-      keyspace.tenantRefusal(db, { keys: free, bytes: 0 });
+      keyspace.limits.checkKeyLengths([key]) ??
+      keyspace.limits.checkGrowth(LOCK_RECORD_OVERHEAD_BYTES + key.length) ??
+      keyspace.limits.checkTenant(db, { keys: free, bytes: 0 });
     if (refusal !== null) return refusal;
   }
   const lock = locks.lockFor(db, key);
@@ -131,7 +131,7 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
   const count = holders?.size ?? 1;
   const isBreak = operation.kind === "lock-break";
   const growth = LOCK_RECORD_OVERHEAD_BYTES + key.length + reason.length + address.length;
-  const refusal = keyspace.growthRefusal(growth);
+  const refusal = keyspace.limits.checkGrowth(growth);
   if (refusal !== null && !isBreak) return refusal;
   const lock = locks.lockFor(db, key);
   locks.change(lock);

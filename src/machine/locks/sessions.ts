@@ -174,7 +174,7 @@ export function endSession(keyspace: Keyspace, session: Session): void {
   // A group that owns every slot has the whole session, so no other group can keep a part of it.
   const mayLiveElsewhere = !keyspace.ownership.ownsEverything;
   if (holders.length > 0 && mayLiveElsewhere && keyspace.level >= FEATURES.lostSessions) {
-    locks.sessions.lost.record(session.session, keyspace.nowMs, keyspace.entryBytesMax);
+    locks.sessions.lost.record(session.session, keyspace.nowMs, keyspace.limits.entryBytesMax);
   }
   free(keyspace, holders);
 }

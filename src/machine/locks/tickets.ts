@@ -89,7 +89,7 @@ function claimFor(keyspace: Keyspace, holder: Holder, claimer: Asker | undefined
   const had = holder.session.length + holder.address.length;
   const growth = claimer === undefined ? 0 : claimer.session.length + claimer.address.length - had;
   // A claim is never refused for want of room; it cannot be taken back then.
-  const isFull = growth > 0 && keyspace.growthRefusal(growth) !== null;
+  const isFull = growth > 0 && keyspace.limits.checkGrowth(growth) !== null;
   if (claimer === undefined || isFull) locks.holders.clearRequest(holder);
   else locks.holders.claimedBy(holder, claimer);
 }

@@ -144,12 +144,12 @@ function decide(keyspace: Keyspace, { step, from, number }: Decision, text: stri
 
 /** A tenant's tie counts for its limits here: else it could fill a group again and again, and tie what it has away. */
 function hasRoom(keyspace: Keyspace, { bytes, rows, tiedFor: db }: Packet): boolean {
-  if (keyspace.growthRefusal(bytes) !== null) return false;
+  if (keyspace.limits.checkGrowth(bytes) !== null) return false;
   if (db === undefined) return true;
   const keys = rows.filter(({ kind }) => kind === "string" || kind === "content").length;
   const waiters = rows.filter(({ kind }) => kind.endsWith("waiter")).length;
-  if (waiters > 0 && keyspace.tenantWaitRefusal(db, waiters) !== null) return false;
-  return keyspace.tenantRefusal(db, { keys, bytes }) === null;
+  if (waiters > 0 && keyspace.limits.checkTenantWaiters(db, waiters) !== null) return false;
+  return keyspace.limits.checkTenant(db, { keys, bytes }) === null;
 }
 
 /** A packet that comes back is never refused for want of room: it has nowhere else to go. */

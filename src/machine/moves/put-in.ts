@@ -22,7 +22,7 @@ const ROUNDING_MS = 1;
 export function putIn(keyspace: Keyspace, packet: Packet): void {
   const { ownership } = keyspace;
   if (ownership.slots.size === 0 && ownership.group !== 0) takeTenants(keyspace, packet);
-  keyspace.goOnAbove(packet);
+  keyspace.advanceCountersPast(packet);
   const shiftMs = keyspace.nowMs - packet.nowMs + ROUNDING_MS;
   const rows = [...packet.rows].sort((a, b) => a.row - b.row);
   const firstVoteRow = rows.find(isVote)?.row ?? Infinity;
