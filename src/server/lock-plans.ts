@@ -1,9 +1,7 @@
 /**
- * Carries out what commands plan for locks: gives each connection its session, lets it wait, and ends
- * what belongs to it when it goes.
+ * Executes the plans of lock commands and blocking pops for a connection, and ties its lock session to its lifetime.
  *
- * A command that may wait blocks its connection, as BLPOP does in Redis: what is sent behind it is
- * executed when it has its answer.
+ * A command that may wait blocks its connection, as BLPOP does in Redis: later commands run only after it has replied.
  */
 import { unreachable } from "../base/assert.ts";
 import type { GroupId } from "../base/ids.ts";
@@ -31,7 +29,7 @@ export class LockPlans {
 
   constructor(options: {
     readonly replica: NodeCore;
-    /** Told of waits and holds. @default null */
+    /** Receives lock requests and the ends of their waits. @default null */
     readonly log?: LockLog | null;
   }) {
     this.#log = options.log ?? null;
@@ -66,7 +64,7 @@ export class LockPlans {
     }
   }
 
-  /** Ends the session of a connection and its wait. */
+  /** Ends the connection's lock session and the requests that belong to it. */
   endSession(connection: LockConnection): void {
     const { session } = connection;
     const { lockSession } = session;
@@ -119,7 +117,7 @@ export class LockPlans {
     if (waitMs === 0 && check === undefined) {
       const sink = connection.defer(args, undefined, true);
       const { ticket } = operation;
-      // Nobody loses a grant for what others have left behind: such a claim is never taken back.
+      // An overloaded node still lets the client claim its grant. Such a claim has no session, so it is never withdrawn.
       if (refusal !== null)
         this.#replica.routing.router.send(
           group,
@@ -159,7 +157,7 @@ export class LockPlans {
     }
     this.endSession(connection);
     const sink = connection.block(undefined);
-    this.#begin(connection, sessions.resume(resume, connection.session.address, sink));
+    this.#adoptSession(connection, sessions.resume(resume, connection.session.address, sink));
   }
 
   #deadlocks(
@@ -195,13 +193,16 @@ export class LockPlans {
     const known = connection.session.lockSession;
     if (known === null || known.closed) {
       if (known !== null) this.#pushes.left(connection, known);
-      return this.#begin(connection, this.#replica.locks.sessions.open(connection.session.address));
+      return this.#adoptSession(
+        connection,
+        this.#replica.locks.sessions.open(connection.session.address),
+      );
     }
     this.#pushes.joined(connection, known);
     return known;
   }
 
-  #begin(connection: LockConnection, session: LockSession): LockSession {
+  #adoptSession(connection: LockConnection, session: LockSession): LockSession {
     connection.session.lockSession = session;
     connection.onGone = () => {
       this.endSession(connection);
@@ -211,7 +212,7 @@ export class LockPlans {
   }
 }
 
-/** The port for CLIENT UNBLOCK, RESET and INFO; `connection` finds a connection by its id. */
+/** Implements the lock functions of CLIENT UNBLOCK, RESET and INFO. `connection` looks up a connection by its id. */
 export function lockPort(
   replica: NodeCore,
   parts: {

@@ -264,6 +264,37 @@ suite("replica/elements-left", (test) => {
     for (const { replies } of answers) assert.equal(replies, [[KEY, [long]]]);
   });
 
+  test("the reply to a pop is ignored if a lookup has already reported its element", () => {
+    for (const isGone of [false, true]) {
+      const world = ready();
+      world.answered(world.leader(0).write(0, command("rpush", KEY, "a")));
+      const node = world.follower(0);
+      const { router } = node.replica.routing;
+      const send = router.send.bind(router);
+      const held = new Answer();
+      router.send = (group, operation, method) => {
+        router.send = send;
+        send(group, operation, method, held);
+      };
+      const answer = new Answer();
+      const { session } = new LockClient(node);
+      const request = node.replica.locks.requests.ask(
+        session,
+        { group: 0, operation: pop },
+        answer,
+      );
+      const reply = world.answered(held);
+      if (isGone) request?.gone();
+      world.until("a lookup finds it", () => node.replica.locks.blocked.waits.size === 0);
+
+      request?.resolve(reply);
+      world.pass(100);
+
+      assert.equal(answer.replies, isGone ? [] : [[KEY, ["a"]]]);
+      assert.is(list(world), isGone ? '["a"]' : "[]");
+    }
+  });
+
   test("an element goes back once, whoever is asked about it afterwards", () => {
     for (let afterMs = 0; afterMs < 12; afterMs += 1) {
       const world = ready();

@@ -439,8 +439,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "an element goes back each time that its node hears of it",
     file: "router/lock-request.ts",
-    find: "if (this.#pop === null || this.#state === SETTLED) return;",
-    replace: "if (this.#pop === null) return;",
+    find: "    this.#state = SETTLED;\n    table.removeWait(this);\n",
+    replace: "",
     scenario: { file: "replica/elements-left.test.ts", title: "whenever the client goes" },
   },
   {
