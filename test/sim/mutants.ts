@@ -53,6 +53,13 @@ export const MUTANTS: readonly Mutant[] = [
     flags: REDLOCK,
   },
   {
+    title: "an event that nobody wants takes no position",
+    file: "machine/event-recorder.ts",
+    find: "this.position += 1;\n    return this.demand[kind] > 0;",
+    replace: "if (this.demand[kind] > 0) this.position += 1;\n    return this.demand[kind] > 0;",
+    flags: ["--short"],
+  },
+  {
     title: "a feature is used before all nodes know it",
     file: "replica/proposer.ts",
     find: "if (id !== self) level = Math.min(level, outbound.featureLevelOf(id));",

@@ -8,8 +8,11 @@ import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import type { Entry } from "../../src/machine/entry.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
+import type { EventDemand, EventKind, GroupEvent } from "../../src/machine/events.ts";
+import { demandFor, EVENT_KINDS } from "../../src/machine/events.ts";
+import type { BuiltEvents } from "./checkers/checker.ts";
 import type { LockOutcome } from "../support/events.ts";
-import type { Machine } from "../../src/machine/machine.ts";
+import { Machine } from "../../src/machine/machine.ts";
 import { GUARD } from "../../src/machine/moves/guard.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { isMoved } from "../../src/machine/results.ts";
@@ -26,6 +29,7 @@ export interface Applied {
   readonly replies: readonly Reply[];
   /** The waits that came to their end with it. */
   readonly outcomes: readonly LockOutcome[];
+  readonly events: BuiltEvents;
   readonly machine: Machine;
 }
 
@@ -63,16 +67,50 @@ function asExecuted(operation: Operation, reply: Reply = null): Operation {
   return (JSON.parse(operation.args[1] ?? "") as readonly [unknown, Operation])[1];
 }
 
+/** The kinds that a machine builds without a subscription. */
+const ALWAYS_BUILT: readonly EventKind[] = ["wait-ended", "message", "document", "record"];
+
+/**
+ * Makes the machine build more kinds of events than its node wants, and hides them from the node. Returns a function
+ * that selects the kinds for the next entry: either all of them, or a half that varies with the log index.
+ */
+function buildMoreEvents(machine: Machine): (slot: Slot, all: boolean) => EventDemand {
+  const buildEventsFor = machine.buildEventsFor.bind(machine);
+  const demand = demandFor([]);
+  let wanted: Readonly<EventDemand> = demandFor([]);
+  const isWanted = (kind: EventKind): boolean => wanted[kind] > 0 || ALWAYS_BUILT.includes(kind);
+  buildEventsFor(demand);
+  machine.buildEventsFor = (next) => {
+    wanted = next;
+  };
+  Object.defineProperty(machine, "events", {
+    get: () => builtEvents(machine).filter(({ kind }) => isWanted(kind)),
+  });
+  return (slot, all) => {
+    for (const [at, kind] of EVENT_KINDS.entries()) {
+      demand[kind] = Number(all || isWanted(kind) || ((at >> slot % 3) + slot) % 2 === 0);
+    }
+    return { ...demand };
+  };
+}
+
+function builtEvents(machine: Machine): readonly GroupEvent[] {
+  return Reflect.get(Machine.prototype, "events", machine);
+}
+
 export function observeMachine(group: GroupId, machine: Machine, witness: GroupWitness): Machine {
   const apply = machine.apply.bind(machine);
+  const selectEvents = buildMoreEvents(machine);
   machine.apply = (entry, slot, reads) => {
+    const demand = selectEvents(slot, reads !== undefined || slot % 2 === 0);
     const isVoid = machine.isVoid(entry);
     const replies = apply(entry, slot, reads);
     const done = isVoid
       ? { ...entry, operations: [], origins: NO_ORIGINS }
       : { ...entry, operations: entry.operations.map((one, at) => asExecuted(one, replies[at])) };
     const outcomes = outcomesOf(machine);
-    witness.applied(group, slot, { entry: done, isVoid, replies, outcomes, machine });
+    const events = { demand, list: builtEvents(machine) };
+    witness.applied(group, slot, { entry: done, isVoid, replies, outcomes, events, machine });
     return replies;
   };
   return machine;

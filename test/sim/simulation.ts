@@ -40,6 +40,7 @@ import { LockRefused } from "./checkers/lock-refused.ts";
 import { LockTold } from "./checkers/lock-told.ts";
 import { MovedLeases } from "./checkers/moved-leases.ts";
 import { OneLease } from "./checkers/one-lease.ts";
+import { SameEvents } from "./checkers/same-events.ts";
 import { SameState } from "./checkers/same-state.ts";
 import { moveStepOf, SlotOwners } from "./checkers/slot-owners.ts";
 import { TokensRise } from "./checkers/tokens.ts";
@@ -136,6 +137,7 @@ export class Simulation implements World, FaultyWorld {
   readonly #agreement: Agreement;
   readonly #owners: SlotOwners;
   readonly #sameState: SameState;
+  readonly #sameEvents = new SameEvents();
   readonly #linearizable: Linearizable;
   readonly #oneLease = new OneLease();
   readonly #bounds: Bounds;
@@ -209,6 +211,7 @@ export class Simulation implements World, FaultyWorld {
       this.#agreement,
       new Memory(this.#agreement),
       this.#sameState,
+      this.#sameEvents,
       new GroupTimeIsSlow({
         groups: groupsMax,
         driftPpm: swarm.driftPpm,
@@ -798,6 +801,7 @@ export class Simulation implements World, FaultyWorld {
     for (const checker of this.#checkers) checker.onHistory?.(history);
     this.tally.add("events", this.events.ran);
     this.tally.add("slots decided", this.#agreement.decided);
+    this.tally.add("events compared", this.#sameEvents.compared);
     this.tally.add("digests compared", this.#sameState.compared);
     this.tally.add("keys judged", this.#linearizable.judged);
     this.tally.add("keys left unjudged", this.#linearizable.undecided);

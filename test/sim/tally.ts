@@ -95,6 +95,7 @@ const KINDS = [
   "wall clock jumps",
   "rate changes",
   "digests compared",
+  "events compared",
   "keys judged",
   "keys left unjudged",
 ] as const;

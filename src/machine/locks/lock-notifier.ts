@@ -51,8 +51,6 @@ export class LockNotifier {
   changed(db: number, key: string | null): void {
     if (this.#events.demand["lock-changed"] === 0) return;
     const { list, group, index, position } = this.#events;
-    const last = list.at(-1);
-    if (last?.kind === "lock-changed" && last.key === key && last.db === db) return;
     list.push({ kind: "lock-changed", group, index, position, db, key });
   }
 

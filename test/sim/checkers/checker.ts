@@ -8,6 +8,7 @@ import type { KeySlots } from "../../../src/base/key-slots.ts";
 import type { Commit } from "../../../src/base/ports.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import type { Entry } from "../../../src/machine/entry.ts";
+import type { EventDemand, GroupEvent } from "../../../src/machine/events.ts";
 import type { LockOutcome } from "../../support/events.ts";
 import type { Packet } from "../../../src/machine/moves/packet.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
@@ -21,6 +22,12 @@ export interface MachineView {
   readonly ownership?: { readonly ownsEverything: boolean };
   digest(): string;
   read(operation: Operation, context: { readonly nowMs: number; readonly wallMs: number }): Reply;
+}
+
+/** The events of an entry, and the kinds that the replica was asked to build. */
+export interface BuiltEvents {
+  readonly demand: Readonly<EventDemand>;
+  readonly list: readonly GroupEvent[];
 }
 
 /** What checkers read of a group's consensus. */
@@ -99,6 +106,7 @@ export type Step =
       readonly replies: readonly Reply[];
       /** The waits that came to their end with it. */
       readonly outcomes: readonly LockOutcome[];
+      readonly events?: BuiltEvents;
       /** By the index of the operation; only where the entry is applied for the first time. */
       readonly transfers?: ReadonlyMap<number, Transfer>;
       readonly machine: MachineView;
