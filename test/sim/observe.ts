@@ -19,7 +19,7 @@ import { isMoved } from "../../src/machine/results.ts";
 import type { Effect } from "../../src/paxos/effects.ts";
 import type { PaxosGroup } from "../../src/paxos/group.ts";
 import { NOTHING } from "../../src/router/staleness-guard.ts";
-import { outcomesOf } from "../support/events.ts";
+import { ALL_EVENTS, outcomesOf } from "../support/events.ts";
 
 /** What a machine has applied. */
 export interface Applied {
@@ -76,10 +76,8 @@ const ALWAYS_BUILT: readonly EventKind[] = ["wait-ended", "message", "document",
  */
 function buildMoreEvents(machine: Machine): (slot: Slot, all: boolean) => EventDemand {
   const buildEventsFor = machine.buildEventsFor.bind(machine);
-  const demand = demandFor([]);
   let wanted: Readonly<EventDemand> = demandFor([]);
   const isWanted = (kind: EventKind): boolean => wanted[kind] > 0 || ALWAYS_BUILT.includes(kind);
-  buildEventsFor(demand);
   machine.buildEventsFor = (next) => {
     wanted = next;
   };
@@ -87,10 +85,13 @@ function buildMoreEvents(machine: Machine): (slot: Slot, all: boolean) => EventD
     get: () => builtEvents(machine).filter(({ kind }) => isWanted(kind)),
   });
   return (slot, all) => {
-    for (const [at, kind] of EVENT_KINDS.entries()) {
-      demand[kind] = Number(all || isWanted(kind) || ((at >> slot % 3) + slot) % 2 === 0);
+    const demand = { ...ALL_EVENTS };
+    for (let at = 0; !all && at < EVENT_KINDS.length; at += 1) {
+      const kind = EVENT_KINDS[at] as EventKind;
+      if (((at >> (slot % 3)) & 1) === 1 && !isWanted(kind)) demand[kind] = 0;
     }
-    return { ...demand };
+    buildEventsFor(demand);
+    return demand;
   };
 }
 
