@@ -70,9 +70,9 @@ export function localScreen(shown: Shown): string {
 
 /** The ports for clients that expect another kind of server, where the nodes have such. */
 function doorLines(nodes: readonly ShownNode[]): string[] {
-  return ["redlock", "sentinel", "cluster"].flatMap((door) => {
-    const ports = nodes.flatMap(({ status }) => status?.clients.ports.get(door) ?? []);
-    return ports.length === 0 ? [] : [`  ${`${door} ports`.padEnd(15)}${ports.join(", ")}`];
+  return ["redlock", "sentinel", "cluster"].flatMap((kind) => {
+    const ports = nodes.flatMap(({ status }) => status?.clients.ports.get(kind) ?? []);
+    return ports.length === 0 ? [] : [`  ${`${kind} ports`.padEnd(15)}${ports.join(", ")}`];
   });
 }
 

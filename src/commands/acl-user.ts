@@ -206,7 +206,7 @@ export function defaultUser(server: Pick<ServerPort, "user">): User {
 
 type Login = Pick<Session, "authenticated">;
 
-/** True when the session must log in first; a password taken away opens the door to all. */
+/** True if the session must log in first. Once the password is removed, existing connections no longer need to. */
 export function needsLogin(session: Login, server: Pick<ServerPort, "user" | "password">): boolean {
   if (session.authenticated) return false;
   const user = defaultUser(server);

@@ -27,8 +27,8 @@ export function shareOf(self: NodeId, nodes: readonly ClientNode[]): SlotRange |
 }
 
 /** The slots that replies to a session are limited to; null for no limit. */
-export function reportedSlots({ door }: Session, server: ServerPort): SlotRange | null {
-  return door === "cluster" ? server.advertisedSlots() : null;
+export function reportedSlots({ listener }: Session, server: ServerPort): SlotRange | null {
+  return listener === "cluster" ? server.advertisedSlots() : null;
 }
 
 /** Keeps the keys or channels of a list that are in `range`. Any other reply is returned as it is. */

@@ -114,8 +114,8 @@ const HELP = [
   "    Return the hash slots and their nodes.",
 ];
 
-function planCluster(args: readonly string[], { door }: Session, server: ServerPort): Plan {
-  if (door !== "cluster") return DISABLED;
+function planCluster(args: readonly string[], { listener }: Session, server: ServerPort): Plan {
+  if (listener !== "cluster") return DISABLED;
   const [, sub = "", key, surplus] = args;
   const idOf = (node: number): string => server.sha1(`node ${node} of ${server.cluster}`);
   if (isWord(sub, "keyslot")) {
@@ -145,7 +145,7 @@ const shape = {
   group: "cluster",
   since: "3.0.0",
   complexity: "O(1)",
-  plan: (_: readonly string[], { door }: Session) => (door === "cluster" ? DONE : DISABLED),
+  plan: (_: readonly string[], { listener }: Session) => (listener === "cluster" ? DONE : DISABLED),
 } as const;
 
 export const clusterSpecs: readonly CommandSpec[] = [

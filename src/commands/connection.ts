@@ -24,7 +24,7 @@ function planPing(args: readonly string[], session?: Session): Plan {
 }
 
 function planSelect(args: readonly string[], session: Session): Plan {
-  if (session.door === "cluster" && args[1] !== "0") return NOT_IN_CLUSTER_MODE;
+  if (session.listener === "cluster" && args[1] !== "0") return NOT_IN_CLUSTER_MODE;
   const db = parseDatabase(args[1] ?? "", session.db);
   if (typeof db !== "number") return answer(db);
   session.db = db;

@@ -75,8 +75,8 @@ function logIn(
   };
 }
 
-function isKeptOut(user: User, { door }: Session): boolean {
-  return user.tenant !== null && door === "redlock";
+function isKeptOut(user: User, { listener }: Session): boolean {
+  return user.tenant !== null && listener === "redlock";
 }
 
 /**
@@ -183,8 +183,8 @@ function planHello(args: readonly string[], session: Session, server: ServerPort
 }
 
 /** The kind of server that a client takes this port for. */
-export function modeOf({ door }: Session): string {
-  return door === "sentinel" || door === "cluster" ? door : "standalone";
+export function modeOf({ listener }: Session): string {
+  return listener === "sentinel" || listener === "cluster" ? listener : "standalone";
 }
 
 function helloReply(session: Session): Reply {

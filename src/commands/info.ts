@@ -34,7 +34,10 @@ const SECTIONS: readonly Section[] = [
   { title: "Stats", fields: statisticsFields },
   { title: "Replication", fields: replicationFields },
   { title: "CPU", fields: cpuFields },
-  { title: "Cluster", fields: (_, { door }) => [["cluster_enabled", door === "cluster" ? 1 : 0]] },
+  {
+    title: "Cluster",
+    fields: (_, { listener }) => [["cluster_enabled", listener === "cluster" ? 1 : 0]],
+  },
   { title: "Keyspace", fields: keyspaceFields },
   { title: "Paxlock", fields: paxlockFields },
 ];

@@ -98,8 +98,12 @@ const HELP = [
   "    Return the Sentinel addresses of the other nodes.",
 ];
 
-function planSentinel(args: readonly string[], { door, db }: Session, server: ServerPort): Plan {
-  if (door !== "sentinel") return answer(errors.unknownCommand(args));
+function planSentinel(
+  args: readonly string[],
+  { listener, db }: Session,
+  server: ServerPort,
+): Plan {
+  if (listener !== "sentinel") return answer(errors.unknownCommand(args));
   const [, sub = "", name, surplus] = args;
   if (isWord(sub, "help")) return help("SENTINEL", HELP);
   const word = sub.toLowerCase();
@@ -154,6 +158,6 @@ const DISCOVERY: ReadonlySet<string> = new Set([
 ]);
 
 /** True if a command needs neither a login nor a permission on this connection, because of `sentinel-auth no`. */
-export function isOpenDiscovery(name: string, { door }: Session, server: ServerPort): boolean {
-  return door === "sentinel" && !server.sentinelAuth && DISCOVERY.has(name);
+export function isOpenDiscovery(name: string, { listener }: Session, server: ServerPort): boolean {
+  return listener === "sentinel" && !server.sentinelAuth && DISCOVERY.has(name);
 }

@@ -3,13 +3,13 @@ import type { WatchedKey } from "../machine/operation.ts";
 import type { CommandMetadata } from "./metadata.ts";
 
 /** The kind of Redis server that a client port emulates. */
-export type Door = "plain" | "redlock" | "sentinel" | "cluster";
+export type ListenerKind = "plain" | "redlock" | "sentinel" | "cluster";
 
 export interface Session {
   readonly id: number;
   readonly address: string;
   readonly localAddress: string;
-  readonly door: Door;
+  readonly listener: ListenerKind;
   readonly connectedAtMs: number;
   /** Monotonic time of the last command, for the `idle` field of CLIENT LIST. */
   lastCommandAtMs: number;

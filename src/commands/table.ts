@@ -250,7 +250,7 @@ export function planCommand(
   byExec = false,
 ): Plan {
   const command = lookup(args);
-  if (session.door === "sentinel" && command !== null && !isOfSentinel(command.spec)) {
+  if (session.listener === "sentinel" && command !== null && !isOfSentinel(command.spec)) {
     return answer(errors.unknownCommand(args));
   }
   if (command === null) {

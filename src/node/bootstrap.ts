@@ -88,27 +88,27 @@ export function prepareBootstrap(
 }
 
 /**
- * Starts the replica and the transport of a cluster node. Rejects with a {@link StartError} if a peer
- * reports the node as emptied before the replica has started.
+ * Starts the groups and the transport of a cluster node. Rejects with a {@link StartError} if a peer
+ * reports the node as emptied before the groups have started.
  */
 export async function startPeers(
   { isEmpty, check, passed, emptied }: Bootstrap,
   parts: {
     readonly transport: PeerTransport;
-    readonly replica: NodeCore;
-    readonly startReplica: () => Promise<void>;
+    readonly core: NodeCore;
+    readonly startGroups: () => Promise<void>;
   },
 ): Promise<void> {
-  const { transport, replica, startReplica } = parts;
-  // The only initial member is a majority without any link, so its replica has to wait as well.
-  const holdsReplica = isEmpty && replica.alone;
-  if (!holdsReplica) await startReplica();
-  transport.start(replica);
+  const { transport, core, startGroups } = parts;
+  // The only initial member is a majority without any link, so its core has to wait as well.
+  const holdsReplica = isEmpty && core.alone;
+  if (!holdsReplica) await startGroups();
+  transport.start(core);
   check.start();
   if (holdsReplica) {
     const error = await Promise.race([passed, emptied]);
     if (error !== undefined) throw error;
-    await startReplica();
+    await startGroups();
   }
   void passed.then(() => {
     transport.allowLinks();

@@ -1,6 +1,6 @@
 /** Determines a node's client ports and addresses, and starts listening on them, with TLS where configured. */
 import { networkInterfaces } from "node:os";
-import type { Door } from "../commands/session.ts";
+import type { ListenerKind } from "../commands/session.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Settings } from "../config/settings.ts";
 import type { HttpServer } from "../http/http-server.ts";
@@ -19,16 +19,21 @@ export async function listenToAll(
   /** That of `--port`, or else of `--tls-port`. */
   readonly port: number;
   /** The address and ports that Sentinel and the cluster name to clients. */
-  readonly doors: ReadonlyMap<Door, number>;
+  readonly ports: ReadonlyMap<ListenerKind, number>;
   readonly http: HttpServer | null;
 }> {
   const { port, tlsPort, tlsCluster } = configuration;
-  const doors = new Map<Door, number>();
-  const take = async (door: Door, wanted: number, option: string, secured: ClientTls | null) => {
+  const bound = new Map<ListenerKind, number>();
+  const take = async (
+    kind: ListenerKind,
+    wanted: number,
+    option: string,
+    secured: ClientTls | null,
+  ) => {
     const listened = await takePort(configuration, { port: wanted, option }, async (addresses) =>
-      server.listen(wanted, addresses, door, secured),
+      server.listen(wanted, addresses, kind, secured),
     );
-    if (!doors.has(door)) doors.set(door, listened[0]?.port ?? wanted);
+    if (!bound.has(kind)) bound.set(kind, listened[0]?.port ?? wanted);
     return listened[0]?.address ?? "";
   };
   try {
@@ -36,15 +41,15 @@ export async function listenToAll(
     // Beside one with TLS, port 0 is no port at all.
     if (port > 0 || tlsPort === 0) address = await take("plain", port, "--port", null);
     if (tlsPort > 0) address = await take("plain", tlsPort, "--tls-port", tls);
-    for (const door of ["redlock", "sentinel", "cluster"] as const) {
-      const doorPort = configuration[`${door}Port`];
-      if (doorPort > 0) await take(door, doorPort, `--${door}-port`, tlsCluster ? tls : null);
+    for (const kind of ["redlock", "sentinel", "cluster"] as const) {
+      const wanted = configuration[`${kind}Port`];
+      if (wanted > 0) await take(kind, wanted, `--${kind}-port`, tlsCluster ? tls : null);
     }
-    const own = doors.get("plain") ?? port;
+    const own = bound.get("plain") ?? port;
     // Clients of Sentinel speak to the master as they do to Sentinel.
-    if (tlsCluster) doors.set("plain", tlsPort);
+    if (tlsCluster) bound.set("plain", tlsPort);
     const http = await listenToHttp(configuration, { settings, tls });
-    return { address, port: own, doors: announcedPorts(configuration, doors), http };
+    return { address, port: own, ports: announcedPorts(configuration, bound), http };
   } catch (thrown) {
     await server.stopAccepting();
     server.destroyConnections();
@@ -55,12 +60,12 @@ export async function listenToAll(
 /** The port that clients are told for each listener, given the ports that the node listens on. */
 export function announcedPorts(
   { announcePorts, port, tlsPort, tlsCluster }: Configuration,
-  doors: ReadonlyMap<Door, number>,
-): ReadonlyMap<Door, number> {
+  bound: ReadonlyMap<ListenerKind, number>,
+): ReadonlyMap<ListenerKind, number> {
   const isMasterTls = tlsCluster || (port === 0 && tlsPort > 0);
-  const ports = new Map<Door, number>();
-  for (const [door, listened] of doors) {
-    ports.set(door, announcePorts[door === "plain" && isMasterTls ? "tls" : door] || listened);
+  const ports = new Map<ListenerKind, number>();
+  for (const [kind, listened] of bound) {
+    ports.set(kind, announcePorts[kind === "plain" && isMasterTls ? "tls" : kind] || listened);
   }
   return ports;
 }

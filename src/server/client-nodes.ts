@@ -13,26 +13,26 @@ import type { ClientNode } from "../commands/plan.ts";
 import { masterOf } from "../commands/sentinel.ts";
 import type { NodeCore } from "../core/node-core.ts";
 
-/** Longer than a node that works takes to answer. */
-const ANSWER_MS: Millis = 500;
-/** Clients ask often, and all at once when a node has gone. */
-const KEPT_MS: Millis = 250;
-/** How often it is looked whether clients of Sentinel are to go elsewhere. */
+/** How long to wait for other nodes. A healthy node replies much sooner. */
+const STATUS_TIMEOUT_MS: Millis = 500;
+/** How long the node list is cached. Clients request it often, and all at once after a node fails. */
+const CACHE_MS: Millis = 250;
+/** How often the node list is refreshed in the background, to detect a new master or new slot shares. */
 const WATCH_MS: Millis = 1_000;
 
-/** How often a node with a Cluster port checks whether a link to a peer has come or gone. No peer is asked for that. */
+/** How often a node with a Cluster port checks whether a peer has connected or disconnected. The check is local. */
 const LINKS_CHECK_MS: Millis = 50;
 
-type Told = (nodes: readonly ClientNode[]) => void;
+type NodesListener = (nodes: readonly ClientNode[]) => void;
 
 export class ClientNodes {
   readonly #node: NodeCore;
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
-  #known: { readonly atMs: Millis; readonly statuses: readonly NodeStatus[] } | null = null;
-  /** Those who wait for the answers that are on their way; null while nobody is asked. */
+  #cached: { readonly atMs: Millis; readonly statuses: readonly NodeStatus[] } | null = null;
+  /** The callbacks that wait for the refresh in progress, or null if there is none. */
   #waiting: (() => void)[] | null = null;
-  #onKnown: Told | null = null;
+  #onRefresh: NodesListener | null = null;
 
   constructor(parts: {
     readonly node: NodeCore;
@@ -44,27 +44,27 @@ export class ClientNodes {
     this.#scheduler = parts.scheduler;
   }
 
-  /** Tells `told` of all nodes that answer, by ascending id; `own` is the host by which a client has come here. */
-  ask(own: string, told: Told): void {
-    const known = this.#known;
-    if (known !== null && this.#clock.monotonicMs() - known.atMs < KEPT_MS) {
-      told(this.#nodes(known.statuses, own));
+  /** Passes the reachable nodes, sorted by id, to `done`. `own` is the address that the client connected to. */
+  ask(own: string, done: NodesListener): void {
+    const cached = this.#cached;
+    if (cached !== null && this.#clock.monotonicMs() - cached.atMs < CACHE_MS) {
+      done(this.#nodes(cached.statuses, own));
       return;
     }
-    const tell = (): void => {
-      told(this.#nodes(this.#known?.statuses ?? [], own));
+    const notify = (): void => {
+      done(this.#nodes(this.#cached?.statuses ?? [], own));
     };
-    if (this.#waiting !== null) this.#waiting.push(tell);
+    if (this.#waiting !== null) this.#waiting.push(notify);
     else {
-      this.#waiting = [tell];
-      this.#askAll();
+      this.#waiting = [notify];
+      this.#refresh();
     }
   }
 
   /** Calls `switched` with `old-host old-port new-host new-port` whenever another node becomes the master. */
   watchMaster(switched: (addresses: string) => void): void {
     let before: string | null = null;
-    const look = (): void => {
+    const poll = (): void => {
       this.ask("", (nodes) => {
         const master = masterOf(nodes);
         if (master?.leads === true && master.host !== "") {
@@ -72,31 +72,31 @@ export class ClientNodes {
           if (before !== null && before !== address) switched(`${before} ${address}`);
           before = address;
         }
-        this.#scheduler.after(WATCH_MS, look);
+        this.#scheduler.after(WATCH_MS, poll);
       });
     };
-    look();
+    poll();
   }
 
   /** Keeps the list of nodes current, and calls `listener` with each new list. Commands report the same list. */
-  watchNodes(listener: Told): void {
-    this.#onKnown = listener;
+  watchNodes(listener: NodesListener): void {
+    this.#onRefresh = listener;
     let askedLinks = "";
     const check = (): void => {
       const { members, outbound } = this.#node;
       const links = members.map(({ id }) => (outbound.isConnected(id) ? id : 0)).join();
-      const ageMs = this.#clock.monotonicMs() - (this.#known?.atMs ?? -Infinity);
+      const ageMs = this.#clock.monotonicMs() - (this.#cached?.atMs ?? -Infinity);
       if (this.#waiting === null && (links !== askedLinks || ageMs >= WATCH_MS)) {
         askedLinks = links;
         this.#waiting = [];
-        this.#askAll();
+        this.#refresh();
       }
       this.#scheduler.after(LINKS_CHECK_MS, check);
     };
     check();
   }
 
-  #askAll(): void {
+  #refresh(): void {
     const own = this.#node.status();
     const statuses: NodeStatus[] = [own];
     const others = own.nodes.filter(({ node, connected }) => connected && node !== own.node);
@@ -105,17 +105,17 @@ export class ClientNodes {
     const done = (): void => {
       const waiting = this.#waiting ?? [];
       this.#waiting = null;
-      this.#known = { atMs: this.#clock.monotonicMs(), statuses: [...statuses] };
+      this.#cached = { atMs: this.#clock.monotonicMs(), statuses: [...statuses] };
       missing = -1;
       cancel();
-      this.#onKnown?.(this.#nodes(statuses, ""));
-      for (const tell of waiting) tell();
+      this.#onRefresh?.(this.#nodes(statuses, ""));
+      for (const notify of waiting) notify();
     };
     if (missing === 0) {
       done();
       return;
     }
-    cancel = this.#scheduler.after(ANSWER_MS, done);
+    cancel = this.#scheduler.after(STATUS_TIMEOUT_MS, done);
     for (const { node } of others) {
       this.#node.admin.request(["paxos.status", String(node)], {
         resolve: (reply) => {
@@ -146,7 +146,7 @@ export class ClientNodes {
       .sort((a, b) => a.node - b.node);
   }
 
-  /** Where its peers reach a node. */
+  /** Returns the host of a node's peer address. */
   #hostOf(node: NodeId, self: NodeStatus | undefined): string {
     const address = self?.nodes.find((member) => member.node === node)?.address ?? "";
     const parsed = parseEndpoint(address);

@@ -18,7 +18,7 @@ import type { ErrorReply, PushReply, Reply, StatusReply } from "../base/reply.ts
 import type { SubscriptionPlan } from "../commands/plan.ts";
 import { matchesChannel } from "../commands/pubsub.ts";
 import type { Subscriptions } from "../commands/server-port.ts";
-import type { Door } from "../commands/session.ts";
+import type { ListenerKind } from "../commands/session.ts";
 import { notifiedKey } from "../machine/keyspace/key-events.ts";
 import { bareName, isTenantDatabase, nameIn, namesIn, ownerOf } from "../machine/namespace.ts";
 import type { Protocol } from "../resp/encoder.ts";
@@ -53,7 +53,7 @@ export interface Subscriber {
   /** Kept up to date here. */
   readonly session: {
     readonly db: number;
-    readonly door?: Door;
+    readonly listener?: ListenerKind;
     channels: number;
     patterns: number;
     shardChannels: number;
@@ -157,7 +157,7 @@ export class PubSub implements Subscriptions {
 
   /** Carries out SUBSCRIBE and its like: a frame for each name, or the error, and nothing is changed. */
   change(plan: SubscriptionPlan, subscriber: Subscriber): readonly PushReply[] | ErrorReply {
-    if (this.#sentinel !== null && subscriber.session.door === "sentinel") {
+    if (this.#sentinel !== null && subscriber.session.listener === "sentinel") {
       return this.#sentinel.change(plan, subscriber);
     }
     switch (plan.verb) {
@@ -239,7 +239,7 @@ export class PubSub implements Subscriptions {
     if (this.advertisedSlots === null) return all;
     const key = notifiedKey(channel, message);
     if (key === null || isInRange(key, this.advertisedSlots)) return all;
-    return new Set([...all].filter(({ session }) => session.door !== "cluster"));
+    return new Set([...all].filter(({ session }) => session.listener !== "cluster"));
   }
 
   #joinAll(

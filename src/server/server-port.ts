@@ -1,5 +1,6 @@
 /** Implements `ServerPort`, through which commands such as INFO, CONFIG and CLIENT access the running node. */
 import { createHash, randomBytes, randomInt } from "node:crypto";
+import { DATABASES } from "../base/limits.ts";
 import type { Clock } from "../base/ports.ts";
 import { AclLog } from "../commands/acl-log.ts";
 import type { ServerPort } from "../commands/server-port.ts";
@@ -16,49 +17,36 @@ import type { TenantRates } from "./tenant-rates.ts";
 import { Tenants } from "./tenants.ts";
 import { slotsPort } from "./slots-port.ts";
 
-const DATABASES = 16;
-
-/** The storage, as INFO shows it. */
-export interface StorageView {
-  statistics(): StorageStatistics;
-  logBytes(group: number): number;
-}
-
-export interface StorageStatistics {
-  readonly commits: number;
-  readonly totalCommitUs: number;
-}
-
 export interface ServerPortOptions {
   readonly clock: Clock;
   readonly settings: Settings;
   readonly server: Server;
-  readonly replica: NodeCore;
-  readonly storage: StorageView;
+  readonly node: NodeCore;
+  readonly storage: { statistics(): { readonly commits: number; readonly totalCommitUs: number } };
   readonly locks: LockPlans;
   readonly tenantRates: TenantRates;
-  /** The port in use; known once the node listens. */
-  readonly port: () => number;
+  /** The actual client port, which differs from the option with `--port 0`. */
+  readonly port: number;
 }
 
 export function createServerPort(options: ServerPortOptions): ServerPort {
-  const { clock, settings, server, replica } = options;
+  const { clock, settings, server, node, port } = options;
   const configuration = settings.configuration;
-  // The wall clock in microseconds: its milliseconds, refined by the steady clock between them.
+  // The wall clock has millisecond resolution, so the microseconds come from the monotonic clock.
   const wallMicroseconds = (): bigint =>
     BigInt(clock.wallMs()) * 1000n + BigInt(Math.floor((clock.monotonicMs() % 1) * 1000));
-  // CONFIG RESETSTAT moves this baseline, because the machines go on counting.
+  // The groups' counters cannot be reset, so CONFIG RESETSTAT records a baseline to subtract.
   let baseline = { expiredKeys: 0, keyspaceHits: 0, keyspaceMisses: 0 };
-  const machineTotals = (): typeof baseline => {
+  const groupTotals = (): typeof baseline => {
     const totals = { expiredKeys: 0, keyspaceHits: 0, keyspaceMisses: 0 };
-    for (const { summary } of replica.groups) {
+    for (const { summary } of node.groups) {
       totals.expiredKeys += summary.expiredKeys;
       totals.keyspaceHits += summary.keyspaceHits;
       totals.keyspaceMisses += summary.keyspaceMisses;
     }
     return totals;
   };
-  const locks = lockPort(replica, {
+  const locks = lockPort(node, {
     connection: (id) => server.connection(id),
     plans: options.locks,
   });
@@ -66,22 +54,22 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     version: VERSION,
     runId: randomBytes(20).toString("hex"),
     get groups() {
-      return replica.groups.length;
+      return node.groups.length;
     },
-    featureLevel: () => Math.min(...replica.groups.map(({ summary }) => summary.level)),
-    nodeId: replica.self,
-    cluster: replica.status().cluster,
+    featureLevel: () => Math.min(...node.groups.map(({ summary }) => summary.level)),
+    nodeId: node.self,
+    cluster: node.status().cluster,
     sentinelMaster: configuration.sentinelMaster,
     sentinelAuth: configuration.sentinelAuth,
     rememberMasterName: (db, name) => {
       server.masterNames.remember(db, name);
     },
-    nodes: () => Math.max(1, replica.members.length),
+    nodes: () => Math.max(1, node.members.length),
     startedAtMs: clock.monotonicMs(),
     monotonicMs: () => clock.monotonicMs(),
     wallMicroseconds,
     random: () => randomInt(0x1_0000_0000),
-    slots: slotsPort(replica),
+    slots: slotsPort(node),
     advertisedSlots: () => server.pubsub.advertisedSlots,
     *sessions() {
       for (const connection of server.connections()) yield connection.session;
@@ -96,7 +84,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
       patternCount: () => server.pubsub.patternCount,
       shardChannelCount: () => server.pubsub.shardChannelCount,
       publish: fatalOnFailure((channel, message, sharded) => {
-        if (!replica.broadcast.publish(channel, message, sharded)) return null;
+        if (!node.broadcast.publish(channel, message, sharded)) return null;
         return server.pubsub.deliver(channel, message, sharded);
       }),
       leaveAll: ({ id }) => {
@@ -123,7 +111,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     statistics: () => {
       const storage = options.storage.statistics();
       const counters = server.counters;
-      const totals = machineTotals();
+      const totals = groupTotals();
       return {
         connectionsReceived: counters.connectionsReceived,
         connectionsRejected: counters.connectionsRejected,
@@ -134,42 +122,42 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
         expiredKeys: totals.expiredKeys - baseline.expiredKeys,
         keyspaceHits: totals.keyspaceHits - baseline.keyspaceHits,
         keyspaceMisses: totals.keyspaceMisses - baseline.keyspaceMisses,
-        scriptsCached: replica.scripts.count,
+        scriptsCached: node.scripts.count,
         commits: storage.commits,
         commitMicroseconds: Math.floor(storage.totalCommitUs),
-        diskWorks: replica.diskFailure === "",
+        diskWorks: node.diskFailure === "",
       };
     },
     groupStatistics: () =>
-      replica.groups.map((group): GroupStatistics => {
+      node.groups.map(({ id, summary, hosted }): GroupStatistics => {
         const keyspace = new Map<number, readonly [number, number, number]>();
         for (let db = 0; db < DATABASES; db += 1) {
-          const { keys, withDeadline, averageTtlMs } = group.summary.counts(db);
+          const { keys, withDeadline, averageTtlMs } = summary.counts(db);
           if (keys > 0) keyspace.set(db, [keys, withDeadline, averageTtlMs]);
         }
         return {
-          group: group.id,
-          appliedSlot: group.summary.appliedSlot,
-          chosenSlot: group.summary.chosenSlot,
-          ballot: group.summary.ballot === 0 ? "-" : describeBallot(group.summary.ballot),
-          leader: group.summary.leaderless ? 0 : group.summary.leader,
-          leaderless: group.summary.leaderless,
-          refusesWrites: group.summary.refusesWrites,
-          logBytes: options.storage.logBytes(group.id),
+          group: id,
+          appliedSlot: summary.appliedSlot,
+          chosenSlot: summary.chosenSlot,
+          ballot: summary.ballot === 0 ? "-" : describeBallot(summary.ballot),
+          leader: summary.leaderless ? 0 : summary.leader,
+          leaderless: summary.leaderless,
+          refusesWrites: summary.refusesWrites,
+          logBytes: hosted?.logBytes ?? 0,
           keyspace,
         };
       }),
     resetStatistics: () => {
       server.counters.reset();
-      baseline = machineTotals();
+      baseline = groupTotals();
     },
     memory: () => {
       const usage = process.memoryUsage();
       return {
         resident: usage.rss,
         heap: usage.heapUsed,
-        state: replica.stateBytes,
-        stateMax: replica.stateBytesMax,
+        state: node.stateBytes,
+        stateMax: node.stateBytesMax,
         // maxRSS is in kibibytes.
         peak: process.resourceUsage().maxRSS * 1024,
       };
@@ -179,37 +167,35 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
       const { user, system } = process.cpuUsage();
       return { user: user / 1e6, system: system / 1e6 };
     },
-    get port() {
-      return options.port();
-    },
+    port,
     directory: configuration.directory,
     configFile: configuration.configFile,
     password: () => settings.values.password,
     user: (name) => server.user(name),
     aclLog: new AclLog(),
-    tenants: new Tenants(replica.catalog, {
-      events: replica.events,
+    tenants: new Tenants(node.catalog, {
+      events: node.events,
       rates: options.tenantRates,
-      held: (db) => heldIn(replica, db),
+      held: (db) => storedUsage(node, db),
     }),
-    config: () => settings.parameters({ port: options.port(), maxMemory: replica.stateBytesMax }),
+    config: () => settings.parameters({ port, maxMemory: node.stateBytesMax }),
     setConfig: (pairs) => settings.set(pairs),
     slowLog: () => server.slowLog.entries(),
     resetSlowLog: () => {
       server.slowLog.reset();
     },
-    script: (sha) => replica.scriptBody(sha),
+    script: (sha) => node.scripts.body(sha),
     sha1: createSha1(),
     sha256: (text) => createHash("sha256").update(text, "latin1").digest("hex"),
-    lastCheckpointSeconds: () => Math.floor(replica.lastCheckpointWallMs / 1000),
+    lastCheckpointSeconds: () => Math.floor(node.lastCheckpointWallMs / 1000),
   };
 }
 
-/** The usage of one database, over all groups. */
-function heldIn(replica: NodeCore, db: number): Omit<TenantUsage, "rate"> {
+/** Adds up a database's keys, waiters and bytes over all groups. */
+function storedUsage(node: NodeCore, db: number): Omit<TenantUsage, "rate"> {
   const held = { locks: 0, waiters: 0, bytes: 0, leased: 0, averageLeftMs: 0 };
-  for (const group of replica.groups) {
-    const { keys, withDeadline, averageTtlMs, bytes, waiters } = group.summary.counts(db);
+  for (const { summary } of node.groups) {
+    const { keys, withDeadline, averageTtlMs, bytes, waiters } = summary.counts(db);
     const leased = held.leased + withDeadline;
     const leftMs = held.averageLeftMs * held.leased + averageTtlMs * withDeadline;
     held.averageLeftMs = leased === 0 ? 0 : Math.floor(leftMs / leased);
@@ -221,9 +207,9 @@ function heldIn(replica: NodeCore, db: number): Omit<TenantUsage, "rate"> {
   return held;
 }
 
-/** EVAL sends the same few bodies again and again: their hashes are kept, as many as fit. */
-const HASHES_KEPT_MAX = 256;
-const HASHED_TEXT_KEPT_MAX = 16 * 1024;
+/** Clients send the same few scripts with every EVAL, so their hashes are cached, within these limits. */
+const CACHED_HASHES_MAX = 256;
+const CACHED_SCRIPT_BYTES_MAX = 16 * 1024;
 
 function createSha1(): (text: string) => string {
   const known = new Map<string, string>();
@@ -231,8 +217,8 @@ function createSha1(): (text: string) => string {
     let sha = known.get(text);
     if (sha !== undefined) return sha;
     sha = createHash("sha1").update(text, "latin1").digest("hex");
-    if (text.length > HASHED_TEXT_KEPT_MAX) return sha;
-    if (known.size >= HASHES_KEPT_MAX) known.clear();
+    if (text.length > CACHED_SCRIPT_BYTES_MAX) return sha;
+    if (known.size >= CACHED_HASHES_MAX) known.clear();
     known.set(text, sha);
     return sha;
   };

@@ -14,7 +14,7 @@ import {
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { defaultUser, findUser, needsLogin } from "../commands/acl-user.ts";
-import type { Door } from "../commands/session.ts";
+import type { ListenerKind } from "../commands/session.ts";
 import type { Settings } from "../config/settings.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import type { UserRecord } from "../machine/users.ts";
@@ -79,7 +79,7 @@ export class Server {
   readonly #decoderLimits = defaultDecoderLimits();
   #dispatch: Dispatch | null = null;
   /** Sockets of clients that came before the node could serve. */
-  readonly #early = new Map<Socket, Door>();
+  readonly #early = new Map<Socket, ListenerKind>();
   #nodeId: NodeId = 1;
   /** Users and the node's password, as commands look them up. */
   readonly #directory = {
@@ -198,8 +198,8 @@ export class Server {
     this.#isAlone = isAlone;
     // Clients that came while the node was starting may have gone again.
     this.#staleInput.hold();
-    for (const [socket, door] of this.#takeEarly()) {
-      if (!socket.destroyed && !this.#refusesStranger(socket)) this.#welcome(socket, door);
+    for (const [socket, kind] of this.#takeEarly()) {
+      if (!socket.destroyed && !this.#refusesStranger(socket)) this.#welcome(socket, kind);
     }
     this.#scheduleSweep();
   }
@@ -211,7 +211,7 @@ export class Server {
   async listen(
     port: number,
     addresses: readonly string[],
-    door: Door = "plain",
+    kind: ListenerKind = "plain",
     tls: ClientTls | null = null,
   ): Promise<AddressInfo[]> {
     const bound: AddressInfo[] = [];
@@ -219,7 +219,7 @@ export class Server {
     try {
       for (const address of addresses) {
         const accept = (socket: Socket): void => {
-          this.#accept(socket, door);
+          this.#accept(socket, kind);
         };
         const listener = tls === null ? createServer(SOCKETS, accept) : tlsListener(tls, accept);
         const place = { port: bound[0]?.port ?? port, host: address };
@@ -252,7 +252,12 @@ export class Server {
       socket.destroy();
       return;
     }
-    const about = { address, localAddress: address, door: "plain", authenticated: true } as const;
+    const about = {
+      address,
+      localAddress: address,
+      listener: "plain",
+      authenticated: true,
+    } as const;
     const db = visits ?? user.tenant?.db ?? 0;
     const isVisitor = visits !== undefined;
     const { session } = this.#connect(socket, { ...about, db, isVisitor }, trace);
@@ -339,7 +344,7 @@ export class Server {
     if (isTenantDatabase(db) && !isVisitor) this.#pacer?.spend(db, connection, requests);
   }
 
-  #takeEarly(): [Socket, Door][] {
+  #takeEarly(): [Socket, ListenerKind][] {
     const sockets = [...this.#early];
     this.#early.clear();
     return sockets;
@@ -354,7 +359,7 @@ export class Server {
     });
   }
 
-  #accept(socket: Socket, door: Door): void {
+  #accept(socket: Socket, kind: ListenerKind): void {
     this.counters.connectionsReceived += 1;
     if (this.#stopping || !this.#makeRoom()) {
       this.counters.connectionsRejected += 1;
@@ -365,9 +370,9 @@ export class Server {
     if (this.#dispatch === null) {
       socket.on("error", () => undefined);
       socket.once("close", () => this.#early.delete(socket));
-      this.#early.set(socket, door);
+      this.#early.set(socket, kind);
     } else {
-      this.#welcome(socket, door);
+      this.#welcome(socket, kind);
     }
   }
 
@@ -415,7 +420,7 @@ export class Server {
     }
   }
 
-  #welcome(socket: Socket, door: Door): void {
+  #welcome(socket: Socket, kind: ListenerKind): void {
     const settings = this.#settings.values;
     if (settings.tcpKeepaliveSeconds > 0) {
       socket.setKeepAlive(true, settings.tcpKeepaliveSeconds * 1000);
@@ -423,8 +428,8 @@ export class Server {
     const { session } = this.#connect(socket, {
       address: printAddress(socket.remoteAddress, socket.remotePort),
       localAddress: printAddress(socket.localAddress, socket.localPort),
-      door,
-      db: door === "redlock" ? redlockDatabase(this.#nodeId) : 0,
+      listener: kind,
+      db: kind === "redlock" ? redlockDatabase(this.#nodeId) : 0,
       authenticated: !needsLogin({ authenticated: false }, this.#directory),
     });
     this.#quota.opened(session.id, session.authenticated);

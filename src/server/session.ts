@@ -1,5 +1,11 @@
 /** The mutable per-connection state that commands can access. */
-import type { Door, Session, SessionAccess, Transaction, Watched } from "../commands/session.ts";
+import type {
+  ListenerKind,
+  Session,
+  SessionAccess,
+  Transaction,
+  Watched,
+} from "../commands/session.ts";
 import type { LockSession } from "../router/lock-session.ts";
 import type { Tracker } from "./tracker.ts";
 
@@ -7,7 +13,7 @@ export class ClientSession implements Session {
   readonly id: number;
   readonly address: string;
   readonly localAddress: string;
-  readonly door: Door;
+  readonly listener: ListenerKind;
   readonly connectedAtMs: number;
   lastCommandAtMs: number;
   lastCommand = "";
@@ -45,7 +51,7 @@ export class ClientSession implements Session {
     readonly address: string;
     readonly localAddress: string;
     /** @default plain */
-    readonly door?: Door;
+    readonly listener?: ListenerKind;
     /** @default 0 */
     readonly db?: number;
     /** @default false */
@@ -56,7 +62,7 @@ export class ClientSession implements Session {
     this.id = options.id;
     this.address = options.address;
     this.localAddress = options.localAddress;
-    this.door = options.door ?? "plain";
+    this.listener = options.listener ?? "plain";
     this.db = options.db ?? 0;
     this.isVisitor = options.isVisitor ?? false;
     this.connectedAtMs = options.connectedAtMs;

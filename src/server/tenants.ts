@@ -1,4 +1,4 @@
-/** The usage of tenants, as this node knows it: their requests, and what its copies of the groups hold for them. */
+/** Implements `TenantPort`: enforces the tenants' rate limits on this node and reports their usage. */
 import type { ErrorReply } from "../base/reply.ts";
 import { tenantAboveRate } from "../commands/error-replies.ts";
 import type { TenantPort } from "../commands/server-port.ts";
@@ -23,7 +23,7 @@ export class Tenants implements TenantPort {
   #isStale = true;
   readonly #limits = new Map<number, RateLimit>();
 
-  /** `held` tells what the groups have. */
+  /** `held` returns a database's keys, waiters and bytes, summed over all groups. */
   constructor(
     source: TenantSource,
     parts: {
@@ -57,7 +57,7 @@ export class Tenants implements TenantPort {
   }
 
   exist(): boolean {
-    this.#learnChanges();
+    this.#refreshLimits();
     return this.#limits.size > 0;
   }
 
@@ -79,11 +79,11 @@ export class Tenants implements TenantPort {
   }
 
   #limitOf(db: number): RateLimit | undefined {
-    this.#learnChanges();
+    this.#refreshLimits();
     return this.#limits.get(db);
   }
 
-  #learnChanges(): void {
+  #refreshLimits(): void {
     if (!this.#isStale) return;
     this.#isStale = false;
     this.#limits.clear();

@@ -12,7 +12,7 @@ export class UserWatch {
   #isStale = true;
   #records = new Map<string, UserRecord>();
 
-  /** The user that counts as if nobody had ever changed it; null for none. */
+  /** The user whose record is ignored because of `--rescue-default-user`, or null. */
   readonly #rescued: string | null;
 
   constructor(source: UserSource, events: EventSource, rescued: string | null = null) {
@@ -27,7 +27,7 @@ export class UserWatch {
     return name === this.#rescued ? null : this.#source.user(name);
   }
 
-  /** The names of users that are others than at the last call, or gone. Costs next to nothing where there are none. */
+  /** Returns the users that were changed or deleted since the last call. Very cheap if nothing has changed. */
   takeChanged(): readonly string[] {
     const source = this.#source;
     if (!this.#isStale) return NONE;

@@ -20,7 +20,7 @@ export function fakeSession(changes: Partial<FakeSession> = {}): FakeSession {
     id: 7,
     address: "127.0.0.1:50007",
     localAddress: "127.0.0.1:6379",
-    door: "plain",
+    listener: "plain",
     connectedAtMs: 1_000,
     lastCommandAtMs: 61_000,
     lastCommand: "",

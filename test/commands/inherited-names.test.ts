@@ -7,7 +7,7 @@ import { sha1Hex } from "../../src/base/sha1.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import type { ArgumentSpec } from "../../src/commands/metadata.ts";
 import type { ClientNode, Plan } from "../../src/commands/plan.ts";
-import type { Door } from "../../src/commands/session.ts";
+import type { ListenerKind } from "../../src/commands/session.ts";
 import { ALL, planCommand } from "../../src/commands/table.ts";
 import type { LoadInput } from "../../src/config/load.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
@@ -22,7 +22,7 @@ import { suite } from "../support/suite.ts";
 import { fakeServer, fakeSession } from "./fakes.ts";
 
 const INHERITED = Object.getOwnPropertyNames(Object.prototype);
-const DOORS: readonly Door[] = ["plain", "redlock", "sentinel", "cluster"];
+const LISTENERS: readonly ListenerKind[] = ["plain", "redlock", "sentinel", "cluster"];
 const SPECS = ALL.flatMap((spec) => [spec, ...(spec.subcommands ?? [])]);
 const NODE: ClientNode = { node: 1, host: "a", ports: new Map([["cluster", 1]]), leads: true };
 
@@ -52,8 +52,8 @@ function carryOut(plan: Plan, rig: Rig): Reply {
 }
 
 /** The RESP type of the reply, or the error code. */
-function outcomeOf(args: readonly string[], door: Door, rig: Rig): string {
-  const reply = carryOut(planCommand(args, fakeSession({ door }), SERVER), rig);
+function outcomeOf(args: readonly string[], listener: ListenerKind, rig: Rig): string {
+  const reply = carryOut(planCommand(args, fakeSession({ listener }), SERVER), rig);
   if (isError(reply)) return reply.text.split(" ", 1).join();
   return encodeReply(reply, 3).toString("latin1", 0, 1);
 }
@@ -63,9 +63,17 @@ function withOrdinaryNames(args: readonly string[]): string[] {
   return args.map((word) => (INHERITED.includes(word) ? `${word}x` : word));
 }
 
-function assertOrdinary(args: readonly string[], door: Door, rigs: readonly [Rig, Rig]): void {
-  const expected = outcomeOf(withOrdinaryNames(args), door, rigs[0]);
-  assert.is(outcomeOf(args, door, rigs[1]), expected, `${args.join(" ")} on the ${door} port`);
+function assertOrdinary(
+  args: readonly string[],
+  listener: ListenerKind,
+  rigs: readonly [Rig, Rig],
+): void {
+  const expected = outcomeOf(withOrdinaryNames(args), listener, rigs[0]);
+  assert.is(
+    outcomeOf(args, listener, rigs[1]),
+    expected,
+    `${args.join(" ")} on the ${listener} port`,
+  );
 }
 
 function tokensOf(specs: readonly ArgumentSpec[] = []): string[] {
@@ -96,21 +104,21 @@ function load(input: Partial<LoadInput>): ReturnType<typeof loadConfiguration> {
 suite("commands/inherited-names", (test) => {
   test("an inherited name is an unknown command or subcommand on every port", () => {
     const rigs = [newRig(), newRig()] as const;
-    for (const door of DOORS) {
-      for (const name of INHERITED) assertOrdinary([name], door, rigs);
+    for (const listener of LISTENERS) {
+      for (const name of INHERITED) assertOrdinary([name], listener, rigs);
       for (const { name: command } of ALL) {
         // These two survive the conversion to lower case.
         for (const name of ["__proto__", "constructor"]) {
-          assertOrdinary([command, name], door, rigs);
-          assertOrdinary([command, name, name], door, rigs);
+          assertOrdinary([command, name], listener, rigs);
+          assertOrdinary([command, name, name], listener, rigs);
         }
       }
     }
   });
 
   test("an inherited name is treated like any other word in the arguments of a command", () => {
-    const property = fc.property(calls, fc.constantFrom(...DOORS), (args, door) => {
-      assertOrdinary(args, door, [newRig(), newRig()]);
+    const property = fc.property(calls, fc.constantFrom(...LISTENERS), (args, listener) => {
+      assertOrdinary(args, listener, [newRig(), newRig()]);
     });
     fc.assert(property, { numRuns: 1_000 });
   });

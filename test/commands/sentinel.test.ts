@@ -9,7 +9,7 @@ const LEADER: ClientNode = { node: 2, host: "b", ports: new Map([["plain", 7]]),
 /** The name that the master has in the answer. */
 function nameOfMaster(line: string): unknown {
   const server = fakeServer({ sentinelMaster: "locks" });
-  const planned = plan(line, fakeSession({ door: "sentinel" }), server);
+  const planned = plan(line, fakeSession({ listener: "sentinel" }), server);
   if (planned.kind !== "nodes") throw new Error(`planned as ${planned.kind}`);
   const reply = planned.merge([LEADER]);
   const master: unknown = Array.isArray(reply) ? reply[0] : reply;
@@ -30,8 +30,8 @@ suite("commands/sentinel", (test) => {
     if (group === undefined) throw new Error("there is a group");
     const lost = { groupStatistics: () => [{ ...group, leader: 0, leaderless: true }] };
     const self: ClientNode = { ...LEADER, leads: false, ports: new Map([["cluster", 8]]) };
-    const ask = (door: "sentinel" | "cluster", line: string): unknown => {
-      const planned = plan(line, fakeSession({ door }), fakeServer(lost));
+    const ask = (listener: "sentinel" | "cluster", line: string): unknown => {
+      const planned = plan(line, fakeSession({ listener }), fakeServer(lost));
       if (planned.kind !== "nodes") throw new Error(`planned as ${planned.kind}`);
       return planned.merge([self]);
     };

@@ -263,7 +263,7 @@ suite("commands/tenant", (test) => {
   test("nobody logs in as a user of a tenant at a Redlock port", () => {
     const cluster = new Cluster();
     cluster.tenant("orders");
-    const session = fakeSession({ authenticated: false, door: "redlock", db: 16 });
+    const session = fakeSession({ authenticated: false, listener: "redlock", db: 16 });
     assert.match(cluster.text("AUTH orders-user x", session), "NOPERM users of a tenant cannot");
     assert.not.ok(session.authenticated);
   });

@@ -1,7 +1,7 @@
 /** `+switch-master` is published under every name that clients use, within a limit. */
 import * as assert from "uvu/assert";
 import { SENTINEL_NAME_BYTES_MAX, SENTINEL_NAMES_MAX } from "../../src/base/limits.ts";
-import type { Door } from "../../src/commands/session.ts";
+import type { ListenerKind } from "../../src/commands/session.ts";
 import { isTenantDatabase } from "../../src/machine/namespace.ts";
 import { announceSwitch, MasterNames } from "../../src/server/master-names.ts";
 import type { Frame } from "../../src/server/pubsub.ts";
@@ -11,10 +11,10 @@ import { suite } from "../support/suite.ts";
 const TENANT = Array.from({ length: 2_000 }, (_, db) => db).find(isTenantDatabase) ?? 0;
 
 /** Subscribes to all channels. */
-function listen(pubsub: PubSub, db: number, door: Door = "sentinel") {
+function listen(pubsub: PubSub, db: number, listener: ListenerKind = "sentinel") {
   const messages: unknown[] = [];
   const subscriber = {
-    session: { db, door, channels: 0, patterns: 0, shardChannels: 0 },
+    session: { db, listener, channels: 0, patterns: 0, shardChannels: 0 },
     push: ({ reply }: Frame) => void messages.push(reply.items.at(-1)),
   };
   pubsub.change({ kind: "subscription", verb: "psubscribe", names: ["*"] }, subscriber);

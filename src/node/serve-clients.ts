@@ -1,0 +1,155 @@
+/** Connects the RESP and HTTP servers to the started groups, and begins to execute client commands. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { present } from "../base/assert.ts";
+import { raiseRedlockLevel } from "../cluster/redlock-level.ts";
+import { DEFAULT_USER } from "../commands/acl-user.ts";
+import { shareOf } from "../commands/advertised-slots.ts";
+import type { ListenerKind } from "../commands/session.ts";
+import type { Settings } from "../config/settings.ts";
+import type { NodeCore } from "../core/node-core.ts";
+import type { HttpServer } from "../http/http-server.ts";
+import { askSlotOfNow } from "../router/staleness-guard.ts";
+import { ClientNodes } from "../server/client-nodes.ts";
+import { Dispatcher } from "../server/dispatcher.ts";
+import { EventMessages } from "../server/event-messages.ts";
+import { LocalClient } from "../server/local-client.ts";
+import { LockChannels } from "../server/lock-channels.ts";
+import type { LockLog } from "../server/lock-log.ts";
+import { LockPlans } from "../server/lock-plans.ts";
+import { announceSwitch } from "../server/master-names.ts";
+import { createServerPort } from "../server/server-port.ts";
+import type { Dispatch } from "../server/server.ts";
+import type { Server } from "../server/server.ts";
+import { UserWatch } from "../server/user-watch.ts";
+import { systemClock, systemScheduler } from "./clock.ts";
+import type { DataFolder } from "./data-folder.ts";
+import type { Logger } from "./log.ts";
+import type { StartedCore } from "./start-core.ts";
+import type { Traces } from "./traces.ts";
+
+/** The longest time that a starting node waits to learn about changes to users, for example without a majority. */
+const USERS_WAIT_MS = 3_000;
+
+interface ServingParts extends StartedCore {
+  readonly settings: Settings;
+  readonly log: Logger;
+  readonly storage: DataFolder["storage"];
+  readonly server: Server;
+  readonly http: HttpServer | null;
+  /** The main client port. */
+  readonly port: number;
+  readonly ports: ReadonlyMap<ListenerKind, number>;
+  readonly lockLog: LockLog | null;
+  readonly traces: Traces | null;
+  /** Called when a client sends SHUTDOWN. */
+  readonly shutdown: () => void;
+}
+
+export async function serveClients(parts: ServingParts): Promise<void> {
+  const { core, settings, log, storage, server, http, port, ports, lockLog, traces } = parts;
+  const { configuration } = settings;
+  const locks = new LockPlans({ replica: core, log: lockLog });
+  new LockChannels(server.pubsub, core.events);
+  server.tracking.hear(core.events);
+  const eventMessages = new EventMessages(core.events, server.pubsub, settings.values.keyEvents);
+  settings.onChange(({ keyEvents }) => {
+    eventMessages.configure(keyEvents);
+  });
+  const serverPort = createServerPort({
+    clock: systemClock,
+    settings,
+    server,
+    node: core,
+    storage,
+    locks,
+    tenantRates: parts.tenantRates,
+    port,
+  });
+  server.paceTenants((db) => serverPort.tenants.rate(db));
+  const nodes = new ClientNodes({ node: core, clock: systemClock, scheduler: systemScheduler });
+  if (ports.has("sentinel")) {
+    if (!configuration.sentinelAuth) server.pubsub.isolateSentinelPort();
+    const names = { configured: configuration.sentinelMaster, asked: server.masterNames };
+    nodes.watchMaster((addresses) => {
+      announceSwitch(server.pubsub, names, addresses);
+    });
+  }
+  if (ports.has("cluster")) {
+    nodes.watchNodes((all) => {
+      server.pubsub.advertisedSlots = shareOf(core.self, all);
+    });
+  }
+  const dispatcher = new Dispatcher({
+    node: core,
+    nodes,
+    port: serverPort,
+    pubsub: server.pubsub,
+    tracking: server.tracking,
+    locks,
+    counters: server.counters,
+    shutdown: (caller) => {
+      server.closeLast(caller);
+      parts.shutdown();
+    },
+    warn: (text, address) => log.warn({ address }, text),
+    lockLog,
+  });
+  const dispatch: Dispatch = (args, connection) => {
+    dispatcher.dispatch(args, connection);
+  };
+  if (traces !== null && configuration.traceSlowCommands) {
+    server.slowLog.onSlow = (command) => {
+      traces.slow(command);
+    };
+  }
+  const users = new UserWatch(
+    core.catalog,
+    core.events,
+    configuration.rescueDefaultUser ? DEFAULT_USER : null,
+  );
+  if (configuration.rescueDefaultUser) {
+    const login =
+      settings.values.password === "" ? "without a password" : "with the password of --requirepass";
+    log.warn(
+      `--rescue-default-user is on: the default user has all permissions on this node, ${login}; repair the users, then restart the node without the option`,
+    );
+  }
+  await waitForUsers(core, parts.changesUsers);
+  server.serve(core.self, dispatch, () => core.alone, users);
+  http?.serve({
+    server: serverPort,
+    onAnswered: (listener) => {
+      server.slowLog.onAnswered = listener;
+      return () => {
+        server.slowLog.onAnswered = null;
+      };
+    },
+    events: core.events,
+    connect: (user, trace) => new LocalClient(server, user, trace),
+    traces,
+  });
+  if (ports.has("redlock")) raiseRedlockLevel(core);
+}
+
+/**
+ * Delays serving until this node knows the current users. Otherwise a revoked permission would briefly work again after
+ * a restart. The node first applies its own log, if that changes users, and then the entries that it missed.
+ *
+ * The wait is limited, so that a node without a majority still responds. No lock can be acquired or released then.
+ */
+async function waitForUsers(core: NodeCore, changesUsers: boolean): Promise<void> {
+  const group = present(core.groups[0], "there is a first group");
+  const endMs = systemClock.monotonicMs() + USERS_WAIT_MS;
+  const until = async (isApplied: () => boolean): Promise<void> => {
+    while (!isApplied() && systemClock.monotonicMs() < endMs) await sleep(5);
+  };
+  const last = present(group.hosted, "every node hosts group 0").progress.nextSlot - 1;
+  const hasAppliedOwnLog = (): boolean => group.summary.appliedSlot >= last;
+  if (changesUsers) await until(hasAppliedOwnLog);
+  if (core.alone || core.catalog.userNames().length === 0) return;
+  let isCurrent = (): boolean => false;
+  askSlotOfNow(core, group.id, (version) => {
+    isCurrent = version === null ? hasAppliedOwnLog : () => group.summary.lockVersion >= version;
+  });
+  await until(() => isCurrent());
+}

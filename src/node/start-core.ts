@@ -1,0 +1,169 @@
+/** Builds a node's groups from its data directory, connects them to the other nodes, and starts them. */
+import { randomBytes } from "node:crypto";
+import { Prng } from "../base/prng.ts";
+import { machineCommands } from "../commands/machine-commands.ts";
+import { subscriptionsReply } from "../commands/pubsub.ts";
+import { REDIS_VERSION } from "../commands/redis-version.ts";
+import type { ListenerKind } from "../commands/session.ts";
+import type { Configuration } from "../config/configuration.ts";
+import { VERSION } from "../config/version.ts";
+import { NodeCore } from "../core/node-core.ts";
+import { FEATURE_LEVEL } from "../machine/feature-level.ts";
+import { createLuaEngine } from "../machine/script/engine.ts";
+import type { Server } from "../server/server.ts";
+import { TenantRates } from "../server/tenant-rates.ts";
+import type { PeerListener } from "../transport/listener.ts";
+import type { PeerTransport } from "../transport/peer-transport.ts";
+import type { Bootstrap } from "./bootstrap.ts";
+import { prepareBootstrap, startPeers } from "./bootstrap.ts";
+import { systemClock, systemScheduler } from "./clock.ts";
+import { createTransport, foundingMembers, logEvent } from "./cluster.ts";
+import type { DataFolder } from "./data-folder.ts";
+import { loadLua } from "./load-lua.ts";
+import type { Logger } from "./log.ts";
+import type { MachineParts, RecoveryOptions } from "./recovery.ts";
+import { newGroup, newMachine, recoverGroups } from "./recovery.ts";
+import { folderRefusesWrites } from "./start-error.ts";
+
+interface CoreParts {
+  readonly configuration: Configuration;
+  readonly log: Logger;
+  readonly folder: DataFolder;
+  readonly stateBytesMax: number;
+  readonly server: Server;
+  /** The client ports that this node advertises. */
+  readonly ports: ReadonlyMap<ListenerKind, number>;
+  /** Null for a single node. */
+  readonly peerListener: PeerListener | null;
+}
+
+export interface StartedCore {
+  readonly core: NodeCore;
+  readonly transport: PeerTransport | null;
+  readonly bootstrap: Bootstrap;
+  readonly tenantRates: TenantRates;
+  /** True if the recovered log changes users, in entries that may not have been applied yet. */
+  readonly changesUsers: boolean;
+}
+
+/** If this fails, it closes the peer connections. The caller must close everything that it passed in. */
+export async function startCore(parts: CoreParts): Promise<StartedCore> {
+  const { configuration, log, folder, stateBytesMax, server, ports, peerListener } = parts;
+  const { storage, meta } = folder;
+  const scripts = createLuaEngine(await loadLua(), { redisVersion: REDIS_VERSION });
+  const machine: MachineParts = { groups: meta.groups, scripts, commands: machineCommands };
+  const groupParts = groupOptions(configuration, folder, machine);
+  let transport: PeerTransport | null = null;
+  let core: NodeCore;
+  const tenantRates = new TenantRates(systemClock, {
+    reports: () => core.demandsElsewhere(),
+    tell: () => {
+      core.reportDemand();
+    },
+  });
+  try {
+    const members = foundingMembers(configuration, folder);
+    const bootstrap = prepareBootstrap(configuration, folder, members, log);
+    if (peerListener !== null) {
+      transport = createTransport({
+        ...{ configuration, folder, listener: peerListener, bootstrap, log },
+        levelInUse: () => Math.max(...core.groups.map((group) => group.summary.level)),
+      });
+    }
+    core = new NodeCore({
+      self: meta.nodeId,
+      boot: folder.boot,
+      cluster: meta.clusterId,
+      version: VERSION,
+      clients: {
+        host: configuration.announceHost,
+        ports:
+          configuration.httpPort === 0
+            ? ports
+            : new Map([...ports, ["http", configuration.httpPort]]),
+      },
+      storage,
+      stateBytesMax,
+      transport,
+      clock: systemClock,
+      scheduler: systemScheduler,
+      timings: {
+        tickMs: configuration.tickMs,
+        requestTimeoutMs: configuration.requestTimeoutMs,
+        sessionGraceMs: configuration.sessionGraceMs,
+        sessionTimeoutMs: configuration.sessionTimeoutMs,
+      },
+      newMachine: (group) => newMachine(machine, group),
+      newGroup: (id, initialMembers) => newGroup({ ...groupParts, id, initialMembers }),
+      ties: configuration.ties,
+      rescuesDefaultUser: configuration.rescueDefaultUser,
+      traces: configuration.otlpEndpoint !== "",
+      newSessionId: () => randomBytes(16).toString("hex"),
+      onAnswered: () => {
+        server.flush();
+      },
+      onStorage: (reason) => {
+        if (reason === null) log.info("the disk accepts writes again");
+        else
+          log.error(
+            { err: reason },
+            "a disk write failed; writes are rejected until the disk recovers",
+          );
+      },
+      onEvent: (event) => {
+        logEvent(log, event);
+      },
+      onPublished: (channel, message, sharded) => {
+        server.pubsub.deliver(channel, message, sharded);
+      },
+      onSubscriptionsAsked: (question) => subscriptionsReply(question, server.pubsub),
+      tenantDemand: () => tenantRates.report(),
+      compiles: (sha, body) => scripts.compile(sha, body, FEATURE_LEVEL) === null,
+    });
+    const recovered = recoverGroups({
+      ...groupParts,
+      recovery: folder.recovery,
+      initialMembers: members,
+    });
+    for (const group of recovered) core.addGroup(group);
+    const changesUsers = recovered.some((group) => group.changesUsers);
+    transport?.setPeers(configuration.peers);
+    const startGroups = (): Promise<void> => startGroupsOf(core, configuration.directory);
+    if (transport === null) await startGroups();
+    else await startPeers(bootstrap, { transport, core, startGroups });
+    return { core, transport, bootstrap, tenantRates, changesUsers };
+  } catch (thrown) {
+    await transport?.close();
+    throw thrown;
+  }
+}
+
+/** Returns the options that are the same for all groups. */
+function groupOptions(
+  configuration: Configuration,
+  { meta, boot }: DataFolder,
+  machine: MachineParts,
+): Omit<RecoveryOptions, "id" | "recovery" | "initialMembers"> {
+  return {
+    self: meta.nodeId,
+    machine,
+    // The seed differs between nodes and between restarts, so that election timeouts differ too.
+    random: new Prng(`${meta.incarnation}/${boot}`),
+    paxos: {
+      heartbeatTicks: configuration.heartbeatTicks,
+      electionTicksMin: configuration.electionTicksMin,
+      electionTicksMax: configuration.electionTicksMax,
+      leaseMs: configuration.leaderLeaseMs,
+    },
+  };
+}
+
+/** Resolves when the groups accept requests. Rejects if a single node's first disk writes fail. */
+function startGroupsOf(core: NodeCore, directory: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    core.start((failure) => {
+      if (failure === null) resolve();
+      else reject(folderRefusesWrites(directory, failure));
+    });
+  });
+}
