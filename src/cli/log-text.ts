@@ -3,9 +3,9 @@ import { unreachable } from "../base/assert.ts";
 import type { GroupId, Slot } from "../base/ids.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";
 import type { OperationOrigin, Proposal } from "../machine/entry.ts";
-import { GUARD } from "../machine/moves/guard.ts";
-import { MOVE_STEP } from "../machine/moves/move-steps.ts";
-import type { CommandOperation, Operation } from "../machine/operation.ts";
+import { FEATURE_LEVEL } from "../machine/feature-level.ts";
+import { upgrade } from "../machine/legacy/json-commands.ts";
+import type { Operation } from "../machine/operation.ts";
 import type { Fields } from "../machine/operations/fields.ts";
 import { definitionOf } from "../machine/operations/table.ts";
 import { describeBallot } from "../paxos/ballot.ts";
@@ -188,7 +188,8 @@ function memberText({ id, voter, address }: Member): string {
 }
 
 /** An operation with its fields by name: `set db 0, key "a", value "me", when nx`. */
-function operationText(operation: Operation, origin: OperationOrigin | null): string {
+function operationText(logged: Operation, origin: OperationOrigin | null): string {
+  const operation = upgrade(logged, FEATURE_LEVEL);
   if (operation.kind === "transaction") {
     const watched = operation.watched.map(({ db, key }) => `db ${db}, key ${shown(key)}`);
     const parts = operation.operations.map((part) => operationText(part, null));
@@ -199,20 +200,24 @@ function operationText(operation: Operation, origin: OperationOrigin | null): st
     origin === null
       ? ""
       : `; from node ${origin.node}, start ${origin.boot}, number ${origin.sequence}`;
-  const ofMoves = operation.kind === "command" ? moveText(operation) : null;
-  return `${ofMoves ?? `${operation.kind}${fieldsText(operation, definitionOf(operation).fields)}`}${from}`;
+  return `${bodyText(operation)}${from}`;
 }
 
-/** A step of a move, or an operation in a guard, which the log has as JSON; null for any other command. */
-function moveText({ args: [name, json = "", packet = ""] }: CommandOperation): string | null {
-  if (name === GUARD) {
-    const [expected, inner] = JSON.parse(json) as readonly [object, Operation];
-    return `if the group has${fieldsText(expected)}: ${operationText(inner, null)}`;
+function bodyText(operation: Operation): string {
+  if (operation.kind === "guard") {
+    const inner = operationText(operation.operation, null);
+    return `if the group has${fieldsText(operation.expected)}: ${inner}`;
   }
-  if (name !== MOVE_STEP) return null;
-  const { step, slots, ...rest } = JSON.parse(json) as { step: string; slots?: readonly number[] };
+  if (operation.kind === "map-change") {
+    return `map-${operation.change.kind}${fieldsText(operation.change)}`;
+  }
+  if (operation.kind !== "move-step") {
+    return `${operation.kind}${fieldsText(operation, definitionOf(operation).fields)}`;
+  }
+  const { step, slots, ...rest } = operation.step as { step: string; slots?: readonly number[] };
+  const { length } = operation.packet;
   const bounds = slots === undefined ? "" : `, key slot ranges ${shown(slots)}`;
-  const size = packet === "" ? "" : `, packet of ${packet.length} bytes`;
+  const size = length === 0 ? "" : `, packet of ${length} bytes`;
   return `slots-${step}${fieldsText(rest)}${bounds}${size}`;
 }
 

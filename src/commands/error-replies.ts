@@ -110,11 +110,6 @@ export const REPLY_TOO_LONG = limitReply(
 );
 
 /** Keys of several groups in one request. Redis's sentence first, then the remedy. */
-/** `reason` is that of `changedMap`. */
-export function mapRefusal(reason: string): ErrorReply {
-  return errorReply(`ERR ${reason}`);
-}
-
 export const NO_MOVES_YET = errorReply(
   "TRYAGAIN not all nodes are known to be of a release that moves hash slots; retry when all are upgraded and running",
 );

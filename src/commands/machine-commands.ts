@@ -8,10 +8,9 @@
  */
 import { FEATURE_LEVEL, FEATURES } from "../machine/feature-level.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
-import type { DirectCommands, ScriptCommand, MachineCommands } from "../machine/script/port.ts";
+import type { ScriptCommand, MachineCommands } from "../machine/script/port.ts";
 import { accessOf } from "./access.ts";
 import * as errors from "./error-replies.ts";
-import { CLUSTER_MAP, runMapOperation } from "./map-operations.ts";
 import { limitError } from "../machine/operations/table.ts";
 import { NOT_ALLOWED_IN_SCRIPT } from "./plans.ts";
 import type { Parsed } from "./spec.ts";
@@ -35,7 +34,6 @@ export const machineCommands: MachineCommands = {
   execute: (keyspace, { args, db }) => {
     // Another release may have proposed it. A read is nobody's but this node's.
     const level = keyspace.reading ? FEATURE_LEVEL : keyspace.level;
-    if (args[0] === CLUSTER_MAP && level >= FEATURES.moves) return runMapOperation(keyspace, args);
     const run = atLevel(lookup(args), level)?.spec.run;
     return run === undefined ? errors.unknownCommand(args) : run(keyspace, args, db);
   },

@@ -11,17 +11,17 @@ import { isError, OK } from "../base/reply.ts";
 import type { ClusterMap, MapChange, Move, Wish } from "../machine/cluster-map.ts";
 import { foundedGroups, leftFor } from "../machine/cluster-map.ts";
 import { FEATURES } from "../machine/feature-level.ts";
-import type { CommandOperation } from "../machine/operation.ts";
+import { changeMapOperation, mapOfReply, READ_MAP } from "../machine/moves/map-operations.ts";
+import type { Operation } from "../machine/operation.ts";
 import { isWord, parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
-import { changeMapOperation, mapOfReply, READ_MAP } from "./map-operations.ts";
 import type { GroupPlan, Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { CommandSpec } from "./spec.ts";
 import { token } from "./spec.ts";
 
-function askMap(operation: CommandOperation, finish: (reply: Reply) => Reply): GroupPlan {
+function askMap(operation: Operation, finish: (reply: Reply) => Reply): GroupPlan {
   return {
     kind: "group",
     group: 0,

@@ -2,7 +2,6 @@
 import type { Reply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
-import { SCRIPTS_KNOWN } from "../machine/script-cache.ts";
 import { isWord } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";
@@ -29,7 +28,7 @@ function planExists(args: readonly string[], server: ServerPort): Plan {
   if (server.featureLevel() < FEATURES.leaderKnowsScripts) return answer(unasked());
   return {
     kind: "every-group",
-    operation: { kind: "command", db: 0, args: [SCRIPTS_KNOWN, ...shas], keys: [], write: false },
+    operation: { kind: "script-exists", shas },
     merge: (replies) =>
       firstError(replies) ??
       shas.map((_, index) =>

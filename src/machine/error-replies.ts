@@ -190,6 +190,11 @@ export const MOVED = errorReply(
   { type: "moved", neededSlot: null },
 );
 
+/** `reason` comes from `changedMap`. */
+export function mapRefusal(reason: string): ErrorReply {
+  return errorReply(`ERR ${reason}`);
+}
+
 export const FOREIGN_KEY = limitReply(
   "CROSSSLOT Script attempted to access a key of another group; use one {hash tag} in all its keys",
 );

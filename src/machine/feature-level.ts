@@ -101,6 +101,10 @@ export const FEATURES = {
   tenantScripts: 5,
   /** The work of scripts and other costly operations counts against a tenant's RATE. */
   tenantWork: 5,
+
+  // Level 6.
+  /** Internal operations, such as the steps of a move, have a binary encoding instead of being JSON commands. */
+  binaryInternalOperations: 6,
 } as const;
 
 /** The highest level that this build knows. */

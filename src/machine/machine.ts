@@ -41,6 +41,7 @@ import { FEATURE_LEVEL, FEATURES, levelRefusal } from "./feature-level.ts";
 import type { Database } from "./keyspace/database.ts";
 import { Keyspace } from "./keyspace/keyspace.ts";
 import { fenceVotes } from "./keyspace/redlock-votes.ts";
+import { upgrade } from "./legacy/json-commands.ts";
 import { strandedHolds } from "./legacy/provisional-holds.ts";
 import { handOutElements } from "./locks/elements.ts";
 import { expireDue } from "./locks/expiry.ts";
@@ -50,8 +51,8 @@ import type { OwnerVisitor, WaiterVisitor } from "./locks/wait-parties.ts";
 import { visitFronts, visitWaiting } from "./locks/wait-parties.ts";
 import { digestLocks, markOfRecord, toRecordRow } from "./locks/lock-rows.ts";
 import { grantWaiters } from "./locks/grant-waiters.ts";
-import { findTicket, findTicketOperation } from "./locks/tickets.ts";
-import { GUARD, isMisrouted, unguarded } from "./moves/guard.ts";
+import { slotOfTicket } from "./locks/tickets.ts";
+import { isAsExpected, isMisrouted } from "./moves/guard.ts";
 import {
   applyOperation,
   databaseOf,
@@ -59,11 +60,9 @@ import {
   isWrite,
   reportRead,
 } from "./operations/table.ts";
-import { executeMoveStep, MOVE_STEP } from "./moves/move-steps.ts";
 import type { Ownership } from "./moves/ownership.ts";
 import { isTenantDatabase } from "./namespace.ts";
 import type {
-  CommandOperation,
   EvalOperation,
   Operation,
   ScriptLoadOperation,
@@ -77,7 +76,7 @@ import { escapeScriptReply } from "./result-encoding.ts";
 import { scriptNeeds } from "./results.ts";
 import { RowLedger } from "./row-ledger.ts";
 import { RunningScript } from "./running-script.ts";
-import { COMMON, ScriptCache, SCRIPTS_KNOWN } from "./script-cache.ts";
+import { COMMON, ScriptCache } from "./script-cache.ts";
 import type { MachineCommands, ScriptEngine, ScriptOutcome } from "./script/port.ts";
 import type { Checkpoint, MachineMeta, StateRow } from "./state.ts";
 import { groupStateBytesMax } from "./state-bytes.ts";
@@ -189,6 +188,7 @@ export class Machine {
       commands,
       evaluate: (operation) => this.#evaluate(operation, this.level >= FEATURES.moves),
       loadScript: (operation) => this.#load(operation),
+      hasScript: (sha) => this.hasScript(sha),
       flushScripts: () => {
         this.#scripts.flush();
         return OK;
@@ -508,7 +508,7 @@ export class Machine {
 
   /** The key slot of a ticket that is here, or null. */
   slotOfTicket(id: number): KeySlot | null {
-    return findTicket(this.#keyspace, findTicketOperation(id)) as KeySlot | null;
+    return slotOfTicket(this.#keyspace, id);
   }
 
   /** The ids of the first `count` keys of a database after row `cursor`, and of as many locks that have a row. */
@@ -689,11 +689,13 @@ export class Machine {
   }
 
   /** Executes an operation as a node has sent it, unless it has come to the wrong group [M2]. */
-  #executeIfOwned(operation: Operation): Reply {
-    const { ownership } = this.#keyspace;
-    if (operation.kind === "command" && this.level >= FEATURES.moves) {
-      if (operation.args[0] === MOVE_STEP) return executeMoveStep(this.#keyspace, operation);
-      if (operation.args[0] === GUARD) return this.#executeGuarded(operation);
+  #executeIfOwned(sent: Operation): Reply {
+    const { ownership, reading } = this.#keyspace;
+    // Only this node runs a read, so the group's level does not restrict it.
+    const operation = upgrade(sent, reading ? FEATURE_LEVEL : this.level);
+    if (operation.kind === "guard") {
+      if (!isAsExpected(ownership, operation.expected)) return MOVED;
+      return this.#executeMetered(operation.operation, sent);
     }
     if (!ownership.hasMoved) return this.#executeMetered(operation);
     if (isMisrouted(ownership, operation)) return MOVED;
@@ -702,11 +704,6 @@ export class Machine {
     if (operation.kind === "lock-session-attach") return MOVED;
     const isTicket = operation.kind === "lock-acquire" && operation.async;
     return isTicket && typeof reply === "number" ? this.#keyspace.shownTicket(reply) : reply;
-  }
-
-  #executeGuarded(guard: CommandOperation): Reply {
-    const operation = unguarded(this.ownership, guard);
-    return operation === null ? MOVED : this.#executeMetered(operation, guard);
   }
 
   #executeMetered(operation: Operation, sent = operation): Reply {
@@ -743,9 +740,6 @@ export class Machine {
 
   #execute(operation: Operation): Reply {
     reportRead(this.#keyspace, operation);
-    if (operation.kind === "command" && operation.args[0] === SCRIPTS_KNOWN) {
-      return operation.args.slice(1).map((sha) => Number(this.hasScript(sha)));
-    }
     return applyOperation(this.#keyspace, operation, this.#host);
   }
 

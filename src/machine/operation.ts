@@ -71,6 +71,16 @@ export interface TransactionOperation {
   readonly operations: readonly Operation[];
 }
 
+/** What a guard assumes: the group owns this slot, or its ownership still has this version. */
+export type Expectation = { readonly slot: KeySlot } | { readonly version: number };
+
+/** Runs the operation only if the expectation holds, see `moves/guard.ts`. This type is recursive, too. */
+export interface GuardOperation {
+  readonly kind: "guard";
+  readonly expected: Expectation;
+  readonly operation: Operation;
+}
+
 /**
  * Builds an EVAL operation from an object literal. Most lock clients send mainly scripts, and V8 is slow
  * to read objects that were built with a spread or whose properties differ in order.

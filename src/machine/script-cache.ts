@@ -25,9 +25,6 @@ import { COPY, rowFormat } from "./row-fields.ts";
 import type { RowLedger } from "./row-ledger.ts";
 import { markOf, NOT_STORED } from "./row-ledger.ts";
 
-/** The name of the read that tells which of its arguments are known scripts. It is none of a client's commands. */
-export const SCRIPTS_KNOWN = "script.known";
-
 /** The owner of the scripts of clients without a tenant. */
 export const COMMON = 0;
 

@@ -11,7 +11,8 @@ import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { ReplySink } from "../group/request.ts";
 import { isOriginSink } from "../group/request.ts";
-import { isLookUp } from "../machine/locks/find-request.ts";
+import { FEATURE_LEVEL } from "../machine/feature-level.ts";
+import { upgrade } from "../machine/legacy/json-commands.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { Batch } from "./batch.ts";
 import type { GroupState } from "./group-state.ts";
@@ -101,7 +102,9 @@ export class LeaderReads {
    * Unlike other reads, a lookup has no position in a pipeline to preserve.
    */
   #refreshed(operation: Operation, reply: Reply): Reply {
-    return this.#group.leads && isLookUp(operation) ? this.#readState(operation) : reply;
+    return this.#group.leads && upgrade(operation, FEATURE_LEVEL).kind === "lock-requests"
+      ? this.#readState(operation)
+      : reply;
   }
 
   #readState(operation: Operation): Reply {

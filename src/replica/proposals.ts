@@ -24,6 +24,7 @@ import type { Reply } from "../base/reply.ts";
 import type { Entry, Proposal } from "../machine/entry.ts";
 import { NO_ORIGINS } from "../machine/entry.ts";
 import { FEATURES } from "../machine/feature-level.ts";
+import { downgrade } from "../machine/legacy/json-commands.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { EvalOperation, Operation } from "../machine/operation.ts";
 import { evalOperation } from "../machine/operation.ts";
@@ -177,7 +178,10 @@ export class Proposals {
       level,
       nowMs: stamp.nowMs,
       wallMs: stamp.wallMs,
-      operations: batch.operations,
+      operations:
+        level >= FEATURES.binaryInternalOperations
+          ? batch.operations
+          : batch.operations.map((operation) => downgrade(operation, level)),
       proposal,
       origins: batch.origins.length === 0 ? NO_ORIGINS : batch.origins,
       ...(isBounded ? { stateBytesMax } : {}),

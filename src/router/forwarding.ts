@@ -20,6 +20,7 @@ import { FORWARDED_OPERATIONS_MAX, STRANGER_WAIT_MS } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { SequenceMap } from "../base/sequence-map.ts";
+import { downgrade } from "../machine/legacy/json-commands.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ForwardedMessage } from "../wire/peer-messages.ts";
 import type { ReplySink, RequestContext } from "../group/request.ts";
@@ -378,7 +379,7 @@ export class ForwardQueue implements ForwardPort {
       floor: this.#floor,
       read,
       deadlineMs,
-      operation,
+      operation: downgrade(operation, outbound.featureLevelOf(leader)),
     });
     if (this.#context.traces) item.context?.trace?.reached("forwarded", { node: leader });
   }

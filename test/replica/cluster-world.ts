@@ -280,6 +280,8 @@ export interface ClusterOptions {
   readonly stateBytesMax?: Readonly<Record<NodeId, number>>;
   /** What the nodes know of each other's release. @default all of it */
   readonly featureLevel?: number;
+  /** The feature levels of single nodes, for a cluster with mixed releases. */
+  readonly featureLevels?: Readonly<Record<NodeId, number>>;
 }
 
 /** One node: its disk outlives its process. */
@@ -330,6 +332,7 @@ export class TestNode {
       groups: this.#world.groupCount,
       scripts: echoEngine,
       commands: machineCommands,
+      featureLevel: options.featureLevels?.[this.id] ?? FEATURE_LEVEL,
     };
     const parts = { self: this.id, machine, random };
     const replica = new NodeCore({
@@ -573,6 +576,10 @@ export class ClusterWorld {
     this.#relink();
   }
 
+  featureLevelOf(id: NodeId): number {
+    return this.options.featureLevels?.[id] ?? this.options.featureLevel ?? FEATURE_LEVEL;
+  }
+
   transportOf(from: TestNode): Transport {
     return {
       isConnected: (to) => this.#links.has(pair(from.id, to)),
@@ -588,7 +595,7 @@ export class ClusterWorld {
         });
         return true;
       },
-      featureLevelOf: () => this.options.featureLevel ?? FEATURE_LEVEL,
+      featureLevelOf: (id) => this.featureLevelOf(id),
       setPeers: (peers) => {
         from.peers = peers.map(({ id }) => id);
         this.scheduler.defer(() => {

@@ -3,7 +3,6 @@ import * as assert from "uvu/assert";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { SCRIPTS_KNOWN } from "../../src/machine/script-cache.ts";
 import { preferredLeader } from "../../src/cluster/leadership-policy.ts";
 import { encodePeerBody } from "../../src/wire/peer-codec.ts";
 import { suite } from "../support/suite.ts";
@@ -628,8 +627,7 @@ suite("replica/cluster: scripts", (test) => {
   test("a follower that is behind tells the scripts that the leader has", () => {
     const world = ClusterWorld.ready();
     const [leader, behind, sha] = [world.leader(0), world.follower(0), "a".repeat(40)];
-    const args = [SCRIPTS_KNOWN, sha, "other"];
-    const known = { kind: "command", db: 0, args, keys: [], write: false } as const;
+    const known = { kind: "script-exists", shas: [sha, "other"] } as const;
 
     world.cut(behind.id);
     world.answered(leader.write(0, { kind: "script-load", sha, body: "body" }));

@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
 import { OK } from "../../src/base/reply.ts";
-import { changeMapOperation } from "../../src/commands/map-operations.ts";
+import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
 import { Lane } from "../../src/router/lane.ts";

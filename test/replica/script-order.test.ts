@@ -2,8 +2,8 @@
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
-import { changeMapOperation } from "../../src/commands/map-operations.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
+import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { evalOperation } from "../../src/machine/operation.ts";
 import { Lane } from "../../src/router/lane.ts";

@@ -2,8 +2,8 @@
 import * as assert from "uvu/assert";
 import { KeySlots } from "../../src/base/key-slots.ts";
 import { OK } from "../../src/base/reply.ts";
-import { changeMapOperation } from "../../src/commands/map-operations.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
+import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
 import { ClusterWorld, textOf } from "./cluster-world.ts";

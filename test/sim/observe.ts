@@ -10,10 +10,11 @@ import type { Entry } from "../../src/machine/entry.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import type { EventDemand, EventKind, GroupEvent } from "../../src/machine/events.ts";
 import { demandFor, EVENT_KINDS } from "../../src/machine/events.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import { upgrade } from "../../src/machine/legacy/json-commands.ts";
 import type { BuiltEvents } from "./checkers/checker.ts";
 import type { LockOutcome } from "../support/events.ts";
 import { Machine } from "../../src/machine/machine.ts";
-import { GUARD } from "../../src/machine/moves/guard.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { isMoved } from "../../src/machine/results.ts";
 import type { Effect } from "../../src/paxos/effects.ts";
@@ -59,12 +60,12 @@ export function observePaxos(group: GroupId, paxos: PaxosGroup, witness: GroupWi
 const NOT_EXECUTED = /^UNKNOWN .*not executed now/;
 
 /** An operation without its guard; in place of one whose answer says that it has not run, one that does nothing. */
-function asExecuted(operation: Operation, reply: Reply = null): Operation {
+function asExecuted(logged: Operation, reply: Reply = null): Operation {
+  const operation = upgrade(logged, FEATURE_LEVEL);
   // The group takes the session up, and answers "moved" all the same.
   if (operation.kind === "lock-session-attach" && isMoved(reply)) return operation;
   if (isError(reply) && (isMoved(reply) || NOT_EXECUTED.test(reply.text))) return NOTHING;
-  if (operation.kind !== "command" || operation.args[0] !== GUARD) return operation;
-  return (JSON.parse(operation.args[1] ?? "") as readonly [unknown, Operation])[1];
+  return operation.kind === "guard" ? operation.operation : operation;
 }
 
 /** The kinds that a machine builds without a subscription. */

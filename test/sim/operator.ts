@@ -9,7 +9,7 @@ import type { Prng } from "../../src/base/prng.ts";
 import { isError } from "../../src/base/reply.ts";
 import type { ClusterMap, MapChange, Wish } from "../../src/machine/cluster-map.ts";
 import { foundedGroups, openMoves } from "../../src/machine/cluster-map.ts";
-import { changeMapOperation } from "../../src/commands/map-operations.ts";
+import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import type { Routes } from "../../src/router/routes.ts";
 import { NO_GROUP } from "../../src/router/routes.ts";
 import type { FaultyWorld } from "./fault-injector.ts";

@@ -475,7 +475,7 @@ export class Simulation implements World, FaultyWorld {
           if (way === "out") this.#soleClient.packetLeft(packet);
           this.#aimAt(group);
         }
-        if (group === 0 && operations.some(({ kind }) => kind === "command")) {
+        if (group === 0 && operations.some(({ kind }) => kind === "map-change")) {
           this.#noteFoundings(applied.machine);
         }
       },

@@ -16,6 +16,7 @@ import type { Operation } from "../../src/machine/operation.ts";
 import { QUEUED } from "../../src/machine/results.ts";
 import { programOf } from "../machine/machine-fixture.ts";
 import { matchesGlobTwin } from "./glob.twin.ts";
+import { isInternal } from "./internal-operations.ts";
 import type {
   Expected,
   TicketState,
@@ -1367,6 +1368,7 @@ export class LockMachineTwin {
   // --- everything ---
 
   #run(operation: Operation): Expected {
+    if (isInternal(operation)) throw new Error(`${operation.kind} has tests of its own`);
     switch (operation.kind) {
       case "command":
       case "transaction":

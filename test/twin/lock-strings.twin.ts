@@ -3,6 +3,7 @@ import { OK, status } from "../../src/base/reply.ts";
 import type { LockOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { matchesGlobTwin } from "./glob.twin.ts";
+import type { InternalOperation } from "./internal-operations.ts";
 import type { Expected } from "./lock-state.twin.ts";
 import { REFUSED, WRONG_TYPE } from "./lock-state.twin.ts";
 import type { LockStoreTwin } from "./lock-store.twin.ts";
@@ -13,6 +14,7 @@ type Of<Kind extends Operation["kind"]> = Extract<Operation, { kind: Kind }>;
 export type StringOperation = Exclude<
   Operation,
   | LockOperation
+  | InternalOperation
   | Of<"command">
   | Of<"transaction">
   | Of<"eval">

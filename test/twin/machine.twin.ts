@@ -15,6 +15,7 @@ import type { StateRow } from "../../src/machine/state.ts";
 import type { Program } from "../machine/machine-fixture.ts";
 import { programOf } from "../machine/machine-fixture.ts";
 import { matchesGlobTwin } from "./glob.twin.ts";
+import { isInternal } from "./internal-operations.ts";
 
 type StringRow = Extract<StateRow, { kind: "string" }>;
 type Key = { -readonly [Field in keyof StringRow]: StringRow[Field] };
@@ -173,6 +174,7 @@ export class MachineTwin {
   }
 
   #runString(operation: StringOperation): Reply {
+    if (isInternal(operation)) throw new Error(`${operation.kind} has tests of its own`);
     switch (operation.kind) {
       case "command":
       case "transaction":

@@ -1,35 +1,46 @@
 /** The golden bytes of hidden commands: this checkout writes them, and reads them with the recorded result. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import type { MapChange } from "../../src/machine/cluster-map.ts";
-import { commandNamed } from "../../src/commands/table.ts";
+import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
+import { downgrade, upgrade } from "../../src/machine/legacy/json-commands.ts";
 import type { Machine } from "../../src/machine/machine.ts";
-import { needsGuard } from "../../src/machine/operations/table.ts";
+import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
+import { isWrite, levelOf, needsGuard } from "../../src/machine/operations/table.ts";
 import type { MoveStep } from "../../src/machine/moves/move-steps.ts";
 import type { PacketRow } from "../../src/machine/moves/packet.ts";
 import { decodePacket } from "../../src/machine/moves/packet.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import { decodeEntry, encodeEntry } from "../../src/wire/entry-codec.ts";
+import { localEntry, newMachine } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
+import type { Test } from "../support/suite.ts";
 import { kinds, operationOf as anyOperationOf } from "../wire/samples.ts";
 import type { Scenario } from "./hidden-commands.ts";
 import { SCENARIOS } from "./hidden-commands.ts";
 import type { Step } from "./transcript.ts";
 import { emptyGroups, execute, operationOf, Recorder, restore } from "./transcript.ts";
 
-const GOLDEN = fileURLToPath(new URL("../golden/hidden-v1/", import.meta.url));
+const GOLDEN = fileURLToPath(new URL("../golden/", import.meta.url));
 const SOURCES = fileURLToPath(new URL("../../src/", import.meta.url));
 const ADVICE = "add a scenario to test/upgrade/hidden-commands.ts";
 
 /** Files that turn objects into JSON for the log or the state. The scenarios cover each of them. */
 const JSON_WRITERS = [
-  "commands/map-operations.ts",
-  ...["elements", "find-request", "release"].map((name) => `machine/locks/${name}.ts`),
-  ...["guard", "move-steps", "ownership", "packet"].map((name) => `machine/moves/${name}.ts`),
+  ...["json-commands", "pop-arguments"].map((name) => `machine/legacy/${name}.ts`),
+  "machine/locks/elements.ts",
+  ...["map-operations", "ownership", "packet"].map((name) => `machine/moves/${name}.ts`),
 ];
+
+const BINARY_LEVEL = FEATURES.binaryInternalOperations;
+
+function fileOf({ name, level }: Scenario): string {
+  return `${level < BINARY_LEVEL ? "hidden-v1" : "hidden-v2"}/${name}.json`;
+}
 
 function record({ level, run }: Scenario): readonly Step[] {
   const recorder = new Recorder(level);
@@ -39,9 +50,9 @@ function record({ level, run }: Scenario): readonly Step[] {
 
 /** `REWRITE=1` records a missing file. An existing file is never replaced. */
 function goldenSteps(scenario: Scenario): readonly Step[] {
-  const path = join(GOLDEN, `${scenario.name}.json`);
+  const path = join(GOLDEN, fileOf(scenario));
   if (process.env["REWRITE"] === "1" && !process.env["CI"] && !existsSync(path)) {
-    mkdirSync(GOLDEN, { recursive: true });
+    mkdirSync(dirname(path), { recursive: true });
     writeFileSync(path, `${JSON.stringify(record(scenario), null, 2)}\n`);
   }
   return JSON.parse(readFileSync(path, "utf8")) as readonly Step[];
@@ -63,46 +74,49 @@ function expectResult(machine: Machine, step: Step): void {
   assert.equal([known, digest], [recorded, step.digest], step.title);
 }
 
-/** The arguments of each command with this name in the golden files. */
-function pinned(name: string): readonly (readonly string[])[] {
-  return SCENARIOS.flatMap(goldenSteps)
-    .map(operationOf)
-    .flatMap((each) => (each.kind === "command" && each.args[0] === name ? [each.args] : []));
+/** The operations in the golden files of one encoding, as they are logged. */
+function pinned(encoding: "json" | "binary"): readonly Operation[] {
+  return SCENARIOS.filter(({ level }) => level < BINARY_LEVEL === (encoding === "json"))
+    .flatMap(goldenSteps)
+    .map(operationOf);
+}
+
+function typed(operation: Operation): Operation {
+  return upgrade(operation, FEATURE_LEVEL);
 }
 
 function distinct(values: readonly string[]): string[] {
   return [...new Set(values)].sort();
 }
 
-/** The sources that can create or execute operations. Lua's library has dotted names of its own. */
-function sources(): readonly { readonly path: string; readonly text: string }[] {
+function machineSources(): readonly { readonly path: string; readonly text: string }[] {
   return readdirSync(SOURCES, { recursive: true, encoding: "utf8" })
-    .filter((path) => /^(machine|commands|cluster|replica|server)\/.*\.ts$/.test(path))
-    .filter((path) => !path.startsWith("machine/script/"))
+    .filter((path) => /^(machine|commands)\/.*\.ts$/.test(path))
+    .filter((path) => !/^machine\/(script\/|operations\/record)/.test(path))
     .map((path) => ({ path, text: readFileSync(join(SOURCES, path), "utf8") }));
 }
 
-/** Hidden commands have dotted names, and are not in the table of commands. */
-function hiddenNames(text: string): string[] {
-  return [...text.matchAll(/"([a-z]+(?:\.[a-z-]+)+)"/g)]
-    .map(([, name = ""]) => name)
-    .filter((name) => commandNamed(name) === null);
+/** The kinds of which a sample has this property. */
+function kindsWhere(has: (operation: Operation) => boolean): Operation["kind"][] {
+  return kinds.filter((kind) => fc.sample(anyOperationOf(kind), 1).some(has));
 }
+
+const INTERNAL = kindsWhere((operation) => levelOf(operation) === BINARY_LEVEL);
 
 suite("upgrade/hidden-commands", (test) => {
   for (const scenario of SCENARIOS) {
-    test(`${scenario.name}: entries and state rows are written as in the golden file`, () => {
+    test(`${fileOf(scenario)}: entries and state rows are written as in the golden file`, () => {
       assert.equal(record(scenario).map(written), goldenSteps(scenario).map(written));
     });
 
-    test(`${scenario.name}: the golden entries replay with the recorded results`, () => {
+    test(`${fileOf(scenario)}: the golden entries replay with the recorded results`, () => {
       const groups = emptyGroups();
       for (const step of goldenSteps(scenario)) {
         expectResult(present(groups[step.group], "there are two groups"), step);
       }
     });
 
-    test(`${scenario.name}: a restart from the golden rows before any entry gives the same result`, () => {
+    test(`${fileOf(scenario)}: a restart from the golden rows before any entry gives the same result`, () => {
       const steps = goldenSteps(scenario);
       for (const [index, step] of steps.entries()) {
         expectResult(restore(steps.slice(0, index), step.group), step);
@@ -110,44 +124,82 @@ suite("upgrade/hidden-commands", (test) => {
     });
   }
 
-  test("every hidden command in the sources is in a golden file", () => {
-    const names = distinct(sources().flatMap(({ text }) => hiddenNames(text)));
-
-    assert.ok(names.includes("slots.guard") && names.includes("lock.element.back"));
-    assert.equal(
-      names.filter((name) => pinned(name).length === 0),
-      [],
-      ADVICE,
-    );
-  });
-
   test("no other source of the state machine writes JSON", () => {
-    const writers = sources()
-      .filter(({ path }) => /^(machine|commands|cluster)\//.test(path))
-      .filter(({ text }) => text.includes("JSON.stringify("));
+    const writers = machineSources().filter(({ text }) => text.includes("JSON.stringify"));
 
     assert.equal(distinct(writers.map(({ path }) => path)), JSON_WRITERS, ADVICE);
   });
 
   test("every golden file has a scenario", () => {
-    assert.equal(readdirSync(GOLDEN).sort(), SCENARIOS.map(({ name }) => `${name}.json`).sort());
+    const files = ["hidden-v1", "hidden-v2"].flatMap((directory) =>
+      readdirSync(join(GOLDEN, directory)).map((file) => `${directory}/${file}`),
+    );
+
+    assert.equal(files.sort(), SCENARIOS.map(fileOf).sort());
   });
 
-  test("every kind of operation that needs a guard is pinned inside one", () => {
-    const inside = pinned("slots.guard").map(
-      ([, json = ""]) => (JSON.parse(json) as [unknown, Operation])[1].kind,
+  test("below level 6 no entry has a binary internal operation, and from level 6 none has a JSON one", () => {
+    assert.ok(pinned("json").every((operation) => levelOf(operation) < BINARY_LEVEL));
+    for (const operation of pinned("binary")) assert.is(typed(operation), operation);
+  });
+
+  test("the JSON form of an operation converts back to the same operation, also in a transaction", () => {
+    fc.assert(
+      fc.property(fc.oneof(...INTERNAL.map(anyOperationOf)), (operation) => {
+        const transaction = { kind: "transaction", watched: [], operations: [operation] } as const;
+        for (const original of [operation, transaction]) {
+          const old = downgrade(original, BINARY_LEVEL - 1);
+          assert.ok(levelOf(old) < BINARY_LEVEL);
+          assert.equal([typed(old), isWrite(old)], [original, isWrite(original)]);
+          assert.is(downgrade(original, BINARY_LEVEL), original);
+        }
+      }),
     );
-    const needed = kinds.filter((kind) => fc.sample(anyOperationOf(kind), 1).some(needsGuard));
+  });
+
+  test("a leader and a follower store the same map, whatever the order of a member's properties", () => {
+    const members = [{ voter: true, id: 1, address: "a:1" }];
+    const operation = changeMapOperation({ kind: "found", groups: 2, members });
+    const entry = localEntry({ level: BINARY_LEVEL, nowMs: 1, wallMs: 1, operations: [operation] });
+    const [leader, follower] = [newMachine(), newMachine()];
+
+    leader.apply(entry, 1);
+    follower.apply(present(decodeEntry(encodeEntry(entry)), "the entry is readable"), 1);
+
+    assert.is(leader.digest(), follower.digest());
+  });
+
+  for (const encoding of ["json", "binary"] as const) pinsEverything(test, encoding);
+});
+
+function pinsEverything(test: Test, encoding: "json" | "binary"): void {
+  const operations = (): readonly Operation[] => pinned(encoding).map(typed);
+
+  test(`${encoding}: every internal operation is pinned`, () => {
+    const found = operations().map(({ kind }) => kind);
+
+    assert.ok(INTERNAL.includes("guard") && INTERNAL.includes("element-put-back"));
+    assert.equal(
+      INTERNAL.filter((kind) => !found.includes(kind)),
+      [],
+      ADVICE,
+    );
+  });
+
+  test(`${encoding}: every kind of operation that needs a guard is pinned inside one`, () => {
+    const inside = operations().flatMap((each) =>
+      each.kind === "guard" ? [each.operation.kind] : [],
+    );
 
     assert.equal(
-      needed.filter((kind) => !inside.includes(kind)),
+      kindsWhere(needsGuard).filter((kind) => !inside.includes(kind)),
       [],
       ADVICE,
     );
   });
 
   // The type checker rejects these tables when a variant is added.
-  test("every step of a move, kind of packet row and change of the map is pinned", () => {
+  test(`${encoding}: every step of a move, kind of packet row and change of the map is pinned`, () => {
     const steps: Record<MoveStep["step"], 1> = {
       leave: 1,
       enter: 1,
@@ -170,16 +222,16 @@ suite("upgrade/hidden-commands", (test) => {
       paused: 1,
       stuck: 1,
     };
-    const variants = (name: string, field: string): string[] =>
-      pinned(name).flatMap(([, json]) =>
-        json === undefined ? [] : [String((JSON.parse(json) as Record<string, unknown>)[field])],
-      );
-    const packed = pinned("slots.move").flatMap(([, , packet = ""]) =>
+    const moves = operations().filter((each) => each.kind === "move-step");
+    const changed = operations().flatMap((each) =>
+      each.kind === "map-change" ? [each.change.kind] : [],
+    );
+    const packed = moves.flatMap(({ packet }) =>
       packet === "" ? [] : decodePacket(packet).rows.map(({ kind }) => kind),
     );
 
-    assert.equal(distinct(variants("slots.move", "step")), Object.keys(steps).sort(), ADVICE);
+    assert.equal(distinct(moves.map(({ step }) => step.step)), Object.keys(steps).sort(), ADVICE);
     assert.equal(distinct(packed), Object.keys(rows).sort(), ADVICE);
-    assert.equal(distinct(variants("cluster.map", "kind")), Object.keys(changes).sort(), ADVICE);
+    assert.equal(distinct(changed), Object.keys(changes).sort(), ADVICE);
   });
-});
+}

@@ -1,6 +1,7 @@
 /**
- * Scenarios for the hidden commands: those that nodes write to the log or forward to a leader, and that clients
- * cannot send. Most carry the JSON of internal objects, so a property name is part of the stored format.
+ * Scenarios for the internal operations, which nodes write to the log or forward to a leader, and which clients cannot
+ * send. Below feature level 6 they are hidden commands that carry JSON, pinned in `test/golden/hidden-v1`. Their binary
+ * encodings are pinned in `hidden-v2`.
  *
  * A released scenario never changes. For a new command, variant or field, add a scenario at the new feature level and
  * record it with `REWRITE=1 node --import tsx test/upgrade/hidden-commands.test.ts`.
@@ -9,7 +10,6 @@ import { present } from "../../src/base/assert.ts";
 import { KeySlots, keySlot } from "../../src/base/key-slots.ts";
 import { DATABASES } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import { changeMapOperation, READ_MAP } from "../../src/commands/map-operations.ts";
 import type { ElementRequest } from "../../src/machine/locks/elements.ts";
 import { elementOperation, putBackOperation } from "../../src/machine/locks/elements.ts";
 import { lookUpOperation } from "../../src/machine/locks/find-request.ts";
@@ -18,9 +18,9 @@ import { attachmentOf, clearLossOperation } from "../../src/machine/locks/lost-s
 import { giveUpOperation } from "../../src/machine/locks/release.ts";
 import { findTicketOperation } from "../../src/machine/locks/tickets.ts";
 import { guarded } from "../../src/machine/moves/guard.ts";
+import { changeMapOperation, READ_MAP } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { SCRIPTS_KNOWN } from "../../src/machine/script-cache.ts";
 import { plan } from "../commands/fakes.ts";
 import {
   asking,
@@ -36,7 +36,7 @@ import { bodyOf, database, lock, scan } from "../machine/machine-fixture.ts";
 import type { Recorder } from "./transcript.ts";
 
 export interface Scenario {
-  /** The file in `test/golden/hidden-v1`, without `.json`. */
+  /** The name of the golden file, without `.json`. */
   readonly name: string;
   /** The feature level of its entries. Files of level 4 were recorded with the code of commit 2a02a51. */
   readonly level: number;
@@ -96,9 +96,12 @@ function elementWaits(log: Recorder): void {
 }
 
 function elementsPutBack(log: Recorder): void {
+  let requests = 0;
   const takeAndReturn = (line: string, endsMs: number, group?: number): void => {
     const request = elementRequest(line);
-    const reply = log.run(elementOperation(request, asker(1)));
+    requests += 1;
+    // From level 5 the group stores each reply under its request number, which must therefore be unique.
+    const reply = log.run(elementOperation(request, asker(log.level < 5 ? 1 : requests)));
     const timeOf = group === undefined ? undefined : { group, nowMs: 400 };
     log.run(present(putBackOperation(request, reply, endsMs, timeOf), "a pop can be undone"));
     log.command(`pttl ${request.keys[0]}`);
@@ -146,7 +149,7 @@ function ticketSlots(log: Recorder): void {
 
 function knownScripts(log: Recorder): void {
   log.run({ kind: "script-load", sha: "known", body: bodyOf({ steps: [], end: "done" }) });
-  log.run(command(false, SCRIPTS_KNOWN, "known", "unknown"));
+  log.run({ kind: "script-exists", shas: ["known", "unknown"] });
 }
 
 function guards(log: Recorder): void {
@@ -305,7 +308,7 @@ function movedVotes(log: Recorder): void {
   log.run(moveOperation({ step: "enter", from: 1, number: 1 }, packet));
 }
 
-export const SCENARIOS: readonly Scenario[] = [
+const JSON_SCENARIOS: readonly Scenario[] = [
   { name: "lock-element", level: 4, run: elementWaits },
   { name: "lock-element-back", level: 4, run: elementsPutBack },
   { name: "lock-giveup", level: 4, run: waitsGivenUp },
@@ -320,4 +323,15 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "lock-session-clear", level: 5, run: lostSessions },
   { name: "cluster-map-memory", level: 5, run: memoryLimit },
   { name: "slots-move-votes", level: 5, run: movedVotes },
+];
+
+/** These scenarios use no operation or variant that the others lack. */
+const WITHOUT_NEW_ENCODINGS = ["users-and-tenants", "slots-move-tie", "slots-move-votes"];
+
+export const SCENARIOS: readonly Scenario[] = [
+  ...JSON_SCENARIOS,
+  ...JSON_SCENARIOS.filter(({ name }) => !WITHOUT_NEW_ENCODINGS.includes(name)).map((scenario) => ({
+    ...scenario,
+    level: 6,
+  })),
 ];

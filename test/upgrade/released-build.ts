@@ -10,12 +10,23 @@ const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const CACHE = join(ROOT, ".tmp/releases");
 
-/** The release that rolling upgrades start from. */
-export const LAST_RELEASE = {
-  commit: "2a02a51201435c94a10eb27e55de747d94602e9a",
-  version: "0.1.0",
-  featureLevel: 4,
-} as const;
+export interface ReleasedCommit {
+  readonly commit: string;
+  readonly version: string;
+  readonly featureLevel: number;
+}
+
+export const LAST_RELEASE: ReleasedCommit = {
+  commit: "b6e5281f4d2d74e8a37bdee35a193302d92d891a",
+  version: "0.2.0",
+  featureLevel: 5,
+};
+
+/** The releases that rolling upgrades start from. An upgrade from the older one skips a feature level. */
+export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
+  { commit: "2a02a51201435c94a10eb27e55de747d94602e9a", version: "0.1.0", featureLevel: 4 },
+  LAST_RELEASE,
+];
 
 /** Why a commit cannot be built here, such as in a shallow clone; null if it can. */
 export function unavailable(commit: string): string | null {

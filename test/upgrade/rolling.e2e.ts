@@ -1,21 +1,21 @@
-/** A rolling upgrade from a real build of the last release: what survives it, and when the feature level rises. */
+/** Rolling upgrades from real builds of earlier releases: what survives them, and when the feature level rises. */
 import * as assert from "uvu/assert";
 import type { ClusterView } from "../../src/commands/cluster-view.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
-import { beginMove, followMove, taken } from "../support/moves.ts";
+import { beginMove, followMove, taken, textOf } from "../support/moves.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
 import type { Ports } from "./feature-load.ts";
 import { answers, FeatureLoad } from "./feature-load.ts";
-import { LAST_RELEASE, releasedBuild, unavailable } from "./released-build.ts";
+import type { ReleasedCommit } from "./released-build.ts";
+import { releasedBuild, unavailable, UPGRADED_RELEASES } from "./released-build.ts";
 
 const CHECKOUT = new URL("../../", import.meta.url);
 const NODES = [1, 2, 3];
 const LEASE_MS = 3_600_000;
-const OLD = [LAST_RELEASE.version, LAST_RELEASE.featureLevel] as const;
 const NEW = [VERSION, FEATURE_LEVEL] as const;
 
 /** The load's vote is at the Redlock port of node 1. */
@@ -60,67 +60,108 @@ async function passLockAround(cluster: PaxlockCluster, tokenBefore: bigint): Pro
   return token;
 }
 
+/** Makes the given nodes the leaders of groups 0, 1 and so on. */
+async function handOver(cluster: PaxlockCluster, leaders: readonly number[]): Promise<void> {
+  const client = await cluster.node(1).client();
+  for (const [group, id] of leaders.entries()) await taken(client, "PAXOS.HANDOVER", group, id);
+}
+
+/** Sends commands that become internal operations through each node, and so to leaders of both releases. */
+async function useInternalOperations(cluster: PaxlockCluster, name: string): Promise<void> {
+  for (const id of NODES) {
+    const client = await cluster.node(id).client();
+    const [list, lock] = [`${name}:list:${id}`, `${name}:lock:${id}`];
+    await taken(client, "RPUSH", list, "a", "b");
+    assert.equal(await taken(client, "BLPOP", list, 1), [list, "a"]);
+    await taken(client, "MULTI");
+    await taken(client, "BLPOP", list, 1);
+    assert.equal(await taken(client, "EXEC"), [[list, "b"]]);
+    await taken(client, "LOCK.ACQUIRE", lock, "holder", LEASE_MS);
+    const wait = ["LOCK.ACQUIRE", lock, "waiter", LEASE_MS, "WAIT", LEASE_MS, "ASYNC"];
+    const ticket = textOf(await taken(client, ...wait));
+    assert.match(textOf(await taken(client, "LOCK.CANCEL", ticket)), "cancelled");
+    assert.equal(await taken(client, "KEYS", lock), [lock]);
+    assert.equal(await taken(client, "SCRIPT", "EXISTS", "0".repeat(40)), [0]);
+  }
+}
+
 function releasesOf({ nodes }: ClusterView): unknown {
   return nodes.map(({ version, featureLevel }) => [version, featureLevel]);
+}
+
+async function upgradeFrom(release: ReleasedCommit): Promise<void> {
+  const OLD = [release.version, release.featureLevel] as const;
+  const root = await releasedBuild(release.commit);
+  await withPaxlockCluster(
+    { root, args: ["--groups", "2"], doors: ["redlock"] },
+    async (cluster) => {
+      const load = new FeatureLoad(portsOf(cluster, 1));
+      try {
+        await load.run("before", release.featureLevel);
+        const expected = await answers(portsOf(cluster, 1), load.queries);
+        let token = await passLockAround(cluster, 0n);
+
+        for (const id of NODES) {
+          await cluster.node(id).restart(CHECKOUT);
+          await cluster.untilWell();
+          if (id === 1) {
+            // Node 3 is an old node. The status must be complete through it, too.
+            assert.match(
+              await status(cluster, 3),
+              `~ mixed cluster: ${NEW[0]} (feature level ${NEW[1]}) on node 1; ${OLD[0]} (feature level ${OLD[1]}) on nodes 2, 3.`,
+            );
+            // The new node leads one group and forwards to an old leader in the others.
+            await handOver(cluster, [1, 2, 3]);
+            await useInternalOperations(cluster, "mixed");
+          }
+          token = await passLockAround(cluster, token);
+          for (const asked of NODES) {
+            assert.equal(await answers(portsOf(cluster, asked), load.queries), expected);
+          }
+          if (id === 2) {
+            const view = JSON.parse(await status(cluster, 1, "--json")) as ClusterView;
+            assert.equal([releasesOf(view), view.mixed], [[NEW, NEW, OLD], true]);
+          }
+          if (id === 3) break;
+          const levels = (await cluster.status(id))?.groups.map(({ featureLevel }) => featureLevel);
+          assert.equal(levels, [OLD[1], OLD[1], OLD[1]]);
+        }
+
+        const view = await cluster.until("the level rises", ({ featureLevel }) =>
+          featureLevel === FEATURE_LEVEL ? null : `it is ${featureLevel}`,
+        );
+        assert.equal([releasesOf(view), view.mixed], [[NEW, NEW, NEW], false]);
+        await passLockAround(cluster, token);
+        await useInternalOperations(cluster, "after");
+        assert.equal(await answers(portsOf(cluster, 2), load.queries), expected);
+
+        const downgrade = await cluster
+          .node(1)
+          .restart(root)
+          .then(() => "it started", String);
+        assert.match(downgrade, `has feature level ${FEATURE_LEVEL}, and this release`);
+      } finally {
+        load.close();
+      }
+    },
+  );
 }
 
 suite(
   "upgrade/rolling",
   (test) => {
+    // The upgrades mostly wait, so they run side by side.
     test("locks, tokens, users and tenants survive; a mixed cluster serves; the level rises at the end", async () => {
-      const root = await releasedBuild(LAST_RELEASE.commit);
-      await withPaxlockCluster(
-        { root, args: ["--groups", "2"], doors: ["redlock"] },
-        async (cluster) => {
-          const load = new FeatureLoad(portsOf(cluster, 1));
-          try {
-            await load.run("before", LAST_RELEASE.featureLevel);
-            const expected = await answers(portsOf(cluster, 1), load.queries);
-            let token = await passLockAround(cluster, 0n);
-
-            for (const id of NODES) {
-              await cluster.node(id).restart(CHECKOUT);
-              await cluster.untilWell();
-              if (id === 1) {
-                // Node 3 is an old node. The status must be complete through it, too.
-                assert.match(
-                  await status(cluster, 3),
-                  `~ mixed cluster: ${NEW[0]} (feature level ${NEW[1]}) on node 1; ${OLD[0]} (feature level ${OLD[1]}) on nodes 2, 3.`,
-                );
-              }
-              token = await passLockAround(cluster, token);
-              for (const asked of NODES) {
-                assert.equal(await answers(portsOf(cluster, asked), load.queries), expected);
-              }
-              if (id === 2) {
-                const view = JSON.parse(await status(cluster, 1, "--json")) as ClusterView;
-                assert.equal([releasesOf(view), view.mixed], [[NEW, NEW, OLD], true]);
-              }
-              if (id === 3) break;
-              const levels = (await cluster.status(id))?.groups.map(
-                ({ featureLevel }) => featureLevel,
-              );
-              assert.equal(levels, [OLD[1], OLD[1], OLD[1]]);
-            }
-
-            const view = await cluster.until("the level rises", ({ featureLevel }) =>
-              featureLevel === FEATURE_LEVEL ? null : `it is ${featureLevel}`,
-            );
-            assert.equal([releasesOf(view), view.mixed], [[NEW, NEW, NEW], false]);
-            await passLockAround(cluster, token);
-            assert.equal(await answers(portsOf(cluster, 2), load.queries), expected);
-
-            const downgrade = await cluster
-              .node(1)
-              .restart(root)
-              .then(() => "it started", String);
-            assert.match(downgrade, `has feature level ${FEATURE_LEVEL}, and this release`);
-          } finally {
-            load.close();
-          }
-        },
-      );
+      const results = await Promise.allSettled(UPGRADED_RELEASES.map(upgradeFrom));
+      for (const [index, result] of results.entries()) {
+        if (result.status === "fulfilled") continue;
+        const from = UPGRADED_RELEASES[index]?.version;
+        throw new Error(`upgrade from ${from}: ${String(result.reason)}`, { cause: result.reason });
+      }
     });
   },
-  { timeoutMs: 240_000, unavailable: unavailable(LAST_RELEASE.commit) },
+  {
+    timeoutMs: 240_000,
+    unavailable: UPGRADED_RELEASES.map(({ commit }) => unavailable(commit)).find(Boolean) ?? null,
+  },
 );

@@ -1,10 +1,11 @@
 /**
  * A transcript: the bytes of the entries that two groups received, what each entry returned, and the state rows that
- * it changed. `test/golden/hidden-v1` has one for each hidden command.
+ * it changed. `test/golden/hidden-v1` and `hidden-v2` have one for each internal operation.
  */
 import { present } from "../../src/base/assert.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { Plan } from "../../src/commands/plan.ts";
+import { downgrade } from "../../src/machine/legacy/json-commands.ts";
 import type { Machine } from "../../src/machine/machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
@@ -94,18 +95,19 @@ export class Recorder {
   readonly groups = emptyGroups();
   /** Group time of group 0. Each group has its own, so group 1 is far ahead. */
   nowMs = 1_000;
-  readonly #level: number;
+  readonly level: number;
 
   constructor(level: number) {
-    this.#level = level;
+    this.level = level;
   }
 
-  run(operation: Operation, group = 0): Reply {
+  run(typed: Operation, group = 0): Reply {
+    const operation = downgrade(typed, this.level);
     const machine = present(this.groups[group], "there are two groups");
     this.nowMs += 1;
     const clocks = { nowMs: this.nowMs + group * 500_000, wallMs: 1_700_000_000_000 + this.nowMs };
     const entry = hex(
-      encodeEntry(localEntry({ level: this.#level, ...clocks, operations: [operation] })),
+      encodeEntry(localEntry({ level: this.level, ...clocks, operations: [operation] })),
     );
     const { value, ...result } = execute(machine, entry);
     const { meta, changed, removed } = machine.takeCheckpoint();
@@ -124,7 +126,7 @@ export class Recorder {
   /** Runs a client's command, with all of its steps. */
   command(line: string, db = 0): Reply {
     return this.#follow(
-      plan(line, fakeSession({ db }), fakeServer({ groups: 1, featureLevel: () => this.#level })),
+      plan(line, fakeSession({ db }), fakeServer({ groups: 1, featureLevel: () => this.level })),
     );
   }
 

@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { BugError } from "../../src/base/assert.ts";
 import type { Entry } from "../../src/machine/entry.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
+import { guarded } from "../../src/machine/moves/guard.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { encodeMembers } from "../../src/paxos/members.ts";
 import { NO_OP } from "../../src/paxos/records.ts";
@@ -17,6 +18,7 @@ import {
 import { golden, released } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
 import { truncations } from "./damage.ts";
+import { internalEntry } from "./internal-samples.ts";
 import {
   chainedEntry,
   entry,
@@ -352,7 +354,25 @@ suite("wire/entry-codec", (test) => {
     assert.equal(levels, [1, 700, 1, 0, 0, 0, 0]);
   });
 
+  test("internal operations have their golden bytes", () => {
+    const bytes = golden("log-v2/internal", () => encodeEntry(internalEntry));
+
+    assert.equal(decodeEntry(bytes), internalEntry);
+    assert.equal(encodeEntry(internalEntry), bytes);
+  });
+
+  test("a guard or transaction inside a guard is rejected", () => {
+    const transaction = { kind: "transaction", watched: [], operations: [] } as const;
+    for (const inner of [transaction, guarded({ kind: "map-read" }, { slot: 1 })]) {
+      const operations = [guarded(inner, { slot: 1 })];
+      assert.is(decodeEntry(encodeEntry({ ...internalEntry, operations })), null);
+    }
+  });
+
   test("every kind of operation is in a golden entry", () => {
-    assert.equal(kindsOf(goldenEntry, lockEntry, commandEntry, transactionEntry), new Set(kinds));
+    assert.equal(
+      kindsOf(goldenEntry, lockEntry, commandEntry, transactionEntry, internalEntry),
+      new Set(kinds),
+    );
   });
 });

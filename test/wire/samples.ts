@@ -43,6 +43,20 @@ const claimFields = {
   data: text,
 };
 
+function recordOf(parts: Readonly<Record<string, fc.Arbitrary<unknown>>>): fc.Arbitrary<unknown> {
+  return fc.record(parts, { noNullPrototype: true });
+}
+
+const tag = fc.constant<string>;
+const slots = fc.array(row, { maxLength: 4 });
+const leaveFields = { step: tag("leave"), slots, to: row, move: row, groups: row };
+const moveFields = {
+  ...{ subject: text, slots, counted: slots },
+  to: fc.oneof(recordOf({ group: row }), recordOf({ spread: row })),
+};
+const scanFields = { kind: tag("scan"), db, cursor: row, count: row, match: text, type: text };
+const requestFields = { session: text, ...startFields, request: row };
+
 /** The fields of each kind; a kind without a generator does not compile. */
 const fields: {
   readonly [Kind in Operation["kind"]]: Readonly<Record<string, fc.Arbitrary<unknown>>>;
@@ -151,6 +165,60 @@ const fields: {
   },
   "lock-edges": { count: row, waiters: fc.array(row, { maxLength: 5 }) },
   "lock-deadlocks": {},
+  "element-pop": {
+    ...keysFields,
+    pop: recordOf({ type: fc.constantFrom("list", "zset"), before: texts, after: texts }),
+    waitMs: time,
+    asker: fc.option(recordOf(askerFields)),
+  },
+  "element-put-back": {
+    ...{ ...keyFields, args: texts, endsMs: time },
+    clock: fc.option(recordOf({ group: row, nowMs: time })),
+  },
+  "lock-give-up": requestFields,
+  "lock-requests": {
+    ...startFields,
+    requests: fc.array(recordOf({ session: text, request: row, slot: fc.option(row) }), {
+      maxLength: 3,
+    }),
+  },
+  "lock-ticket-slot": { id: row },
+  "lock-session-clear": { session: text, row },
+  "script-exists": { shas: texts },
+  "move-step": {
+    step: fc.oneof(
+      recordOf(leaveFields),
+      recordOf({ ...leaveFields, tiedFor: db }),
+      recordOf({ step: fc.constantFrom("enter", "refuse"), from: row, number: row }),
+      recordOf({ step: fc.constantFrom("forget", "return"), number: row }),
+      recordOf({ step: tag("pause") }),
+    ),
+    packet: text,
+  },
+  "map-change": {
+    change: fc.oneof(
+      recordOf({ kind: tag("groups"), count: row, spread: fc.option(recordOf(moveFields)) }),
+      recordOf({
+        ...{ kind: tag("found"), groups: row },
+        members: fc.array(recordOf({ id: startFields.node, address: text, voter: fc.boolean() })),
+      }),
+      recordOf({ kind: tag("move"), ...moveFields }),
+      recordOf({ kind: tag("memory"), bytes: time }),
+      recordOf({ kind: tag("cancel"), id: row }),
+      recordOf({ kind: tag("arrived"), id: row, slots }),
+      recordOf({ kind: tag("paused"), id: row, pauseMs: time }),
+      recordOf({ kind: tag("stuck"), id: row, slots, reason: text }),
+    ),
+  },
+  "map-read": {},
+  guard: {
+    expected: fc.oneof(recordOf({ slot: row }), recordOf({ version: row })),
+    operation: fc.oneof(
+      recordOf(scanFields),
+      recordOf({ ...scanFields, through: row }),
+      recordOf({ kind: tag("lock-give-up"), ...requestFields }),
+    ),
+  },
 };
 
 /** All kinds of operation. */

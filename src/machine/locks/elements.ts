@@ -5,25 +5,20 @@
  * [L15] An element goes to whoever has waited longest of those who can take it, when the operation that brought
  *       it has ended: a whole script, or transaction.
  */
-import type { GroupId, Millis } from "../../base/ids.ts";
+import type { Millis } from "../../base/ids.ts";
 import { LOCK_WAITERS_MAX } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { queueFull, WRONG_TYPE } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
-import type { CommandOperation } from "../operation.ts";
+import type { Operation, OperationOf } from "../operation.ts";
 import { QUEUED } from "../results.ts";
 import type { MachineCommands } from "../script/port.ts";
 import { forget } from "./end-wait-ungranted.ts";
-import { lookUp } from "./find-request.ts";
 import type { Asker } from "./lock-operation.ts";
 import type { Lock, Waiter } from "./lock-records.ts";
-import { CLEAR_LOSS } from "./lost-sessions.ts";
-import { giveUp } from "./release.ts";
 import { keepAlive } from "./sessions.ts";
 import type { Taking } from "./taking.ts";
-import { destinationOf } from "./taking.ts";
-import { FIND_TICKET, findTicket } from "./tickets.ts";
 
 /** A command that waits, before anybody has said who asks. */
 export interface ElementRequest extends Taking {
@@ -34,30 +29,13 @@ export interface ElementRequest extends Taking {
   readonly waitMs: Millis;
 }
 
-/** The name under which the log has it. It is none of a client's commands. */
-const ELEMENT = "lock.element";
-
-/** For the log. Releases that do not know it take it for an unknown command. */
-export function elementOperation(request: ElementRequest, asker: Asker | null): CommandOperation {
+/** `asker` is null in a script or transaction. */
+export function elementOperation(request: ElementRequest, asker: Asker | null): Operation {
   const { db, keys, waitMs, type, before, after } = request;
-  const asked = JSON.stringify([{ type, before, after }, waitMs, asker]);
-  return { kind: "command", db, args: [ELEMENT, asked, ...keys], keys, write: true };
+  return { kind: "element-pop", db, keys, pop: { type, before, after }, waitMs, asker };
 }
 
-/** The key that an operation of {@link elementOperation} needs beside those that it names, or null. */
-export function elementDestination({ args }: CommandOperation): string | null {
-  if (args[0] !== ELEMENT) return null;
-  return destinationOf((JSON.parse(args[1] ?? "") as readonly [Taking])[0]);
-}
-
-/** The group whose time `endsMs` is in, and how late it is there: the key may have moved to another since. */
-interface GroupTime {
-  readonly group: GroupId;
-  readonly nowMs: Millis;
-}
-
-/** Puts back what was taken for a client that has gone. */
-const PUT_BACK = "lock.element.back";
+type PutBackOperation = OperationOf<"element-put-back">;
 
 /**
  * The command that undoes one that has waited and was answered `reply`: its elements go back to where they were.
@@ -68,24 +46,18 @@ export function putBackOperation(
   { db, before, after }: Pick<ElementRequest, "db" | "before" | "after">,
   reply: Reply,
   endsMs: Millis,
-  timeOf?: GroupTime,
-): CommandOperation | null {
+  clock: PutBackOperation["clock"] = null,
+): Operation | null {
   const [command = ""] = before;
   if (!isList(reply) || !canPutBack({ before })) return null;
   const [key = null, elements = null] = reply;
   if (typeof key !== "string" || !isList(elements)) return null;
   const end = (after[0] ?? "").toLowerCase() === "right" ? "rpush" : "lpush";
-  const back =
+  const args =
     command === "lmpop"
       ? [end, key, ...elements.map(String).reverse()]
       : ["zadd", key, "nx", ...elements.flatMap(scoreAndMember)];
-  return {
-    kind: "command",
-    db,
-    args: [PUT_BACK, JSON.stringify([endsMs, back, timeOf]), key],
-    keys: [key],
-    write: true,
-  };
+  return { kind: "element-put-back", db, key, args, endsMs, clock };
 }
 
 /** True for a pop, which {@link putBackOperation} can undo; false for a move to another list. */
@@ -105,55 +77,28 @@ function scoreAndMember(pair: Reply): readonly string[] {
   return [String(value).replace("Infinity", "inf"), String(member)];
 }
 
-function putBack(
+export function putBack(
   keyspace: Keyspace,
-  { db, keys, args }: CommandOperation,
+  { db, key, args, endsMs: thereMs, clock }: PutBackOperation,
   commands: MachineCommands,
 ): Reply {
-  const asked = JSON.parse(args[1] ?? "") as readonly [
-    Millis,
-    readonly string[],
-    (GroupTime | null)?,
-  ];
-  const [thereMs, back, timeOf = null] = asked;
   const { hasMoved, group } = keyspace.ownership;
-  const isElsewhere = hasMoved && thereMs !== 0 && timeOf !== null && timeOf.group !== group;
-  const endsMs = isElsewhere ? Math.max(1, thereMs - timeOf.nowMs + keyspace.nowMs) : thereMs;
-  const [key = ""] = keys;
+  const isElsewhere = hasMoved && thereMs !== 0 && clock !== null && clock.group !== group;
+  const endsMs = isElsewhere ? Math.max(1, thereMs - clock.nowMs + keyspace.nowMs) : thereMs;
   if (endsMs !== 0 && keyspace.nowMs > endsMs) return 0;
   const isThere = keyspace.lookup(db, key) !== null;
-  const reply = commands.execute(keyspace, { kind: "command", db, args: back, keys, write: true });
+  const reply = commands.execute(keyspace, { kind: "command", db, args, keys: [key], write: true });
   const item = keyspace.lookup(db, key);
   if (!isThere && item !== null && endsMs !== 0) keyspace.extend(item, endsMs);
   return reply;
 }
 
-/** Does what a command of the log says, or one of a script. */
-export function executeCommand(
-  keyspace: Keyspace,
-  operation: CommandOperation,
-  commands: MachineCommands,
-): Reply {
-  if (keyspace.level >= FEATURES.elementWaits) {
-    if (operation.args[0] === ELEMENT) return takeOrWait(keyspace, operation, commands);
-    if (operation.args[0] === PUT_BACK) return putBack(keyspace, operation, commands);
-  }
-  if (operation.args[0] === CLEAR_LOSS && keyspace.level >= FEATURES.lostSessions) {
-    return keyspace.locks.sessions.lost.clear(operation.args);
-  }
-  if (!operation.write && operation.args[0] === FIND_TICKET) return findTicket(keyspace, operation);
-  const special = operation.write ? giveUp(keyspace, operation) : lookUp(keyspace, operation);
-  return special ?? commands.execute(keyspace, operation);
-}
-
 /** Takes an element if there is one, and waits else. */
-function takeOrWait(
+export function popOrWait(
   keyspace: Keyspace,
-  { db, keys, args }: CommandOperation,
+  { db, keys, pop: taking, waitMs, asker }: OperationOf<"element-pop">,
   commands: MachineCommands,
 ): Reply {
-  const asked = JSON.parse(args[1] ?? "") as readonly [Taking, Millis, Asker | null];
-  const [taking, waitMs, asker] = asked;
   for (const key of keys) {
     const item = keyspace.lookup(db, key);
     if (item === null) continue;

@@ -7,14 +7,12 @@ import type { KeySlot } from "../../base/key-slots.ts";
 import { PEER_BODY_SPLIT_BYTES } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
-import type { CommandOperation, Operation } from "../operation.ts";
+import type { Operation, OperationOf } from "../operation.ts";
 import { replyBytes } from "../reply-content.ts";
 import type { Grant } from "./grant.ts";
 import { grantOf, grantReply, grantsReply } from "./grant.ts";
 import type { LockWithdrawOperation } from "./lock-operation.ts";
 import type { Home } from "./lock-records.ts";
-
-const LOOK_UP = "lock.requests";
 
 const HAS_MOVED = 2;
 
@@ -35,10 +33,9 @@ export type RequestState = "unknown" | "waiting" | "moved" | (WaitEnd & { readon
 export function lookUpOperation(
   { node, boot }: Home,
   requests: readonly (Pick<RequestName, "session" | "request"> & { readonly slot?: KeySlot })[],
-): CommandOperation {
-  const names = requests.map(({ session, request, slot }) => [session, request, slot ?? null]);
-  const args = [LOOK_UP, JSON.stringify([node, boot, names])];
-  return { kind: "command", db: 0, args, keys: [], write: false };
+): Operation {
+  const names = requests.map(({ session, request, slot = null }) => ({ session, request, slot }));
+  return { kind: "lock-requests", node, boot, requests: names };
 }
 
 /** Reads the reply to {@link lookUpOperation}: the states of the first requests, or of all. */
@@ -61,18 +58,14 @@ export function requestStates(reply: Reply): readonly RequestState[] {
  * Answers {@link lookUpOperation}; undefined for any other command. Elements may be long: the answer ends with the one
  * that fills a body, and the node asks about the rest again.
  */
-export function lookUp(keyspace: Keyspace, { args }: CommandOperation): Reply | undefined {
-  if (args[0] !== LOOK_UP) return undefined;
-  const asked = JSON.parse(args[1] ?? "") as readonly [
-    number,
-    number,
-    readonly [string, number, (KeySlot | null)?][],
-  ];
-  const [node, boot, names] = asked;
+export function lookUp(
+  keyspace: Keyspace,
+  { node, boot, requests }: OperationOf<"lock-requests">,
+): Reply {
   const states: Reply[] = [];
   let bytes = 0;
   const { hasMoved, slots } = keyspace.ownership;
-  for (const [session, request, slot = null] of names) {
+  for (const { session, request, slot } of requests) {
     const isElsewhere = hasMoved && slot !== null && !slots.has(slot);
     // The answer to a wait for an element stays where it was given.
     const state =
@@ -109,9 +102,4 @@ function find(keyspace: Keyspace, asked: RequestName): Reply {
   const reply = isAll ? grantsReply(keyspace, grants) : grantReply(keyspace, first);
   const elsewhere = locks.sessions.find(session)?.isElsewhere({ node, boot }) === true;
   return [reply, elsewhere ? 1 : 0, 0, grants.length];
-}
-
-/** True for a {@link lookUpOperation}. Its answer has what is left of leases, so it is wrong by as long as it is kept. */
-export function isLookUp(operation: Operation): boolean {
-  return operation.kind === "command" && operation.args[0] === LOOK_UP;
 }

@@ -12,7 +12,7 @@ import {
   LOST_SESSIONS_MAX,
 } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
-import type { CommandOperation } from "../operation.ts";
+import type { Operation } from "../operation.ts";
 import type { LockLedger } from "./lock-ledger.ts";
 import { LockRecord } from "./lock-records.ts";
 
@@ -67,10 +67,9 @@ export class LostSessions {
     this.#ledger.removeRow(lost);
   }
 
-  /** Executes {@link clearLossOperation}. */
-  clear([, session = "", row]: readonly string[]): Reply {
+  clear(session: string, row: number): Reply {
     const lost = this.find(session);
-    if (lost === null || String(lost.row) !== row) return 0;
+    if (lost?.row !== row) return 0;
     this.forget(lost);
     return 1;
   }
@@ -93,13 +92,8 @@ function bytesOf({ session }: LostSession): number {
   return LOCK_SESSION_OVERHEAD_BYTES + session.length;
 }
 
-/** The name of {@link clearLossOperation} in the log. Clients cannot send it. */
-export const CLEAR_LOSS = "lock.session.clear";
-
-/** Removes a session's tombstone. It names the row id, so a delayed copy cannot remove that of a later loss. */
-export function clearLossOperation(session: string, row: number): CommandOperation {
-  const args = [CLEAR_LOSS, session, String(row)];
-  return { kind: "command", db: 0, args, keys: [], write: true };
+export function clearLossOperation(session: string, row: number): Operation {
+  return { kind: "lock-session-clear", session, row };
 }
 
 /** A group's reply to `lock-session-attach`. */

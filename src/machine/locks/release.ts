@@ -3,10 +3,9 @@ import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import { LOCK_RECORD_OVERHEAD_BYTES } from "../../base/limits.ts";
 import { ENDLESS_RENEWAL, leaseTooLong, WRONG_TYPE } from "../error-replies.ts";
-import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { confirmIfProvisional } from "../legacy/confirm.ts";
-import type { CommandOperation } from "../operation.ts";
+import type { Operation, OperationOf } from "../operation.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
 import type { Grant } from "./grant.ts";
 import {
@@ -153,7 +152,10 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
 }
 
 /** The client of a request wants it no more, or cannot be told. */
-export function withdraw(keyspace: Keyspace, operation: LockWithdrawOperation): Reply {
+export function withdraw(
+  keyspace: Keyspace,
+  operation: OperationOf<"lock-withdraw" | "lock-give-up">,
+): Reply {
   const { session, node, boot, request } = operation;
   const waiter = keyspace.locks.sessions.waiterOf(operation);
   if (waiter !== null) {
@@ -175,22 +177,15 @@ export function withdraw(keyspace: Keyspace, operation: LockWithdrawOperation): 
   return found;
 }
 
-/** The name under which the log has {@link giveUp}. It is none of a client's commands. */
-export const GIVE_UP = "lock.giveup";
-
-/** For the log. Releases that do not know it take it for an unknown command. */
-export function giveUpOperation(asked: LockWithdrawOperation): CommandOperation {
-  const args = [GIVE_UP, JSON.stringify(asked)];
-  return { kind: "command", db: 0, args, keys: [], write: true };
+export function giveUpOperation(withdrawal: LockWithdrawOperation): Operation {
+  return { ...withdrawal, kind: "lock-give-up" };
 }
 
 /**
  * The client of a request has ended its wait on purpose, with CLIENT UNBLOCK. What it has asked elsewhere before, of a
  * node that fell silent, stands in the same place and ends as well: nobody would ever hear of its grant.
  */
-export function giveUp(keyspace: Keyspace, { args }: CommandOperation): Reply | undefined {
-  if (args[0] !== GIVE_UP || keyspace.level < FEATURES.givenUpTogether) return undefined;
-  const asked = JSON.parse(args[1] ?? "") as LockWithdrawOperation;
+export function giveUp(keyspace: Keyspace, asked: OperationOf<"lock-give-up">): Reply {
   const waiter = keyspace.locks.sessions.waiterOf(asked);
   const together = (waiter?.lock.queue?.of(waiter.owner) ?? [])
     .filter((one) => one !== waiter && one.place === waiter?.place)

@@ -1,9 +1,10 @@
 /** LOCK.TICKET and LOCK.CANCEL: requests whose client did not stay to wait [L10]. */
 import { keySlot } from "../../base/key-slots.ts";
+import type { KeySlot } from "../../base/key-slots.ts";
 import type { MapReply, Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { isSameTenant } from "../namespace.ts";
-import type { CommandOperation } from "../operation.ts";
+import type { Operation } from "../operation.ts";
 import type { Grant } from "./grant.ts";
 import { grantOf, remainingOf, tokenOf } from "./grant.ts";
 import type { Asker, LockTicketOperation } from "./lock-operation.ts";
@@ -53,16 +54,12 @@ export function keyOfTicket(keyspace: Keyspace, id: number, db: number): string 
   return found !== null && isSameTenant(found.db, db) ? found.key : null;
 }
 
-/** The name of a read that finds a ticket's key slot. It is none of a client's commands. */
-export const FIND_TICKET = "lock.ticket.slot";
-
-/** Answers the key slot of a ticket, or nil. */
-export function findTicketOperation(id: number): CommandOperation {
-  return { kind: "command", db: 0, args: [FIND_TICKET, String(id)], keys: [], write: false };
+export function findTicketOperation(id: number): Operation {
+  return { kind: "lock-ticket-slot", id };
 }
 
-export function findTicket(keyspace: Keyspace, { args }: CommandOperation): Reply {
-  const found = lockOfTicket(keyspace, Number(args[1]));
+export function slotOfTicket(keyspace: Keyspace, id: number): KeySlot | null {
+  const found = lockOfTicket(keyspace, id);
   return found === null ? null : keySlot(found.db, found.key);
 }
 

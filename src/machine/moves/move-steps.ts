@@ -18,7 +18,7 @@ import type { Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { fenceForPacket } from "../keyspace/redlock-votes.ts";
-import type { CommandOperation } from "../operation.ts";
+import type { Operation, OperationOf } from "../operation.ts";
 import { findTenant, tenantNames } from "../tenants.ts";
 import type { Packet } from "./packet.ts";
 import { decodePacket, encodePacket } from "./packet.ts";
@@ -51,17 +51,13 @@ interface End {
 /** `pause` keeps slots where they are for a moment, for a command over all groups. */
 export type MoveStep = Leave | Decision | End | { readonly step: "pause" };
 
-/** The name under which the log has a step. It is none of a client's commands. */
-export const MOVE_STEP = "slots.move";
-
 /** The answers to `enter` and `refuse`. One that is repeated when its group has sent later packets gets neither. */
 export const TAKEN = "taken";
 export const REFUSED = "refused";
 
 /** `packet` is that of `enter`. */
-export function moveOperation(step: MoveStep, packet = ""): CommandOperation {
-  const args = [MOVE_STEP, JSON.stringify(step), packet];
-  return { kind: "command", db: 0, args, keys: [], write: true };
+export function moveOperation(step: MoveStep, packet = ""): Operation {
+  return { kind: "move-step", step: step as OperationOf<"move-step">["step"], packet };
 }
 
 /** The answer to `leave`. */
@@ -78,14 +74,13 @@ export function departureOf(reply: Reply): Departure | null {
   return { number, tooLarge: new KeySlots(tooLarge) };
 }
 
-export function executeMoveStep(keyspace: Keyspace, { args }: CommandOperation): Reply {
-  const step = JSON.parse(args[1] ?? "") as MoveStep;
+export function executeMoveStep(keyspace: Keyspace, step: MoveStep, packet: string): Reply {
   switch (step.step) {
     case "leave":
       return leave(keyspace, step);
     case "enter":
     case "refuse":
-      return decide(keyspace, step, args[2] ?? "");
+      return decide(keyspace, step, packet);
     case "forget":
     case "return":
       return end(keyspace, step);

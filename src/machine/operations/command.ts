@@ -1,9 +1,6 @@
 /** The operation that carries a client command unparsed. */
 import { assert } from "../../base/assert.ts";
 import { FEATURES } from "../feature-level.ts";
-import { elementDestination, executeCommand } from "../locks/elements.ts";
-import { GIVE_UP } from "../locks/release.ts";
-import { FIND_TICKET } from "../locks/tickets.ts";
 import { defineOperation } from "./definition.ts";
 import { db, flag, keys, NO_TEXTS, requestError, texts } from "./fields.ts";
 
@@ -27,12 +24,11 @@ export const COMMAND = defineOperation({
   level: FEATURES.commandsInLog,
   needsGuard({ args: [name, , , step] }) {
     if (name === "tenant") return step === "adopt" || step === "forget";
-    return name === GIVE_UP || name === FIND_TICKET || name === "lock.ticket";
+    return name === "lock.ticket";
   },
-  // Lock commands and internal commands have a dot in their names. They are cheap.
+  // Lock commands have a dot in their names. They are cheap.
   isCostly: ({ args }) => args[0]?.includes(".") === false,
   limitError: ({ args }) => requestError(NO_TEXTS, args),
-  extraKey: elementDestination,
   // A key is encoded as the number of arguments between it and the previous key.
   codec: {
     write(writer, command) {
@@ -63,5 +59,5 @@ export const COMMAND = defineOperation({
       return { kind: "command", db: database, args, keys: names, write: flag.read(reader) };
     },
   },
-  apply: (keyspace, command, host) => executeCommand(keyspace, command, host.commands),
+  apply: (keyspace, command, host) => host.commands.execute(keyspace, command),
 });

@@ -27,6 +27,7 @@ export interface OperationHost {
   evaluate(operation: EvalOperation): Reply;
   loadScript(operation: ScriptLoadOperation): Reply;
   flushScripts(): Reply;
+  hasScript(sha: string): boolean;
   runTransaction(operation: TransactionOperation): Reply;
 }
 

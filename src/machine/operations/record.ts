@@ -10,7 +10,7 @@
  *
  * Only names from the operation definitions appear in that code, never client data.
  */
-import { assert } from "../../base/assert.ts";
+import { assert, present } from "../../base/assert.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import type { Field, Fields, ValuesOf } from "./fields.ts";
 
@@ -54,6 +54,60 @@ export function recordOf<Set extends Fields>(
   };`;
   const create = new Function(...members.map(({ type }) => type), source);
   return create(...Object.values(fields)) as RecordField<ValuesOf<Set>>;
+}
+
+type UnionOf<Tag extends string, Cases extends Record<string, Fields>> = {
+  [Name in keyof Cases]: Readonly<Record<Tag, Name>> & ValuesOf<Cases[Name]>;
+}[keyof Cases];
+
+/**
+ * A discriminated union of records. The value of the property `tag` names the case, which is encoded as its index. Add
+ * new cases at the end, and never reorder them.
+ */
+export function unionOf<Tag extends string, Cases extends Record<string, Fields>>(
+  tag: Tag,
+  cases: Cases,
+): Field<UnionOf<Tag, Cases>> {
+  return choiceOf(
+    Object.entries(cases).map(([name, fields]) => {
+      const constant: Field = { write: () => undefined, read: () => name };
+      return [name, recordOf({ [tag]: constant, ...fields })];
+    }),
+    (value) => value[tag] as string,
+  );
+}
+
+type OneOfProperties<Set extends Fields> = {
+  [Name in keyof Set]: ValuesOf<Pick<Set, Name>>;
+}[keyof Set];
+
+/** An object with exactly one of these properties, which is encoded as its index. Never reorder them. */
+export function oneOfProperties<Set extends Fields>(fields: Set): Field<OneOfProperties<Set>> {
+  return choiceOf(
+    Object.entries(fields).map(([name, field]) => [name, recordOf({ [name]: field })]),
+    (value) => Object.keys(value)[0] ?? "",
+  );
+}
+
+function choiceOf<Value>(
+  cases: readonly (readonly [name: string, record: Field])[],
+  nameOf: (value: Value) => string,
+): Field<Value> {
+  const indexOf = (value: Value): number => cases.findIndex(([name]) => name === nameOf(value));
+  const recordAt = (index: number): Field => present(cases[index], "the case is defined")[1];
+  return {
+    write(writer, value) {
+      const index = indexOf(value);
+      writer.u8(index);
+      recordAt(index).write(writer, value);
+    },
+    read(reader) {
+      const index = reader.u8();
+      if (index >= cases.length) reader.fail();
+      return recordAt(index < cases.length ? index : 0).read(reader) as Value;
+    },
+    size: (value) => recordAt(indexOf(value)).size?.(value) ?? 0,
+  };
 }
 
 /** Returns a call of `method` for each member whose field type has that method. */

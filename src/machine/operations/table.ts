@@ -11,16 +11,27 @@ import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { nameIn, namesIn } from "../namespace.ts";
-import type { Operation, TransactionOperation } from "../operation.ts";
+import type { GuardOperation, Operation, OperationOf, TransactionOperation } from "../operation.ts";
 import * as command from "./command.ts";
 import type { Definition, OperationHost } from "./definition.ts";
 import { defineOperation } from "./definition.ts";
 import type { Field } from "./fields.ts";
-import { db, key, listOf, NO_TEXTS, requestError, text } from "./fields.ts";
+import {
+  db,
+  key,
+  listOf,
+  NO_TEXTS,
+  number,
+  optional,
+  requestError,
+  text,
+  varint,
+} from "./fields.ts";
+import * as internal from "./internal.ts";
 import * as keys from "./keys.ts";
 import * as lockReads from "./lock-reads.ts";
 import * as locks from "./locks.ts";
-import { recordOf } from "./record.ts";
+import { oneOfProperties, recordOf } from "./record.ts";
 import * as scripts from "./scripts.ts";
 import * as strings from "./strings.ts";
 
@@ -28,20 +39,20 @@ import * as strings from "./strings.ts";
 const OPERATION_OVERHEAD_BYTES = 32;
 
 const TRANSACTION_CODE = 56;
+const GUARD_CODE = 67;
 
-/** An operation inside another operation. Decoding rejects the `excluded` codes, which limits the depth. */
-function nested(...excluded: readonly number[]): Field<Operation> {
-  return {
-    write: writeOperation,
-    read(reader) {
-      const code = reader.u8();
-      const operation = excluded.includes(code) ? null : readOperation(reader, code);
-      if (operation === null) reader.fail();
-      return operation ?? { kind: "script-flush" };
-    },
-    size: sizeOf,
-  };
-}
+/** An operation inside another operation. It cannot contain operations itself, which limits the depth. */
+const nested: Field<Operation> = {
+  write: writeOperation,
+  read(reader) {
+    const code = reader.u8();
+    const operation =
+      code === TRANSACTION_CODE || code === GUARD_CODE ? null : readOperation(reader, code);
+    if (operation === null) reader.fail();
+    return operation ?? { kind: "script-flush" };
+  },
+  size: sizeOf,
+};
 
 /** EXEC. It is defined here because it contains other operations. */
 const TRANSACTION: Definition<TransactionOperation> = defineOperation({
@@ -52,7 +63,7 @@ const TRANSACTION: Definition<TransactionOperation> = defineOperation({
       ...recordOf({ db, key, version: text }),
       size: (watched) => OPERATION_OVERHEAD_BYTES + watched.key.length,
     }),
-    operations: listOf(nested(TRANSACTION_CODE)),
+    operations: listOf(nested),
   },
 }).implement({
   isWrite: ({ operations }) => operations.some(isWrite),
@@ -69,8 +80,51 @@ const TRANSACTION: Definition<TransactionOperation> = defineOperation({
   apply: (_, transaction, host) => host.runTransaction(transaction),
 });
 
+const lastRow = optional(number);
+
+const GUARD: Definition<GuardOperation> = defineOperation({
+  kind: "guard",
+  code: GUARD_CODE,
+  fields: {
+    expected: oneOfProperties({ slot: varint, version: varint }),
+    // Followed by `through`, which the encodings of `scan` and `lock-list` omit.
+    operation: {
+      ...nested,
+      write(writer, operation: Operation) {
+        nested.write(writer, operation);
+        if (isPaged(operation)) lastRow.write(writer, operation.through);
+      },
+      read(reader): Operation {
+        const operation = nested.read(reader);
+        if (!isPaged(operation)) return operation;
+        const through = lastRow.read(reader);
+        return through === undefined ? operation : { ...operation, through };
+      },
+    },
+  },
+}).implement({
+  isWrite: ({ operation }) => isWrite(operation),
+  level: FEATURES.binaryInternalOperations,
+  apply: () =>
+    present<Reply>(undefined, "the machine unwraps a guard before it applies the operation"),
+});
+
+function isPaged(operation: Operation): operation is OperationOf<"scan" | "lock-list"> {
+  return operation.kind === "scan" || operation.kind === "lock-list";
+}
+
 /** Every export of these modules must be a definition. */
-const TABLE = { ...strings, ...keys, ...locks, ...lockReads, ...scripts, ...command, TRANSACTION };
+const TABLE = {
+  ...strings,
+  ...keys,
+  ...locks,
+  ...lockReads,
+  ...scripts,
+  ...command,
+  ...internal,
+  TRANSACTION,
+  GUARD,
+};
 
 type ShapeOf<Row> = Row extends Definition<infer Shape> ? Shape : never;
 

@@ -4,12 +4,13 @@
  * The first replica to apply a slot speaks for all. A plain model of the lists and of those who wait says what each
  * operation has to come to.
  */
+import { present } from "../../../src/base/assert.ts";
 import type { GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
 import { keySlot } from "../../../src/base/key-slots.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import type { LockOutcome } from "../../support/events.ts";
-import type { Operation } from "../../../src/machine/operation.ts";
+import type { Operation, OperationOf } from "../../../src/machine/operation.ts";
 import { isArray } from "../lock-history.ts";
 import type { Checker, Step, Transfer } from "./checker.ts";
 import { Violation } from "./checker.ts";
@@ -27,14 +28,6 @@ interface Waiting {
 }
 
 type Applied = Extract<Step, { kind: "applied" }>;
-
-interface Asked {
-  readonly waitMs: number;
-  readonly asker: Omit<Waiting, "name" | "keys" | "endsMs" | "isAway"> & {
-    readonly session: string;
-    readonly request: number;
-  };
-}
 
 /** The lists of a group or of a packet, and who waits for them. */
 interface Place {
@@ -142,25 +135,22 @@ export class Elements implements Checker {
       for (const one of this.#here.waiting)
         one.isAway ||= one.name.startsWith(`${operation.session} `);
     }
-    if (operation.kind !== "command") return;
-    const [command, key = "", element = ""] = operation.args;
-    if (command === "rpush") {
+    if (operation.kind === "command" && operation.args[0] === "rpush") {
+      const [, key = "", element = ""] = operation.args;
       this.#put.add(element);
       this.#here.lists.get(key)?.push(element);
-    } else if (command === "lock.element.back") {
+    } else if (operation.kind === "element-put-back") {
       // Its client had gone before it was told.
-      const [list = ""] = operation.keys;
-      const [, [, , back = ""]] = JSON.parse(key) as [number, string[]];
+      const [, , back = ""] = operation.args;
       if (this.#told.has(back)) this.#fail(`${back} was told of, and put back`);
       if (!this.#taken.delete(back)) this.#fail(`${back} was put back, and nobody had it`);
-      this.#here.lists.get(list)?.unshift(back);
-    } else if (command === "lock.element") {
-      this.#ask(operation.keys, key, reply, nowMs);
+      this.#here.lists.get(operation.key)?.unshift(back);
+    } else if (operation.kind === "element-pop") {
+      this.#ask(operation, reply, nowMs);
     }
   }
 
-  #ask(keys: readonly string[], text: string, reply: Reply, nowMs: number): void {
-    const [, waitMs, asker] = JSON.parse(text) as [unknown, Asked["waitMs"], Asked["asker"]];
+  #ask({ keys, waitMs, asker }: OperationOf<"element-pop">, reply: Reply, nowMs: number): void {
     const key = keys.find((one) => (this.#here.lists.get(one)?.length ?? 0) > 0);
     if (key !== undefined) {
       const element = this.#take(key);
@@ -168,7 +158,7 @@ export class Elements implements Checker {
       return;
     }
     if (isArray(reply)) this.#fail("an element was answered that is in no list");
-    const { session, request, node, boot } = asker;
+    const { session, request, node, boot } = present(asker ?? undefined, "simulated clients wait");
     const name = `${session} ${request}`;
     this.#here.waiting.push({ name, node, boot, keys, endsMs: nowMs + waitMs, isAway: false });
   }

@@ -251,8 +251,7 @@ function isOfLocks(operation: Operation): boolean {
 export function givenUpBy(
   operation: Operation,
 ): Extract<Operation, { kind: "lock-withdraw" }> | null {
-  if (operation.kind !== "command" || operation.args[0] !== "lock.giveup") return null;
-  return JSON.parse(operation.args[1] ?? "") as Extract<Operation, { kind: "lock-withdraw" }>;
+  return operation.kind === "lock-give-up" ? { ...operation, kind: "lock-withdraw" } : null;
 }
 
 /** The scripts by which lock clients let go and extend, each as the one operation that it comes to. */

@@ -11,7 +11,7 @@ import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import type { Machine } from "../../../src/machine/machine.ts";
 import type { MoveStep } from "../../../src/machine/moves/move-steps.ts";
-import { departureOf, MOVE_STEP, REFUSED, TAKEN } from "../../../src/machine/moves/move-steps.ts";
+import { departureOf, REFUSED, TAKEN } from "../../../src/machine/moves/move-steps.ts";
 import { slotsOf } from "../../../src/machine/operations/table.ts";
 import type { Packet } from "../../../src/machine/moves/packet.ts";
 import { decodePacket } from "../../../src/machine/moves/packet.ts";
@@ -44,8 +44,7 @@ const NO_TRANSFERS: ReadonlyMap<number, Transfer> = new Map();
 
 /** The step of a move that an operation is, or null. */
 export function moveStepOf(operation: Operation): MoveStep | null {
-  if (operation.kind !== "command" || operation.args[0] !== MOVE_STEP) return null;
-  return JSON.parse(operation.args[1] ?? "") as MoveStep;
+  return operation.kind === "move-step" ? operation.step : null;
 }
 
 export class SlotOwners {

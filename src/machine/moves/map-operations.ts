@@ -1,0 +1,36 @@
+/** Builds and applies the operations that change or read the cluster map, which group 0 stores. */
+import type { Reply } from "../../base/reply.ts";
+import type { ClusterMap, MapChange } from "../cluster-map.ts";
+import { changedMap, decodeMap } from "../cluster-map.ts";
+import { mapRefusal } from "../error-replies.ts";
+import type { Keyspace } from "../keyspace/keyspace.ts";
+import type { Operation } from "../operation.ts";
+
+export function changeMapOperation(change: MapChange): Operation {
+  if (change.kind !== "found") return { kind: "map-change", change };
+  // The map is stored as JSON, so the leader must have the same properties in the same order as a follower decodes.
+  const members = change.members.map(({ id, address, voter }) => ({ id, address, voter }));
+  return { kind: "map-change", change: { ...change, members } };
+}
+
+export const READ_MAP: Operation = { kind: "map-read" };
+
+/** Parses the reply to {@link READ_MAP}. Returns null for an error. */
+export function mapOfReply(reply: Reply): ClusterMap | null {
+  return typeof reply === "string" ? (JSON.parse(reply) as ClusterMap) : null;
+}
+
+export function readMap(keyspace: Keyspace): Reply {
+  return JSON.stringify(storedMap(keyspace));
+}
+
+export function changeMap(keyspace: Keyspace, change: MapChange): Reply {
+  const next = changedMap(storedMap(keyspace), change, keyspace.wallMs);
+  if (typeof next === "string") return mapRefusal(next);
+  keyspace.documents.set("cluster-map", JSON.stringify(next));
+  return next.lastMove;
+}
+
+function storedMap({ documents, ownership }: Keyspace): ClusterMap {
+  return decodeMap(documents.get("cluster-map"), ownership.foundingGroups);
+}

@@ -1,0 +1,14 @@
+/** The operations that the reference models leave to other tests: blocking pops, lookups, moves and the cluster map. */
+import type { Operation, OperationOf } from "../../src/machine/operation.ts";
+
+export const INTERNAL_KINDS = [
+  ...(["element-pop", "element-put-back", "script-exists", "guard", "move-step"] as const),
+  ...(["lock-give-up", "lock-requests", "lock-ticket-slot", "lock-session-clear"] as const),
+  ...(["map-change", "map-read"] as const),
+];
+
+export type InternalOperation = OperationOf<(typeof INTERNAL_KINDS)[number]>;
+
+export function isInternal(operation: Operation): operation is InternalOperation {
+  return INTERNAL_KINDS.some((kind) => kind === operation.kind);
+}

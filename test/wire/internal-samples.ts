@@ -1,0 +1,69 @@
+/** The golden entry of the internal operations: each kind, each case of a union, and each optional field. */
+import type { MapChange } from "../../src/machine/cluster-map.ts";
+import type { Entry } from "../../src/machine/entry.ts";
+import { NO_ORIGINS } from "../../src/machine/entry.ts";
+import { guarded } from "../../src/machine/moves/guard.ts";
+import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
+import { moveOperation } from "../../src/machine/moves/move-steps.ts";
+
+const request = { session: "session", node: 2, boot: 3, request: 300 };
+const asker = { ...request, address: "10.0.0.1:4000" };
+const pop = { type: "list", before: ["lmove"], after: ["to", "left", "right"] } as const;
+const putBack = {
+  kind: "element-put-back",
+  db: 1,
+  key: "k",
+  args: ["lpush", "k", "\u00ff"],
+} as const;
+const leave = { step: "leave", slots: [0, 8192], to: 2, move: 3, groups: 4 } as const;
+const move = { subject: "slots 0-99", slots: [0, 100], counted: [0, 50] };
+const scan = { kind: "scan", db: 0, cursor: 5, count: 10, match: null, type: null } as const;
+
+const changes: readonly MapChange[] = [
+  { kind: "groups", count: 2, spread: null },
+  { kind: "groups", count: 3, spread: { ...move, to: { spread: 3 } } },
+  { kind: "found", groups: 2, members: [{ id: 1, address: "10.0.0.1:16379", voter: true }] },
+  { kind: "move", ...move, to: { group: 1 } },
+  { kind: "memory", bytes: 50_000_000 },
+  { kind: "cancel", id: 1 },
+  { kind: "arrived", id: 2, slots: [1, 100] },
+  { kind: "paused", id: 3, pauseMs: 12.5 },
+  { kind: "stuck", id: 4, slots: [0, 1], reason: "too large" },
+];
+
+export const internalEntry: Entry = {
+  ...{ level: 6, nowMs: 1_000, wallMs: 1_700_000_000_000, proposal: null, origins: NO_ORIGINS },
+  operations: [
+    { kind: "element-pop", db: 1, keys: ["a"], pop, waitMs: 5_000, asker },
+    {
+      kind: "element-pop",
+      db: 0,
+      keys: ["a", "b"],
+      pop: { ...pop, type: "zset" },
+      waitMs: 0,
+      asker: null,
+    },
+    { ...putBack, endsMs: 0, clock: null },
+    { ...putBack, endsMs: 9_000, clock: { group: 1, nowMs: 400 } },
+    { kind: "lock-give-up", ...request },
+    {
+      ...{ kind: "lock-requests", node: 2, boot: 3 },
+      requests: [null, 16_383].map((slot) => ({ session: "session", request: 300, slot })),
+    },
+    { kind: "lock-ticket-slot", id: 2 ** 42 + 7 },
+    { kind: "lock-session-clear", session: "session", row: 9 },
+    { kind: "script-exists", shas: ["a".repeat(40), ""] },
+    moveOperation(leave),
+    moveOperation({ ...leave, tiedFor: 40 }),
+    moveOperation({ step: "enter", from: 1, number: 2 }, "packet"),
+    moveOperation({ step: "refuse", from: 1, number: 3 }),
+    moveOperation({ step: "forget", number: 4 }),
+    moveOperation({ step: "return", number: 5 }),
+    moveOperation({ step: "pause" }),
+    ...changes.map(changeMapOperation),
+    { kind: "map-read" },
+    guarded({ kind: "lock-withdraw", ...request }, { slot: 12 }),
+    guarded(scan, { version: 1 }),
+    guarded({ ...scan, through: Number.MAX_SAFE_INTEGER }, { version: 2 }),
+  ],
+};
