@@ -1,4 +1,4 @@
-/** Deadlines: EXPIRE and its kin, PERSIST, TTL and its kin. */
+/** Key expiry: deadline arithmetic, and the apply functions of EXPIRE, PERSIST, TTL and their variants. */
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import type {
@@ -13,8 +13,8 @@ import type { Item } from "./item.ts";
 import type { Keyspace } from "./keyspace.ts";
 
 /**
- * The group time at which a key ends that is written with a relative or absolute expiry now. May be
- * in the past: see {@link isPast}. Exact, since `EXPIRE_MS_MAX` bounds what is added.
+ * Converts a relative or absolute expiry to a deadline in group time, which may be in the past. The sum
+ * is exact because `EXPIRE_MS_MAX` limits the expiry.
  */
 export function deadlineOf(
   keyspace: Keyspace,
@@ -26,16 +26,16 @@ export function deadlineOf(
 }
 
 /**
- * True when a deadline is over before it is set. A key written with it is gone at once, as in Redis.
- * Here "now" is over, unlike in `isDue`: who asks for no time gets none, also from `EXPIRE key 0`.
+ * True if a new deadline has already passed, in which case the key is deleted at once, as in Redis.
+ * Unlike in `isDue`, the current time counts as passed, so that `EXPIRE key 0` deletes the key.
  */
 export function isPast(keyspace: Keyspace, deadlineMs: Millis): boolean {
   return deadlineMs <= keyspace.nowMs;
 }
 
 /**
- * The deadline of a write: 0 for none, `presentMs` for `keep`. May be past, see {@link isPast},
- * which speaks of modes `after` and `at` alone.
+ * Returns the deadline that a write gives its key: 0 for `none`, and `presentMs` for `keep`. For `after`
+ * and `at`, the caller must check the result with {@link isPast}.
  */
 export function writeDeadline(
   keyspace: Keyspace,
@@ -53,7 +53,6 @@ export function writeDeadline(
   }
 }
 
-/** EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT. */
 export function expire(keyspace: Keyspace, operation: ExpireOperation): Reply {
   const item = keyspace.lookup(operation.db, operation.key);
   if (item === null) return 0;
@@ -71,7 +70,7 @@ export function expire(keyspace: Keyspace, operation: ExpireOperation): Reply {
   return 1;
 }
 
-/** No deadline counts as infinitely late, as in Redis. */
+/** Checks the condition of an EXPIRE. As in Redis, a missing deadline (0) counts as infinitely late. */
 function allows(condition: ExpireOperation["condition"], present: Millis, wanted: Millis): boolean {
   switch (condition) {
     case "always":
@@ -89,7 +88,6 @@ function allows(condition: ExpireOperation["condition"], present: Millis, wanted
   }
 }
 
-/** PERSIST. */
 export function persist(keyspace: Keyspace, operation: KeyOperation): Reply {
   const item = keyspace.lookup(operation.db, operation.key);
   if (hasSharedHolders(item)) return WRONG_TYPE;
@@ -101,23 +99,23 @@ export function persist(keyspace: Keyspace, operation: KeyOperation): Reply {
   return 1;
 }
 
-/** TTL's answer for a missing key. */
+/** The reply of TTL for a missing key. */
 const MISSING = -2;
-/** TTL's answer for a key without deadline. */
-const ENDLESS = -1;
+/** The reply of TTL for a key without a deadline. */
+const NO_DEADLINE = -1;
 
-/** TTL, PTTL, EXPIRETIME, PEXPIRETIME; seconds are rounded to the nearest, as in Redis. */
+/** TTL, PTTL, EXPIRETIME and PEXPIRETIME. As in Redis, seconds are rounded to the nearest integer. */
 export function timeToLive(keyspace: Keyspace, operation: TimeToLiveOperation): Reply {
   const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item === null) return MISSING;
   const deadlineMs = lastDeadline(item);
-  if (deadlineMs === 0) return ENDLESS;
+  if (deadlineMs === 0) return NO_DEADLINE;
   const leftMs = remainingMs(keyspace, deadlineMs);
   const resultMs = operation.absolute ? keyspace.wallMs + leftMs : leftMs;
   return operation.unit === "ms" ? resultMs : Math.floor((resultMs + 500) / 1000);
 }
 
-/** The deadline of a key; of a lock with several holders the latest, 0 if one has none. */
+/** Returns the key's deadline. For a shared lock this is the latest among its holders, or 0 if one has no lease. */
 export function lastDeadline(item: Item): Millis {
   const sharedHolders = lockOf(item)?.sharedHolders ?? null;
   if (sharedHolders === null) return item.deadlineMs;
@@ -129,7 +127,7 @@ export function lastDeadline(item: Item): Millis {
   return last;
 }
 
-/** The remaining time of a lease; 0 for a key that is due and waits for an entry to take it away. */
+/** Returns the time until a deadline. It is 0 for a key that has expired but that no log entry has removed yet. */
 export function remainingMs(keyspace: Keyspace, deadlineMs: Millis): Millis {
   return Math.max(0, deadlineMs - keyspace.nowMs);
 }

@@ -1,14 +1,14 @@
-/** Keys as such: DEL, EXISTS, TYPE, TOUCH, RENAME, COPY, OBJECT. */
+/** The apply functions of DEL, EXISTS, TYPE, TOUCH, RENAME, COPY and OBJECT, which work on keys of any type. */
 import type { Reply } from "../../base/reply.ts";
 import { OK, status } from "../../base/reply.ts";
 import { Digest } from "../digest.ts";
 import { NO_SUCH_KEY, SAME_OBJECT, WRONG_TYPE } from "../error-replies.ts";
 import { inOrder, hasSharedHolders, isNoString, lockOf } from "../locks/lock-facts.ts";
 import type {
-  ConditionalDeleteOperation,
   CopyOperation,
   KeyOperation,
   KeysOperation,
+  OperationOf,
   RenameOperation,
 } from "../operation.ts";
 import { parseInteger } from "./integers.ts";
@@ -19,7 +19,6 @@ import { scanError } from "./list.ts";
 import { holds, isTaken } from "./string-operations.ts";
 import { FEATURES } from "../feature-level.ts";
 
-/** DEL, UNLINK. */
 export function deleteKeys(keyspace: Keyspace, operation: KeysOperation): Reply {
   let count = 0;
   for (const key of operation.keys) {
@@ -31,8 +30,7 @@ export function deleteKeys(keyspace: Keyspace, operation: KeysOperation): Reply 
   return count;
 }
 
-/** DELEX, DELIFEQ. */
-export function deleteIf(keyspace: Keyspace, operation: ConditionalDeleteOperation): Reply {
+export function deleteIf(keyspace: Keyspace, operation: OperationOf<"delex">): Reply {
   const item = keyspace.lookup(operation.db, operation.key);
   if (operation.when !== "always" && isNoString(item)) return WRONG_TYPE;
   if (item === null || !holds(operation.when, item.value, operation.compare)) return 0;
@@ -40,7 +38,7 @@ export function deleteIf(keyspace: Keyspace, operation: ConditionalDeleteOperati
   return 1;
 }
 
-/** EXISTS and TOUCH: how many are there; a key named twice counts twice. */
+/** Counts the keys that exist, for EXISTS and TOUCH. A key that is listed twice counts twice. */
 export function countPresent(keyspace: Keyspace, operation: KeysOperation): Reply {
   let count = 0;
   for (const key of operation.keys) if (exists(keyspace, operation.db, key)) count += 1;
@@ -48,21 +46,21 @@ export function countPresent(keyspace: Keyspace, operation: KeysOperation): Repl
 }
 
 /**
- * True when a key is there. A script may ask in order to take it by a plain SET, as Redlock's does: it is
- * told so of a key that is kept for others, too, as SET NX would be [L2]. Who only looks sees what is there.
+ * True if the key exists. In a script that can write, a key that is reserved for waiters also counts as
+ * existing [L2]. Redlock scripts check EXISTS before a plain SET, and must not overtake the queue.
  */
 export function exists(keyspace: Keyspace, db: number, key: string): boolean {
   if (keyspace.lookupForRead(db, key) !== null) return true;
   return keyspace.inScript && keyspace.locks.isReserved(db, key);
 }
 
-/** A version that changes with each write of a key, for WATCH; empty where there is no key. */
+/** Returns a version for WATCH that changes with every write to the key. It is empty for a missing key. */
 export function versionOf(keyspace: Keyspace, db: number, key: string): string {
   const item = keyspace.lookup(db, key);
   if (item === null) return "";
   const { row, tokenEpoch, tokenCounter, deadlineMs, writtenMs, sinceMs } = item;
   const digest = new Digest();
-  // A move gives a key another row and shifts its times; the token is its own in any group.
+  // A slot move changes the row id and shifts the timestamps, but it keeps the fencing token.
   const mayMove = keyspace.level >= FEATURES.moves;
   const numbers = mayMove
     ? [tokenEpoch, tokenCounter, deadlineMs === 0 ? -1 : deadlineMs - sinceMs, writtenMs - sinceMs]
@@ -70,7 +68,7 @@ export function versionOf(keyspace: Keyspace, db: number, key: string): string {
   for (const number of numbers) {
     digest.addNumber(number);
   }
-  // Waiters for a lock do not change it.
+  // The version covers the holders of a lock but not its waiters.
   const { exclusiveHolder = null, sharedHolders = null } = lockOf(item) ?? {};
   for (const holder of [
     ...(exclusiveHolder === null ? [] : [exclusiveHolder]),
@@ -84,19 +82,17 @@ export function versionOf(keyspace: Keyspace, db: number, key: string): string {
 
 const NONE = status("none");
 
-/** TYPE. */
 export function type(keyspace: Keyspace, operation: KeyOperation): Reply {
   const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item === null) return NONE;
   return status(typeOf(item));
 }
 
-/** The name of an item's type. */
+/** Returns the type name that TYPE reports. */
 export function typeOf(item: Item): string {
   return item.content?.type ?? (hasSharedHolders(item) ? "lock" : "string");
 }
 
-/** RENAME, RENAMENX. */
 export function rename(keyspace: Keyspace, operation: RenameOperation): Reply {
   const { db, key, newKey, onlyIfNone } = operation;
   const item = keyspace.lookup(db, key);
@@ -108,13 +104,12 @@ export function rename(keyspace: Keyspace, operation: RenameOperation): Reply {
   const refusal = target === null ? keyspace.limits.checkRename(item, newKey) : null;
   if (refusal !== null) return refusal;
   keyspace.displace(item);
-  place(keyspace, { db, key: newKey, target, from: item });
+  writeTarget(keyspace, { db, key: newKey, target, from: item });
   keyspace.notifyKeyEvent("g", "rename_from", item);
   keyspace.notifyKeyEvent("g", "rename_to", { db, key: newKey });
   return onlyIfNone ? 1 : OK;
 }
 
-/** COPY. */
 export function copy(keyspace: Keyspace, operation: CopyOperation): Reply {
   const { db, key, newDb, newKey } = operation;
   if (db === newDb && key === newKey) return SAME_OBJECT;
@@ -129,13 +124,13 @@ export function copy(keyspace: Keyspace, operation: CopyOperation): Reply {
     keyspace.limits.checkValue(newDb, newKey, target, sizeOf(item));
   if (refusal !== null) return refusal;
   const from = { value, deadlineMs, content: content?.copy() ?? null };
-  place(keyspace, { db: newDb, key: newKey, target, from });
+  writeTarget(keyspace, { db: newDb, key: newKey, target, from });
   keyspace.notifyKeyEvent("g", "copy_to", { db: newDb, key: newKey });
   return 1;
 }
 
-/** The target of RENAME and COPY is granted anew, whatever it held before. */
-function place(
+/** Writes the target of RENAME or COPY. It counts as a new grant, whatever the target held before. */
+function writeTarget(
   keyspace: Keyspace,
   to: {
     readonly db: number;
@@ -152,14 +147,14 @@ function place(
   else keyspace.update(to.target, value, deadlineMs, true);
 }
 
-/** The longest value Redis keeps in one allocation with its header. */
+/** The longest string for which Redis reports the encoding `embstr`. */
 const EMBEDDED_BYTES_MAX = 44;
 
-/** Below this, Redis shares the objects of small integers and reports a reference count for ever. */
+/** Redis shares the objects of integers below this value, and reports a fixed reference count for them. */
 const SHARED_INTEGERS = 10_000;
 const SHARED_REFERENCES = 2_147_483_647;
 
-/** OBJECT ENCODING, by the value alone (Redis also remembers that a value was appended to). */
+/** OBJECT ENCODING depends only on the value here. In Redis it also changes after an APPEND. */
 export function objectEncoding(keyspace: Keyspace, operation: KeyOperation): Reply {
   const item = keyspace.lookup(operation.db, operation.key);
   if (item === null) return null;
@@ -169,7 +164,6 @@ export function objectEncoding(keyspace: Keyspace, operation: KeyOperation): Rep
   return item.value.length <= EMBEDDED_BYTES_MAX ? "embstr" : "raw";
 }
 
-/** OBJECT REFCOUNT. */
 export function objectReferenceCount(keyspace: Keyspace, operation: KeyOperation): Reply {
   const item = keyspace.lookup(operation.db, operation.key);
   if (item === null) return null;
@@ -177,7 +171,7 @@ export function objectReferenceCount(keyspace: Keyspace, operation: KeyOperation
   return value !== null && value >= 0 && value < SHARED_INTEGERS ? SHARED_REFERENCES : 1;
 }
 
-/** OBJECT IDLETIME in seconds since the last *write*: reads do not pass through the log. */
+/** OBJECT IDLETIME counts the seconds since the last write, because reads do not go through the log. */
 export function objectIdleTime(keyspace: Keyspace, operation: KeyOperation): Reply {
   const item = keyspace.lookup(operation.db, operation.key);
   if (item === null) return null;

@@ -1,23 +1,23 @@
-/** Databases as a whole: SCAN, KEYS, DBSIZE, RANDOMKEY, FLUSHDB, FLUSHALL. */
+/** The apply functions of SCAN, KEYS, DBSIZE, RANDOMKEY, FLUSHDB and FLUSHALL, which work on whole databases. */
 import { DATABASES } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
-import type { DatabaseOperation, FlushOperation, ScanOperation } from "../operation.ts";
+import type { OperationOf, ScanOperation } from "../operation.ts";
 import { matchesGlob } from "./glob.ts";
 import { typeOf } from "./key-operations.ts";
 import type { Keyspace } from "./keyspace.ts";
 
-/** A bound of `pick`. */
-const PICKS = 2 ** 32;
+/** The random number `pick` is below this value. */
+const PICK_RANGE = 2 ** 32;
 
 /**
- * One step of SCAN. A key that is there from the first step to the last is returned exactly once,
- * since it keeps its row id; one that comes or goes in between may or may not be.
+ * Runs one step of SCAN. A key that exists throughout the scan is returned exactly once, because it keeps
+ * its row id. A key that is created or deleted during the scan may or may not be returned.
  */
 export function scan(keyspace: Keyspace, operation: ScanOperation): Reply {
   const { rows } = keyspace.database(operation.db);
   const keys: string[] = [];
-  let looked = 0;
+  let examined = 0;
   let last = operation.cursor;
   let next = 0;
   rows.visitAfter(operation.cursor, (item) => {
@@ -25,11 +25,11 @@ export function scan(keyspace: Keyspace, operation: ScanOperation): Reply {
       next = operation.through;
       return false;
     }
-    if (looked >= operation.count) {
+    if (examined >= operation.count) {
       next = last;
       return false;
     }
-    looked += 1;
+    examined += 1;
     last = item.row;
     if (keyspace.isGone(item)) return true;
     if (operation.type !== null && operation.type !== typeOf(item)) return true;
@@ -37,24 +37,23 @@ export function scan(keyspace: Keyspace, operation: ScanOperation): Reply {
     if (match === null || matchesGlob(match, item.key, keyspace.work)) keys.push(item.key);
     return true;
   });
-  keyspace.scanned += looked;
+  keyspace.scanned += examined;
   return [next, keys];
 }
 
-/** DBSIZE; as in Redis, keys that are due count until they are gone. */
-export function databaseSize(keyspace: Keyspace, operation: DatabaseOperation): Reply {
+/** As in Redis, DBSIZE counts expired keys until they are removed. */
+export function databaseSize(keyspace: Keyspace, operation: OperationOf<"dbsize">): Reply {
   return keyspace.database(operation.db).size;
 }
 
-/** RANDOMKEY, each key as likely as any other. */
-export function randomKey(keyspace: Keyspace, operation: DatabaseOperation): Reply {
+/** RANDOMKEY picks every key with equal probability. */
+export function randomKey(keyspace: Keyspace, operation: OperationOf<"randomkey">): Reply {
   const { rows } = keyspace.database(operation.db);
   if (rows.size === 0) return null;
-  return rows.at(Math.floor((operation.pick / PICKS) * rows.size)).key;
+  return rows.at(Math.floor((operation.pick / PICK_RANGE) * rows.size)).key;
 }
 
-/** FLUSHDB, FLUSHALL, for the keys of this group. */
-export function flush(keyspace: Keyspace, operation: FlushOperation): Reply {
+export function flush(keyspace: Keyspace, operation: OperationOf<"flush">): Reply {
   if (operation.db !== null) keyspace.flush(operation.db);
   else for (let db = 0; db < DATABASES; db += 1) keyspace.flush(db);
   return OK;

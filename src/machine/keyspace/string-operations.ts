@@ -1,4 +1,4 @@
-/** Values: SET and its kin, GET and its kin, counters, APPEND. */
+/** The apply functions of SET, GET, INCR, APPEND and their variants. */
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import {
@@ -11,12 +11,9 @@ import {
 import { isNoString } from "../locks/lock-facts.ts";
 import { isTenantDatabase } from "../namespace.ts";
 import type {
-  AppendOperation,
-  GetExpireOperation,
-  IncrementOperation,
   KeyOperation,
   KeysOperation,
-  MultiSetOperation,
+  OperationOf,
   SetOperation,
   ValueCondition,
 } from "../operation.ts";
@@ -27,20 +24,19 @@ import type { Keyspace } from "./keyspace.ts";
 import { growthOf } from "./write-limits.ts";
 import { isVoteFenced } from "./redlock-votes.ts";
 
-/** SET, SETNX, SETEX, PSETEX, GETSET. */
 export function set(keyspace: Keyspace, operation: SetOperation): Reply {
   const { db, key, value, answer } = operation;
   const item = keyspace.lookup(db, key);
   const old = item === null ? null : item.value;
-  const looks = answer === "old" || operation.when === "ifeq" || operation.when === "ifne";
-  if (looks && isNoString(item)) return WRONG_TYPE;
+  const readsValue = answer === "old" || operation.when === "ifeq" || operation.when === "ifne";
+  if (readsValue && isNoString(item)) return WRONG_TYPE;
   const isFenced = item === null && isVoteFenced(keyspace, db, key, value);
-  // Waiters, a delay [L2], or votes at other Redlock ports keep a newcomer out as the key would.
-  const isKept =
+  // Waiters, a lock delay [L2] or votes on other Redlock ports make NX fail as if the key existed.
+  const isReserved =
     item === null && operation.when === "nx" && (isFenced || keyspace.locks.isReserved(db, key));
-  if (isKept || !holds(operation.when, old, operation.compare)) {
+  if (isReserved || !holds(operation.when, old, operation.compare)) {
     if (operation.when === "nx") keyspace.locks.notifier.rejectedSet(operation, null);
-    if (isKept && answer === "old") return KEPT_FOR_OTHERS;
+    if (isReserved && answer === "old") return KEPT_FOR_OTHERS;
     return answer === "old" ? old : answer === "integer" ? 0 : null;
   }
   if (isFenced) return VOTE_FENCED;
@@ -55,10 +51,10 @@ export function set(keyspace: Keyspace, operation: SetOperation): Reply {
   return answer === "old" ? old : answer === "integer" ? 1 : OK;
 }
 
-/** Why a tenant may not give the key this lease; one that stays is as it is. */
+/** Returns the error if the tenant's limits forbid this lease. An unchanged lease is not checked. */
 function leaseRefusal(
   keyspace: Keyspace,
-  operation: SetOperation | GetExpireOperation,
+  operation: SetOperation | OperationOf<"getex">,
   item: Item | null,
 ): ErrorReply | null {
   if (!isTenantDatabase(operation.db)) return null;
@@ -66,8 +62,8 @@ function leaseRefusal(
   return keyspace.limits.checkTenantLease(operation.db, writeDeadline(keyspace, operation, 0));
 }
 
-/** Why a tenant may not begin a key by a command that names no lease: its value would hold the lock for ever. */
-function beginRefusal(keyspace: Keyspace, db: number, item: Item | null): ErrorReply | null {
+/** Returns the error if a tenant's limits forbid creating a key without a lease, which would be a permanent lock. */
+function createRefusal(keyspace: Keyspace, db: number, item: Item | null): ErrorReply | null {
   return item === null ? keyspace.limits.checkTenantLease(db, 0) : null;
 }
 
@@ -75,9 +71,9 @@ function write(keyspace: Keyspace, operation: SetOperation, item: Item | null): 
   const { db, key, value, expireMode } = operation;
   const presentMs = item === null ? 0 : lastDeadline(item);
   const deadlineMs = writeDeadline(keyspace, operation, presentMs);
-  const timed = expireMode === "after" || expireMode === "at";
-  const isOver = timed && isPast(keyspace, deadlineMs);
-  if (isOver) {
+  const hasExpiry = expireMode === "after" || expireMode === "at";
+  const isExpired = hasExpiry && isPast(keyspace, deadlineMs);
+  if (isExpired) {
     if (item !== null) keyspace.displace(item);
   } else if (item === null) {
     keyspace.create(db, key, value, deadlineMs);
@@ -85,11 +81,11 @@ function write(keyspace: Keyspace, operation: SetOperation, item: Item | null): 
     keyspace.update(item, value, deadlineMs);
   }
   keyspace.notifyKeyEvent("$", "set", operation);
-  if (timed) keyspace.notifyKeyEvent("g", "expire", operation);
-  if (isOver) keyspace.notifyKeyEvent("x", "expired", operation);
+  if (hasExpiry) keyspace.notifyKeyEvent("g", "expire", operation);
+  if (isExpired) keyspace.notifyKeyEvent("x", "expired", operation);
 }
 
-/** True when a condition holds for the present value, null for a missing key. */
+/** True if the condition holds for the current value, which is null for a missing key. */
 export function holds(when: ValueCondition, present: string | null, compare: string): boolean {
   switch (when) {
     case "always":
@@ -105,8 +101,8 @@ export function holds(when: ValueCondition, present: string | null, compare: str
   }
 }
 
-/** MSET and MSETNX, all or nothing. */
-export function multiSet(keyspace: Keyspace, operation: MultiSetOperation): Reply {
+/** MSET and MSETNX write either all keys or none. */
+export function multiSet(keyspace: Keyspace, operation: OperationOf<"mset">): Reply {
   const { db, keys, values, onlyIfNone } = operation;
   if (onlyIfNone && keys.some((key) => isTaken(keyspace, db, key))) return 0;
   const refusal = multiSetRefusal(keyspace, operation);
@@ -122,10 +118,10 @@ export function multiSet(keyspace: Keyspace, operation: MultiSetOperation): Repl
 }
 
 /**
- * Checked before the first write: a refusal half-way would leave the half that was written. A pair
- * that makes room does not count for the others, since a key may be named twice.
+ * Checks the limits for all pairs before the first write, so that MSET is atomic. Space that one pair frees
+ * is not credited to the others, because a key may be listed twice.
  */
-function multiSetRefusal(keyspace: Keyspace, operation: MultiSetOperation): ErrorReply | null {
+function multiSetRefusal(keyspace: Keyspace, operation: OperationOf<"mset">): ErrorReply | null {
   const { db } = operation;
   let promised = 0;
   const missing = new Set<string>();
@@ -143,23 +139,21 @@ function multiSetRefusal(keyspace: Keyspace, operation: MultiSetOperation): Erro
   );
 }
 
-/** True when a key is there, or is kept for others [L2]. */
+/** True if the key exists or is reserved for waiters [L2]. */
 export function isTaken(keyspace: Keyspace, db: number, key: string): boolean {
   return keyspace.lookup(db, key) !== null || keyspace.locks.isReserved(db, key);
 }
 
-/** GET. */
 export function get(keyspace: Keyspace, operation: KeyOperation): Reply {
   return valueOf(keyspace.lookupForRead(operation.db, operation.key));
 }
 
-/** GET's answer. */
+/** Returns the reply of GET for an item. */
 export function valueOf(item: Item | null): Reply {
   if (item === null) return null;
   return isNoString(item) ? WRONG_TYPE : item.value;
 }
 
-/** GETDEL. */
 export function getDelete(keyspace: Keyspace, operation: KeyOperation): Reply {
   const item = keyspace.lookup(operation.db, operation.key);
   if (item === null) return null;
@@ -168,8 +162,7 @@ export function getDelete(keyspace: Keyspace, operation: KeyOperation): Reply {
   return item.value;
 }
 
-/** GETEX. */
-export function getExpire(keyspace: Keyspace, operation: GetExpireOperation): Reply {
+export function getExpire(keyspace: Keyspace, operation: OperationOf<"getex">): Reply {
   const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item === null) return null;
   if (isNoString(item)) return WRONG_TYPE;
@@ -177,18 +170,17 @@ export function getExpire(keyspace: Keyspace, operation: GetExpireOperation): Re
   const refusal = leaseRefusal(keyspace, operation, item);
   if (refusal !== null) return refusal;
   const deadlineMs = writeDeadline(keyspace, operation, item.deadlineMs);
-  const timed = expireMode === "after" || expireMode === "at";
-  if (timed && isPast(keyspace, deadlineMs)) keyspace.remove(item);
+  const hasExpiry = expireMode === "after" || expireMode === "at";
+  if (hasExpiry && isPast(keyspace, deadlineMs)) keyspace.remove(item);
   else {
     const isChanged = deadlineMs !== item.deadlineMs;
     if (isChanged) keyspace.update(item, item.value, deadlineMs);
-    if (timed) keyspace.notifyKeyEvent("g", "expire", item);
+    if (hasExpiry) keyspace.notifyKeyEvent("g", "expire", item);
     else if (isChanged) keyspace.notifyKeyEvent("g", "persist", item);
   }
   return item.value;
 }
 
-/** MGET. */
 export function multiGet(keyspace: Keyspace, operation: KeysOperation): Reply {
   return operation.keys.map((key) => {
     const item = keyspace.lookupForRead(operation.db, key);
@@ -196,15 +188,13 @@ export function multiGet(keyspace: Keyspace, operation: KeysOperation): Reply {
   });
 }
 
-/** STRLEN. */
 export function stringLength(keyspace: Keyspace, operation: KeyOperation): Reply {
   const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item === null) return 0;
   return isNoString(item) ? WRONG_TYPE : item.value.length;
 }
 
-/** INCR, DECR, INCRBY, DECRBY. */
-export function increment(keyspace: Keyspace, operation: IncrementOperation): Reply {
+export function increment(keyspace: Keyspace, operation: OperationOf<"increment">): Reply {
   const { db, key } = operation;
   const item = keyspace.lookup(db, key);
   if (isNoString(item)) return WRONG_TYPE;
@@ -217,8 +207,8 @@ export function increment(keyspace: Keyspace, operation: IncrementOperation): Re
 }
 
 /**
- * Gives a key another value, and leaves its deadline; the error where there is no room, or null. `event` tells
- * subscribers of it.
+ * Sets a key's value and keeps its deadline. Returns an error if a limit is exceeded, and otherwise null.
+ * `event` is the name of the keyspace notification.
  */
 export function put(
   keyspace: Keyspace,
@@ -227,7 +217,7 @@ export function put(
   event: string,
 ): ErrorReply | null {
   const refusal =
-    keyspace.limits.checkString(db, key, item, value.length) ?? beginRefusal(keyspace, db, item);
+    keyspace.limits.checkString(db, key, item, value.length) ?? createRefusal(keyspace, db, item);
   if (refusal !== null) return refusal;
   if (item === null) keyspace.create(db, key, value, 0);
   else keyspace.update(item, value, item.deadlineMs);
@@ -235,14 +225,13 @@ export function put(
   return null;
 }
 
-/** APPEND. */
-export function append(keyspace: Keyspace, operation: AppendOperation): Reply {
+export function append(keyspace: Keyspace, operation: OperationOf<"append">): Reply {
   const { db, key } = operation;
   const item = keyspace.lookup(db, key);
   if (isNoString(item)) return WRONG_TYPE;
   const length = operation.value.length + (item === null ? 0 : item.value.length);
   const refusal =
-    keyspace.limits.checkString(db, key, item, length) ?? beginRefusal(keyspace, db, item);
+    keyspace.limits.checkString(db, key, item, length) ?? createRefusal(keyspace, db, item);
   if (refusal !== null) return refusal;
   if (item === null) keyspace.create(db, key, operation.value, 0);
   else keyspace.update(item, item.value + operation.value, item.deadlineMs);

@@ -41,6 +41,10 @@ export const EVAL = defineOperation({
   },
 }).implement({
   isWrite: ({ readOnly }) => !readOnly,
+  level({ access, confinedTo }) {
+    if (confinedTo !== undefined) return FEATURES.confinedScripts;
+    return access === undefined ? 0 : FEATURES.users;
+  },
   isCostly: true,
   limitError: (call) => requestError(call.keys, call.args),
   // `readOnly` shares one byte with the flags of the two optional fields.
