@@ -15,7 +15,7 @@ import type { Outgoing } from "../machine/moves/ownership.ts";
 import { bytesMaxToRecord } from "./memory-limit.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
-import type { Departures, Journey } from "../router/departures.ts";
+import type { Departures, SlotTransfer } from "../router/departures.ts";
 
 /** How many rows a node adds to its hash slot index per tick. This takes about 10 ms. */
 const ROWS_INDEXED_PER_TICK = 20_000;
@@ -144,7 +144,7 @@ export class Mover {
   }
 
   /** Selects the group's next slots to send: those of the oldest open move, or else all slots if the group is closed. */
-  #nextTransfer(from: GroupId): Journey | null {
+  #nextTransfer(from: GroupId): SlotTransfer | null {
     const { routes } = this.#context;
     const { map } = routes;
     const moves = openMoves(map);

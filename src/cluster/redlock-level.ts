@@ -7,7 +7,7 @@
  */
 import { FEATURES } from "../machine/feature-level.ts";
 import type { NodeContext } from "../router/node-context.ts";
-import { NOTHING } from "../router/staleness-guard.ts";
+import { NO_OP } from "../group/no-op.ts";
 
 const RETRY_MS = 1_000;
 
@@ -15,7 +15,7 @@ const RETRY_MS = 1_000;
 export function raiseRedlockLevel(context: NodeContext): void {
   const behind = context.groups.filter(({ summary }) => summary.level < FEATURES.voteFence);
   if (behind.length === 0 || context.isStopping) return;
-  for (const { id } of behind) context.write(id, NOTHING, { resolve: () => undefined });
+  for (const { id } of behind) context.write(id, NO_OP, { resolve: () => undefined });
   context.scheduler.after(RETRY_MS, () => {
     raiseRedlockLevel(context);
   });

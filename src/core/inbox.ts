@@ -2,6 +2,7 @@
 import { unreachable } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Admin } from "../cluster/admin.ts";
+import type { LostNodes } from "../cluster/lost-nodes.ts";
 import type { PeerContext } from "../group/context.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Broadcast } from "../router/broadcast.ts";
@@ -15,6 +16,7 @@ export interface Recipients extends PeerContext {
   readonly replica: Replica;
   readonly groups: readonly GroupClient[];
   readonly locks: LockService;
+  readonly lostNodes: LostNodes;
   readonly admin: Admin;
   readonly broadcast: Broadcast;
   readonly subscriptions: SubscriptionQueries;
@@ -28,7 +30,10 @@ export function receiveBody(node: Recipients, from: NodeId, body: Uint8Array): v
     return;
   }
   // A peer sends a report as soon as it connects, so a report does not show that its group messages are current.
-  if (messages.some(({ kind }) => kind !== "admin")) node.locks.heard(from);
+  if (messages.some(({ kind }) => kind !== "admin")) {
+    node.locks.heard(from);
+    node.lostNodes.heard(from);
+  }
   for (const message of messages) dispatch(node, from, message);
   node.wake();
 }

@@ -19,7 +19,9 @@ import type { Clock, Scheduler } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
 import { startTicker } from "../base/ticker.ts";
 import { Admin } from "../cluster/admin.ts";
+import { Deadlocks } from "../cluster/deadlocks.ts";
 import { LeadershipPolicy } from "../cluster/leadership-policy.ts";
+import { LostNodes } from "../cluster/lost-nodes.ts";
 import { advanceMemberships } from "../cluster/membership-policy.ts";
 import { groupBytesMax } from "../cluster/memory-limit.ts";
 import { Mover } from "../cluster/mover.ts";
@@ -48,7 +50,7 @@ import { EveryGroup } from "../router/every-group.ts";
 import { ForwardQueue } from "../router/forwarding.ts";
 import type { RemoteGroup } from "../router/group-client.ts";
 import { GroupClient } from "../router/group-client.ts";
-import type { LockContext } from "../router/lock-context.ts";
+import type { NodeContext } from "../router/node-context.ts";
 import { LockService } from "../router/lock-service.ts";
 import { Router } from "../router/router.ts";
 import { Routes } from "../router/routes.ts";
@@ -62,9 +64,11 @@ import type { CoreOptions } from "./options.ts";
 /** A healthy node reports to its peers on every fifth run of the policies, which is about once per second. */
 const POLICY_RUNS_PER_REPORT = 5;
 
+const SESSION_CHECKS_PER_TIMEOUT = 8;
+
 const HOUSEKEEPING_MS = 1_000;
 
-export class NodeCore implements LockContext {
+export class NodeCore implements NodeContext {
   readonly options: CoreOptions;
   readonly self: NodeId;
   readonly boot: number;
@@ -90,10 +94,16 @@ export class NodeCore implements LockContext {
   readonly hosted: readonly HostedGroup[];
   readonly catalog: Catalog;
   readonly routes: Routes;
-  readonly routing: LockContext["routing"] & { readonly routes: Routes };
+  readonly routing: {
+    readonly routes: Routes;
+    readonly router: Router;
+    readonly everyGroup: EveryGroup;
+  };
   readonly locks: LockService;
   readonly scripts: Scripts;
   readonly admin: Admin;
+  readonly deadlocks: Deadlocks;
+  readonly lostNodes: LostNodes;
   readonly broadcast: Broadcast;
   readonly subscriptions: SubscriptionQueries;
   /** The groups without a local replica. The replica drives the forward queues of the others. */
@@ -144,6 +154,8 @@ export class NodeCore implements LockContext {
       this.replica.startGroup(id);
     });
     this.locks = new LockService(this);
+    this.lostNodes = new LostNodes(this, this.locks.cleanups);
+    this.deadlocks = new Deadlocks(this);
     this.#followDocuments();
     this.#startedAtMs = this.clock.monotonicMs();
   }
@@ -356,9 +368,20 @@ export class NodeCore implements LockContext {
     this.routing.router.tick();
     if (!this.isStopping) this.#mover.tick();
     this.locks.tick();
+    this.deadlocks.tick();
+    if (this.tick % this.#sessionCheckTicks === 0) {
+      this.lostNodes.run();
+      this.locks.sweep();
+    }
+    this.locks.expireStop();
     if (this.isStopping) this.#handOverBeforeStop();
     else if (this.tick % this.#policyTicks === 0) this.#runPolicies();
     this.options.onAnswered();
+  }
+
+  get #sessionCheckTicks(): number {
+    const { sessionTimeoutMs, tickMs } = this.timings;
+    return Math.max(1, Math.floor(sessionTimeoutMs / SESSION_CHECKS_PER_TIMEOUT / tickMs));
   }
 
   get #policyTicks(): number {

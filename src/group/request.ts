@@ -54,3 +54,8 @@ export function wrapSink<Context extends RequestContext>(
 
 /** For an operation whose reply is not needed. */
 export const IGNORE_REPLY: ReplySink = { resolve: () => undefined };
+
+/** Receives the replies of all groups in one call, ordered by group id. */
+export interface GroupsSink extends Omit<ReplySink, "resolve"> {
+  resolve(replies: readonly Reply[]): void;
+}

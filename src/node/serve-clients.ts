@@ -8,7 +8,7 @@ import type { ListenerKind } from "../commands/session.ts";
 import type { Settings } from "../config/settings.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import type { HttpServer } from "../http/http-server.ts";
-import { askSlotOfNow } from "../router/staleness-guard.ts";
+import { readLatestVersion } from "../router/lock-version.ts";
 import { ClientNodes } from "../server/client-nodes.ts";
 import { Dispatcher } from "../server/dispatcher.ts";
 import { EventMessages } from "../server/event-messages.ts";
@@ -148,7 +148,7 @@ async function waitForUsers(core: NodeCore, changesUsers: boolean): Promise<void
   if (changesUsers) await until(hasAppliedOwnLog);
   if (core.alone || core.catalog.userNames().length === 0) return;
   let isCurrent = (): boolean => false;
-  askSlotOfNow(core, group.id, (version) => {
+  readLatestVersion(group, (version) => {
     isCurrent = version === null ? hasAppliedOwnLog : () => group.summary.lockVersion >= version;
   });
   await until(() => isCurrent());

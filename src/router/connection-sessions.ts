@@ -21,18 +21,18 @@ import { attachmentOf, clearLossOperation } from "../machine/locks/lost-sessions
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink } from "../group/request.ts";
 import { isMoved } from "../machine/results.ts";
-import type { LockContext } from "./lock-context.ts";
+import type { NodeContext } from "./node-context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { CleanupOptions, LockCleanups } from "./lock-cleanups.ts";
 import { LockSession } from "./lock-session.ts";
 
 export class LockSessions {
-  readonly #context: LockContext;
+  readonly #context: NodeContext;
   readonly #cleanups: LockCleanups;
   /** By session id, with one element for each connection that uses the session. */
   readonly #open = new Map<string, readonly LockSession[]>();
 
-  constructor(context: LockContext, cleanups: LockCleanups) {
+  constructor(context: NodeContext, cleanups: LockCleanups) {
     this.#context = context;
     this.#cleanups = cleanups;
   }

@@ -7,9 +7,9 @@ import { FEATURES } from "../machine/feature-level.ts";
 import type { Departure } from "../machine/moves/move-steps.ts";
 import { departureOf, moveOperation } from "../machine/moves/move-steps.ts";
 import type { NodeContext } from "./node-context.ts";
-import { NOTHING } from "./staleness-guard.ts";
+import { NO_OP } from "../group/no-op.ts";
 
-export interface Journey {
+export interface SlotTransfer {
   readonly from: GroupId;
   readonly to: GroupId;
   readonly slots: KeySlots;
@@ -22,33 +22,36 @@ export interface Journey {
 export class Departures {
   readonly #context: NodeContext;
   /** The source groups with a request in flight. */
-  readonly #asked = new Set<GroupId>();
+  readonly #inFlight = new Set<GroupId>();
   /** By source group, the last tick in which a request moved no slots. It is not retried within that tick. */
-  readonly #inVainTick = new Map<GroupId, number>();
+  readonly #failedTick = new Map<GroupId, number>();
 
   constructor(context: NodeContext) {
     this.#context = context;
   }
 
   /** Does nothing unless both groups are ready. The caller must retry on the next tick or route change. */
-  ask({ from, to, slots, move, tiedFor }: Journey, told: (departure: Departure) => void): void {
+  ask(
+    { from, to, slots, move, tiedFor }: SlotTransfer,
+    done: (departure: Departure) => void,
+  ): void {
     const source = this.#context.groups[from];
     const target = this.#context.groups[to];
     // Slots are unavailable in transit, so they must not leave for a group without a leader.
     if (source === undefined || target === undefined || target.summary.leader === 0) return;
     if (target.summary.leaderless || source.summary.ownership.outgoing !== null) return;
-    if (this.#asked.has(from) || this.#inVainTick.get(from) === this.#context.tick) return;
+    if (this.#inFlight.has(from) || this.#failedTick.get(from) === this.#context.tick) return;
     const behind = [source, target].find(({ summary }) => summary.level < FEATURES.moves);
     const groups = this.#context.routes.map.openGroups;
     const leave = moveOperation({ step: "leave", slots: slots.bounds, to, move, groups, tiedFor });
-    this.#asked.add(from);
+    this.#inFlight.add(from);
     // If a group is below the feature level for moves, any entry raises it, provided that all members support it.
-    this.#context.write(behind?.id ?? from, behind === undefined ? leave : NOTHING, {
+    this.#context.write(behind?.id ?? from, behind === undefined ? leave : NO_OP, {
       resolve: (reply) => {
-        this.#asked.delete(from);
+        this.#inFlight.delete(from);
         const departure = behind === undefined ? departureOf(reply) : null;
-        if ((departure?.number ?? 0) === 0) this.#inVainTick.set(from, this.#context.tick);
-        if (departure !== null) told(departure);
+        if ((departure?.number ?? 0) === 0) this.#failedTick.set(from, this.#context.tick);
+        if (departure !== null) done(departure);
       },
     });
   }

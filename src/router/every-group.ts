@@ -15,13 +15,8 @@ import { moveOperation } from "../machine/moves/move-steps.ts";
 import type { Operation } from "../machine/operation.ts";
 import { isMoved } from "../machine/results.ts";
 import type { NodeContext } from "./node-context.ts";
-import type { ReplySink } from "../group/request.ts";
+import type { GroupsSink } from "../group/request.ts";
 import { IGNORE_REPLY } from "../group/request.ts";
-
-/** Receives the replies of all groups in one call, ordered by group id. */
-export interface GroupsSink extends Omit<ReplySink, "resolve"> {
-  resolve(replies: readonly Reply[]): void;
-}
 
 interface Job {
   readonly operation: Operation;

@@ -6,7 +6,7 @@ import type { GroupId } from "../base/ids.ts";
 import { LOCK_CLEANUPS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Operation } from "../machine/operation.ts";
-import type { LockContext } from "./lock-context.ts";
+import type { NodeContext } from "./node-context.ts";
 import type { LockSession } from "./lock-session.ts";
 import { isUnknown, mayHaveFailed } from "../group/reply-outcome.ts";
 import type { Anchor, RoutedSink } from "./lane.ts";
@@ -36,7 +36,7 @@ interface Cleanup extends RoutedSink {
 }
 
 export class LockCleanups {
-  readonly #context: LockContext;
+  readonly #context: NodeContext;
   readonly #onIdle: () => void;
   /** A cleanup without a name is its own key. */
   readonly #pending = new Map<string | Cleanup, Cleanup>();
@@ -44,7 +44,7 @@ export class LockCleanups {
   readonly #due = new Map<number, (() => void)[]>();
 
   /** `onIdle` is called whenever the last pending cleanup ends. */
-  constructor(context: LockContext, onIdle: () => void) {
+  constructor(context: NodeContext, onIdle: () => void) {
     this.#context = context;
     this.#onIdle = onIdle;
   }

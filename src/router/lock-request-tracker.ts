@@ -27,7 +27,7 @@ import type { BlockedTable } from "./blocked-table.ts";
 import type { LockSessions } from "./connection-sessions.ts";
 import type { RoutedSink } from "./lane.ts";
 import type { LockCleanups } from "./lock-cleanups.ts";
-import type { LockContext } from "./lock-context.ts";
+import type { NodeContext } from "./node-context.ts";
 import type { LockRequestOperation } from "./lock-replies.ts";
 import { isWait } from "./lock-replies.ts";
 import type { RequestHost } from "./lock-request.ts";
@@ -45,7 +45,7 @@ interface Delay {
 }
 
 export class LockRequestTracker implements RequestHost {
-  readonly context: LockContext;
+  readonly context: NodeContext;
   /** The tracker keeps the waits in the order of their last lookup, oldest first. */
   readonly table: BlockedTable<LockRequest>;
   readonly cleanups: LockCleanups;

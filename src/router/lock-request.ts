@@ -31,7 +31,7 @@ import type { BlockedTable, Wait } from "./blocked-table.ts";
 import type { LockSessions } from "./connection-sessions.ts";
 import type { Anchor, ClientContext, RoutedSink } from "./lane.ts";
 import type { LockCleanups } from "./lock-cleanups.ts";
-import type { LockContext } from "./lock-context.ts";
+import type { NodeContext } from "./node-context.ts";
 import type { LockRequestOperation } from "./lock-replies.ts";
 import { grantAfter, isNegative, isWait, ticketState } from "./lock-replies.ts";
 import type { LockSession } from "./lock-session.ts";
@@ -83,7 +83,7 @@ const SETTLED: State = { kind: "settled" };
 
 /** The services that a request uses: see `LockRequestTracker`. */
 export interface RequestHost {
-  readonly context: LockContext;
+  readonly context: NodeContext;
   readonly table: BlockedTable<LockRequest>;
   readonly cleanups: LockCleanups;
   readonly sessions: LockSessions;

@@ -8,15 +8,13 @@
  */
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import type { LockStatistics } from "../commands/statistics.ts";
-import type { LockContext } from "./lock-context.ts";
-import { Deadlocks } from "../cluster/deadlocks.ts";
+import type { NodeContext } from "./node-context.ts";
 import { LockChanges } from "./lock-changes.ts";
 import { LockCleanups } from "./lock-cleanups.ts";
 import { LockRequestTracker } from "./lock-request-tracker.ts";
 import type { LockRequest } from "./lock-request.ts";
 import { BlockedTable } from "./blocked-table.ts";
 import { LockSessions } from "./connection-sessions.ts";
-import { LostNodes } from "../cluster/lost-nodes.ts";
 import { StalenessGuard } from "./staleness-guard.ts";
 import { notifyEndedWaits } from "./wait-notifier.ts";
 
@@ -30,43 +28,38 @@ export class LockService {
   readonly sessions: LockSessions;
   readonly blocked: BlockedTable<LockRequest>;
   readonly requests: LockRequestTracker;
-  readonly context: LockContext;
-  readonly #cleanups: LockCleanups;
-  readonly #lostNodes: LostNodes;
+  readonly context: NodeContext;
+  readonly cleanups: LockCleanups;
   readonly #staleness: StalenessGuard;
-  readonly #deadlocks: Deadlocks;
   readonly #changes = new Map<GroupId, LockChanges>();
   #stopping: { readonly done: () => void; readonly endsTick: number } | null = null;
 
-  constructor(context: LockContext) {
+  constructor(context: NodeContext) {
     this.context = context;
-    this.#cleanups = new LockCleanups(context, () => this.#stopped());
-    this.sessions = new LockSessions(context, this.#cleanups);
+    this.cleanups = new LockCleanups(context, () => this.#stopped());
+    this.sessions = new LockSessions(context, this.cleanups);
     this.blocked = new BlockedTable(context.scheduler);
     this.requests = new LockRequestTracker({
       context,
       table: this.blocked,
-      cleanups: this.#cleanups,
+      cleanups: this.cleanups,
       sessions: this.sessions,
     });
     this.#staleness = new StalenessGuard(context, (group, sinceMs) => {
       this.requests.noteDelay(group, sinceMs);
     });
-    this.#lostNodes = new LostNodes(context, this.#cleanups);
-    this.#deadlocks = new Deadlocks(context);
     notifyEndedWaits(context, this.requests);
   }
 
-  get statistics(): LockStatistics {
+  get statistics(): Omit<LockStatistics, "deadlocks"> {
     let waiters = 0;
     for (const { summary } of this.context.groups) waiters += summary.waiterCount;
     return {
       requests: this.blocked.waits.size,
       watchers: this.blocked.pollCount,
       sessions: this.sessions.size,
-      cleanups: this.#cleanups.size,
+      cleanups: this.cleanups.size,
       waiters,
-      deadlocks: this.#deadlocks.victims,
     };
   }
 
@@ -78,25 +71,27 @@ export class LockService {
   /** Call this before processing the messages that have arrived from another node. */
   heard(node: NodeId): void {
     this.#staleness.heard(node);
-    this.#lostNodes.heard(node);
   }
 
   tick(): void {
-    const { tick, timings } = this.context;
     this.#staleness.tick();
-    this.blocked.expireWaits(tick);
+    this.blocked.expireWaits(this.context.tick);
     this.requests.tick();
-    this.#cleanups.tick();
-    this.#deadlocks.tick();
-    const lookTicks = Math.max(1, Math.floor(timings.sessionTimeoutMs / 8 / timings.tickMs));
-    if (tick % lookTicks === 0) {
-      this.#lostNodes.run();
-      for (const group of this.context.groups) {
-        this.sessions.findMoved(group);
-        this.#changes.get(group.id)?.tick(tick, KEEP_CHANGES_MS / timings.tickMs);
-      }
+    this.cleanups.tick();
+  }
+
+  /** Finds sessions whose locks have moved, and drops unused change records. Called several times per session timeout. */
+  sweep(): void {
+    const { tick, timings, groups } = this.context;
+    for (const group of groups) {
+      this.sessions.findMoved(group);
+      this.#changes.get(group.id)?.tick(tick, KEEP_CHANGES_MS / timings.tickMs);
     }
-    if (this.#stopping !== null && tick >= this.#stopping.endsTick) this.#stopped();
+  }
+
+  /** Completes a {@link stop} whose time is up. Called once per tick. */
+  expireStop(): void {
+    if (this.#stopping !== null && this.context.tick >= this.#stopping.endsTick) this.#stopped();
   }
 
   /**
@@ -109,7 +104,7 @@ export class LockService {
     this.sessions.endAll();
     // Set last, because the cleanups may run empty between two sessions, which would end the shutdown early.
     this.#stopping = { done, endsTick: tick + Math.ceil(STOP_MS / timings.tickMs) };
-    if (this.#cleanups.size === 0) this.#stopped();
+    if (this.cleanups.size === 0) this.#stopped();
   }
 
   #stopped(): void {

@@ -18,9 +18,10 @@ import { BlockedRequest } from "./blocked-request.ts";
 import type { BlockedTable } from "./blocked-table.ts";
 import type { RoutedSink } from "./lane.ts";
 import type { LockChanges } from "./lock-changes.ts";
-import type { LockContext } from "./lock-context.ts";
+import type { NodeContext } from "./node-context.ts";
 import { NO_GROUP } from "./routes.ts";
-import { NOTHING, slotOf } from "./staleness-guard.ts";
+import { NO_OP } from "../group/no-op.ts";
+import { versionOf } from "./lock-version.ts";
 
 /** At its deadline, a watch checks at this interval, and at most this many times, whether this node has caught up. */
 const CATCH_UP_INTERVAL_MS: Millis = 20;
@@ -39,7 +40,7 @@ type State =
 
 /** The services that a watch uses: see `LockService`. */
 interface WatchHost {
-  readonly context: LockContext;
+  readonly context: NodeContext;
   readonly blocked: BlockedTable;
   changesOf(group: GroupId): LockChanges;
 }
@@ -102,7 +103,7 @@ export class LockWatch extends BlockedRequest {
 
   /** Returns nil once this node has applied the version of `current` without seeing the lock change. */
   #catchUp(current: Reply, checksLeft: number): void {
-    if ((slotOf(current) ?? 0) <= this.#appliedVersion) this.#end(null);
+    if ((versionOf(current) ?? 0) <= this.#appliedVersion) this.#end(null);
     else if (checksLeft === 0) this.#end(current);
     else {
       this.#state = { kind: "catching-up", current, checksLeft };
@@ -119,12 +120,12 @@ export class LockWatch extends BlockedRequest {
 
   #readAndReply(): void {
     this.#read((current) => {
-      if (slotOf(current) !== 0) {
+      if (versionOf(current) !== 0) {
         this.#end(current);
         return;
       }
       // Version 0 means "no version" to a client, so a group with an empty log gets an entry first.
-      this.#host.context.write(this.#group, NOTHING, {
+      this.#host.context.write(this.#group, NO_OP, {
         resolve: (reply) => {
           if (isError(reply)) this.#end(reply);
           else this.#readAndReply();

@@ -4,18 +4,8 @@
  * After a pause of this process or of the network, the delayed messages arrive at once and look current. One of them
  * could be the grant of a lock whose lease has already expired.
  */
-import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
-import { USERS_DATABASE } from "../base/limits.ts";
-import type { Reply } from "../base/reply.ts";
-import { isError } from "../base/reply.ts";
-import type { Operation } from "../machine/operation.ts";
+import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import type { NodeContext } from "./node-context.ts";
-
-/** Makes an entry and changes nothing. */
-export const NOTHING: Operation = { kind: "delete", db: 0, keys: [] };
-
-/** A read that any group can answer at any time. Its reply contains the group's lock version: see {@link slotOf}. */
-export const ANY_STATE: Operation = { kind: "lock-state", db: USERS_DATABASE, key: "" };
 
 /** Called if messages from the group's leader may have been delayed since `sinceMs`. */
 type OnDelay = (group: GroupId, sinceMs: Millis) => void;
@@ -57,25 +47,4 @@ export class StalenessGuard {
   get #silenceMs(): Millis {
     return (this.#context.groups[0]?.summary.leaseMs ?? 0) / 2;
   }
-}
-
-/** Calls `done` with a lock version that includes every write committed before this call, or with null on failure. */
-export function askSlotOfNow(
-  node: NodeContext,
-  group: GroupId,
-  done: (slot: Slot | null) => void,
-): void {
-  node.write(group, NOTHING, {
-    resolve: (reply) => {
-      if (isError(reply)) done(null);
-      else node.read(group, ANY_STATE, { resolve: (state) => done(slotOf(state)) });
-    },
-  });
-}
-
-/** Extracts the lock version from a reply to `lock-state`. Returns null for an error. */
-export function slotOf(state: Reply): Slot | null {
-  if (!Array.isArray(state)) return null;
-  const [slot] = state as readonly Reply[];
-  return typeof slot === "number" ? slot : null;
 }

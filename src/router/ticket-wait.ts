@@ -14,7 +14,7 @@ import { BlockedRequest } from "./blocked-request.ts";
 import type { BlockedTable } from "./blocked-table.ts";
 import type { RoutedSink } from "./lane.ts";
 import { aboutTicket } from "./lane.ts";
-import type { LockContext } from "./lock-context.ts";
+import type { NodeContext } from "./node-context.ts";
 import { ticketState } from "./lock-replies.ts";
 import type { LockRequestTracker } from "./lock-request-tracker.ts";
 import type { LockRequest } from "./lock-request.ts";
@@ -34,7 +34,7 @@ type State =
 
 /** The services that a ticket wait uses: see `LockService`. */
 interface TicketHost {
-  readonly context: LockContext;
+  readonly context: NodeContext;
   readonly blocked: BlockedTable;
   readonly requests: LockRequestTracker;
 }

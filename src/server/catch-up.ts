@@ -8,7 +8,7 @@ import { isError } from "../base/reply.ts";
 import { wrapSink } from "../group/request.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import type { RoutedSink } from "../router/lane.ts";
-import { ANY_STATE, slotOf } from "../router/staleness-guard.ts";
+import { READ_VERSION, versionOf } from "../router/lock-version.ts";
 import * as errors from "./error-replies.ts";
 
 /** A follower is usually about a millisecond behind. The interval between checks doubles up to this limit. */
@@ -58,10 +58,10 @@ export class CatchUp {
         });
       }
     };
-    this.#node.read(group, ANY_STATE, {
+    this.#node.read(group, READ_VERSION, {
       resolve: (state) => {
         if (isError(state)) done(state);
-        else check(slotOf(state) ?? Infinity, 1);
+        else check(versionOf(state) ?? Infinity, 1);
       },
     });
   }

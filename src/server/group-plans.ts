@@ -3,7 +3,7 @@ import { assert } from "../base/assert.ts";
 import type { Reply } from "../base/reply.ts";
 import type { EveryGroupPlan, GroupPlan, StepsPlan } from "../commands/plan.ts";
 import type { NodeCore } from "../core/node-core.ts";
-import type { GroupsSink } from "../router/every-group.ts";
+import type { GroupsSink } from "../group/request.ts";
 import { isWrite } from "../machine/operations/table.ts";
 import { isMoved } from "../machine/results.ts";
 import type { RoutedSink, SendMethod } from "../router/lane.ts";

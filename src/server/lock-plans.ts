@@ -229,6 +229,6 @@ export function lockPort(
       const connection = parts.connection(id);
       if (connection !== undefined) parts.plans.endSession(connection);
     },
-    statistics: () => replica.locks.statistics,
+    statistics: () => ({ ...replica.locks.statistics, deadlocks: replica.deadlocks.victims }),
   };
 }

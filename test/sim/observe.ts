@@ -19,7 +19,7 @@ import type { Operation } from "../../src/machine/operation.ts";
 import { isMoved } from "../../src/machine/results.ts";
 import type { Effect } from "../../src/paxos/effects.ts";
 import type { PaxosGroup } from "../../src/paxos/group.ts";
-import { NOTHING } from "../../src/router/staleness-guard.ts";
+import { NO_OP } from "../../src/group/no-op.ts";
 import { ALL_EVENTS, outcomesOf } from "../support/events.ts";
 
 /** What a machine has applied. */
@@ -64,7 +64,7 @@ function asExecuted(logged: Operation, reply: Reply = null): Operation {
   const operation = upgrade(logged, FEATURE_LEVEL);
   // The group takes the session up, and answers "moved" all the same.
   if (operation.kind === "lock-session-attach" && isMoved(reply)) return operation;
-  if (isError(reply) && (isMoved(reply) || NOT_EXECUTED.test(reply.text))) return NOTHING;
+  if (isError(reply) && (isMoved(reply) || NOT_EXECUTED.test(reply.text))) return NO_OP;
   return operation.kind === "guard" ? operation.operation : operation;
 }
 

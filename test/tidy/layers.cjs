@@ -6,6 +6,8 @@
  * folders below it it may know where that is not all of them, and name in `packages` the npm packages
  * it may use, each of which is a dependency with a reason. Tests check that every folder on disk has a row.
  */
+const { readdirSync, readFileSync } = require("node:fs");
+const { join } = require("node:path");
 
 /**
  * @typedef {object} Layer
@@ -30,29 +32,35 @@ const layers = [
   { folder: "config", rank: 2, pure: false, holds: "configuration options" },
   { folder: "storage", rank: 3, pure: false, holds: "log and checkpoint files" },
   { folder: "group", rank: 3, pure: false, ports: true, holds: "the interface of a Paxos group" },
-  { folder: "replica", rank: 3, pure: false, ports: true, holds: "hosts Paxos groups" },
-  { folder: "router", rank: 3, pure: false, ports: true, holds: "sends requests to groups" },
-  { folder: "cluster", rank: 3, pure: false, ports: true, holds: "membership, moves, deadlocks" },
-  { folder: "core", rank: 3, pure: false, ports: true, holds: "connects the three above" },
-  { folder: "server", rank: 4, pure: false, holds: "RESP server" },
+  { folder: "replica", rank: 4, pure: false, ports: true, holds: "hosts Paxos groups" },
+  { folder: "router", rank: 4, pure: false, ports: true, holds: "sends requests to groups" },
+  { folder: "cluster", rank: 5, pure: false, ports: true, holds: "membership, moves, deadlocks" },
+  {
+    folder: "core",
+    rank: 6,
+    pure: false,
+    ports: true,
+    holds: "connects replica, router and cluster",
+  },
+  { folder: "server", rank: 7, pure: false, holds: "RESP server" },
   {
     folder: "http",
-    rank: 4,
+    rank: 7,
     pure: false,
     packages: ["@fastify/swagger", "fastify", "prom-client"],
     holds: "HTTP API, metrics, dashboard",
   },
-  { folder: "history", rank: 4, pure: false, holds: "audit export" },
+  { folder: "history", rank: 7, pure: false, holds: "audit export" },
   {
     folder: "node",
-    rank: 5,
+    rank: 8,
     pure: false,
     packages: ["@opentelemetry", "pino", "pino-pretty", "wasmoon-lua5.1"],
     holds: "node startup and shutdown",
   },
   {
     folder: "client",
-    rank: 6,
+    rank: 9,
     pure: false,
     packages: ["ioredis"],
     only: ["base"],
@@ -60,7 +68,7 @@ const layers = [
   },
   {
     folder: "cli",
-    rank: 7,
+    rank: 10,
     pure: false,
     packages: ["pino", "pino-pretty"],
     holds: "command-line interface",
@@ -70,14 +78,32 @@ const layers = [
 /** Nobody imports these, whatever their rank. */
 const ends = ["cli"];
 
+/** These folders must work whether or not the node has a replica of a group. */
+const replicaFree = ["group", "router", "cluster", "server", "http"];
+
+/** Files of `machine` that define a class, but are imported for the types and constants of replies. */
+const sharedMachineFiles = [
+  "locks/lock-records.ts",
+  "locks/lost-sessions.ts",
+  "moves/ownership.ts",
+];
+
+/** The state machine and the tables behind it: `state.ts`, and every file of `machine` that exports a class. */
+function statefulMachineFiles() {
+  const directory = join(__dirname, "../../src/machine");
+  const hasClass = (file) =>
+    /^export (abstract )?class /m.test(readFileSync(join(directory, file), "utf8"));
+  return readdirSync(directory, { recursive: true })
+    .filter((file) => file.endsWith(".ts") && (file === "state.ts" || hasClass(file)))
+    .filter((file) => !sharedMachineFiles.includes(file));
+}
+
 /** Folders `layer` may import, itself excepted. */
 function allowed(layer) {
   const { rank, only } = layer;
   return layers.filter(
-    ({ folder, rank: other, ports }) =>
-      (other < rank || (layer.ports && ports && folder !== layer.folder)) &&
-      !ends.includes(folder) &&
-      (only === undefined || only.includes(folder)),
+    ({ folder, rank: other }) =>
+      other < rank && !ends.includes(folder) && (only === undefined || only.includes(folder)),
   );
 }
 
@@ -116,6 +142,13 @@ function cruiserRules() {
     ...layerRules,
     ...packageRules,
     {
+      name: "no-group-internals",
+      comment: "use the Group interface in src/group instead of a replica or its state machine",
+      severity,
+      from: { path: `^src/(${alternatives(replicaFree)})/` },
+      to: { path: `^src/(replica/|machine/(${alternatives(statefulMachineFiles())})$)` },
+    },
+    {
       name: "no-unlisted-folder",
       comment: "every folder of src has a row in test/tidy/layers.cjs, and src has no loose files",
       severity,
@@ -127,7 +160,7 @@ function cruiserRules() {
     },
     {
       name: "no-core-in-pure",
-      comment: "pure folders and the replica reach Node through ports only, never by node:*",
+      comment: "folders that run in the simulator reach Node through ports only, never by node:*",
       severity,
       from: { path: `^src/(${alternatives(nodelessFolders)})/` },
       to: { dependencyTypes: ["core"] },

@@ -9,7 +9,7 @@ import { cruise, type ICruiseResult } from "dependency-cruiser";
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { cruiserOptions, cruiserRules, layers, mermaid, pureFolders } from "./layers.cjs";
+import { cruiserOptions, cruiserRules, layers, mermaid, nodelessFolders } from "./layers.cjs";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 
@@ -73,8 +73,7 @@ suite(
     for (const layer of layers) {
       test(`src/${layer.folder} cannot import a folder of its own rank or above`, async () => {
         const forbidden = layers.filter(
-          ({ folder, rank, ports }) =>
-            folder !== layer.folder && rank >= layer.rank && !(ports && layer.ports),
+          ({ folder, rank }) => folder !== layer.folder && rank >= layer.rank,
         );
         const files: Record<string, string> = {};
         for (const { folder } of forbidden) files[`src/${folder}/a.ts`] = constant;
@@ -92,7 +91,7 @@ suite(
 
     test("who may import some folders only cannot import the others below it", async () => {
       const files: Record<string, string> = {};
-      const below = layers.filter(({ rank }) => rank < 6).map(({ folder }) => folder);
+      const below = layers.filter(({ rank }) => rank < 9).map(({ folder }) => folder);
       for (const folder of below) files[`src/${folder}/a.ts`] = constant;
       files["src/client/a.ts"] = below.map((folder) => `import "../${folder}/a.ts";\n`).join("");
 
@@ -107,6 +106,31 @@ suite(
       );
     });
 
+    test("code outside a group imports neither a replica nor the state of a machine", async () => {
+      const outside = ["group", "router", "cluster", "server", "http"];
+      const internals = [
+        "replica/replica.ts",
+        "machine/machine.ts",
+        "machine/keyspace/keyspace.ts",
+        "machine/locks/lock-table.ts",
+      ];
+      const targets = [...internals, "machine/operation.ts"];
+      const files = Object.fromEntries(targets.map((path) => [`src/${path}`, constant]));
+      const imports = targets.map((path) => `import type {} from "../${path}";\n`).join("");
+      for (const folder of [...outside, "core", "node"]) files[`src/${folder}/a.ts`] = imports;
+
+      const found = await offences(files);
+
+      assert.equal(
+        found.filter((offence) => offence.startsWith("no-group-internals")).sort(),
+        outside
+          .flatMap((folder) =>
+            internals.map((path) => `no-group-internals: src/${folder}/a.ts -> src/${path}`),
+          )
+          .sort(),
+      );
+    });
+
     test("a type import counts as an import", async () => {
       const found = await offences({
         "src/base/offender.ts": readType("../machine/a.ts"),
@@ -116,7 +140,7 @@ suite(
       assert.equal(found, ["layer-base: src/base/offender.ts -> src/machine/a.ts"]);
     });
 
-    for (const folder of [...pureFolders, "replica"]) {
+    for (const folder of nodelessFolders) {
       test(`src/${folder} cannot import Node's own modules`, async () => {
         const found = await offences({
           [`src/${folder}/offender.ts`]: 'import "node:fs";\nimport "timers";\n',

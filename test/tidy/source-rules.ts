@@ -142,6 +142,25 @@ export function repeatedErrorTexts(files: readonly SourceFile[]): string[] {
 
 export const sourceRules: readonly SourceRule[] = [
   {
+    // The layer rules cannot see this: `NodeCore.replica` leads to both without an import.
+    name: "code outside a group does not access its machine or its Paxos state",
+    applies: (path) => /^src\/(?:group|router|cluster|server|http)\/.*\.ts$/.test(path),
+    check: (file) =>
+      lines(
+        file,
+        /\.(?:machine|paxos)\b|\{(?: \w+,)* (?:machine|paxos)(?:,| \})/,
+        "use the summary or a query of the Group",
+      ),
+    offends: [
+      { path: "src/server/a.ts", text: "node.replica.group(0).machine.level;" },
+      { path: "src/router/a.ts", text: "for (const { id, paxos } of groups) paxos.tick(0);" },
+    ],
+    passes: [
+      { path: "src/server/a.ts", text: 'import { Entry } from "../machine/entry.ts";' },
+      { path: "src/cluster/a.ts", text: 'if (name === "paxos.status") return;' },
+    ],
+  },
+  {
     name: "a file opens with a doc comment that says its purpose",
     applies: anywhere,
     check: ({ text }) =>

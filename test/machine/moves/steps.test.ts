@@ -25,7 +25,7 @@ import { Group } from "./move-rig.ts";
 import { present } from "../../../src/base/assert.ts";
 import { machineCommands } from "../../../src/commands/machine-commands.ts";
 import type { ScriptEngine } from "../../../src/machine/script/port.ts";
-import { slotOf } from "../../../src/router/staleness-guard.ts";
+import { versionOf } from "../../../src/router/lock-version.ts";
 
 const slotsOf = (...keys: string[]) => KeySlots.of(keys.map((key) => keySlot(0, key)));
 
@@ -249,7 +249,7 @@ suite("machine/moves", (test) => {
     from.move(to);
 
     assert.equal(to.read(watch), version);
-    assert.ok((slotOf(to.read({ kind: "lock-state", db: 0, key: "a" })) ?? 0) > before);
+    assert.ok((versionOf(to.read({ kind: "lock-state", db: 0, key: "a" })) ?? 0) > before);
   });
 
   test("a tenant moves alone, and has its whole limit in the group that has all of it", () => {
