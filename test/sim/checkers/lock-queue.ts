@@ -14,6 +14,7 @@ import { isError } from "../../../src/base/reply.ts";
 import type { OperationOrigin } from "../../../src/machine/entry.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { isMoved } from "../../../src/machine/results.ts";
+import { isInternal } from "../../twin/internal-operations.ts";
 import { Difference, nameOf } from "../../twin/lock-comparison.ts";
 import { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
 import type { Expected } from "../../twin/lock-state.twin.ts";
@@ -244,7 +245,7 @@ function isFirst({ executed }: Facts, origin: OperationOrigin): boolean {
 function isOfLocks(operation: Operation): boolean {
   if (operation.kind === "set") return isQueued(operation.key);
   if (operation.kind === "eval") return isQueued(operation.keys[0] ?? "");
-  return operation.kind.startsWith("lock-");
+  return operation.kind.startsWith("lock-") && !isInternal(operation);
 }
 
 /** The request whose wait a client has ended, or null. */
