@@ -39,7 +39,7 @@ import type { Reply } from "../base/reply.ts";
 import { edgesOf } from "../commands/lock-deadlocks.ts";
 import type { QueryArguments, QueryName, QueryResult } from "../group/queries.ts";
 import { mayBeDeadlocked, mergeFronts } from "../group/wait-suspects.ts";
-import type { LockEdge } from "../machine/locks/lock-event.ts";
+import type { LockEdge } from "../machine/locks/lock-views.ts";
 import { ballotAbove } from "../paxos/ballot.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { GroupEdge, WaitCycle } from "./wait-graph.ts";

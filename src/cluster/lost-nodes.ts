@@ -7,7 +7,7 @@
  * The timeout is counted in ticks, so a node that resumes after a pause does not take all other nodes for failed.
  */
 import type { GroupId, NodeId } from "../base/ids.ts";
-import type { SessionView } from "../machine/locks/lock-event.ts";
+import type { SessionView } from "../machine/locks/lock-views.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { LockCleanups } from "../router/lock-cleanups.ts";
 

@@ -1,7 +1,7 @@
 /** LOCK.DEADLOCKS: who waits for whom in all groups, and the last cycles that were broken. */
 import { LOCK_EDGES_SHOWN_MAX } from "../base/limits.ts";
 import type { MapReply, Reply } from "../base/reply.ts";
-import type { LockEdge } from "../machine/locks/lock-event.ts";
+import type { LockEdge } from "../machine/locks/lock-views.ts";
 import type { LockPlan } from "./plan.ts";
 import { firstError } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";

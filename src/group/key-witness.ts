@@ -1,7 +1,7 @@
 /** Receives the keys that a command reads and changes, for client-side caching. Keys include their namespace. */
 export interface KeyWitness {
-  looked(keys: readonly string[]): void;
+  keysRead(keys: readonly string[]): void;
   changed(key: string): void;
-  /** Reports that a database was flushed. `none` is the empty key in its namespace. */
-  flushed(none: string): void;
+  /** Reports that a database was flushed. `namespace` is the prefix of its key names. */
+  flushed(namespace: string): void;
 }

@@ -7,7 +7,7 @@
 import type { SlotRange } from "../base/hash-slot.ts";
 import type { KeySlot } from "../base/key-slots.ts";
 import type { Reply } from "../base/reply.ts";
-import type { SessionView } from "../machine/locks/lock-event.ts";
+import type { SessionView } from "../machine/locks/lock-views.ts";
 import type { FrontCounts, Suspects } from "./wait-suspects.ts";
 
 export interface GroupQueries {

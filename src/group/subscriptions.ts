@@ -22,7 +22,7 @@ import type { KeyWitness } from "./key-witness.ts";
  */
 export type Stage = "invalidate" | "publish" | "notify" | "answer" | "resume";
 
-/** A key, a session or a ticket id. */
+/** What a subscription can be limited to: a key, a session or a ticket id. */
 export type Subject =
   | { readonly db: number; readonly key: string }
   | { readonly session: string }
@@ -42,6 +42,7 @@ export type Witnesses = readonly (KeyWitness | null | undefined)[];
 
 export const NO_WITNESSES: Witnesses = [];
 
+/** Receives the matching events of one entry; there is at least one. */
 export type EventListener<Kind extends EventKind = EventKind> = (
   events: readonly [EventOf<Kind>, ...EventOf<Kind>[]],
   witnesses: Witnesses,

@@ -6,7 +6,7 @@ import type { MetricsSource } from "./metrics.ts";
 const COUNTED_MS = 1_000;
 const SHOWN = 5;
 
-/** Listens to the events of a database for a second; every node has those of the whole cluster. */
+/** Counts the grants in a database for one second. Every node sees the events of the whole cluster. */
 export async function hottestLocks(
   source: Pick<MetricsSource, "events">,
   db: number,

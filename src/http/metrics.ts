@@ -11,7 +11,7 @@ import { usageByLimit } from "../commands/tenant.ts";
 import type { EventSource } from "../group/subscriptions.ts";
 import type { LockEventKind } from "../machine/events.ts";
 import { LOCK_KINDS } from "../machine/events.ts";
-import { LockClock } from "./lock-times.ts";
+import { LockTimer } from "./lock-times.ts";
 import { TimeHistogram, type Times } from "./time-histogram.ts";
 
 export interface MetricsSource {
@@ -220,7 +220,7 @@ export class Metrics {
   /** By name as clients have sent it, in which they may mix capitals. */
   readonly #timesBySpelling = new Map<string, Times>();
   readonly #events = new Map<LockEventKind, { count: number }>();
-  readonly #clock: LockClock;
+  readonly #timer: LockTimer;
   #ends: (() => void)[] | null = null;
 
   constructor(source: MetricsSource) {
@@ -242,7 +242,7 @@ export class Metrics {
         for (const [event, { count }] of events) this.inc({ event }, count);
       },
     });
-    this.#clock = new LockClock({
+    this.#timer = new LockTimer({
       waited: histogram(
         "paxlock_lock_wait_seconds",
         "Time that granted requests spent in the queue",
@@ -272,7 +272,7 @@ export class Metrics {
           const known = this.#events.get(event.kind);
           if (known === undefined) this.#events.set(event.kind, { count: 1 });
           else known.count += 1;
-          this.#clock.happened(event, nowMs);
+          this.#timer.record(event, nowMs);
         }
       }),
     ];

@@ -7,7 +7,7 @@ import { COPY, rowFormat } from "./row-fields.ts";
 import type { RowLedger } from "./row-ledger.ts";
 import { markOf, NOT_STORED } from "./row-ledger.ts";
 
-/** Rows have the place of a name in this list: append only. */
+/** A row stores the index of its name in this list, so only append to it. */
 const NAMES = ["ownership", "packet", "cluster-map", "vote-fence"] as const;
 
 export type DocumentName = (typeof NAMES)[number];
@@ -45,12 +45,12 @@ export class Documents {
     return this.#dirty.size;
   }
 
-  /** Empty for one that was never written. */
+  /** Returns the empty string for a document that was never written. */
   get(name: DocumentName): string {
     return this.#byName.get(name)?.text ?? "";
   }
 
-  /** No script may call this: it is never undone. */
+  /** Scripts must not call this, because the change cannot be rolled back. */
   set(name: DocumentName, text: string): void {
     let document = this.#byName.get(name);
     if (document === undefined) {
@@ -74,7 +74,7 @@ export class Documents {
     return changed;
   }
 
-  /** Takes a row of a checkpoint; false for a name that another row has. */
+  /** Restores a checkpoint row. Returns false if another row has the same name. */
   restoreRow({ row, name, version, text }: DocumentRow): boolean {
     const storedMark = markOfDocument({ row, version });
     this.#rows.store(NOT_STORED, storedMark);

@@ -45,7 +45,7 @@ import { upgrade } from "./legacy/json-commands.ts";
 import { strandedHolds } from "./legacy/provisional-holds.ts";
 import { handOutElements } from "./locks/elements.ts";
 import { expireDue } from "./locks/expiry.ts";
-import type { SessionView } from "./locks/lock-event.ts";
+import type { SessionView } from "./locks/lock-views.ts";
 import { LockRestore } from "./locks/lock-restore.ts";
 import type { OwnerVisitor, WaiterVisitor } from "./locks/wait-parties.ts";
 import { visitFronts, visitWaiting } from "./locks/wait-parties.ts";

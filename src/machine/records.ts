@@ -8,7 +8,7 @@ import { assert } from "../base/assert.ts";
 import { Hash } from "./keyspace/hash.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 
-/** The fields of a record. One that this release does not know stays as it is. */
+/** The fields of a record. Fields that this release does not know are preserved. */
 export type ClusterRecord = ReadonlyMap<string, string>;
 
 export function findRecord(keyspace: Keyspace, db: number, name: string): ClusterRecord | null {
@@ -16,7 +16,7 @@ export function findRecord(keyspace: Keyspace, db: number, name: string): Cluste
   return content instanceof Hash ? content.fields : null;
 }
 
-/** All names, sorted by their bytes. */
+/** Returns the names of all records, sorted bytewise. */
 export function recordNames(keyspace: Keyspace, db: number): readonly string[] {
   const names: string[] = [];
   keyspace.database(db).rows.visitAfter(0, ({ key }) => {
@@ -26,7 +26,7 @@ export function recordNames(keyspace: Keyspace, db: number): readonly string[] {
   return names.sort((a, b) => (a < b ? -1 : 1));
 }
 
-/** Puts a record in the place of the one with that name. Its size and their number are the caller's to bound. */
+/** Creates or replaces a record. The caller must limit the size and number of records. */
 export function writeRecord(
   keyspace: Keyspace,
   db: number,
@@ -40,7 +40,7 @@ export function writeRecord(
   keyspace.metadataChanged("record", name);
 }
 
-/** Answers whether there was such a record. */
+/** Returns true if the record existed. */
 export function removeRecord(keyspace: Keyspace, db: number, name: string): boolean {
   const item = keyspace.database(db).get(name);
   if (item === undefined) return false;

@@ -188,7 +188,7 @@ function openLockLog(
   return new LockLog({
     ...{ waitMs, holdMs, clock: systemClock, scheduler: systemScheduler },
     events: core.events,
-    tell: (line) => {
+    write: (line) => {
       logLock(log, line);
     },
   });

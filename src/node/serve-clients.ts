@@ -50,7 +50,7 @@ export async function serveClients(parts: ServingParts): Promise<void> {
   const { configuration } = settings;
   const locks = new LockPlans({ replica: core, log: lockLog });
   new LockChannels(server.pubsub, core.events);
-  server.tracking.hear(core.events);
+  server.tracking.connect(core.events);
   const eventMessages = new EventMessages(core.events, server.pubsub, settings.values.keyEvents);
   settings.onChange(({ keyEvents }) => {
     eventMessages.configure(keyEvents);

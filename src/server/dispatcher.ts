@@ -252,11 +252,11 @@ export class Dispatcher {
     const { args, connection } = from;
     const { operation, finish } = plan;
     if (isWrite(operation)) {
-      this.#lockLog?.asks(connection.session, operation);
+      this.#lockLog?.noteRequest(connection.session, operation);
       this.#router.send(group, operation, "write", connection.defer(args, finish, false));
       return;
     }
-    connection.tracked?.looked(keyNames(operation));
+    connection.tracked?.keysRead(keyNames(operation));
     const shown = locksListed(operation);
     connection.expect(shown * LOCK_SHOWN_BYTES);
     this.#read(group, { operation, finish, fresh: shown > 0 }, from);
@@ -344,11 +344,11 @@ export class Dispatcher {
     const isCached = !isRead && isKnown && scripts.leaderHas(group, plan.sha);
     const operation = scriptOperation(plan, session.db, isCached ? plan.body : body);
     if (!isRead) {
-      this.#lockLog?.asks(session, operation);
+      this.#lockLog?.noteRequest(session, operation);
       this.#router.send(group, operation, "write", connection.defer(args, finish, true));
       return;
     }
-    connection.tracked?.looked(namesIn(session.db, plan.keys));
+    connection.tracked?.keysRead(namesIn(session.db, plan.keys));
     this.#read(group, { operation, finish, fresh: true }, { args, connection });
   }
 
@@ -361,7 +361,7 @@ export class Dispatcher {
         session.db,
         bodies.find((body) => body !== null) ?? null,
       );
-      this.#lockLog?.asks(session, operation);
+      this.#lockLog?.noteRequest(session, operation);
       this.#router.send(this.#routes.groupOfKeys(session.db, plan.keys), operation, "write", sink);
     });
   }

@@ -11,7 +11,7 @@ import type { Audience, PubSub, SubscriptionKind } from "./pubsub.ts";
 
 const LOCK_CHANNEL = /^__lock@(\d+)__:(.*)$/s;
 
-/** True when a pattern could match the channel of a lock, going by what it begins with. */
+/** Returns true if a pattern could match a lock channel, judging by its literal prefix. */
 export function mayMatchLocks(pattern: string): boolean {
   const literal = /^[^*?[\\]*/.exec(pattern)?.[0] ?? "";
   if (literal.length === pattern.length) return literal.startsWith(LOCK_CHANNEL_PREFIX);
@@ -55,12 +55,11 @@ function filterFor(kind: SubscriptionKind, name: string): EventFilter<LockEvent[
   return { kinds: LOCK_KINDS, about: { db: ownerOf(name) || Number(db), key } };
 }
 
-/** The channel of the lock that an event is about. */
 export function lockChannel({ db, key }: LockEvent): string {
   return eventChannel("lock", db, key);
 }
 
-/** The event as JSON. A member that has nothing to say is left out. */
+/** Formats an event as JSON, without empty fields. */
 export function lockMessage(event: LockEvent): string {
   let json = `{"event":"${event.kind}","owner":${jsonText(event.owner)}`;
   if (event.token !== "") json += `,"token":"${event.token}"`;
@@ -72,7 +71,7 @@ export function lockMessage(event: LockEvent): string {
 
 const NEEDS_ESCAPE = /["\\\x00-\x1f\x7f-\xff]/g;
 
-/** Bytes as a JSON string: each is a character of the same number, written out where it is not plain. */
+/** Quotes bytes as a JSON string. Bytes outside printable ASCII become the `\u00XX` escape of the same number. */
 function jsonText(bytes: string): string {
   return `"${bytes.replace(NEEDS_ESCAPE, escapeByte)}"`;
 }

@@ -1,10 +1,10 @@
 /**
- * Long waits for locks and long holds, for the node's log: each is told once it has lasted for its threshold,
- * while somebody can still look into it, with name and address of the client. A node tells of its own clients.
+ * Logs long lock waits and long holds of this node's clients, with the client's name and address. A line is written as
+ * soon as a threshold is reached, so that an operator can still investigate.
  *
- * A wait is known by the command that blocks its connection. A hold begins with the event of the lock, which
- * knows the owner alone: whoever has asked for that lock in that name here is the client. So scripts count as
- * well, which get the name among their arguments.
+ * A wait is known from the command that blocks its connection. A hold starts with an `acquired` event, which does not
+ * identify the connection of a plain Redis command. The hold is therefore attributed to the client that last requested
+ * the lock for that owner. This also covers scripts, which receive the owner as an argument.
  */
 import type { Millis } from "../base/ids.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
@@ -16,38 +16,38 @@ import { HOLD_END_KINDS } from "../machine/events.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { LockRequestOperation } from "../router/lock-replies.ts";
 
-const LOOK_MS: Millis = 1_000;
+const CHECK_INTERVAL_MS: Millis = 1_000;
 
-/** The rest has its turn with the next look: clients do not fill the log. */
-const LINES_PER_LOOK = 20;
+/** Further lines wait for the next check, so that clients cannot flood the log. */
+const LINES_PER_CHECK = 20;
 
-/** Requests whose lock may still be granted, as far as this node has applied the log; the oldest are forgotten. */
-const ASKED_MAX = 10_000;
+/** The number of recent requests that are remembered until their grant is applied. The oldest are dropped. */
+const REQUESTS_MAX = 10_000;
 
-/** Holds that are watched at once, some 30 MB. */
+/** The number of holds that are watched at once. They take about 30 MB. */
 const HOLDS_MAX = 100_000;
 
-/** Arguments of a script among which an owner is looked for. */
+/** The number of leading script arguments that are treated as possible owners. */
 const SCRIPT_ARGUMENTS_MAX = 4;
 
 export interface LockLogClient {
   readonly address: string;
   readonly name: string;
-  /** A command of it waits. */
+  /** True while the client is blocked in a command. */
   readonly blocked: boolean;
 }
 
-/** One line of the log. Strings are bytes. */
+/** One log line. Strings have one character per byte. */
 export interface LockLogLine {
   readonly event: "waits" | "holds" | "ended";
   readonly db: number;
-  /** The first, where several locks are asked for at once. */
+  /** The first key, if the request names several. */
   readonly key: string;
   readonly owner: string;
   readonly client: string;
   readonly address: string;
   readonly milliseconds: Millis;
-  /** How a long hold has ended; empty before that. */
+  /** The kind of event that ended the hold. Empty unless `event` is `ended`. */
   readonly end: string;
 }
 
@@ -57,7 +57,7 @@ interface LockName {
   readonly owner: string;
 }
 
-interface Since extends LockName {
+interface Timed extends LockName {
   readonly client: LockLogClient;
   readonly sinceMs: Millis;
 }
@@ -68,69 +68,69 @@ export class LockLog {
   readonly #waitMs: Millis;
   readonly #holdMs: Millis;
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #tell: (line: LockLogLine) => void;
-  /** The newest requests, by lock and owner. */
-  readonly #asked = new Map<string, LockLogClient>();
-  /** The oldest first, as with holds: only those can be due. */
-  readonly #waits = new Map<LockLogClient, Since>();
-  readonly #holds = new Map<string, Since>();
-  /** Holds that the log has told of. */
-  readonly #longHolds = new Map<string, Since>();
-  /** Ends the looks. */
+  readonly #write: (line: LockLogLine) => void;
+  /** The client of the latest request, by lock and owner. */
+  readonly #requests = new Map<string, LockLogClient>();
+  /** Waits and holds are ordered oldest first, so a check can stop at the first one below the threshold. */
+  readonly #waits = new Map<LockLogClient, Timed>();
+  readonly #holds = new Map<string, Timed>();
+  /** The holds that were already logged. Their end is logged too. */
+  readonly #longHolds = new Map<string, Timed>();
+  /** Stops the periodic check. */
   close: () => void = () => undefined;
 
-  /** Thresholds of 0 are off. */
+  /** A threshold of 0 disables that kind of line. */
   constructor(options: {
     readonly waitMs: Millis;
     readonly holdMs: Millis;
     readonly clock: Pick<Clock, "monotonicMs">;
     readonly scheduler: Pick<Scheduler, "after">;
     readonly events: EventSource;
-    readonly tell: (line: LockLogLine) => void;
+    readonly write: (line: LockLogLine) => void;
   }) {
     this.#waitMs = options.waitMs;
     this.#holdMs = options.holdMs;
     this.#clock = options.clock;
-    this.#tell = options.tell;
+    this.#write = options.write;
     if (this.#holdMs > 0) {
       options.events.subscribe({ kinds: ["acquired", ...HOLD_END_KINDS] }, (events) => {
-        for (const event of events) this.#happened(event);
+        for (const event of events) this.#onEvent(event);
       });
     }
-    const lookAgain = (): void => {
-      this.close = options.scheduler.after(LOOK_MS, () => {
-        this.#look();
-        lookAgain();
+    const scheduleCheck = (): void => {
+      this.close = options.scheduler.after(CHECK_INTERVAL_MS, () => {
+        this.#check();
+        scheduleCheck();
       });
     };
-    lookAgain();
+    scheduleCheck();
   }
 
-  /** The client sends an operation that may take a lock. */
-  asks(client: LockLogClient, operation: Operation | LockRequestOperation): void {
+  /** Call this when a client sends an operation that may acquire a lock. */
+  noteRequest(client: LockLogClient, operation: Operation | LockRequestOperation): void {
     if (this.#holdMs === 0) return;
     if (operation.kind === "transaction") {
-      for (const part of operation.operations) this.asks(client, part);
+      for (const part of operation.operations) this.noteRequest(client, part);
       return;
     }
-    for (const name of mayTake(operation)) {
+    for (const name of requestedLocks(operation)) {
       const text = textOf(name);
-      this.#asked.delete(text);
-      this.#asked.set(text, client);
+      this.#requests.delete(text);
+      this.#requests.set(text, client);
     }
-    while (this.#asked.size > ASKED_MAX) {
-      const [oldest = ""] = this.#asked.keys();
-      this.#asked.delete(oldest);
+    while (this.#requests.size > REQUESTS_MAX) {
+      const [oldest = ""] = this.#requests.keys();
+      this.#requests.delete(oldest);
     }
   }
 
-  /** The client begins to wait for locks. Its answer has to pass through what is returned. */
-  waits(
+  /** Call this when a client starts to wait. The caller must pass the reply through the returned function. */
+  noteWait(
     client: LockLogClient,
     operation: LockRequestOperation,
     finish: Finish | undefined,
   ): Finish | undefined {
-    const names = mayTake(operation);
+    const names = requestedLocks(operation);
     const [first] = names;
     if (first === undefined) return finish;
     if (this.#waitMs > 0) {
@@ -139,29 +139,29 @@ export class LockLog {
     }
     return (reply) => {
       this.#waits.delete(client);
-      // After a long wait, the request may be forgotten as the event comes.
+      // After a long wait the request may have been dropped before its event, so the reply starts the hold too.
       const isGranted = reply !== null && !isError(reply);
-      if (isGranted) for (const name of names) this.#begin(name, client);
+      if (isGranted) for (const name of names) this.#startHold(name, client);
       return finish === undefined ? reply : finish(reply);
     };
   }
 
-  #happened(event: LockEvent): void {
+  #onEvent(event: LockEvent): void {
     const name = textOf(event);
     if (event.kind === "acquired") {
-      const client = this.#asked.get(name);
-      this.#asked.delete(name);
-      if (client !== undefined) this.#begin(event, client);
+      const client = this.#requests.get(name);
+      this.#requests.delete(name);
+      if (client !== undefined) this.#startHold(event, client);
       return;
     }
     this.#holds.delete(name);
     const hold = this.#longHolds.get(name);
     this.#longHolds.delete(name);
-    if (hold !== undefined) this.#write("ended", hold, event.kind);
+    if (hold !== undefined) this.#log("ended", hold, event.kind);
   }
 
-  /** A repeated request continues the hold that there is. */
-  #begin({ db, key, owner }: LockName, client: LockLogClient): void {
+  /** Starts to watch a hold. A repeated request does not restart it. */
+  #startHold({ db, key, owner }: LockName, client: LockLogClient): void {
     if (this.#holdMs === 0) return;
     const name = textOf({ db, key, owner });
     if (this.#holds.has(name) || this.#longHolds.has(name)) return;
@@ -169,30 +169,30 @@ export class LockLog {
     this.#holds.set(name, { db, key, owner, client, sinceMs: this.#clock.monotonicMs() });
   }
 
-  #look(): void {
+  #check(): void {
     const now = this.#clock.monotonicMs();
     let lines = 0;
     for (const [client, wait] of this.#waits) {
-      if (now - wait.sinceMs < this.#waitMs || lines === LINES_PER_LOOK) break;
+      if (now - wait.sinceMs < this.#waitMs || lines === LINES_PER_CHECK) break;
       this.#waits.delete(client);
-      // Its connection may have closed meanwhile.
+      // The connection may have closed in the meantime.
       if (!client.blocked) continue;
       lines += 1;
-      this.#write("waits", wait);
+      this.#log("waits", wait);
     }
     for (const [name, hold] of this.#holds) {
-      if (now - hold.sinceMs < this.#holdMs || lines === LINES_PER_LOOK) break;
+      if (now - hold.sinceMs < this.#holdMs || lines === LINES_PER_CHECK) break;
       this.#holds.delete(name);
       this.#longHolds.set(name, hold);
       lines += 1;
-      this.#write("holds", hold);
+      this.#log("holds", hold);
     }
   }
 
-  #write(event: LockLogLine["event"], { db, key, owner, client, sinceMs }: Since, end = ""): void {
+  #log(event: LockLogLine["event"], { db, key, owner, client, sinceMs }: Timed, end = ""): void {
     const { name, address } = client;
     const milliseconds = Math.floor(this.#clock.monotonicMs() - sinceMs);
-    this.#tell({ event, db, key, owner, client: name, address, milliseconds, end });
+    this.#write({ event, db, key, owner, client: name, address, milliseconds, end });
   }
 }
 
@@ -200,8 +200,8 @@ function textOf({ db, key, owner }: LockName): string {
   return `${db}\0${key}\0${owner}`;
 }
 
-/** Locks that an operation may take, and in whose name. What SET writes without NX is data. */
-function mayTake(operation: Operation | LockRequestOperation): readonly LockName[] {
+/** Returns the locks and owners that an operation may acquire. `SET` without `NX` writes data, not a lock. */
+function requestedLocks(operation: Operation | LockRequestOperation): readonly LockName[] {
   const { kind } = operation;
   if (kind === "lock-acquire") return [operation];
   if (kind === "lock-acquire-all") {

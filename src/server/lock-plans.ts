@@ -94,13 +94,13 @@ export class LockPlans {
             operation.kind === "element" ? elementOperation(operation, null) : operation,
           );
     const session = this.#sessionOf(connection);
-    this.#log?.asks(connection.session, operation);
+    this.#log?.noteRequest(connection.session, operation);
     if (!isWait(operation)) {
       locks.requests.ask(session, { group, operation }, connection.defer(args, finish, true));
       return;
     }
     const sink = connection.block(
-      this.#log?.waits(connection.session, operation, finish) ?? finish,
+      this.#log?.noteWait(connection.session, operation, finish) ?? finish,
     );
     const request = locks.requests.ask(session, { group, operation }, sink);
     if (request !== null) connection.blockedBy(request);

@@ -1,4 +1,4 @@
-/** One connection that tracks keys, and its commands on their way. */
+/** The client-side caching state of one connection, and of its commands in flight. */
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { Session, SessionTracking, TrackingOptions } from "../commands/session.ts";
@@ -6,7 +6,7 @@ import { nameIn } from "../machine/namespace.ts";
 import type { KeyWitness } from "../group/key-witness.ts";
 import type { Frame } from "./pubsub.ts";
 
-/** A connection, as far as tracking concerns it. */
+/** The part of a connection that tracking uses. */
 export interface TrackingClient {
   readonly session: {
     readonly id: number;
@@ -20,18 +20,18 @@ export interface TrackingClient {
   push(frame: Frame): void;
 }
 
-/** Stands for all keys. */
+/** Invalidates every key, as after a flush. */
 export const ALL_KEYS = null;
 
-/** The table of tracked keys, as commands use it. */
+/** The operations of the tracking table that a command needs. */
 export interface TrackingTable {
-  /** The keys are read by the command: their next change is told. */
+  /** Tracks keys that a command reads, so that their next change invalidates them. */
   remember(keys: readonly string[], command: TrackedCommand): void;
-  /** A key has changed, by the command or by others. */
+  /** Reports a changed key. `by` is the command that changed it, if it came from a tracking client of this node. */
   changed(key: string, by?: TrackedCommand | null): void;
-  flushed(none: string, by?: TrackedCommand | null): void;
-  /** Tells the client at once. */
-  tell(tracker: Tracker, keys: Iterable<string> | typeof ALL_KEYS): void;
+  flushed(namespace: string, by?: TrackedCommand | null): void;
+  /** Sends an invalidation immediately. */
+  invalidate(tracker: Tracker, keys: Iterable<string> | typeof ALL_KEYS): void;
 }
 
 export class Tracker implements SessionTracking {
@@ -41,19 +41,19 @@ export class Tracker implements SessionTracking {
   isRedirectBroken = false;
   /** Keys that the client has read: it is notified when they change. */
   readonly keys = new Set<string>();
-  /** Commands that the client has no reply to. */
+  /** The commands whose replies have not been written yet. */
   readonly open = new Set<TrackedCommand>();
-  /** With prefixes, the newest of these that reads a key; the oldest first. */
+  /** In broadcast mode, the latest open command that reads each key, oldest first. */
   readonly readers = new Map<string, TrackedCommand>();
   /** Changed keys that the client is notified of once the current entry is applied. */
   readonly changes = new Set<string>();
-  /** The empty name where the client is, see `machine/namespace.ts`. */
-  readonly none: string;
+  /** The prefix of key names in the client's tenant, see `machine/namespace.ts`. */
+  readonly namespace: string;
   #commands = 0;
 
   constructor(client: TrackingClient, options: TrackingOptions) {
     this.client = client;
-    this.none = nameIn(client.session.db, "");
+    this.namespace = nameIn(client.session.db, "");
     this.options = options;
   }
 
@@ -81,13 +81,13 @@ export class Tracker implements SessionTracking {
     return this.options.noLoop;
   }
 
-  /** As in Redis: CLIENT CACHING is for the next command that is not CLIENT, or for all up to EXEC. */
+  /** As in Redis, `CLIENT CACHING` applies to the next command other than `CLIENT`, or to all commands up to `EXEC`. */
   commandEnds({ transaction, lastCommand }: Pick<Session, "transaction" | "lastCommand">): void {
     if (!this.caching || lastCommand.startsWith("client")) return;
     if (transaction === null || lastCommand === "exec") this.caching = false;
   }
 
-  /** The client sends a command. */
+  /** Starts to track a command that the client has sent. */
   command(table: TrackingTable): TrackedCommand {
     const { optIn, optOut, caching } = this;
     this.#commands += 1;
@@ -97,29 +97,29 @@ export class Tracker implements SessionTracking {
 }
 
 /**
- * A command of a client that tracks keys, until this node has applied what it does in the log.
+ * A command of a tracking client.
  *
- * A write, or a script, passes through the log of this node, too: it is told there what it reads and changes,
- * each at its place among the changes of others. That may be before its reply is written, or after.
+ * A write or a script passes through this node's log. Its key events therefore arrive in order with the changes of
+ * other clients, either before or after its reply is written.
  *
- * The reply to a mere read says nothing of its place in the log. Its keys are remembered before it is on its way,
- * and what changes until its reply is written is told behind it.
+ * A plain read has no known log position. Its keys are tracked before it is sent, and changes that occur while it is in
+ * flight are reported after its reply.
  */
 export class TrackedCommand implements KeyWitness {
   readonly tracker: Tracker;
-  /** Counts the commands of the client. */
+  /** The sequence number of the command on its connection. */
   readonly number: number;
   readonly remembers: boolean;
-  /** The client has its reply. */
+  /** True once the reply is written. */
   isAnswered = false;
-  /** It was answered with an error: the client cannot tell what it has done. */
+  /** True if the reply was an error, so the client cannot know what the command changed. */
   hasFailed = false;
   hasRead = false;
   readonly #table: TrackingTable;
-  /** To be told behind the reply. */
-  #late: Set<string> | null = null;
-  #isAllLate = false;
-  /** Own changes, of which the client wants to hear nothing. */
+  /** The keys to invalidate after the reply. */
+  #afterReply: Set<string> | null = null;
+  #isAllAfterReply = false;
+  /** The command's own changes, which `NOLOOP` suppresses unless the command fails. */
   #ownChanges: Set<string> | null = null;
 
   constructor(
@@ -133,13 +133,13 @@ export class TrackedCommand implements KeyWitness {
     this.remembers = remembers;
   }
 
-  /** Its reply comes later. */
+  /** Call this if the reply is not available immediately. */
   waits(): void {
     this.tracker.open.add(this);
   }
 
-  /** The keys are read by it, or are about to be, here or at another node. */
-  looked(keys: readonly string[]): void {
+  /** Reports keys that the command has read or is about to read, on any node. */
+  keysRead(keys: readonly string[]): void {
     this.hasRead = true;
     this.#table.remember(keys, this);
   }
@@ -148,22 +148,22 @@ export class TrackedCommand implements KeyWitness {
     this.#table.changed(key, this);
   }
 
-  flushed(none: string): void {
-    this.#table.flushed(none, this);
+  flushed(namespace: string): void {
+    this.#table.flushed(namespace, this);
   }
 
-  /** Tells the client of a key behind the reply, which is not written yet. */
-  tellBehind(key: string | typeof ALL_KEYS): void {
-    if (key === ALL_KEYS) this.#isAllLate = true;
-    else (this.#late ??= new Set()).add(key);
+  /** Invalidates a key after this command's reply, which is not written yet. */
+  invalidateAfterReply(key: string | typeof ALL_KEYS): void {
+    if (key === ALL_KEYS) this.#isAllAfterReply = true;
+    else (this.#afterReply ??= new Set()).add(key);
   }
 
-  /** Keeps an own change from the client, which learns of it by the reply. */
-  keepBack(key: string): void {
+  /** Suppresses the invalidation of a key that this command changed, for `NOLOOP`. */
+  suppress(key: string): void {
     if (!this.isAnswered) (this.#ownChanges ??= new Set()).add(key);
   }
 
-  /** The reply is written. */
+  /** Call this after the reply is written. Sends the invalidations that waited for it. */
   answered(reply: Reply): void {
     const { tracker } = this;
     this.isAnswered = true;
@@ -173,10 +173,11 @@ export class TrackedCommand implements KeyWitness {
       if (!reader.isAnswered) break;
       tracker.readers.delete(key);
     }
-    if (this.#isAllLate) this.#table.tell(tracker, ALL_KEYS);
-    else if (this.#late !== null) this.#table.tell(tracker, this.#late);
-    if (this.hasFailed && this.#ownChanges !== null) this.#table.tell(tracker, this.#ownChanges);
-    this.#late = null;
+    if (this.#isAllAfterReply) this.#table.invalidate(tracker, ALL_KEYS);
+    else if (this.#afterReply !== null) this.#table.invalidate(tracker, this.#afterReply);
+    if (this.hasFailed && this.#ownChanges !== null)
+      this.#table.invalidate(tracker, this.#ownChanges);
+    this.#afterReply = null;
     this.#ownChanges = null;
   }
 }

@@ -1,13 +1,12 @@
 /**
- * Client side caching: who has read which keys through this node, and is told when they change.
+ * Client-side caching (`CLIENT TRACKING`). Records which clients of this node have read which keys, and sends them an
+ * `invalidate` message when a key changes.
  *
- *     entries of all groups, as this node applies them ─▶ Tracking ─▶ `invalidate` to who has read the key
+ * A key is invalidated once, and is not tracked again until the client reads it again. A needless invalidation is
+ * harmless, so this node sends one whenever it is unsure: after a gap in the event stream, when the table is full, and
+ * around commands in flight ({@link TrackedCommand}).
  *
- * A client is told of a key once, until it reads it again. Whatever it has read is followed by a push if it has
- * changed since. To tell too much does no harm, and is done wherever this node cannot know: see
- * {@link TrackedCommand}, {@link Tracking.replaced}, and the bound on what is remembered.
- *
- * As in Redis, a key counts for all databases, those of tenants left out: see `machine/namespace.ts`.
+ * As in Redis, a key name is shared by all databases. Each tenant has its own names, see `machine/namespace.ts`.
  */
 import { TRACKED_KEYS_MAX, TRACKED_NAMES_BYTES_MAX } from "../base/limits.ts";
 import { isSubscriber } from "../commands/pubsub.ts";
@@ -20,17 +19,17 @@ import { Frame } from "./pubsub.ts";
 import type { TrackedCommand, TrackingClient, TrackingTable } from "./tracker.ts";
 import { ALL_KEYS, Tracker } from "./tracker.ts";
 
-/** The channel on which a client of RESP2 hears what is redirected to it. */
+/** The channel on which a RESP2 client receives redirected invalidations. */
 const CHANNEL = "__redis__:invalidate";
 
 const KINDS = ["key-changed", "keys-read", "flushed", "gap"] as const;
 
-/** That a client has read a key. */
+/** A key that one client has read. */
 interface Reading {
-  /** The newest command that reads it. */
+  /** The latest command that reads the key. */
   by: TrackedCommand;
-  /** The client has the reply to an earlier one. */
-  isHeld: boolean;
+  /** True if an earlier read was already answered, so the client may have the key in its cache. */
+  isCached: boolean;
 }
 
 export class Tracking implements TrackingTable {
@@ -39,14 +38,14 @@ export class Tracking implements TrackingTable {
   #source: EventSource | null = null;
   #unsubscribe: (() => void) | undefined;
   readonly #trackers = new Set<Tracker>();
-  /** By key, the oldest first. */
+  /** The readers of each key, oldest key first. */
   readonly #readings = new Map<string, Map<Tracker, Reading>>();
   #items = 0;
   #nameBytes = 0;
-  /** Trackers by prefix; by length first, so that a key is looked up once for each length. */
+  /** Broadcast-mode clients by prefix length, then by prefix, so that a key needs one lookup per length. */
   readonly #prefixes = new Map<number, Map<string, Set<Tracker>>>();
   /** Trackers to notify once the current entry is applied. */
-  readonly #concerned = new Set<Tracker>();
+  readonly #pending = new Set<Tracker>();
 
   constructor(
     clientWith: (id: number) => TrackingClient | undefined,
@@ -56,8 +55,8 @@ export class Tracking implements TrackingTable {
     this.#itemsMax = itemsMax;
   }
 
-  /** Hears of keys from `source`; to be called before anybody tracks any. */
-  hear(source: EventSource): void {
+  /** Sets the source of key events. Call it before any client enables tracking. */
+  connect(source: EventSource): void {
     this.#source = source;
   }
 
@@ -90,18 +89,18 @@ export class Tracking implements TrackingTable {
       tracker.options = { ...options, prefixes };
       tracker.isRedirectBroken = false;
     }
-    for (const prefix of prefixes) this.#join(tracker.none + prefix, tracker);
+    for (const prefix of prefixes) this.#join(tracker.namespace + prefix, tracker);
   }
 
-  /** Forgets a connection that tracks no more, or is closed. */
+  /** Removes a connection that has disabled tracking or has closed. */
   turnOff({ session }: TrackingClient): void {
     const { tracking: tracker } = session;
     if (tracker === null) return;
     session.tracking = null;
     this.#trackers.delete(tracker);
     for (const key of tracker.keys) this.#forget(key, tracker);
-    for (const prefix of tracker.prefixes) this.#leave(tracker.none + prefix, tracker);
-    this.#concerned.delete(tracker);
+    for (const prefix of tracker.prefixes) this.#leave(tracker.namespace + prefix, tracker);
+    this.#pending.delete(tracker);
     if (this.#trackers.size > 0) return;
     this.#unsubscribe?.();
     this.#unsubscribe = undefined;
@@ -111,7 +110,7 @@ export class Tracking implements TrackingTable {
     const { tracker } = command;
     if (!command.remembers || !this.#trackers.has(tracker)) return;
     if (tracker.broadcast) {
-      // Of what it is told does not depend on what it reads, but when it is told does.
+      // In broadcast mode a read does not affect which keys are invalidated, only when.
       if (command.isAnswered) return;
       for (const key of keys) {
         tracker.readers.delete(key);
@@ -124,41 +123,43 @@ export class Tracking implements TrackingTable {
   }
 
   changed(key: string, by: TrackedCommand | null = null): void {
-    if (this.#readings.size > 0) this.#tellReaders(key, by);
-    if (this.#prefixes.size > 0) this.#tellByPrefix(key, by);
+    if (this.#readings.size > 0) this.#invalidateReaders(key, by);
+    if (this.#prefixes.size > 0) this.#invalidateByPrefix(key, by);
   }
 
-  /** As in Redis, everybody there is told, also who wants to hear nothing of what it does itself. */
-  flushed(none: string, by: TrackedCommand | null = null): void {
+  /** Invalidates all keys of a namespace. As in Redis, this ignores `NOLOOP`. */
+  flushed(namespace: string, by: TrackedCommand | null = null): void {
     for (const tracker of this.#trackers) {
-      if (tracker.none !== none) continue;
+      if (tracker.namespace !== namespace) continue;
       for (const key of tracker.keys) this.#forget(key, tracker);
       tracker.changes.clear();
-      if (by?.tracker === tracker && !by.isAnswered) by.tellBehind(ALL_KEYS);
-      else this.tell(tracker, ALL_KEYS);
-      // Replies come in order: what is told behind the last is behind all.
+      if (by?.tracker === tracker && !by.isAnswered) by.invalidateAfterReply(ALL_KEYS);
+      else this.invalidate(tracker, ALL_KEYS);
+      // Replies are written in order, so one invalidation after the last open read covers all of them.
       let last: TrackedCommand | null = null;
       for (const command of tracker.open) if (command.hasRead) last = command;
-      last?.tellBehind(ALL_KEYS);
+      last?.invalidateAfterReply(ALL_KEYS);
     }
   }
 
-  applied(): void {
-    if (this.#concerned.size === 0) return;
+  /** Sends the invalidations that were collected for the current entry. */
+  sendPending(): void {
+    if (this.#pending.size === 0) return;
     const pushes = new Map<string, Invalidation>();
-    for (const tracker of this.#concerned) {
-      this.#tellChanges(tracker, tracker.changes, pushes);
+    for (const tracker of this.#pending) {
+      this.#sendKeys(tracker, tracker.changes, pushes);
       tracker.changes.clear();
     }
-    this.#concerned.clear();
+    this.#pending.clear();
   }
 
-  /** Nobody knows what has changed in between, nor what commands have read that were executed there. */
-  replaced(): void {
-    for (const none of new Set([...this.#trackers].map((tracker) => tracker.none))) {
-      this.flushed(none);
+  /** Handles a gap in the event stream: any key may have changed, and any open command may have read it. */
+  invalidateAll(): void {
+    for (const namespace of new Set([...this.#trackers].map((tracker) => tracker.namespace))) {
+      this.flushed(namespace);
     }
-    for (const { open } of this.#trackers) for (const command of open) command.tellBehind(ALL_KEYS);
+    for (const { open } of this.#trackers)
+      for (const command of open) command.invalidateAfterReply(ALL_KEYS);
   }
 
   #applyEvents(events: readonly EventOf<(typeof KINDS)[number]>[], witnesses: Witnesses): void {
@@ -166,7 +167,7 @@ export class Tracking implements TrackingTable {
     let flushedBy: number | null = null;
     for (const event of events) {
       if (event.kind === "gap") {
-        this.replaced();
+        this.invalidateAll();
         continue;
       }
       const witness = witnesses[event.operation] ?? null;
@@ -177,16 +178,16 @@ export class Tracking implements TrackingTable {
         flushedBy = event.operation;
       } else if (witness !== null) {
         flushedBy = null;
-        witness.looked(event.names);
+        witness.keysRead(event.names);
       }
     }
-    this.applied();
+    this.sendPending();
   }
 
-  tell(tracker: Tracker, keys: Iterable<string> | typeof ALL_KEYS): void {
+  invalidate(tracker: Tracker, keys: Iterable<string> | typeof ALL_KEYS): void {
     if (!this.#trackers.has(tracker)) return;
     if (keys === ALL_KEYS) this.#send(tracker, new Invalidation(ALL_KEYS));
-    else this.#tellChanges(tracker, keys, new Map());
+    else this.#sendKeys(tracker, keys, new Map());
   }
 
   #remember(key: string, command: TrackedCommand): void {
@@ -199,14 +200,14 @@ export class Tracking implements TrackingTable {
     }
     const known = readings.get(tracker);
     if (known === undefined) {
-      readings.set(tracker, { by: command, isHeld: false });
+      readings.set(tracker, { by: command, isCached: false });
       tracker.keys.add(key);
       this.#items += 1;
     } else if (command.number < known.by.number) {
-      // A script that this node applies after the client has gone on.
-      known.isHeld ||= command.isAnswered;
+      // This node has applied a script after the client sent later commands.
+      known.isCached ||= command.isAnswered;
     } else {
-      known.isHeld ||= known.by.isAnswered;
+      known.isCached ||= known.by.isAnswered;
       known.by = command;
     }
   }
@@ -221,58 +222,58 @@ export class Tracking implements TrackingTable {
     this.#nameBytes -= key.length;
   }
 
-  /** Tells of the keys that were read first as if they had changed. */
+  /** Evicts the oldest keys by invalidating them. */
   #shrink(): void {
     for (const key of this.#readings.keys()) {
       if (this.#items <= this.#itemsMax && this.#nameBytes <= TRACKED_NAMES_BYTES_MAX) break;
-      this.#tellReaders(key, null);
+      this.#invalidateReaders(key, null);
     }
-    this.applied();
+    this.sendPending();
   }
 
-  #tellReaders(key: string, by: TrackedCommand | null): void {
-    for (const [tracker, { by: reader, isHeld }] of [...(this.#readings.get(key) ?? [])]) {
+  #invalidateReaders(key: string, by: TrackedCommand | null): void {
+    for (const [tracker, { by: reader, isCached }] of [...(this.#readings.get(key) ?? [])]) {
       if (by?.tracker === tracker) {
         // A read after the client's own change has that change in it, so the key stays tracked.
         if (reader.number <= by.number) this.#forget(key, tracker);
-        this.#tellOwn(key, by);
+        this.#invalidateOwnChange(key, by);
         continue;
       }
       this.#forget(key, tracker);
-      if (isHeld || reader.isAnswered) this.#tellSoon(key, tracker);
-      if (!reader.isAnswered) reader.tellBehind(key);
+      if (isCached || reader.isAnswered) this.#queueInvalidation(key, tracker);
+      if (!reader.isAnswered) reader.invalidateAfterReply(key);
     }
   }
 
-  #tellByPrefix(key: string, by: TrackedCommand | null): void {
+  #invalidateByPrefix(key: string, by: TrackedCommand | null): void {
     for (const [length, trackersBy] of this.#prefixes) {
-      // Every key begins with nothing, but not for those who cannot know it.
+      // The empty prefix matches every key, except the keys of tenants.
       if (length > key.length || (length === 0 && ownerOf(key) !== 0)) continue;
       for (const tracker of trackersBy.get(key.slice(0, length)) ?? []) {
         if (by?.tracker === tracker) {
-          this.#tellOwn(key, by);
+          this.#invalidateOwnChange(key, by);
           continue;
         }
-        this.#tellSoon(key, tracker);
+        this.#queueInvalidation(key, tracker);
         const reader = tracker.readers.get(key);
-        if (reader?.isAnswered === false) reader.tellBehind(key);
+        if (reader?.isAnswered === false) reader.invalidateAfterReply(key);
       }
     }
   }
 
-  #tellOwn(key: string, by: TrackedCommand): void {
-    if (by.tracker.noLoop && !by.hasFailed) by.keepBack(key);
-    else if (by.isAnswered) this.#tellSoon(key, by.tracker);
-    else by.tellBehind(key);
+  #invalidateOwnChange(key: string, by: TrackedCommand): void {
+    if (by.tracker.noLoop && !by.hasFailed) by.suppress(key);
+    else if (by.isAnswered) this.#queueInvalidation(key, by.tracker);
+    else by.invalidateAfterReply(key);
   }
 
-  #tellSoon(key: string, tracker: Tracker): void {
+  #queueInvalidation(key: string, tracker: Tracker): void {
     tracker.changes.add(key);
-    this.#concerned.add(tracker);
+    this.#pending.add(tracker);
   }
 
-  /** As in Redis: a push for each key, or one for all to who tracks by prefix. */
-  #tellChanges(tracker: Tracker, keys: Iterable<string>, pushes: Map<string, Invalidation>): void {
+  /** As in Redis, sends one message per key, or a single message in broadcast mode. */
+  #sendKeys(tracker: Tracker, keys: Iterable<string>, pushes: Map<string, Invalidation>): void {
     if (tracker.broadcast) {
       this.#send(tracker, new Invalidation([...keys].map(bareName)));
       return;
@@ -287,7 +288,7 @@ export class Tracking implements TrackingTable {
   #send(tracker: Tracker, push: Invalidation): void {
     const { client, redirect } = tracker;
     const target = redirect === 0 ? client : this.#clientWith(redirect);
-    if (target === undefined || nameIn(target.session.db, "") !== tracker.none) {
+    if (target === undefined || nameIn(target.session.db, "") !== tracker.namespace) {
       tracker.isRedirectBroken = true;
       if (client.session.protocol === 3) {
         client.push(new Frame(["tracking-redir-broken", redirect]));
@@ -296,7 +297,7 @@ export class Tracking implements TrackingTable {
     }
     const { session } = target;
     if (session.protocol === 3) target.push(push.push);
-    // In RESP2 only a subscriber can tell a message from a reply.
+    // In RESP2, only a connection in Pub/Sub mode can distinguish a message from a reply.
     else if (redirect !== 0 && isSubscriber(session)) target.push(push.message);
   }
 

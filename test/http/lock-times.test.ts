@@ -1,6 +1,6 @@
 /** Times of waits and holds, out of events. */
 import * as assert from "uvu/assert";
-import { LockClock } from "../../src/http/lock-times.ts";
+import { LockTimer } from "../../src/http/lock-times.ts";
 import type { LockEventKind } from "../../src/machine/events.ts";
 import { LockRig, WAIT } from "../machine/locks/lock-rig.ts";
 import { suite } from "../support/suite.ts";
@@ -11,16 +11,16 @@ function holds(
   events: readonly (readonly [atMs: number, kind: LockEventKind, owner: string])[],
 ): number[] {
   const held: number[] = [];
-  const clock = new LockClock({ waited: () => undefined, held: (seconds) => held.push(seconds) });
-  for (const [atMs, kind, owner] of events) clock.happened(lockEvent({ kind, owner }), atMs);
+  const clock = new LockTimer({ waited: () => undefined, held: (seconds) => held.push(seconds) });
+  for (const [atMs, kind, owner] of events) clock.record(lockEvent({ kind, owner }), atMs);
   return held;
 }
 
 /** The waits that are told after all that has happened to the locks of a machine. */
 function waits({ events }: LockRig): number[] {
   const waited: number[] = [];
-  const clock = new LockClock({ waited: (seconds) => waited.push(seconds), held: () => undefined });
-  for (const event of events) clock.happened(event, 0);
+  const clock = new LockTimer({ waited: (seconds) => waited.push(seconds), held: () => undefined });
+  for (const event of events) clock.record(event, 0);
   return waited;
 }
 
@@ -61,9 +61,9 @@ suite("http/lock-times", (test) => {
     const held: number[] = [];
     let nowMs = 0;
     const times = { waited: () => undefined, held: (seconds: number) => held.push(seconds) };
-    const clock = new LockClock(times);
+    const clock = new LockTimer(times);
     const happened = (kind: LockEventKind, key: number, owner = "a"): void => {
-      clock.happened(lockEvent({ kind, owner, key: `job-${key}` }), nowMs);
+      clock.record(lockEvent({ kind, owner, key: `job-${key}` }), nowMs);
     };
     for (let key = 0; key < 200_000; key += 1) happened("acquired", key);
     nowMs = 3_000;

@@ -15,7 +15,7 @@ import type { Reply } from "../../src/base/reply.ts";
 import { edgesOf } from "../../src/commands/lock-deadlocks.ts";
 import type { Entry } from "../../src/machine/entry.ts";
 import type { LockEvent } from "../../src/machine/events.ts";
-import type { LockEdge } from "../../src/machine/locks/lock-event.ts";
+import type { LockEdge } from "../../src/machine/locks/lock-views.ts";
 import type { Machine } from "../../src/machine/machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";

@@ -26,7 +26,7 @@ class Rig {
         },
       },
       events: this.#events,
-      tell: (line) => this.lines.push(line),
+      write: (line) => this.lines.push(line),
     });
   }
 
@@ -39,7 +39,7 @@ class Rig {
   }
 
   take(key: string): void {
-    this.log.asks(this.client, taking(key));
+    this.log.noteRequest(this.client, taking(key));
     this.happens("acquired", key);
   }
 
@@ -61,7 +61,7 @@ function taking(key: string): SetOperation {
 
 const waiting = {
   ...{ kind: "lock-acquire-all", db: 0, keys: ["job"], owner: "me", waitMs: 60_000 },
-} as unknown as Parameters<LockLog["waits"]>[1];
+} as unknown as Parameters<LockLog["noteWait"]>[1];
 
 suite("server/lock-log", (test) => {
   test("a hold is told of once, and its end; one that ends in time is not", () => {
@@ -96,16 +96,16 @@ suite("server/lock-log", (test) => {
 
   test("a wait is told of while it lasts, and not when its client has gone or was answered", () => {
     const rig = new Rig({ waitMs: 2_000, holdMs: 0 });
-    const finish = rig.log.waits(rig.client, waiting, undefined);
+    const finish = rig.log.noteWait(rig.client, waiting, undefined);
     rig.pass(1);
     assert.is(finish?.(null), null);
     rig.pass(5);
     assert.equal(rig.told, []);
-    rig.log.waits(rig.client, waiting, undefined);
+    rig.log.noteWait(rig.client, waiting, undefined);
     rig.pass(5);
     assert.equal(rig.told, [], "the connection has closed");
     rig.client.blocked = true;
-    rig.log.waits(rig.client, waiting, undefined);
+    rig.log.noteWait(rig.client, waiting, undefined);
     rig.pass(5);
     assert.equal(rig.told, ["waits job"]);
   });

@@ -57,7 +57,7 @@ class Client implements TrackingClient {
   /** Sends a read: its keys are known before it is on its way. */
   sendRead(...keys: readonly string[]): TrackedCommand {
     const command = this.send();
-    command.looked(keys);
+    command.keysRead(keys);
     return command;
   }
 
@@ -88,14 +88,14 @@ function stage(itemsMax?: number): {
   const clients = new Map<number, TrackingClient>();
   const table = new Subscriptions();
   const tracking = new Tracking((id) => clients.get(id), itemsMax);
-  tracking.hear(table);
+  tracking.connect(table);
   return { tracking, clients, table };
 }
 
 /** An entry in which somebody else, or `by`, changes keys. */
 function change(tracking: Tracking, keys: readonly string[], by?: TrackedCommand): void {
   for (const key of keys) (by ?? tracking).changed(key);
-  tracking.applied();
+  tracking.sendPending();
 }
 
 suite("server/tracking", (test) => {
@@ -175,8 +175,8 @@ suite("server/tracking", (test) => {
       // The change before its place in the log is in its answer.
       change(tracking, ["k"]);
       if (isAnsweredFirst) client.receive(script, "value");
-      script.looked(["k"]);
-      tracking.applied();
+      script.keysRead(["k"]);
+      tracking.sendPending();
       if (!isAnsweredFirst) client.receive(script, "value");
       assert.equal(client.take(), ["value"]);
 
@@ -190,7 +190,7 @@ suite("server/tracking", (test) => {
     const client = new Client(tracking, 1);
     const script = client.send();
 
-    script.looked(["k"]);
+    script.keysRead(["k"]);
     change(tracking, ["k"]);
     client.receive(script, "value");
 
@@ -205,10 +205,10 @@ suite("server/tracking", (test) => {
       const extend = client.send();
 
       if (isAnsweredFirst) client.receive(extend, 1);
-      extend.looked(["lock"]);
+      extend.keysRead(["lock"]);
       extend.changed("lock");
-      extend.looked(["lock"]);
-      tracking.applied();
+      extend.keysRead(["lock"]);
+      tracking.sendPending();
       if (!isAnsweredFirst) client.receive(extend, 1);
       assert.equal(client.take(), [1, told("lock")]);
 
@@ -272,7 +272,7 @@ suite("server/tracking", (test) => {
     client.read("k");
     const script = client.send();
 
-    tracking.replaced();
+    tracking.invalidateAll();
     client.receive(script, "read in an entry that is not applied here");
 
     assert.equal(client.take(), [ALL, "read in an entry that is not applied here", ALL]);
@@ -360,7 +360,7 @@ suite("server/tracking", (test) => {
     const late = one.send();
     tracking.turnOff(one);
     assert.is(table.demand["key-changed"], 1);
-    late.looked(["c"]);
+    late.keysRead(["c"]);
     one.receive(late, 1);
     tracking.turnOff(two);
     tracking.turnOff(two);

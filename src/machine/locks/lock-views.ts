@@ -1,26 +1,26 @@
 /** Plain views of lock records, for the deadlock detector and for session cleanup. */
 import type { Millis, NodeId } from "../../base/ids.ts";
 
-/** One owner waits for another. */
+/** A wait-for edge: `owner` waits for `holder`. */
 export interface LockEdge {
   readonly db: number;
   readonly key: string;
   readonly waiter: number;
-  /** Group time of the arrival; the waiter with the highest, then the highest id, is the youngest. */
+  /** The group time at which the request was queued. The youngest waiter has the highest time, then the highest id. */
   readonly arrivedMs: number;
   readonly owner: string;
   readonly holder: string;
-  /** The token of the holder; empty where it is itself a waiter in front. */
+  /** The holder's token. Empty if `holder` is an earlier waiter. */
   readonly token: string;
-  /** For how long it has waited; times of arrival mean nothing to other groups. */
+  /** The time spent waiting. Unlike `arrivedMs`, it can be compared across groups. */
   readonly waitedMs: Millis;
 }
 
-/** A session as a node sees it that looks for those of a lost node. */
+/** A session and the node that it is attached to, for the cleanup after a lost node. */
 export interface SessionView {
   readonly session: string;
   readonly node: NodeId;
   readonly boot: number;
-  /** 0 for one that lives; else the group time through which it may come back. */
+  /** 0 while the session is connected; otherwise the group time until which it may reconnect. */
   readonly endsMs: number;
 }
