@@ -82,12 +82,12 @@ export class MachineQueue {
       this.#enqueue(Math.min(TURN, waiters - this.#waiting.length));
     }
     // A checkpoint lets go of what is kept only until it is written.
-    this.#machine.takeCheckpoint(Number.MAX_SAFE_INTEGER);
-    if (this.#machine.waiterCount !== waiters) throw new Error("not all of them wait");
+    this.#machine.checkpoints.take(Number.MAX_SAFE_INTEGER);
+    if (this.#machine.inspect.waiterCount !== waiters) throw new Error("not all of them wait");
   }
 
   get waiters(): number {
-    return this.#machine.waiterCount;
+    return this.#machine.inspect.waiterCount;
   }
 
   /** Lets go of what only this measurement keeps; the queue cannot be measured any more. */
@@ -98,15 +98,16 @@ export class MachineQueue {
   /** Turns until the time is over, one at least. */
   measure(forMs: number): MachineQueueFigures {
     const times = { enqueue: [] as number[], cancel: [] as number[], grant: [] as number[] };
-    const waiters = this.#machine.waiterCount;
+    const waiters = this.#machine.inspect.waiterCount;
     const endMs = performance.now() + forMs;
     do {
       times.enqueue.push(this.#enqueue(TURN));
       times.cancel.push(this.#cancel(TURN));
       times.enqueue.push(this.#enqueue(TURN));
       times.grant.push(this.#grant(TURN));
-      if (this.#machine.waiterCount !== waiters) throw new Error("the queue has another length");
-      this.#machine.takeCheckpoint(Number.MAX_SAFE_INTEGER);
+      if (this.#machine.inspect.waiterCount !== waiters)
+        throw new Error("the queue has another length");
+      this.#machine.checkpoints.take(Number.MAX_SAFE_INTEGER);
     } while (performance.now() < endMs);
     return {
       waiters,

@@ -106,7 +106,7 @@ function casesOn(machine: Machine): Readonly<Record<string, [number, (call: numb
         if ((call + 1) % free.length !== 0) return;
         // All keys are held now: begin again.
         apply(machine, [{ kind: "flush", db: 0 }]);
-        machine.takeCheckpoint(Number.MAX_SAFE_INTEGER);
+        machine.checkpoints.take(Number.MAX_SAFE_INTEGER);
       },
     ],
   };
@@ -136,9 +136,9 @@ function weigh(): void {
   const before = process.memoryUsage().heapUsed;
   const machine = newMachine();
   for (let number = 0; number < WEIGHED; number += 1) apply(machine, [lock(number, "nx")]);
-  machine.takeCheckpoint();
+  machine.checkpoints.take();
   collect();
-  const bytes = (process.memoryUsage().heapUsed - before) / machine.counts(0).keys;
+  const bytes = (process.memoryUsage().heapUsed - before) / machine.inspect.counts(0).keys;
   console.log(`a held lock, one of ${WEIGHED.toLocaleString("en")}: ${bytes.toFixed(0)} bytes`);
 }
 

@@ -48,10 +48,10 @@ export function measureMachineMove(held: number, packets: number): MachineMoveFi
       source,
       Array.from({ length: ENTRY_OPERATIONS }, (_, index) => take(from + index)),
     );
-    source.takeCheckpoint(Number.MAX_SAFE_INTEGER);
+    source.checkpoints.take(Number.MAX_SAFE_INTEGER);
   }
   // A node does this in portions, as soon as it has a second group.
-  for (const machine of [source, target]) machine.indexSlots(Infinity);
+  for (const machine of [source, target]) machine.inspect.indexSlots(Infinity);
   const figures: MachineMoveFigures = { rows: [], leaveMs: [], enterMs: [] };
   const leave = moveOperation({
     step: "leave",
@@ -64,7 +64,7 @@ export function measureMachineMove(held: number, packets: number): MachineMoveFi
     const beganMs = performance.now();
     const departure = departureOf(apply(source, [leave]));
     const leftMs = performance.now();
-    const packet = source.document("packet");
+    const packet = source.inspect.document("packet");
     const verdict = apply(target, [moveOperation({ step: "enter", from: 0, number }, packet)]);
     figures.enterMs.push(performance.now() - leftMs);
     figures.leaveMs.push(leftMs - beganMs);
@@ -72,7 +72,7 @@ export function measureMachineMove(held: number, packets: number): MachineMoveFi
       throw new Error("a packet has not moved");
     figures.rows.push(decodePacket(packet).rows.length);
     apply(source, [moveOperation({ step: "forget", number })]);
-    for (const machine of [source, target]) machine.takeCheckpoint(Number.MAX_SAFE_INTEGER);
+    for (const machine of [source, target]) machine.checkpoints.take(Number.MAX_SAFE_INTEGER);
   }
   return figures;
 }

@@ -41,12 +41,11 @@ export class RunningScript implements ScriptHost, DirectCommands {
   limitError: ErrorReply | null = null;
 
   constructor(
-    effects: { readonly keyspace: Keyspace; readonly messages: MessageBudget },
-    host: OperationHost,
+    host: OperationHost & { readonly keyspace: Keyspace; readonly messages: MessageBudget },
     script: Pick<EvalOperation, "db" | "readOnly" | "access" | "keys" | "confinedTo">,
   ) {
-    this.#keyspace = effects.keyspace;
-    this.#messages = effects.messages;
+    this.#keyspace = host.keyspace;
+    this.#messages = host.messages;
     this.#host = host;
     this.#access = script.access;
     this.#keys = script.keys;

@@ -71,7 +71,7 @@ export interface RecoveryOptions {
 /** All groups: those that the cluster was founded with, and those that the stored map of group 0 has founded since. */
 export function recoverGroups(options: Omit<RecoveryOptions, "id">): readonly Recovered[] {
   const first = recoverGroup({ ...options, id: 0 });
-  const map = decodeMap(first.machine.document("cluster-map"), options.machine.groups);
+  const map = decodeMap(first.machine.inspect.document("cluster-map"), options.machine.groups);
   const count = foundedGroups(map);
   if (options.recovery.groups > count) {
     throw options.recovery.damage(
@@ -119,15 +119,15 @@ export function recoverGroup(options: RecoveryOptions): Recovered {
     checkLevel(meta.machine.level, machine);
     // A checkpoint of a version that knew no members is of a node on its own.
     if (meta.members.length > 0) members = meta.members;
-    machine.restoreMeta(meta.machine);
+    machine.checkpoints.restoreMeta(meta.machine);
     recovery.rows(id, (row, bytes) => {
       const stateRow = decodeStateRow(bytes);
       assert(stateRow !== null, "the storage has verified the row's bytes");
-      if (stateRow.row !== row || !machine.restoreRow(stateRow)) {
+      if (stateRow.row !== row || !machine.checkpoints.restoreRow(stateRow)) {
         throw recovery.damage(`row ${row} of group ${id}`, "it does not belong there");
       }
     });
-    const fault = machine.finishRestore(appliedSlot);
+    const fault = machine.checkpoints.finishRestore(appliedSlot);
     if (fault !== null) throw recovery.damage(`the state of group ${id}`, fault);
   }
   // A slot that was accepted again under a higher ballot comes again, later.

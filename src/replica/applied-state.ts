@@ -58,48 +58,48 @@ export class LocalSummary implements GroupSummary {
   }
 
   get lockVersion(): number {
-    return this.#group.machine.lockVersion;
+    return this.#group.machine.inspect.lockVersion;
   }
 
   get slots(): KeySlots {
-    return this.#group.machine.ownership.slots;
+    return this.#group.machine.inspect.ownership.slots;
   }
 
   get ownership(): OwnershipFacts {
-    return this.#group.machine.ownership.facts;
+    return this.#group.machine.inspect.ownership.facts;
   }
 
   get stateBytes(): number {
-    return this.#group.machine.stateBytes;
+    return this.#group.machine.inspect.stateBytes;
   }
 
   get entryBytesMax(): number {
-    return this.#group.machine.entryBytesMax;
+    return this.#group.machine.inspect.entryBytesMax;
   }
 
   get waiterCount(): number {
-    return this.#group.machine.waiterCount;
+    return this.#group.machine.inspect.waiterCount;
   }
 
   get deadlockLook(): number {
-    return this.#group.machine.deadlockLook;
+    return this.#group.machine.inspect.deadlockLook;
   }
 
   get expiredKeys(): number {
-    return this.#group.machine.expiredKeys;
+    return this.#group.machine.inspect.expiredKeys;
   }
 
   get keyspaceHits(): number {
-    return this.#group.machine.keyspaceHits;
+    return this.#group.machine.inspect.keyspaceHits;
   }
 
   get keyspaceMisses(): number {
-    return this.#group.machine.keyspaceMisses;
+    return this.#group.machine.inspect.keyspaceMisses;
   }
 
   counts(db: number): GroupCounts {
     const { machine } = this.#group;
-    const { deadlineSumMs, ...counts } = machine.counts(db);
+    const { deadlineSumMs, ...counts } = machine.inspect.counts(db);
     const averageMs =
       counts.withDeadline === 0 ? 0 : deadlineSumMs / counts.withDeadline - machine.nowMs;
     return { ...counts, averageTtlMs: Math.max(0, Math.floor(averageMs)) };
@@ -108,12 +108,12 @@ export class LocalSummary implements GroupSummary {
 
 export function localQueries(group: GroupState): GroupQueries {
   return {
-    hasScript: (sha) => group.machine.hasScript(sha),
-    scriptBody: (sha) => group.machine.scriptBody(sha),
-    scriptShas: () => [...group.machine.scriptShas()],
-    sessions: () => [...group.machine.sessionViews()],
-    lockFronts: () => countFronts(group.machine),
-    deadlockSuspects: (fronts) => findSuspects(group.machine, fronts),
+    hasScript: (sha) => group.machine.inspect.hasScript(sha),
+    scriptBody: (sha) => group.machine.inspect.scriptBody(sha),
+    scriptShas: () => [...group.machine.inspect.scriptShas()],
+    sessions: () => group.machine.inspect.sessionViews(),
+    lockFronts: () => countFronts(group.machine.inspect),
+    deadlockSuspects: (fronts) => findSuspects(group.machine.inspect, fronts),
     waitEdges: (count) => {
       const { machine } = group;
       return machine.read(
@@ -121,31 +121,31 @@ export function localQueries(group: GroupState): GroupQueries {
         { nowMs: machine.nowMs, wallMs: 0 },
       );
     },
-    slotOfTicket: (ticket) => group.machine.slotOfTicket(ticket),
-    rowsAfter: (db, cursor, count) => group.machine.rowsAfter(db, cursor, count),
-    countKeys: (db, range) => group.machine.keysBySlot(db).countsIn(range),
-    randomKey: (db, range, random) => group.machine.keysBySlot(db).keyIn(range, random),
+    slotOfTicket: (ticket) => group.machine.inspect.slotOfTicket(ticket),
+    rowsAfter: (db, cursor, count) => group.machine.inspect.rowsAfter(db, cursor, count),
+    countKeys: (db, range) => group.machine.inspect.keysBySlot(db).countsIn(range),
+    randomKey: (db, range, random) => group.machine.inspect.keysBySlot(db).keyIn(range, random),
   };
 }
 
 /** `first` returns the state machine of group 0. */
 export function localCatalog(first: () => Machine): Catalog {
   return {
-    user: (name) => first().user(name),
-    userNames: () => first().userNames(),
-    tenant: (name) => first().tenant(name),
-    tenantNames: () => first().tenantNames(),
+    user: (name) => first().inspect.user(name),
+    userNames: () => first().inspect.userNames(),
+    tenant: (name) => first().inspect.tenant(name),
+    tenantNames: () => first().inspect.tenantNames(),
     get clusterMap() {
-      return first().document("cluster-map");
+      return first().inspect.document("cluster-map");
     },
     get foundingGroups() {
-      return first().ownership.foundingGroups;
+      return first().inspect.ownership.foundingGroups;
     },
     get supportedLevel() {
       return first().featureLevel;
     },
     get defaultBytesMax() {
-      return first().stateBytesMax;
+      return first().inspect.stateBytesMax;
     },
   };
 }

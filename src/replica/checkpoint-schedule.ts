@@ -91,6 +91,8 @@ export class CheckpointSchedule {
   }
 
   #hasChanges(group: GroupReplica): boolean {
-    return group.checkpoints.isBehind || (!this.#stopping && group.machine.dirtyRows() > 0);
+    return (
+      group.checkpoints.isBehind || (!this.#stopping && group.machine.checkpoints.dirtyRows() > 0)
+    );
   }
 }

@@ -42,8 +42,8 @@ export class GroupCheckpoints {
   /** True if enough rows or log bytes have accumulated to justify a checkpoint. */
   get isDue(): boolean {
     const { machine } = this.#group;
-    const removed = machine.removedRows();
-    const others = machine.dirtyRows() - removed;
+    const removed = machine.checkpoints.removedRows();
+    const others = machine.checkpoints.dirtyRows() - removed;
     if (others + removed / CHECKPOINT_REMOVED_PER_ROW >= CHECKPOINT_ROWS) return true;
     return this.#logBytes >= this.#logBytesMax && this.isBehind;
   }
@@ -56,7 +56,7 @@ export class GroupCheckpoints {
   /** Encodes the changes since the last checkpoint. The log is truncated to at most `keepBytes` of applied entries. */
   take(keepBytes: number): StateWrite {
     const { id, machine, members, alone } = this.#group;
-    const checkpoint = machine.takeCheckpoint();
+    const checkpoint = machine.checkpoints.take();
     const rows = encodeRows(checkpoint.changed, checkpoint.removed, this.#firstNewRow);
     this.#firstNewRow = checkpoint.meta.nextRow;
     this.#takenSlot = machine.appliedSlot;

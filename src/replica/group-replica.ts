@@ -224,11 +224,11 @@ export class GroupReplica implements ReplicaPort, GroupState {
   }
 
   outgoingPacket(): string {
-    return this.#machine.document("packet");
+    return this.#machine.inspect.document("packet");
   }
 
   indexSlots(limit: number): number {
-    return this.#machine.indexSlots(limit);
+    return this.#machine.inspect.indexSlots(limit);
   }
 
   /** Fails the requests that have timed out. Called once per tick. */
@@ -384,7 +384,8 @@ export class GroupReplica implements ReplicaPort, GroupState {
   #decode(value: Uint8Array): Entry {
     // A new leader fills gaps in the log with empty values, which have no operations and do not advance the time.
     if (value.length === 0) {
-      const { nowMs, level, entryBytesMax } = this.#machine;
+      const { nowMs, level } = this.#machine;
+      const { entryBytesMax } = this.#machine.inspect;
       const limit = level < FEATURES.keptStateBytesMax ? {} : { stateBytesMax: entryBytesMax };
       const empty = { operations: [], proposal: null, origins: NO_ORIGINS };
       return { level: 0, nowMs, wallMs: 0, ...empty, ...limit };

@@ -173,7 +173,8 @@ export class Proposals {
     this.#lastProposed = batch;
     const proposal = stamp.named ? this.#nextName() : null;
     const { level, stateBytesMax } = stamp;
-    const isBounded = level >= FEATURES.stateBytesMax && stateBytesMax < machine.stateBytesMax;
+    const isBounded =
+      level >= FEATURES.stateBytesMax && stateBytesMax < machine.inspect.stateBytesMax;
     const entry: Entry = {
       level,
       nowMs: stamp.nowMs,
@@ -305,7 +306,7 @@ export class Proposals {
       if (changesScripts(operation)) {
         isCacheStable = false;
       } else if (operation.kind === "eval" && operation.body !== null) {
-        if (isCacheStable && machine.hasScript(operation.sha))
+        if (isCacheStable && machine.inspect.hasScript(operation.sha))
           operations[index] = withoutBody(operation);
         else isCacheStable = false;
       } else {

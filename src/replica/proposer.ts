@@ -59,7 +59,7 @@ export class Proposer {
   /** Returns the time until the next TTL or wait expires, which is negative if overdue. Null unless this node leads. */
   msUntilDue(): Millis | null {
     const { leads, machine, time } = this.#group;
-    const deadline = leads ? machine.nextDeadlineMs() : null;
+    const deadline = leads ? machine.inspect.nextDeadlineMs() : null;
     // A key expires only when group time is strictly greater than its deadline.
     return deadline === null ? null : deadline + 1 - time.nowMs();
   }

@@ -133,7 +133,7 @@ export class SnapshotReceiver {
     if (level > featureLevel) return levelRefusal("the state", level, featureLevel);
     if (appliedSlot <= group.machine.appliedSlot) return NOT_NEEDED;
     const machine = this.#options.newMachine(group.id);
-    machine.restoreMeta(head.machine);
+    machine.checkpoints.restoreMeta(head.machine);
     this.#checkpoints.block(group.id);
     return { transfer, appliedSlot, meta, members: head.members, machine };
   }
@@ -146,7 +146,11 @@ export class SnapshotReceiver {
     if (this.#checkpoints.isWriting(group.id)) return;
     for (const { row, bytes } of chunk.rows) {
       const stateRow = decodeStateRow(bytes);
-      if (stateRow === null || stateRow.row !== row || !snapshot.machine.restoreRow(stateRow)) {
+      if (
+        stateRow === null ||
+        stateRow.row !== row ||
+        !snapshot.machine.checkpoints.restoreRow(stateRow)
+      ) {
         this.#abort(download, `row ${row} is incomplete`);
         return;
       }
@@ -184,7 +188,7 @@ export class SnapshotReceiver {
     if (snapshot === null || install === null) return;
     const { machine, appliedSlot, meta } = snapshot;
     const isBehind = group.machine.appliedSlot < appliedSlot;
-    const fault = machine.finishRestore(appliedSlot) ?? (isBehind ? null : NOT_NEEDED);
+    const fault = machine.checkpoints.finishRestore(appliedSlot) ?? (isBehind ? null : NOT_NEEDED);
     if (fault !== null) {
       this.#abort(download, fault);
       return;

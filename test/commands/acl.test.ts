@@ -38,7 +38,7 @@ class Users extends Rig {
       groups: 1,
       nodes: () => 3,
       password: () => password,
-      user: (name) => this.machine.user(name),
+      user: (name) => this.machine.inspect.user(name),
     });
   }
 
@@ -236,8 +236,8 @@ suite("commands/acl", (test) => {
 
     const restored = disk.restore({ commands: machineCommands });
 
-    assert.equal(restored.userNames(), ["ann"]);
-    assert.equal(restored.user("ann"), users.machine.user("ann"));
+    assert.equal(restored.inspect.userNames(), ["ann"]);
+    assert.equal(restored.inspect.user("ann"), users.machine.inspect.user("ann"));
     assert.is(restored.digest(), users.machine.digest());
   });
 
@@ -279,7 +279,7 @@ suite("commands/acl", (test) => {
       String(textOf(users.run("ACL SETUSER ann on"))),
       /^TRYAGAIN users and tenants can be set/,
     );
-    assert.equal(users.machine.userNames(), []);
+    assert.equal(users.machine.inspect.userNames(), []);
   });
 
   test("who is on logs in with one of several passwords; others are refused and told of in ACL LOG", () => {

@@ -136,7 +136,7 @@ suite("commands/blocking-pop", (test) => {
     assert.equal(rig.told, [["here", ["k", "1"]]]);
     assert.is(rig.apply({ kind: "lock-withdraw", ...asked }), 0);
     rig.pass(200).apply();
-    assert.is(rig.machine.sessionCount, 0);
+    assert.is(rig.machine.inspect.sessionCount, 0);
   });
 
   test("what a client has waited for before it went on elsewhere takes nothing", () => {
@@ -155,15 +155,15 @@ suite("commands/blocking-pop", (test) => {
 
   test("locks know nothing of those who wait for elements", () => {
     const rig = new WaitingRig();
-    const before = rig.machine.stateBytes;
+    const before = rig.machine.inspect.stateBytes;
     rig.ask("a", "blpop k 1");
     assert.is(rig.send("set k me nx px 1000"), "OK");
-    assert.is(rig.machine.waiterCount, 0);
+    assert.is(rig.machine.inspect.waiterCount, 0);
     rig.send("del k");
     rig.pass(1_001).apply();
     assert.equal(rig.told, [["a", NIL_ARRAY]]);
     rig.pass(ELEMENT_ANSWER_KEPT_MS + 1).apply();
-    assert.is(rig.machine.stateBytes, before);
+    assert.is(rig.machine.inspect.stateBytes, before);
   });
 
   test("what a wait has come to is kept for its node, in checkpoints too, and not for long", () => {
@@ -219,7 +219,7 @@ suite("commands/blocking-pop", (test) => {
         disk.write(rig.machine);
         const restored = disk.restore();
         assert.is(restored.digest(), rig.machine.digest());
-        assert.is(restored.stateBytes, rig.machine.stateBytes);
+        assert.is(restored.inspect.stateBytes, rig.machine.inspect.stateBytes);
         for (const row of disk.rows.values()) {
           if (row.kind !== "element-waiter") continue;
           const { type } = JSON.parse(row.data) as { readonly type: string };

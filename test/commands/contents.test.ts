@@ -50,7 +50,7 @@ suite("commands/contents", (test) => {
         disk.write(rig.machine);
         const restored = disk.restore();
         assert.is(restored.digest(), rig.machine.digest());
-        assert.is(restored.stateBytes, rig.machine.stateBytes);
+        assert.is(restored.inspect.stateBytes, rig.machine.inspect.stateBytes);
       }),
       { seed: 20261220, numRuns: 300 },
     );
@@ -67,10 +67,10 @@ suite("commands/contents", (test) => {
           // The script itself is kept.
           rig.runInVain(...vain);
           const had = rig.machine.digest();
-          const bytes = rig.machine.stateBytes;
+          const bytes = rig.machine.inspect.stateBytes;
           rig.runInVain(...vain);
           assert.is(rig.machine.digest(), had);
-          assert.is(rig.machine.stateBytes, bytes);
+          assert.is(rig.machine.inspect.stateBytes, bytes);
         },
       ),
       { seed: 20261220, numRuns: 300 },
@@ -79,13 +79,13 @@ suite("commands/contents", (test) => {
 
   test("a hash counts for the bound of the state with what it has, and no more when it is gone", () => {
     const rig = new CommandRig();
-    const empty = rig.machine.stateBytes;
+    const empty = rig.machine.inspect.stateBytes;
     rig.run("hset", "h", "f", "x".repeat(1_000));
-    assert.ok(rig.machine.stateBytes > empty + 1_000);
+    assert.ok(rig.machine.inspect.stateBytes > empty + 1_000);
     rig.run("hset", "h", "f", "");
-    assert.ok(rig.machine.stateBytes < empty + 1_000);
+    assert.ok(rig.machine.inspect.stateBytes < empty + 1_000);
     rig.run("hdel", "h", "f");
-    assert.is(rig.machine.stateBytes, empty);
+    assert.is(rig.machine.inspect.stateBytes, empty);
     assert.is(rig.run("exists", "h"), 0);
   });
 

@@ -80,7 +80,7 @@ suite(
       const disk = new Disk();
       disk.write(rig.machine);
       rig.run("lpush", "l", "a");
-      assert.ok(rig.machine.dirtyRows() < CHECKPOINT_ROWS / 2);
+      assert.ok(rig.machine.checkpoints.dirtyRows() < CHECKPOINT_ROWS / 2);
       disk.write(rig.machine);
       assert.is(disk.restore().digest(), rig.machine.digest());
     });
@@ -91,7 +91,7 @@ suite(
       const seen = () => [
         rig.run("lrange", "l", "0", "9"),
         rig.run("llen", "l"),
-        rig.machine.stateBytes,
+        rig.machine.inspect.stateBytes,
       ];
       const before = seen();
       rig.runInVain(["rename", "l", "m"], ["ltrim", "m", "0", "6"], ["lrem", "m", "-2", "a"]);

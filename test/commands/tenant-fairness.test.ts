@@ -35,13 +35,13 @@ suite("commands/tenant script cache", (test) => {
       if (n < 600) cluster.run(["EVAL", `return -${n}`, "0"], loud);
     }
     const kept = TENANT_LOADED_SCRIPTS_MAX + TENANT_EVALUATED_SCRIPTS_MAX + 2;
-    assert.is(cluster.restarted().machine.scriptCount, kept);
+    assert.is(cluster.restarted().machine.inspect.scriptCount, kept);
     assert.match(cluster.text(["EVALSHA", sha1Hex("return 0"), "0"], loud), /^NOSCRIPT/);
     for (const word of ["both", "evaluated"]) {
       assert.is(cluster.run(["EVALSHA", sha1Hex(`return '${word}'`), "0"], quiet), word);
     }
     cluster.run("SCRIPT FLUSH");
-    assert.is(cluster.restarted().machine.scriptCount, 0);
+    assert.is(cluster.restarted().machine.inspect.scriptCount, 0);
   });
 
   test("a tenant's bytes are limited too, but its newest script always stays", () => {
@@ -51,7 +51,7 @@ suite("commands/tenant script cache", (test) => {
       const sha = cluster.text(["SCRIPT", "LOAD", `return ${n} --${MEGABYTE}`], loud);
       assert.is(cluster.run(["EVALSHA", sha, "0"], loud), n);
     }
-    assert.is(cluster.machine.scriptCount, 1);
+    assert.is(cluster.machine.inspect.scriptCount, 1);
   });
 
   test("a cache that a tenant filled below the feature level opens, and then has room for every tenant", () => {
@@ -63,7 +63,7 @@ suite("commands/tenant script cache", (test) => {
     const upgraded = old.restarted();
     upgraded.apply();
     assert.is(upgraded.run(release, quiet), sha1Hex("return 1"));
-    assert.is(upgraded.machine.scriptCount, LOADED_SCRIPTS_MAX + 1);
+    assert.is(upgraded.machine.inspect.scriptCount, LOADED_SCRIPTS_MAX + 1);
   });
 });
 
@@ -143,7 +143,7 @@ suite("commands/tenant work", (test) => {
       redis.call('hincrby', KEYS[1], ARGV[2], 1) redis.call('pexpire', KEYS[1], ARGV[1]) return nil end
       return redis.call('pttl', KEYS[1])`;
     assert.is(cluster.run(["EVAL", script, "1", "lock", "30000", "me"], loud), null);
-    assert.is(cluster.machine.takeCheckpoint().meta.tenantDebts, undefined);
+    assert.is(cluster.machine.checkpoints.take().meta.tenantDebts, undefined);
   });
 
   test("bytes that the state writes or returns count, for reads on an account that is not replicated", () => {

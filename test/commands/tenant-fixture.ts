@@ -33,14 +33,14 @@ export class Cluster extends Rig {
     this.server = fakeServer({
       groups: 1,
       nodes: () => 1,
-      user: (name) => this.machine.user(name),
+      user: (name) => this.machine.inspect.user(name),
       featureLevel: () => this.level,
       sha1: sha1Hex,
       tenants: {
         ...fakeServer().tenants,
         charge: (_db, requests) => (this.charged += requests),
         usage: (db) => {
-          const { keys: locks, waiters, bytes } = this.machine.counts(db);
+          const { keys: locks, waiters, bytes } = this.machine.inspect.counts(db);
           return { rate: 0, locks, waiters, bytes, leased: 0, averageLeftMs: 0 };
         },
       },

@@ -166,7 +166,7 @@ suite("commands/tenant", (test) => {
     const cluster = new Cluster();
     const first = cluster.tenant("first");
     cluster.run("LOCK.ACQUIRE a me 1000", first);
-    const { bytes } = cluster.machine.counts(first.db);
+    const { bytes } = cluster.machine.inspect.counts(first.db);
     const session = cluster.tenant("orders", `BYTES ${2 * bytes}`);
     for (const key of ["a", "b"]) cluster.run(`LOCK.ACQUIRE ${key} me 1000`, session);
     assert.match(cluster.text("LOCK.ACQUIRE c me 1000", session), "QUOTA");
@@ -187,10 +187,10 @@ suite("commands/tenant", (test) => {
     cluster.run("LOCK.ACQUIRE held me 1000", session);
     cluster.run("LOCK.ACQUIRE held you 1000 WAIT 1000", session);
     cluster.run("BLPOP queue 1", session);
-    assert.is(cluster.machine.counts(session.db).waiters, 2);
+    assert.is(cluster.machine.inspect.counts(session.db).waiters, 2);
     cluster.run("ACL DELUSER orders-user");
     assert.is(cluster.run("TENANT DEL orders"), 1);
-    assert.is(cluster.machine.counts(session.db).waiters, 0);
+    assert.is(cluster.machine.inspect.counts(session.db).waiters, 0);
     assert.match(cluster.text("BLPOP queue 1", session), "TRYAGAIN there is no such tenant");
     assert.is(cluster.run("TENANT DEL orders"), 0);
     // A connection that has not heard of it yet comes too late to leave anything behind.
@@ -219,12 +219,12 @@ suite("commands/tenant", (test) => {
     const cluster = new Cluster();
     const session = cluster.tenant("orders");
     cluster.run("SET k old", session);
-    const record = cluster.machine.tenant("orders");
+    const record = cluster.machine.inspect.tenant("orders");
     // Another group knows the earlier tenant still when it hears of the new one.
     const fields = new Map([...(record ?? []), ["id", "another"]]);
     const args = ["tenant", "set", "billing", "adopt", ...[...fields].flat()];
     cluster.apply({ kind: "command", db: 0, args, keys: [], write: true });
-    assert.equal(cluster.machine.tenantNames(), ["billing"]);
+    assert.equal(cluster.machine.inspect.tenantNames(), ["billing"]);
     assert.is(cluster.run("DBSIZE", session), 0);
   });
 

@@ -82,7 +82,7 @@ suite("machine/chain", (test) => {
 
     assert.is(machine.digest(), digest);
     assert.is(machine.nowMs, 1_000);
-    assert.is(machine.keptReplies, 0);
+    assert.is(machine.inspect.keptReplies, 0);
   });
 
   test("a lease that a later leader granted is not cut short by the stamp of a void entry", () => {

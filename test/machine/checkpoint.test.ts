@@ -26,13 +26,13 @@ suite("machine/checkpoint", (test) => {
   test("a checkpoint hands out what changed since the one before, in order of row id", () => {
     const rig = new Rig();
     rig.apply(lock("a", "me", 50), set("b", "x"), set("c", "y"));
-    assert.is(rig.machine.dirtyRows(), 3);
-    rig.machine.takeCheckpoint();
-    assert.is(rig.machine.dirtyRows(), 0);
+    assert.is(rig.machine.checkpoints.dirtyRows(), 3);
+    rig.machine.checkpoints.take();
+    assert.is(rig.machine.checkpoints.dirtyRows(), 0);
 
     rig.apply(set("d", "new"), append("b", "y"), many("delete", "a"), set("c", "z"));
-    assert.is(rig.machine.dirtyRows(), 4);
-    const { changed, removed, meta } = rig.machine.takeCheckpoint();
+    assert.is(rig.machine.checkpoints.dirtyRows(), 4);
+    const { changed, removed, meta } = rig.machine.checkpoints.take();
 
     assert.equal(
       changed.map((row) => (row.kind === "string" ? [row.row, row.key, row.value] : [])),
@@ -47,7 +47,7 @@ suite("machine/checkpoint", (test) => {
     assert.is(meta.nextRow, 5);
     assert.is(meta.tokenCounter, 6);
     rig.apply(many("delete", "d", "b"));
-    assert.equal(rig.machine.takeCheckpoint().removed, [2, 4]);
+    assert.equal(rig.machine.checkpoints.take().removed, [2, 4]);
   });
 
   test("a lock that comes and goes between two checkpoints costs no row", () => {
@@ -55,8 +55,8 @@ suite("machine/checkpoint", (test) => {
     rig.apply(lock("a", "me", 50), many("delete", "a"), lock("b", "me", 5));
     rig.pass(6).apply();
 
-    assert.is(rig.machine.dirtyRows(), 0);
-    const { changed, removed } = rig.machine.takeCheckpoint();
+    assert.is(rig.machine.checkpoints.dirtyRows(), 0);
+    const { changed, removed } = rig.machine.checkpoints.take();
     assert.equal([changed, removed], [[], []]);
   });
 
@@ -67,21 +67,21 @@ suite("machine/checkpoint", (test) => {
       rig.apply({ kind: "command", db: 0, args, keys: ["h"], write: true });
     };
     hset("large", "x".repeat(500 * CHECKPOINT_ROW_BYTES));
-    rig.machine.takeCheckpoint();
-    assert.is(rig.machine.dirtyRows(), 0);
+    rig.machine.checkpoints.take();
+    assert.is(rig.machine.checkpoints.dirtyRows(), 0);
 
     hset("small", "x");
 
-    assert.is(rig.machine.dirtyRows(), 501);
+    assert.is(rig.machine.checkpoints.dirtyRows(), 501);
     rig.apply(many("delete", "h"));
-    assert.is(rig.machine.dirtyRows(), 1);
+    assert.is(rig.machine.checkpoints.dirtyRows(), 1);
   });
 
   test("an entry that changes nothing but the time is a checkpoint without rows", () => {
     const rig = new Rig();
     rig.pass(500).apply();
 
-    const { changed, meta } = rig.machine.takeCheckpoint();
+    const { changed, meta } = rig.machine.checkpoints.take();
 
     assert.equal(changed, []);
     assert.is(meta.nowMs, rig.nowMs);
@@ -99,12 +99,12 @@ suite("machine/checkpoint", (test) => {
     assert.is(restored.digest(), rig.machine.digest());
     assert.is(restored.appliedSlot, rig.machine.appliedSlot);
     assert.is(restored.nowMs, rig.nowMs);
-    assert.is(restored.dirtyRows(), 0);
-    assert.is(restored.scriptBody(known.sha), known.body);
+    assert.is(restored.checkpoints.dirtyRows(), 0);
+    assert.is(restored.inspect.scriptBody(known.sha), known.body);
     const clock = { nowMs: rig.nowMs, wallMs: rig.wallMs };
     assert.is(restored.read(one("lock-token", "a"), clock), String((3n << 48n) + 1n));
-    assert.is(restored.nextDeadlineMs(), rig.machine.nextDeadlineMs());
-    assert.equal(restored.counts(0), rig.machine.counts(0));
+    assert.is(restored.inspect.nextDeadlineMs(), rig.machine.inspect.nextDeadlineMs());
+    assert.equal(restored.inspect.counts(0), rig.machine.inspect.counts(0));
   });
 
   test("every part of a key and of the group counts for the digest", () => {
@@ -150,15 +150,15 @@ suite("machine/checkpoint", (test) => {
     rig.apply({ kind: "flush", db: null }, set("new", "v"));
 
     const portions: number[] = [];
-    while (rig.machine.dirtyRows() > 0) {
+    while (rig.machine.checkpoints.dirtyRows() > 0) {
       assert.ok(
-        rig.machine.dirtyRows() >= CHECKPOINT_ROWS || disk.rows.size < CHECKPOINT_ROWS,
+        rig.machine.checkpoints.dirtyRows() >= CHECKPOINT_ROWS || disk.rows.size < CHECKPOINT_ROWS,
         "what is left calls for the next checkpoint",
       );
       portions.push(disk.write(rig.machine).removed.length);
       const restored = disk.restore();
       assert.is(restored.digest(), rig.machine.digest());
-      assert.is(restored.counts(0).keys, 1);
+      assert.is(restored.inspect.counts(0).keys, 1);
     }
 
     assert.is(
@@ -180,7 +180,7 @@ suite("machine/checkpoint", (test) => {
 
     const restored = disk.restore();
 
-    assert.is(restored.dirtyRows(), 2);
+    assert.is(restored.checkpoints.dirtyRows(), 2);
     assert.is(disk.write(restored, 1).removed.length, 1);
     disk.write(restored);
     assert.equal(
@@ -217,9 +217,9 @@ suite("machine/checkpoint", (test) => {
       const rows = new Map(disk.rows);
       change(rows);
       const machine = newMachine();
-      machine.restoreMeta(meta);
-      for (const row of rows.values()) assert.ok(machine.restoreRow(row));
-      return machine.finishRestore(disk.appliedSlot);
+      machine.checkpoints.restoreMeta(meta);
+      for (const row of rows.values()) assert.ok(machine.checkpoints.restoreRow(row));
+      return machine.checkpoints.finishRestore(disk.appliedSlot);
     };
     assert.is(disk.rows.size, 5);
 
@@ -248,15 +248,19 @@ suite("machine/checkpoint", (test) => {
     const machine = newMachine();
 
     assert.throws(() => {
-      machine.restoreRow(row);
+      machine.checkpoints.restoreRow(row);
     }, /meta record comes first/);
     assert.throws(() => {
-      rig.machine.restoreMeta(meta);
+      rig.machine.checkpoints.restoreMeta(meta);
     }, /only a new machine/);
-    machine.restoreMeta(meta);
-    machine.restoreRow(row);
-    assert.is(machine.restoreRow(row), false, "a key has one row");
-    assert.is(machine.restoreRow({ ...row, row: meta.nextRow }), false, "rows end with the meta");
+    machine.checkpoints.restoreMeta(meta);
+    machine.checkpoints.restoreRow(row);
+    assert.is(machine.checkpoints.restoreRow(row), false, "a key has one row");
+    assert.is(
+      machine.checkpoints.restoreRow({ ...row, row: meta.nextRow }),
+      false,
+      "rows end with the meta",
+    );
     assert.throws(
       () => machine.apply(localEntry({ nowMs: 9_999, wallMs: 0, operations: [] }), 9),
       /finished/,

@@ -72,7 +72,7 @@ suite(
       rig.apply();
       assert.is(rig.read(get("k")), null);
       assert.is(rig.read(pttl("k")), -2);
-      assert.is(rig.machine.expiredKeys, 1);
+      assert.is(rig.machine.inspect.expiredKeys, 1);
     });
 
     test("a read at an earlier time than the last entry's shows no longer lease", () => {
@@ -159,20 +159,20 @@ suite(
 
       assert.is(rig.apply(one("persist", "k")), 1);
       assert.is(rig.apply(one("persist", "k")), 0);
-      assert.is(rig.machine.nextDeadlineMs(), null);
+      assert.is(rig.machine.inspect.nextDeadlineMs(), null);
       rig.pass(100).apply();
       assert.is(rig.read(get("k")), "me");
     });
 
     test("the next deadline is the earliest of all databases", () => {
       const rig = new Rig();
-      assert.is(rig.machine.nextDeadlineMs(), null);
+      assert.is(rig.machine.inspect.nextDeadlineMs(), null);
 
       rig.apply(lock("a", "me", 30), { ...lock("b", "me", 20), db: 3 }, set("c", "x"));
-      assert.is(rig.machine.nextDeadlineMs(), rig.nowMs + 20);
+      assert.is(rig.machine.inspect.nextDeadlineMs(), rig.nowMs + 20);
 
       rig.apply({ kind: "flush", db: 3 });
-      assert.is(rig.machine.nextDeadlineMs(), rig.nowMs + 30);
+      assert.is(rig.machine.inspect.nextDeadlineMs(), rig.nowMs + 30);
     });
 
     test("a flood of due keys goes in portions of bounded size, the earliest first", () => {
@@ -188,21 +188,25 @@ suite(
 
       let entries = 0;
       let earliest = 0;
-      for (let next = machine.nextDeadlineMs(); next !== null; next = machine.nextDeadlineMs()) {
+      for (
+        let next = machine.inspect.nextDeadlineMs();
+        next !== null;
+        next = machine.inspect.nextDeadlineMs()
+      ) {
         assert.ok(next >= earliest, "what is left is not earlier than what went");
         earliest = next;
-        const before = machine.counts(0).keys;
+        const before = machine.inspect.counts(0).keys;
         machine.apply(
           localEntry({ nowMs: 2_000, wallMs: 0, operations: [] }),
           machine.appliedSlot + 1,
         );
         entries += 1;
-        assert.ok(before - machine.counts(0).keys <= EXPIRED_PER_ENTRY_MAX);
+        assert.ok(before - machine.inspect.counts(0).keys <= EXPIRED_PER_ENTRY_MAX);
       }
 
       assert.is(entries, total / EXPIRED_PER_ENTRY_MAX);
-      assert.is(machine.counts(0).keys, 0);
-      assert.is(machine.expiredKeys, total);
+      assert.is(machine.inspect.counts(0).keys, 0);
+      assert.is(machine.inspect.expiredKeys, total);
     });
 
     test("group time never goes back, and slots are applied once", () => {

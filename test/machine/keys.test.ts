@@ -195,7 +195,7 @@ suite("machine/keys", (test) => {
     assert.equal(sizes(), [1, 0, 1]);
     assert.is(rig.apply({ kind: "flush", db: null }), OK);
     assert.equal(sizes(), [0, 0, 0]);
-    assert.is(rig.machine.nextDeadlineMs(), null);
+    assert.is(rig.machine.inspect.nextDeadlineMs(), null);
     assert.is(rig.apply(lock("k", "me", 100)), OK);
   });
 
@@ -207,15 +207,15 @@ suite("machine/keys", (test) => {
     rig.read(pttl("c"));
 
     const deadlineSumMs = 2 * rig.nowMs + 400;
-    assert.equal(rig.machine.counts(0), {
+    assert.equal(rig.machine.inspect.counts(0), {
       ...{ keys: 3, withDeadline: 2, deadlineSumMs },
       bytes: 3 * ITEM_OVERHEAD_BYTES + "amebmecx".length,
       waiters: 0,
     });
-    assert.is(rig.machine.keyspaceHits, 3);
-    assert.is(rig.machine.keyspaceMisses, 1);
+    assert.is(rig.machine.inspect.keyspaceHits, 3);
+    assert.is(rig.machine.inspect.keyspaceMisses, 1);
     rig.apply(many("delete", "a", "b"));
-    assert.equal(rig.machine.counts(0), {
+    assert.equal(rig.machine.inspect.counts(0), {
       ...{ keys: 1, withDeadline: 0, deadlineSumMs: 0 },
       bytes: ITEM_OVERHEAD_BYTES + "cx".length,
       waiters: 0,

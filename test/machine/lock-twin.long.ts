@@ -163,7 +163,7 @@ class Run {
     this.#steady = this.#newMachine();
     this.#other = this.#newMachine();
     this.#invariants = new LockInvariants(this.#steady, PLACES, (nowMs) => {
-      const nextMs = this.#steady.nextDeadlineMs();
+      const nextMs = this.#steady.inspect.nextDeadlineMs();
       return nextMs !== null && nextMs < nowMs;
     });
   }
@@ -271,10 +271,10 @@ class Run {
   #sameBooks(): void {
     const clock = { nowMs: this.#nowMs, wallMs: this.#wallMs };
     const [own, other] = [this.#steady, this.#other].map((machine) => {
-      const { stateBytes, waiterCount, sessionCount, ticketCount } = machine;
-      const nextMs = machine.nextDeadlineMs();
+      const { stateBytes, waiterCount, sessionCount, ticketCount } = machine.inspect;
+      const nextMs = machine.inspect.nextDeadlineMs();
       const edges = machine.read(ALL_EDGES, clock);
-      const sessions = [...machine.sessionViews()];
+      const sessions = [...machine.inspect.sessionViews()];
       return { stateBytes, waiterCount, sessionCount, ticketCount, nextMs, edges, sessions };
     });
     if (show(own) !== show(other)) throw new Difference("the books of a replica", other, own);
@@ -328,7 +328,7 @@ class Run {
     for (const db of DATABASES) this.#compareLists(db, clock);
     // Who waits for whom among so many takes the twin minutes.
     if (!this.#isCrowded) this.#compareEdges(clock);
-    const next = this.#steady.nextDeadlineMs();
+    const next = this.#steady.inspect.nextDeadlineMs();
     const wanted = this.#twin.nextDeadlineMs();
     if (wanted !== null && (next === null || next > wanted)) {
       throw new Difference("next deadline", next, wanted);
@@ -341,7 +341,7 @@ class Run {
       const queue = waiters.filter(({ keys }) => keys.some((one) => one === key));
       totals.longest = Math.max(totals.longest, queue.length);
     }
-    const actual = [...this.#steady.sessionViews()].map(
+    const actual = [...this.#steady.inspect.sessionViews()].map(
       ({ session, node, boot, endsMs }) => `${session} ${node} ${boot} ${endsMs}`,
     );
     const pending = keys.flatMap(({ holders }) =>
@@ -360,8 +360,8 @@ class Run {
     if (show(actual.sort()) !== show(expected.sort())) {
       throw new Difference("sessions", actual, expected);
     }
-    if (this.#steady.waiterCount !== waiters.length) {
-      throw new Difference("waiters", this.#steady.waiterCount, waiters.length);
+    if (this.#steady.inspect.waiterCount !== waiters.length) {
+      throw new Difference("waiters", this.#steady.inspect.waiterCount, waiters.length);
     }
     for (const { claim, async } of waiters) {
       const state = stateOf(this.#steady, claim);
@@ -437,7 +437,7 @@ class Run {
   /** Lets time go on until nobody waits: whoever is left then was forgotten. */
   #drain(): void {
     for (let step = 0; step < DRAIN_MAX; step += 1) {
-      const next = this.#steady.nextDeadlineMs();
+      const next = this.#steady.inspect.nextDeadlineMs();
       if (next === null) break;
       this.#nowMs = Math.max(this.#nowMs, next) + 1;
       this.#apply([]);

@@ -299,7 +299,7 @@ export class Disk {
 
   /** Writes a checkpoint of the machine. */
   write(machine: Machine, leftoversMax?: number): Checkpoint {
-    const checkpoint = machine.takeCheckpoint(leftoversMax);
+    const checkpoint = machine.checkpoints.take(leftoversMax);
     this.meta = checkpoint.meta;
     this.appliedSlot = machine.appliedSlot;
     for (const row of checkpoint.changed) this.rows.set(row.row, row);
@@ -313,11 +313,11 @@ export class Disk {
   restore(options: Partial<MachineOptions> = {}): Machine {
     const machine = newMachine(options);
     if (this.meta === null) return machine;
-    machine.restoreMeta(this.meta);
+    machine.checkpoints.restoreMeta(this.meta);
     for (const row of this.sorted()) {
-      if (!machine.restoreRow(row)) throw new Error(`row ${row.row} does not fit`);
+      if (!machine.checkpoints.restoreRow(row)) throw new Error(`row ${row.row} does not fit`);
     }
-    const fault = machine.finishRestore(this.appliedSlot);
+    const fault = machine.checkpoints.finishRestore(this.appliedSlot);
     if (fault !== null) throw new Error(fault);
     return machine;
   }

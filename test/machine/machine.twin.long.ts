@@ -94,8 +94,12 @@ class Run {
     this.#replies += count;
     this.#errors += actual.filter(isError).length;
     this.#same(actual, expected, { slot, entry });
-    this.#same(this.#machine.nextDeadlineMs(), this.#twin.nextDeadlineMs(), "next deadline");
-    this.#same(this.#machine.stateBytes, this.#twin.bytes(), "bytes of the state");
+    this.#same(
+      this.#machine.inspect.nextDeadlineMs(),
+      this.#twin.nextDeadlineMs(),
+      "next deadline",
+    );
+    this.#same(this.#machine.inspect.stateBytes, this.#twin.bytes(), "bytes of the state");
   }
 
   #read(): void {
@@ -123,7 +127,11 @@ class Run {
     const restored = this.#disk.restore(this.#options);
     for (const { slot, entry } of this.#log) restored.apply(entry, slot);
     this.#same(restored.digest(), this.#machine.digest(), "digest after a restore");
-    this.#same(restored.stateBytes, this.#machine.stateBytes, "bytes after a restore");
+    this.#same(
+      restored.inspect.stateBytes,
+      this.#machine.inspect.stateBytes,
+      "bytes after a restore",
+    );
     this.#machine = restored;
     // What the restored machine owes the disk is what the log brings, and it begins from the disk.
     this.#log = [...this.#log];
@@ -131,7 +139,7 @@ class Run {
 
   /** In the end the disk holds live rows only. */
   #drain(): void {
-    while (this.#machine.dirtyRows() > 0) this.#disk.write(this.#machine);
+    while (this.#machine.checkpoints.dirtyRows() > 0) this.#disk.write(this.#machine);
     this.#same(this.#disk.sorted(), this.#twin.rows(), "rows on disk in the end");
   }
 

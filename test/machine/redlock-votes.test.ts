@@ -259,6 +259,6 @@ suite("machine/redlock-votes", (test) => {
     rig.add(2);
     rig.add(3);
 
-    assert.is(rig.machine.document("vote-fence"), "3 2 3");
+    assert.is(rig.machine.inspect.document("vote-fence"), "3 2 3");
   });
 });

@@ -6,7 +6,7 @@ import type { Reply } from "../../src/base/reply.ts";
 import { errorReply } from "../../src/base/reply.ts";
 import type { Entry, OperationOrigin } from "../../src/machine/entry.ts";
 import type { Machine, PlacedRead } from "../../src/machine/machine.ts";
-import { SCRIPT_BODY_NEEDED } from "../../src/machine/machine.ts";
+import { SCRIPT_BODY_NEEDED } from "../../src/machine/error-replies.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import type { ReplyWindowRow } from "../../src/machine/reply-window.ts";
 import type { StateRow } from "../../src/machine/state.ts";
@@ -51,18 +51,18 @@ suite("machine/reply-window", (test) => {
     const rig = new Rig();
     rig.forwarded([increment("n", 1)], [from(1)]);
 
-    rig.machine.retireOrigin(2);
+    rig.machine.changeMembers([2], [9]);
     const [again] = rig.forwarded([increment("n", 1)], [from(1)]);
     const [late] = rig.forwarded([increment("n", 1)], [from(2, { boot: 9 })]);
 
-    assert.is(rig.machine.keptReplies, 0);
+    assert.is(rig.machine.inspect.keptReplies, 0);
     assert.match(textOf(again), STRAGGLER);
     assert.match(textOf(late), STRAGGLER);
     assert.is(rig.read(get("n")), "1");
-    rig.machine.admitOrigin(2);
-    rig.machine.admitOrigin(3);
+    rig.machine.changeMembers([9], [2]);
+    rig.machine.changeMembers([9], [3]);
     assert.equal(rig.forwarded([increment("n", 1)], [from(1, { boot: 2 })]), [2]);
-    rig.machine.admitOrigin(2);
+    rig.machine.changeMembers([9], [2]);
     assert.equal(
       rig.forwarded([increment("n", 1)], [from(1, { boot: 2 })]),
       [2],
@@ -77,8 +77,8 @@ suite("machine/reply-window", (test) => {
     disk.write(rig.machine);
     const before = rig.machine.digest();
 
-    rig.machine.retireOrigin(2);
-    rig.machine.retireOrigin(7);
+    rig.machine.changeMembers([2], [9]);
+    rig.machine.changeMembers([7], [9]);
     disk.write(rig.machine);
     const restored = disk.restore();
 
@@ -165,14 +165,14 @@ suite("machine/reply-window", (test) => {
     for (let sequence = 1; sequence <= 10; sequence += 1) {
       rig.forwarded([increment("n", 1)], [from(sequence)]);
     }
-    assert.is(rig.machine.keptReplies, 10);
+    assert.is(rig.machine.inspect.keptReplies, 10);
 
     rig.forwarded([increment("n", 1)], [from(11, { floor: 9 })]);
-    assert.is(rig.machine.keptReplies, 3);
+    assert.is(rig.machine.inspect.keptReplies, 3);
     rig.forwarded([increment("n", 1)], [from(2 ** 50, { floor: 2 ** 50 })]);
-    assert.is(rig.machine.keptReplies, 1);
+    assert.is(rig.machine.inspect.keptReplies, 1);
     rig.forwarded([increment("n", 1)], [from(1, { boot: 2, floor: 0 })]);
-    assert.is(rig.machine.keptReplies, 1);
+    assert.is(rig.machine.inspect.keptReplies, 1);
   });
 
   test("a failed operation and an undone script keep their answers", () => {
@@ -299,12 +299,12 @@ suite("machine/reply-window", (test) => {
     const rig = new Rig();
     const disk = new Disk();
     rig.forwarded([set("a", "x"), set("b", "x")], [from(7), from(1, { node: 3 })]);
-    assert.is(rig.machine.dirtyRows(), 4);
+    assert.is(rig.machine.checkpoints.dirtyRows(), 4);
     disk.write(rig.machine);
-    assert.is(rig.machine.dirtyRows(), 0);
+    assert.is(rig.machine.checkpoints.dirtyRows(), 0);
 
     rig.forwarded([one("getdel", "none")], [from(5, { floor: 4 })]);
-    assert.is(rig.machine.dirtyRows(), 1);
+    assert.is(rig.machine.checkpoints.dirtyRows(), 1);
     const { changed } = disk.write(rig.machine);
 
     assert.equal(
@@ -394,8 +394,8 @@ suite("machine/reply-window", (test) => {
 
     function restores(meta: Partial<NonNullable<Disk["meta"]>>, rows: StateRow[]): boolean {
       const machine = newMachine();
-      machine.restoreMeta({ ...meta, nextRow: 100 } as NonNullable<Disk["meta"]>);
-      return rows.every((each) => machine.restoreRow(each));
+      machine.checkpoints.restoreMeta({ ...meta, nextRow: 100 } as NonNullable<Disk["meta"]>);
+      return rows.every((each) => machine.checkpoints.restoreRow(each));
     }
   });
 

@@ -10,7 +10,7 @@ import {
 } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
-import { SCRIPT_BODY_NEEDED } from "../../src/machine/machine.ts";
+import { SCRIPT_BODY_NEEDED } from "../../src/machine/error-replies.ts";
 import type { EvalOperation, Operation } from "../../src/machine/operation.ts";
 import { neededSlot } from "../../src/machine/results.ts";
 import type { DirectCommands, ScriptEngine } from "../../src/machine/script/port.ts";
@@ -187,8 +187,8 @@ suite("machine/scripts", (test) => {
         assert.is(disk.restore({ limits }).digest(), twin.machine.digest());
         for (const operation of after) assert.equal(rig.apply(operation), twin.apply(operation));
         assert.is(rig.machine.digest(), twin.machine.digest());
-        assert.equal(rig.machine.counts(0), twin.machine.counts(0));
-        assert.is(rig.machine.expiredKeys, twin.machine.expiredKeys);
+        assert.equal(rig.machine.inspect.counts(0), twin.machine.inspect.counts(0));
+        assert.is(rig.machine.inspect.expiredKeys, twin.machine.inspect.expiredKeys);
       }),
       { numRuns: 300 },
     );
@@ -202,8 +202,8 @@ suite("machine/scripts", (test) => {
     rig.evaluate([get("k"), set("k", "you")], { end: "aborted" });
 
     assert.is(rig.read(get("k")), "me");
-    assert.is(rig.machine.expiredKeys, 0);
-    assert.is(rig.machine.nextDeadlineMs(), rig.nowMs - 1);
+    assert.is(rig.machine.inspect.expiredKeys, 0);
+    assert.is(rig.machine.inspect.nextDeadlineMs(), rig.nowMs - 1);
   });
 
   test("the short cuts of native scripts do and answer what the commands do", () => {
@@ -248,13 +248,13 @@ suite("machine/scripts", (test) => {
 
     assert.is(rig.apply({ ...script(1), body: null }), SCRIPT_BODY_NEEDED);
     assert.is(SCRIPT_BODY_NEEDED.text, "NOSCRIPT No matching script. Please use EVAL.");
-    assert.not(rig.machine.hasScript(sha));
+    assert.not(rig.machine.inspect.hasScript(sha));
     assert.equal(rig.apply(script(1)), [null]);
-    assert.ok(rig.machine.hasScript(sha));
-    assert.is(rig.machine.scriptBody(sha), script(1).body);
+    assert.ok(rig.machine.inspect.hasScript(sha));
+    assert.is(rig.machine.inspect.scriptBody(sha), script(1).body);
     assert.equal(rig.apply({ ...script(1), body: null }), [null]);
     assert.is(rig.apply({ kind: "script-flush" }), OK);
-    assert.is(rig.machine.scriptBody(sha), null);
+    assert.is(rig.machine.inspect.scriptBody(sha), null);
   });
 
   test("a script that does not compile is refused and not kept; a known one compiles once", () => {
@@ -264,7 +264,7 @@ suite("machine/scripts", (test) => {
 
     assert.equal(rig.apply(broken), errorReply("ERR Error compiling script"));
     assert.equal(rig.apply(load(broken)), errorReply("ERR Error compiling script"));
-    assert.not(rig.machine.hasScript("broken"));
+    assert.not(rig.machine.inspect.hasScript("broken"));
     engine.compiled = 0;
     rig.apply(script(1), script(1), load(script(1)));
     assert.is(engine.compiled, 1);
@@ -274,7 +274,7 @@ suite("machine/scripts", (test) => {
     const rig = new Rig();
     rig.apply(load(script(1)), script(2));
     for (let number = 3; number < 3 + EVALUATED_SCRIPTS_MAX; number += 1) rig.apply(script(number));
-    const has = (operation: EvalOperation): boolean => rig.machine.hasScript(operation.sha);
+    const has = (operation: EvalOperation): boolean => rig.machine.inspect.hasScript(operation.sha);
 
     assert.equal([has(script(1)), has(script(2)), has(script(3))], [true, false, true]);
 
@@ -299,7 +299,7 @@ suite("machine/scripts", (test) => {
     assert.equal(rig.apply(script(-1)), [null], "EVAL still runs");
     rig.apply({ kind: "script-flush" });
     assert.is(rig.apply(load(script(-1))), script(-1).sha);
-    const { scriptsFlushedBelow, nextRow } = rig.machine.takeCheckpoint().meta;
+    const { scriptsFlushedBelow, nextRow } = rig.machine.checkpoints.take().meta;
     assert.is(scriptsFlushedBelow, nextRow - 1);
   });
 
@@ -308,7 +308,7 @@ suite("machine/scripts", (test) => {
     const quarter = LOADED_SCRIPT_BYTES_MAX / 4 - 1_000;
     for (const number of [1, 2, 3, 4]) rig.apply(load(script(number, quarter)));
 
-    assert.ok(rig.machine.hasScript(script(4, quarter).sha));
+    assert.ok(rig.machine.inspect.hasScript(script(4, quarter).sha));
     assert.equal((rig.apply(load(script(5, quarter))) as { kind: string }).kind, "error");
     assert.is(rig.apply(load(script(6))), script(6).sha);
   });

@@ -34,7 +34,7 @@ suite("machine/slot-counts", (test) => {
         const inRange = KEYS.filter((name) => isInRange(name, RANGE));
         const existing = inRange.filter((name) => rig.run("EXISTS", name) === 1);
         const withDeadline = existing.filter((name) => rig.run("PTTL", name) !== -1).length;
-        const keys = rig.machine.keysBySlot(0);
+        const keys = rig.machine.inspect.keysBySlot(0);
         assert.equal(keys.countsIn(RANGE), { keys: existing.length, withDeadline });
         const found = keys.keyIn(RANGE, position);
         assert.ok(found === null ? existing.length === 0 : existing.includes(found));

@@ -42,7 +42,7 @@ const FULL = /^OOM command not allowed: the keys and values/;
 function fullRig(level = FEATURE_LEVEL): Rig {
   const rig = new Rig({ stateBytesMax: TWO_KEYS, level });
   assert.is(rig.apply(mset({ a: "123456789", b: "abcdefghi" })), OK);
-  assert.is(rig.machine.stateBytes, TWO_KEYS);
+  assert.is(rig.machine.inspect.stateBytes, TWO_KEYS);
   return rig;
 }
 
@@ -134,7 +134,7 @@ suite("machine/state-bytes", (test) => {
     assert.is(rig.apply(rename("a", "c")), OK);
     assert.is(rig.apply(rename("c", "b")), OK);
     assert.is(rig.apply(many("delete", "b")), 1);
-    assert.is(rig.machine.stateBytes, 0);
+    assert.is(rig.machine.inspect.stateBytes, 0);
   });
 
   test("what goes makes room: deletes, expiry, shorter values, FLUSHALL", () => {
@@ -182,10 +182,10 @@ suite("machine/state-bytes", (test) => {
     assert.match(added.text, FULL);
     assert.equal([removed, retried], [1, OK]);
 
-    const before = rig.machine.stateBytes;
+    const before = rig.machine.inspect.stateBytes;
     const steps = [set("b", "x"), { kind: "flush", db: null } as const, set("d", "long value")];
     rig.evaluate(steps, { end: "aborted" });
-    assert.is(rig.machine.stateBytes, before);
+    assert.is(rig.machine.inspect.stateBytes, before);
   });
 
   test("a restored group counts what it restored, and refuses alike", () => {
@@ -195,7 +195,7 @@ suite("machine/state-bytes", (test) => {
 
     const restored = disk.restore({ stateBytesMax: TWO_KEYS });
 
-    assert.is(restored.stateBytes, TWO_KEYS);
+    assert.is(restored.inspect.stateBytes, TWO_KEYS);
     const clock = { nowMs: rig.nowMs, wallMs: rig.wallMs };
     const entry = localEntry({ ...clock, operations: [set("c", "")] });
     const [reply] = restored.apply(entry, disk.appliedSlot + 1);

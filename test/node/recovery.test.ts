@@ -37,7 +37,7 @@ function recover(
   { disk, log }: { disk: Disk; log: readonly AcceptedRecord[] },
   members: readonly Member[] = ALONE,
 ): number {
-  return recovered({ disk, log }, members).machine.counts(0).keys;
+  return recovered({ disk, log }, members).machine.inspect.counts(0).keys;
 }
 
 function recovered(

@@ -308,7 +308,7 @@ suite("replica/cluster", (test) => {
 
     world.pass(1_000);
 
-    for (const node of world.nodes) assert.is(node.group(0).machine.counts(0).keys, 0);
+    for (const node of world.nodes) assert.is(node.group(0).machine.inspect.counts(0).keys, 0);
   });
 
   test("all replicas have the same state", () => {
@@ -587,7 +587,7 @@ suite("replica/leadership", (test) => {
     assert.ok(sick.group(0).paxos.nextSlot < 20, "what the disk does not take is not held");
     sick.disk.failing = null;
 
-    world.until("it has caught up", () => sick.group(0).machine.counts(0).keys === 200);
+    world.until("it has caught up", () => sick.group(0).machine.inspect.counts(0).keys === 200);
   });
 
   test("nothing is said to others before the disk has it", () => {

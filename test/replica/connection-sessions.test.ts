@@ -135,19 +135,19 @@ suite("replica/connection-sessions", (test) => {
     const world = ClusterWorld.ready({ nodes: 1 });
     halfLost(world);
     const { machine } = world.node(1).group(1);
-    assert.ok(machine.stateBytes > 0);
+    assert.ok(machine.inspect.stateBytes > 0);
 
     const nowMs = machine.nowMs + LOST_SESSION_KEPT_MS + 1;
     machine.apply(localEntry({ nowMs, wallMs: 0, operations: [] }), machine.appliedSlot + 1);
 
-    assert.is(machine.stateBytes, 0);
+    assert.is(machine.inspect.stateBytes, 0);
   });
 
   test("below its feature level a group keeps no tombstone of a session", () => {
     const world = ClusterWorld.ready({ featureLevel: FEATURES.lostSessions - 1 });
     const id = halfLost(world);
 
-    assert.is(world.node(1).group(1).machine.stateBytes, 0);
+    assert.is(world.node(1).group(1).machine.inspect.stateBytes, 0);
     assert.is(world.answered(new LockClient(world.node(2)).resume(id)), id);
   });
 

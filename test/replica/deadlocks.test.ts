@@ -78,9 +78,9 @@ function delayQueries(node: TestNode, id: GroupId): (() => void)[] {
 /** Counts the looks of a node while somebody waits in a group; each takes `costMs` of its time. */
 function countLooks(world: ClusterWorld, group: GroupId, costMs = 0): { count: number } {
   const { machine } = world.leader(group).group(group);
-  const visitFronts = machine.visitFronts.bind(machine);
+  const visitFronts = machine.inspect.visitFronts.bind(machine);
   const looks = { count: 0 };
-  machine.visitFronts = (visit) => {
+  machine.inspect.visitFronts = (visit) => {
     looks.count += 1;
     world.clock.monotonic += costMs;
     visitFronts(visit);
@@ -174,7 +174,7 @@ suite("replica/deadlocks", (test) => {
     clients[2]?.ask(acquire("1d", "o1c"));
     world.pass(20);
     const first = new LockClient(world.leader(1)).ask(acquire("1a", "o1b"));
-    world.until("it looks", () => world.leader(1).group(1).machine.deadlockLook > 0);
+    world.until("it looks", () => world.leader(1).group(1).machine.inspect.deadlockLook > 0);
 
     const second = new LockClient(world.leader(1)).ask(acquire("1c", "o1d"));
     world.pass(AT_ONCE_MS);
@@ -372,7 +372,10 @@ suite("replica/deadlocks", (test) => {
     const keys = [`${3 - far}a`, `${far}b`] as const;
     const clients = cycle(world, keys);
     const first = clients[0]?.ask(acquire(keys[1], `o${keys[0]}`));
-    world.until("it has heard of the wait", () => looker.group(far).machine.waiterCount === 1);
+    world.until(
+      "it has heard of the wait",
+      () => looker.group(far).machine.inspect.waiterCount === 1,
+    );
     // The first waiter is the elder one, also as far as the looker knows.
     world.pass(2_000);
     world.answered(looker.write(far, acquire(`${far}x`, "x", { waitMs: 0 })));
@@ -385,7 +388,7 @@ suite("replica/deadlocks", (test) => {
     };
     clients[0]?.close();
     world.pass(30);
-    assert.is(looker.group(far).machine.waiterCount, 1, "it does not know yet");
+    assert.is(looker.group(far).machine.inspect.waiterCount, 1, "it does not know yet");
     const second = clients[1]?.ask(acquire(keys[0], `o${keys[1]}`));
 
     world.pass(500);

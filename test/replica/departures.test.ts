@@ -74,13 +74,13 @@ suite("replica/departures", (test) => {
     const leader = world.leader(0);
     const leaving = world.follower(0);
     assert.equal(world.answered(leaving.write(0, setNx("a", "me"))), OK);
-    assert.is(leader.group(0).machine.keptReplies, 1);
+    assert.is(leader.group(0).machine.inspect.keptReplies, 1);
 
     assert.equal(world.answered(leader.admin("PAXOS.REMOVENODE", String(leaving.id))), OK);
     leaving.kill();
     world.until("it is gone", () => isGone(world, leaving.id));
 
-    assert.is(leader.group(0).machine.keptReplies, 0);
+    assert.is(leader.group(0).machine.inspect.keptReplies, 0);
     const digests = world.up.map((node) => node.group(0).machine.digest());
     assert.is(new Set(digests).size, 1);
     assert.is(world.answered(leader.read(0, get("a"))), "me");

@@ -220,7 +220,7 @@ suite("replica/elements-left", (test) => {
 
       assert.ok(askAndGo(world, leader, 100));
 
-      const isKept = leader.group(0).machine.stateBytes > 0;
+      const isKept = leader.group(0).machine.inspect.stateBytes > 0;
       assert.is(isKept, featureLevel === FEATURES.keptImmediatePops);
     }
   });

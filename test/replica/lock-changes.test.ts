@@ -22,13 +22,13 @@ class Stage {
     const machine = (): Machine => this.machine;
     const summary = {
       get lockVersion() {
-        return machine().lockVersion;
+        return machine().inspect.lockVersion;
       },
       get ownership() {
-        return machine().ownership.facts;
+        return machine().inspect.ownership.facts;
       },
       get slots() {
-        return machine().ownership.slots;
+        return machine().inspect.ownership.slots;
       },
     };
     this.changes = new LockChanges(this.table, { id: 0, summary });
@@ -253,7 +253,7 @@ suite("replica/lock-changes", (test) => {
           if (kind === "write") apply(set(key, String(at)), [key]);
           else if (kind === "flush") {
             // Of nothing it is no change.
-            apply({ kind: "flush", db: 0 }, machine.counts(0).keys > 0 ? keys : []);
+            apply({ kind: "flush", db: 0 }, machine.inspect.counts(0).keys > 0 ? keys : []);
           } else if (kind === "watch") {
             stops.push(stage.changes.watch({ db: 0, key }, () => undefined));
           } else if (kind === "stop") stops.shift()?.();

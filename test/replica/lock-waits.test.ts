@@ -523,7 +523,7 @@ suite("replica/lock-waits", (test) => {
         world.until("another leads", () => world.ledByAnother(0, leader));
         const next = world.leader(0);
         // Whatever nobody else has heard of is not there.
-        if (next.group(0).machine.waiterCount === 0) continue;
+        if (next.group(0).machine.inspect.waiterCount === 0) continue;
         if (outcome === "granted") first.release("0k", "holder");
         for (let at = 0; at < 30; at += 1) next.write(0, setNx(`0x${at}`, "v"));
         world.pass(200);
@@ -559,9 +559,13 @@ suite("replica/lock-waits", (test) => {
     world.until("a snapshot is on its way", has("begun"));
     const answer = new LockClient(away).ask(acquire("0k", "waiter"));
     world.until("its reply", () => away.group(0).forwards.size === 0);
-    assert.is(away.group(0).machine.waiterCount, 0);
+    assert.is(away.group(0).machine.inspect.waiterCount, 0);
     world.until("it has a snapshot", has("installed"));
-    assert.is(away.group(0).machine.waiterCount, 0, "the snapshot is older than the request");
+    assert.is(
+      away.group(0).machine.inspect.waiterCount,
+      0,
+      "the snapshot is older than the request",
+    );
     world.pass(4_000);
     assert.is(answer.told, "-");
 

@@ -152,7 +152,7 @@ export function holderOf(world: ClusterWorld, key: string): string {
 
 /** How many wait in a group, as its leader sees it. */
 export function waitersOf(world: ClusterWorld, group: GroupId): number {
-  return world.leader(group).group(group).machine.waiterCount;
+  return world.leader(group).group(group).machine.inspect.waiterCount;
 }
 
 function get(key: string): Operation {

@@ -50,7 +50,7 @@ suite("replica/snapshots", (test) => {
     fill(world, world.leader(0));
 
     away.start();
-    world.until("it has caught up", () => away.group(0).machine.counts(0).keys === 100);
+    world.until("it has caught up", () => away.group(0).machine.inspect.counts(0).keys === 100);
 
     assert.is(away.events.filter(({ kind }) => kind === "snapshot").length, 0);
   });
@@ -68,7 +68,7 @@ suite("replica/snapshots", (test) => {
       const answer = world.leader(0).write(0, setNx(`s${served}`, "v"));
       world.pass(5);
       served += answer.replies.length;
-      return away.group(0).machine.counts(0).keys >= 100;
+      return away.group(0).machine.inspect.counts(0).keys >= 100;
     });
 
     const states = away.events.flatMap((event) => (event.kind === "snapshot" ? event.state : []));
@@ -101,13 +101,13 @@ suite("replica/snapshots", (test) => {
     world.pass(4);
     world.cut(away.id);
     world.pass(100);
-    assert.is(away.group(0).machine.counts(0).keys, 1, "the old state");
+    assert.is(away.group(0).machine.inspect.counts(0).keys, 1, "the old state");
     away.kill();
     away.start();
-    assert.is(away.group(0).machine.counts(0).keys, 1, "also after a restart");
+    assert.is(away.group(0).machine.inspect.counts(0).keys, 1, "also after a restart");
     world.heal();
 
-    world.until("it has caught up", () => away.group(0).machine.counts(0).keys === 101);
+    world.until("it has caught up", () => away.group(0).machine.inspect.counts(0).keys === 101);
   });
 
   test("a leader whose disk does not read the state gives a snapshot up, and sends it when it does", () => {
@@ -135,7 +135,11 @@ suite("replica/snapshots", (test) => {
     };
 
     away.start();
-    world.until("it has caught up", () => away.group(0).machine.counts(0).keys === 100, 60_000);
+    world.until(
+      "it has caught up",
+      () => away.group(0).machine.inspect.counts(0).keys === 100,
+      60_000,
+    );
 
     assert.is(opened, 4);
     assert.is(disk.openViews, 0, "no view stays open");
@@ -158,7 +162,7 @@ suite("replica/snapshots", (test) => {
     third.kill();
     // The leader executes it, and its answer is lost with the link.
     const answer = writer.write(0, { kind: "increment", db: 0, key: "n", by: 1n });
-    world.until("it is executed", () => leader.group(0).machine.counts(0).keys === 1);
+    world.until("it is executed", () => leader.group(0).machine.inspect.counts(0).keys === 1);
     world.cut(leader.id, writer.id);
     world.heal();
     world.cut(writer.id);

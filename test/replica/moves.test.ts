@@ -68,7 +68,7 @@ function move(world: ClusterWorld, slots: KeySlots, group: number) {
 const groupOf = (node: TestNode, key: string) => node.replica.routing.routes.groupOf(0, key);
 
 const hasPacket = (node: TestNode, group: number) =>
-  node.group(group).machine.ownership.facts.outgoing !== null;
+  node.group(group).machine.inspect.ownership.facts.outgoing !== null;
 
 suite("replica/moves", (test) => {
   test("a pipeline keeps its order while its key moves to and fro", () => {
@@ -303,7 +303,7 @@ suite("replica/moves", (test) => {
     world.pass(3_000);
     assert.equal([world.answered(send(away, get("a"))), groupOf(away, "a")], ["v", 1]);
     changeMap(world, { kind: "groups", count: 1, spread: null });
-    world.until("group 1 is empty", () => away.group(0).machine.ownership.ownsEverything);
+    world.until("group 1 is empty", () => away.group(0).machine.inspect.ownership.ownsEverything);
     assert.is(world.answered(send(away, get("a"))), "v");
     assert.match(textOf(beginMove(world, slotsOf("a"), 1)), "group 1 is closed");
   });

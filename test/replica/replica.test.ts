@@ -335,7 +335,7 @@ suite("replica/time", (test) => {
     }
 
     assert.ok(world.storage.stored.length <= 100 / EXPIRY_INTERVAL_MS + 2);
-    assert.is(world.replica.replica.groups[0]?.machine.counts(0).keys, 0);
+    assert.is(world.replica.replica.groups[0]?.machine.inspect.counts(0).keys, 0);
   });
 });
 
@@ -431,7 +431,10 @@ suite("replica/checkpoints", (test) => {
 
     assert.is(stopped, true);
     assert.is(world.storage.checkpoints.length, 1, "the flush is in it; the next start goes on");
-    assert.ok(present(world.replica.replica.groups[0], "there is a group").machine.dirtyRows() > 0);
+    assert.ok(
+      present(world.replica.replica.groups[0], "there is a group").machine.checkpoints.dirtyRows() >
+        0,
+    );
   });
 
   test("an idle node without leases writes nothing", () => {

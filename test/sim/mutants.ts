@@ -90,9 +90,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a restart forgets what tenants owe",
-    file: "machine/machine.ts",
-    find: "this.#tenantWork.restore(meta.tenantDebts ?? []);",
-    replace: "this.#tenantWork.restore([]);",
+    file: "machine/checkpoints.ts",
+    find: "tenantWork.restore(meta.tenantDebts ?? []);",
+    replace: "tenantWork.restore([]);",
     flags: ["--tenant", "--faults=crash"],
   },
   {
@@ -284,9 +284,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a forwarded operation is executed each time it comes",
     file: "machine/machine.ts",
-    find: "if (known !== undefined) return known;\n    const reply = this.#executeIfOwned(operation);",
+    find: "if (known !== undefined) return known;\n    const reply = this.#executor.execute(operation);",
     replace:
-      "const reply = this.#executeIfOwned(operation);\n    if (known !== undefined) return reply;",
+      "const reply = this.#executor.execute(operation);\n    if (known !== undefined) return reply;",
     known: "mutant-2",
   },
   {
@@ -301,9 +301,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the reply window is left out of checkpoints and snapshots",
-    file: "machine/machine.ts",
-    find: "for (const window of this.#replyWindows.takeChanged()) changed.push(window);",
-    replace: "this.#replyWindows.takeChanged();",
+    file: "machine/checkpoints.ts",
+    find: "for (const window of replyWindows.takeChanged()) changed.push(window);",
+    replace: "replyWindows.takeChanged();",
     known: "mutant-2",
   },
   {
@@ -675,7 +675,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/machine.ts",
     find: "    if (reply !== SCRIPT_BODY_NEEDED || this.level",
     replace:
-      '    if (isError(reply) && reply.cause?.type === "moved") return reply;\n    if (reply !== SCRIPT_BODY_NEEDED || this.level',
+      '    if (reply?.cause?.type === "moved") return reply;\n    if (reply !== SCRIPT_BODY_NEEDED || this.level',
     runs: 1_000,
     flags: [...MOVES, "--faults=network", "--clients=8", "--element-clients=0"],
     known: "mutant-497",

@@ -71,8 +71,8 @@ export class Operator {
     if (replica.replica.groups.length < groups)
       return `node ${id} has not founded group ${groups - 1}`;
     for (const { id: group, machine } of replica.replica.groups) {
-      const { facts, slots } = machine.ownership;
-      if (facts.outgoing !== null || machine.document("packet") !== "") {
+      const { facts, slots } = machine.inspect.ownership;
+      if (facts.outgoing !== null || machine.inspect.document("packet") !== "") {
         return `group ${group} has a packet on its way`;
       }
       if (group >= map.openGroups && slots.size > 0) return `closed group ${group} has slots`;

@@ -532,7 +532,7 @@ export class Simulation implements World, FaultyWorld {
   }
 
   #noteFoundings(first: Machine): void {
-    const text = first.document("cluster-map");
+    const text = first.inspect.document("cluster-map");
     if (text === this.#mapText) return;
     this.#mapText = text;
     const map = decodeMap(text, this.swarm.groups);
@@ -808,7 +808,7 @@ export class Simulation implements World, FaultyWorld {
     for (const node of this.#nodes) {
       this.tally.add("stalls", node.stalls);
       for (const { machine } of node.replica?.replica.groups ?? []) {
-        this.tally.add("expiries", machine.expiredKeys);
+        this.tally.add("expiries", machine.inspect.expiredKeys);
       }
     }
   }

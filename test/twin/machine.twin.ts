@@ -6,7 +6,7 @@
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK, status } from "../../src/base/reply.ts";
 import type { Entry } from "../../src/machine/entry.ts";
-import { SCRIPT_BODY_NEEDED } from "../../src/machine/machine.ts";
+import { SCRIPT_BODY_NEEDED } from "../../src/machine/error-replies.ts";
 import type { LockKeyOperation, LockOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";

@@ -68,8 +68,8 @@ function move(log: Recorder, slots: KeySlots, tiedFor?: number): void {
     moveOperation({ step: "leave", slots: slots.bounds, to: 1, move: 7, groups: 2, tiedFor }),
   );
   const from = present(log.groups[0], "there is group 0");
-  const number = from.ownership.facts.sent;
-  log.run(moveOperation({ step: "enter", from: 0, number }, from.document("packet")), 1);
+  const number = from.inspect.ownership.facts.sent;
+  log.run(moveOperation({ step: "enter", from: 0, number }, from.inspect.document("packet")), 1);
   log.run(moveOperation({ step: "forget", number }));
 }
 
@@ -243,7 +243,7 @@ function ties(log: Recorder): void {
   log.command("set other owner px 9000", db);
   const { bounds: slots } = slotOf("other", db);
   log.run(moveOperation({ step: "leave", slots, to: 1, move: 0, groups: 2, tiedFor: db }));
-  const packet = present(log.groups[0], "there is group 0").document("packet");
+  const packet = present(log.groups[0], "there is group 0").inspect.document("packet");
   log.run(moveOperation({ step: "enter", from: 0, number: 2 }, packet), 1);
 }
 
@@ -304,7 +304,7 @@ function movedVotes(log: Recorder): void {
   move(log, slotOf("vote"));
   const slots = slotOf("vote").bounds;
   log.run(moveOperation({ step: "leave", slots, to: 0, move: 8, groups: 2 }), 1);
-  const packet = present(log.groups[1], "there is group 1").document("packet");
+  const packet = present(log.groups[1], "there is group 1").inspect.document("packet");
   log.run(moveOperation({ step: "enter", from: 1, number: 1 }, packet));
 }
 

@@ -59,15 +59,15 @@ export async function replay(directory: string): Promise<readonly GroupState[]> 
         which: "all",
       } as const;
       const list = { kind: "lock-list", db: 0, ...everything } as const;
-      const { version } = machine.ownership.facts;
+      const { version } = machine.inspect.ownership.facts;
       return {
         checkpoint,
         slot: machine.appliedSlot,
         digest: machine.digest(),
-        waiters: machine.waiterCount,
-        sessions: machine.sessionCount,
-        tickets: machine.ticketCount,
-        scripts: machine.scriptCount,
+        waiters: machine.inspect.waiterCount,
+        sessions: machine.inspect.sessionCount,
+        tickets: machine.inspect.ticketCount,
+        scripts: machine.inspect.scriptCount,
         locks: machine.read(version === 0 ? list : guarded(list, { version }), clocks),
       };
     });

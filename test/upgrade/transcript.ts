@@ -110,7 +110,7 @@ export class Recorder {
       encodeEntry(localEntry({ level: this.level, ...clocks, operations: [operation] })),
     );
     const { value, ...result } = execute(machine, entry);
-    const { meta, changed, removed } = machine.takeCheckpoint();
+    const { meta, changed, removed } = machine.checkpoints.take();
     this.steps.push({
       group,
       title: operation.kind === "command" ? operation.args.join(" ").slice(0, 100) : operation.kind,

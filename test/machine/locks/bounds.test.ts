@@ -32,10 +32,10 @@ function filling(rig: LockRig): Operation[] {
 suite("machine/locks/bounds", (test) => {
   test("holders, waiters, owners and data count, and go with what they were counted for", () => {
     const rig = new LockRig();
-    const sizes = [rig.machine.stateBytes];
+    const sizes = [rig.machine.inspect.stateBytes];
     const grows = (step: () => unknown): void => {
       step();
-      sizes.push(rig.machine.stateBytes);
+      sizes.push(rig.machine.inspect.stateBytes);
     };
     grows(() => rig.acquire("k", "a", { data: "x".repeat(100) }));
     grows(() => rig.acquire("k", "b", { ...WAIT, data: "x".repeat(100) }));
@@ -49,7 +49,7 @@ suite("machine/locks/bounds", (test) => {
     rig.apply(many("delete", "k", "s", "t"), releasing("k", "b"), withOptions("o", { limit: 0 }));
     rig.after(60_001);
 
-    assert.is(rig.machine.stateBytes, sizes[0]);
+    assert.is(rig.machine.inspect.stateBytes, sizes[0]);
   });
 
   test("past the bound a newcomer is refused, and a waiter's turn is not", () => {
@@ -62,12 +62,12 @@ suite("machine/locks/bounds", (test) => {
     while (textOf(rig.apply(set(`f${rig.nowMs}`, "x".repeat(64)))) === "OK") rig.pass(1);
     assert.match(textOf(rig.acquire("free", "a")), "OOM ");
     assert.match(textOf(rig.apply(withOptions("free", { limit: 1 }))), "OOM ");
-    const most = rig.machine.stateBytes;
+    const most = rig.machine.inspect.stateBytes;
 
     for (let index = 0; index < waiting; index += 1) {
       rig.release("k", index === 0 ? "a" : `w${index - 1}`);
       assert.is(rig.who("k").split(" <")[0], `w${index}`);
-      assert.ok(rig.machine.stateBytes <= most);
+      assert.ok(rig.machine.inspect.stateBytes <= most);
     }
   });
 
@@ -94,7 +94,7 @@ suite("machine/locks/bounds", (test) => {
         rig.apply(askingAll(["l", "k", "m"], "e", WAIT), askingAll(["k", "n"], "f", WAIT));
         rig.apply(...filling(rig));
         const fits = (): void => {
-          const { stateBytes } = rig.machine;
+          const { stateBytes } = rig.machine.inspect;
           assert.ok(stateBytes <= 20_000, `${String(stateBytes)} bytes`);
         };
         end(rig);
@@ -124,20 +124,20 @@ suite("machine/locks/bounds", (test) => {
     rig.release("a", "me");
 
     assert.is(rig.who("h"), "you < they");
-    assert.ok(rig.machine.stateBytes <= 20_000, `${rig.machine.stateBytes} bytes`);
+    assert.ok(rig.machine.inspect.stateBytes <= 20_000, `${rig.machine.inspect.stateBytes} bytes`);
   });
 
   test("100,000 that wait for one lock have room in one of eight groups", () => {
     const bytesOfMany = (terms: Partial<LockAcquireOperation>): number => {
       const rig = new LockRig();
       rig.acquire("some-lock", "a");
-      const before = rig.machine.stateBytes;
+      const before = rig.machine.inspect.stateBytes;
       for (let index = 0; index < 100; index += 1) {
         const session = `${index}`.padStart(32, "0");
         const address = "203.0.113.123:65535";
         rig.acquire("some-lock", session, { ...WAIT, ...terms, session, address });
       }
-      return (rig.machine.stateBytes - before) * 1_000;
+      return (rig.machine.inspect.stateBytes - before) * 1_000;
     };
     assert.ok(bytesOfMany({}) < groupStateBytesMax(8));
     assert.ok(bytesOfMany({ async: true }) < groupStateBytesMax(8));
@@ -154,7 +154,7 @@ suite("machine/locks/bounds", (test) => {
 
     rig.release("k", "o5");
 
-    assert.is(rig.machine.waiterCount, 0);
+    assert.is(rig.machine.inspect.waiterCount, 0);
   });
 
   test("an ended session and a lost node find what is theirs among many", () => {
@@ -162,12 +162,12 @@ suite("machine/locks/bounds", (test) => {
     const bound = (index: number) =>
       asking(`k${index}`, "a", { bind: true, session: `s${index % 50}`, node: 1 + (index % 2) });
     for (let index = 0; index < 500; index += 1) rig.apply(bound(index));
-    assert.is(rig.machine.sessionCount, 50);
+    assert.is(rig.machine.inspect.sessionCount, 50);
     rig.apply(ending("s4", 0, 1));
     assert.is(rig.read({ kind: "dbsize", db: 0, pick: 0 }), 490);
     assert.is(rig.apply({ kind: "lock-node-lost", node: 1, boot: 1, graceMs: 0 }), 24);
     assert.is(rig.read({ kind: "dbsize", db: 0, pick: 0 }), 250);
-    assert.is(rig.machine.sessionCount, 25);
+    assert.is(rig.machine.inspect.sessionCount, 25);
   });
 
   test("events are told to who wants them, in order, with the slot", () => {

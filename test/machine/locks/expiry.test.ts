@@ -33,7 +33,7 @@ suite("machine/locks/ends", (test) => {
     assert.is(rig.info("k", "delay-ms"), 30);
     assert.is(rig.apply(lock("k", "c", 10)), null);
     assert.is(rig.acquire("k", "c"), null);
-    assert.is(rig.machine.nextDeadlineMs(), rig.nowMs + 30);
+    assert.is(rig.machine.inspect.nextDeadlineMs(), rig.nowMs + 30);
     rig.after(30);
     assert.is(rig.who("k"), " < b");
     rig.after(1);
@@ -108,11 +108,11 @@ suite("machine/locks/ends", (test) => {
     rig.after(10);
     assert.is(rig.who("r"), "a < ");
     assert.is(rig.read(get("plain")), null);
-    assert.is(rig.machine.waiterCount, 1);
+    assert.is(rig.machine.inspect.waiterCount, 1);
     rig.after(0);
     assert.is(rig.who("r"), " < ");
-    assert.is(rig.machine.waiterCount, 0);
-    assert.equal(rig.machine.nextDeadlineMs(), rig.nowMs - 10 + 1_000);
+    assert.is(rig.machine.inspect.waiterCount, 0);
+    assert.equal(rig.machine.inspect.nextDeadlineMs(), rig.nowMs - 10 + 1_000);
   });
 
   test("whoever is touched while it waits for its end has ended already [L13]", () => {
@@ -204,11 +204,11 @@ suite("machine/locks/ends", (test) => {
 
   test("a lock about which nothing is to be said any more is forgotten", () => {
     const rig = new LockRig();
-    const empty = rig.machine.stateBytes;
+    const empty = rig.machine.inspect.stateBytes;
     rig.apply(withOptions("k", { limit: 3, policy: "priority", maxWaiters: 9 }));
     rig.apply(asking("k", "a", permits(1, 3)), asking("k", "b", { ...permits(3, 3), ...WAIT }));
     rig.acquire("k", "a", { ...permits(1, 3), async: true });
-    assert.ok(rig.machine.stateBytes > empty);
+    assert.ok(rig.machine.inspect.stateBytes > empty);
     rig.apply(withOptions("k", { limit: 0, policy: "fifo", maxWaiters: 0 }));
 
     rig.release("k", "a");
@@ -216,8 +216,8 @@ suite("machine/locks/ends", (test) => {
     rig.after(70_000);
 
     assert.is(rig.read({ kind: "lock-info", db: 0, key: "k" }), null);
-    assert.is(rig.machine.stateBytes, empty);
-    assert.is(rig.machine.dirtyRows(), 0);
-    assert.is(rig.machine.nextDeadlineMs(), null);
+    assert.is(rig.machine.inspect.stateBytes, empty);
+    assert.is(rig.machine.checkpoints.dirtyRows(), 0);
+    assert.is(rig.machine.inspect.nextDeadlineMs(), null);
   });
 });

@@ -116,7 +116,7 @@ suite("machine/locks/queue", (test) => {
     rig.acquire("k", "a", { ttlMs: 20 });
     rig.acquire("k", "b", { waitMs: 20 });
 
-    assert.is(rig.machine.nextDeadlineMs(), rig.nowMs + 20);
+    assert.is(rig.machine.inspect.nextDeadlineMs(), rig.nowMs + 20);
     rig.after(20);
     assert.is(rig.who("k"), "a < b");
     rig.after(1);
@@ -328,7 +328,7 @@ suite("machine/locks/queue", (test) => {
     rig.apply(...names.map((owner) => asking("k", owner, WAIT)));
     rig.apply(asking("k", "w299", { waitMs: 77 }));
     assert.is(rig.who("k"), `a < ${names.join(" ")}`);
-    assert.is(rig.machine.waiterCount, 300);
+    assert.is(rig.machine.inspect.waiterCount, 300);
 
     for (const owner of ["a", ...names.slice(0, 299)]) rig.release("k", owner);
 

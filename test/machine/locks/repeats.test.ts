@@ -40,7 +40,7 @@ suite("machine/locks/repeats", (test) => {
       assert.is(rig.apply(withdrawing(asked)), 1);
 
       assert.equal(rig.info("k", "holders"), before);
-      assert.is(rig.machine.sessionCount, 0);
+      assert.is(rig.machine.inspect.sessionCount, 0);
     }
   });
 
@@ -154,7 +154,7 @@ suite("machine/locks/repeats", (test) => {
 
       if (!last) assert.is(rig.apply(withdrawing(asked)), 1);
       assert.is(holds(rig, "k"), 1);
-      assert.is(rig.machine.sessionCount, 0);
+      assert.is(rig.machine.inspect.sessionCount, 0);
       rig.after(1_001);
       assert.is(rig.who("k"), " < ");
     }
@@ -185,7 +185,7 @@ suite("machine/locks/repeats", (test) => {
 
         assert.is(rig.apply(confirming(asked, ["1"])), 0);
         assert.is(rig.who("k"), how === "release" ? " < " : "a < ");
-        assert.is(rig.machine.sessionCount, 0);
+        assert.is(rig.machine.inspect.sessionCount, 0);
       }
     }
   });
@@ -199,7 +199,7 @@ suite("machine/locks/repeats", (test) => {
 
     assert.is(rig.apply(confirming(asked, ["1", "2"], true)), 0);
     assert.is(holds(rig, "l"), 2);
-    assert.is(rig.machine.sessionCount, 0);
+    assert.is(rig.machine.inspect.sessionCount, 0);
   });
 
   test("a node that gets a snapshot finds all keys of the request", () => {

@@ -153,7 +153,7 @@ suite(
         [machine, disk],
         [restored, other],
       ] as const) {
-        while (one.dirtyRows() > 0) its.write(one, 3);
+        while (one.checkpoints.dirtyRows() > 0) its.write(one, 3);
         assert.is(its.rows.size, 2);
         assert.is(its.restore().digest(), machine.digest());
       }
@@ -177,10 +177,10 @@ suite(
       for (const row of disk.sorted()) {
         // The same row twice belongs to nothing.
         const restored = newMachine();
-        if (disk.meta !== null) restored.restoreMeta(disk.meta);
-        assert.is(restored.restoreRow(row), true);
+        if (disk.meta !== null) restored.checkpoints.restoreMeta(disk.meta);
+        assert.is(restored.checkpoints.restoreRow(row), true);
         if (row.kind === "waiter" || row.kind === "holder") continue;
-        assert.is(restored.restoreRow(row), false, row.kind);
+        assert.is(restored.checkpoints.restoreRow(row), false, row.kind);
       }
     });
   },
@@ -210,11 +210,11 @@ function run(drafts: readonly Draft[], options: Partial<MachineOptions>): void {
     log.push({ slot, entry });
     assert.equal(told(other, entry, slot), told(steady, entry, slot));
     assert.is(other.digest(), steady.digest());
-    assert.is(other.stateBytes, steady.stateBytes);
-    assert.is(other.nextDeadlineMs(), steady.nextDeadlineMs());
+    assert.is(other.inspect.stateBytes, steady.inspect.stateBytes);
+    assert.is(other.inspect.nextDeadlineMs(), steady.inspect.nextDeadlineMs());
     assert.ok(
-      steady.stateBytes <= (options.stateBytesMax ?? Infinity),
-      `${steady.stateBytes} [K5]`,
+      steady.inspect.stateBytes <= (options.stateBytesMax ?? Infinity),
+      `${steady.inspect.stateBytes} [K5]`,
     );
     if (checkpoint) {
       disk.write(other, slot % 3);

@@ -26,6 +26,10 @@ function remaining(rig: LockRig, key: string): Reply {
   return Array.isArray(holders) ? field(holders[0] ?? null, "remaining-ms") : null;
 }
 
+function hasSessionsOf({ machine }: LockRig, node: number): boolean {
+  return machine.inspect.sessionViews().some((session) => session.node === node);
+}
+
 suite("machine/locks/sessions", (test) => {
   test("with a session go its waiters and what is bound to it, after the grace [L9]", () => {
     const rig = new LockRig();
@@ -110,8 +114,10 @@ suite("machine/locks/sessions", (test) => {
     rig.after(1_000);
     assert.is(rig.who("k"), "a < ");
     assert.is(rig.apply(ending("s", 0, 1, 1)), 0, "the old connection is left alone");
-    assert.ok(rig.machine.hasSessionsOf(2) && !rig.machine.hasSessionsOf(1));
-    assert.equal(rig.machine.sessionViews(), [{ session: "s", node: 2, boot: 9, endsMs: 0 }]);
+    assert.ok(hasSessionsOf(rig, 2) && !hasSessionsOf(rig, 1));
+    assert.equal(rig.machine.inspect.sessionViews(), [
+      { session: "s", node: 2, boot: 9, endsMs: 0 },
+    ]);
     rig.apply(ending("s", 5, 2, 9));
     rig.pass(6);
     assert.is(rig.apply(attach), 0, "too late, though the entry has yet to say so");
@@ -150,11 +156,11 @@ suite("machine/locks/sessions", (test) => {
 
       rig.after(8);
       assert.is(rig.who("k"), "a < ");
-      assert.equal([rig.machine.sessionCount, rig.news()], [1, []], "nothing has happened");
+      assert.equal([rig.machine.inspect.sessionCount, rig.news()], [1, []], "nothing has happened");
 
       rig.apply(ending("present", 0));
       assert.is(rig.who("k"), " < ");
-      assert.equal([rig.machine.sessionCount, rig.news()], [0, ["lost a"]]);
+      assert.equal([rig.machine.inspect.sessionCount, rig.news()], [0, ["lost a"]]);
     }
   });
 
@@ -169,7 +175,7 @@ suite("machine/locks/sessions", (test) => {
     assert.equal([rig.who("asked"), rig.who("resumed")], [" < ", "a < "]);
     assert.is(rig.apply(ending("s", 0, 1)), 0);
     assert.is(rig.apply(ending("s", 0, 2)), 1);
-    assert.equal([rig.who("resumed"), rig.machine.sessionCount], [" < ", 0]);
+    assert.equal([rig.who("resumed"), rig.machine.inspect.sessionCount], [" < ", 0]);
   });
 
   for (const [level, who, answers] of [
@@ -215,7 +221,7 @@ suite("machine/locks/sessions", (test) => {
       else if (end === "lease") rig.after(101);
       else rig.acquire("k", "a", { ttlMs: 100, session: "three" });
 
-      assert.is(rig.machine.sessionCount, 0, end);
+      assert.is(rig.machine.inspect.sessionCount, 0, end);
       assert.is(rig.who("k"), end === "without BIND" ? "a < " : " < ");
     }
   });
@@ -225,16 +231,18 @@ suite("machine/locks/sessions", (test) => {
     const attach = { kind: "lock-session-attach", session: "s", boot: 1 } as const;
     rig.acquire("k", "a", BOUND);
     rig.apply({ ...attach, node: 2 }, { ...attach, node: 3 }, { ...attach, node: 2 });
-    assert.ok([1, 2, 3].every((node) => rig.machine.hasSessionsOf(node)));
+    assert.ok([1, 2, 3].every((node) => hasSessionsOf(rig, node)));
 
     assert.is(rig.apply(ending("s", 0, 1)), 1);
     assert.is(rig.apply(ending("s", 0, 1)), 0, "it has left before");
     assert.is(rig.apply({ kind: "lock-node-lost", node: 3, boot: 1, graceMs: 0 }), 0);
     assert.is(rig.who("k"), "a < ");
-    assert.equal(rig.machine.sessionViews(), [{ session: "s", node: 2, boot: 1, endsMs: 0 }]);
+    assert.equal(rig.machine.inspect.sessionViews(), [
+      { session: "s", node: 2, boot: 1, endsMs: 0 },
+    ]);
 
     assert.is(rig.apply(ending("s", 0, 2)), 1);
-    assert.equal([rig.who("k"), rig.machine.sessionCount], [" < ", 0]);
+    assert.equal([rig.who("k"), rig.machine.inspect.sessionCount], [" < ", 0]);
   });
 
   // It came back while nothing here belonged to its session; then its old node carried out an old request.
@@ -255,7 +263,7 @@ suite("machine/locks/sessions", (test) => {
         rig.after(1_000);
         assert.is(rig.who("k"), "a < ", `its old connection ends ${ends} it asks`);
         rig.apply(ending("s", 0, 2));
-        assert.equal([rig.who("k"), rig.machine.sessionCount], [" < ", 0]);
+        assert.equal([rig.who("k"), rig.machine.inspect.sessionCount], [" < ", 0]);
       }
     }
   });
@@ -296,13 +304,13 @@ suite("machine/locks/sessions", (test) => {
   test("a session is known as long as something belongs to it, and no longer", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
-    assert.is(rig.machine.sessionCount, 0, "a lease does not need it");
+    assert.is(rig.machine.inspect.sessionCount, 0, "a lease does not need it");
     rig.acquire("k", "b", WAIT);
-    assert.is(rig.machine.sessionCount, 1);
+    assert.is(rig.machine.inspect.sessionCount, 1);
 
     rig.release("k", "a");
 
-    assert.is(rig.machine.sessionCount, 0);
+    assert.is(rig.machine.inspect.sessionCount, 0);
   });
 
   test("what another owner overwrites, or a lease ends, is bound no more", () => {
@@ -312,7 +320,7 @@ suite("machine/locks/sessions", (test) => {
     rig.apply(set("k", "b"), expire("l", 5));
     rig.after(6);
 
-    assert.is(rig.machine.sessionCount, 0);
+    assert.is(rig.machine.inspect.sessionCount, 0);
     assert.is(rig.who("k"), "b < ");
   });
 
@@ -385,12 +393,12 @@ suite("machine/locks/sessions", (test) => {
       rig.apply({ kind: "lock-session-attach", session: "s", node: 2, boot: 9 });
       const again = askingAll(["l"], "a", { ...who, node: 2, boot: 9 });
       rig.apply(again);
-      assert.ok(rig.machine.hasSessionsOf(1), "something is left there");
+      assert.ok(hasSessionsOf(rig, 1), "something is left there");
 
       assert.is(rig.apply({ kind: "lock-node-lost", node: 1, boot: 1, graceMs: 500 }), 0);
 
       assert.equal([rig.who("k"), rig.who("held"), rig.who("l")], [" < ", "a < ", "a < "]);
-      assert.not(rig.machine.hasSessionsOf(1));
+      assert.not(hasSessionsOf(rig, 1));
       rig.after(1_001);
       assert.is(rig.who("held"), " < ", "nothing is left that would go on with it");
       assert.equal(rig.apply(confirming(again, ["3"])), [1_000]);

@@ -294,7 +294,7 @@ suite("machine/locks/several-keys", (test) => {
     rig.acquire("y", "b", permits(1, 2));
 
     assert.match(textOf(rig.apply(askingAll(["x", "y"], "a", WAIT))), "WRONGTYPE ");
-    assert.is(rig.machine.waiterCount, 0);
+    assert.is(rig.machine.inspect.waiterCount, 0);
   });
 
   test("who has one of the keys alone cannot share all: it would wait for itself", () => {
@@ -305,7 +305,7 @@ suite("machine/locks/several-keys", (test) => {
       textOf(rig.apply(askingAll(["x", "y"], "a", { ...SHARED, ...WAIT }))),
       "ERR the owner holds one",
     );
-    assert.is(rig.machine.waiterCount, 0);
+    assert.is(rig.machine.inspect.waiterCount, 0);
     assert.equal([rig.who("x"), rig.who("y")], [" < ", "a < "]);
   });
 

@@ -61,7 +61,7 @@ suite("machine/locks/strings", (test) => {
       rig.acquire("k", "b", WAIT);
       rig.apply(operation);
       assert.is(rig.who("k"), "b < ", name);
-      assert.is(rig.machine.sessionCount, 0, name);
+      assert.is(rig.machine.inspect.sessionCount, 0, name);
     }
   });
 
@@ -120,7 +120,7 @@ suite("machine/locks/strings", (test) => {
 
     assert.equal(rig.acquire("k", "a"), ["1", 77, 2]);
     assert.equal(rig.news(), ["renewed a"]);
-    assert.is(rig.machine.sessionCount, 1);
+    assert.is(rig.machine.inspect.sessionCount, 1);
   });
 
   test("EXPIRE, PERSIST, GETEX and INCR work on an exclusive lock", () => {
@@ -231,8 +231,8 @@ suite("machine/locks/strings", (test) => {
       rig.apply({ kind: "script-flush" });
 
       assert.equal(rig.news(), []);
-      assert.is(rig.machine.stateBytes, bytes);
-      assert.is(rig.machine.nextDeadlineMs(), next);
+      assert.is(rig.machine.inspect.stateBytes, bytes);
+      assert.is(rig.machine.inspect.nextDeadlineMs(), next);
       assert.is(rig.who("k"), "a < b");
       assert.is(rig.who("read"), "a+c < ");
       rig.after(61);
@@ -258,7 +258,7 @@ suite("machine/locks/strings", (test) => {
     assert.is(waits, null);
     assert.match(textOf(binds as never), "ERR ");
     assert.match(textOf(async as never), "ERR ");
-    assert.is(rig.machine.waiterCount, 0);
+    assert.is(rig.machine.inspect.waiterCount, 0);
     const [token] = rig.evaluate([
       { kind: "lock-release", db: 0, key: "k", owner: "a", token: "", all: false },
       ask({}),
@@ -313,7 +313,7 @@ function stateOf(rig: LockRig): { digest: string; bytes: number; next: number | 
   const { machine } = rig;
   return {
     digest: machine.digest(),
-    bytes: machine.stateBytes,
-    next: machine.nextDeadlineMs(),
+    bytes: machine.inspect.stateBytes,
+    next: machine.inspect.nextDeadlineMs(),
   };
 }

@@ -149,7 +149,7 @@ suite("machine/locks/tickets", (test) => {
     assert.is(rig.state(late), "timed-out");
     rig.after(1);
     assert.is(rig.ticket(late), null);
-    assert.is(rig.machine.ticketCount, 0);
+    assert.is(rig.machine.inspect.ticketCount, 0);
     assert.is(rig.ticket(99_999), null);
   });
 

@@ -19,7 +19,10 @@ suite("machine/locks/unbound-lock", (test) => {
 
     const restored = disk.restore(options);
 
-    assert.equal([restored.digest(), restored.stateBytes], [machine.digest(), machine.stateBytes]);
+    assert.equal(
+      [restored.digest(), restored.inspect.stateBytes],
+      [machine.digest(), machine.inspect.stateBytes],
+    );
   });
 
   test("such a lock moves to another group, and leaves nothing behind when it is released", () => {
@@ -29,6 +32,6 @@ suite("machine/locks/unbound-lock", (test) => {
 
     assert.is(to.who("k"), "a < ");
     assert.is(to.release("k", "a"), 1);
-    assert.equal([from.machine.stateBytes, to.machine.stateBytes], [0, 0]);
+    assert.equal([from.machine.inspect.stateBytes, to.machine.inspect.stateBytes], [0, 0]);
   });
 });

@@ -106,7 +106,7 @@ suite("machine/locks/upgrades", (test) => {
       assert.is(rig.who("k"), " < ");
       assert.ok(rig.news().every((one) => !one.startsWith("renewed")));
       rig.after(3_600_001);
-      assert.is(rig.machine.stateBytes, 0, "nothing is left");
+      assert.is(rig.machine.inspect.stateBytes, 0, "nothing is left");
     }
   });
 
@@ -234,7 +234,7 @@ suite("machine/locks/upgrades", (test) => {
     assert.equal(rig.acquire("k", "a", { ...SHARED, ttlMs: 300 }), ["2", 300, 1]);
     assert.equal(good(rig), ["2"]);
     rig.release("k", "a");
-    assert.is(rig.machine.stateBytes, 0);
+    assert.is(rig.machine.inspect.stateBytes, 0);
   });
 
   // Seeds power-bv-5 and power-k-100: others read while it was told that it writes.
@@ -262,11 +262,11 @@ suite("machine/locks/upgrades", (test) => {
   test("scripts that are undone leave both rights as they were", () => {
     const rig = new LockRig();
     upgraded(rig);
-    const bytes = rig.machine.stateBytes;
+    const bytes = rig.machine.inspect.stateBytes;
     const steps = [releasing("k", "a", "1"), releasing("k", "a"), set("k", "x")];
 
     for (const step of steps) rig.apply(evaluation({ steps: [step], end: "aborted" }, { db: 0 }));
-    assert.is(rig.machine.stateBytes, bytes);
+    assert.is(rig.machine.inspect.stateBytes, bytes);
     assert.equal(good(rig), ["1", "2"]);
 
     const expired = new LockRig({ limits: { expiredPerEntryMax: 0 } });
@@ -289,7 +289,7 @@ suite("machine/locks/upgrades", (test) => {
     const restored = disk.restore();
 
     assert.is(restored.digest(), rig.machine.digest());
-    assert.is(restored.stateBytes, rig.machine.stateBytes);
+    assert.is(restored.inspect.stateBytes, rig.machine.inspect.stateBytes);
     const other = new LockRig();
     Object.assign(other, { machine: restored });
     withdraw(other, asked);

@@ -22,7 +22,7 @@ export class Group extends LockRig {
 
   /** The number of its last packet. */
   get sent(): number {
-    return this.machine.ownership.facts.sent;
+    return this.machine.inspect.ownership.facts.sent;
   }
 
   leave(to: Group, slots = KeySlots.ALL): Departure | null {
@@ -30,7 +30,7 @@ export class Group extends LockRig {
     return departureOf(this.apply(moveOperation(step)));
   }
 
-  enter(from: Group, packet = from.machine.document("packet"), number = from.sent): Reply {
+  enter(from: Group, packet = from.machine.inspect.document("packet"), number = from.sent): Reply {
     return this.apply(moveOperation({ step: "enter", from: from.id, number }, packet));
   }
 
@@ -45,7 +45,7 @@ export class Group extends LockRig {
   /** Moves slots in as many packets as they need; answers how many. */
   move(to: Group, slots = KeySlots.ALL): number {
     let packets = 0;
-    for (; this.machine.ownership.slots.intersection(slots).size > 0; packets += 1) {
+    for (; this.machine.inspect.ownership.slots.intersection(slots).size > 0; packets += 1) {
       if (this.leave(to, slots)?.number !== this.sent) throw new Error("nothing has left");
       if (to.enter(this) !== TAKEN) throw new Error("the packet was not taken");
       this.end("forget");

@@ -52,15 +52,15 @@ class Run {
   /** A move makes times longer by a millisecond, of which the twin does not know. */
   #move(): void {
     const [from, to] = [this.#here, this.#there];
-    const { stateBytes, waiterCount } = from.machine;
+    const { stateBytes, waiterCount } = from.machine.inspect;
     from.move(to);
     to.nowMs += 1;
     [this.#here, this.#there] = [to, from];
     this.waitersMoved += waiterCount;
-    assert.is(to.machine.stateBytes, stateBytes);
-    const { sessionCount, ticketCount } = from.machine;
-    assert.equal([from.machine.stateBytes, sessionCount, ticketCount], [0, 0, 0]);
-    assert.is(from.machine.nextDeadlineMs(), null);
+    assert.is(to.machine.inspect.stateBytes, stateBytes);
+    const { sessionCount, ticketCount } = from.machine.inspect;
+    assert.equal([from.machine.inspect.stateBytes, sessionCount, ticketCount], [0, 0, 0]);
+    assert.is(from.machine.inspect.nextDeadlineMs(), null);
   }
 
   #comeBack(): void {
@@ -75,7 +75,7 @@ class Run {
       this.#disks[id]?.write(machine);
       const restored = this.#disks[id]?.restore(options);
       assert.is(restored?.digest(), machine.digest());
-      assert.is(restored?.stateBytes, machine.stateBytes);
+      assert.is(restored?.inspect.stateBytes, machine.inspect.stateBytes);
     }
   }
 

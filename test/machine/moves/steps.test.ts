@@ -83,7 +83,7 @@ suite("machine/moves", (test) => {
     const [from, to] = pair();
     from.apply(set("a", "1"));
     from.leave(to, slotsOf("a"));
-    const first = from.machine.document("packet");
+    const first = from.machine.inspect.document("packet");
 
     assert.is(from.leave(to, slotsOf("b")), null, "one packet at a time");
     assert.equal([to.refuse(from), to.enter(from)], [REFUSED, REFUSED]);
@@ -149,12 +149,15 @@ suite("machine/moves", (test) => {
     const [from, to] = pair();
     const keys = Array.from({ length: 2.5 * PACKET_ROWS }, (_, index) => `key ${index}`);
     from.apply(...keys.slice(0, PACKET_ROWS).map((key) => set(key, key)));
-    from.machine.indexSlots(PACKET_ROWS / 2);
+    from.machine.inspect.indexSlots(PACKET_ROWS / 2);
     from.apply(...keys.slice(PACKET_ROWS).map((key) => set(key, key)));
 
     assert.is(from.move(to), 3);
 
-    assert.equal([from.machine.counts(0).keys, to.machine.counts(0).keys], [0, keys.length]);
+    assert.equal(
+      [from.machine.inspect.counts(0).keys, to.machine.inspect.counts(0).keys],
+      [0, keys.length],
+    );
   });
 
   test("a slot that no packet has room for stays, and serves", () => {
@@ -172,7 +175,7 @@ suite("machine/moves", (test) => {
     from.leave(to);
 
     assert.is(to.enter(from), REFUSED);
-    assert.is(to.machine.ownership.slots.size, 0);
+    assert.is(to.machine.inspect.ownership.slots.size, 0);
   });
 
   test("keys that one request waits for, or was granted, move together", () => {
@@ -187,7 +190,10 @@ suite("machine/moves", (test) => {
 
     from.move(to, slotsOf("b", "c", "target"));
 
-    assert.equal(to.machine.ownership.slots, slotsOf("a", "b", "c", "d", "source", "target"));
+    assert.equal(
+      to.machine.inspect.ownership.slots,
+      slotsOf("a", "b", "c", "d", "source", "target"),
+    );
     to.release("a", "holder");
     to.apply(command("rpush source x", ["source"]));
     assert.equal(to.answers(), ["of waiter: granted", "s: x"]);
@@ -208,7 +214,7 @@ suite("machine/moves", (test) => {
       ["moved", "waiting"],
     );
     assert.equal(
-      [from, to].map(({ machine }) => machine.slotOfTicket(id)),
+      [from, to].map(({ machine }) => machine.inspect.slotOfTicket(id)),
       [null, keySlot(0, "a")],
     );
     to.release("a", "holder");
@@ -244,7 +250,7 @@ suite("machine/moves", (test) => {
     const watch = command("watch a", ["a"], 0, false);
     from.acquire("a", "me", SHARED);
     for (let entry = 0; entry < 10; entry += 1) from.after(1);
-    const [version, before] = [from.read(watch), from.machine.lockVersion];
+    const [version, before] = [from.read(watch), from.machine.inspect.lockVersion];
 
     from.move(to);
 
@@ -310,7 +316,7 @@ suite("machine/moves", (test) => {
     from.acquire("a", "writer", { ...WAIT, async: true, request: 2 });
     from.leave(to);
     const packet = golden("moves-v1/packet", () =>
-      Buffer.from(from.machine.document("packet"), "latin1"),
+      Buffer.from(from.machine.inspect.document("packet"), "latin1"),
     );
 
     assert.is(to.enter(from, Buffer.from(packet).toString("latin1")), TAKEN);

@@ -139,7 +139,7 @@ export class LockBound implements Checker {
       } else if (this.#isHeld(lock)) {
         continue;
       } else if (lock.connection === 0) {
-        const isOnlyGroup = step.machine.ownership?.ownsEverything !== false;
+        const isOnlyGroup = step.machine.inspect?.ownership.ownsEverything !== false;
         lock.isLost = true;
         if (isOnlyGroup || step.entry.level < FEATURES.lostSessions) this.#drop(lock);
       } else {

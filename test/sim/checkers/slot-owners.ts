@@ -89,7 +89,7 @@ export class SlotOwners {
         this.#fail(facts, `[M2] runs ${operation.kind} on a key that is not its own`);
       }
     }
-    const { bounds } = machine.ownership.slots;
+    const { bounds } = machine.inspect.ownership.slots;
     if (bounds === facts.compared && transfers.size === 0) return transfers;
     if (bounds.join() !== facts.owned.bounds.join()) {
       this.#fail(facts, "[M1] owns other slots than its log has given it");
@@ -127,7 +127,7 @@ export class SlotOwners {
 
   /** The packet is there still: a step that ends it is proposed after this entry is applied. */
   #leave(facts: GroupFacts, { name, to }: Pick<Sent, "name" | "to">, machine: Machine): Transfer {
-    const packet = decodePacket(machine.document("packet"));
+    const packet = decodePacket(machine.inspect.document("packet"));
     const slots = new KeySlots(packet.slots);
     if (this.#packets.has(name)) this.#fail(facts, `[M1] sends packet ${name} twice`);
     if (slots.without(facts.owned).size > 0) this.#fail(facts, "[M1] sends slots of others");

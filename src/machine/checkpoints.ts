@@ -1,0 +1,155 @@
+/** Turns the changes of a machine's state into checkpoints, and restores a new machine from the stored rows. */
+import { assert } from "../base/assert.ts";
+import type { Slot } from "../base/ids.ts";
+import { CHECKPOINT_LEFTOVERS_MAX } from "../base/limits.ts";
+import { FEATURES } from "./feature-level.ts";
+import { LockRestore } from "./locks/lock-restore.ts";
+import { markOfRecord, toRecordRow } from "./locks/lock-rows.ts";
+import type { MachineState } from "./machine-state.ts";
+import type { Checkpoint, MachineMeta, StateRow } from "./state.ts";
+
+export class Checkpoints {
+  readonly #state: MachineState;
+  /** The restore in progress, or null. */
+  #restore: { readonly meta: MachineMeta; readonly locks: LockRestore } | null = null;
+
+  constructor(state: MachineState) {
+    this.#state = state;
+  }
+
+  get isRestoring(): boolean {
+    return this.#restore !== null;
+  }
+
+  /** Returns the number of rows that the next checkpoint would write or delete. */
+  dirtyRows(): number {
+    const { keyspace, scripts, replyWindows, rows } = this.#state;
+    return (
+      keyspace.dirtySize +
+      keyspace.locks.ledger.dirtySize +
+      scripts.dirtySize +
+      keyspace.documents.dirtySize +
+      replyWindows.dirtySize +
+      rows.removedSize +
+      Math.min(keyspace.leftoversSize, CHECKPOINT_LEFTOVERS_MAX)
+    );
+  }
+
+  /** Returns the number of rows that the next checkpoint would delete, excluding those of flushed databases. */
+  removedRows(): number {
+    return this.#state.rows.removedSize;
+  }
+
+  /**
+   * Returns the changes since the last checkpoint, ordered by row id. The caller must store them atomically. At most
+   * `leftoversMax` rows of flushed databases are deleted; later checkpoints delete the rest.
+   */
+  take(leftoversMax: number = CHECKPOINT_LEFTOVERS_MAX): Checkpoint {
+    assert(this.#restore === null, "a restore must be finished first");
+    const { keyspace, scripts, replyWindows, rows } = this.#state;
+    const changed: StateRow[] = keyspace.takeChanged(leftoversMax);
+    for (const script of scripts.takeChanged()) changed.push(script);
+    for (const document of keyspace.documents.takeChanged()) changed.push(document);
+    for (const window of replyWindows.takeChanged()) changed.push(window);
+    for (const record of keyspace.locks.ledger.takeDirty()) {
+      const mark = markOfRecord(record);
+      rows.store(record.storedMark, mark);
+      record.storedMark = mark;
+      changed.push(toRecordRow(record));
+    }
+    const removed = rows.takeRemoved();
+    changed.sort((a, b) => a.row - b.row);
+    removed.sort((a, b) => a - b);
+    return { meta: this.#meta(), changed, removed };
+  }
+
+  /** Starts to restore a new machine. Then call {@link restoreRow} for each row, and finally {@link finishRestore}. */
+  restoreMeta(meta: MachineMeta): void {
+    const state = this.#state;
+    const { keyspace, scripts, tenantWork, rows } = state;
+    assert(state.appliedSlot === 0 && this.#restore === null, "only a new machine is restored");
+    state.nowMs = meta.nowMs;
+    state.lastProposal = meta.lastProposal;
+    rows.next = meta.nextRow;
+    keyspace.restoreMeta(meta);
+    scripts.restoreFlushedBelow(meta.scriptsFlushedBelow);
+    tenantWork.restore(meta.tenantDebts ?? []);
+    keyspace.locks.restoreDeadlocks(meta.deadlocks);
+    keyspace.locks.deadlockLook = meta.deadlockLook;
+    this.#restore = { meta, locks: new LockRestore(keyspace, rows) };
+  }
+
+  /**
+   * Restores one row. Rows must arrive in ascending order of row id. Returns false if the row contradicts earlier ones,
+   * which means that the storage is damaged and the machine is unusable.
+   */
+  restoreRow(row: StateRow): boolean {
+    assert(this.#restore !== null, "the meta record comes first");
+    const { keyspace, scripts, replyWindows, rows } = this.#state;
+    if (row.row >= rows.next) return false;
+    switch (row.kind) {
+      case "string":
+      case "content":
+        return keyspace.restoreRow(row);
+      case "script":
+      case "tenant-script":
+        return scripts.restoreRow(row);
+      case "reply-window":
+        return replyWindows.restoreRow(row);
+      case "document":
+        return keyspace.documents.restoreRow(row);
+      case "lock":
+      case "holder":
+      case "waiter":
+      case "moved-waiter":
+      case "element-waiter":
+      case "element-answer":
+      case "session":
+      case "lost-session":
+      case "ticket":
+        return this.#restore.locks.take(row);
+    }
+  }
+
+  /**
+   * Finishes the restore of the checkpoint that was taken at log index `appliedSlot`. Returns null if the rows match
+   * the checkpoint's metadata, and otherwise a description of the damage.
+   */
+  finishRestore(appliedSlot: Slot): string | null {
+    assert(this.#restore !== null, "the meta record comes first");
+    const { meta, locks } = this.#restore;
+    const { keyspace, rows } = this.#state;
+    this.#restore = null;
+    this.#state.appliedSlot = appliedSlot;
+    keyspace.events.index = appliedSlot;
+    keyspace.ownership.restored();
+    if (meta.stateBytesMax > 0) keyspace.limits.setEntryBytesMax(meta.stateBytesMax);
+    if (rows.storedRows !== meta.storedRows) {
+      return `${meta.storedRows} rows were written, ${rows.storedRows} are there`;
+    }
+    if (rows.storedDigest !== meta.storedDigest) return "some rows are not those that were written";
+    return locks.finish();
+  }
+
+  #meta(): MachineMeta {
+    const { keyspace, scripts, tenantWork, rows, nowMs, lastProposal: last } = this.#state;
+    const { level } = keyspace;
+    const tenantDebts = tenantWork.debts;
+    return {
+      level,
+      nowMs,
+      nextRow: rows.next,
+      tokenEpoch: keyspace.tokenEpoch,
+      tokenCounter: keyspace.tokenCounter,
+      lastProposal: last && { node: last.node, boot: last.boot, number: last.number },
+      flushedBelow: [...keyspace.flushedBelow],
+      scriptsFlushedBelow: scripts.flushedBelow,
+      stateBytesMax: level < FEATURES.keptStateBytesMax ? 0 : keyspace.limits.entryBytesMax,
+      ...(tenantDebts.length === 0 ? {} : { tenantDebts }),
+      deadlocks: keyspace.locks.deadlocks,
+      deadlockLook: keyspace.locks.deadlockLook,
+      storedRows: rows.storedRows,
+      storedDigest: rows.storedDigest,
+    };
+  }
+}

@@ -1,0 +1,204 @@
+/**
+ * Executes one operation: it checks slot ownership, charges the tenant, and runs the operation's row of the table.
+ * Scripts and transactions run inside an undo journal, so that one that exceeds a limit has no effect.
+ */
+import type { KeySlot } from "../base/key-slots.ts";
+import type { Reply } from "../base/reply.ts";
+import { isError, OK } from "../base/reply.ts";
+import {
+  MOVED,
+  SCRIPT_BODY_NEEDED,
+  scriptRolledBack,
+  TOO_MANY_SCRIPTS,
+  TOO_MUCH_WORK,
+  WHOLE_KEYSPACE,
+} from "./error-replies.ts";
+import { FEATURE_LEVEL, FEATURES } from "./feature-level.ts";
+import type { Keyspace } from "./keyspace/keyspace.ts";
+import { upgrade } from "./legacy/json-commands.ts";
+import type { MachineState } from "./machine-state.ts";
+import { MessageBudget } from "./message-budget.ts";
+import { isAsExpected, isMisrouted } from "./moves/guard.ts";
+import { isTenantDatabase } from "./namespace.ts";
+import type {
+  EvalOperation,
+  Operation,
+  ScriptLoadOperation,
+  TransactionOperation,
+} from "./operation.ts";
+import type { OperationHost } from "./operations/definition.ts";
+import { applyOperation, databaseOf, isOverAllKeys, reportRead } from "./operations/table.ts";
+import { escapeScriptReply } from "./result-encoding.ts";
+import { scriptNeeds } from "./results.ts";
+import { RunningScript } from "./running-script.ts";
+import type { ScriptCache } from "./script-cache.ts";
+import { COMMON } from "./script-cache.ts";
+import type { MachineCommands, ScriptEngine, ScriptOutcome } from "./script/port.ts";
+import type { TenantWork } from "./tenant-work.ts";
+import { payerOf } from "./tenant-work.ts";
+import { executeTransaction } from "./transaction.ts";
+
+export class Executor implements OperationHost {
+  readonly keyspace: Keyspace;
+  readonly commands: MachineCommands;
+  readonly messages = new MessageBudget();
+  readonly #scripts: ScriptCache;
+  readonly #tenantWork: TenantWork;
+  readonly #engine: ScriptEngine;
+  /**
+   * The scripts that the running transaction has introduced, by SHA-1; null unless a transaction can be rolled back.
+   * They enter the cache when the transaction ends, because the undo journal does not cover the cache.
+   */
+  #newScripts: Map<string, { readonly db: number; readonly body: string }> | null = null;
+
+  constructor(state: MachineState, engine: ScriptEngine, commands: MachineCommands) {
+    this.keyspace = state.keyspace;
+    this.#scripts = state.scripts;
+    this.#tenantWork = state.tenantWork;
+    this.#engine = engine;
+    this.commands = commands;
+  }
+
+  /** Executes an operation as a node has sent it, unless this group does not own its keys [M2]. */
+  execute(sent: Operation): Reply {
+    const { ownership, reading, level } = this.keyspace;
+    // Only this node runs a read, so the group's level does not restrict it.
+    const operation = upgrade(sent, reading ? FEATURE_LEVEL : level);
+    if (operation.kind === "guard") {
+      if (!isAsExpected(ownership, operation.expected)) return MOVED;
+      return this.#executeMetered(operation.operation, sent);
+    }
+    if (!ownership.hasMoved) return this.#executeMetered(operation);
+    if (isMisrouted(ownership, operation)) return MOVED;
+    const reply = this.#executeMetered(operation);
+    // The session is attached here, but its node must still check whether a packet carries some of its holds.
+    if (operation.kind === "lock-session-attach") return MOVED;
+    const isTicket = operation.kind === "lock-acquire" && operation.async;
+    return isTicket && typeof reply === "number" ? this.keyspace.shownTicket(reply) : reply;
+  }
+
+  hasScript(sha: string): boolean {
+    return this.#scripts.body(sha) !== null;
+  }
+
+  loadScript({ sha, body, tenant = COMMON }: ScriptLoadOperation): Reply {
+    const error = this.hasScript(sha) ? null : this.#engine.compile(sha, body, this.keyspace.level);
+    if (error !== null) return error;
+    return this.#scripts.addLoaded(sha, body, tenant) ? sha : TOO_MANY_SCRIPTS;
+  }
+
+  flushScripts(): Reply {
+    this.#scripts.flush();
+    return OK;
+  }
+
+  evaluate(operation: EvalOperation): Reply {
+    return this.#runScript(operation, this.keyspace.level >= FEATURES.moves);
+  }
+
+  /** A transaction has no effect if a limit rejects one of its commands. */
+  runTransaction(transaction: TransactionOperation): Reply {
+    const { keyspace } = this;
+    const run = (): Reply =>
+      executeTransaction(keyspace, transaction, (part) => this.#executePart(part));
+    if (keyspace.reading || keyspace.level < FEATURES.limitRollback) return run();
+    const newScripts = new Map<string, { readonly db: number; readonly body: string }>();
+    this.#newScripts = newScripts;
+    this.#beginUndo(transaction);
+    const reply = run();
+    this.#keepOrUndo({ kind: isError(reply) ? "aborted" : "done", reply });
+    this.#newScripts = null;
+    for (const [sha, { db, body }] of newScripts) this.#cacheScript(db, sha, body);
+    return reply;
+  }
+
+  #executeMetered(operation: Operation, sent = operation): Reply {
+    const payer = payerOf(operation);
+    if (payer === null) return this.#apply(operation);
+    return this.#tenantWork.run(payer, { operation, sent }, () => this.#apply(operation));
+  }
+
+  /** A transaction is never retried, so a command in it that needs keys of another group is rejected. */
+  #executePart(part: Operation): Reply {
+    const { ownership } = this.keyspace;
+    if (ownership.hasMoved && isOverAllKeys(part) && ownership.partOf(databaseOf(part)) < 1) {
+      return WHOLE_KEYSPACE;
+    }
+    if (part.kind !== "eval") return this.#apply(part);
+    reportRead(this.keyspace, part);
+    return this.#runScript(part, false);
+  }
+
+  #apply(operation: Operation): Reply {
+    reportRead(this.keyspace, operation);
+    return applyOperation(this.keyspace, operation, this);
+  }
+
+  #cacheScript(db: number, sha: string, body: string): void {
+    const isOwn = isTenantDatabase(db) && this.keyspace.level >= FEATURES.tenantScripts;
+    if (this.#newScripts === null) this.#scripts.addEvaluated(sha, body, isOwn ? db : COMMON);
+    else this.#newScripts.set(sha, { db, body });
+  }
+
+  /** With `mayRetry`, a script that touches another group's key is aborted, and its node retries it after a tie. */
+  #runScript(operation: EvalOperation, mayRetry: boolean): Reply {
+    const { sha, keys, args, readOnly } = operation;
+    const { keyspace } = this;
+    const { reading, level } = keyspace;
+    let body = this.#scripts.body(sha) ?? this.#newScripts?.get(sha)?.body ?? null;
+    if (body === null) {
+      if (operation.body === null) return SCRIPT_BODY_NEEDED;
+      const error = this.#engine.compile(sha, operation.body, level);
+      if (error !== null) return error;
+      body = operation.body;
+      if (!reading) this.#cacheScript(operation.db, sha, body);
+    }
+    const script = new RunningScript(this, operation);
+    // Inside a transaction, an aborted script is rolled back together with the transaction.
+    const ownsJournal = !reading && this.#newScripts === null;
+    if (ownsJournal) this.#beginUndo(operation);
+    if (!reading) this.messages.beginScript();
+    keyspace.inScript = !reading;
+    let outcome = this.#engine.run({ sha, body, keys, args, readOnly, level }, script);
+    keyspace.inScript = false;
+    // The script was already charged for the elements that its commands scanned.
+    keyspace.scanned = 0;
+    if (keyspace.work.isCutShort) outcome = { kind: "aborted", reply: TOO_MUCH_WORK };
+    else if (script.limitError !== null && !readOnly && level >= FEATURES.limitRollback) {
+      outcome = { kind: "aborted", reply: scriptRolledBack(script.limitError) };
+    }
+    if (mayRetry || operation.confinedTo !== undefined) {
+      outcome = withoutForeignKeys(outcome, script.foreignSlot);
+    }
+    if (reading) return outcome.reply;
+    const { error } = this.messages;
+    if (error !== null) outcome = { kind: "aborted", reply: error };
+    return ownsJournal ? this.#keepOrUndo(outcome) : outcome.reply;
+  }
+
+  #beginUndo(operation: EvalOperation | TransactionOperation): void {
+    this.keyspace.beginUndo(payerOf(operation));
+    this.messages.beginUndo();
+  }
+
+  /** Rolls back an aborted script. As in Redis, a script that fails with an error of its own keeps its writes. */
+  #keepOrUndo(outcome: ScriptOutcome): Reply {
+    if (outcome.kind === "aborted") {
+      this.keyspace.undo();
+      this.messages.undo();
+    } else {
+      this.keyspace.keep();
+    }
+    return outcome.reply;
+  }
+}
+
+/**
+ * Aborts a script that touched another group's slot. Any other reply is escaped, because a script that returned a
+ * "moved" error itself would be executed a second time [M3].
+ */
+function withoutForeignKeys(outcome: ScriptOutcome, foreignSlot: KeySlot | null): ScriptOutcome {
+  if (foreignSlot !== null) return { kind: "aborted", reply: scriptNeeds(foreignSlot) };
+  const reply = escapeScriptReply(outcome.reply);
+  return reply === outcome.reply ? outcome : { ...outcome, reply };
+}

@@ -1,0 +1,205 @@
+/** Read access to a machine's state for its own node: statistics, routing, cleanup and deadlock detection. */
+import type { Millis } from "../base/ids.ts";
+import type { KeySlot } from "../base/key-slots.ts";
+import type { DocumentName } from "./documents.ts";
+import type { Database } from "./keyspace/database.ts";
+import type { Keyspace } from "./keyspace/keyspace.ts";
+import { strandedHolds } from "./legacy/provisional-holds.ts";
+import type { SessionView } from "./locks/lock-views.ts";
+import { slotOfTicket } from "./locks/tickets.ts";
+import type { OwnerVisitor, WaiterVisitor } from "./locks/wait-parties.ts";
+import { visitFronts, visitWaiting } from "./locks/wait-parties.ts";
+import type { MachineState } from "./machine-state.ts";
+import type { Ownership } from "./moves/ownership.ts";
+import type { TenantRecord } from "./tenants.ts";
+import { findTenant, tenantNames } from "./tenants.ts";
+import type { UserRecord } from "./users.ts";
+import { findUser, userNames } from "./users.ts";
+
+/** The statistics of one database. Expired keys count until a log entry removes them. */
+export interface DatabaseCounts {
+  readonly keys: number;
+  readonly withDeadline: number;
+  /** The sum of all key deadlines in group time, from which `INFO` computes `avg_ttl`. */
+  readonly deadlineSumMs: Millis;
+  /** The bytes that the keys and values count toward the memory limit. */
+  readonly bytes: number;
+  /** The number of requests that wait for a lock or a list element. */
+  readonly waiters: number;
+}
+
+export class Inspector {
+  readonly #state: MachineState;
+  readonly #keyspace: Keyspace;
+
+  constructor(state: MachineState) {
+    this.#state = state;
+    this.#keyspace = state.keyspace;
+  }
+
+  /** Counts from the start of this replica, so replicas differ. The same holds for hits and misses. */
+  get expiredKeys(): number {
+    return this.#keyspace.expired;
+  }
+
+  get keyspaceHits(): number {
+    return this.#keyspace.hits;
+  }
+
+  get keyspaceMisses(): number {
+    return this.#keyspace.misses;
+  }
+
+  /** The bytes that all keys and values count toward the memory limit. */
+  get stateBytes(): number {
+    return this.#keyspace.stateBytes;
+  }
+
+  /** The memory limit that applies unless a log entry sets a lower one. */
+  get stateBytesMax(): number {
+    return this.#keyspace.limits.stateBytesMax;
+  }
+
+  /** The memory limit of the last entry, which its leader derived from the memory of all nodes. */
+  get entryBytesMax(): number {
+    return this.#keyspace.limits.entryBytesMax;
+  }
+
+  counts(db: number): DatabaseCounts {
+    const { size, withDeadline, deadlineSumMs, bytes } = this.#keyspace.database(db);
+    return {
+      keys: size,
+      withDeadline,
+      deadlineSumMs,
+      bytes,
+      waiters: this.#keyspace.waitersIn(db),
+    };
+  }
+
+  /** Returns an index of a database's keys by hash slot, for the Cluster port. */
+  keysBySlot(db: number): Pick<Database, "countsIn" | "keyIn"> {
+    return this.#keyspace.database(db);
+  }
+
+  /** Adds up to `limit` rows to the hash slot index, ahead of a move. Returns the number of rows added. */
+  indexSlots(limit: number): number {
+    return this.#keyspace.indexSlots(limit);
+  }
+
+  /** Returns the row ids of the next `count` keys after `cursor`, followed by those of the next `count` locks. */
+  rowsAfter(db: number, cursor: number, count: number): number[] {
+    const ids: number[] = [];
+    for (const rows of [this.#keyspace.database(db).rows, this.#keyspace.locks.records.of(db)]) {
+      const end = ids.length + count;
+      rows.visitAfter(cursor, ({ row }) => ids.push(row) < end);
+    }
+    return ids;
+  }
+
+  /**
+   * Returns the earliest deadline, or null. Only an entry with a later group time expires it. The deadline may be in
+   * the past while many keys expire at once.
+   */
+  nextDeadlineMs(): Millis | null {
+    return this.#keyspace.nextDeadlineMs();
+  }
+
+  get ownership(): Ownership {
+    return this.#keyspace.ownership;
+  }
+
+  /** Returns the empty string for a document that was never written. */
+  document(name: DocumentName): string {
+    return this.#keyspace.documents.get(name);
+  }
+
+  /** The version that `LOCK.WATCH` reports for the applied state. */
+  get lockVersion(): number {
+    return this.#keyspace.lockVersion;
+  }
+
+  /** The number of requests that wait for a lock. */
+  get waiterCount(): number {
+    return this.#keyspace.locks.waiters.rows.size;
+  }
+
+  /** The number of tickets that are granted or have ended. Pending tickets count as waiters. */
+  get ticketCount(): number {
+    return this.#keyspace.locks.tickets.byNumber.size;
+  }
+
+  /** Returns null if the ticket is not in this group. */
+  slotOfTicket(id: number): KeySlot | null {
+    return slotOfTicket(this.#keyspace, id);
+  }
+
+  /** The number of sessions that have a hold or a waiter in this group. */
+  get sessionCount(): number {
+    return this.#keyspace.locks.sessions.rows.size;
+  }
+
+  /** Lists those sessions. A session is listed again for each provisional hold that it left at another node. */
+  sessionViews(): SessionView[] {
+    const views: SessionView[] = [];
+    this.#keyspace.locks.sessions.rows.visitAfter(0, (session) => {
+      for (const { node, boot } of [session, ...strandedHolds(session)]) {
+        views.push({ session: session.session, node, boot, endsMs: session.deadlineMs });
+      }
+      return true;
+    });
+    return views;
+  }
+
+  /** The number of the latest deadlock search that reached this group. */
+  get deadlockLook(): number {
+    return this.#keyspace.locks.deadlockLook;
+  }
+
+  /** Visits the owners that others may be waiting for, see `wait-parties.ts`. */
+  visitFronts(visit: OwnerVisitor): void {
+    visitFronts(this.#keyspace.locks, visit);
+  }
+
+  /** Visits the owners that wait for a lock. */
+  visitWaiting(visit: WaiterVisitor): void {
+    visitWaiting(this.#keyspace.locks, visit);
+  }
+
+  user(name: string): UserRecord | null {
+    return findUser(this.#keyspace, name);
+  }
+
+  userNames(): readonly string[] {
+    return userNames(this.#keyspace);
+  }
+
+  tenant(name: string): TenantRecord | null {
+    return findTenant(this.#keyspace, name);
+  }
+
+  tenantNames(): readonly string[] {
+    return tenantNames(this.#keyspace);
+  }
+
+  get scriptCount(): number {
+    return this.#state.scripts.size;
+  }
+
+  /** Returns true if the script is cached, so that an `EVAL` operation need not carry its body. */
+  hasScript(sha: string): boolean {
+    return this.scriptBody(sha) !== null;
+  }
+
+  scriptBody(sha: string): string | null {
+    return this.#state.scripts.body(sha);
+  }
+
+  scriptShas(): Iterable<string> {
+    return this.#state.scripts.shas();
+  }
+
+  /** The number of replies that are stored to deduplicate forwarded operations. */
+  get keptReplies(): number {
+    return this.#state.replyWindows.size;
+  }
+}

@@ -1,0 +1,82 @@
+/** The parts that make up the replicated state of one group. Only `machine.ts` and its components use them. */
+import type { GroupId, Millis, Slot } from "../base/ids.ts";
+import { DATABASE_KEYS_MAX } from "../base/limits.ts";
+import { Digest } from "./digest.ts";
+import type { ProposalName } from "./entry.ts";
+import { FEATURES } from "./feature-level.ts";
+import { Keyspace } from "./keyspace/keyspace.ts";
+import { digestLocks } from "./locks/lock-rows.ts";
+import type { ReplyWindowLimits } from "./reply-window.ts";
+import { ReplyWindows } from "./reply-window.ts";
+import { RowLedger } from "./row-ledger.ts";
+import { ScriptCache } from "./script-cache.ts";
+import { groupStateBytesMax } from "./state-bytes.ts";
+import { TenantWork } from "./tenant-work.ts";
+
+/** All replicas of a group must use the same options. */
+export interface StateOptions {
+  /** The initial value of the upper 16 bits of fencing tokens. Defaults to 0. */
+  readonly tokenEpoch?: number;
+  /** The group's id. Defaults to 0. */
+  readonly group?: GroupId;
+  /** The number of groups at bootstrap, which determines the slots that each group owns at first. Defaults to 1. */
+  readonly groups?: number;
+  /** The memory limit of the group; a log entry may set a lower one. Defaults to the limit for a single group. */
+  readonly stateBytesMax?: number;
+  /** Lower limits, for tests. */
+  readonly limits?: {
+    readonly expiredPerEntryMax?: number;
+    readonly databaseKeysMax?: number;
+    readonly replyWindow?: ReplyWindowLimits;
+  };
+}
+
+export class MachineState {
+  readonly rows = new RowLedger();
+  readonly keyspace: Keyspace;
+  readonly scripts = new ScriptCache(this.rows);
+  readonly tenantWork: TenantWork;
+  readonly replyWindows: ReplyWindows;
+  /** The group time of the last executed entry. */
+  nowMs: Millis = 0;
+  appliedSlot: Slot = 0;
+  /** The proposal of the last executed entry that named one. */
+  lastProposal: ProposalName | null = null;
+
+  constructor(options: StateOptions) {
+    const { tokenEpoch = 0, group = 0, groups = 1, limits = {} } = options;
+    const { stateBytesMax = groupStateBytesMax(1) } = options;
+    const { databaseKeysMax = DATABASE_KEYS_MAX } = limits;
+    this.keyspace = new Keyspace(this.rows, {
+      tokenEpoch,
+      databaseKeysMax,
+      stateBytesMax,
+      group,
+      groups,
+    });
+    // A group that was created after bootstrap must accept slots even while a node is down and cannot report its level.
+    // All nodes supported moves when the group was created.
+    if (group >= groups) this.keyspace.level = FEATURES.moves;
+    this.tenantWork = new TenantWork(this.keyspace);
+    this.replyWindows = new ReplyWindows(this.rows, limits.replyWindow);
+  }
+
+  digest(): string {
+    const { keyspace, lastProposal } = this;
+    const digest = new Digest();
+    digest.addNumber(this.nowMs);
+    digest.addNumber(this.rows.next);
+    digest.addNumber(lastProposal?.node ?? 0);
+    digest.addNumber(lastProposal?.boot ?? 0);
+    digest.addNumber(lastProposal?.number ?? 0);
+    // Level 0 is left out, so that the digest matches that of releases without feature levels.
+    if (keyspace.level > 0) digest.addNumber(keyspace.level);
+    keyspace.digest(digest);
+    digestLocks(digest, keyspace.locks);
+    this.scripts.digest(digest);
+    this.tenantWork.digest(digest);
+    this.replyWindows.digest(digest);
+    keyspace.documents.digest(digest);
+    return digest.toString();
+  }
+}
