@@ -45,7 +45,7 @@ interface Implementation<Shape> {
   readonly apply: (keyspace: Keyspace, operation: Shape, host: OperationHost) => Reply;
   /** True if the operation may change the state and must therefore go through the log. */
   readonly isWrite: Rule<Shape, boolean>;
-  /** The feature level that a group must have before the operation is sent to it. The default is 0. */
+  /** The feature level that introduced the operation. Send it only if all nodes support that level. Default: 0. */
   readonly level?: Rule<Shape, number>;
   /** True if the operation reads or changes all keys of a database. Implies {@link needsGuard}. */
   readonly isOverAllKeys?: boolean;

@@ -134,7 +134,7 @@ function objectSource(members: readonly Member[], kind: string | undefined): str
 
 function keysSource(keys: readonly Member[]): string {
   const [first] = keys;
-  // The most common case for a list needs no copy.
+  // If one list holds all keys, return that list instead of a copy.
   if (keys.length === 1 && first?.field.keys === "list") return `record.${first.name}`;
   const items = keys.map(
     ({ name, field }) => `${field.keys === "list" ? "..." : ""}record.${name}`,

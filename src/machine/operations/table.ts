@@ -186,7 +186,7 @@ export function isWrite(operation: Operation): boolean {
   return definitionOf(operation).isWrite(operation);
 }
 
-/** The feature level that a group must have before the operation is sent to it. */
+/** Returns the feature level that introduced the operation. Older nodes cannot decode it. */
 export function levelOf(operation: Operation): number {
   return definitionOf(operation).level(operation);
 }
