@@ -35,7 +35,7 @@ function planSetInfo(args: readonly string[], session: Session): Plan {
   return answer(OK);
 }
 
-/** SKIP leaves a connection that is OFF as it is; only ON is answered. */
+/** Only CLIENT REPLY ON gets a reply. SKIP has no effect while replies are off. */
 function planReply(args: readonly string[], session: Session): Plan {
   const mode = args[2] ?? "";
   if (isWord(mode, "on")) {

@@ -22,7 +22,7 @@ import type { CommandSpec } from "./spec.ts";
 const DISABLED = answer(errors.CLUSTER_DISABLED);
 const DONE = answer(OK);
 
-/** A node with its part of the hash slots. */
+/** A node and the hash slots that it advertises. */
 interface Master {
   readonly node: ClientNode;
   readonly id: string;
@@ -67,7 +67,7 @@ const shards = (masters: readonly Master[]): Reply =>
     };
   });
 
-/** One line for each node; the port of the bus, which there is none of, is that of Redis by its rule. */
+/** Formats CLUSTER NODES, one line per node. Paxlock has no cluster bus, so the bus port is Redis's default. */
 const lines = (masters: readonly Master[], self: number): Reply =>
   masters
     .map(({ first, last, node, port, id }) => {
@@ -134,7 +134,7 @@ function planCluster(args: readonly string[], { listener }: Session, server: Ser
     merge: (nodes) => {
       const masters = mastersOf(nodes, idOf);
       if (!isCutOff(server)) return tell(masters, server.nodeId);
-      // Clients then ask another node; this one would send them to itself.
+      // The error makes clients ask another node. A slot map from this node would send them back here.
       return tell === facts ? facts(masters, server.nodeId, "fail") : errors.NO_LEADER_HEARD;
     },
   };

@@ -5,14 +5,14 @@ import type { ArgumentSpec, KeySpec } from "./metadata.ts";
 import { GROUP_CATEGORIES } from "./metadata.ts";
 import type { CommandSpec } from "./spec.ts";
 
-/** All categories of a command: those of its spec and those that follow from its flags. */
+/** Returns a command's ACL categories, including those that its flags imply. */
 export function categoriesOf(spec: CommandSpec): readonly string[] {
   const { flags } = spec;
   const categories: readonly string[] = spec.categories ?? GROUP_CATEGORIES[spec.group];
   const admin = flags.includes("admin");
   const all = [...categories];
   if (flags.includes("write")) all.push("write");
-  // As in Redis: a script that reads only is of the scripting category, not of the reading one.
+  // As in Redis, EVAL_RO and EVALSHA_RO are in @scripting but not in @read.
   if (flags.includes("readonly") && !categories.includes("scripting")) all.push("read");
   if (admin) all.push("admin", "dangerous");
   if (flags.includes("blocking")) all.push("blocking");
@@ -20,7 +20,7 @@ export function categoriesOf(spec: CommandSpec): readonly string[] {
   return all;
 }
 
-/** One row of COMMAND and COMMAND INFO. */
+/** Formats one command for COMMAND and COMMAND INFO. */
 export function infoReply(spec: CommandSpec): Reply {
   const { name, arity, flags, tips = [], keySpecs = [], subcommands = [] } = spec;
   return [
@@ -66,7 +66,7 @@ function keySpecReply({ flags, begin, find, notes }: KeySpec): Reply {
   ]);
 }
 
-/** One value of COMMAND DOCS. */
+/** Formats one command for COMMAND DOCS. */
 export function docsReply(spec: CommandSpec): Reply {
   const entries: (readonly [Reply, Reply])[] = [
     ["summary", spec.summary],

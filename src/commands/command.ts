@@ -12,17 +12,17 @@ import { answer } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";
 import { helpSubcommand, oneOf } from "./spec.ts";
 
-/** The table, which has COMMAND itself as a row and so is only there once COMMAND is. */
+/** Access to the command table for commands that are themselves in it, and so cannot import it. */
 export interface Catalog {
   all(): readonly CommandSpec[];
-  /** By name in any case; `parent|sub` names a subcommand. */
+  /** Finds a command by name, ignoring case. Use `parent|sub` for a subcommand. */
   named(name: string): CommandSpec | null;
-  /** The command or subcommand that arguments call. */
+  /** Finds the command or subcommand that the arguments call. */
   called(args: readonly string[]): CommandSpec | null;
   hasArity(spec: CommandSpec, length: number): boolean;
 }
 
-/** Made once: a request may name one command a million times, and a copy for each would be too much. */
+/** Replies are cached, because one request may name the same command a million times. */
 const INFO_REPLIES = new Map<CommandSpec, Reply>();
 const DOCS_REPLIES = new Map<CommandSpec, Reply>();
 
@@ -70,7 +70,7 @@ function planDocs(args: readonly string[], catalog: Catalog): Plan {
   return answer({ kind: "map", entries });
 }
 
-/** Subcommands are listed too, after their command. */
+/** Lists each command, followed by its subcommands. */
 function planList(args: readonly string[], catalog: Catalog): Plan {
   const filter = filterOf(args);
   if (filter === null) return answer(errors.SYNTAX_ERROR);
@@ -93,7 +93,7 @@ function filterOf(args: readonly string[]): ((spec: CommandSpec) => boolean) | n
   const lower = value.toLowerCase();
   if (isWord(by, "aclcat")) return (spec) => categoriesOf(spec).includes(lower);
   if (isWord(by, "pattern")) return ({ name }) => matchesGlob(lower, name);
-  // There are no modules.
+  // Paxlock has no modules, so that filter matches nothing.
   return isWord(by, "module") ? () => false : null;
 }
 
@@ -110,7 +110,7 @@ function planKeys(args: readonly string[], catalog: Catalog, withFlags: boolean)
   if (!catalog.hasArity(spec, call.length)) return answer(errors.COMMAND_WRONG_ARITY);
   const found = findKeys(spec, call);
   if (found === null) {
-    // A script may go without keys, however it counts them; other commands may not.
+    // A call without keys is valid for scripts (`no_mandatory_keys`), but is an error for other commands.
     const isFree = spec.flags.includes("no_mandatory_keys");
     return answer(isFree ? [] : errors.COMMAND_WRONG_ARGUMENTS);
   }
@@ -151,7 +151,7 @@ const FULL_COMMAND = [
   { name: "arg", type: "string", optional: true, multiple: true },
 ] as const;
 
-/** The spec of COMMAND, which shows the given table. */
+/** Returns the definition of COMMAND for the given command table. */
 export function commandSpec(catalog: Catalog): CommandSpec {
   return {
     ...shape,

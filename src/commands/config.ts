@@ -12,13 +12,13 @@ import type { CommandSpec } from "./spec.ts";
 import { CONTAINER, helpSubcommand } from "./spec.ts";
 
 /**
- * Each parameter that some argument names, once, in the order of the table. As in Redis, the first
- * argument that names it decides how it is written: a name as it was sent, a pattern in lower case.
+ * Returns each matching parameter once, in table order. As in Redis, the first matching argument determines the
+ * spelling: an exact name is echoed as sent, and a pattern yields lower case.
  */
 function planGet(args: readonly string[], server: ServerPort): Plan {
   let bytes = 0;
   for (let index = 2; index < args.length; index += 1) bytes += args[index]?.length ?? 0;
-  // Each is held against each parameter, and everybody waits for it.
+  // Every pattern is matched against every parameter on the main thread, so the total size is limited.
   if (bytes > KEY_BYTES_MAX) return answer(errors.overLimit("a request", bytes, KEY_BYTES_MAX));
   const wanted = args.slice(2).map((text) => ({
     text,
@@ -35,7 +35,7 @@ function planGet(args: readonly string[], server: ServerPort): Plan {
   return answer({ kind: "map", entries });
 }
 
-/** Redis takes a name with one of these characters for a pattern. */
+/** As in Redis, a name that contains one of these characters is a glob pattern. */
 const IS_PATTERN = /[[*?]/;
 
 function planSet(args: readonly string[], server: ServerPort): Plan {
@@ -51,7 +51,7 @@ function planSet(args: readonly string[], server: ServerPort): Plan {
   return answer(error === null ? OK : errorReply(error));
 }
 
-/** The file is the operator's: Paxlock reads it and never writes it. */
+/** CONFIG REWRITE always fails, because Paxlock never writes the configuration file. */
 function planRewrite(server: ServerPort): Plan {
   return answer(server.configFile === "" ? errors.NO_CONFIG_FILE : errors.NO_CONFIG_REWRITE);
 }

@@ -18,7 +18,7 @@ const PONG = answer(status("PONG"));
 
 function planPing(args: readonly string[], session?: Session): Plan {
   if (args.length > 2) return answer(errors.wrongArity("ping"));
-  // In the form of a message, so that clients that wait for messages can tell it.
+  // A subscribed RESP2 client expects only message arrays, so the reply has that form.
   if (session !== undefined && isRestricted(session)) return answer(["pong", args[1] ?? ""]);
   return args.length === 1 ? PONG : answer(args[1] ?? "");
 }
@@ -31,13 +31,13 @@ function planSelect(args: readonly string[], session: Session): Plan {
   return answer(OK);
 }
 
-/** SELECT in a script is the script's own, and over when the script is. */
+/** SELECT in a script changes the database only until the script ends. */
 function selectInScript(args: readonly string[], current: number): ScriptCommand {
   const db = parseDatabase(args[1] ?? "", current);
   return typeof db === "number" ? { kind: "select", db } : { kind: "reply", reply: db };
 }
 
-/** Brings the connection back to how it was accepted; the names of the client library stay. */
+/** Resets the connection to its initial state. The client library's name and version are kept. */
 function planReset(_: readonly string[], session: Session, server: ServerPort): Plan {
   session.protocol = 2;
   enterDatabase(session, 0, server);
@@ -48,7 +48,7 @@ function planReset(_: readonly string[], session: Session, server: ServerPort): 
   session.access = user.bounds;
   session.authenticated = false;
   session.authenticated = !needsLogin(session, server);
-  // After CLIENT REPLY SKIP the answer to this very command is left out, as in Redis.
+  // As in Redis, a preceding CLIENT REPLY SKIP still suppresses the reply to RESET.
   if (session.replyMode === "off") session.replyMode = "on";
   session.noEvict = false;
   session.noTouch = false;

@@ -25,7 +25,7 @@ import { KEY } from "./spec.ts";
 
 export type Run = NonNullable<CommandSpec["run"]>;
 
-/** A key and its value, which is empty while the key is not there. */
+/** A key and its value. If the key does not exist, `item` is null and the value is empty. */
 export interface Place<T extends Content> {
   readonly keyspace: Keyspace;
   readonly db: number;
@@ -34,7 +34,7 @@ export interface Place<T extends Content> {
   readonly value: T;
 }
 
-/** The value of a key for who changes it. */
+/** Looks up a key for a write. Returns WRONGTYPE if the key holds another type. */
 export function placeOf<T extends Content>(
   type: new () => T,
   keyspace: Keyspace,
@@ -46,7 +46,7 @@ export function placeOf<T extends Content>(
   return value instanceof type ? { keyspace, db, key, item, value } : errors.WRONG_TYPE;
 }
 
-/** A command that reads the value of its key; `args` begin behind the key. */
+/** Builds the handler of a command that reads one key. `read` receives the arguments after the key. */
 export function reading<T extends Content>(
   type: new () => T,
   read: (value: T, args: readonly string[]) => Reply,
@@ -58,7 +58,7 @@ export function reading<T extends Content>(
   };
 }
 
-/** A command that changes the value of its key; `args` begin behind the key. */
+/** Builds the handler of a command that changes one key. `change` receives the arguments after the key. */
 export function changing<T extends Content>(
   type: new () => T,
   change: (place: Place<T>, args: readonly string[]) => Reply,
@@ -69,12 +69,12 @@ export function changing<T extends Content>(
   };
 }
 
-/** Tells subscribers what has been done to a value. */
+/** Sends a keyspace notification in the class of the value's type. */
 export function notifyKeyEvent({ keyspace, db, key, value }: Place<Content>, event: string): void {
   keyspace.notifyKeyEvent(value.eventKind, event, { db, key });
 }
 
-/** How many elements a value gets, and by how many bytes it grows with them, see `Content.bytes`. */
+/** The number of elements and bytes that a change adds to a value; see `Content.bytes`. */
 export interface Growth {
   readonly size: number;
   readonly bytes: number;
@@ -82,14 +82,14 @@ export interface Growth {
 
 export const NO_GROWTH: Growth = { size: 0, bytes: 0 };
 
-/** The error where a value would be longer than one may be, or null. */
+/** Returns an error if a value of this size would exceed the limit, or null. */
 export function lengthError(type: string, value: Growth): ErrorReply | null {
   return value.bytes > VALUE_BYTES_MAX
     ? errors.overLimit(`a ${type}`, value.bytes, VALUE_BYTES_MAX)
     : null;
 }
 
-/** {@link lengthError} for a value that grows in place, as lists do. */
+/** Like {@link lengthError}, but also applies the separate limits for long lists. */
 function growthError(
   { keyspace, db, item, value: { type } }: Place<Content>,
   { size, bytes }: Growth,
@@ -103,8 +103,8 @@ function growthError(
 }
 
 /**
- * Makes changes, all or none: the error where a value may not grow so much, or null. A key comes with its
- * first element and goes with the last. `event` tells of it; null leaves that to the caller.
+ * Applies all changes, or none if they would exceed a limit; in that case it returns the error. Creates a missing key,
+ * and deletes a key that becomes empty. `event` names the keyspace notification; with null, the caller sends it.
  */
 export function apply<T extends Content>(
   place: Place<T>,
@@ -127,8 +127,7 @@ export function apply<T extends Content>(
 }
 
 /**
- * Puts a value in the place of whatever a key has, which stays where there is no room for it. Answers how many elements
- * there are.
+ * Replaces a key's value and returns the number of elements. If a limit would be exceeded, the key keeps its old value.
  */
 export function store(
   keyspace: Keyspace,
@@ -153,14 +152,14 @@ export function store(
   return value.size;
 }
 
-/** The error where sets have more elements together than one command may look at, or null. */
+/** Returns an error if the input sets together have more elements than one command may process, or null. */
 export function combinedError(keyspace: Keyspace, sizes: readonly number[]): ErrorReply | null {
   const sum = sizes.reduce((all, size) => all + size, 0);
   keyspace.scanned += sum;
   return sum <= COMBINED_ELEMENTS_MAX ? null : errors.tooManyCombined(sum);
 }
 
-/** How far SINTERCARD and ZINTERCARD count; 0 is to the end. */
+/** The LIMIT option of SINTERCARD and ZINTERCARD. 0 means no limit. */
 export const COUNT_LIMIT: ArgumentSpec = {
   name: "limit",
   type: "integer",
@@ -168,13 +167,13 @@ export const COUNT_LIMIT: ArgumentSpec = {
   optional: true,
 };
 
-/** The value of {@link COUNT_LIMIT}. */
+/** Parses the value of {@link COUNT_LIMIT}. */
 export function parseCountLimit(text: string): number | ErrorReply {
   const limit = parseInteger(text);
   return limit === null || limit < 0 ? errors.belowZero("LIMIT") : Number(limit);
 }
 
-/** The error where the name of a field or member is longer than a key may be, or null. */
+/** Returns an error if a field or member name is longer than the maximum key length, or null. */
 export function nameError(names: Iterable<string>): ErrorReply | null {
   for (const { length } of names) {
     if (length > KEY_BYTES_MAX) return errors.overLimit("a field or member", length, KEY_BYTES_MAX);
@@ -189,7 +188,7 @@ export const SCAN_ARGUMENTS: readonly ArgumentSpec[] = [
   { name: "count", type: "integer", token: "COUNT", optional: true },
 ];
 
-/** HSCAN and its kin. A value is small enough for all of it to be one step. */
+/** Builds the handler of HSCAN, SSCAN or ZSCAN. Values are small enough to be returned in a single page. */
 export function scanning<T extends Content>(
   type: new () => T,
   rowsOf: (value: T) => Iterable<readonly [name: string, ...rest: readonly string[]]>,
@@ -198,7 +197,7 @@ export function scanning<T extends Content>(
     const place = parseCursor(cursor, 1);
     if (place !== null && "kind" in place) return place;
     const item = keyspace.lookupForRead(db, key);
-    // As in Redis, nobody looks at the options then.
+    // As in Redis, the options are not validated if the key does not exist.
     if (item === null) return ["0", []];
     const value = item.content;
     if (!(value instanceof type)) return errors.WRONG_TYPE;

@@ -13,7 +13,7 @@ const several = {
   arguments: [KEYS],
 } as const;
 
-/** With options Redis counts the arguments by hand, and looks for the key before the condition. */
+/** Matches Redis's order of checks: the argument count first, then whether the key exists, then the condition. */
 function parseDelex(args: readonly string[], db: number): Parsed {
   const key = args[1] ?? "";
   if (args.length === 2) return { kind: "delex", db, key, when: "always", compare: "" };

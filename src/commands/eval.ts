@@ -15,7 +15,7 @@ interface Form {
   readonly readOnly: boolean;
 }
 
-/** Redis looks at the length of the hash before the number of keys. */
+/** As in Redis, the length of the hash is checked before the number of keys. */
 function planEval(
   args: readonly string[],
   { access }: Session,

@@ -15,7 +15,7 @@ interface Form {
   readonly mode: "after" | "at";
 }
 
-/** As in Redis the options are read before the number, and the number before the key is looked at. */
+/** As in Redis, the options are parsed before the time, and both before the key is looked up. */
 function parseExpire(
   args: readonly string[],
   db: number,
@@ -28,7 +28,7 @@ function parseExpire(
   if (unit === "s" && value < INT64_MIN_SECONDS) return errors.invalidExpireTime(name);
   const milliseconds = unit === "s" ? Number(value) * 1000 : Number(value);
   if (milliseconds > EXPIRE_MS_MAX) return errors.expireTimeTooLate(name, milliseconds);
-  // Any time in the past deletes the key; how far in the past makes no difference.
+  // Any time in the past deletes the key, so very negative values can be clamped.
   const expireMs = Math.max(milliseconds, -EXPIRE_MS_MAX);
   return { kind: "expire", db, key: args[1] ?? "", expireMode: mode, expireMs, condition };
 }

@@ -7,7 +7,7 @@ import { answer, inScript, mergeOk } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";
 import { oneOf, token } from "./spec.ts";
 
-/** ASYNC and SYNC differ in Redis in who frees the memory; here a flush never waits for that. */
+/** ASYNC and SYNC behave the same, because a flush never waits for memory to be freed. */
 function planFlush(args: readonly string[], db: number | null): Plan {
   const option = args[1];
   if (option !== undefined) {
@@ -17,7 +17,7 @@ function planFlush(args: readonly string[], db: number | null): Plan {
   return { kind: "every-group", operation: { kind: "flush", db }, merge: mergeOk };
 }
 
-/** On a Redlock port there is one database. */
+/** Returns the database that FLUSHALL empties, or null for all. Redlock ports and tenants see only their own. */
 function allOf(db: number): number | null {
   return db < DATABASES ? null : db;
 }

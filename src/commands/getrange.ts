@@ -21,9 +21,9 @@ function run(
   return typeof value === "string" ? partOf(value, start, end) : value;
 }
 
-/** The bytes from `start` through `end`; below 0 they count from the end of the value. */
+/** Returns the bytes from `start` to `end`, inclusive. Negative offsets count from the end of the value. */
 function partOf(value: string, start: number | bigint, end: number | bigint): string {
-  // Both may lie before the value, and stand for its first byte then: unless they are in disorder.
+  // Offsets before the value are clamped to its first byte, so a reversed negative range must be detected first.
   if (start < 0 && end < 0 && start > end) return "";
   return value.slice(placeOf(start, value.length), placeOf(end, value.length) + 1);
 }

@@ -20,13 +20,13 @@ import type { CommandSpec } from "./spec.ts";
 interface Credentials {
   readonly user: string;
   readonly password: string;
-  /** That of the answer. */
+  /** The protocol version in which the reply is encoded. */
   readonly protocol: 2 | 3;
 }
 
 /**
- * Logs the session in, then answers with `done`; else with an error, and the session stays as it was. This node may not
- * have heard yet of a new user or password: where it says no, the state of group 0 decides.
+ * Logs the session in and replies with `done`. A failed login leaves the session unchanged. This node may not have
+ * applied a new user or password yet, so a login that fails locally is checked again in group 0.
  */
 function logIn(
   { user: name, password, protocol }: Credentials,
@@ -57,7 +57,7 @@ function logIn(
   const known = findUser(name, server);
   const reply = tryAs(known);
   if (reply !== null) return answer(reply);
-  // Nobody but this node knows what it was started with.
+  // Only this node knows its `--requirepass`, so group 0 cannot check that password.
   if (server.nodes() === 1 || known?.hasNodePassword === true) return answer(refuse());
   const before = session.protocol;
   const ask = askForUser(name, (user, failure) => {
@@ -67,7 +67,7 @@ function logIn(
   return {
     kind: "alone",
     plan: () => {
-      // The place of an answer has its protocol from the beginning.
+      // A deferred reply uses the protocol that is set when its place in the pipeline is reserved.
       session.protocol = protocol;
       return ask;
     },
@@ -80,8 +80,8 @@ function isKeptOut(user: User, { listener }: Session): boolean {
 }
 
 /**
- * Has the draft of a session go by the rules of the user that AUTH or HELLO logs in when the transaction comes to it. As in
- * Redis, they hold for the commands behind it.
+ * Applies the permissions of a queued AUTH or HELLO to `draft`, the session copy with which EXEC plans its commands. As
+ * in Redis, the new permissions apply to the rest of the transaction.
  */
 export function foreseeLogin(args: readonly string[], draft: Session, server: ServerPort): void {
   const name = args[0] ?? "";
@@ -96,8 +96,8 @@ export function foreseeLogin(args: readonly string[], draft: Session, server: Se
 }
 
 /**
- * Leads a session into the database of a tenant, or out of it. Whatever it has in the one before stays behind: what it
- * hears, watches and tracks, and the session of its locks.
+ * Moves a session into or out of a tenant's database. Its subscriptions, watched keys, tracking and lock session belong
+ * to the previous database, so they end.
  */
 export function enterDatabase(session: Session, db: number, server: ServerPort): void {
   if (session.db === db || (!isTenantDatabase(session.db) && !isTenantDatabase(db))) return;
@@ -164,7 +164,7 @@ function parseHello(args: readonly string[]): HelloOptions | ErrorReply {
   return { protocol, user, password, name };
 }
 
-/** Nothing of the session changes unless all of it does, except that AUTH comes before the rest. */
+/** Changes the session only if all options are valid, except that a successful AUTH takes effect first. */
 function planHello(args: readonly string[], session: Session, server: ServerPort): Plan {
   const options = parseHello(args);
   if ("kind" in options) return answer(options);
@@ -182,7 +182,7 @@ function planHello(args: readonly string[], session: Session, server: ServerPort
   return answer(isRefused ? errors.NO_AUTH_BEFORE_HELLO : greet());
 }
 
-/** The kind of server that a client takes this port for. */
+/** Returns the server mode that HELLO and INFO report on the session's port. */
 export function modeOf({ listener }: Session): string {
   return listener === "sentinel" || listener === "cluster" ? listener : "standalone";
 }

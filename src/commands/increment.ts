@@ -18,7 +18,7 @@ function parseBy(args: readonly string[], db: number, sign: 1n | -1n): Parsed {
   const value = parseInteger(args[2] ?? "");
   if (value === null) return errors.NOT_AN_INTEGER;
   const by = BigInt(value);
-  // The only number without a negative of its own.
+  // The smallest 64-bit integer cannot be negated.
   if (sign < 0n && by === INT64_MIN) return errors.DECREMENT_OVERFLOW;
   return { kind: "increment", db, key: args[1] ?? "", by: by * sign };
 }

@@ -82,7 +82,7 @@ function planQueue(args: readonly string[], session: Session, server: ServerPort
   };
 }
 
-/** A script does not know the name of its group; it gets no tickets, and could not use them. */
+/** A script does not know its group's id, so tickets are omitted. A script could not use them anyway. */
 function queueInScript(args: readonly string[], db: number): ScriptCommand {
   const operation = parseQueue(args, db);
   if (operation.kind === "error") return { kind: "reply", reply: operation };
@@ -94,10 +94,7 @@ function queueInScript(args: readonly string[], db: number): ScriptCommand {
   };
 }
 
-/**
- * The queue as clients know it: a ticket by its text instead of its number, and a place once, however many
- * requests its owner has in it.
- */
+/** Converts a queue for clients: ticket numbers become ticket ids, and an owner's repeated requests are listed once. */
 function withTickets(reply: Reply, nameOf: (waiter: number) => string | null): Reply {
   if (!Array.isArray(reply)) return reply;
   let position: Reply = null;

@@ -28,7 +28,7 @@ function parseRelease(args: readonly string[], db: number): Parsed {
   };
 }
 
-/** A lease of 0 is one without end, which only a bound lock may have: that the machine knows. */
+/** A TTL of 0 means no expiry, which only a session-bound lock allows. The state machine checks that. */
 function parseRenew(args: readonly string[], db: number): Parsed {
   const given = readOptions(args, 4, RENEW_OPTIONS);
   if ("kind" in given) return given;

@@ -5,7 +5,7 @@ import { CONTAINER, helpSubcommand, keyAt } from "./spec.ts";
 
 const KEY = { name: "key", type: "key", keySpecIndex: 0 } as const;
 
-/** No eviction policy counts accesses here; Redis says so too, but only for keys that exist. */
+/** Fails like Redis without an LFU eviction policy: with an error if the key exists, and with nil otherwise. */
 function parseFrequency(args: readonly string[], db: number): Parsed {
   return {
     kind: "refused-if-present",

@@ -13,7 +13,7 @@ import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";
 
-/** Reads a node id, or says what is wrong with it. */
+/** Returns an error if the text is not a valid node id, or null. */
 function nodeIdError(text: string): ErrorReply | null {
   const id = parseInteger(text);
   if (id !== null && id >= 1 && id <= NODE_ID_MAX) return null;
@@ -26,13 +26,13 @@ function groupError(text: string, groups: number): ErrorReply | null {
   return errors.notAGroup(text, groups);
 }
 
-/** `host:port`, an IPv6 address in brackets. */
+/** Returns an error unless the text is `host:port`. An IPv6 address must be in brackets. */
 function addressError(text: string): ErrorReply | null {
   const parsed = parseEndpoint(text);
   return parsed.ok ? null : errors.notAnAddress(text, parsed.problem);
 }
 
-/** Refuses, or hands the arguments over as they are: they are what other nodes are sent. */
+/** Replies with the error, if there is one. Otherwise passes the arguments on unparsed, as they are sent to peers. */
 function planUnless(error: ErrorReply | null, args: readonly string[]): Plan {
   return error === null ? { kind: "paxos", args } : answer(error);
 }

@@ -28,10 +28,10 @@ import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
 import { CONTAINER, helpSubcommand, keyAt, keysToEnd } from "./spec.ts";
 
-/** The channels of lock events begin with this. */
+/** The prefix of the channels on which lock events are published. */
 export const LOCK_CHANNEL_PREFIX = "__lock@";
 
-/** Commands that may run in RESP2 while subscribed: their answers are told from messages. */
+/** The commands that a subscribed RESP2 connection may run, because their replies cannot be mistaken for messages. */
 export const WHILE_SUBSCRIBED: ReadonlySet<string> = new Set([
   "subscribe",
   "unsubscribe",
@@ -45,8 +45,7 @@ export const WHILE_SUBSCRIBED: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * True when a pattern matches the name of a channel. As in Redis, `*` alone matches the empty name
- * among keys, but not among channels.
+ * Matches a channel name against a glob pattern. As in Redis, `*` matches an empty key but not an empty channel name.
  */
 export function matchesChannel(pattern: string, channel: string): boolean {
   return channel === "" ? pattern === "" : matchesGlob(pattern, channel);
@@ -61,7 +60,7 @@ export function isSubscriber({
   return channels + patterns + shardChannels > 0;
 }
 
-/** True when messages and replies could not be told apart: RESP2, and subscribed to something. */
+/** True for a subscribed RESP2 connection, which cannot distinguish messages from ordinary replies. */
 export function isRestricted(session: Session): boolean {
   return session.protocol === 2 && isSubscriber(session);
 }
@@ -76,7 +75,7 @@ function planJoin(
     const error = verb === "psubscribe" ? patternError(name) : channelError(name);
     if (error !== null) return answer(error);
   }
-  // Names that are repeated, or subscribed to already, count here: more is asked for than there is.
+  // This may overestimate, because it also counts repeated names and existing subscriptions.
   const { channels, patterns, shardChannels } = session;
   if (channels + patterns + shardChannels + names.length > CONNECTION_SUBSCRIPTIONS_MAX) {
     return answer(errors.TOO_MANY_SUBSCRIPTIONS);
@@ -104,8 +103,8 @@ function planPublish(args: readonly string[], sharded = false): Plan {
 }
 
 /**
- * Carries out PUBLISH or SPUBLISH. Those who hear it take it for news of what was sent before it: whoever is told
- * of a release must not find the lock held, so it comes behind all that. `db` is the database that the connection was in.
+ * Executes PUBLISH or SPUBLISH in the connection's database `db`. Call it only after the connection's earlier commands
+ * have completed: a subscriber that is notified of a release must not find the lock still held.
  */
 export function publish(plan: PublishPlan, db: number, server: ServerPort): Reply {
   const { channel, message, sharded = false } = plan;
@@ -124,7 +123,7 @@ function patternError({ length }: string): ErrorReply | null {
     : null;
 }
 
-/** The question to a node about its subscribers: `channels`, or `channels@40` for the tenant with that database. */
+/** Builds the PUBSUB query for other nodes, such as `channels`, or `channels@40` for the tenant with database 40. */
 function asked(what: string, { db }: Session): string {
   return isTenantDatabase(db) ? `${what}@${db}` : what;
 }
@@ -182,7 +181,7 @@ function planNumSub(
   return { kind: "subscriptions", question: [asked(what, session), ...channels], merge };
 }
 
-/** A node's reply, for its own subscribers, to the question of a plan. */
+/** Answers a PUBSUB query with this node's own subscribers. */
 export function subscriptionsReply(
   [question = "", ...names]: readonly string[],
   subscriptions: Subscriptions,
@@ -205,13 +204,13 @@ export function subscriptionsReply(
   }
 }
 
-/** Those of a tenant, or of all others, as their clients know them. */
+/** Returns the names in the namespace of `db` that match the pattern, without the namespace prefix. */
 function matching(names: Iterable<string>, db: number, pattern?: string): readonly string[] {
   const all = [...names].filter((name) => ownerOf(name) === db).map(bareName);
   return pattern === undefined ? all : all.filter((channel) => matchesChannel(pattern, channel));
 }
 
-/** All names that nodes have answered, each once. */
+/** Merges the nodes' lists of names and removes duplicates. */
 function union(answers: readonly Reply[]): readonly Reply[] {
   const names = new Set<Reply>();
   for (const answered of answers) {
@@ -252,7 +251,7 @@ const PATTERNS_TO_END = { last: -1, arePatterns: true } as const;
 const CHANNELS = { name: "channel", type: "string", multiple: true } as const;
 const PATTERNS = { name: "pattern", type: "pattern", multiple: true } as const;
 
-/** Clients of a cluster choose the node by the hash slot of a shard channel, as by that of a key. */
+/** Cluster clients route a shard channel by its hash slot, like a key. */
 const shardShape = { ...shape, since: "7.0.0", level: FEATURES.shardChannels } as const;
 
 const SHARD_CHANNEL = { name: "shardchannel", type: "string" } as const;

@@ -11,7 +11,7 @@ import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
 
-/** Keys looked at in one step without COUNT, and the most that one step may be asked for. */
+/** The default and the maximum value of SCAN's COUNT option. */
 const COUNT_DEFAULT = 10;
 const COUNT_MAX = 2 ** 31 - 1;
 
@@ -21,7 +21,7 @@ interface Filters {
   readonly type: string | null;
 }
 
-/** The options of a scan, which are all of `args`. */
+/** Parses the COUNT, MATCH and TYPE options. `args` must contain only options. */
 export function parseFilters(args: readonly string[]): Filters | ErrorReply {
   let count = COUNT_DEFAULT;
   let match: string | null = null;
@@ -84,7 +84,7 @@ function planRandomKey(db: number, pick: number, chosen: number): Plan {
   return {
     kind: "every-group",
     operation: { kind: "randomkey", db, pick },
-    // Hash slots spread keys evenly, so that a group that has any key stands for as many as others.
+    // Hash slots spread keys evenly, so all non-empty groups get the same weight.
     merge: (replies) => {
       const keys = replies.filter((reply) => reply !== null);
       return firstError(replies) ?? keys[chosen % Math.max(keys.length, 1)] ?? null;

@@ -13,7 +13,7 @@ function planTime(server: ServerPort): Plan {
   return answer([String(microseconds / 1_000_000n), String(microseconds % 1_000_000n)]);
 }
 
-/** The error for a timeout in milliseconds, or null for a good one. */
+/** Returns an error if the text is not a valid timeout in milliseconds, or null. */
 function timeoutError(text: string): ErrorReply | null {
   const timeout = parseInteger(text);
   if (timeout === null) return errors.TIMEOUT_NOT_AN_INTEGER;
@@ -21,15 +21,14 @@ function timeoutError(text: string): ErrorReply | null {
 }
 
 /**
- * There are no Redis replicas to wait for, and none will come within the timeout, so the answer is
- * given at once. A write is acknowledged only when it is as durable as it will be.
+ * Replies immediately, because Paxlock has no Redis replicas to wait for. Every acknowledged write is already durable.
  */
 function planWait(args: readonly string[]): Plan {
   if (parseInteger(args[1] ?? "") === null) return answer(errors.NOT_AN_INTEGER);
   return answer(timeoutError(args[2] ?? "") ?? 0);
 }
 
-/** Every acknowledged write is on the local disk, as WAITAOF 1 asks. */
+/** Reports a local fsync immediately, because every acknowledged write is already durable. */
 function planWaitAof(args: readonly string[]): Plan {
   const local = parseInteger(args[1] ?? "");
   if (local === null) return answer(errors.NOT_AN_INTEGER);
@@ -39,7 +38,7 @@ function planWaitAof(args: readonly string[]): Plan {
   return answer(timeoutError(args[3] ?? "") ?? [1, 0]);
 }
 
-/** SAVE and NOSAVE mean the same here: everything acknowledged is on disk already. */
+/** SAVE and NOSAVE behave the same, because every acknowledged write is already on disk. */
 function planShutdown(args: readonly string[]): Plan {
   let save = false;
   let noSave = false;
@@ -56,16 +55,16 @@ function planShutdown(args: readonly string[]): Plan {
   if ((save && noSave) || (abort && (save || noSave || hurried))) {
     return answer(errors.SYNTAX_ERROR);
   }
-  // A shutdown that has begun answers nobody any more, so there is never one to call off.
+  // ABORT always fails, because a node that is shutting down no longer executes commands.
   return abort ? answer(errors.NO_SHUTDOWN) : { kind: "shutdown" };
 }
 
-/** True when some keys cannot be served by way of this node, and have not been for a while. */
+/** True if this node has not reached the leader of some group for longer than a failover takes. */
 export function isCutOff(server: ServerPort): boolean {
   return server.groupStatistics().some(({ leaderless }) => leaderless);
 }
 
-/** Any node that hears the leaders takes any command, as a master does. */
+/** A node reports itself as a master while it can reach all leaders, because it then accepts every command. */
 function planRole(server: ServerPort): Plan {
   return answer(isCutOff(server) ? ["slave", "", 0, "connect", -1] : ["master", 0, []]);
 }

@@ -7,10 +7,10 @@ import { KEY, keyAt } from "./spec.ts";
 
 const VALUE = { name: "value", type: "string" } as const;
 
-/** The four commands differ in these options. No object is spread here: that costs a microsecond for each command. */
+/** The options in which the four commands differ. Avoid object spread here: it costs a microsecond per command. */
 interface Form {
   readonly when: ValueCondition;
-  /** Milliseconds; 0 is without lease. */
+  /** 0 for a key that never expires. */
   readonly lease: Millis;
   readonly answer: SetOperation["answer"];
 }

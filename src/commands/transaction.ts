@@ -20,19 +20,19 @@ import type { Session, Transaction } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
 import { KEYS, keysToEnd } from "./spec.ts";
 
-/** The memory of an argument, or of a command, beside its bytes. */
+/** The estimated memory overhead of each queued argument and command. */
 const OVERHEAD_BYTES = 40;
 
 const QUEUED = answer(status("QUEUED"));
 
 const AT_ONCE = new Set(["multi", "exec", "discard", "watch", "quit", "reset"]);
 
-/** True when a command waits for EXEC. */
+/** True if the command is queued inside MULTI instead of running immediately. */
 export function isQueued(spec: CommandSpec): boolean {
   return !AT_ONCE.has(spec.name);
 }
 
-/** Keeps a command for EXEC. */
+/** Queues a command for EXEC. */
 export function queue(transaction: Transaction, args: readonly string[]): Plan {
   if (transaction.commands.length === ENTRY_OPERATIONS_MAX) {
     flaw(transaction);
@@ -46,14 +46,14 @@ export function queue(transaction: Transaction, args: readonly string[]): Plan {
       errors.overLimit("a transaction", transaction.bytes + bytes, OPERATION_BYTES_MAX),
     );
   }
-  // Nobody will ask for it any more.
+  // EXEC will abort, so the command need not be stored.
   if (transaction.isFlawed) return QUEUED;
   transaction.bytes += bytes;
   transaction.commands.push(args);
   return QUEUED;
 }
 
-/** The answer to a command that is refused, with which the transaction comes to nothing. */
+/** Returns the reply to a rejected command, and marks an open transaction as failed. */
 export function refuse(session: Session, name: string, refusal: ErrorReply): ErrorReply {
   if (name === "exec") {
     end(session);
@@ -70,7 +70,7 @@ function flaw(transaction: Transaction): void {
   transaction.bytes = 0;
 }
 
-/** Ends the transaction that there is, and the watch over keys with it. */
+/** Ends the open transaction, if any, and clears its watched keys. Returns the transaction. */
 function end(session: Session): Transaction | null {
   const { transaction } = session;
   if (transaction === null) return null;
@@ -86,8 +86,8 @@ export interface Commands {
 }
 
 /**
- * A command of a transaction becomes a reply, an operation that makes one, or work that the connection or the server
- * does itself, as soon as it is known that no watched key has changed.
+ * One planned command of a transaction: an immediate reply, an operation, or a connection or server command (`after`)
+ * that runs once the WATCH check has passed.
  */
 type Part =
   | { readonly reply: Reply }
@@ -100,7 +100,7 @@ function planExec(session: Session, server: ServerPort, commands: Commands): Pla
   const transaction = end(session);
   if (transaction === null) return answer(errors.EXEC_WITHOUT_MULTI);
   if (transaction.isFlawed) return answer(errors.TRANSACTION_ABORTED);
-  // SELECT and AUTH hold for the commands behind them.
+  // Plan on a copy of the session, because SELECT and AUTH affect the commands that follow them.
   const draft = { ...session };
   const bodies = new Set<string>();
   const parts = transaction.commands.map((args): Part => {
@@ -112,7 +112,7 @@ function planExec(session: Session, server: ServerPort, commands: Commands): Pla
     const part = partOf(commands.plan(args, draft, server), draft.db, server);
     if (spec?.name === "select") return { after: args };
     if (!("operation" in part) || part.operation.kind !== "eval") return part;
-    // Those behind it find the script in the state.
+    // Only the first call of a script carries its body. Later calls find it in the script cache.
     const { operation } = part;
     if (bodies.has(operation.sha)) return { ...part, operation: { ...operation, body: null } };
     bodies.add(operation.sha);
@@ -144,21 +144,21 @@ function planExec(session: Session, server: ServerPort, commands: Commands): Pla
   };
 }
 
-/** The reply that the connection or the server makes itself. */
+/** Runs a connection or server command of a transaction, and returns its reply. */
 function replyOf(
   args: readonly string[],
   session: Session,
   server: ServerPort,
   commands: Commands,
 ): Reply {
-  // It would silence EXEC, too.
+  // CLIENT REPLY would also suppress the reply to EXEC.
   if (commands.called(args)?.name === "client|reply") return errors.NOT_INSIDE_MULTI;
   const plan = commands.plan(args, session, server);
   if (plan.kind === "alone" && plan.unasked !== undefined) return plan.unasked();
   return plan.kind === "reply" || plan.kind === "close" ? plan.reply : errors.NOT_INSIDE_MULTI;
 }
 
-/** True when a command concerns the state, as far as its own kind of it tells: what scripts may call, and scripts. */
+/** True if the command runs in the state machine: a data command, a command that scripts may call, or a script. */
 function isOfData(spec: CommandSpec | null): boolean {
   return spec?.plan === undefined || spec.script !== undefined || spec.group === "scripting";
 }
@@ -177,7 +177,7 @@ function partOf(plan: Plan, db: number, server: ServerPort): Part {
     return { operation: { kind: "eval", db, sha, body, keys: [], args, readOnly: false } };
   }
   if (plan.kind === "lock-wait") {
-    // Nobody waits in a transaction, and what is bound to a connection names it.
+    // A transaction cannot wait. BIND and ASYNC need the connection's identity, so they are rejected.
     const { operation } = plan;
     const isNamed = operation.bind || (operation.kind === "lock-acquire" && operation.async);
     return isNamed
@@ -193,7 +193,7 @@ function partOf(plan: Plan, db: number, server: ServerPort): Part {
   }
   if (plan.kind === "every-group" && plan.unasked !== undefined) return { reply: plan.unasked() };
   if (plan.kind === "group" || plan.kind === "every-group") {
-    // Which scripts there are is for all to see at once.
+    // The script cache must change in all groups, but a transaction runs in only one.
     if (plan.operation.kind.startsWith("script-")) return { reply: errors.NOT_INSIDE_MULTI };
     if (!server.slots.isInOneGroup(db)) return { reply: errors.TRANSACTION_OVER_ALL_KEYS };
   }
@@ -203,19 +203,19 @@ function partOf(plan: Plan, db: number, server: ServerPort): Part {
   return isPart ? part : { reply: errors.NOT_INSIDE_MULTI };
 }
 
-/** The version of a key that nobody has seen. No key has it, so that EXEC does nothing. */
+/** The placeholder version of a watched key that has not been read. It matches no real version, so EXEC aborts. */
 const UNSEEN = "unseen";
 
 /**
- * Answers the versions of the keys; the connection keeps them for EXEC. A WATCH that fails has its keys watched all
- * the same: a client that sends all in one pipeline relies on it before it reads the error.
+ * Reads the versions of the keys and stores them in the session for EXEC. If the read fails, the keys stay watched and
+ * EXEC aborts, because a pipelining client sends EXEC before it sees the error.
  */
 function planWatch(args: readonly string[], session: Session): Plan {
   if (session.transaction !== null) return answer(errors.WATCH_INSIDE_MULTI);
   const { db } = session;
   const keys = args.slice(1);
   const watched = (session.watched ??= { keys: new Map<string, WatchedKey>(), bytes: 0 });
-  // Each also has a name.
+  // Each key is stored twice: in the map's key and in its value.
   const bytes = keys.reduce((sum, { length }) => sum + 2 * length + OVERHEAD_BYTES, 0);
   if (watched.bytes + bytes > WATCHED_BYTES_MAX) {
     watched.keys.set("", { db, key: "", version: UNSEEN });
@@ -235,7 +235,7 @@ function planWatch(args: readonly string[], session: Session): Plan {
       if (!Array.isArray(versions)) return versions;
       for (const [index, key] of keys.entries()) {
         const name = `${db} ${key}`;
-        // The first look counts.
+        // If a key is watched twice, its first version counts.
         if (watched.keys.get(name)?.version !== UNSEEN) continue;
         watched.keys.set(name, { db, key, version: String(versions[index]) });
       }
