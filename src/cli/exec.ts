@@ -28,14 +28,14 @@ import { ownDuration, ownNumber, splitOptions, type SplitOptions } from "./own-o
 const PRIORITY_MAX = 9;
 const DATA_LENGTH_MAX = 200;
 const SIGNAL_BASE = 128;
-/** The time that a busy machine may take to notify us of the loss and to end a killed process. */
+/** The time allowed, on a busy machine, for noticing a lost lock and for a killed process to exit. */
 const KILLING_MS = 200;
 
 interface Request {
   readonly key: string;
   readonly command: readonly string[];
   readonly killAfterMs: number;
-  /** The time that the command has to stop when the lock is not renewed: less than is left of the lease. */
+  /** How long the command may take to stop after a failed renewal. This is less than the remaining lease. */
   readonly unrenewedMs: number;
   readonly options: AcquireOptions;
 }
@@ -95,7 +95,7 @@ function describeSelf(command: readonly string[]): string {
   return `${hostname()} ${process.pid}: ${command.join(" ")}`.slice(0, DATA_LENGTH_MAX);
 }
 
-/** The lock, or null when a signal came first. */
+/** Acquires the lock. Returns null if a signal arrives first. */
 async function acquire(
   client: Client,
   { key, options }: Request,
@@ -131,7 +131,7 @@ async function runUnder(
   signals.receiver = child.receive;
   const terminate = (): void => {
     warn(`${reasonOf(lock.signal)}; the command is being stopped`);
-    // A lock that was taken away may have a new holder already; one that was not renewed has the rest of its lease.
+    // A broken lock may already have a new holder, while an unrenewed lock is still protected by the rest of its lease.
     const { reason } = lock.signal;
     if (reason?.reason === "lease-over") child.stopUnrenewed(reason.lateMs);
     else child.stop();
@@ -153,7 +153,7 @@ async function runUnder(
       complain(`the lock on ${quote(key)} was lost before the command ended`, EXIT.lost);
     }
   } catch (thrown) {
-    // The command has done its work under the lock; the lease ends by itself.
+    // A failed release is only a warning: the command ran under the lock, and the lease will expire.
     if (!(thrown instanceof UnavailableError)) throw thrown;
     warn(thrown.message);
   }

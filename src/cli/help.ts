@@ -251,7 +251,7 @@ function optionHelp(option: Option): string[] {
   ];
 }
 
-/** Breaks text between words so that no line is wider than the page. */
+/** Wraps text at word boundaries to the page width. */
 function wrap(text: string, indent: string): string[] {
   const lines: string[] = [];
   let line = indent;

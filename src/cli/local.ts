@@ -32,21 +32,20 @@ import { Screen } from "./screen.ts";
 import { reachable } from "./target.ts";
 import { onHangup } from "./terminal.ts";
 
-/** From the port for clients to the one for the other nodes. */
+/** A node's peer port is its client port plus this offset. */
 const PEER_PORT_DISTANCE = 10_000;
 const PORT_MAX = 65_535;
 const LOOK_INTERVAL_MS = 500;
-/** After it a node that was asked to stop is killed. */
+/** A node that has not stopped after this time is killed. */
 const STOP_LIMIT_MS = 30_000;
 
-/** The signals that stop all nodes, and the exit code when one has to end them at once. */
+/** The signals that stop all nodes, each with the exit code that is used if a second signal forces an immediate exit. */
 const STOP_SIGNALS = { SIGTERM: 143, SIGINT: 130 } as const;
 type StopSignal = keyof typeof STOP_SIGNALS;
 
 /** Options that this command sets for each node, so users cannot set them. */
 const SET_HERE = ["node-id", "peers", "join", "peer-bind"] as const;
 
-/** Runs the command to its end. */
 export async function local(argv: readonly string[]): Promise<void> {
   const split = splitOptions(argv, LOCAL_COMMAND);
   const nodes = ownNumber(split.own, {
@@ -59,7 +58,7 @@ export async function local(argv: readonly string[]): Promise<void> {
   try {
     if (nodes === 1) {
       refuseCluster(configuration.directory);
-      // Loaded only now: a supervisor needs no logger and no database.
+      // Imported late, because the supervisor of a cluster needs neither the logger nor the storage engine.
       await (await import("./serve.ts")).serve(split.serve);
       return;
     }
@@ -143,7 +142,7 @@ async function runCluster({ configuration, nodes: count, serve }: ClusterOptions
   process.exit(await supervisor.run());
 }
 
-/** Starts the nodes, shows how they are, and stops them. */
+/** Starts the nodes, displays their status and stops them. */
 class Supervisor {
   readonly #nodes: readonly LocalNode[];
   readonly #about: Pick<Shown, "directory" | "password">;
@@ -153,7 +152,7 @@ class Supervisor {
   #before: readonly ShownNode[] = [];
   #saidReady = false;
   #stopSignal: StopSignal | "SIGHUP" | null = null;
-  /** The first node that ended without ever having answered. */
+  /** The first node that exited before it ever replied. */
   #unstarted: LocalNode | null = null;
   readonly #answered = new Set<LocalNode>();
 
@@ -274,7 +273,7 @@ class Supervisor {
     }
   }
 
-  /** Waits for the next look, or until something has happened. */
+  /** Waits until the next status poll is due or an event interrupts the wait. */
   async #pause(): Promise<void> {
     const woken = new Promise<void>((resolve) => (this.#wake.now = resolve));
     const stop = new AbortController();
@@ -286,7 +285,7 @@ class Supervisor {
   }
 }
 
-/** A sentence about the first port that is not free, or null; each is tried for clients and peers. */
+/** Returns an error message for the first client or peer port that is in use, or null if all are free. */
 async function takenPort(bound: string, ports: readonly number[]): Promise<string | null> {
   for (const port of ports) {
     for (const [host, tried] of [

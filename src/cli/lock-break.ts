@@ -8,7 +8,7 @@ import type { Client } from "../client/client.ts";
 import { quote } from "../config/values.ts";
 import { withClient } from "./cluster-client.ts";
 import { complain, EXIT, UsageError } from "./complain.ts";
-import { lookAt } from "./lock-info.ts";
+import { fetchLock } from "./lock-info.ts";
 import { infoText } from "./locks-text.ts";
 import { BREAK_COMMAND } from "./own-commands.ts";
 import { splitOptions } from "./own-options.ts";
@@ -33,7 +33,7 @@ export async function breakLock(argv: readonly string[]): Promise<void> {
 
 /** Prints the lock's holders and asks for confirmation. */
 async function confirmed(client: Client, key: string): Promise<boolean> {
-  const lock = await lookAt(client, key);
+  const lock = await fetchLock(client, key);
   if (lock === null || lock.holders.length === 0) {
     complain(`nobody holds ${quote(key)}`, EXIT.failed);
     return false;

@@ -12,13 +12,13 @@ export async function info(argv: readonly string[]): Promise<void> {
   const split = splitOptions(argv, INFO_COMMAND);
   const [key = ""] = split.operands;
   await withClient(split, "paxlock-info", async (client) => {
-    const lock = await lookAt(client, key);
+    const lock = await fetchLock(client, key);
     process.stdout.write(split.own.has("json") ? lockJson(lock) : infoText(key, lock));
   });
 }
 
 /** Fetches a lock and its first waiters. Returns null if the lock is free. */
-export async function lookAt(client: Client, key: string): Promise<ShownLock | null> {
+export async function fetchLock(client: Client, key: string): Promise<ShownLock | null> {
   const found = await client.info(key);
   if (found === null) return null;
   const queue = found.waiters === 0 ? [] : await client.queue(key, { count: QUEUE_SHOWN });

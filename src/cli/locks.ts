@@ -21,13 +21,13 @@ const QUEUE_SHOWN = 5;
 /** The maximum number of concurrent LOCK.QUEUE requests. */
 const QUEUES_AT_ONCE = 32;
 
-interface Wanted {
+interface Query {
   readonly filter: ListOptions;
   readonly limit: number;
   readonly json: boolean;
 }
 
-interface Picture {
+interface Snapshot {
   readonly locks: readonly ShownLock[];
   /** True if `--limit` cut the list short. */
   readonly more: boolean;
@@ -39,14 +39,14 @@ export async function locks(argv: readonly string[]): Promise<void> {
   const { default: otherwise, max } = LOCKS_SHOWN;
   const limit = ownNumber(own, { name: "limit", min: 1, max, otherwise });
   const filter = filterOf(own);
-  const wanted = { filter, limit, json: own.has("json") };
+  const query = { filter, limit, json: own.has("json") };
   await withClient(split, "paxlock-locks", async (client) => {
-    if (own.has("watch")) await watch(client, wanted);
+    if (own.has("watch")) await watch(client, query);
     else {
-      const picture = await look(client, wanted);
-      process.stdout.write(text(picture, wanted));
+      const snapshot = await fetchLocks(client, query);
+      process.stdout.write(text(snapshot, query));
       // The table has its own line for this; JSON output does not.
-      if (picture.more && wanted.json) warn(moreText(limit));
+      if (snapshot.more && query.json) warn(moreText(limit));
     }
   });
 }
@@ -65,14 +65,14 @@ function filterOf(own: ReadonlyMap<string, string>): ListOptions {
 }
 
 /** Keeps polling while no node replies, because the cluster may be failing over. */
-async function watch(client: Client, wanted: Wanted): Promise<void> {
+async function watch(client: Client, query: Query): Promise<void> {
   const stop = stopSignal();
   const screen = new Screen(process.stdout);
-  const inPlace = screen.inPlace && !wanted.json;
+  const inPlace = screen.inPlace && !query.json;
   let last: string | null = null;
   const isStopped = (): boolean => stop.aborted;
   while (!isStopped()) {
-    const [signature, shown] = await lookOrTell(client, wanted, stop);
+    const [signature, shown] = await pollLocks(client, query, stop);
     if (isStopped()) break;
     if (inPlace || signature !== last) screen.show(shown);
     last = signature;
@@ -80,32 +80,32 @@ async function watch(client: Client, wanted: Wanted): Promise<void> {
   }
 }
 
-/** A signature that differs when the locks have changed, and the text to print. */
-async function lookOrTell(
+/** Fetches the locks. Returns a signature that changes whenever they do, and the text to print. */
+async function pollLocks(
   client: Client,
-  wanted: Wanted,
+  query: Query,
   stop: AbortSignal,
 ): Promise<readonly [string, string]> {
-  // Else a program could not tell one picture from the next, nor see that the last lock is gone.
-  const end = wanted.json ? "\n" : "";
+  // An empty line ends each JSON update, so that programs can separate updates and recognise an empty one.
+  const end = query.json ? "\n" : "";
   try {
-    const picture = await unlessStopped(look(client, wanted), stop);
-    if (picture === null) return ["", ""];
-    return [locksSignature(picture.locks), text(picture, wanted) + end];
+    const snapshot = await unlessStopped(fetchLocks(client, query), stop);
+    if (snapshot === null) return ["", ""];
+    return [locksSignature(snapshot.locks), text(snapshot, query) + end];
   } catch (thrown) {
     if (!(thrown instanceof PaxlockError)) throw thrown;
     const { message } = thrown;
-    const shown = wanted.json ? `${JSON.stringify({ problem: message })}\n` : `! ${message}\n`;
+    const shown = query.json ? `${JSON.stringify({ problem: message })}\n` : `! ${message}\n`;
     return [`! ${thrown.code}`, shown + end];
   }
 }
 
-function text({ locks: found, more }: Picture, { limit, json }: Wanted): string {
+function text({ locks: found, more }: Snapshot, { limit, json }: Query): string {
   return json ? found.map(lockJson).join("") : locksText(found, { limit, more });
 }
 
-/** The locks in order of their keys, with the head of each queue. */
-async function look(client: Client, { filter, limit }: Wanted): Promise<Picture> {
+/** Fetches the locks, sorted by key, with the first waiters of each. */
+async function fetchLocks(client: Client, { filter, limit }: Query): Promise<Snapshot> {
   const found = new Map<string, LockEntry>();
   let more = false;
   for await (const entry of client.list(filter)) {

@@ -16,7 +16,7 @@ import { dump, lineText } from "./log-text.ts";
 import { LOG_DUMP_COMMAND } from "./own-commands.ts";
 import { ownNumber, splitOptions } from "./own-options.ts";
 
-/** Text that is gathered before it is written. */
+/** Output is buffered and written in chunks of this size. */
 const CHUNK_LENGTH = 65_536;
 
 export async function log(argv: readonly string[]): Promise<void> {
@@ -43,7 +43,7 @@ export async function log(argv: readonly string[]): Promise<void> {
 }
 
 async function print(directory: string, range: DumpRange, json: boolean): Promise<void> {
-  // Folders of older formats have the second one; an empty file is left of one that was never finished.
+  // Older formats use the LMDB file. An empty file is left over from an interrupted first start.
   const hasData = [DATA_FILE, LMDB_FILE].some((name) => {
     return (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0) > 0;
   });
@@ -54,7 +54,7 @@ async function print(directory: string, range: DumpRange, json: boolean): Promis
   try {
     const folder = await openFolder({
       directory,
-      // Not used: the folder is there.
+      // These values are never used, because the directory exists.
       create: {
         clusterId: "none",
         nodeId: 1,

@@ -21,15 +21,15 @@ import { Screen } from "./screen.ts";
 import { addressOf } from "./target.ts";
 import { stopSignal, unlessStopped } from "./unless-stopped.ts";
 
-/** Longer than a node waits, by default, before it says why it cannot answer. */
-const ANSWER_MS = 10_000;
-const LOOK_MS = 100;
-/** Between two lines of progress that are not drawn over each other. */
+/** The reply timeout. It exceeds a node's default request timeout, so that the node's own error arrives first. */
+const REPLY_TIMEOUT_MS = 10_000;
+const POLL_MS = 100;
+/** The interval between progress lines when the output is not updated in place. */
 const LINE_MS = 1_000;
-/** How long a move is followed without an answer: its node may be restarted meanwhile. */
-const PATIENCE_MS = 30_000;
-/** Errors of a cluster that cannot answer just now. */
-const PASSING = /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN) /;
+/** How long to keep following a move while no node replies, for example during a restart. */
+const RETRY_LIMIT_MS = 30_000;
+/** Matches transient errors, after which the request is retried. */
+const TRANSIENT_ERROR = /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN) /;
 
 type Order =
   | { readonly kind: "begin"; readonly words: readonly string[] }
@@ -89,14 +89,14 @@ class MoveFollower {
   }
 
   async run(order: Order): Promise<void> {
-    // A wrong address is told at once, and not waited for.
-    this.#client = await NodeClient.open(this.#address, ANSWER_MS);
+    // Connect before retries begin, so that a wrong address fails immediately.
+    this.#client = await NodeClient.open(this.#address, REPLY_TIMEOUT_MS);
     if (order.kind === "follow") return this.#follow(order.id, "done");
     const words =
       order.kind === "begin" ? ["PAXOS.MOVE", ...order.words] : ["PAXOS.CANCEL", String(order.id)];
     const reply = await this.#client.call(...words);
     if (isErrorReply(reply)) {
-      complain(reply.text, PASSING.test(reply.text) ? EXIT.unavailable : EXIT.failed);
+      complain(reply.text, TRANSIENT_ERROR.test(reply.text) ? EXIT.unavailable : EXIT.failed);
     } else if (order.kind === "begin") {
       await this.#follow(Number(reply), "done");
     } else {
@@ -117,33 +117,33 @@ class MoveFollower {
       const answer = await unlessStopped(this.#askMoves(), stop);
       if (answer === null) break;
       if (typeof answer !== "string") {
-        if (this.#tell(answer.reply, { id, wanted })) return;
+        if (this.#report(answer.reply, { id, wanted })) return;
         heardMs = performance.now();
-      } else if (performance.now() - heardMs > PATIENCE_MS) {
+      } else if (performance.now() - heardMs > RETRY_LIMIT_MS) {
         complain(`${answer}; ${goesOn}`, EXIT.unavailable);
         return;
       }
-      await sleep(LOOK_MS, null, { signal: stop }).catch(() => null);
+      await sleep(POLL_MS, null, { signal: stop }).catch(() => null);
     }
     complain(goesOn, EXIT.interrupted);
   }
 
-  /** A text says why there is no answer just now. */
+  /** Sends PAXOS.MOVES. Returns the reply, or a string that describes a transient failure. */
   async #askMoves(): Promise<{ readonly reply: ClientReply } | string> {
     try {
       if (this.#client?.isOpen !== true)
-        this.#client = await NodeClient.open(this.#address, ANSWER_MS);
+        this.#client = await NodeClient.open(this.#address, REPLY_TIMEOUT_MS);
       if (this.#isClosed) this.#client.close();
       const reply = await this.#client.call("PAXOS.MOVES");
-      return isErrorReply(reply) && PASSING.test(reply.text) ? reply.text : { reply };
+      return isErrorReply(reply) && TRANSIENT_ERROR.test(reply.text) ? reply.text : { reply };
     } catch (thrown) {
       if (!(thrown instanceof NodeUnreachable)) throw thrown;
       return thrown.message;
     }
   }
 
-  /** Shows an answer to PAXOS.MOVES; true when there is no more to come. */
-  #tell(
+  /** Prints a PAXOS.MOVES reply. Returns true if there is nothing more to wait for. */
+  #report(
     reply: ClientReply,
     { id, wanted }: { readonly id: number; readonly wanted: string },
   ): boolean {

@@ -22,14 +22,14 @@ import { loadProcessConfiguration } from "./own-options.ts";
 import { readyText, tryLine } from "./ready.ts";
 import { onHangup } from "./terminal.ts";
 
-/** How long a reader of the log may take for the last lines. */
+/** How long to wait at exit for the last log lines to be read. */
 const LOG_DRAIN_MS = 1_000;
 
-/** The signals that stop a node, and the exit code when one has to end it at once. */
+/** The signals that stop a node, each with the exit code that is used if a second signal forces an immediate exit. */
 const STOP_SIGNALS = { SIGTERM: 143, SIGINT: 130 } as const;
 type StopSignal = keyof typeof STOP_SIGNALS;
 
-/** How long a node without its parent may take to stop in order: nobody is left to end it. */
+/** The limit on a graceful stop after the parent process has exited, because no supervisor is left to kill the node. */
 const ORPHAN_LIMIT_MS = 20_000;
 
 /** Runs a node until it is stopped, then ends the process. */
@@ -58,11 +58,11 @@ async function run(configuration: Configuration, log: Logger, sink: LogSink): Pr
   const asked = stopSignal();
   slackenSmallHeap();
   let node: RunningNode;
-  // Loaded only now, so that a wrong option is told at once.
+  // Imported late, so that an invalid option is reported without delay.
   const { startNode } = await import("../node/node.ts");
   try {
     const starting = startNode(configuration, log);
-    // Nothing has been acknowledged yet: a start that takes long, or for ever, is simply left.
+    // Nothing has been acknowledged yet, so a signal can simply abandon a slow or stuck startup.
     const signal = await Promise.race([asked, starting.then(() => null)]);
     if (signal !== null) {
       log.info({ signal }, "stopped before it was ready");
@@ -97,8 +97,8 @@ async function run(configuration: Configuration, log: Logger, sink: LogSink): Pr
 }
 
 /**
- * Resolves with the first signal, or with "disconnect" when the parent has closed its channel or
- * died; from then on a signal ends the process at once.
+ * Resolves with the first signal, or with "disconnect" when the parent closes the IPC channel or exits. Any later
+ * SIGTERM or SIGINT ends the process immediately.
  */
 function stopSignal(): Promise<StopSignal | "SIGHUP" | "disconnect"> {
   return new Promise((resolve) => {
@@ -109,9 +109,9 @@ function stopSignal(): Promise<StopSignal | "SIGHUP" | "disconnect"> {
       resolve("disconnect");
     };
     if (process.connected) process.once("disconnect", orphaned);
-    // Started with a channel that has ended already.
+    // The process was started with an IPC channel, but the parent has already closed it.
     else if (process.send !== undefined) orphaned();
-    // A second one does not mean "at once".
+    // A repeated SIGHUP does not force an immediate exit.
     onHangup(() => {
       signals = Math.max(1, signals);
       resolve("SIGHUP");
@@ -126,7 +126,7 @@ function stopSignal(): Promise<StopSignal | "SIGHUP" | "disconnect"> {
   });
 }
 
-/** Says that the node is ready: as text for a person, as a log line for a program. */
+/** Reports that the node is ready: as a banner if logs are formatted for people, or else as a log line. */
 function announce(
   node: RunningNode,
   context: { readonly configuration: Configuration; readonly log: Logger; readonly sink: LogSink },
@@ -144,8 +144,8 @@ function announce(
 }
 
 /**
- * Ends the process without another step: after a bug, no state in memory can be trusted, so nothing
- * may run while a slow reader takes the log. Both messages are out unless their pipes are full.
+ * Exits immediately, without waiting for the log reader, because no state in memory can be trusted after a bug. Both
+ * messages are written synchronously unless their pipes are full.
  */
 function endByBug(thrown: unknown, log: Logger): never {
   try {
@@ -156,7 +156,7 @@ function endByBug(thrown: unknown, log: Logger): never {
   }
 }
 
-/** True when a person sees the output; Node leaves `isTTY` undefined where it is no terminal. */
+/** Node leaves `isTTY` undefined if the output is not a terminal. */
 function onTerminal(): boolean {
   return Boolean(process.stdout.isTTY);
 }

@@ -71,11 +71,11 @@ async function quick({ address, timeoutMs }: Asked): Promise<void> {
   if (reason !== null) complain(reason, EXIT.failed);
 }
 
-/** Why a node cannot serve all that clients ask of it; null while it can. */
+/** Returns the reason why a node cannot serve all requests, or null if it can. */
 export function cannotServe({ node, diskFailure, groups }: NodeStatus): string | null {
   const list = (those: readonly GroupStatus[]): string =>
     those.map(({ group }) => group).join(", ");
-  // First, because it is also why nobody can be elected.
+  // Checked first, because failed disks also prevent an election.
   const refusing = groups.filter(({ refusesWrites }) => refusesWrites);
   if (refusing.length > 0) {
     const own = diskFailure === "" ? "" : ` (this node's disk: ${diskFailure})`;
@@ -99,7 +99,7 @@ async function once(asked: Asked): Promise<void> {
   }
 }
 
-/** Goes on while the node is away: it may be the one that is restarted. */
+/** Keeps polling while the node is unreachable, because it may be restarting. */
 async function watch(asked: Asked): Promise<void> {
   const stop = stopSignal();
   const screen = new Screen(process.stdout);
@@ -120,7 +120,7 @@ async function watch(asked: Asked): Promise<void> {
   }
 }
 
-/** Asks one node, and through it every other it can reach; rejects with {@link NodeUnreachable}. */
+/** Gets the status of one node and, through it, of all nodes that it can reach. Rejects with {@link NodeUnreachable}. */
 async function askCluster(
   address: NodeAddress,
   timeoutMs: number,
@@ -135,11 +135,11 @@ async function askCluster(
     for (const { node, connected } of asked.nodes) {
       if (node === asked.node || !connected) continue;
       const other = await askStatus(client, node);
-      // It was reached a moment ago and now is not: the view shows it as down.
+      // A node that has just become unreachable is left out, so the view shows it as down.
       if (typeof other !== "string") others.push(other);
     }
     const view = viewCluster(asked, others);
-    // The map is read in group 0: without a leader that answers, the question would only wait.
+    // Reading the cluster map needs a leader of group 0. Without one, the request would only time out.
     const hasMap = (view.groups[0]?.leaseMs ?? null) !== null;
     return { view, layout: hasMap ? await askLayout(client) : null };
   } finally {
@@ -147,7 +147,7 @@ async function askCluster(
   }
 }
 
-/** The status of a node, asked through the connected one; a text says why there is none. */
+/** Gets a node's status through the connected node. Returns a string that describes the problem if that fails. */
 export async function askStatus(
   client: NodeClient,
   node: number | null,

@@ -142,9 +142,9 @@ export class Access implements SessionAccess {
     for (const { key, flags } of findKeys(spec, args) ?? []) {
       if (!this.#mayUse(key, flags)) return { reason: "key", object: key };
     }
-    const { channels, shownKeys } = spec;
-    if (shownKeys !== undefined && !this.#mayReadAll(shownKeys(args))) {
-      return { reason: "key", object: shownKeys(args) };
+    const { channels, revealedKeys } = spec;
+    if (revealedKeys !== undefined && !this.#mayReadAll(revealedKeys(args))) {
+      return { reason: "key", object: revealedKeys(args) };
     }
     if (channels === undefined) return null;
     const end = channels.last < 0 ? args.length + channels.last : channels.last;

@@ -33,7 +33,7 @@ const PASSWORD_BITS_DEFAULT = 256;
 
 // --- in the state ---
 
-/** ACL SETUSER with hashed passwords: all rules or, if one is wrong, none. */
+/** Applies ACL SETUSER, whose passwords are already hashed. If any rule is invalid, none is applied. */
 function setUser(keyspace: Keyspace, [, , name = "", ...rules]: readonly string[]): Reply {
   const record = findUser(keyspace, name);
   const user = record === null ? newUser(name) : User.from(record);
@@ -60,7 +60,7 @@ function setUser(keyspace: Keyspace, [, , name = "", ...rules]: readonly string[
  */
 const FIRST_ARGUMENT_DENIALS = "first-argument-denials";
 
-/** `tenant=orders`; no name behind it stands for none. */
+/** The prefix of a rule such as `tenant=orders`. An empty name removes the user from its tenant. */
 const TENANT_RULE = "tenant=";
 
 function joinTenant(
@@ -79,7 +79,7 @@ function newUser(name: string): User {
   return name === DEFAULT_USER ? User.default() : new User();
 }
 
-/** The fields of a record as a reply, for the node that asks. */
+/** Encodes a user or tenant record as a reply to the requesting node. */
 export function recordReply(record: ClusterRecord | null): Reply {
   return record === null ? null : [...record].flat();
 }
@@ -95,7 +95,7 @@ export function recordOf(reply: Reply): ClusterRecord | null {
 
 // --- on the node ---
 
-/** Group 0 is asked for the user, so that the record is the newest. */
+/** Reads a user from the leader of group 0, because this node's copy may be stale. */
 export function askForUser(
   name: string,
   finish: (user: User | null, failure: Reply) => Reply,
@@ -108,7 +108,7 @@ export function askForUser(
   });
 }
 
-/** Has group 0, where users and tenants are, execute a command. */
+/** Plans a command in group 0, which stores the users and tenants. */
 export function askGroup(
   args: readonly string[],
   write: boolean,
@@ -120,7 +120,7 @@ export function askGroup(
     group: 0,
     operation,
     finish: (reply) => {
-      // A node that does not know the command has refused the entry.
+      // The group's feature level is too low for this command.
       if (causeOf(reply)?.type === "unknown-command") return errors.NO_USERS_YET;
       return finish === undefined ? reply : finish(reply);
     },
@@ -131,7 +131,7 @@ const CHANGES_PASSWORDS = /^([<>#!]|nopass$|resetpass$|reset$)/i;
 
 function planSetUser(args: readonly string[], server: ServerPort, commands: CommandNames): Plan {
   const [, , name = "", ...given] = args;
-  // It concerns only RESTORE, which is not a command here.
+  // This rule affects only RESTORE, which Paxlock does not have.
   const rules = given.filter((rule) => rule.toLowerCase() !== "skip-sanitize-payload");
   if (/[ \t\n\v\f\r\0]/.test(name)) return answer(errors.INVALID_USER_NAME);
   for (const rule of rules) {
@@ -149,7 +149,7 @@ function planSetUser(args: readonly string[], server: ServerPort, commands: Comm
   const denial = rules.find((rule) => deniesFirstArgument(rule, commands));
   if (denial !== undefined) first.push(FIRST_ARGUMENT_DENIALS);
   const hashed = rules.map(hash);
-  // The client knows the rule as it has sent it.
+  // Errors must quote a rule as the client sent it, not in its logged form.
   const finish = (reply: Reply): Reply => {
     const cause = causeOf(reply);
     if (cause?.type === "acl-syntax" && cause.rule === FIRST_ARGUMENT_DENIALS) {
@@ -162,12 +162,12 @@ function planSetUser(args: readonly string[], server: ServerPort, commands: Comm
   return inTurn(askGroup(["acl", "setuser", name, ...first, ...hashed], true, finish));
 }
 
-/** Later commands of the connection, and commands that follow the reply on this node, go by the new rules. */
+/** Adds a pipeline barrier, so that commands sent to this node after the reply are checked against the new rules. */
 function inTurn(plan: GroupPlan): Plan {
   return { kind: "alone", plan: () => ({ ...plan, changesAccess: true }) };
 }
 
-/** A line of ACL LIST. */
+/** Formats one line of ACL LIST. */
 function lineOf(name: string, user: User, server: ServerPort): string {
   const passwords = user.needsPassword(server) ? user.passwords(server) : ["nopass"];
   const tenant = user.tenant === null ? [] : [`${TENANT_RULE}${user.tenant.name}`];
@@ -176,7 +176,7 @@ function lineOf(name: string, user: User, server: ServerPort): string {
   );
 }
 
-/** All users with their names, the default one among them. */
+/** Decodes the list of users, and includes the default user. */
 function usersOf(reply: Reply): readonly (readonly [string, User])[] {
   const users = new Map([[DEFAULT_USER, User.default()]]);
   for (const [name = "", fields = null] of reply as readonly (readonly [string, Reply])[]) {
@@ -301,7 +301,7 @@ const ofAll = { ...shape, flags: ["noscript", "loading", "stale"], complexity: "
 
 const USER_NAME = { name: "username", type: "string" } as const;
 
-/** The spec of ACL, whose rules name what is in the table. */
+/** Returns the definition of ACL. Its rules refer to the commands in `catalog`. */
 export function aclSpec(catalog: Catalog): CommandSpec {
   return {
     ...shape,

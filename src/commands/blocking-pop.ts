@@ -29,7 +29,7 @@ import { countedKeys, keyAt, KEYS, oneOf, token } from "./spec.ts";
 
 const INT64_MAX = 2 ** 63;
 
-/** Seconds, with a fraction; 0 is as long as it takes. */
+/** Parses a timeout in seconds, which may have a fraction. 0 means no timeout. */
 function parseTimeout(text: string): Millis | ErrorReply {
   const seconds = parseScore(text);
   if (seconds === null) return errors.TIMEOUT_NOT_A_FLOAT;
@@ -39,17 +39,17 @@ function parseTimeout(text: string): Millis | ErrorReply {
   return waitMs === 0 ? EXPIRE_MS_MAX : Math.min(waitMs, EXPIRE_MS_MAX);
 }
 
-/** A command that waits, as its arguments say. */
+/** The parsed arguments of a blocking pop. */
 interface Asked extends Pick<ElementRequest, "keys" | "type" | "before" | "after" | "waitMs"> {
-  /** Makes the answer out of that of the command that takes. */
+  /** Converts the result of the underlying pop into the blocking command's reply. */
   readonly show?: (reply: Reply) => Reply;
-  /** The answer where nothing is there and nobody waits. */
+  /** The reply if no element is available and the command cannot block. */
   readonly none: Reply;
 }
 
 type Parse = (args: readonly string[]) => Asked | ErrorReply;
 
-/** The key, and the one element of those that LMPOP or ZMPOP has taken. */
+/** Converts a single-element result of LMPOP or ZMPOP into a flat array of the key and the element. */
 function showOne(reply: Reply): Reply {
   if (!Array.isArray(reply)) return reply;
   const [key = null, elements = null] = reply as readonly Reply[];
@@ -57,7 +57,7 @@ function showOne(reply: Reply): Reply {
   return [key, element].flat() as readonly Reply[];
 }
 
-/** BLPOP and BRPOP, BZPOPMIN and BZPOPMAX: keys, then the timeout. */
+/** Parses BLPOP, BRPOP, BZPOPMIN or BZPOPMAX: the keys, followed by the timeout. */
 function parsePop(type: ElementRequest["type"], end: string): Parse {
   return (args) => {
     const waitMs = parseTimeout(args.at(-1) ?? "");
@@ -68,7 +68,7 @@ function parsePop(type: ElementRequest["type"], end: string): Parse {
   };
 }
 
-/** BLMPOP and BZMPOP: the timeout, then what LMPOP and ZMPOP have. */
+/** Parses BLMPOP or BZMPOP: the timeout, followed by the arguments of LMPOP or ZMPOP. */
 function parseMany(type: ElementRequest["type"], ends: readonly [string, string]): Parse {
   return (args) => {
     const asked = parseMultiPop(args.slice(2), ends);
@@ -101,7 +101,7 @@ function moving(
   return { keys: [from], type: "list", ...command, waitMs, none: null };
 }
 
-/** How a command that waits is planned, and what it is in scripts, where nobody waits. */
+/** Builds the handlers of a blocking pop. In a script, the command does not block. */
 function waiting(parse: Parse): Pick<CommandSpec, "plan" | "script"> {
   return {
     plan: (args, session) => planWait(parse, args, session),

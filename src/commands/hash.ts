@@ -23,7 +23,7 @@ import { addLongDoubles, formatLongDouble, parseLongDouble } from "./long-double
 import type { CommandSpec } from "./spec.ts";
 import { KEY, keyAt, token } from "./spec.ts";
 
-/** Writes fields, all or none: their names and values in turn. Answers how many are new. */
+/** Writes all fields or none. `pairs` alternates names and values. Returns the number of new fields. */
 function put(place: Place<Hash>, pairs: readonly string[], event = "hset"): number | ErrorReply {
   const { value: hash } = place;
   const wanted = new Map<string, string>();

@@ -71,7 +71,7 @@ function logIn(
       session.protocol = protocol;
       return ask;
     },
-    unasked: refuse,
+    localReply: refuse,
   };
 }
 
@@ -83,7 +83,7 @@ function isKeptOut(user: User, { listener }: Session): boolean {
  * Applies the permissions of a queued AUTH or HELLO to `draft`, the session copy with which EXEC plans its commands. As
  * in Redis, the new permissions apply to the rest of the transaction.
  */
-export function foreseeLogin(args: readonly string[], draft: Session, server: ServerPort): void {
+export function previewLogin(args: readonly string[], draft: Session, server: ServerPort): void {
   const name = args[0] ?? "";
   if (!isWord(name, "auth") && !isWord(name, "hello")) return;
   const login = isWord(name, "auth") ? parseAuth(args, server) : parseHello(args);

@@ -18,14 +18,14 @@ import type { CommandSpec } from "./spec.ts";
 type Field = readonly [name: string, value: string | number];
 
 interface Section {
-  /** As headed; asked for in lower case. */
+  /** The section heading. Clients request the section by this title in lower case. */
   readonly title: string;
   readonly fields: (server: ServerPort, session: Session) => readonly Field[];
 }
 
 const SECONDS_PER_DAY = 86_400;
 
-/** In the order in which they are printed. All of them are in `default`. */
+/** The sections in output order. `INFO default` includes all of them. */
 const SECTIONS: readonly Section[] = [
   { title: "Server", fields: serverFields },
   { title: "Clients", fields: clientFields },
@@ -42,7 +42,7 @@ const SECTIONS: readonly Section[] = [
   { title: "Paxlock", fields: paxlockFields },
 ];
 
-/** Users of a tenant see these sections: those that clients look for, and their own keys. */
+/** The sections that a tenant's users see: those that client libraries need, and the tenant's own keyspace. */
 const TENANT_SECTIONS = SECTIONS.filter(({ title }) =>
   ["Server", "Replication", "Cluster", "Keyspace"].includes(title),
 );
@@ -78,7 +78,7 @@ function serverFields(server: ServerPort, session: Session): readonly Field[] {
   return [
     ["redis_version", REDIS_VERSION],
     ["redis_mode", modeOf(session)],
-    // Integers have 64 bits on every machine; some clients look for the field.
+    // Some clients require this field. Integers have 64 bits on every platform.
     ["arch_bits", 64],
     ["process_id", server.processId()],
     ["run_id", server.runId],
@@ -108,7 +108,7 @@ function clientFields(server: ServerPort): readonly Field[] {
   ];
 }
 
-/** Used is what counts for the bound, so that its share of `maxmemory` tells how full the node is. */
+/** `used_memory` is the size that counts against `maxmemory`, so their ratio shows how full the node is. */
 function memoryFields(server: ServerPort): readonly Field[] {
   const { resident, heap, peak, state, stateMax } = server.memory();
   return [
@@ -127,7 +127,7 @@ function memoryFields(server: ServerPort): readonly Field[] {
   ];
 }
 
-/** Every write is on disk when it is answered, which `aof_enabled` stands for. */
+/** Reports `aof_enabled`, because every write is on disk before it is acknowledged. */
 function persistenceFields(server: ServerPort): readonly Field[] {
   return [
     ["loading", 0],
@@ -161,7 +161,7 @@ function statisticsFields(server: ServerPort): readonly Field[] {
   ];
 }
 
-/** For tcp-checks that wait for `role:master`, a node without a leader is a replica that lost its own. */
+/** A node without a leader reports itself as a disconnected replica, so that health checks for `role:master` fail. */
 function replicationFields(server: ServerPort): readonly Field[] {
   return [
     ...(isCutOff(server)
@@ -203,7 +203,7 @@ function keyspaceFields(server: ServerPort, session: Session): readonly Field[] 
   );
 }
 
-/** The databases that a session sees, summed over the groups. */
+/** Returns the key counts of the databases that the session may see, summed over all groups. */
 function keyspaceCounts(server: ServerPort, { db: own }: Session): readonly KeyspaceCounts[] {
   if (isTenantDatabase(own)) {
     const { locks, leased, averageLeftMs } = server.tenants.usage(own);
@@ -262,7 +262,7 @@ function paxlockFields(server: ServerPort): readonly Field[] {
   return fields;
 }
 
-/** Bytes as Redis prints them for people: `2.64M`. */
+/** Formats a size like Redis's `_human` fields, for example `2.64M`. */
 function human(bytes: number): string {
   const units = ["B", "K", "M", "G", "T"];
   let value = bytes;

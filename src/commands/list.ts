@@ -20,7 +20,7 @@ import { KEY, keyAt, oneOf, token } from "./spec.ts";
 
 type End = "left" | "right";
 
-/** How events name what is done at an end. */
+/** The prefixes of event names such as `lpush` and `rpop`. */
 const LETTERS = { left: "l", right: "r" } as const;
 
 function push(place: Place<List>, end: End, items: readonly string[]): Reply {
@@ -38,7 +38,7 @@ function pushing(end: End, onlyIfPresent = false): Run {
   );
 }
 
-/** Takes elements from one end, the outermost first. */
+/** Removes elements from one end of the list, and returns them in the order of removal. */
 export function pop(place: Place<List>, end: End, count: number): readonly string[] {
   const { value: list } = place;
   const start = end === "left" ? 0 : Math.max(0, list.size - count);
@@ -63,12 +63,12 @@ function popping(end: End): Run {
   };
 }
 
-/** The place that an index names; below 0 it counts from the end. */
+/** Converts an index into a position. A negative index counts from the end. */
 function placeAt(index: number | bigint, size: number): number {
   return Number(index) < 0 ? size + Number(index) : Number(index);
 }
 
-/** The first place of a range and the one behind its last. */
+/** Converts an inclusive index range into a start position and an exclusive end position. */
 function rangeOf(
   first: string,
   last: string,
@@ -111,7 +111,7 @@ function trim(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   return OK;
 }
 
-/** LREM: the first `count` of an element, or the last ones where that is below 0. */
+/** LREM: removes the first `count` occurrences of an element, or the last ones if `count` is negative. */
 function remove(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   const [, key = "", wanted = "", element = ""] = args;
   const count = parseInteger(wanted);
@@ -158,7 +158,7 @@ function insert(keyspace: Keyspace, args: readonly string[], db: number): Reply 
   return apply(place, "linsert", growth, change) ?? list.size;
 }
 
-/** LPOS: where an element is. */
+/** LPOS: finds the positions of an element. */
 function position(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   const [, , element = "", ...options] = args;
   let rank = 1;
@@ -198,7 +198,7 @@ function position(keyspace: Keyspace, args: readonly string[], db: number): Repl
   })(keyspace, args, db);
 }
 
-/** LMOVE and RPOPLPUSH; both keys may be one. */
+/** Implements LMOVE and RPOPLPUSH. The source and the destination may be the same key. */
 function move(
   keyspace: Keyspace,
   db: number,

@@ -82,7 +82,7 @@ export const lockDeadlocksSpec = {
   name: "lock.deadlocks",
   arity: 1,
   flags: ["readonly", "noscript"],
-  shownKeys: () => "*",
+  revealedKeys: () => "*",
   tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
   group: "lock",
   summary: "Returns a map that lists which owners are waiting for which, and the recent deadlocks",

@@ -67,7 +67,7 @@ export const lockListSpec = {
   name: "lock.list",
   arity: -1,
   flags: ["readonly"],
-  shownKeys: (args) => {
+  revealedKeys: (args) => {
     const given = readOptions(args, 1, OPTIONS);
     return "kind" in given ? ALL : (given.get("match") ?? ALL);
   },

@@ -18,11 +18,14 @@ import { keyAt } from "./spec.ts";
 
 interface Ticket {
   readonly group: GroupId;
-  /** The group's number of it. */
+  /** The ticket's number within the group that issued it. */
   readonly waiter: number;
 }
 
-/** A ticket as clients know it. A group whose slots have moved answers an id, any other a number of its own. */
+/**
+ * Formats a ticket as `group-number`. A group returns a full ticket id if its slots have moved, or else only the
+ * number.
+ */
 export function ticketText(answering: GroupId, ticket: number): string {
   const { group, number } = ticketOrigin(ticketId(answering, ticket));
   return `${group}-${number}`;
@@ -37,7 +40,7 @@ function parseTicket(text: string): Ticket | ErrorReply {
   return isTicket && Number.isSafeInteger(ticket.waiter) ? ticket : errors.notATicket(text);
 }
 
-/** The key that a ticket stands for; nil for one that its asker does not have (any more). */
+/** Returns a ticket's key, or nil if the ticket does not exist in the caller's database. */
 function runKeyOf(keyspace: Keyspace, [, text = ""]: readonly string[], db: number): Reply {
   const ticket = parseTicket(text);
   return "kind" in ticket
@@ -45,7 +48,10 @@ function runKeyOf(keyspace: Keyspace, [, text = ""]: readonly string[], db: numb
     : keyOfTicket(keyspace, ticketId(ticket.group, ticket.waiter), db);
 }
 
-/** The check for a user who may not name every key, and of whose ticket it is; undefined where there is nothing to check. */
+/**
+ * Builds the check that the user may access a ticket's key and that the ticket belongs to the user's tenant. Returns
+ * undefined if the user is unrestricted and there are no tenants.
+ */
 export function ticketCheck(
   [name = "", text = ""]: readonly string[],
   session: Session,
@@ -67,7 +73,7 @@ export function ticketCheck(
   };
 }
 
-/** A node that is behind may not know the group of a ticket yet, once groups can be founded. */
+/** False if the ticket cannot exist. Once groups can be added, a lagging node may not know the ticket's group yet. */
 function mayExist({ group, waiter }: Ticket, server: ServerPort): boolean {
   if (!isTicketNumber(waiter)) return false;
   return group < server.groups || server.featureLevel() >= FEATURES.moves;
@@ -128,7 +134,9 @@ export const lockTicketSpec = {
   plan: planTicket,
 } as const satisfies CommandSpec;
 
-/** The key of a ticket in its place, for the rules of a user: whether it may call the command has been asked. */
+/**
+ * Checks the permission for a ticket's key. `no_auth` skips the check of the command itself, which has already passed.
+ */
 const WITH_KEY: CommandSpec = {
   ...lockTicketSpec,
   flags: ["no_auth"],

@@ -86,7 +86,7 @@ export interface CommandMetadata {
   /** Arguments 1 to `last` are channel names. A negative `last` counts from the end. */
   readonly channels?: { readonly last: number; readonly arePatterns: boolean };
   /** For commands that reveal keys without naming them: returns the key pattern that the user must be allowed to read. */
-  readonly shownKeys?: (args: readonly string[]) => string;
+  readonly revealedKeys?: (args: readonly string[]) => string;
   readonly group: keyof typeof GROUP_CATEGORIES;
   readonly summary: string;
   readonly since: string;

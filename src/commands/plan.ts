@@ -39,7 +39,7 @@ export type Plan =
       readonly kind: "alone";
       readonly plan: () => Plan;
       /** Computes the reply inside a transaction, from local state only. Omit it to forbid the command in transactions. */
-      readonly unasked?: () => Reply;
+      readonly localReply?: () => Reply;
     }
   /** Queries the groups' applied state, after waiting until it includes every write acknowledged before the command. */
   | {
@@ -108,7 +108,7 @@ export interface EveryGroupPlan {
   /** Queries the groups to build the operation that is sent instead of `operation`. Transactions skip this step. */
   readonly prepare?: (send: (operation: Operation) => void) => void;
   /** Computes the reply inside a transaction, which cannot contact other groups. */
-  readonly unasked?: () => Reply;
+  readonly localReply?: () => Reply;
 }
 
 /** Executes `first` and passes its result to `next`, which returns either the final reply or more steps. */

@@ -24,8 +24,8 @@ function planLoad(args: readonly string[], db: number, server: ServerPort): Plan
 /** EVAL leaves its script in one group only, and that is enough for EVALSHA. */
 function planExists(args: readonly string[], server: ServerPort): Plan {
   const shas = args.slice(2).map((sha) => sha.toLowerCase());
-  const unasked = (): Reply => shas.map((sha) => Number(server.script(sha) !== null));
-  if (server.featureLevel() < FEATURES.leaderKnowsScripts) return answer(unasked());
+  const localReply = (): Reply => shas.map((sha) => Number(server.script(sha) !== null));
+  if (server.featureLevel() < FEATURES.leaderKnowsScripts) return answer(localReply());
   return {
     kind: "every-group",
     operation: { kind: "script-exists", shas },
@@ -34,7 +34,7 @@ function planExists(args: readonly string[], server: ServerPort): Plan {
       shas.map((_, index) =>
         Number(replies.some((known) => Array.isArray(known) && known[index] === 1)),
       ),
-    unasked,
+    localReply,
   };
 }
 

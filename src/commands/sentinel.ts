@@ -14,7 +14,9 @@ import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
 import { isCutOff } from "./server-state.ts";
 
-/** The node to send clients to: one that leads, else any that serves them. */
+/**
+ * Picks the node that Sentinel reports as the master: the leader if there is one, or else the first node.
+ */
 export function masterOf(nodes: readonly ClientNode[]): ClientNode | null {
   return nodes.find(({ leads }) => leads) ?? nodes[0] ?? null;
 }
@@ -63,7 +65,7 @@ const TOLD: Readonly<Record<string, { readonly needsName: boolean; readonly tell
   },
   master: { needsName: true, tell: master },
   masters: { needsName: false, tell: (...about) => [master(...about)] },
-  // They are one server for its clients: nobody reads from a copy.
+  // No replicas are reported, because every node serves both reads and writes.
   replicas: { needsName: true, tell: () => [] },
   slaves: { needsName: true, tell: () => [] },
   sentinels: {
@@ -115,7 +117,7 @@ function planSentinel(
   if (name !== undefined) server.rememberMasterName(db, name);
   return {
     kind: "nodes",
-    // One that hears no leader must not send clients to itself: they ask the next.
+    // A node that cannot reach a leader returns an error instead of its own address, so that clients ask another node.
     merge: (nodes) => {
       const known = isCutOff(server) ? [] : nodes;
       return told.tell(known, name ?? server.sentinelMaster, server.nodeId);
@@ -145,8 +147,8 @@ const KNOWN = new Set([
   ...["subscribe", "unsubscribe", "psubscribe", "punsubscribe", "reset"],
 ]);
 
-/** True when the port for SENTINEL knows a command. */
-export function isOfSentinel({ name }: CommandSpec): boolean {
+/** True if the command is available on the Sentinel port. */
+export function isSentinelCommand({ name }: CommandSpec): boolean {
   return KNOWN.has(name.split("|", 1)[0] ?? "");
 }
 

@@ -58,7 +58,7 @@ export interface Transaction {
   /** The memory used by the queued commands. */
   bytes: number;
   /** True if a command was rejected instead of queued, so that EXEC must fail with EXECABORT. */
-  isFlawed: boolean;
+  isAborted: boolean;
 }
 
 /** The keys that a connection has passed to WATCH. */

@@ -25,7 +25,7 @@ import * as errors from "./error-replies.ts";
 import type { CommandSpec } from "./spec.ts";
 import { countedKeys, KEY, keyAt, KEYS, keysToEnd } from "./spec.ts";
 
-/** `event` tells of it; null leaves that to the caller. */
+/** Adds members. `event` names the keyspace notification; with null, the caller sends it. */
 function put(
   place: Place<MemberSet>,
   members: readonly string[],
@@ -69,7 +69,7 @@ function move(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   return 1;
 }
 
-/** SPOP: one member, or so many. */
+/** SPOP: removes one random member, or `count` members. */
 function pop(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   const [, key = "", counted] = args;
   if (args.length > 3) return errors.SYNTAX_ERROR;
@@ -92,7 +92,7 @@ function pop(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   return counted === undefined ? (taken[0] ?? null) : { kind: "set", items: taken };
 }
 
-/** A member is in the result if all sets have it, if only the first has it, or if any has it. */
+/** The set operation: intersection, difference or union. */
 type Way = "inter" | "diff" | "union";
 
 function combined(
@@ -112,7 +112,7 @@ function combined(
   if (error !== null) return error;
   const [first = new Set<string>(), ...others] = sets;
   if (way === "union") return [...new Set(sets.flatMap((members) => [...members]))];
-  // A set without itself has nothing left.
+  // Subtracting a set from itself leaves nothing.
   if (way === "diff" && keys.lastIndexOf(keys[0] ?? "") > 0) return [];
   const isIn = (member: string) => (set: ReadonlySet<string>) => set.has(member);
   return [...first].filter((member) =>
@@ -137,7 +137,7 @@ function storing(way: Way): Run {
   };
 }
 
-/** SINTERCARD. */
+/** SINTERCARD: counts the members of an intersection. */
 function countCommon(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   const [, counted = "", ...rest] = args;
   const count = parseInteger(counted);

@@ -36,7 +36,7 @@ import type { CommandSpec } from "./spec.ts";
 import { KEY, keyAt, oneOf, token } from "./spec.ts";
 import { formatDouble } from "../resp/double.ts";
 
-/** Gives members their scores. */
+/** Adds members or updates their scores. */
 function put(
   place: Place<SortedSet>,
   wanted: ReadonlyMap<string, number>,
@@ -65,7 +65,7 @@ const ADD_OPTIONS = ["nx", "xx", "gt", "lt", "ch", "incr"] as const;
 
 type AddOption = (typeof ADD_OPTIONS)[number];
 
-/** ZADD, and ZINCRBY, which is ZADD with INCR. */
+/** Implements ZADD, and ZINCRBY as ZADD with INCR. */
 function add(
   keyspace: Keyspace,
   { db, key }: { readonly db: number; readonly key: string },
@@ -107,7 +107,7 @@ function add(
   return options.has("ch") ? added + changed : added;
 }
 
-/** ZINCRBY reads the same options. */
+/** Builds the handler of ZADD or ZINCRBY. As in Redis, ZINCRBY also parses ZADD's options. */
 function adding(fixed: readonly AddOption[]): Run {
   return (keyspace, [, key = "", ...rest], db) => {
     const options = new Set<AddOption>(fixed);
@@ -130,7 +130,7 @@ function remove({ value: set, ...place }: Place<SortedSet>, members: readonly st
   return found.length;
 }
 
-/** Which of those in a range are wanted: from the other end, after so many, and no more than so many. */
+/** The direction (REV), offset and count (LIMIT) of a range query. */
 interface Part {
   readonly reversed?: boolean;
   readonly offset?: number;
@@ -158,7 +158,7 @@ interface RangeOptions extends Part {
 interface FixedOptions {
   readonly by?: "rank" | "score" | "lex";
   readonly reversed?: boolean;
-  /** The range is stored, with its scores. */
+  /** Set for ZRANGESTORE, which stores the members with their scores. */
   readonly stores?: true;
 }
 
@@ -188,7 +188,7 @@ function rangeOptions(args: readonly string[], fixed: FixedOptions): RangeOption
   return { by, reversed: reversed ?? false, withScores, ...limit };
 }
 
-/** The range that ZRANGE and its kin ask for; a reversed one has its bounds reversed, too. */
+/** Parses the range of ZRANGE and related commands. In a reversed range, the upper bound comes first. */
 function askedRange(
   [first = "", last = "", ...rest]: readonly string[],
   fixed: FixedOptions,
@@ -219,7 +219,7 @@ function ranging(fixed: FixedOptions): Run {
   };
 }
 
-/** ZRANGESTORE. */
+/** ZRANGESTORE: stores a range in another key. */
 function storeRange(keyspace: Keyspace, args: readonly string[], db: number): Reply {
   const [, target = "", key = "", ...rest] = args;
   const asked = askedRange(rest, { stores: true });
@@ -278,7 +278,7 @@ function popping(reversed: boolean): Run {
 function ranking(reversed: boolean): Run {
   return (keyspace, args, db) => {
     const isNew = keyspace.reading || keyspace.level >= FEATURES.moreOfContents;
-    // A transaction that carries the option to older nodes is answered by them as if it were not there.
+    // Older nodes ignore WITHSCORE in a logged transaction, so all replicas must ignore it below that feature level.
     const [name = "", , , option, surplus] = isNew ? args : args.slice(0, 3);
     if (surplus !== undefined) return errors.wrongArity(name.toLowerCase());
     if (option !== undefined && !isWord(option, "withscore")) return errors.SYNTAX_ERROR;

@@ -71,7 +71,7 @@ import { scanSpecs } from "./scan.ts";
 import { scriptSpec } from "./script.ts";
 import { serverStateSpecs } from "./server-state.ts";
 import { oldSetSpecs } from "./set-old.ts";
-import { isOfSentinel, isOpenDiscovery, sentinelSpec } from "./sentinel.ts";
+import { isSentinelCommand, isOpenDiscovery, sentinelSpec } from "./sentinel.ts";
 import { setSpec } from "./set.ts";
 import { setrangeSpec } from "./setrange.ts";
 import { slowlogSpec } from "./slowlog.ts";
@@ -250,7 +250,7 @@ export function planCommand(
   byExec = false,
 ): Plan {
   const command = lookup(args);
-  if (session.listener === "sentinel" && command !== null && !isOfSentinel(command.spec)) {
+  if (session.listener === "sentinel" && command !== null && !isSentinelCommand(command.spec)) {
     return answer(errors.unknownCommand(args));
   }
   if (command === null) {

@@ -41,7 +41,7 @@ const IS_LIMIT: ReadonlySet<string> = new Set(LIMITS);
 
 // --- in the state: the log carries each step with the word of it behind the name ---
 
-/** Makes a tenant or changes its limits, in group 0; answers its record. */
+/** Creates a tenant or changes its limits in group 0, and returns its record. */
 function note(keyspace: Keyspace, name: string, changes: TenantRecord): Reply {
   const known = findTenant(keyspace, name);
   const fields = new Map(known);
@@ -59,7 +59,7 @@ function note(keyspace: Keyspace, name: string, changes: TenantRecord): Reply {
   return recordReply(fields);
 }
 
-/** Lets users in, or nobody any more. */
+/** Allows or forbids assigning users to the tenant. */
 function setOpen(keyspace: Keyspace, name: string, isOpen: boolean): Reply {
   const fields = new Map(findTenant(keyspace, name));
   if (fields.size === 0) return errors.noSuchTenant(name);
@@ -78,7 +78,7 @@ function runSet(keyspace: Keyspace, [, , name = "", step, ...texts]: readonly st
 }
 
 function runDelete(keyspace: Keyspace, [, , name = "", step]: readonly string[]): Reply {
-  // Asked in both steps: who changes limits at the same time may have opened it again.
+  // Both steps check for users, because a concurrent TENANT SET may have reopened the tenant between them.
   const user = userNames(keyspace).find((one) => {
     const record = findUser(keyspace, one);
     return record !== null && userOf(record).tenant?.name === name;
@@ -102,7 +102,7 @@ function inGroup0(args: readonly string[], next: (reply: Reply) => Plan): Plan {
   return { kind: "steps", first: askGroup(args, true), next, changesAccess: true };
 }
 
-/** Goes on where a step was done, and else ends with its error: the whole may be sent again. */
+/** Runs `next` if the previous step succeeded, and otherwise replies with its error. The client can safely retry. */
 function ifDone(next: (reply: Reply) => Plan): (reply: Reply) => Plan {
   return (reply) => (isError(reply) ? answer(reply) : next(reply));
 }
@@ -140,7 +140,7 @@ function planDelete([, , name = ""]: readonly string[]): Plan {
   const del = ["tenant", "del", name];
   return inGroup0(
     del,
-    // Where there is none any more, an attempt that was cut short may have left its keys in other groups.
+    // Continue even if the tenant is gone: an interrupted deletion may have left its keys in other groups.
     ifDone((known) =>
       inEveryGroup(
         [...del, "forget"],
@@ -155,7 +155,7 @@ function limitsReply(name: string, record: TenantRecord): MapReply {
   return { kind: "map", entries: [["name", name], ...limits] };
 }
 
-/** The usage of a tenant by the names of its limits. */
+/** Returns a tenant's usage under the names of the corresponding limits. */
 export function usageByLimit(
   record: TenantRecord,
   { tenants }: Pick<ServerPort, "tenants">,
@@ -173,7 +173,7 @@ function usageReply(name: string, record: TenantRecord, server: ServerPort): Map
   return { kind: "map", entries: [["name", name], ...usageByLimit(record, server)] };
 }
 
-/** All tenants, or the one that is named, by the newest state of group 0. */
+/** Reports all tenants, or the named one, with a linearizable read of group 0. */
 function planShow(
   name: string | undefined,
   show: (name: string, record: TenantRecord) => Reply,

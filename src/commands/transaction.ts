@@ -12,7 +12,7 @@ import { elementOperation } from "../machine/locks/elements.ts";
 import type { Operation, WatchedKey } from "../machine/operation.ts";
 import { isWrite } from "../machine/operations/table.ts";
 import * as errors from "./error-replies.ts";
-import { foreseeLogin } from "./hello.ts";
+import { previewLogin } from "./hello.ts";
 import type { Plan } from "./plan.ts";
 import { answer, inScript, NOT_ALLOWED_IN_SCRIPT, scriptOperation } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
@@ -47,7 +47,7 @@ export function queue(transaction: Transaction, args: readonly string[]): Plan {
     );
   }
   // EXEC will abort, so the command need not be stored.
-  if (transaction.isFlawed) return QUEUED;
+  if (transaction.isAborted) return QUEUED;
   transaction.bytes += bytes;
   transaction.commands.push(args);
   return QUEUED;
@@ -65,7 +65,7 @@ export function refuse(session: Session, name: string, refusal: ErrorReply): Err
 }
 
 function flaw(transaction: Transaction): void {
-  transaction.isFlawed = true;
+  transaction.isAborted = true;
   transaction.commands.length = 0;
   transaction.bytes = 0;
 }
@@ -99,14 +99,14 @@ function planExec(session: Session, server: ServerPort, commands: Commands): Pla
   let bytes = (session.watched?.bytes ?? 0) + (session.transaction?.bytes ?? 0);
   const transaction = end(session);
   if (transaction === null) return answer(errors.EXEC_WITHOUT_MULTI);
-  if (transaction.isFlawed) return answer(errors.TRANSACTION_ABORTED);
+  if (transaction.isAborted) return answer(errors.TRANSACTION_ABORTED);
   // Plan on a copy of the session, because SELECT and AUTH affect the commands that follow them.
   const draft = { ...session };
   const bodies = new Set<string>();
   const parts = transaction.commands.map((args): Part => {
     const spec = commands.called(args);
-    if (!isOfData(spec)) {
-      foreseeLogin(args, draft, server);
+    if (!runsInMachine(spec)) {
+      previewLogin(args, draft, server);
       return { after: args };
     }
     const part = partOf(commands.plan(args, draft, server), draft.db, server);
@@ -154,12 +154,12 @@ function replyOf(
   // CLIENT REPLY would also suppress the reply to EXEC.
   if (commands.called(args)?.name === "client|reply") return errors.NOT_INSIDE_MULTI;
   const plan = commands.plan(args, session, server);
-  if (plan.kind === "alone" && plan.unasked !== undefined) return plan.unasked();
+  if (plan.kind === "alone" && plan.localReply !== undefined) return plan.localReply();
   return plan.kind === "reply" || plan.kind === "close" ? plan.reply : errors.NOT_INSIDE_MULTI;
 }
 
 /** True if the command runs in the state machine: a data command, a command that scripts may call, or a script. */
-function isOfData(spec: CommandSpec | null): boolean {
+function runsInMachine(spec: CommandSpec | null): boolean {
   return spec?.plan === undefined || spec.script !== undefined || spec.group === "scripting";
 }
 
@@ -191,7 +191,8 @@ function partOf(plan: Plan, db: number, server: ServerPort): Part {
       finish: (reply) => (reply === null ? none : finish(reply)),
     };
   }
-  if (plan.kind === "every-group" && plan.unasked !== undefined) return { reply: plan.unasked() };
+  if (plan.kind === "every-group" && plan.localReply !== undefined)
+    return { reply: plan.localReply() };
   if (plan.kind === "group" || plan.kind === "every-group") {
     // The script cache must change in all groups, but a transaction runs in only one.
     if (plan.operation.kind.startsWith("script-")) return { reply: errors.NOT_INSIDE_MULTI };
@@ -286,7 +287,7 @@ export function transactionSpecs(commands: Commands): readonly CommandSpec[] {
       since: "1.2.0",
       plan: (_, session) => {
         if (session.transaction !== null) return answer(errors.NESTED_MULTI);
-        session.transaction = { commands: [], bytes: 0, isFlawed: false };
+        session.transaction = { commands: [], bytes: 0, isAborted: false };
         return answer(OK);
       },
     },

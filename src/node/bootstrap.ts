@@ -100,7 +100,7 @@ export async function startPeers(
   },
 ): Promise<void> {
   const { transport, core, startGroups } = parts;
-  // The only initial member is a majority without any link, so its core has to wait as well.
+  // A sole initial member is a majority without any peer connection, so its groups must also wait for the check.
   const holdsReplica = isEmpty && core.alone;
   if (!holdsReplica) await startGroups();
   transport.start(core);

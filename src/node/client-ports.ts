@@ -9,16 +9,16 @@ import { loadClientTls, type ClientTls } from "../transport/tls.ts";
 import type { Logger } from "./log.ts";
 import { listenError, StartError } from "./start-error.ts";
 
-/** Takes every port for clients, or none. */
+/** Binds all client ports. If one fails, those already bound are closed. */
 export async function listenToAll(
   server: Server,
   configuration: Configuration,
   { settings, tls }: { readonly settings: Settings; readonly tls: ClientTls | null },
 ): Promise<{
   readonly address: string;
-  /** That of `--port`, or else of `--tls-port`. */
+  /** The port of `--port`, or of `--tls-port` if there is no plaintext port. */
   readonly port: number;
-  /** The address and ports that Sentinel and the cluster name to clients. */
+  /** The ports that Sentinel and Cluster commands advertise to clients. */
   readonly ports: ReadonlyMap<ListenerKind, number>;
   readonly http: HttpServer | null;
 }> {
@@ -38,7 +38,7 @@ export async function listenToAll(
   };
   try {
     let address = "";
-    // Beside one with TLS, port 0 is no port at all.
+    // If there is a TLS port, `--port 0` disables the plaintext port.
     if (port > 0 || tlsPort === 0) address = await take("plain", port, "--port", null);
     if (tlsPort > 0) address = await take("plain", tlsPort, "--tls-port", tls);
     for (const kind of ["redlock", "sentinel", "cluster"] as const) {
@@ -46,7 +46,7 @@ export async function listenToAll(
       if (wanted > 0) await take(kind, wanted, `--${kind}-port`, tlsCluster ? tls : null);
     }
     const own = bound.get("plain") ?? port;
-    // Clients of Sentinel speak to the master as they do to Sentinel.
+    // Sentinel clients that use TLS also use it to connect to the master.
     if (tlsCluster) bound.set("plain", tlsPort);
     const http = await listenToHttp(configuration, { settings, tls });
     return { address, port: own, ports: announcedPorts(configuration, bound), http };
@@ -57,7 +57,7 @@ export async function listenToAll(
   }
 }
 
-/** The port that clients are told for each listener, given the ports that the node listens on. */
+/** Returns the advertised port of each listener, given the ports that are actually bound. */
 export function announcedPorts(
   { announcePorts, port, tlsPort, tlsCluster }: Configuration,
   bound: ReadonlyMap<ListenerKind, number>,
@@ -70,7 +70,7 @@ export function announcedPorts(
   return ports;
 }
 
-/** Null where no port is for TLS. */
+/** Loads the certificate for client connections. Returns null if no port uses TLS. */
 export function loadTls(configuration: Configuration, log: Logger): ClientTls | null {
   const { tlsPort, tlsFiles, tlsAuthClients, tlsCluster, peers, peerTls } = configuration;
   const { httpsPort, httpsAuthClients } = configuration;
@@ -95,7 +95,7 @@ export function loadTls(configuration: Configuration, log: Logger): ClientTls | 
   const warn = (line: string): void => {
     log.warn(line);
   };
-  // In Redis, tls-cluster is about these links first of all.
+  // In Redis, `tls-cluster` also encrypts traffic between nodes, so operators may expect that here.
   if (tlsCluster && peers.length > 0 && peerTls === null) {
     warn(
       "clients use TLS, but traffic between nodes is not encrypted: set peer-tls-cert on all nodes",
@@ -104,7 +104,7 @@ export function loadTls(configuration: Configuration, log: Logger): ClientTls | 
   return { identity: loaded.tls, authClients: tlsAuthClients, warn };
 }
 
-/** Null without such a port: what serves it is not loaded then. */
+/** Returns null if there is no HTTP or HTTPS port. The HTTP server is loaded only when needed. */
 async function listenToHttp(
   configuration: Configuration,
   { settings, tls }: { readonly settings: Settings; readonly tls: ClientTls | null },
@@ -150,7 +150,7 @@ async function takePort<T>(
   }
 }
 
-/** Both address families through one socket, or IPv4 alone where the system has no IPv6. */
+/** Listens on IPv6 and IPv4 with one socket, or on IPv4 only if the system has no IPv6. */
 async function listenEverywhere<T>(
   listenOn: (addresses: readonly string[]) => Promise<T>,
 ): Promise<T> {
@@ -163,7 +163,7 @@ async function listenEverywhere<T>(
   }
 }
 
-/** Leaves out what the machine does not have of the addresses that are wanted only if it does. */
+/** Drops the optional addresses (those with a leading `-`) that this machine does not have. */
 function presentAddresses(bind: readonly string[]): readonly string[] {
   const own = new Set(
     Object.values(networkInterfaces()).flatMap((addresses = []) =>

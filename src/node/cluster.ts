@@ -19,7 +19,7 @@ import type { DataFolder } from "./data-folder.ts";
 import type { Logger } from "./log.ts";
 import { listenError, StartError } from "./start-error.ts";
 
-/** Takes the port for other nodes, or null for a node on its own. */
+/** Binds the peer port. Returns null for a single node. */
 export async function listenToPeers(
   { peerBind }: Configuration,
   log: Logger,
@@ -39,7 +39,7 @@ export async function listenToPeers(
   }
 }
 
-/** The links to other nodes; they are made once it is started. */
+/** Creates the peer transport, which makes no connections until it is started. */
 export function createTransport(parts: {
   readonly configuration: Configuration;
   readonly folder: DataFolder;
@@ -92,8 +92,7 @@ export function createTransport(parts: {
 }
 
 /**
- * The members of every group before its first change of membership. Throws a {@link StartError} when the folder and
- * the options do not go together.
+ * Returns the initial members of every group. Throws a {@link StartError} if the options contradict the data directory.
  */
 export function foundingMembers(
   configuration: Configuration,
@@ -124,7 +123,7 @@ export function foundingMembers(
   );
 }
 
-/** One of `1=host:port,2=host:port`, as {@link formatPeers} writes them. */
+/** Parses one element of `1=host:port,2=host:port`, the format of {@link formatPeers}. */
 function foundingMember(text: string): Member {
   const equals = text.indexOf("=");
   const id = Number(text.slice(0, equals));
@@ -136,7 +135,7 @@ function knownMembers(meta: Uint8Array | null): readonly Member[] {
   return meta === null ? [] : (decodeGroupMeta(meta)?.members ?? []);
 }
 
-/** One line for what operators of a cluster want to see. */
+/** Logs a cluster event for operators. */
 export function logEvent(log: Logger, event: NodeEvent): void {
   switch (event.kind) {
     case "leader": {

@@ -39,19 +39,19 @@ import type { UserWatch } from "./user-watch.ts";
 
 const IDLE_SWEEP_MS = 1_000;
 
-/** Clients that got no answer for so many ticks may have gone on at another node. */
+/** After this many ticks without a reply, a client may have given up and moved to another node. */
 const PATIENCE_TICKS = 4;
 
 const NO_LIMITS: OutputLimits = { outputBytesMax: 0, outputSoftBytesMax: 0, outputSoftSeconds: 0 };
 
-/** As in Redis, clients do not fill the log. */
+/** The minimum time between warnings that clients can trigger, so that they cannot flood the log. */
 const WARNING_INTERVAL_MS = 60_000;
 
-/** The user that a client inside this process speaks for. */
+/** The user on whose behalf an in-process client, such as the HTTP API, runs commands. */
 export interface LocalUser {
   readonly user: string;
   readonly address: string;
-  /** The database of a tenant, for a user who may administer and belongs to none. @default the user's own */
+  /** The tenant database that an administrator without a tenant wants to access. @default the user's own database */
   readonly visits?: number;
 }
 
@@ -75,10 +75,10 @@ export class Server {
   readonly #dirty: Connection[] = [];
   readonly #host: ConnectionHost;
   readonly #staleInput: StaleInput<Connection>;
-  /** One object for all decoders: CONFIG SET changes it for connections that are open, too. */
+  /** Shared by all decoders, so that CONFIG SET also affects open connections. */
   readonly #decoderLimits = defaultDecoderLimits();
   #dispatch: Dispatch | null = null;
-  /** Sockets of clients that came before the node could serve. */
+  /** Clients that connected before the node was ready to serve. */
   readonly #early = new Map<Socket, ListenerKind>();
   #nodeId: NodeId = 1;
   /** Users and the node's password, as commands look them up. */
@@ -87,15 +87,15 @@ export class Server {
     password: (): string => this.#settings.values.password,
   };
   #isAlone = (): boolean => true;
-  /** Null until the node serves: before, it knows of no user but its own. */
+  /** Null until the node serves. Until then, only the default user is known. */
   #users: UserWatch | null = null;
   #pacer: TenantPacer | null = null;
   #nextId = 1;
   #flushScheduled = false;
   #stopping = false;
-  #asker: Connection | null = null;
+  #caller: Connection | null = null;
   #subscriberLimits: OutputLimits = NO_LIMITS;
-  /** Input of clients that do not read. */
+  /** The total input that is buffered for clients that are not reading their replies. */
   #heldBytes = 0;
   #warnedAtMs = -Infinity;
   readonly #warn: (text: string, address: string) => void;
@@ -105,11 +105,11 @@ export class Server {
     readonly clock: Clock;
     readonly scheduler: Scheduler;
     readonly settings: Settings;
-    /** For the log: what a client at an address has done. */
+    /** Logs a warning about the client at `address`. */
     readonly warn: (text: string, address: string) => void;
-    /** How often {@link flush} is called at least. */
+    /** The longest interval between calls of {@link flush}. */
     readonly tickMs: Millis;
-    /** Bytes of the container or machine. @default more than enough */
+    /** The memory of the container or machine. @default unlimited */
     readonly memoryBytes?: number;
   }) {
     const { memoryBytes = Infinity } = options;
@@ -127,7 +127,7 @@ export class Server {
     const patienceMs = PATIENCE_TICKS * options.tickMs;
     this.#staleInput = new StaleInput(options, {
       patienceMs,
-      // Clients of a node on its own cannot have gone on elsewhere.
+      // The clients of a single node cannot have moved to another node.
       connections: () => (this.#isAlone() ? [] : this.#connections.values()),
     });
     this.#host = {
@@ -139,7 +139,7 @@ export class Server {
       outputLimits: (subscribed) => (subscribed ? this.#subscriberLimits : this.#settings.values),
       needsPassword: () => needsLogin({ authenticated: false }, this.#directory),
       dispatch: (args, connection) => {
-        this.#followUsers();
+        this.#applyUserChanges();
         this.#pace(connection, 1);
         if (this.#dispatch !== null && !connection.ending) this.#dispatch(args, connection);
       },
@@ -177,14 +177,14 @@ export class Server {
     };
   }
 
-  /** The user's record on this node; null where there is none, and for a default user that was never changed. */
+  /** Returns this node's copy of a user, or null for an unknown user or an unmodified default user. */
   user(name: string): UserRecord | null {
     return this.#users?.user(name) ?? null;
   }
 
   /**
-   * Serves from now on as this node, also those who connected while it was starting. `isAlone` tells whether it
-   * is the only one of its cluster, `users` who else there is than the default user.
+   * Starts executing commands, including those of clients that connected during startup. `isAlone` returns true while
+   * the node is the cluster's only member.
    */
   serve(
     nodeId: NodeId,
@@ -196,17 +196,17 @@ export class Server {
     this.#nodeId = nodeId;
     this.#dispatch = dispatch;
     this.#isAlone = isAlone;
-    // Clients that came while the node was starting may have gone again.
+    // Clients that connected during startup may have disconnected since.
     this.#staleInput.hold();
     for (const [socket, kind] of this.#takeEarly()) {
-      if (!socket.destroyed && !this.#refusesStranger(socket)) this.#welcome(socket, kind);
+      if (!socket.destroyed && !this.#rejectIfProtected(socket)) this.#openConnection(socket, kind);
     }
     this.#scheduleSweep();
   }
 
   /**
-   * Takes the port; clients that come wait until {@link serve}. Listens on every address. Port 0 takes a free one, the same for all addresses.
-   * Rejects with the system's error (`EADDRINUSE`, `EADDRNOTAVAIL`, `EACCES`) and listens nowhere then.
+   * Listens on the port at each address. Port 0 picks a free port, the same for all addresses. Clients wait until
+   * {@link serve} is called. If any address fails, none stays open, and the promise rejects with the system's error.
    */
   async listen(
     port: number,
@@ -238,8 +238,8 @@ export class Server {
   }
 
   /**
-   * Serves a client inside this process, which has shown already who it is; `address` is whom it speaks
-   * for, and `trace` is told how far its commands come. They count as one request of a tenant. The node has to serve.
+   * Serves an in-process client that is already authenticated. Its commands count as one request against a tenant's
+   * rate limit, and `trace` records their progress. Call it only after {@link serve}.
    */
   attach(
     socket: Socket,
@@ -247,7 +247,7 @@ export class Server {
     trace: RequestTrace | null = null,
   ): void {
     const user = findUser(name, this.#directory);
-    // It has gone since it was let in.
+    // The user was deleted after it authenticated.
     if (user === null) {
       socket.destroy();
       return;
@@ -284,39 +284,41 @@ export class Server {
     return this.#connections.get(id);
   }
 
-  /** Writes the replies that the present turn has made; called after each round of applies, and with each tick. */
+  /** Writes the pending replies. Called after each batch of applied entries and on every tick. */
   flush(): void {
-    this.#followUsers();
+    this.#applyUserChanges();
     this.#staleInput.look();
     this.#flushScheduled = false;
     const dirty = this.#dirty;
-    // A connection that has more to write than fits at once comes back in a later turn.
+    // A connection that cannot write everything now adds itself to the list again, for a later turn.
     const count = dirty.length;
     for (let index = 0; index < count; index += 1) dirty[index]?.flush();
     if (dirty.length === count) dirty.length = 0;
     else dirty.splice(0, count);
   }
 
-  /** Accepts and reads nothing more; what is in flight is still answered. */
+  /** Stops accepting connections and reading commands. Requests in flight are still answered. */
   async stopAccepting(): Promise<void> {
     this.#stopping = true;
     this.#stopSweep();
     await this.#closeListeners();
     for (const connection of this.#connections.values()) {
-      if (connection !== this.#asker) connection.end();
+      if (connection !== this.#caller) connection.end();
     }
   }
 
-  /** The client that asked for the stop is closed last: that is its answer. */
-  closeLast(asker: Connection): void {
-    this.#asker = asker;
-    asker.hold();
+  /**
+   * Keeps the connection that sent SHUTDOWN open until the end, because closing it signals that the node has stopped.
+   */
+  closeLast(caller: Connection): void {
+    this.#caller = caller;
+    caller.hold();
   }
 
-  /** Resolves when every client has taken its last replies and is gone, or after `graceMs`. */
+  /** Resolves when all clients have read their last replies and disconnected, or after `graceMs`. */
   async drained(graceMs: number): Promise<void> {
     const endsAtMs = this.#clock.monotonicMs() + graceMs;
-    const last = this.#asker === null ? 0 : 1;
+    const last = this.#caller === null ? 0 : 1;
     while (this.#connections.size > last && this.#clock.monotonicMs() < endsAtMs) {
       await new Promise<void>((resolve) => {
         this.#scheduler.after(10, resolve);
@@ -324,13 +326,13 @@ export class Server {
     }
   }
 
-  /** Closes what is still open. */
+  /** Closes all remaining connections immediately. */
   destroyConnections(): void {
     for (const [socket] of this.#takeEarly()) socket.destroy();
     for (const connection of this.#connections.values()) connection.destroy();
   }
 
-  /** The connection that takes the most of the shared memory is the one to go. */
+  /** Disconnects the client with the most buffered input. */
   #cutOffLargest(): void {
     let largest: Connection | null = null;
     for (const connection of this.#connections.values()) {
@@ -366,13 +368,13 @@ export class Server {
       refuse(socket, errors.TOO_MANY_CLIENTS);
       return;
     }
-    if (this.#refusesStranger(socket)) return;
+    if (this.#rejectIfProtected(socket)) return;
     if (this.#dispatch === null) {
       socket.on("error", () => undefined);
       socket.once("close", () => this.#early.delete(socket));
       this.#early.set(socket, kind);
     } else {
-      this.#welcome(socket, kind);
+      this.#openConnection(socket, kind);
     }
   }
 
@@ -388,8 +390,8 @@ export class Server {
     return excess === 0;
   }
 
-  /** Closes the connection of a client from elsewhere where nobody has to log in; whether it did. */
-  #refusesStranger(socket: Socket): boolean {
+  /** Enforces protected mode: rejects a non-local client if no password is required. Returns true if it was rejected. */
+  #rejectIfProtected(socket: Socket): boolean {
     if (!this.#settings.values.protectedMode || isLoopback(socket.remoteAddress ?? ""))
       return false;
     if (defaultUser(this.#directory).needsPassword(this.#directory)) return false;
@@ -398,8 +400,8 @@ export class Server {
     return true;
   }
 
-  /** Sessions go by what their users may do now; those of users that are gone, or of another tenant, are closed. */
-  #followUsers(): void {
+  /** Applies ACL changes to open connections. Closes those whose user was deleted, changed tenants or lost a channel. */
+  #applyUserChanges(): void {
     const changed = this.#users?.takeChanged() ?? [];
     if (changed.length === 0) return;
     const names = new Set(changed);
@@ -420,7 +422,7 @@ export class Server {
     }
   }
 
-  #welcome(socket: Socket, kind: ListenerKind): void {
+  #openConnection(socket: Socket, kind: ListenerKind): void {
     const settings = this.#settings.values;
     if (settings.tcpKeepaliveSeconds > 0) {
       socket.setKeepAlive(true, settings.tcpKeepaliveSeconds * 1000);
@@ -453,7 +455,7 @@ export class Server {
     return connection;
   }
 
-  /** Idle clients are closed as Redis does with `timeout`: coarse, once a second. */
+  /** Once per second, closes clients that have exceeded an output limit or the idle `timeout`. */
   #scheduleSweep(): void {
     this.#stopSweep = this.#scheduler.after(IDLE_SWEEP_MS, () => {
       const limitMs = this.#settings.values.idleTimeoutSeconds * 1000;
@@ -461,7 +463,7 @@ export class Server {
       for (const connection of this.#connections.values()) {
         if (connection.closeIfOverLimit() || connection.closeIfOverdue()) continue;
         const idleMs = now - connection.session.lastCommandAtMs;
-        // A subscriber has nothing to say: as in Redis, that is no idle time.
+        // As in Redis, subscribers are exempt from the idle timeout.
         if (limitMs > 0 && idleMs > limitMs && connection.isIdle && !connection.isSubscribed) {
           connection.kill();
         }
@@ -511,7 +513,7 @@ function printAddress(address: string | undefined, port: number | undefined): st
   return formatEndpoint({ host: address, port });
 }
 
-/** The database that clients of a node's Redlock port see. */
+/** Returns the database that a node's Redlock port exposes. */
 export function redlockDatabase(node: NodeId): number {
   return DATABASES + ((node - 1) % REDLOCK_DATABASES);
 }
