@@ -3,7 +3,7 @@ import type { Reply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
 import { put } from "../machine/keyspace/string-operations.ts";
-import { isNoString } from "../machine/locks/lock-facts.ts";
+import { isNonString } from "../machine/locks/lock-facts.ts";
 import * as errors from "./error-replies.ts";
 import { addLongDoubles, formatLongDouble, parseLongDouble } from "./long-double.ts";
 import type { CommandSpec } from "./spec.ts";
@@ -11,7 +11,7 @@ import { KEY, keyAt } from "./spec.ts";
 
 function run(keyspace: Keyspace, [, key = "", by = ""]: readonly string[], db: number): Reply {
   const item = keyspace.lookup(db, key);
-  if (isNoString(item)) return errors.WRONG_TYPE;
+  if (isNonString(item)) return errors.WRONG_TYPE;
   const present = parseLongDouble(item === null ? "0" : item.value);
   const step = parseLongDouble(by);
   if (present === null || step === null) return errors.NOT_A_FLOAT;

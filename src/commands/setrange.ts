@@ -5,7 +5,7 @@ import { errorReply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
 import { put } from "../machine/keyspace/string-operations.ts";
-import { isNoString } from "../machine/locks/lock-facts.ts";
+import { isNonString } from "../machine/locks/lock-facts.ts";
 import { parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { CommandSpec } from "./spec.ts";
@@ -23,7 +23,7 @@ function run(
   if (start === null) return errors.NOT_AN_INTEGER;
   if (start < 0) return errors.OFFSET_OUT_OF_RANGE;
   const item = keyspace.lookup(db, key);
-  if (isNoString(item)) return errors.WRONG_TYPE;
+  if (isNonString(item)) return errors.WRONG_TYPE;
   const present = item === null ? "" : item.value;
   if (part === "") return present.length;
   const end = Number(start) + part.length;

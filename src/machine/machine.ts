@@ -25,7 +25,7 @@ import { FEATURE_LEVEL, FEATURES, levelRefusal } from "./feature-level.ts";
 import { Inspector } from "./inspector.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { fenceVotes } from "./keyspace/redlock-votes.ts";
-import { handOutElements } from "./locks/elements.ts";
+import { serveBlockedPops } from "./locks/elements.ts";
 import { expireDue } from "./locks/expiry.ts";
 import { grantWaiters } from "./locks/grant-waiters.ts";
 import type { StateOptions } from "./machine-state.ts";
@@ -223,7 +223,7 @@ export class Machine {
   /** Repeats until nothing changes, because popping an element can free a key or push to another list. */
   #serveWaiters(): void {
     do grantWaiters(this.#keyspace);
-    while (handOutElements(this.#keyspace, this.#executor.commands));
+    while (serveBlockedPops(this.#keyspace, this.#executor.commands));
   }
 
   /** Runs the reads that are placed after `done` operations, starting at `next`. Returns the index of the next read. */

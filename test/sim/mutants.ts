@@ -111,7 +111,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "an element goes to a client whose node is lost",
     file: "machine/locks/elements.ts",
-    find: "    if (!isThere(keyspace, waiter)) continue;\n",
+    find: "    if (!isReachable(keyspace, waiter)) continue;\n",
     replace: "",
     flags: ELEMENTS,
     known: "mutant-3",
@@ -376,8 +376,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a waiter is granted after its deadline",
     file: "machine/locks/acquire.ts",
-    find: "deadlineMs: nowMs + asked.waitMs,",
-    replace: "deadlineMs: nowMs + asked.waitMs + 30,",
+    find: "deadlineMs: nowMs + operation.waitMs,",
+    replace: "deadlineMs: nowMs + operation.waitMs + 30,",
     flags: ["--lock-clients=12"],
   },
   {
@@ -587,8 +587,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "what an owner waits for is listed as held by it",
     file: "machine/locks/lock-list.ts",
-    find: 'if (!isHis && (which === "held" || ',
-    replace: "if (!isHis && (",
+    find: 'if (!isHolder && (which === "held" || ',
+    replace: "if (!isHolder && (",
     flags: ["--lock-clients=12"],
   },
   {

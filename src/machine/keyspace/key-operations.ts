@@ -3,7 +3,7 @@ import type { Reply } from "../../base/reply.ts";
 import { OK, status } from "../../base/reply.ts";
 import { Digest } from "../digest.ts";
 import { NO_SUCH_KEY, SAME_OBJECT, WRONG_TYPE } from "../error-replies.ts";
-import { inOrder, hasSharedHolders, isNoString, lockOf } from "../locks/lock-facts.ts";
+import { inOrder, hasSharedHolders, isNonString, lockOf } from "../locks/lock-facts.ts";
 import type {
   CopyOperation,
   KeyOperation,
@@ -32,7 +32,7 @@ export function deleteKeys(keyspace: Keyspace, operation: KeysOperation): Reply 
 
 export function deleteIf(keyspace: Keyspace, operation: OperationOf<"delex">): Reply {
   const item = keyspace.lookup(operation.db, operation.key);
-  if (operation.when !== "always" && isNoString(item)) return WRONG_TYPE;
+  if (operation.when !== "always" && isNonString(item)) return WRONG_TYPE;
   if (item === null || !holds(operation.when, item.value, operation.compare)) return 0;
   keyspace.remove(item);
   return 1;

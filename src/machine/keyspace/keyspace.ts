@@ -202,7 +202,7 @@ export class Keyspace implements KeyspacePort {
   isGone(item: Item): boolean {
     if (this.#reading || !isDue(item, this.nowMs)) return false;
     const lock = lockOf(item);
-    return lock === null || !this.locks.goesOn(lock);
+    return lock === null || !this.locks.hasFallbackHold(lock);
   }
 
   /** Counts a database's queued lock requests and blocked pops. */
@@ -246,7 +246,7 @@ export class Keyspace implements KeyspacePort {
     if (this.#journal !== null) this.#journal.records.push({ kind: "created", item });
     this.events.keyChanged(db, key);
     this.locks.created(item);
-    if (content !== null) this.locks.elements.fed(db, key);
+    if (content !== null) this.locks.elements.signalKeyAsReady(db, key);
     return item;
   }
 

@@ -8,7 +8,7 @@ import {
   VOTE_FENCED,
   WRONG_TYPE,
 } from "../error-replies.ts";
-import { isNoString } from "../locks/lock-facts.ts";
+import { isNonString } from "../locks/lock-facts.ts";
 import { isTenantDatabase } from "../namespace.ts";
 import type {
   KeyOperation,
@@ -29,7 +29,7 @@ export function set(keyspace: Keyspace, operation: SetOperation): Reply {
   const item = keyspace.lookup(db, key);
   const old = item === null ? null : item.value;
   const readsValue = answer === "old" || operation.when === "ifeq" || operation.when === "ifne";
-  if (readsValue && isNoString(item)) return WRONG_TYPE;
+  if (readsValue && isNonString(item)) return WRONG_TYPE;
   const isFenced = item === null && isVoteFenced(keyspace, db, key, value);
   // Waiters, a lock delay [L2] or votes on other Redlock ports make NX fail as if the key existed.
   const isReserved =
@@ -151,13 +151,13 @@ export function get(keyspace: Keyspace, operation: KeyOperation): Reply {
 /** Returns the reply of GET for an item. */
 export function valueOf(item: Item | null): Reply {
   if (item === null) return null;
-  return isNoString(item) ? WRONG_TYPE : item.value;
+  return isNonString(item) ? WRONG_TYPE : item.value;
 }
 
 export function getDelete(keyspace: Keyspace, operation: KeyOperation): Reply {
   const item = keyspace.lookup(operation.db, operation.key);
   if (item === null) return null;
-  if (isNoString(item)) return WRONG_TYPE;
+  if (isNonString(item)) return WRONG_TYPE;
   keyspace.remove(item);
   return item.value;
 }
@@ -165,7 +165,7 @@ export function getDelete(keyspace: Keyspace, operation: KeyOperation): Reply {
 export function getExpire(keyspace: Keyspace, operation: OperationOf<"getex">): Reply {
   const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item === null) return null;
-  if (isNoString(item)) return WRONG_TYPE;
+  if (isNonString(item)) return WRONG_TYPE;
   const { expireMode } = operation;
   const refusal = leaseRefusal(keyspace, operation, item);
   if (refusal !== null) return refusal;
@@ -184,20 +184,20 @@ export function getExpire(keyspace: Keyspace, operation: OperationOf<"getex">): 
 export function multiGet(keyspace: Keyspace, operation: KeysOperation): Reply {
   return operation.keys.map((key) => {
     const item = keyspace.lookupForRead(operation.db, key);
-    return item === null || isNoString(item) ? null : item.value;
+    return item === null || isNonString(item) ? null : item.value;
   });
 }
 
 export function stringLength(keyspace: Keyspace, operation: KeyOperation): Reply {
   const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item === null) return 0;
-  return isNoString(item) ? WRONG_TYPE : item.value.length;
+  return isNonString(item) ? WRONG_TYPE : item.value.length;
 }
 
 export function increment(keyspace: Keyspace, operation: OperationOf<"increment">): Reply {
   const { db, key } = operation;
   const item = keyspace.lookup(db, key);
-  if (isNoString(item)) return WRONG_TYPE;
+  if (isNonString(item)) return WRONG_TYPE;
   const present = item === null ? 0 : parseInteger(item.value);
   if (present === null) return NOT_AN_INTEGER;
   const sum = add(present, operation.by);
@@ -228,7 +228,7 @@ export function put(
 export function append(keyspace: Keyspace, operation: OperationOf<"append">): Reply {
   const { db, key } = operation;
   const item = keyspace.lookup(db, key);
-  if (isNoString(item)) return WRONG_TYPE;
+  if (isNonString(item)) return WRONG_TYPE;
   const length = operation.value.length + (item === null ? 0 : item.value.length);
   const refusal =
     keyspace.limits.checkString(db, key, item, length) ?? createRefusal(keyspace, db, item);

@@ -38,8 +38,8 @@ export function confirm(keyspace: Keyspace, operation: LockConfirmOperation): Re
       continue;
     }
     grants.push(grant);
-    heldBefore ||= holder.reacquire;
-    if (!holder.reacquire) {
+    heldBefore ||= holder.auxiliary;
+    if (!holder.auxiliary) {
       confirmIfProvisional(keyspace, grant, ttlMs);
     } else if (last) {
       const { delayMs, superseded } = holder;
@@ -78,13 +78,13 @@ function stateOfKey(
   const lock = grant === null ? null : lockOf(grant.item);
   if (grant === null || lock === null) return null;
   const hold = { lock, owner: lock.mode === "exclusive" ? "" : owner };
-  const holder = [grant.holder, ...keyspace.locks.holders.pendingReacquiresOf(hold)].find(
+  const holder = [grant.holder, ...keyspace.locks.holders.auxiliariesOf(hold)].find(
     (one) => one !== null && belongsTo(one, operation),
   );
   if (holder === undefined || holder === null) return null;
   const { permits, session } = holder;
   const terms = { mode: lock.mode, permits, session, reentrant, bind, all: true };
-  const conflicts = holder.reacquire && reentryError(keyspace, grant, terms) !== null;
+  const conflicts = holder.auxiliary && reentryError(keyspace, grant, terms) !== null;
   return { grant, holder, conflicts };
 }
 

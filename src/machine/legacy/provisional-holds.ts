@@ -26,9 +26,9 @@ const TOKEN_IN_ITEM = { tokenEpoch: 0, tokenCounter: 0, sinceMs: 0 } as const;
 
 /** Returns the pending reacquire that replaces a hold when the hold ends without a release, or null. */
 export function successorOf({ holders, ledger }: Tables, hold: Hold): Holder | null {
-  if (hold.lock.pendingReacquires === null) return null;
-  const isLive = (one: Holder): boolean => !one.isBond && !ledger.isPast(holders.endOf(one));
-  return holders.pendingReacquiresOf(hold).find(isLive) ?? null;
+  if (hold.lock.auxiliaryHolders === null) return null;
+  const isLive = (one: Holder): boolean => !one.isBinding && !ledger.isPast(holders.endOf(one));
+  return holders.auxiliariesOf(hold).find(isLive) ?? null;
 }
 
 /** Turns a pending reacquire into a provisional hold, which inherits the token of the ended shared hold, if any. */
@@ -42,21 +42,21 @@ export function promoteSuccessor(
   successor.tokenEpoch = ended.tokenEpoch;
   successor.tokenCounter = ended.tokenCounter;
   successor.sinceMs = ended.sinceMs;
-  successor.reacquire = false;
+  successor.auxiliary = false;
   successor.provisional = true;
   successor.superseded = false;
   holders.link(successor);
   ledger.undoable(() => {
     holders.unlink(successor);
-    successor.reacquire = true;
+    successor.auxiliary = true;
     holders.link(successor);
   });
 }
 
 /** Records that the owner made a newer request, so that its half-confirmed reacquires do not take the hold over. */
 export function supersedeReacquires({ holders }: Tables, hold: Hold): void {
-  for (const reacquire of holders.pendingReacquiresOf(hold)) {
-    if (reacquire.provisional || reacquire.superseded || reacquire.isBond) continue;
+  for (const reacquire of holders.auxiliariesOf(hold)) {
+    if (reacquire.provisional || reacquire.superseded || reacquire.isBinding) continue;
     holders.change(reacquire);
     reacquire.superseded = true;
   }
@@ -85,7 +85,7 @@ export function adoptProvisionalHold(
 export function strandedHolds(session: Session): Holder[] {
   const stranded: Holder[] = [];
   for (let holder = session.holders; holder !== null; holder = holder.next) {
-    if (holder.isBond || (!holder.provisional && !holder.reacquire)) continue;
+    if (holder.isBinding || (!holder.provisional && !holder.auxiliary)) continue;
     if (!session.isAt(holder)) stranded.push(holder);
   }
   return stranded;

@@ -34,10 +34,10 @@ import {
   grantsReply,
   grantLock,
   grantAgain,
-  isTooLong,
+  exceedsMaxTtl,
   limitOf,
-  tenantGrantRefusal,
-  tenantLeaseRefusal,
+  checkTenantGrant,
+  checkTenantLease,
 } from "./grant.ts";
 import type { LockAcquireAllOperation, LockAcquireOperation, LockMode } from "./lock-operation.ts";
 import type { Lock, Terms, Waiter } from "./lock-records.ts";
@@ -46,7 +46,7 @@ import { keepAlive } from "./sessions.ts";
 import { endWaitUngranted, isUpgrade } from "./end-wait-ungranted.ts";
 import { nextInLine } from "./next-in-line.ts";
 
-type Asked = LockAcquireOperation | LockAcquireAllOperation;
+type AcquireRequest = LockAcquireOperation | LockAcquireAllOperation;
 
 /** LOCK.ACQUIRE. */
 export function acquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply {
@@ -66,26 +66,26 @@ function tryAcquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply 
   const own = grantOf(item, lock, owner);
   const held = item === null ? null : (lock?.mode ?? "exclusive");
   // An exclusive holder may also acquire in shared mode: one more hold of the lock, which stays exclusive.
-  const reads =
+  const staysExclusive =
     held === "exclusive" &&
     mode === "shared" &&
-    (operation.reentrant || isLate(keyspace, lock, own, operation));
-  const isOwn = own !== null && (held === mode || reads);
-  const refusal =
-    refusalOf(lock, operation, { held, isOwn }) ??
-    tenantLeaseRefusal(keyspace, operation) ??
+    (operation.reentrant || mayBeStaleSharedRequest(keyspace, lock, own, operation));
+  const isOwn = own !== null && (held === mode || staysExclusive);
+  const error =
+    checkRequest(lock, operation, { held, isOwn }) ??
+    checkTenantLease(keyspace, operation) ??
     (own === null ? null : reentryError(keyspace, own, operation));
-  if (refusal !== null) return refusal;
+  if (error !== null) return error;
   if (own !== null && isOwn) {
-    const full = keyspace.limits.checkGrowth(
-      heldBytes(operation, own.holder === null) + takenOverBytes(keyspace, own.holder, operation),
+    const memoryError = keyspace.limits.checkGrowth(
+      repeatBytes(operation, own.holder === null) + takeoverBytes(keyspace, own.holder, operation),
     );
-    return full ?? answerHeld(keyspace, operation, grantAgain(keyspace, own, operation));
+    return memoryError ?? replyToHolder(keyspace, operation, grantAgain(keyspace, own, operation));
   }
   if (own !== null && mode === "shared") {
-    const growth = heldBytes(operation, true) + keyspace.locks.holders.grantBytes(operation);
-    const full = keyspace.limits.checkGrowth(growth);
-    return full ?? answerHeld(keyspace, operation, downgrade(keyspace, own, operation));
+    const growth = repeatBytes(operation, true) + keyspace.locks.holders.grantBytes(operation);
+    const memoryError = keyspace.limits.checkGrowth(growth);
+    return memoryError ?? replyToHolder(keyspace, operation, downgrade(keyspace, own, operation));
   }
   return grantOrEnqueue(keyspace, operation, [key]);
 }
@@ -95,7 +95,7 @@ function tryAcquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply 
  * connection that neither grant came by: it may have given up on a silent node, which carries its first request out
  * now. So it goes on writing, and is answered with that.
  */
-function isLate(
+function mayBeStaleSharedRequest(
   { level, locks }: Keyspace,
   lock: Lock | null,
   own: Grant | null,
@@ -133,11 +133,11 @@ function tryAcquireAll(keyspace: Keyspace, operation: LockAcquireAllOperation): 
     const own = grantOf(item, lock, owner);
     const present = item === null ? null : (lock?.mode ?? "exclusive");
     const isOwn = own !== null && present === mode;
-    const refusal =
-      refusalOf(lock, operation, { held: present, isOwn }) ??
-      tenantLeaseRefusal(keyspace, operation) ??
+    const error =
+      checkRequest(lock, operation, { held: present, isOwn }) ??
+      checkTenantLease(keyspace, operation) ??
       (own === null ? null : reentryError(keyspace, own, terms));
-    if (refusal !== null) return refusal;
+    if (error !== null) return error;
     if (own !== null && isOwn) held.push(own);
   }
   if (held.length < keys.length) return grantOrEnqueue(keyspace, operation, keys);
@@ -145,10 +145,10 @@ function tryAcquireAll(keyspace: Keyspace, operation: LockAcquireAllOperation): 
   for (const { holder, key } of held) {
     growth += operation.provisional
       ? key.length + keyspace.locks.holders.grantBytes(terms)
-      : takenOverBytes(keyspace, holder, terms);
+      : takeoverBytes(keyspace, holder, terms);
   }
-  const full = keyspace.limits.checkGrowth(growth);
-  if (full !== null) return full;
+  const memoryError = keyspace.limits.checkGrowth(growth);
+  if (memoryError !== null) return memoryError;
   return grantsReply(
     keyspace,
     held.map((grant) => grantAgain(keyspace, grant, terms)),
@@ -156,86 +156,96 @@ function tryAcquireAll(keyspace: Keyspace, operation: LockAcquireAllOperation): 
 }
 
 /** The most that it adds if a grant is from now on that of the connection that asks. */
-function takenOverBytes(
+function takeoverBytes(
   { locks }: Keyspace,
   holder: Grant["holder"],
   terms: Parameters<typeof grantAgain>[2],
 ): number {
-  const isNoted = holder === null && (terms.bind || terms.reentrant);
-  return isNoted || holder?.session !== terms.session ? locks.holders.grantBytes(terms) : 0;
+  const needsHolder = holder === null && (terms.bind || terms.reentrant);
+  return needsHolder || holder?.session !== terms.session ? locks.holders.grantBytes(terms) : 0;
 }
 
 /**
  * Why a claim does not go with a lock at all, whoever holds it. What its own holder asks for again was
  * granted by the options of then; one more hold is granted by those of now.
  */
-function refusalOf(
+function checkRequest(
   lock: Lock | null,
-  asked: Asked,
+  operation: AcquireRequest,
   { held, isOwn }: { readonly held: LockMode | null; readonly isOwn: boolean },
 ): ErrorReply | null {
-  const { mode, permits, limit, ttlMs, bind } = asked;
+  const { mode, permits, limit, ttlMs, bind } = operation;
   if (ttlMs === 0 && !bind) return ENDLESS_WITHOUT_BIND;
   if (mode === "permits" && permits > limit) return PERMITS_ABOVE_LIMIT;
-  if (isOwn && !asked.reentrant) return null;
-  if (isTooLong(lock, ttlMs)) return leaseTooLong(ttlMs, lock?.options.maxTtlMs ?? 0);
+  if (isOwn && !operation.reentrant) return null;
+  if (exceedsMaxTtl(lock, ttlMs)) return leaseTooLong(ttlMs, lock?.options.maxTtlMs ?? 0);
   if (isOwn) return null;
-  const counts = mode === "permits";
-  if (held !== null && (held === "permits") !== counts) return modeDiffers(held, mode);
-  const waits = lock?.queue?.first()?.mode ?? null;
-  if (waits !== null && (waits === "permits") !== counts) return modeDiffers(waits, mode);
-  const known = limitOf(lock);
-  return counts && known !== 0 && known !== limit ? limitDiffers(known, limit) : null;
+  const isSemaphore = mode === "permits";
+  if (held !== null && (held === "permits") !== isSemaphore) return modeDiffers(held, mode);
+  const queuedMode = lock?.queue?.first()?.mode ?? null;
+  if (queuedMode !== null && (queuedMode === "permits") !== isSemaphore)
+    return modeDiffers(queuedMode, mode);
+  const currentLimit = limitOf(lock);
+  return isSemaphore && currentLimit !== 0 && currentLimit !== limit
+    ? limitDiffers(currentLimit, limit)
+    : null;
 }
 
 /** The most that a request adds whose owner holds the lock already. */
-function heldBytes({ key, owner, async }: LockAcquireOperation, isNoted: boolean): number {
+function repeatBytes({ key, owner, async }: LockAcquireOperation, needsHolder: boolean): number {
   const ticket = async ? LOCK_TICKET_OVERHEAD_BYTES + key.length + owner.length : 0;
-  return ticket + (isNoted ? LOCK_HOLDER_OVERHEAD_BYTES : 0);
+  return ticket + (needsHolder ? LOCK_HOLDER_OVERHEAD_BYTES : 0);
 }
 
 /** Answers a request for what its owner has already. */
-function answerHeld(keyspace: Keyspace, operation: LockAcquireOperation, grant: Grant): Reply {
+function replyToHolder(keyspace: Keyspace, operation: LockAcquireOperation, grant: Grant): Reply {
   if (!operation.async) return grantReply(keyspace, grant);
   // Nothing is left to be claimed or to be given back.
-  const ticket = keyspace.locks.ledger.takeNumber();
-  keyspace.locks.tickets.addEnded({ ...ticketPart(operation, grant, ticket), state: "claimed" });
+  const ticket = keyspace.locks.ledger.nextRowId();
+  keyspace.locks.tickets.addEnded({ ...ticketFields(operation, grant, ticket), state: "claimed" });
   return ticket;
 }
 
-function ticketPart({ db, key, owner }: LockAcquireOperation, grant: Grant, ticket: number) {
+function ticketFields({ db, key, owner }: LockAcquireOperation, grant: Grant, ticket: number) {
   const { tokenEpoch, tokenCounter } =
     grant.holder !== null && grant.holder.tokenCounter !== 0 ? grant.holder : grant.item;
   return { ticket, db, key, owner, tokenEpoch, tokenCounter };
 }
 
 /** Grants a claim at once, or lets it wait if it may. */
-function grantOrEnqueue(keyspace: Keyspace, asked: Asked, keys: readonly string[]): Reply {
+function grantOrEnqueue(
+  keyspace: Keyspace,
+  operation: AcquireRequest,
+  keys: readonly string[],
+): Reply {
   const { locks } = keyspace;
-  const { db, owner, mode, waitMs } = asked;
-  const terms = termsOf(asked);
-  const isAsync = asked.kind === "lock-acquire" && asked.async;
+  const { db, owner, mode, waitMs } = operation;
+  const terms = termsOf(operation);
+  const isAsync = operation.kind === "lock-acquire" && operation.async;
   const [first = ""] = keys;
-  const upgrade = asked.kind === "lock-acquire" && mode === "exclusive" && reads(keyspace, asked);
-  const same = locks.waiters.isWaiting(owner) ? earlier(locks.find(db, first), asked, keys) : [];
-  const surplus = same.length - LOCK_TOGETHER_MAX;
-  const old = same.filter(
-    (one, index) => upgrade || index <= surplus || !standTogether(keyspace, one, asked),
+  const upgrade =
+    operation.kind === "lock-acquire" && mode === "exclusive" && holdsShared(keyspace, operation);
+  const duplicates = locks.waiters.isWaiting(owner)
+    ? queuedDuplicates(locks.find(db, first), operation, keys)
+    : [];
+  const surplus = duplicates.length - LOCK_TOGETHER_MAX;
+  const old = duplicates.filter(
+    (one, index) => upgrade || index <= surplus || !canSharePosition(keyspace, one, operation),
   );
   const isFree = keys.every((key) => {
     const item = keyspace.lookup(db, key);
     const lock = locks.find(db, key);
     // The owner already holds this lock in this mode, so it counts as free: its waiters wait for this very owner.
     if (grantOf(item, lock, owner) !== null && (lock?.mode ?? "exclusive") === mode) return true;
-    if (!fits(item, lock, asked)) return false;
+    if (!fits(item, lock, operation)) return false;
     if (lock === null) return true;
     // An owner whose own request is next in line, after it was away for its turn, overtakes nobody.
-    const isFirst = same.some((one) => nextInLine(lock) === one);
+    const isFirst = duplicates.some((one) => nextInLine(lock) === one);
     return !locks.isDelayed(lock) && (upgrade || isFirst || !locks.hasWaiters(lock));
   });
   if (isFree) {
-    const refusal = grantRefusal(keyspace, terms, keys);
-    if (refusal !== null) return refusal;
+    const error = checkGrantLimits(keyspace, terms, keys);
+    if (error !== null) return error;
     // No wait ends in a script or transaction, which may be rolled back. The waiter is served afterwards.
     if (keyspace.undoRecords === null) {
       for (const one of old) endWaitUngranted(keyspace, one, null, "cancelled");
@@ -243,10 +253,10 @@ function grantOrEnqueue(keyspace: Keyspace, asked: Asked, keys: readonly string[
     return grantNow(keyspace, terms, keys);
   }
   if (waitMs === 0 && !isAsync) {
-    const full = keys.some(
+    const memoryError = keys.some(
       (key) => (locks.find(db, key)?.sharedHolders?.size ?? 0) >= LOCK_HOLDERS_MAX,
     );
-    return full && mode !== "exclusive" ? tooManyHolders(LOCK_HOLDERS_MAX) : null;
+    return memoryError && mode !== "exclusive" ? tooManyHolders(LOCK_HOLDERS_MAX) : null;
   }
   if (upgrade) {
     const lock = locks.find(db, first);
@@ -255,21 +265,25 @@ function grantOrEnqueue(keyspace: Keyspace, asked: Asked, keys: readonly string[
       return deadlock([owner, rival.owner, owner]);
     }
   }
-  return wait(keyspace, terms, keys, { old, place: same[0] ?? null, upgrade });
+  return enqueue(keyspace, terms, keys, { old, place: duplicates[0] ?? null, upgrade });
 }
 
 /** True when the owner is one of those who read the lock. */
-function reads(keyspace: Keyspace, { db, key, owner }: LockAcquireOperation): boolean {
+function holdsShared(keyspace: Keyspace, { db, key, owner }: LockAcquireOperation): boolean {
   const lock = keyspace.locks.find(db, key);
   return lock?.mode === "shared" && lock.sharedHolders?.has(owner) === true;
 }
 
 /** The requests of the same owner for the same that wait already, all in one place [L4]. */
-function earlier(lock: Lock | null, asked: Asked, keys: readonly string[]): readonly Waiter[] {
+function queuedDuplicates(
+  lock: Lock | null,
+  operation: AcquireRequest,
+  keys: readonly string[],
+): readonly Waiter[] {
   const found: Waiter[] = [];
-  for (const waiter of lock?.queue?.of(asked.owner) ?? []) {
-    if (waiter.mode !== asked.mode) continue;
-    if ((waiter.others !== null) !== (asked.kind === "lock-acquire-all")) continue;
+  for (const waiter of lock?.queue?.of(operation.owner) ?? []) {
+    if (waiter.mode !== operation.mode) continue;
+    if ((waiter.others !== null) !== (operation.kind === "lock-acquire-all")) continue;
     const locks = locksOf(waiter);
     if (locks.length === keys.length && locks.every(({ key }, index) => key === keys[index])) {
       found.push(waiter);
@@ -283,84 +297,102 @@ function earlier(lock: Lock | null, asked: Asked, keys: readonly string[]): read
  * is known, and either may be the one that its client has given up. They are granted one after the other,
  * which is one grant. Else the new one takes the place, as where each grant would count as one more hold.
  */
-function standTogether({ level, nowMs }: Keyspace, old: Waiter, asked: Asked): boolean {
-  if (level < FEATURES.sharedSessions || asked.kind !== "lock-acquire") return false;
-  if (asked.async || old.async || asked.reentrant || old.reentrant || old.upgrade) return false;
-  if (old.permits !== asked.permits || old.priority !== asked.priority) return false;
+function canSharePosition(
+  { level, nowMs }: Keyspace,
+  old: Waiter,
+  operation: AcquireRequest,
+): boolean {
+  if (level < FEATURES.sharedSessions || operation.kind !== "lock-acquire") return false;
+  if (operation.async || old.async || operation.reentrant || old.reentrant || old.upgrade)
+    return false;
+  if (old.permits !== operation.permits || old.priority !== operation.priority) return false;
   // A client that asks for a shorter wait gives up the longer one; on a new connection it asks for the rest of it.
-  const endsMs = asked.waitMs > 0 ? nowMs + asked.waitMs : Infinity;
+  const endsMs = operation.waitMs > 0 ? nowMs + operation.waitMs : Infinity;
   if (endsMs + LOCK_TOGETHER_MARGIN_MS < old.deadlineMs) return false;
   const session = old.belongsTo;
   if (session === null || session.deadlineMs !== 0 || !session.isAt(old)) return false;
-  return old.session !== asked.session || old.node !== asked.node || old.boot !== asked.boot;
-}
-
-function grantRefusal(
-  keyspace: Keyspace,
-  asked: Asked & Terms,
-  keys: readonly string[],
-): ErrorReply | null {
-  const valueLength = asked.mode === "exclusive" ? asked.owner.length : 0;
-  const holderBytes = keyspace.locks.holders.grantBytes(asked);
-  const isAsync = asked.kind === "lock-acquire" && asked.async;
-  let promised = isAsync ? heldBytes(asked, false) : 0;
-  for (const key of keys) {
-    const item = keyspace.lookup(asked.db, key);
-    const more = promised + holderBytes + key.length;
-    const refusal =
-      item === null
-        ? keyspace.limits.checkString(asked.db, key, null, valueLength, more)
-        : keyspace.limits.checkGrowth(more + valueLength);
-    if (refusal !== null) return refusal;
-    promised = more + valueLength + (item === null ? key.length : 0);
-  }
-  const { db } = asked;
-  if (!isTenantDatabase(db)) return null;
-  return tenantGrantRefusal(
-    keyspace,
-    keys.map((key) => ({ db, key })),
-    asked,
+  return (
+    old.session !== operation.session || old.node !== operation.node || old.boot !== operation.boot
   );
 }
 
-function termsOf(asked: Asked): Asked & Terms {
-  return asked.kind === "lock-acquire" ? asked : { ...asked, all: true };
+function checkGrantLimits(
+  keyspace: Keyspace,
+  operation: AcquireRequest & Terms,
+  keys: readonly string[],
+): ErrorReply | null {
+  const valueLength = operation.mode === "exclusive" ? operation.owner.length : 0;
+  const holderBytes = keyspace.locks.holders.grantBytes(operation);
+  const isAsync = operation.kind === "lock-acquire" && operation.async;
+  let reservedBytes = isAsync ? repeatBytes(operation, false) : 0;
+  for (const key of keys) {
+    const item = keyspace.lookup(operation.db, key);
+    const more = reservedBytes + holderBytes + key.length;
+    const error =
+      item === null
+        ? keyspace.limits.checkString(operation.db, key, null, valueLength, more)
+        : keyspace.limits.checkGrowth(more + valueLength);
+    if (error !== null) return error;
+    reservedBytes = more + valueLength + (item === null ? key.length : 0);
+  }
+  const { db } = operation;
+  if (!isTenantDatabase(db)) return null;
+  return checkTenantGrant(
+    keyspace,
+    keys.map((key) => ({ db, key })),
+    operation,
+  );
 }
 
-function grantNow(keyspace: Keyspace, asked: Asked & Terms, keys: readonly string[]): Reply {
+function termsOf(operation: AcquireRequest): AcquireRequest & Terms {
+  return operation.kind === "lock-acquire" ? operation : { ...operation, all: true };
+}
+
+function grantNow(
+  keyspace: Keyspace,
+  operation: AcquireRequest & Terms,
+  keys: readonly string[],
+): Reply {
   const { locks } = keyspace;
-  const { db } = asked;
-  noteLimit(keyspace, asked, keys);
-  if (asked.bind || asked.provisional === true) locks.sessions.meet(asked);
-  if (asked.kind === "lock-acquire-all") {
+  const { db } = operation;
+  initPermitLimit(keyspace, operation, keys);
+  if (operation.bind || operation.provisional === true) locks.sessions.ensure(operation);
+  if (operation.kind === "lock-acquire-all") {
     return grantsReply(
       keyspace,
-      keys.map((key) => grantLock(keyspace, db, key, asked)),
+      keys.map((key) => grantLock(keyspace, db, key, operation)),
     );
   }
-  const grant = grantLock(keyspace, db, asked.key, asked);
-  if (!asked.async || grant.holder === null) return grantReply(keyspace, grant);
-  const ticket = locks.ledger.takeNumber();
-  const part = ticketPart(asked, grant, ticket);
-  const made = locks.tickets.add({ ...part, state: "granted" }, keyspace.nowMs + asked.claimMs);
-  grant.holder.ticket = made;
+  const grant = grantLock(keyspace, db, operation.key, operation);
+  if (!operation.async || grant.holder === null) return grantReply(keyspace, grant);
+  const ticket = locks.ledger.nextRowId();
+  const part = ticketFields(operation, grant, ticket);
+  const granted = locks.tickets.add(
+    { ...part, state: "granted" },
+    keyspace.nowMs + operation.claimMs,
+  );
+  grant.holder.ticket = granted;
   return ticket;
 }
 
 /** The first who counts permits says how many there are. */
-function noteLimit(keyspace: Keyspace, asked: Asked & Terms, keys: readonly string[]): void {
-  if (asked.mode !== "permits") return;
+function initPermitLimit(
+  keyspace: Keyspace,
+  operation: AcquireRequest & Terms,
+  keys: readonly string[],
+): void {
+  if (operation.mode !== "permits") return;
   for (const key of keys) {
-    const lock = keyspace.locks.lockFor(asked.db, key);
+    const lock = keyspace.locks.lockFor(operation.db, key);
     if (lock.limit !== 0) continue;
     keyspace.locks.change(lock);
-    lock.limit = lock.options.limit === 0 ? asked.limit : lock.options.limit;
+    lock.limit = lock.options.limit === 0 ? operation.limit : lock.options.limit;
   }
 }
 
-function wait(
+function enqueue(
   keyspace: Keyspace,
-  asked: Asked & Terms,
+  operation: AcquireRequest & Terms,
   keys: readonly string[],
   {
     old,
@@ -375,49 +407,51 @@ function wait(
   },
 ): Reply {
   const { locks, nowMs } = keyspace;
-  const { db } = asked;
+  const { db } = operation;
   for (const key of place === null ? keys : []) {
     const lock = locks.find(db, key);
     const option = lock?.options.maxWaiters ?? 0;
-    const most = option === 0 ? LOCK_WAITERS_MAX : Math.min(option, LOCK_WAITERS_MAX);
-    if ((lock?.queue?.size ?? 0) >= most) return queueFull(most);
+    const waitersMax = option === 0 ? LOCK_WAITERS_MAX : Math.min(option, LOCK_WAITERS_MAX);
+    if ((lock?.queue?.size ?? 0) >= waitersMax) return queueFull(waitersMax);
   }
-  const isMore = place === null && old.length === 0;
-  const refusal = isMore ? keyspace.limits.checkTenantWaiters(db) : null;
-  if (refusal !== null) return refusal;
+  const isAdditional = place === null && old.length === 0;
+  const error = isAdditional ? keyspace.limits.checkTenantWaiters(db) : null;
+  if (error !== null) return error;
   const freed = old.reduce((sum, one) => sum + locks.waiters.waiterBytes(keys, one), 0);
-  const full = keyspace.limits.checkGrowth(locks.waiters.queuedBytes(keys, asked) - freed);
-  if (full !== null) return full;
+  const memoryError = keyspace.limits.checkGrowth(
+    locks.waiters.queuedBytes(keys, operation) - freed,
+  );
+  if (memoryError !== null) return memoryError;
   const tooLong = keyspace.limits.checkKeyLengths(keys);
   if (tooLong !== null) return tooLong;
   for (const one of old) endWaitUngranted(keyspace, one, null, "cancelled");
-  noteLimit(keyspace, asked, keys);
-  const single = asked.kind === "lock-acquire" ? asked : null;
+  initPermitLimit(keyspace, operation, keys);
+  const single = operation.kind === "lock-acquire" ? operation : null;
   const isAsync = single?.async === true;
-  if (!isAsync || asked.bind) locks.sessions.meet(asked);
-  const { owner, session, request, address } = asked;
+  if (!isAsync || operation.bind) locks.sessions.ensure(operation);
+  const { owner, session, request, address } = operation;
   const waiter = locks.waiters.enqueue(
     keys.map((key) => locks.lockFor(db, key)),
     {
-      mode: asked.mode,
-      permits: asked.permits,
-      ttlMs: asked.ttlMs,
-      reentrant: asked.reentrant,
-      bind: asked.bind,
-      provisional: asked.provisional === true,
-      all: asked.all === true,
-      delayMs: asked.delayMs,
-      data: asked.data,
-      node: asked.node,
-      boot: asked.boot,
-      priority: asked.priority,
+      mode: operation.mode,
+      permits: operation.permits,
+      ttlMs: operation.ttlMs,
+      reentrant: operation.reentrant,
+      bind: operation.bind,
+      provisional: operation.provisional === true,
+      all: operation.all === true,
+      delayMs: operation.delayMs,
+      data: operation.data,
+      node: operation.node,
+      boot: operation.boot,
+      priority: operation.priority,
       async: isAsync,
       claimMs: single?.claimMs ?? 0,
     },
     {
       place: place?.place ?? 0,
       arrivedMs: place?.arrivedMs ?? nowMs,
-      deadlineMs: nowMs + asked.waitMs,
+      deadlineMs: nowMs + operation.waitMs,
       upgrade,
       owner,
       session,

@@ -16,7 +16,7 @@ export function beginDeadlockSearch({ locks }: Keyspace, { look }: LockLookOpera
  * Refuses the waiter if it still waits and nobody has looked since, and with it the requests that stand in
  * its place: as long as one of them waits, so does their owner.
  */
-export function refuseVictim(keyspace: Keyspace, operation: LockVictimOperation): Reply {
+export function rejectVictim(keyspace: Keyspace, operation: LockVictimOperation): Reply {
   const { locks, nowMs } = keyspace;
   const { look, cycle } = operation;
   if (look !== locks.deadlockLook) return 0;
@@ -25,8 +25,8 @@ export function refuseVictim(keyspace: Keyspace, operation: LockVictimOperation)
   const { lock, owner, place } = waiter;
   const { db, key } = lock;
   locks.addDeadlock({ atMs: nowMs, db, key, cycle });
-  const refused = lock.queue?.of(owner).filter((one) => one.place === place && !locks.isOver(one));
-  for (const one of refused?.sort((a, b) => a.row - b.row) ?? []) {
+  const rejected = lock.queue?.of(owner).filter((one) => one.place === place && !locks.isOver(one));
+  for (const one of rejected?.sort((a, b) => a.row - b.row) ?? []) {
     endWaitUngranted(keyspace, one, deadlock(cycle), "deadlock");
   }
   return 1;

@@ -17,7 +17,7 @@ import type { LockLedger } from "./lock-ledger.ts";
 import { LockRecord } from "./lock-records.ts";
 import type { LockWithdrawOperation } from "./lock-operation.ts";
 
-type RequestName = Pick<LockWithdrawOperation, "node" | "boot" | "request">;
+type RequestId = Pick<LockWithdrawOperation, "node" | "boot" | "request">;
 
 export class ElementAnswer extends LockRecord {
   readonly node: NodeId;
@@ -28,7 +28,7 @@ export class ElementAnswer extends LockRecord {
   /** One. */
   readonly replies: readonly StoredReply[];
 
-  constructor(row: number, from: RequestName & Pick<ElementAnswer, "endsMs" | "replies">) {
+  constructor(row: number, from: RequestId & Pick<ElementAnswer, "endsMs" | "replies">) {
     super(row);
     this.node = from.node;
     this.boot = from.boot;
@@ -53,13 +53,13 @@ export class ElementAnswers {
   }
 
   keep(
-    asked: RequestName,
+    requestId: RequestId,
     reply: Reply,
     times: { readonly endsMs: Millis; readonly nowMs: Millis },
   ): void {
-    const { node, boot, request } = asked;
+    const { node, boot, request } = requestId;
     const replies = [{ sequence: 0, reply }];
-    const row = this.#ledger.takeNumber();
+    const row = this.#ledger.nextRowId();
     const answer = new ElementAnswer(row, { node, boot, request, endsMs: times.endsMs, replies });
     answer.deadlineMs = times.nowMs + ELEMENT_ANSWER_KEPT_MS;
     this.#ledger.markDirty(answer);
@@ -73,7 +73,7 @@ export class ElementAnswers {
   }
 
   /** Drops the oldest replies until they are within their share of the group's memory. The newest one stays. */
-  keepToShare(groupBytesMax: number): void {
+  trimToShare(groupBytesMax: number): void {
     this.#dropAbove(groupBytesMax * KEPT_RECORDS_MEMORY_SHARE, 1);
   }
 
@@ -86,12 +86,12 @@ export class ElementAnswers {
     }
   }
 
-  find(asked: RequestName): ElementAnswer | null {
-    return this.#byRequest.get(nameOf(asked)) ?? null;
+  find(requestId: RequestId): ElementAnswer | null {
+    return this.#byRequest.get(idOf(requestId)) ?? null;
   }
 
   forget(answer: ElementAnswer): void {
-    this.#byRequest.delete(nameOf(answer));
+    this.#byRequest.delete(idOf(answer));
     this.#count(-bytesOf(answer));
     this.#ledger.heap.remove(answer);
     this.#ledger.removeRow(answer);
@@ -105,7 +105,7 @@ export class ElementAnswers {
   }
 
   #add(answer: ElementAnswer): void {
-    this.#byRequest.set(nameOf(answer), answer);
+    this.#byRequest.set(idOf(answer), answer);
     this.#count(bytesOf(answer));
     this.#ledger.heap.push(answer);
   }
@@ -116,7 +116,7 @@ export class ElementAnswers {
   }
 }
 
-function nameOf({ node, boot, request }: RequestName): string {
+function idOf({ node, boot, request }: RequestId): string {
   return `${node}.${boot}.${request}`;
 }
 

@@ -45,15 +45,15 @@ export class ElementQueues {
   }
 
   /** Keeps what a wait has come to, for its node; `endsMs` is the end of the element's key, 0 for none. */
-  answered(waiter: Waiter, reply: Reply, endsMs: Millis): void {
+  storeReply(waiter: Waiter, reply: Reply, endsMs: Millis): void {
     const { level, nowMs } = this.#host;
     if (level >= FEATURES.leaderAnswers) this.answers.keep(waiter, reply, { endsMs, nowMs });
     if (level >= FEATURES.keptImmediatePops)
-      this.answers.keepToShare(this.#host.limits.entryBytesMax);
+      this.answers.trimToShare(this.#host.limits.entryBytesMax);
   }
 
   /** A key has come to have elements. */
-  fed(db: number, key: string): void {
+  signalKeyAsReady(db: number, key: string): void {
     const queues = this.#byKey.of(db);
     const queue = queues.size === 0 ? undefined : queues.get(key);
     if (queue !== undefined) this.touch(queue);

@@ -14,14 +14,14 @@ import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { Operation, OperationOf } from "../operation.ts";
 import { QUEUED } from "../results.ts";
 import type { MachineCommands } from "../script/port.ts";
-import { forget } from "./end-wait-ungranted.ts";
+import { removeWaiter } from "./end-wait-ungranted.ts";
 import type { Asker } from "./lock-operation.ts";
 import type { Lock, Waiter } from "./lock-records.ts";
 import { keepAlive } from "./sessions.ts";
-import type { Taking } from "./taking.ts";
+import type { PopCommand } from "./pop-command.ts";
 
 /** A command that waits, before anybody has said who asks. */
-export interface ElementRequest extends Taking {
+export interface ElementRequest extends PopCommand {
   readonly kind: "element";
   readonly db: number;
   readonly keys: readonly string[];
@@ -79,32 +79,34 @@ function scoreAndMember(pair: Reply): readonly string[] {
 
 export function putBack(
   keyspace: Keyspace,
-  { db, key, args, endsMs: thereMs, clock }: PutBackOperation,
+  { db, key, args, endsMs: originalEndsMs, clock }: PutBackOperation,
   commands: MachineCommands,
 ): Reply {
   const { hasMoved, group } = keyspace.ownership;
-  const isElsewhere = hasMoved && thereMs !== 0 && clock !== null && clock.group !== group;
-  const endsMs = isElsewhere ? Math.max(1, thereMs - clock.nowMs + keyspace.nowMs) : thereMs;
+  const isElsewhere = hasMoved && originalEndsMs !== 0 && clock !== null && clock.group !== group;
+  const endsMs = isElsewhere
+    ? Math.max(1, originalEndsMs - clock.nowMs + keyspace.nowMs)
+    : originalEndsMs;
   if (endsMs !== 0 && keyspace.nowMs > endsMs) return 0;
-  const isThere = keyspace.lookup(db, key) !== null;
+  const existed = keyspace.lookup(db, key) !== null;
   const reply = commands.execute(keyspace, { kind: "command", db, args, keys: [key], write: true });
   const item = keyspace.lookup(db, key);
-  if (!isThere && item !== null && endsMs !== 0) keyspace.extend(item, endsMs);
+  if (!existed && item !== null && endsMs !== 0) keyspace.extend(item, endsMs);
   return reply;
 }
 
 /** Takes an element if there is one, and waits else. */
 export function popOrWait(
   keyspace: Keyspace,
-  { db, keys, pop: taking, waitMs, asker }: OperationOf<"element-pop">,
+  { db, keys, pop, waitMs, asker }: OperationOf<"element-pop">,
   commands: MachineCommands,
 ): Reply {
   for (const key of keys) {
     const item = keyspace.lookup(db, key);
     if (item === null) continue;
-    if (item.content?.type !== taking.type) return WRONG_TYPE;
+    if (item.content?.type !== pop.type) return WRONG_TYPE;
     const endsMs = item.deadlineMs;
-    const reply = take(keyspace, { db, key }, taking, commands);
+    const reply = runPop(keyspace, { db, key }, pop, commands);
     // If the reply is lost, the client's node finds the element here, as after a wait.
     if (asker !== null && keyspace.level >= FEATURES.keptImmediatePops) {
       const { answers } = keyspace.locks.elements;
@@ -115,54 +117,54 @@ export function popOrWait(
     return reply;
   }
   if (waitMs === 0 || asker === null) return null;
-  return wait(keyspace, { db, keys: [...new Set(keys)], taking, waitMs, asker });
+  return enqueue(keyspace, { db, keys: [...new Set(keys)], pop, waitMs, asker });
 }
 
-function take(
+function runPop(
   keyspace: Keyspace,
   { db, key }: { readonly db: number; readonly key: string },
-  { before, after }: Taking,
+  { before, after }: PopCommand,
   commands: MachineCommands,
 ): Reply {
   const args = [...before, key, ...after];
   return commands.execute(keyspace, { kind: "command", db, args, keys: [key], write: true });
 }
 
-function wait(
+function enqueue(
   keyspace: Keyspace,
-  asked: {
+  popRequest: {
     readonly db: number;
     readonly keys: readonly string[];
-    readonly taking: Taking;
+    readonly pop: PopCommand;
     readonly waitMs: Millis;
     readonly asker: Asker;
   },
 ): Reply {
   const { locks, nowMs } = keyspace;
-  const { db, keys, taking, waitMs, asker } = asked;
+  const { db, keys, pop, waitMs, asker } = popRequest;
   const { session, node, boot, request, address } = asker;
   const { waiters } = locks.elements;
-  const terms = { ...TERMS, data: JSON.stringify(taking), node, boot };
+  const terms = { ...POP_TERMS, data: JSON.stringify(pop), node, boot };
   const place = { place: 0, arrivedMs: nowMs, deadlineMs: nowMs + waitMs, upgrade: false };
   // A queue finds waiters by owner, of whom each must have few.
   const who = { owner: session, session, request, address };
-  const refusal =
+  const error =
     keyspace.limits.checkKeyLengths(keys) ??
     keyspace.limits.checkTenantWaiters(db) ??
     keyspace.limits.checkGrowth(waiters.queuedBytes(keys, { ...terms, ...who }));
-  if (refusal !== null) return refusal;
+  if (error !== null) return error;
   const queues = keys.map((key) => locks.elements.queueFor(db, key));
   if (queues.some(({ queue }) => (queue?.size ?? 0) >= LOCK_WAITERS_MAX)) {
     return queueFull(LOCK_WAITERS_MAX);
   }
   keepAlive(keyspace, asker);
-  locks.sessions.meet(asker);
+  locks.sessions.ensure(asker);
   waiters.enqueue(queues, terms, { ...place, ...who });
   return QUEUED;
 }
 
 /** Lock terms that are the same for every waiter for an element. */
-export const TERMS = {
+export const POP_TERMS = {
   mode: "exclusive",
   permits: 1,
   ttlMs: 0,
@@ -177,27 +179,27 @@ export const TERMS = {
 } as const;
 
 /** Hands out the elements that an operation has brought; true if there was one for somebody. */
-export function handOutElements(keyspace: Keyspace, commands: MachineCommands): boolean {
+export function serveBlockedPops(keyspace: Keyspace, commands: MachineCommands): boolean {
   const { elements } = keyspace.locks;
   let found = false;
   for (let queue = elements.takeTouched(); queue !== null; queue = elements.takeTouched()) {
-    while (handOutOne(keyspace, queue, commands)) found = true;
+    while (serveFirstWaiter(keyspace, queue, commands)) found = true;
   }
   return found;
 }
 
-function handOutOne(keyspace: Keyspace, queue: Lock, commands: MachineCommands): boolean {
+function serveFirstWaiter(keyspace: Keyspace, queue: Lock, commands: MachineCommands): boolean {
   const item = keyspace.lookup(queue.db, queue.key);
   const content = item?.content ?? null;
   if (item === null || content === null) return false;
   const endsMs = item.deadlineMs;
   for (const waiter of queue.queue ?? []) {
-    if (!isThere(keyspace, waiter)) continue;
-    const taking = JSON.parse(waiter.data) as Taking;
-    if (taking.type !== content.type) continue;
-    const reply = take(keyspace, queue, taking, commands);
-    forget(keyspace, waiter, "cancelled");
-    keyspace.locks.elements.answered(waiter, reply, endsMs);
+    if (!isReachable(keyspace, waiter)) continue;
+    const pop = JSON.parse(waiter.data) as PopCommand;
+    if (pop.type !== content.type) continue;
+    const reply = runPop(keyspace, queue, pop, commands);
+    removeWaiter(keyspace, waiter, "cancelled");
+    keyspace.locks.elements.storeReply(waiter, reply, endsMs);
     keyspace.locks.notifier.waitEnded(waiter, reply, endsMs);
     return true;
   }
@@ -208,7 +210,7 @@ function handOutOne(keyspace: Keyspace, queue: Lock, commands: MachineCommands):
  * True when its client can be told, as far as the group knows. One that has taken its session up at another node does
  * not hear what this request is given.
  */
-function isThere({ locks }: Keyspace, waiter: Waiter): boolean {
+function isReachable({ locks }: Keyspace, waiter: Waiter): boolean {
   const session = waiter.belongsTo;
   return session?.deadlineMs === 0 && session.isAt(waiter) && !locks.isOver(waiter);
 }

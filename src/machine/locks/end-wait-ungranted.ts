@@ -20,8 +20,8 @@ export function endWaitUngranted(
   state: TicketState,
 ): void {
   const { elements, notifier } = keyspace.locks;
-  forget(keyspace, waiter, state);
-  if (waiter.lock instanceof ElementQueue) elements.answered(waiter, reply, 0);
+  removeWaiter(keyspace, waiter, state);
+  if (waiter.lock instanceof ElementQueue) elements.storeReply(waiter, reply, 0);
   notifier.denied(denialKind(state, reply), waiter, reply);
   notifier.waitEnded(waiter, reply);
 }
@@ -32,7 +32,7 @@ function denialKind(state: TicketState, reply: Reply): DenialKind {
 }
 
 /** {@link endWaitUngranted} without an answer to the client. */
-export function forget({ locks }: Keyspace, waiter: Waiter, state: TicketState): void {
+export function removeWaiter({ locks }: Keyspace, waiter: Waiter, state: TicketState): void {
   locks.leave(waiter);
   if (!waiter.async) return;
   const { ticket, owner, lock } = waiter;

@@ -42,6 +42,6 @@ function end(keyspace: Keyspace, record: LockRecord): void {
     locks.sessions.lost.forget(record);
   } else if (record instanceof Lock) {
     // Its delay is over, or a notice has been kept for long enough.
-    locks.passed(record);
+    locks.deadlinePassed(record);
   }
 }

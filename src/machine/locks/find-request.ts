@@ -12,11 +12,11 @@ import { replyBytes } from "../reply-content.ts";
 import type { Grant } from "./grant.ts";
 import { grantOf, grantReply, grantsReply } from "./grant.ts";
 import type { LockWithdrawOperation } from "./lock-operation.ts";
-import type { Home } from "./lock-records.ts";
+import type { NodeBoot } from "./lock-records.ts";
 
 const HAS_MOVED = 2;
 
-type RequestName = Pick<LockWithdrawOperation, "session" | "node" | "boot" | "request">;
+type RequestId = Pick<LockWithdrawOperation, "session" | "node" | "boot" | "request">;
 
 /** The end of a wait, as the client's node hears of it. */
 export interface WaitEnd {
@@ -31,8 +31,8 @@ export interface WaitEnd {
 export type RequestState = "unknown" | "waiting" | "moved" | (WaitEnd & { readonly keys: number });
 
 export function lookUpOperation(
-  { node, boot }: Home,
-  requests: readonly (Pick<RequestName, "session" | "request"> & { readonly slot?: KeySlot })[],
+  { node, boot }: NodeBoot,
+  requests: readonly (Pick<RequestId, "session" | "request"> & { readonly slot?: KeySlot })[],
 ): Operation {
   const names = requests.map(({ session, request, slot = null }) => ({ session, request, slot }));
   return { kind: "lock-requests", node, boot, requests: names };
@@ -69,7 +69,7 @@ export function lookUp(
     const isElsewhere = hasMoved && slot !== null && !slots.has(slot);
     // The answer to a wait for an element stays where it was given.
     const state =
-      find(keyspace, { session, node, boot, request }) ?? (isElsewhere ? HAS_MOVED : null);
+      stateOf(keyspace, { session, node, boot, request }) ?? (isElsewhere ? HAS_MOVED : null);
     states.push(state);
     bytes += replyBytes(state, PEER_BODY_SPLIT_BYTES);
     if (bytes >= PEER_BODY_SPLIT_BYTES) break;
@@ -77,12 +77,12 @@ export function lookUp(
   return states;
 }
 
-function find(keyspace: Keyspace, asked: RequestName): Reply {
+function stateOf(keyspace: Keyspace, requestId: RequestId): Reply {
   const { locks } = keyspace;
-  if (locks.sessions.waiterOf(asked) !== null) return 1;
-  const element = locks.elements.answers.find(asked);
+  if (locks.sessions.waiterOf(requestId) !== null) return 1;
+  const element = locks.elements.answers.find(requestId);
   if (element !== null) return [element.replies[0]?.reply ?? null, 0, element.endsMs, 1];
-  const { session, node, boot, request } = asked;
+  const { session, node, boot, request } = requestId;
   const grants: Grant[] = [];
   let isAll = false;
   for (const holder of locks.holders.ofRequest(session, node, boot, request)) {
@@ -94,7 +94,7 @@ function find(keyspace: Keyspace, asked: RequestName): Reply {
     if (isSuspended && locks.holders.suspendedSharedHoldOf(lock) === null) continue;
     isAll = holder.all;
     const owner = lock.mode === "exclusive" && !isSuspended ? item.value : holder.owner;
-    const grant = holder.reacquire ? grantOf(item, lock, owner) : { key, item, holder };
+    const grant = holder.auxiliary ? grantOf(item, lock, owner) : { key, item, holder };
     if (grant !== null) grants.push(grant);
   }
   const [first] = grants;

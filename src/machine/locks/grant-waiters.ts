@@ -19,14 +19,14 @@ import {
   grantsReply,
   grantLock,
   limitOf,
-  tenantGrantRefusal,
+  checkTenantGrant,
   tokenOf,
   tokenPartsOf,
 } from "./grant.ts";
 import type { Lock, Waiter } from "./lock-records.ts";
 import { locksOf } from "./lock-facts.ts";
 import { endWaitUngranted, isUpgrade } from "./end-wait-ungranted.ts";
-import { hasAlready, nextInLine } from "./next-in-line.ts";
+import { alreadyHolds, nextInLine } from "./next-in-line.ts";
 
 /** Grants whose turn it is. After each operation, and after what was due has ended. */
 export function grantWaiters(keyspace: Keyspace): void {
@@ -37,11 +37,11 @@ export function grantWaiters(keyspace: Keyspace): void {
     for (let lock = locks.takeTouched(index); lock !== null; lock = locks.takeTouched(index)) {
       index += 1;
       locks.notifier.changed(lock.db, lock.key);
-      lookAtHolders(keyspace, lock);
+      deferHoldersRequests(keyspace, lock);
       if (lock.queue !== null) grantNextWaiters(keyspace, lock);
     }
-  } while (grantOneOfLast(keyspace));
-  locks.tidy();
+  } while (grantFirstDeferred(keyspace));
+  locks.settle();
 }
 
 function grantNextWaiters(keyspace: Keyspace, lock: Lock): void {
@@ -58,18 +58,18 @@ function grantNextWaiters(keyspace: Keyspace, lock: Lock): void {
       continue;
     }
     if (locks.isOver(waiter))
-      endWaitUngranted(keyspace, waiter, null, stateOfEnd(keyspace, waiter));
-    else if (isTooMany(lock, waiter))
+      endWaitUngranted(keyspace, waiter, null, finalState(keyspace, waiter));
+    else if (exceedsPermitLimit(lock, waiter))
       endWaitUngranted(keyspace, waiter, PERMITS_ABOVE_LIMIT, "cancelled");
-    else if (!hasTurn(keyspace, waiter)) return;
-    else if (locksOf(waiter).some((one) => hasAlready(one, waiter)))
-      return lookLast(keyspace, waiter);
+    else if (!isGrantable(keyspace, waiter)) return;
+    else if (locksOf(waiter).some((one) => alreadyHolds(one, waiter)))
+      return defer(keyspace, waiter);
     else grant(keyspace, waiter);
   }
 }
 
 /** A new holder's other requests may need only this lock: look at them again. */
-function lookAtHolders(keyspace: Keyspace, lock: Lock): void {
+function deferHoldersRequests(keyspace: Keyspace, lock: Lock): void {
   const { queue, joined } = lock;
   lock.joined = null;
   if (queue === null) return;
@@ -77,34 +77,34 @@ function lookAtHolders(keyspace: Keyspace, lock: Lock): void {
   if (item === null) return;
   for (const owner of lock.mode === "exclusive" ? [item.value] : (joined ?? [])) {
     if (!keyspace.locks.waiters.isWaiting(owner)) continue;
-    for (const waiter of queue.of(owner)) if (hasAlready(lock, waiter)) lookLast(keyspace, waiter);
+    for (const waiter of queue.of(owner)) if (alreadyHolds(lock, waiter)) defer(keyspace, waiter);
   }
 }
 
-function lookLast({ locks }: Keyspace, waiter: Waiter): void {
-  if (locks.last.indexOf(waiter) < 0) locks.last.insert(waiter);
+function defer({ locks }: Keyspace, waiter: Waiter): void {
+  if (locks.deferred.indexOf(waiter) < 0) locks.deferred.insert(waiter);
 }
 
 /** Grants the first of those who hold some of their locks already, if one has its turn. */
-function grantOneOfLast(keyspace: Keyspace): boolean {
+function grantFirstDeferred(keyspace: Keyspace): boolean {
   const { locks } = keyspace;
-  const { last } = locks;
-  for (let waiter = last.first(); waiter !== null; waiter = last.first()) {
-    last.remove(waiter);
+  const { deferred } = locks;
+  for (let waiter = deferred.first(); waiter !== null; waiter = deferred.first()) {
+    deferred.remove(waiter);
     const waits = (waiter.lock.queue?.placeOf(waiter) ?? -1) >= 0;
-    if (!waits || locks.isOver(waiter) || !hasTurn(keyspace, waiter)) continue;
+    if (!waits || locks.isOver(waiter) || !isGrantable(keyspace, waiter)) continue;
     grant(keyspace, waiter);
     return true;
   }
   return false;
 }
 
-function stateOfEnd({ nowMs }: Keyspace, { deadlineMs }: Waiter): "timed-out" | "cancelled" {
+function finalState({ nowMs }: Keyspace, { deadlineMs }: Waiter): "timed-out" | "cancelled" {
   return nowMs > deadlineMs ? "timed-out" : "cancelled";
 }
 
 /** The limit has come down since: it would never have its turn, nor would those behind it. */
-function isTooMany(lock: Lock, { mode, permits }: Waiter): boolean {
+function exceedsPermitLimit(lock: Lock, { mode, permits }: Waiter): boolean {
   const limit = limitOf(lock);
   return mode === "permits" && limit !== 0 && permits > limit;
 }
@@ -115,14 +115,14 @@ function heldToken(keyspace: Keyspace, { lock, owner }: Waiter): string {
   return grant === null ? "" : tokenOf(grant);
 }
 
-function hasTurn(keyspace: Keyspace, waiter: Waiter): boolean {
+function isGrantable(keyspace: Keyspace, waiter: Waiter): boolean {
   // Its client is away: nobody would hear of a grant, and whether it comes back is known after the grace.
   if ((waiter.belongsTo?.deadlineMs ?? 0) !== 0) return false;
   if (waiter.others === null) return isFree(keyspace, waiter.lock, waiter);
   return locksOf(waiter).every((lock) => {
     // The lookup frees the lock if its lease is over by now.
     keyspace.lookup(lock.db, lock.key);
-    if (hasAlready(lock, waiter)) return true;
+    if (alreadyHolds(lock, waiter)) return true;
     return nextInLine(lock) === waiter && isFree(keyspace, lock, waiter);
   });
 }
@@ -141,7 +141,7 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
   const { owner, async, claimMs } = waiter;
   const keys = locksOf(waiter);
   // Those that are free count from now on, however long it has waited.
-  const aboveQuota = tenantGrantRefusal(keyspace, keys, waiter);
+  const aboveQuota = checkTenantGrant(keyspace, keys, waiter);
   if (aboveQuota !== null) {
     endWaitUngranted(keyspace, waiter, aboveQuota, "lost");
     return;
@@ -151,14 +151,14 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
     // Its bytes are counted already, but not its place among the keys.
     const noRoom = keyspace.limits.checkKeyCount(db, key);
     const own = grantOf(keyspace.lookup(db, key), lock, owner);
-    const refusal = noRoom ?? (own === null ? null : reentryError(keyspace, own, waiter));
-    if (refusal === null) continue;
-    endWaitUngranted(keyspace, waiter, refusal, noRoom === null ? "cancelled" : "lost");
+    const error = noRoom ?? (own === null ? null : reentryError(keyspace, own, waiter));
+    if (error === null) continue;
+    endWaitUngranted(keyspace, waiter, error, noRoom === null ? "cancelled" : "lost");
     return;
   }
-  if (waiter.bind || waiter.provisional) locks.sessions.meet(waiter);
+  if (waiter.bind || waiter.provisional) locks.sessions.ensure(waiter);
   locks.waiters.leave(waiter);
-  const had = async ? heldToken(keyspace, waiter) : "";
+  const previousToken = async ? heldToken(keyspace, waiter) : "";
   locks.notifier.granting = waiter;
   const grants = keys.map(({ db, key }) => grantLock(keyspace, db, key, waiter));
   locks.notifier.granting = null;
@@ -167,7 +167,7 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
   if (async) {
     const { db, key } = waiter.lock;
     const part = { ticket: waiter.ticket, db, key, owner, ...tokenPartsOf(first) };
-    if (had === tokenOf(first)) {
+    if (previousToken === tokenOf(first)) {
       // Nothing is left to be claimed or to be given back.
       locks.tickets.addEnded({ ...part, state: "claimed" });
     } else {

@@ -15,7 +15,7 @@ import type { Holder, Lock, Terms } from "./lock-records.ts";
 import { formatToken } from "./format-token.ts";
 
 /** LOCK.ACQUIRE's answer for the remaining time of a lease without end. */
-const ENDLESS = -1;
+const NO_EXPIRY = -1;
 
 /** Somebody holds a key. */
 export interface Grant {
@@ -42,21 +42,21 @@ export function grantOf(item: Item | null, lock: Lock | null, owner: string): Gr
  */
 export function findGrant(
   keyspace: Keyspace,
-  asked: {
+  wanted: {
     readonly db: number;
     readonly key: string;
     readonly owner: string;
     readonly token: string;
   },
 ): Grant | null {
-  const { db, key, owner, token } = asked;
+  const { db, key, owner, token } = wanted;
   const item = keyspace.lookup(db, key);
   const lock = item === null ? null : lockOf(item);
   const grant = grantOf(item, lock, owner);
   if (grant === null || token === "" || tokenOf(grant) === token) return grant;
   const holder = lock === null ? null : keyspace.locks.holders.suspendedSharedHoldOf(lock);
-  const reading = { ...grant, holder };
-  return holder !== null && tokenOf(reading) === token ? reading : null;
+  const sharedGrant = { ...grant, holder };
+  return holder !== null && tokenOf(sharedGrant) === token ? sharedGrant : null;
 }
 
 /** The holder with a token and a lease of its own, as one of several has; else its item has them. */
@@ -84,7 +84,7 @@ export function deadlineOfGrant(grant: Grant): Millis {
 /** The remaining time of a grant's lease; -1 for one without end. */
 export function remainingOf(keyspace: Keyspace, grant: Grant): number {
   const deadlineMs = deadlineOfGrant(grant);
-  return deadlineMs === 0 ? ENDLESS : Math.max(0, deadlineMs - keyspace.nowMs);
+  return deadlineMs === 0 ? NO_EXPIRY : Math.max(0, deadlineMs - keyspace.nowMs);
 }
 
 /** LOCK.ACQUIRE's answer: fencing token, remaining time, holds. */
@@ -99,10 +99,10 @@ export function grantsReply(keyspace: Keyspace, grants: readonly Grant[]): Reply
 
 /** The remaining time of the lease that ends first; -1 where none has an end. */
 export function leastRemaining(keyspace: Keyspace, grants: readonly Grant[]): number {
-  let least = ENDLESS;
+  let least = NO_EXPIRY;
   for (const grant of grants) {
     const remaining = remainingOf(keyspace, grant);
-    if (remaining !== ENDLESS && (least === ENDLESS || remaining < least)) least = remaining;
+    if (remaining !== NO_EXPIRY && (least === NO_EXPIRY || remaining < least)) least = remaining;
   }
   return least;
 }
@@ -120,8 +120,8 @@ export function fits(
   { owner, mode, permits, limit }: Pick<Acquisition, "owner" | "mode" | "permits" | "limit">,
 ): boolean {
   if (item === null) {
-    const most = limitOf(lock);
-    return mode !== "permits" || permits <= (most === 0 ? limit : most);
+    const max = limitOf(lock);
+    return mode !== "permits" || permits <= (max === 0 ? limit : max);
   }
   if (lock === null || lock.mode === "exclusive") {
     return mode === "exclusive" && item.value === owner;
@@ -134,18 +134,18 @@ export function fits(
 }
 
 /** When a new grant ends by itself; 0 for one that is provisional: its lease begins when it is confirmed. */
-function firstEnd(keyspace: Keyspace, lock: Lock | null, terms: Terms): Millis {
+function initialDeadline(keyspace: Keyspace, lock: Lock | null, terms: Terms): Millis {
   return terms.provisional === true ? 0 : keyspace.locks.leaseEnd(lock, terms.ttlMs);
 }
 
 /** True when a lease is longer than the lock's MAXTTL. */
-export function isTooLong(lock: Lock | null, ttlMs: Millis): boolean {
-  const most = lock?.options.maxTtlMs ?? 0;
-  return most !== 0 && (ttlMs === 0 || ttlMs > most);
+export function exceedsMaxTtl(lock: Lock | null, ttlMs: Millis): boolean {
+  const max = lock?.options.maxTtlMs ?? 0;
+  return max !== 0 && (ttlMs === 0 || ttlMs > max);
 }
 
 /** Why the tenant of a lock may not have it for so long, or null; 0 ms have no end. */
-export function tenantLeaseRefusal(
+export function checkTenantLease(
   keyspace: Keyspace,
   { db, ttlMs }: { readonly db: number; readonly ttlMs: Millis },
 ): ErrorReply | null {
@@ -153,7 +153,7 @@ export function tenantLeaseRefusal(
 }
 
 /** Why the tenant of some locks may not have them beside what it has, or null. They are all of one database. */
-export function tenantGrantRefusal(
+export function checkTenantGrant(
   keyspace: Keyspace,
   locks: readonly { readonly db: number; readonly key: string }[],
   terms: Terms,
@@ -195,17 +195,17 @@ export function grantLock(keyspace: Keyspace, db: number, key: string, terms: Te
   const suspendedSharedHold = present(own.holder, "who reads is a holder");
   if (suspendedSharedHold.ticket === null) {
     // Its client may never hear of the new hold, so it keeps the old one until then.
-    locks.holders.setAside(suspendedSharedHold);
+    locks.holders.suspend(suspendedSharedHold);
   } else {
     locks.tickets.end(suspendedSharedHold.ticket, "lost");
     locks.holders.detach(suspendedSharedHold);
   }
   // They have asked to read.
-  locks.holders.dropPendingReacquires(suspendedSharedHold);
+  locks.holders.dropAuxiliaries(suspendedSharedHold);
   locks.change(lock);
   lock.mode = "exclusive";
-  keyspace.retake(item, terms.owner, firstEnd(keyspace, lock, terms));
-  return noted(keyspace, lock, item, terms);
+  keyspace.retake(item, terms.owner, initialDeadline(keyspace, lock, terms));
+  return attachExclusiveHolder(keyspace, lock, item, terms);
 }
 
 function grantExclusive(
@@ -213,11 +213,11 @@ function grantExclusive(
   { db, key, lock }: { db: number; key: string; lock: Lock | null },
   terms: Terms,
 ): Grant {
-  const item = keyspace.createItem(db, key, terms.owner, firstEnd(keyspace, lock, terms));
-  return noted(keyspace, keyspace.locks.lockFor(db, key), item, terms);
+  const item = keyspace.createItem(db, key, terms.owner, initialDeadline(keyspace, lock, terms));
+  return attachExclusiveHolder(keyspace, keyspace.locks.lockFor(db, key), item, terms);
 }
 
-function noted(
+function attachExclusiveHolder(
   keyspace: Keyspace,
   lock: Lock,
   item: Item,
@@ -250,7 +250,7 @@ function grantShared(
   holder.tokenEpoch = item.tokenEpoch;
   holder.tokenCounter = item.tokenCounter;
   holder.sinceMs = keyspace.nowMs;
-  locks.holders.setLease(holder, firstEnd(keyspace, lock, terms));
+  locks.holders.setLease(holder, initialDeadline(keyspace, lock, terms));
   locks.notifier.notifyOfHolder("acquired", holder);
   return { key: at.key, item, holder };
 }
@@ -262,40 +262,40 @@ function grantShared(
  * Where another group may refuse still, nothing of that is so yet. The request is noted, and all of it
  * comes about when it is confirmed.
  */
-export function grantAgain(keyspace: Keyspace, told: Grant, terms: Terms): Grant {
+export function grantAgain(keyspace: Keyspace, held: Grant, terms: Terms): Grant {
   const { locks } = keyspace;
-  const { db, key } = told.item;
+  const { db, key } = held.item;
   if (terms.provisional === true) {
     const lock = locks.lockFor(db, key);
-    locks.sessions.meet(terms);
+    locks.sessions.ensure(terms);
     locks.holders.attach(lock, terms, true);
     locks.touch(lock);
-    return told;
+    return held;
   }
   const lock = locks.find(db, key);
   // Scripts ask in nobody's name.
-  if (lock !== null && lock.pendingReacquires !== null && terms.session !== "") {
+  if (lock !== null && lock.auxiliaryHolders !== null && terms.session !== "") {
     supersedeReacquires(locks, { lock, owner: lock.mode === "exclusive" ? "" : terms.owner });
   }
-  return acknowledgeHold(keyspace, told, terms);
+  return acknowledgeHold(keyspace, held, terms);
 }
 
 /** The owner is told that it has a lock, and by which connection and for how long it goes on. */
-export function acknowledgeHold(keyspace: Keyspace, told: Grant, terms: Again): Grant {
+export function acknowledgeHold(keyspace: Keyspace, held: Grant, terms: RepeatTerms): Grant {
   const { locks } = keyspace;
-  if (told.holder?.provisional === true) {
-    adoptProvisionalHold(locks, told.holder, terms);
-    setGrantLease(keyspace, told, locks.leaseEnd(told.holder.lock, terms.ttlMs));
-    return told;
+  if (held.holder?.provisional === true) {
+    adoptProvisionalHold(locks, held.holder, terms);
+    setGrantLease(keyspace, held, locks.leaseEnd(held.holder.lock, terms.ttlMs));
+    return held;
   }
-  if (told.holder !== null) {
-    locks.holders.clearRequest(told.holder);
-    locks.claimTicket(told.holder);
+  if (held.holder !== null) {
+    locks.holders.clearRequest(held.holder);
+    locks.claimTicket(held.holder);
   }
-  const grant = terms.superseded === true ? told : takeOver(keyspace, told, terms);
+  const grant = terms.superseded === true ? held : takeOver(keyspace, held, terms);
   if (!terms.reentrant) return grant;
   const lock = locks.lockFor(grant.item.db, grant.key);
-  const holder = grant.holder ?? describeOwner(keyspace, grant.item);
+  const holder = grant.holder ?? attachAnonymousHolder(keyspace, grant.item);
   locks.holders.change(holder);
   holder.holds += 1;
   holder.delayMs = longerDelay(lock, holder.delayMs, terms.delayMs);
@@ -315,7 +315,7 @@ function longerDelay({ options }: Lock, a: Millis, b: Millis): Millis {
 }
 
 /** Fields of a request that matter to an owner that has the lock already. */
-type Again = Asker &
+type RepeatTerms = Asker &
   Pick<Terms, "bind" | "ttlMs" | "reentrant" | "delayMs"> & {
     /** The owner was answered over another connection since, and goes on by that. */
     readonly superseded?: boolean;
@@ -344,14 +344,14 @@ function takeOver(
     }
     return grant;
   }
-  const holder = grant.holder ?? describeOwner(keyspace, grant.item);
+  const holder = grant.holder ?? attachAnonymousHolder(keyspace, grant.item);
   const next = { ...grant, holder };
   if (bind && boundTo !== null && keyspace.level >= FEATURES.sharedSessions) {
-    locks.holders.share(holder, terms);
+    locks.holders.addBinding(holder, terms);
     locks.touch(holder.lock);
     return next;
   }
-  locks.holders.dropBonds(holder);
+  locks.holders.dropBindings(holder);
   locks.holders.handOver(holder, terms);
   if (!bind && deadlineOfGrant(next) === 0) {
     const lock = locks.lockFor(grant.item.db, grant.key);
@@ -361,7 +361,7 @@ function takeOver(
 }
 
 /** Makes room to note more of an owner by SET, of which nothing is known. */
-export function describeOwner(keyspace: Keyspace, item: Item): Holder {
+export function attachAnonymousHolder(keyspace: Keyspace, item: Item): Holder {
   return keyspace.locks.holders.attach(keyspace.locks.lockFor(item.db, item.key), {
     ...{ session: "", node: 0, boot: 0, request: 0, address: "", data: "" },
     ...{ permits: 1, delayMs: 0, bind: false, provisional: false, all: false },
@@ -379,14 +379,14 @@ export function downgrade(keyspace: Keyspace, grant: Grant, terms: Terms): Grant
   const { tokenEpoch, tokenCounter, sinceMs } = item;
   const old = grant.holder;
   const lock = locks.lockFor(item.db, item.key);
-  if (terms.bind) locks.sessions.meet(terms);
+  if (terms.bind) locks.sessions.ensure(terms);
   if (old !== null) {
     locks.claimTicket(old);
     locks.holders.detach(old);
   }
   if (lock.suspendedSharedHold !== null) locks.holders.detach(lock.suspendedSharedHold);
   // They have asked to write.
-  locks.holders.dropPendingReacquires({ lock, owner: "" });
+  locks.holders.dropAuxiliaries({ lock, owner: "" });
   locks.change(lock);
   lock.mode = "shared";
   keyspace.rewrite(item, "", 0);

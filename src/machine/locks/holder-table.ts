@@ -60,14 +60,14 @@ export class HolderTable {
   }
 
   /** Makes a holder of a lock that is held already, as far as its item goes. */
-  attach(lock: Lock, terms: Terms, reacquire = false): Holder {
+  attach(lock: Lock, terms: Terms, auxiliary = false): Holder {
     const owner = lock.mode === "exclusive" ? "" : terms.owner;
-    const holder = new Holder(this.#ledger.takeNumber(), lock, owner, terms);
-    holder.reacquire = reacquire;
+    const holder = new Holder(this.#ledger.nextRowId(), lock, owner, terms);
+    holder.auxiliary = auxiliary;
     this.link(holder);
-    this.#count(holder);
+    this.#register(holder);
     this.#ledger.undoable(() => {
-      this.#displace(holder);
+      this.#unregister(holder);
     });
     if (holder.bound) this.bind(holder);
     return holder;
@@ -75,40 +75,40 @@ export class HolderTable {
 
   /** Takes a holder out of its lock. */
   detach(holder: Holder): void {
-    const isReader = holder.lock.suspendedSharedHold === holder;
+    const isSuspended = holder.lock.suspendedSharedHold === holder;
     this.unbind(holder);
-    this.#displace(holder);
+    this.#unregister(holder);
     const { row, storedMark } = holder;
     if (storedMark !== NOT_STORED) this.#rows.remove(row, storedMark);
     this.#ledger.undoable(() => {
       if (storedMark !== NOT_STORED) this.#rows.unremove();
-      if (isReader) holder.lock.suspendedSharedHold = holder;
+      if (isSuspended) holder.lock.suspendedSharedHold = holder;
       else this.link(holder);
-      this.#count(holder);
+      this.#register(holder);
     });
   }
 
   /** Puts a holder into its place, by the mode of its lock. */
   link(holder: Holder): void {
     const { lock } = holder;
-    if (holder.reacquire) lock.pendingReacquires = [...(lock.pendingReacquires ?? []), holder];
+    if (holder.auxiliary) lock.auxiliaryHolders = [...(lock.auxiliaryHolders ?? []), holder];
     else if (lock.mode === "exclusive") lock.exclusiveHolder = holder;
-    else this.join(holder);
+    else this.addShared(holder);
   }
 
   /** Undoes {@link link}. */
   unlink(holder: Holder): void {
     const { lock } = holder;
-    if (holder.reacquire) {
-      const others = (lock.pendingReacquires ?? []).filter((one) => one !== holder);
-      lock.pendingReacquires = others.length === 0 ? null : others;
+    if (holder.auxiliary) {
+      const others = (lock.auxiliaryHolders ?? []).filter((one) => one !== holder);
+      lock.auxiliaryHolders = others.length === 0 ? null : others;
     } else if (lock.exclusiveHolder === holder) lock.exclusiveHolder = null;
     else if (lock.suspendedSharedHold === holder) lock.suspendedSharedHold = null;
-    else this.part(holder);
+    else this.removeShared(holder);
   }
 
   /** A holder becomes one of several. */
-  join(holder: Holder): void {
+  addShared(holder: Holder): void {
     const { lock } = holder;
     lock.sharedHolders ??= new Map();
     lock.sharedHolders.set(holder.owner, holder);
@@ -118,8 +118,8 @@ export class HolderTable {
     if (holder.deadlineMs !== 0) this.#ledger.heap.push(holder);
   }
 
-  /** Undoes {@link join}. */
-  part(holder: Holder): void {
+  /** Undoes {@link addShared}. */
+  removeShared(holder: Holder): void {
     const { lock } = holder;
     lock.sharedHolders?.delete(holder.owner);
     lock.next = undefined;
@@ -128,14 +128,14 @@ export class HolderTable {
     if (holder.deadlineMs !== 0) this.#ledger.heap.remove(holder);
   }
 
-  #count(holder: Holder): void {
+  #register(holder: Holder): void {
     const database = this.#host.database(holder.lock.db);
     database.addBytes(storedBytes(holder));
     database.touch(holder);
     if (holder.request !== 0) this.#requestsOf(holder).add(holder);
   }
 
-  #displace(holder: Holder): void {
+  #unregister(holder: Holder): void {
     const { lock } = holder;
     this.unlink(holder);
     const database = this.#host.database(lock.db);
@@ -149,45 +149,43 @@ export class HolderTable {
   }
 
   /** The only one that reads is about to write. */
-  setAside(holder: Holder): void {
+  suspend(holder: Holder): void {
     const { lock } = holder;
-    this.part(holder);
+    this.removeShared(holder);
     lock.suspendedSharedHold = holder;
     this.#ledger.undoable(() => {
       lock.suspendedSharedHold = null;
-      this.join(holder);
+      this.addShared(holder);
     });
   }
 
   /** The pending reacquires of a hold's owner, in order; empty where there are none. */
-  pendingReacquiresOf({ lock, owner }: Pick<Holder, "lock" | "owner">): readonly Holder[] {
-    if (lock.pendingReacquires === null) return NONE;
-    return lock.pendingReacquires
-      .filter((one) => one.owner === owner)
-      .sort((a, b) => a.row - b.row);
+  auxiliariesOf({ lock, owner }: Pick<Holder, "lock" | "owner">): readonly Holder[] {
+    if (lock.auxiliaryHolders === null) return NONE;
+    return lock.auxiliaryHolders.filter((one) => one.owner === owner).sort((a, b) => a.row - b.row);
   }
 
   /** Drops the pending reacquires of a hold's owner: it releases the lock, or has another hold. */
-  dropPendingReacquires(holder: Pick<Holder, "lock" | "owner">): void {
-    for (const reacquire of this.pendingReacquiresOf(holder)) this.detach(reacquire);
+  dropAuxiliaries(holder: Pick<Holder, "lock" | "owner">): void {
+    for (const auxiliary of this.auxiliariesOf(holder)) this.detach(auxiliary);
   }
 
   /** The further sessions that a holder is bound to. */
-  bondsOf(holder: Pick<Holder, "lock" | "owner">): readonly Holder[] {
-    if (holder.lock.pendingReacquires === null) return NONE;
-    return this.pendingReacquiresOf(holder).filter(({ isBond }) => isBond);
+  bindingsOf(holder: Pick<Holder, "lock" | "owner">): readonly Holder[] {
+    if (holder.lock.auxiliaryHolders === null) return NONE;
+    return this.auxiliariesOf(holder).filter(({ isBinding: isBond }) => isBond);
   }
 
   /** A holder has ended: its sessions hold nothing by it any more. */
-  dropBonds(holder: Pick<Holder, "lock" | "owner">): void {
-    for (const bond of this.bondsOf(holder)) this.detach(bond);
+  dropBindings(holder: Pick<Holder, "lock" | "owner">): void {
+    for (const binding of this.bindingsOf(holder)) this.detach(binding);
   }
 
   /** True when a holder ends with this session, alone or among others. */
   isBoundTo(holder: Holder, session: string): boolean {
     if (!holder.bind) return false;
     return (
-      holder.session === session || this.bondsOf(holder).some((one) => one.session === session)
+      holder.session === session || this.bindingsOf(holder).some((one) => one.session === session)
     );
   }
 
@@ -195,9 +193,9 @@ export class HolderTable {
    * The owner of a bound holder is granted it over another connection: it ends with neither of the two
    * alone. It is shown as that of the one that came last.
    */
-  share(holder: Holder, to: Asker): void {
+  addBinding(holder: Holder, to: Asker): void {
     const { lock, session, node, boot, address, permits } = holder;
-    const known = this.bondsOf(holder).find((one) => one.session === to.session);
+    const known = this.bindingsOf(holder).find((one) => one.session === to.session);
     if (known !== undefined) this.detach(known);
     const who = { session, node, boot, address, request: 0, owner: holder.owner, data: "" };
     const terms = { ...who, mode: lock.mode, permits, ttlMs: 0, delayMs: 0, reentrant: false };
@@ -215,9 +213,10 @@ export class HolderTable {
     const holder = present(own, "a bond stands beside a holder");
     const endOf = ({ boundTo }: Holder): Millis => boundTo?.deadlineMs || Infinity;
     let longest = holder;
-    for (const bond of this.bondsOf(holder)) if (endOf(bond) > endOf(longest)) longest = bond;
+    for (const binding of this.bindingsOf(holder))
+      if (endOf(binding) > endOf(longest)) longest = binding;
     if (longest === holder) return false;
-    this.share(holder, longest);
+    this.addBinding(holder, longest);
     return true;
   }
 
@@ -265,13 +264,13 @@ export class HolderTable {
   }
 
   /** Notes what a holder shows and counts. */
-  describe(holder: Holder, part: Pick<Terms, "session" | "address" | "data">): void {
+  setClientInfo(holder: Holder, info: Pick<Terms, "session" | "address" | "data">): void {
     const database = this.#host.database(holder.lock.db);
     const before = storedBytes(holder);
     this.change(holder);
-    holder.session = part.session;
-    holder.address = part.address;
-    holder.data = part.data;
+    holder.session = info.session;
+    holder.address = info.address;
+    holder.data = info.data;
     const grown = storedBytes(holder) - before;
     database.addBytes(grown);
     this.#ledger.undoable(() => {
@@ -282,12 +281,12 @@ export class HolderTable {
   /** The owner goes on over another connection, which the holder ends with if it is bound. */
   handOver(holder: Holder, to: Asker & Pick<Terms, "bind">): void {
     this.unbind(holder);
-    this.describe(holder, { session: to.session, address: to.address, data: holder.data });
+    this.setClientInfo(holder, { session: to.session, address: to.address, data: holder.data });
     holder.node = to.node;
     holder.boot = to.boot;
     holder.bind = to.bind;
     if (!holder.bound) return;
-    this.#sessions.meet(to);
+    this.#sessions.ensure(to);
     this.bind(holder);
   }
 
@@ -310,7 +309,7 @@ export class HolderTable {
     this.clearRequest(holder);
     // A hold bound to another session than the claimer's ends with that session, so it is not left behind.
     if (holder.bound && holder.session !== session) return;
-    this.describe(holder, { session, address, data: holder.data });
+    this.setClientInfo(holder, { session, address, data: holder.data });
     holder.node = node;
     holder.boot = boot;
     holder.request = request;
@@ -336,9 +335,9 @@ export class HolderTable {
       this.#sessions.find(holder.session),
       "a session is met before it binds",
     );
-    this.#sessions.tie(holder, session);
+    this.#sessions.linkHolder(holder, session);
     this.#ledger.undoable(() => {
-      this.#sessions.untie(holder, session);
+      this.#sessions.unlinkHolder(holder, session);
     });
   }
 
@@ -346,10 +345,10 @@ export class HolderTable {
   unbind(holder: Holder): void {
     const session = holder.boundTo;
     if (session === null) return;
-    this.#sessions.untie(holder, session);
+    this.#sessions.unlinkHolder(holder, session);
     this.#sessions.checkIdle(session);
     this.#ledger.undoable(() => {
-      this.#sessions.tie(holder, session);
+      this.#sessions.linkHolder(holder, session);
     });
   }
 
@@ -359,9 +358,9 @@ export class HolderTable {
       lock.exclusiveHolder !== null || (lock.sharedHolders !== null && lock.mode === "exclusive")
         ? true
         : lock.sharedHolders?.has(holder.owner) === true;
-    if (isTaken && !holder.reacquire) return false;
+    if (isTaken && !holder.auxiliary) return false;
     this.link(holder);
-    this.#count(holder);
+    this.#register(holder);
     this.#host.database(lock.db).clean(holder);
     return true;
   }

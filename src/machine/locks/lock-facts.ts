@@ -11,7 +11,7 @@ export function lockOf(item: Item): Lock | null {
 }
 
 /** True when the value of a key is no string. */
-export function isNoString(item: Item | null): boolean {
+export function isNonString(item: Item | null): boolean {
   return item !== null && (item.content !== null || hasSharedHolders(item));
 }
 
@@ -37,7 +37,7 @@ export function needsRow(lock: Lock): boolean {
     lock.queue !== null ||
     (lock.item !== null && lock.mode !== "exclusive") ||
     lock.suspendedSharedHold !== null ||
-    lock.pendingReacquires !== null ||
+    lock.auxiliaryHolders !== null ||
     lock.options !== NO_OPTIONS ||
     lock.delayUntilMs !== 0 ||
     lock.revoke !== null ||

@@ -38,12 +38,12 @@ export class LockLedger {
   }
 
   /** A number for a request that does not wait, but has a ticket. */
-  takeNumber(): number {
+  nextRowId(): number {
     return this.#rows.take();
   }
 
   /** True when things are due that wait for their turn to end: then each touch has to look for them. */
-  get isBehind(): boolean {
+  get hasOverdue(): boolean {
     const first = this.heap.peek();
     return first !== null && !this.#host.reading && first.deadlineMs < this.#host.nowMs;
   }

@@ -23,12 +23,12 @@ export function listLocks(keyspace: Keyspace, operation: LockListOperation): Rep
   const items = which === "queued" ? [] : rowsAfter(keyspace.database(db).rows, cursor, count + 1);
   const records = keyspace.locks.records.of(db);
   const locks = which === "held" ? [] : rowsAfter(records, cursor, count + 1);
-  const shown: Reply[] = [];
+  const page: Reply[] = [];
   let last = cursor;
-  let looked = 0;
+  let examined = 0;
   let nextItem = 0;
   let nextLock = 0;
-  for (; looked < count; looked += 1) {
+  for (; examined < count; examined += 1) {
     const item = items[nextItem];
     const record = locks[nextLock];
     if (Math.min(item?.row ?? Infinity, record?.row ?? Infinity) > through) {
@@ -39,43 +39,44 @@ export function listLocks(keyspace: Keyspace, operation: LockListOperation): Rep
       nextItem += 1;
       last = item.row;
       const lock = lockOf(item);
-      const isShown = which === "all" && lock !== null && lock.row !== 0 && lock.row < item.row;
-      if (!isShown && !keyspace.isGone(item)) {
-        looked += show(keyspace, operation, { item, lock }, shown);
+      const isListedElsewhere =
+        which === "all" && lock !== null && lock.row !== 0 && lock.row < item.row;
+      if (!isListedElsewhere && !keyspace.isGone(item)) {
+        examined += appendIfMatching(keyspace, operation, { item, lock }, page);
       }
     } else if (record !== undefined) {
       nextLock += 1;
       last = record.row;
-      const { item: its, queue } = record;
-      const isShown = which === "all" && its !== null && its.row < record.row;
-      const concerns = queue !== null || (its !== null && which === "all");
-      if (!isShown && concerns) {
-        looked += show(keyspace, operation, { item: its, lock: record }, shown);
+      const { item: lockItem, queue } = record;
+      const isListedElsewhere = which === "all" && lockItem !== null && lockItem.row < record.row;
+      const isRelevant = queue !== null || (lockItem !== null && which === "all");
+      if (!isListedElsewhere && isRelevant) {
+        examined += appendIfMatching(keyspace, operation, { item: lockItem, lock: record }, page);
       }
     } else {
       break;
     }
   }
   const isOver = nextItem >= items.length && nextLock >= locks.length;
-  return [isOver ? 0 : last, shown];
+  return [isOver ? 0 : last, page];
 }
 
 /** Adds a lock to those that are shown if it is asked for; how many holders it has beside the first. */
-function show(
+function appendIfMatching(
   keyspace: Keyspace,
   { match, owner, which }: LockListOperation,
   { item, lock }: { readonly item: Item | null; readonly lock: Lock | null },
-  shown: Reply[],
+  page: Reply[],
 ): number {
   // A hash is no lock, though others may wait for its key.
   if (item !== null && item.content !== null) return 0;
   const key = item?.key ?? lock?.key ?? "";
   if (match !== null && !matchesGlob(match, key, keyspace.work)) return 0;
   if (owner !== null) {
-    const isHis = which !== "queued" && holds(item, lock, owner);
-    if (!isHis && (which === "held" || !waits(lock, owner))) return 0;
+    const isHolder = which !== "queued" && holds(item, lock, owner);
+    if (!isHolder && (which === "held" || !waits(lock, owner))) return 0;
   }
-  shown.push(map([["key", key], ...infoOf(keyspace, item, lock)]));
+  page.push(map([["key", key], ...infoOf(keyspace, item, lock)]));
   return Math.max(0, (lock?.sharedHolders?.size ?? 0) - 1);
 }
 

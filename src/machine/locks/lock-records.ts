@@ -96,9 +96,9 @@ export class Lock extends LockRecord implements ItemLock {
   /**
    * Requests for several locks by holders of this one, while other groups may refuse still. They change nothing,
    * until they are confirmed or the hold ends beside which they stand. And the further sessions of a hold, see
-   * {@link Holder.isBond}.
+   * {@link Holder.isBinding}.
    */
-  pendingReacquires: readonly Holder[] | null = null;
+  auxiliaryHolders: readonly Holder[] | null = null;
   /** The permits that are held. */
   used = 0;
   /** How many permits there are while some are held or waited for; 0 else. */
@@ -148,8 +148,8 @@ export class Holder extends LockRecord {
   bind = false;
   /** Of LOCK.ACQUIREALL before it was confirmed: has no lease yet, and ends with its session. */
   provisional = false;
-  /** It is one of {@link Lock.pendingReacquires}. */
-  reacquire = false;
+  /** It is one of {@link Lock.auxiliaryHolders}. */
+  auxiliary = false;
   /** Of a pending reacquire: after it was confirmed its owner asked over another connection, and goes on by that. */
   superseded = false;
   /** Came of LOCK.ACQUIREALL. */
@@ -200,15 +200,15 @@ export class Holder extends LockRecord {
 
   /**
    * A bond stands for a further session of the right beside it, which ends with the last of them. A
-   * {@link reacquire} is that when it belongs to no request, which could be refused still.
+   * {@link auxiliary} is that when it belongs to no request, which could be refused still.
    */
-  get isBond(): boolean {
-    return this.reacquire && this.request === 0;
+  get isBinding(): boolean {
+    return this.auxiliary && this.request === 0;
   }
 
   /** True when it ends with its session, for now at least. */
   get bound(): boolean {
-    return this.bind || this.provisional || this.reacquire;
+    return this.bind || this.provisional || this.auxiliary;
   }
 }
 
@@ -245,7 +245,7 @@ export type SharedWaitTerms = WaitTerms & {
 };
 
 /** Fields that tell a waiter from others. */
-export type WaitPlace = Pick<
+export type WaiterFields = Pick<
   Waiter,
   "place" | "arrivedMs" | "deadlineMs" | "upgrade" | "owner" | "session" | "request" | "address"
 >;
@@ -267,7 +267,7 @@ export class Waiter extends LockRecord {
   previous: Waiter | null = null;
   next: Waiter | null = null;
 
-  constructor(row: number, locks: readonly Lock[], terms: SharedWaitTerms, place: WaitPlace) {
+  constructor(row: number, locks: readonly Lock[], terms: SharedWaitTerms, place: WaiterFields) {
     super(row);
     this.terms = terms;
     this.place = place.place === 0 ? row : place.place;
@@ -377,13 +377,13 @@ export class MovedWaiter extends Waiter {
 }
 
 /** A start of a node. */
-export interface Home {
+export interface NodeBoot {
   readonly node: NodeId;
   readonly boot: number;
 }
 
 /** The homes of a session. Many sessions share one of these in memory: nearly all have one home alone. */
-export interface Homes extends Home {
+export interface SessionNodes extends NodeBoot {
   /** A record of the same name for each further home, with nothing but that. */
   readonly others: readonly Session[];
 }
@@ -395,13 +395,13 @@ export interface Homes extends Home {
 export class Session extends LockRecord {
   readonly session: string;
   version = 1;
-  home: Homes;
+  home: SessionNodes;
   /** The newest of its waiters. */
   waiters: Waiter | null = null;
   /** The newest of what is bound to it. */
   holders: Holder | null = null;
 
-  constructor(row: number, session: string, home: Homes) {
+  constructor(row: number, session: string, home: SessionNodes) {
     super(row);
     this.session = session;
     this.home = home;
@@ -425,13 +425,13 @@ export class Session extends LockRecord {
   }
 
   /** True when a connection of this start of a node goes on with it, or was the last one. */
-  isAt({ node, boot }: Home): boolean {
+  isAt({ node, boot }: NodeBoot): boolean {
     const isIt = ({ home }: Session): boolean => home.node === node && home.boot === boot;
     return isIt(this) || this.others.some(isIt);
   }
 
   /** True when it lives at another start of a node than this. */
-  isElsewhere({ node, boot }: Home): boolean {
+  isElsewhere({ node, boot }: NodeBoot): boolean {
     return this.others.length > 0 || this.node !== node || this.boot !== boot;
   }
 }
@@ -448,7 +448,7 @@ export const TICKET_STATES = [
 
 export type TicketState = (typeof TICKET_STATES)[number];
 
-export type TicketPart = Pick<
+export type TicketFields = Pick<
   Ticket,
   "ticket" | "state" | "db" | "key" | "owner" | "tokenEpoch" | "tokenCounter"
 >;
@@ -466,14 +466,14 @@ export class Ticket extends LockRecord {
   readonly tokenEpoch: number;
   readonly tokenCounter: number;
 
-  constructor(row: number, part: TicketPart) {
+  constructor(row: number, fields: TicketFields) {
     super(row);
-    this.ticket = part.ticket;
-    this.state = part.state;
-    this.db = part.db;
-    this.key = part.key;
-    this.owner = part.owner;
-    this.tokenEpoch = part.tokenEpoch;
-    this.tokenCounter = part.tokenCounter;
+    this.ticket = fields.ticket;
+    this.state = fields.state;
+    this.db = fields.db;
+    this.key = fields.key;
+    this.owner = fields.owner;
+    this.tokenEpoch = fields.tokenEpoch;
+    this.tokenCounter = fields.tokenCounter;
   }
 }

@@ -6,7 +6,7 @@ import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { NOT_STORED } from "../row-ledger.ts";
 import { ElementAnswer } from "./element-answers.ts";
-import { TERMS } from "./elements.ts";
+import { POP_TERMS } from "./elements.ts";
 import { Holder, NO_OPTIONS, Session, Ticket } from "./lock-records.ts";
 import type { Lock, Waiter } from "./lock-records.ts";
 import type { LockStateRow } from "./lock-rows.ts";
@@ -16,7 +16,7 @@ import { LostSession } from "./lost-sessions.ts";
 /** The row of a kind. */
 type RowOf<Kind extends LockStateRow["kind"]> = Extract<LockStateRow, { readonly kind: Kind }>;
 
-const UNFIT = "rows of locks do not fit together";
+const INCONSISTENT = "rows of locks do not fit together";
 
 export class LockRestore {
   readonly #keyspace: Keyspace;
@@ -39,15 +39,15 @@ export class LockRestore {
     this.#rows?.store(NOT_STORED, storedMark);
     switch (row.kind) {
       case "lock":
-        return this.#takeLock(row, storedMark);
+        return this.#restoreLock(row, storedMark);
       case "holder":
         if (this.#keyspace.restoreLeftover(row.db, row.row, storedMark)) return true;
-        return this.#takeHolder(row, storedMark);
+        return this.#restoreHolder(row, storedMark);
       case "waiter":
       case "moved-waiter":
-        return this.#takeWaiter(row, storedMark);
+        return this.#restoreWaiter(row, storedMark);
       case "element-waiter":
-        return this.#takeElementWaiter(row, storedMark);
+        return this.#restoreElementWaiter(row, storedMark);
       case "element-answer": {
         const answer = new ElementAnswer(row.row, row);
         answer.deadlineMs = row.deadlineMs;
@@ -83,30 +83,31 @@ export class LockRestore {
     const { locks } = this.#keyspace;
     for (const holder of this.#holders) {
       if (!holder.bound) continue;
-      if (locks.sessions.find(holder.session) === null) return UNFIT;
+      if (locks.sessions.find(holder.session) === null) return INCONSISTENT;
       locks.holders.bind(holder);
     }
-    for (const waiter of this.#waiters) if (!locks.waiters.restore(waiter)) return UNFIT;
+    for (const waiter of this.#waiters) if (!locks.waiters.restore(waiter)) return INCONSISTENT;
     const { elements } = locks;
-    for (const one of this.#elementWaiters) if (!elements.waiters.restore(one)) return UNFIT;
-    for (const lock of this.#locks) if (!locks.restorePlace(lock)) return UNFIT;
+    for (const one of this.#elementWaiters) if (!elements.waiters.restore(one)) return INCONSISTENT;
+    for (const lock of this.#locks) if (!locks.attachRestored(lock)) return INCONSISTENT;
     for (const {
       suspendedSharedHold,
       item,
-      pendingReacquires,
+      auxiliaryHolders,
       mode,
       sharedHolders,
     } of this.#locks) {
-      if (suspendedSharedHold !== null && suspendedSharedHold.owner !== item?.value) return UNFIT;
-      for (const { owner } of pendingReacquires ?? []) {
+      if (suspendedSharedHold !== null && suspendedSharedHold.owner !== item?.value)
+        return INCONSISTENT;
+      for (const { owner } of auxiliaryHolders ?? []) {
         if (item === null || (mode !== "exclusive" && sharedHolders?.has(owner) !== true))
-          return UNFIT;
+          return INCONSISTENT;
       }
     }
     for (const ticket of this.#tickets) {
       if (ticket.state !== "granted") continue;
-      const holder = this.#granted(ticket);
-      if (holder === null) return UNFIT;
+      const holder = this.#holderOfTicket(ticket);
+      if (holder === null) return INCONSISTENT;
       holder.ticket = ticket;
     }
     if (this.#rows === null) this.#markDirty();
@@ -124,7 +125,7 @@ export class LockRestore {
   }
 
   /** The holder of a granted ticket that nobody has claimed yet. */
-  #granted({ db, key, owner, tokenEpoch, tokenCounter }: Ticket): Holder | null {
+  #holderOfTicket({ db, key, owner, tokenEpoch, tokenCounter }: Ticket): Holder | null {
     const lock = this.#keyspace.locks.find(db, key);
     if (lock === null) return null;
     const holder = lock.exclusiveHolder ?? lock.sharedHolders?.get(owner) ?? null;
@@ -139,7 +140,7 @@ export class LockRestore {
     return lock;
   }
 
-  #takeLock(row: RowOf<"lock">, storedMark: number): boolean {
+  #restoreLock(row: RowOf<"lock">, storedMark: number): boolean {
     const lock = this.#lock(row.db, row.key);
     if (lock.row !== 0) return false;
     const { limit, policy, maxTtlMs, delayMs, maxWaiters } = row.options;
@@ -157,12 +158,12 @@ export class LockRestore {
     return true;
   }
 
-  #takeHolder(row: RowOf<"holder">, storedMark: number): boolean {
+  #restoreHolder(row: RowOf<"holder">, storedMark: number): boolean {
     const lock = this.#lock(row.db, row.key);
     const [suspendedSharedHold] =
       lock.mode === "shared" && lock.sharedHolders?.size === 1 ? lock.sharedHolders.values() : [];
     if (row.mode === "exclusive" && suspendedSharedHold !== undefined)
-      this.#keyspace.locks.holders.setAside(suspendedSharedHold);
+      this.#keyspace.locks.holders.suspend(suspendedSharedHold);
     const isFirst = lock.exclusiveHolder === null && lock.sharedHolders === null;
     if (!isFirst && lock.mode !== row.mode) return false;
     lock.mode = row.mode;
@@ -173,14 +174,14 @@ export class LockRestore {
     holder.deadlineMs = row.deadlineMs;
     holder.sinceMs = row.sinceMs;
     holder.holds = row.holds;
-    holder.reacquire = row.reacquire;
+    holder.auxiliary = row.reacquire;
     holder.superseded = row.superseded;
     holder.storedMark = storedMark;
     this.#holders.push(holder);
     return this.#keyspace.locks.holders.restore(holder);
   }
 
-  #takeWaiter(row: RowOf<"waiter" | "moved-waiter">, storedMark: number): boolean {
+  #restoreWaiter(row: RowOf<"waiter" | "moved-waiter">, storedMark: number): boolean {
     const locks = row.keys.map((key) => this.#lock(row.db, key));
     if (locks.length === 0 || new Set(locks).size !== locks.length) return false;
     const waiter = this.#keyspace.locks.waiters.makeWaiter(row.row, locks, row);
@@ -189,12 +190,12 @@ export class LockRestore {
     return true;
   }
 
-  #takeElementWaiter(row: RowOf<"element-waiter">, storedMark: number): boolean {
+  #restoreElementWaiter(row: RowOf<"element-waiter">, storedMark: number): boolean {
     const { elements } = this.#keyspace.locks;
     const queues = row.keys.map((key) => elements.queueFor(row.db, key));
     if (queues.length === 0 || new Set(queues).size !== queues.length) return false;
     const place = { place: row.row, upgrade: false, owner: row.session };
-    const waiter = elements.waiters.makeWaiter(row.row, queues, { ...TERMS, ...row, ...place });
+    const waiter = elements.waiters.makeWaiter(row.row, queues, { ...POP_TERMS, ...row, ...place });
     waiter.storedMark = storedMark;
     this.#elementWaiters.push(waiter);
     return true;

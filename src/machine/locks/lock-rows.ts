@@ -79,7 +79,7 @@ export const HOLDER_ROW = rowFormat((fields, from: Holder) => ({
   bind: fields.flag(0, from.bind),
   provisional: fields.flag(1, from.provisional),
   all: fields.flag(2, from.all),
-  reacquire: fields.flag(3, from.reacquire),
+  reacquire: fields.flag(3, from.auxiliary),
   superseded: fields.flag(4, from.superseded),
   session: fields.text(from.session),
   node: fields.optionalNode(from.node),
@@ -246,7 +246,7 @@ export function digestLocks(digest: Digest, locks: LockTable): void {
     records.visitAfter(0, (lock) => {
       add(lock);
       if (lock.suspendedSharedHold !== null) add(lock.suspendedSharedHold);
-      [...(lock.pendingReacquires ?? [])].sort((a, b) => a.row - b.row).forEach(add);
+      [...(lock.auxiliaryHolders ?? [])].sort((a, b) => a.row - b.row).forEach(add);
       inOrder(lock.sharedHolders ?? new Map()).forEach(add);
       return true;
     });

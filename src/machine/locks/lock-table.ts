@@ -29,7 +29,7 @@ import { LockLedger } from "./lock-ledger.ts";
 import { LockNotifier } from "./lock-notifier.ts";
 import type { DeadlockRecord, Holder, LockOptions, Waiter } from "./lock-records.ts";
 import { ElementQueue, Lock, NO_OPTIONS } from "./lock-records.ts";
-import { hasAlready, nextInLine } from "./next-in-line.ts";
+import { alreadyHolds, nextInLine } from "./next-in-line.ts";
 import { SessionTable } from "./session-table.ts";
 import { TicketTable } from "./ticket-table.ts";
 import { WaiterTable } from "./waiter-table.ts";
@@ -50,7 +50,7 @@ export class LockTable {
   /** Locks to look at when the operation ends. */
   #touched: Lock[] = [];
   /** Waiters to look at after them, by their places; empty between operations. */
-  readonly last = new SortedList<Waiter>((a, b) => a.place < b.place);
+  readonly deferred = new SortedList<Waiter>((a, b) => a.place < b.place);
   #deadlocks: DeadlockRecord[] = [];
   /** The last look for deadlocks that came to this group, see `LockLookOperation`. */
   deadlockLook = 0;
@@ -120,11 +120,11 @@ export class LockTable {
   }
 
   /** Ends the look: rows of locks that say something, and no more of those that do not. */
-  tidy(): void {
-    for (const lock of this.#touched) this.#tidy(lock);
+  settle(): void {
+    for (const lock of this.#touched) this.#settle(lock);
     this.#touched = [];
-    this.sessions.tidy();
-    this.tickets.tidy();
+    this.sessions.removeIdle();
+    this.tickets.evictOldest();
   }
 
   /** Before a lock's own fields are changed. */
@@ -148,8 +148,8 @@ export class LockTable {
 
   /** When a lease ends that begins now; the lock's MAXTTL may make it shorter. */
   leaseEnd(lock: Lock | null, ttlMs: Millis): Millis {
-    const most = lock?.options.maxTtlMs ?? 0;
-    const leaseMs = most !== 0 && (ttlMs === 0 || ttlMs > most) ? most : ttlMs;
+    const maxTtlMs = lock?.options.maxTtlMs ?? 0;
+    const leaseMs = maxTtlMs !== 0 && (ttlMs === 0 || ttlMs > maxTtlMs) ? maxTtlMs : ttlMs;
     return leaseMs === 0 ? 0 : this.#host.nowMs + leaseMs;
   }
 
@@ -160,9 +160,9 @@ export class LockTable {
 
   /** True when somebody stands in line for the lock whose time is not over. */
   hasWaiters(lock: Lock): boolean {
-    if (!this.ledger.isBehind) return nextInLine(lock) !== null;
+    if (!this.ledger.hasOverdue) return nextInLine(lock) !== null;
     for (const waiter of lock.queue ?? []) {
-      if (!this.isOver(waiter) && !hasAlready(lock, waiter)) return true;
+      if (!this.isOver(waiter) && !alreadyHolds(lock, waiter)) return true;
     }
     return false;
   }
@@ -183,7 +183,7 @@ export class LockTable {
 
   /** Ends what is due of a lock that is touched, in order of time. Afterwards its item may be gone. */
   refresh(lock: Lock): void {
-    if (!this.ledger.isBehind) return;
+    if (!this.ledger.hasOverdue) return;
     const { exclusiveHolder, sharedHolders, item } = lock;
     if (sharedHolders !== null) {
       const due = inOrder(sharedHolders)
@@ -267,14 +267,14 @@ export class LockTable {
 
   #endAll(item: Item, lock: Lock, ending: Ending, reason: string): void {
     const { exclusiveHolder, sharedHolders } = lock;
-    for (const reacquire of lock.pendingReacquires ?? []) this.holders.detach(reacquire);
+    for (const successor of lock.auxiliaryHolders ?? []) this.holders.detach(successor);
     if (sharedHolders !== null) {
       for (const holder of inOrder(sharedHolders)) this.#endOne(holder, ending, reason);
       return;
     }
     if (lock.mode !== "exclusive") return;
     this.notifier.notifyOfItem(ending, item, exclusiveHolder, reason);
-    this.#delay(lock, exclusiveHolder, ending);
+    this.#startDelay(lock, exclusiveHolder, ending);
     if (lock.suspendedSharedHold !== null) this.holders.detach(lock.suspendedSharedHold);
     if (exclusiveHolder === null) return;
     if (exclusiveHolder.ticket !== null) this.tickets.end(exclusiveHolder.ticket, "lost");
@@ -289,46 +289,46 @@ export class LockTable {
    */
   endItem(item: Item, ending: Ending, reason = ""): boolean {
     const lock = lockOf(item);
-    const reacquire = lock === null ? null : successorOf(this, { lock, owner: "" });
+    const successor = lock === null ? null : successorOf(this, { lock, owner: "" });
     const suspendedSharedHold = lock === null ? null : this.holders.suspendedSharedHoldOf(lock);
-    if (lock === null || (reacquire === null && suspendedSharedHold === null)) {
+    if (lock === null || (successor === null && suspendedSharedHold === null)) {
       this.#host.remove(item, ending, reason);
       return true;
     }
     const { exclusiveHolder } = lock;
     this.notifier.notifyOfItem(ending, item, exclusiveHolder, reason);
-    this.#delay(lock, exclusiveHolder, ending);
-    this.holders.dropBonds({ lock, owner: "" });
+    this.#startDelay(lock, exclusiveHolder, ending);
+    this.holders.dropBindings({ lock, owner: "" });
     if (exclusiveHolder !== null) {
       if (exclusiveHolder.ticket !== null) this.tickets.end(exclusiveHolder.ticket, "lost");
       this.holders.detach(exclusiveHolder);
     }
-    if (reacquire !== null) {
-      promoteSuccessor(this, reacquire);
+    if (successor !== null) {
+      promoteSuccessor(this, successor);
       this.touch(lock);
       this.#host.rewrite(item, item.value, 0);
-      this.notifier.notifyOfHolder("renewed", reacquire);
+      this.notifier.notifyOfHolder("renewed", successor);
     } else if (suspendedSharedHold !== null) {
-      this.#readOn(lock, item, suspendedSharedHold);
+      this.#resumeSharedHold(lock, item, suspendedSharedHold);
     }
     return false;
   }
 
-  #readOn(lock: Lock, item: Item, suspendedSharedHold: Holder): void {
+  #resumeSharedHold(lock: Lock, item: Item, suspendedSharedHold: Holder): void {
     this.change(lock);
     lock.mode = "shared";
     this.#host.rewrite(item, "", 0);
     lock.suspendedSharedHold = null;
-    this.holders.join(suspendedSharedHold);
+    this.holders.addShared(suspendedSharedHold);
     this.ledger.undoable(() => {
-      this.holders.part(suspendedSharedHold);
+      this.holders.removeShared(suspendedSharedHold);
       lock.suspendedSharedHold = suspendedSharedHold;
     });
     this.notifier.notifyOfHolder("renewed", suspendedSharedHold);
   }
 
   /** True when the owner of an item goes on when its right to it ends, see {@link endItem}. */
-  goesOn(lock: Lock): boolean {
+  hasFallbackHold(lock: Lock): boolean {
     const { holders } = this;
     return (
       holders.suspendedSharedHoldOf(lock) !== null ||
@@ -339,7 +339,7 @@ export class LockTable {
   /** A holder holds no more; the last one takes the item along, but see {@link endItem}. */
   endHolder(holder: Holder, ending: Ending, reason = ""): void {
     const item = present(holder.lock.item, "who holds has an item");
-    if (holder.reacquire || holder.lock.suspendedSharedHold === holder) {
+    if (holder.auxiliary || holder.lock.suspendedSharedHold === holder) {
       this.holders.detach(holder);
       this.touch(holder.lock);
       return;
@@ -348,13 +348,13 @@ export class LockTable {
       this.endItem(item, ending, reason);
       return;
     }
-    const reacquire = successorOf(this, holder);
-    this.holders.dropBonds(holder);
+    const successor = successorOf(this, holder);
+    this.holders.dropBindings(holder);
     this.#endOne(holder, ending, reason);
     this.touch(holder.lock);
-    if (reacquire !== null) {
-      promoteSuccessor(this, reacquire, holder);
-      this.notifier.notifyOfHolder("renewed", reacquire);
+    if (successor !== null) {
+      promoteSuccessor(this, successor, holder);
+      this.notifier.notifyOfHolder("renewed", successor);
     } else if (holder.lock.sharedHolders === null) {
       this.#host.remove(item, ending, reason);
     }
@@ -362,13 +362,13 @@ export class LockTable {
 
   #endOne(holder: Holder, ending: Ending, reason: string): void {
     this.notifier.notifyOfHolder(ending, holder, reason);
-    this.#delay(holder.lock, holder, ending);
+    this.#startDelay(holder.lock, holder, ending);
     if (holder.ticket !== null) this.tickets.end(holder.ticket, "lost");
     this.holders.detach(holder);
   }
 
   /** After an unclean end nobody gets the lock for a while [L8]. */
-  #delay(lock: Lock, holder: Holder | null, ending: Ending): void {
+  #startDelay(lock: Lock, holder: Holder | null, ending: Ending): void {
     if (ending !== "expired" && ending !== "lost") return;
     const own = holder?.delayMs ?? 0;
     const delayMs = own === 0 ? lock.options.delayMs : own;
@@ -444,8 +444,9 @@ export class LockTable {
       }
       return true;
     });
-    for (const { state, db: its, key } of this.tickets.byNumber.values()) {
-      const item = state === "granted" && its === db ? this.#host.database(db).get(key) : undefined;
+    for (const { state, db: ticketDb, key } of this.tickets.byNumber.values()) {
+      const item =
+        state === "granted" && ticketDb === db ? this.#host.database(db).get(key) : undefined;
       if (item?.lock?.item === item && item !== undefined) items.push(item);
     }
     // Touched in this operation, so that it has no row yet.
@@ -468,7 +469,7 @@ export class LockTable {
     this.#deadlocks = [...this.#deadlocks, record].slice(-LOCK_DEADLOCKS_KEPT_MAX);
   }
 
-  #tidy(lock: Lock): void {
+  #settle(lock: Lock): void {
     const { item, queue } = lock;
     const permits =
       (item !== null && lock.mode === "permits") || queue?.first()?.mode === "permits";
@@ -494,7 +495,7 @@ export class LockTable {
     this.ledger.addBytes(bytes - lock.bytes);
     lock.bytes = bytes;
     if (lock.row === 0) {
-      lock.row = this.ledger.takeNumber();
+      lock.row = this.ledger.nextRowId();
       this.records.of(lock.db).append(lock);
       lock.changed = true;
     }
@@ -506,7 +507,7 @@ export class LockTable {
   }
 
   /** The deadline of a lock is over. */
-  passed(lock: Lock): void {
+  deadlinePassed(lock: Lock): void {
     if (lock.delayUntilMs !== 0 && !this.isDelayed(lock)) lock.delayUntilMs = 0;
     const { lastBreak } = lock;
     if (lastBreak !== null && this.ledger.isPast(lastBreak.atMs + LOCK_BREAK_KEPT_MS)) {
@@ -571,7 +572,7 @@ export class LockTable {
   }
 
   /** Puts a lock of a restore in the place where it belongs; false where it belongs nowhere. */
-  restorePlace(lock: Lock): boolean {
+  attachRestored(lock: Lock): boolean {
     const item = this.#host.database(lock.db).get(lock.key);
     if (item !== undefined) {
       this.absent.of(lock.db).remove(lock.key);

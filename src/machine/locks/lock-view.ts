@@ -105,7 +105,7 @@ function holdersOf(keyspace: Keyspace, item: Item, lock: Lock | null): Reply[] {
 
 function holderMap(
   { nowMs }: Keyspace,
-  shown: {
+  view: {
     readonly owner: string;
     readonly token: string;
     readonly remaining: number;
@@ -113,7 +113,7 @@ function holderMap(
     readonly holder: Holder | null;
   },
 ): MapReply {
-  const { owner, token, remaining, sinceMs, holder } = shown;
+  const { owner, token, remaining, sinceMs, holder } = view;
   return map([
     ["owner", owner],
     ["token", token],
@@ -156,18 +156,18 @@ function options({ limit, policy, maxTtlMs, delayMs, maxWaiters }: LockOptions):
  * one position, and count as one.
  */
 export function lockQueue(keyspace: Keyspace, operation: LockQueueOperation): Reply {
-  const shown: Reply[] = [];
+  const view: Reply[] = [];
   const queue = keyspace.locks.find(operation.db, operation.key)?.queue ?? null;
-  if (queue === null) return shown;
+  if (queue === null) return view;
   let position = 0;
   let place = 0;
   for (const waiter of queue) {
     if (waiter.place !== place) position += 1;
     if (position > operation.count) break;
     place = waiter.place;
-    shown.push(waiterMap(keyspace, waiter, position));
+    view.push(waiterMap(keyspace, waiter, position));
   }
-  return shown;
+  return view;
 }
 
 function waiterMap(keyspace: Keyspace, waiter: Waiter, position: number): MapReply {

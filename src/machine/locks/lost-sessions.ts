@@ -50,12 +50,12 @@ export class LostSessions {
   record(session: string, nowMs: Millis, groupBytesMax: number): void {
     const earlier = this.find(session);
     if (earlier !== null) this.forget(earlier);
-    const lost = new LostSession(this.#ledger.takeNumber(), session, nowMs + LOST_SESSION_KEPT_MS);
+    const lost = new LostSession(this.#ledger.nextRowId(), session, nowMs + LOST_SESSION_KEPT_MS);
     this.#ledger.markDirty(lost);
     this.#add(lost);
-    const fitting = (groupBytesMax * KEPT_RECORDS_MEMORY_SHARE) / bytesOf(lost);
+    const countMax = (groupBytesMax * KEPT_RECORDS_MEMORY_SHARE) / bytesOf(lost);
     for (const oldest of this.#bySession.values()) {
-      if (oldest === lost || this.#bySession.size <= Math.min(fitting, LOST_SESSIONS_MAX)) return;
+      if (oldest === lost || this.#bySession.size <= Math.min(countMax, LOST_SESSIONS_MAX)) return;
       this.forget(oldest);
     }
   }

@@ -19,20 +19,20 @@ import type { Grant } from "./grant.ts";
 import { lockOf } from "./lock-facts.ts";
 import type { Terms } from "./lock-records.ts";
 
-type Further = Pick<Terms, "mode" | "permits" | "reentrant" | "bind" | "session" | "all">;
+type RepeatTerms = Pick<Terms, "mode" | "permits" | "reentrant" | "bind" | "session" | "all">;
 
 /** Why the owner of a grant does not get what it asks for, or null. */
 export function reentryError(
   { locks }: Keyspace,
   { item, holder }: Grant,
-  asked: Further,
+  terms: RepeatTerms,
 ): ErrorReply | null {
   const lock = lockOf(item);
   const held = lock?.mode ?? "exclusive";
   const holds = holder?.holds ?? 1;
-  const { mode, permits, reentrant } = asked;
+  const { mode, permits, reentrant } = terms;
   if (held === "exclusive" && mode !== held) {
-    if (asked.all === true) return HOLDS_ALONE;
+    if (terms.all === true) return HOLDS_ALONE;
     if (!reentrant) return holds === 1 ? null : modeOfSeveralHolds(holds);
   } else if (mode !== held) {
     if (reentrant) return SHARES_ALREADY;
@@ -48,8 +48,8 @@ export function reentryError(
     return reentrant && shares ? SHARES_ALREADY : null;
   }
   // One hold goes over to the connection that asks; who asks in a script takes nothing over.
-  if (!reentrant && (holds === 1 || asked.session === "")) return null;
-  if (livesAs(locks, holder, asked)) return null;
+  if (!reentrant && (holds === 1 || terms.session === "")) return null;
+  if (hasSameBinding(locks, holder, terms)) return null;
   return (holder?.boundTo?.deadlineMs ?? 0) === 0 ? HOLDS_AT_ODDS : HOLDER_AWAY;
 }
 
@@ -57,10 +57,10 @@ export function reentryError(
  * True when what is asked for ends with the same connection as what is held, or both with none. Who is not
  * counted, and asks over that connection without BIND, changes nothing.
  */
-function livesAs(
+function hasSameBinding(
   { holders }: Keyspace["locks"],
   holder: Grant["holder"],
-  { bind, session, reentrant }: Further,
+  { bind, session, reentrant }: RepeatTerms,
 ): boolean {
   if (holder?.bind !== true) return !bind;
   return (bind || !reentrant) && holders.isBoundTo(holder, session);

@@ -11,10 +11,10 @@ import type { Grant } from "./grant.ts";
 import {
   deadlineOfGrant,
   findGrant,
-  isTooLong,
+  exceedsMaxTtl,
   remainingOf,
   setGrantLease,
-  tenantLeaseRefusal,
+  checkTenantLease,
   tokenOf,
 } from "./grant.ts";
 import type {
@@ -28,12 +28,11 @@ import type { Holder } from "./lock-records.ts";
 import { inOrder, lockOf } from "./lock-facts.ts";
 
 /** Ends a grant that its owner, or someone on its behalf, lets go of. */
-export function giveBack(keyspace: Keyspace, { item, holder }: Grant): void {
+export function releaseGrant(keyspace: Keyspace, { item, holder }: Grant): void {
   // An exclusive holder that releases frees the lock: it does not return to an earlier shared hold.
   if (holder === null || holder === holder.lock.exclusiveHolder) keyspace.remove(item);
   else {
-    if (holder !== holder.lock.suspendedSharedHold)
-      keyspace.locks.holders.dropPendingReacquires(holder);
+    if (holder !== holder.lock.suspendedSharedHold) keyspace.locks.holders.dropAuxiliaries(holder);
     keyspace.locks.endHolder(holder, "released");
   }
 }
@@ -47,7 +46,7 @@ export function release(keyspace: Keyspace, operation: LockReleaseOperation): Re
     keyspace.locks.holders.change(holder);
     holder.holds -= 1;
   } else {
-    giveBack(keyspace, grant);
+    releaseGrant(keyspace, grant);
   }
   return 1;
 }
@@ -60,9 +59,9 @@ export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply 
   const { item, holder } = grant;
   const lock = lockOf(item);
   if (ttlMs === 0 && holder?.bind !== true) return ENDLESS_RENEWAL;
-  if (isTooLong(lock, ttlMs)) return leaseTooLong(ttlMs, lock?.options.maxTtlMs ?? 0);
-  const refusal = tenantLeaseRefusal(keyspace, operation);
-  if (refusal !== null) return refusal;
+  if (exceedsMaxTtl(lock, ttlMs)) return leaseTooLong(ttlMs, lock?.options.maxTtlMs ?? 0);
+  const error = checkTenantLease(keyspace, operation);
+  if (error !== null) return error;
   const wanted = keyspace.locks.leaseEnd(lock, ttlMs);
   const before = deadlineOfGrant(grant);
   // A renewal of one of several holds takes nothing from the others.
@@ -100,11 +99,11 @@ export function setOptions(keyspace: Keyspace, operation: LockSetOptionsOperatio
   if (known === null || known.row === 0) {
     // Those of free locks take room as a lock does.
     const free = item === null ? 1 + locks.absent.of(db).size : 0;
-    const refusal =
+    const error =
       keyspace.limits.checkKeyLengths([key]) ??
       keyspace.limits.checkGrowth(LOCK_RECORD_OVERHEAD_BYTES + key.length) ??
       keyspace.limits.checkTenant(db, { keys: free, bytes: 0 });
-    if (refusal !== null) return refusal;
+    if (error !== null) return error;
   }
   const lock = locks.lockFor(db, key);
   const { options } = lock;
@@ -130,15 +129,15 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
   const count = holders?.size ?? 1;
   const isBreak = operation.kind === "lock-break";
   const growth = LOCK_RECORD_OVERHEAD_BYTES + key.length + reason.length + address.length;
-  const refusal = keyspace.limits.checkGrowth(growth);
-  if (refusal !== null && !isBreak) return refusal;
+  const error = keyspace.limits.checkGrowth(growth);
+  if (error !== null && !isBreak) return error;
   const lock = locks.lockFor(db, key);
   locks.change(lock);
   const notice = { reason, address, atMs: keyspace.nowMs };
   keyspace.events.senderAddress = address;
   if (isBreak) {
     // To free a lock is never refused; where there is no room for the note, it is all that is missing.
-    if (refusal === null) lock.lastBreak = notice;
+    if (error === null) lock.lastBreak = notice;
     keyspace.remove(item, "broken", reason);
     return count;
   }
@@ -168,9 +167,9 @@ export function withdraw(
     const { item } = holder.lock;
     // One whose lease is over has ended by itself.
     if (item === null || keyspace.lookup(item.db, item.key) !== item) continue;
-    const isBeside =
-      holder.reacquire || keyspace.locks.holders.suspendedSharedHoldOf(holder.lock) === holder;
-    if (!isBeside && grantHolder(keyspace, holder) !== holder) continue;
+    const isSecondary =
+      holder.auxiliary || keyspace.locks.holders.suspendedSharedHoldOf(holder.lock) === holder;
+    if (!isSecondary && currentHolder(keyspace, holder) !== holder) continue;
     keyspace.locks.endHolder(holder, "released");
     found = 1;
   }
@@ -185,17 +184,17 @@ export function giveUpOperation(withdrawal: LockWithdrawOperation): Operation {
  * The client of a request has ended its wait on purpose, with CLIENT UNBLOCK. What it has asked elsewhere before, of a
  * node that fell silent, stands in the same place and ends as well: nobody would ever hear of its grant.
  */
-export function giveUp(keyspace: Keyspace, asked: OperationOf<"lock-give-up">): Reply {
-  const waiter = keyspace.locks.sessions.waiterOf(asked);
+export function giveUp(keyspace: Keyspace, operation: OperationOf<"lock-give-up">): Reply {
+  const waiter = keyspace.locks.sessions.waiterOf(operation);
   const together = (waiter?.lock.queue?.of(waiter.owner) ?? [])
     .filter((one) => one !== waiter && one.place === waiter?.place)
     .sort((a, b) => a.row - b.row);
-  const found = withdraw(keyspace, asked);
+  const found = withdraw(keyspace, operation);
   for (const one of together) endWaitUngranted(keyspace, one, null, "cancelled");
   return found;
 }
 
-function grantHolder(keyspace: Keyspace, { lock, owner }: Holder): Holder | null {
+function currentHolder(keyspace: Keyspace, { lock, owner }: Holder): Holder | null {
   const item = keyspace.lookup(lock.db, lock.key);
   if (item === null) return null;
   return lock.mode === "exclusive"

@@ -6,17 +6,17 @@ import { KeyMap } from "../keyspace/key-map.ts";
 import { RowList } from "../keyspace/row-list.ts";
 import type { LockLedger } from "./lock-ledger.ts";
 import type { LockWithdrawOperation } from "./lock-operation.ts";
-import type { Holder, Home, Homes, Terms, Waiter } from "./lock-records.ts";
+import type { Holder, NodeBoot, SessionNodes, Terms, Waiter } from "./lock-records.ts";
 import { Session } from "./lock-records.ts";
 import { LostSessions } from "./lost-sessions.ts";
 import { RequestIndex } from "./request-index.ts";
 
 /** As many as a cluster has nodes. */
-const HOMES_REMEMBERED = 9;
+const CACHED_NODES_MAX = 9;
 
 const NONE: readonly Session[] = [];
 
-type Asked = Pick<LockWithdrawOperation, "session" | "node" | "boot" | "request">;
+type RequestId = Pick<LockWithdrawOperation, "session" | "node" | "boot" | "request">;
 
 export class SessionTable {
   readonly #ledger: LockLedger;
@@ -24,7 +24,7 @@ export class SessionTable {
   readonly lost: LostSessions;
   readonly #byId = new KeyMap<Session>();
   /** The starts of nodes that sessions were met of last. */
-  readonly #homes: Homes[] = [];
+  readonly #homes: SessionNodes[] = [];
   readonly #waiters = new RequestIndex<Waiter>();
   /** Sessions to which nothing may belong any more: they are looked at when the operation ends. */
   readonly #idle = new Set<Session>();
@@ -45,19 +45,19 @@ export class SessionTable {
   }
 
   /** Something is about to belong to a session. */
-  meet({ session, node, boot }: Pick<Terms, "session" | "node" | "boot">): void {
+  ensure({ session, node, boot }: Pick<Terms, "session" | "node" | "boot">): void {
     if (this.find(session) !== null) return;
-    const met = new Session(this.#ledger.takeNumber(), session, this.home(node, boot));
+    const met = new Session(this.#ledger.nextRowId(), session, this.home(node, boot));
     this.#add(met);
     this.#ledger.markDirty(met);
     this.checkIdle(met);
   }
 
   /** The start of a node, in an object that other sessions may have, too. */
-  home(node: NodeId, boot: number): Homes {
+  home(node: NodeId, boot: number): SessionNodes {
     for (const known of this.#homes) if (known.node === node && known.boot === boot) return known;
     const home = { node, boot, others: NONE };
-    if (this.#homes.push(home) > HOMES_REMEMBERED) this.#homes.shift();
+    if (this.#homes.push(home) > CACHED_NODES_MAX) this.#homes.shift();
     return home;
   }
 
@@ -114,9 +114,9 @@ export class SessionTable {
   }
 
   /** A session that lives goes on at one more node. */
-  spread(session: Session, node: NodeId, boot: number): void {
+  addNode(session: Session, node: NodeId, boot: number): void {
     if (session.isAt({ node, boot })) return;
-    const other = new Session(this.#ledger.takeNumber(), session.session, this.home(node, boot));
+    const other = new Session(this.#ledger.nextRowId(), session.session, this.home(node, boot));
     this.#addOther(session, other);
     this.#ledger.markDirty(other);
   }
@@ -128,29 +128,29 @@ export class SessionTable {
   }
 
   /** Some of a session's homes are gone; false where all are, and the last one is kept. */
-  leave(session: Session, isGone: (home: Home) => boolean): boolean {
+  removeNodes(session: Session, isGone: (home: NodeBoot) => boolean): boolean {
     const { others } = session;
     if (others.length === 0) return !isGone(session.home);
     const left = others.filter(({ home }) => !isGone(home));
-    const isHomeless = isGone(session.home);
-    const next = isHomeless ? left.shift() : undefined;
+    const isPrimaryGone = isGone(session.home);
+    const next = isPrimaryGone ? left.shift() : undefined;
     if (next !== undefined) this.move(session, next.node, next.boot);
     for (const other of others) if (!left.includes(other)) this.#removeRow(other);
     const { node, boot } = session;
     session.home = left.length === 0 ? this.home(node, boot) : { node, boot, others: left };
-    return !isHomeless || next !== undefined;
+    return !isPrimaryGone || next !== undefined;
   }
 
   /** A holder ends with a session from now on. */
-  tie(holder: Holder, session: Session): void {
+  linkHolder(holder: Holder, session: Session): void {
     holder.boundTo = session;
     holder.next = session.holders;
     if (session.holders !== null) session.holders.previous = holder;
     session.holders = holder;
   }
 
-  /** Undoes {@link tie}. */
-  untie(holder: Holder, session: Session): void {
+  /** Undoes {@link linkHolder}. */
+  unlinkHolder(holder: Holder, session: Session): void {
     const { previous, next } = holder;
     if (previous === null) session.holders = next;
     else previous.next = next;
@@ -161,7 +161,7 @@ export class SessionTable {
   }
 
   /** A waiter belongs to its session, which is known. */
-  follow(waiter: Waiter): void {
+  linkWaiter(waiter: Waiter): void {
     const session = present(this.find(waiter.session), "a session is met before it waits");
     waiter.from = session;
     waiter.next = session.waiters;
@@ -171,7 +171,7 @@ export class SessionTable {
   }
 
   /** The request that waits, if it does; not one for a ticket. */
-  waiterOf({ session, node, boot, request }: Asked): Waiter | null {
+  waiterOf({ session, node, boot, request }: RequestId): Waiter | null {
     const found = this.#waiters
       .of(request)
       .find(
@@ -192,7 +192,7 @@ export class SessionTable {
   }
 
   /** Forgets those to which nothing belongs any more. */
-  tidy(): void {
+  removeIdle(): void {
     for (const session of this.#idle) {
       if (session.waiters === null && session.holders === null) this.#forget(session);
     }
@@ -200,7 +200,7 @@ export class SessionTable {
   }
 
   /** A waiter belongs to its session no more. */
-  unfollow(waiter: Waiter): void {
+  unlinkWaiter(waiter: Waiter): void {
     const { belongsTo: session, previous, next } = waiter;
     if (session === null) return;
     if (previous === null) session.waiters = next;

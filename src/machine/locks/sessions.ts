@@ -17,14 +17,14 @@ import type {
   LockSessionEndOperation,
 } from "./lock-operation.ts";
 import { FEATURES } from "../feature-level.ts";
-import type { Holder, Home, Session } from "./lock-records.ts";
+import type { Holder, NodeBoot, Session } from "./lock-records.ts";
 import { ElementQueue } from "./lock-records.ts";
 import { earlier, locksOf } from "./lock-facts.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
 import { attachmentReply } from "./lost-sessions.ts";
 
 /** A session that is there, and not one whose time is over. */
-function find(keyspace: Keyspace, id: string): Session | null {
+function findLiveSession(keyspace: Keyspace, id: string): Session | null {
   const session = keyspace.locks.sessions.find(id);
   if (session === null || session.deadlineMs === 0) return session;
   if (keyspace.nowMs <= session.deadlineMs) return session;
@@ -35,19 +35,19 @@ function find(keyspace: Keyspace, id: string): Session | null {
 /** A connection has closed. */
 export function detachSession(keyspace: Keyspace, operation: LockSessionEndOperation): Reply {
   const { node, boot } = operation;
-  const session = find(keyspace, operation.session);
+  const session = findLiveSession(keyspace, operation.session);
   if (session?.isAt(operation) !== true) return 0;
-  const isClosed = (home: Home): boolean => home.node === node && home.boot === boot;
-  if (!keyspace.locks.sessions.leave(session, isClosed)) {
+  const isClosed = (home: NodeBoot): boolean => home.node === node && home.boot === boot;
+  if (!keyspace.locks.sessions.removeNodes(session, isClosed)) {
     startSessionGrace(keyspace, session, operation.graceMs);
   }
   return 1;
 }
 
 /** A client has come back. */
-export function sessionAttach(keyspace: Keyspace, operation: LockSessionAttachOperation): Reply {
-  const session = find(keyspace, operation.session);
-  if (session !== null) takeUp(keyspace, session, operation);
+export function attachSession(keyspace: Keyspace, operation: LockSessionAttachOperation): Reply {
+  const session = findLiveSession(keyspace, operation.session);
+  if (session !== null) resume(keyspace, session, operation);
   const lossRow = keyspace.locks.sessions.lost.find(operation.session)?.row ?? 0;
   return attachmentReply({ isKept: session !== null, lossRow });
 }
@@ -56,17 +56,20 @@ export function sessionAttach(keyspace: Keyspace, operation: LockSessionAttachOp
  * A connection asks for something that will belong to its session, and so has that session. As it came
  * back, nothing here may have belonged to the session yet; or its node was taken for lost since.
  */
-export function keepAlive(keyspace: Keyspace, asker: Home & { readonly session: string }): void {
+export function keepAlive(
+  keyspace: Keyspace,
+  asker: NodeBoot & { readonly session: string },
+): void {
   // Scripts ask in nobody's name.
   if (asker.session === "" || keyspace.level < FEATURES.sharedSessions) return;
-  const session = find(keyspace, asker.session);
+  const session = findLiveSession(keyspace, asker.session);
   if (session === null || (session.deadlineMs === 0 && session.isAt(asker))) return;
-  takeUp(keyspace, session, asker);
+  resume(keyspace, session, asker);
 }
 
-function takeUp(keyspace: Keyspace, session: Session, { node, boot }: Home): void {
+function resume(keyspace: Keyspace, session: Session, { node, boot }: NodeBoot): void {
   if (session.deadlineMs === 0 && keyspace.level >= FEATURES.sharedSessions) {
-    keyspace.locks.sessions.spread(session, node, boot);
+    keyspace.locks.sessions.addNode(session, node, boot);
   } else {
     keyspace.locks.sessions.setEnd(session, 0);
     keyspace.locks.sessions.move(session, node, boot);
@@ -90,17 +93,17 @@ function takeUp(keyspace: Keyspace, session: Session, { node, boot }: Home): voi
  */
 export function mergeSession(
   keyspace: Keyspace,
-  from: Home & { readonly session: string },
+  from: NodeBoot & { readonly session: string },
   endsMs: Millis,
 ): void {
   const { sessions } = keyspace.locks;
   const known = sessions.find(from.session);
   if (known === null) {
-    sessions.meet(from);
-    const met = present(sessions.find(from.session), "it was met");
-    if (endsMs !== 0) sessions.setEnd(met, endsMs);
+    sessions.ensure(from);
+    const added = present(sessions.find(from.session), "it was met");
+    if (endsMs !== 0) sessions.setEnd(added, endsMs);
   } else if (endsMs === 0) {
-    if (known.deadlineMs !== 0 || !known.isAt(from)) takeUp(keyspace, known, from);
+    if (known.deadlineMs !== 0 || !known.isAt(from)) resume(keyspace, known, from);
   } else if (known.deadlineMs !== 0 && known.deadlineMs < endsMs) {
     sessions.setEnd(known, endsMs);
   }
@@ -116,26 +119,26 @@ export function bindAllToLongest(keyspace: Keyspace, ids: readonly string[]): vo
 /** A node is gone, or has started anew. */
 export function nodeLost(keyspace: Keyspace, operation: LockNodeLostOperation): Reply {
   const { node, boot, graceMs } = operation;
-  const isLost = (one: Home): boolean => one.node === node && one.boot <= boot;
+  const isLost = (one: NodeBoot): boolean => one.node === node && one.boot <= boot;
   const sessions = keyspace.locks.sessions.all();
-  for (const session of sessions) keyspace.locks.sessions.leave(session, isLost);
-  const left = sessions.filter((one) => !isLost(one)).flatMap((one) => strandedHolds(one));
-  const gathered = left.filter(isLost);
+  for (const session of sessions) keyspace.locks.sessions.removeNodes(session, isLost);
+  const stranded = sessions.filter((one) => !isLost(one)).flatMap((one) => strandedHolds(one));
+  const lostHolds = stranded.filter(isLost);
   // Pending reacquires end first: they must not succeed a hold that ends with its session.
-  free(
+  releaseAll(
     keyspace,
-    gathered.filter(({ reacquire }) => reacquire),
+    lostHolds.filter(({ auxiliary }) => auxiliary),
   );
   let count = 0;
   for (const session of sessions) {
-    if (!isLost(session) || find(keyspace, session.session) === null) continue;
+    if (!isLost(session) || findLiveSession(keyspace, session.session) === null) continue;
     startSessionGrace(keyspace, session, graceMs);
     count += 1;
   }
   // After the waiters of those sessions, who must not get it.
-  free(
+  releaseAll(
     keyspace,
-    gathered.filter(({ reacquire }) => !reacquire),
+    lostHolds.filter(({ auxiliary }) => !auxiliary),
   );
   return count;
 }
@@ -151,10 +154,10 @@ function startSessionGrace(keyspace: Keyspace, session: Session, graceMs: Millis
 function bindToLongest({ locks }: Keyspace, session: Session): void {
   const shared: Holder[] = [];
   for (let holder = session.holders; holder !== null; holder = holder.next) {
-    if (holder.lock.pendingReacquires !== null) shared.push(holder);
+    if (holder.lock.auxiliaryHolders !== null) shared.push(holder);
   }
   for (const holder of shared.sort((a, b) => a.row - b.row)) {
-    if (holder.reacquire && !holder.isBond) continue;
+    if (holder.auxiliary && !holder.isBinding) continue;
     if (locks.holders.bindToLongest(holder)) locks.touch(holder.lock);
   }
 }
@@ -176,13 +179,13 @@ export function endSession(keyspace: Keyspace, session: Session): void {
   if (holders.length > 0 && mayLiveElsewhere && keyspace.level >= FEATURES.lostSessions) {
     locks.sessions.lost.record(session.session, keyspace.nowMs, keyspace.limits.entryBytesMax);
   }
-  free(keyspace, holders);
+  releaseAll(keyspace, holders);
 }
 
 /** Ends what is bound to a session, in order of row id. */
-function free({ locks }: Keyspace, holders: Holder[]): void {
+function releaseAll({ locks }: Keyspace, holders: Holder[]): void {
   // Pending reacquires end first: one over the lost connection must not succeed a hold of that connection.
-  const rank = ({ reacquire }: Holder): number => (reacquire ? 0 : 1);
+  const rank = ({ auxiliary }: Holder): number => (auxiliary ? 0 : 1);
   for (const holder of holders.sort((a, b) => rank(a) - rank(b) || a.row - b.row)) {
     // Freeing one may have freed others.
     if (holder.boundTo !== null) locks.endHolder(holder, "lost");

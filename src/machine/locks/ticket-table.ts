@@ -8,7 +8,7 @@ import {
 } from "../../base/limits.ts";
 import { SortedList } from "../../base/sorted-list.ts";
 import { BucketIndex } from "../moves/bucket-index.ts";
-import type { TicketPart, TicketState } from "./lock-records.ts";
+import type { TicketFields, TicketState } from "./lock-records.ts";
 import type { KeyspacePort } from "./keyspace-port.ts";
 import type { LockLedger } from "./lock-ledger.ts";
 import { endsBefore, Ticket } from "./lock-records.ts";
@@ -31,16 +31,16 @@ export class TicketTable {
   }
 
   /** A ticket that is pending no more, or never was. Granted: `deadlineMs` is the end of its claim. */
-  add(part: TicketPart, deadlineMs: Millis): Ticket {
-    const ticket = new Ticket(this.#ledger.takeNumber(), part);
+  add(fields: TicketFields, deadlineMs: Millis): Ticket {
+    const ticket = new Ticket(this.#ledger.nextRowId(), fields);
     this.#insert(ticket, deadlineMs);
     this.#ledger.markDirty(ticket);
     return ticket;
   }
 
   /** A ticket that has come to its end is kept for a while. */
-  addEnded(part: TicketPart): void {
-    this.add(part, this.#host.nowMs + LOCK_TICKET_KEPT_MS);
+  addEnded(fields: TicketFields): void {
+    this.add(fields, this.#host.nowMs + LOCK_TICKET_KEPT_MS);
   }
 
   #insert(ticket: Ticket, deadlineMs: Millis): void {
@@ -84,7 +84,7 @@ export class TicketTable {
   }
 
   /** Forgets the oldest of those that have come to their end, where they are too many. */
-  tidy(): void {
+  evictOldest(): void {
     while (this.#ended.size > LOCK_TICKETS_KEPT_MAX) {
       this.forget(present(this.#ended.first(), "the list is not empty"));
     }

@@ -23,11 +23,11 @@ export function ticket(keyspace: Keyspace, operation: LockTicketOperation): Repl
     if (nowMs > waiter.deadlineMs) endWaitUngranted(keyspace, waiter, null, "timed-out");
     else if (operation.kind === "lock-cancel")
       endWaitUngranted(keyspace, waiter, null, "cancelled");
-    else return pending(keyspace, waiter);
+    else return pendingReply(keyspace, waiter);
   }
   const found = locks.tickets.byNumber.get(number);
   if (found === undefined) return null;
-  if (found.state === "granted") endClaim(keyspace, found, operation);
+  if (found.state === "granted") settleGrant(keyspace, found, operation);
   else if (nowMs > found.deadlineMs) {
     locks.tickets.forget(found);
     return null;
@@ -36,7 +36,7 @@ export function ticket(keyspace: Keyspace, operation: LockTicketOperation): Repl
     const holder = grantOfTicket(keyspace, found)?.holder ?? null;
     if (holder !== null) locks.holders.clearRequest(holder);
   }
-  return shown(keyspace, found);
+  return ticketReply(keyspace, found);
 }
 
 /** The lock of a ticket, which it has for good; null for one that is not known here (any more). */
@@ -64,16 +64,20 @@ export function slotOfTicket(keyspace: Keyspace, id: number): KeySlot | null {
 }
 
 /** A granted ticket is claimed, or given back unclaimed. */
-function endClaim(keyspace: Keyspace, found: Ticket, { kind, claimer }: LockTicketOperation): void {
+function settleGrant(
+  keyspace: Keyspace,
+  found: Ticket,
+  { kind, claimer }: LockTicketOperation,
+): void {
   // A lease or a session that is over takes the ticket along.
   keyspace.lookup(found.db, found.key);
   if (found.state !== "granted") return;
   if (keyspace.nowMs > found.deadlineMs) endUnclaimed(keyspace, found);
-  else if (kind === "lock-cancel") giveUp(keyspace, found, "cancelled");
+  else if (kind === "lock-cancel") releaseUnclaimed(keyspace, found, "cancelled");
   else {
     const holder = holderOf(keyspace, found);
     if (holder !== null) {
-      letGo(keyspace, holder);
+      detachTicket(keyspace, holder);
       claimFor(keyspace, holder, claimer);
     }
     keyspace.locks.tickets.end(found, "claimed");
@@ -83,8 +87,9 @@ function endClaim(keyspace: Keyspace, found: Ticket, { kind, claimer }: LockTick
 /** From now on the grant is that of the request that claims it, if there is one. */
 function claimFor(keyspace: Keyspace, holder: Holder, claimer: Asker | undefined): void {
   const { locks } = keyspace;
-  const had = holder.session.length + holder.address.length;
-  const growth = claimer === undefined ? 0 : claimer.session.length + claimer.address.length - had;
+  const currentBytes = holder.session.length + holder.address.length;
+  const growth =
+    claimer === undefined ? 0 : claimer.session.length + claimer.address.length - currentBytes;
   // A claim is never refused for want of room; it cannot be taken back then.
   const isFull = growth > 0 && keyspace.limits.checkGrowth(growth) !== null;
   if (claimer === undefined || isFull) locks.holders.clearRequest(holder);
@@ -93,18 +98,18 @@ function claimFor(keyspace: Keyspace, holder: Holder, claimer: Asker | undefined
 
 /** A grant that nobody has claimed in time is given back. */
 export function endUnclaimed(keyspace: Keyspace, found: Ticket): void {
-  giveUp(keyspace, found, "lost");
+  releaseUnclaimed(keyspace, found, "lost");
 }
 
-function giveUp(keyspace: Keyspace, found: Ticket, state: "lost" | "cancelled"): void {
+function releaseUnclaimed(keyspace: Keyspace, found: Ticket, state: "lost" | "cancelled"): void {
   const holder = holderOf(keyspace, found);
-  if (holder !== null) letGo(keyspace, holder);
+  if (holder !== null) detachTicket(keyspace, holder);
   keyspace.locks.tickets.end(found, state);
   if (holder !== null) keyspace.locks.endHolder(holder, "released");
 }
 
 /** The ticket has nothing to do with the holder any more. */
-function letGo(keyspace: Keyspace, holder: Holder): void {
+function detachTicket(keyspace: Keyspace, holder: Holder): void {
   keyspace.locks.holders.change(holder);
   holder.ticket = null;
 }
@@ -126,7 +131,7 @@ function grantOfTicket(keyspace: Keyspace, found: Ticket): Grant | null {
   return tokenOf(grant) === formatToken(found.tokenEpoch, found.tokenCounter) ? grant : null;
 }
 
-function pending({ nowMs }: Keyspace, waiter: Waiter): MapReply {
+function pendingReply({ nowMs }: Keyspace, waiter: Waiter): MapReply {
   const { lock, owner, arrivedMs, deadlineMs } = waiter;
   return {
     kind: "map",
@@ -141,7 +146,7 @@ function pending({ nowMs }: Keyspace, waiter: Waiter): MapReply {
   };
 }
 
-function shown(keyspace: Keyspace, found: Ticket): MapReply {
+function ticketReply(keyspace: Keyspace, found: Ticket): MapReply {
   const { state, key, owner } = found;
   const entries: [Reply, Reply][] = [
     ["state", state],

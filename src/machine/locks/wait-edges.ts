@@ -18,7 +18,7 @@ import type { LockMode } from "./lock-operation.ts";
 import type { Holder, Lock, Waiter } from "./lock-records.ts";
 import { inOrder, locksOf } from "./lock-facts.ts";
 import { formatToken } from "./format-token.ts";
-import { hasAlready } from "./next-in-line.ts";
+import { alreadyHolds } from "./next-in-line.ts";
 
 /** Somebody has to let go, or have its turn, first. */
 export interface Blocker {
@@ -29,13 +29,13 @@ export interface Blocker {
 }
 
 /** A waiter that stands in front of another one at a lock. */
-interface Front {
+interface EarlierWaiter {
   readonly waiter: Waiter;
   readonly lock: Lock;
 }
 
 /** The holders of a lock, and the first of the waiters that stand in line for it, in order. */
-interface Standing {
+interface LockSnapshot {
   readonly holders: readonly Holder[];
   readonly queue: readonly Waiter[];
 }
@@ -46,7 +46,7 @@ interface Step {
   /** Blockers of the waiter itself, not of those in front of it. */
   readonly blockers: Blocker[];
   /** Those in front that it goes with; one after another they are looked at as well. */
-  readonly fronts: Front[];
+  readonly fronts: EarlierWaiter[];
   next: number;
   /** Its place among those that are not done. */
   readonly place: number;
@@ -58,10 +58,10 @@ interface Step {
  * Blockers that one look notes, mostly those of others again and again: more would be more edges than
  * one look tells in any case, and take longer than others can wait.
  */
-const NOTED_MAX = 10 * LOCK_EDGES_LOOKED_MAX;
+const BLOCKERS_MAX = 10 * LOCK_EDGES_LOOKED_MAX;
 
 /** Up to so many are compared each with each; names of more are noted. */
-const COMPARED_MAX = 8;
+const PAIRWISE_MAX = 8;
 
 const NONE: readonly Blocker[] = [];
 
@@ -70,22 +70,22 @@ export class BlockerSearch {
   /** Blockers of each waiter; they also block those behind it that it goes with. */
   readonly #known = new Map<Waiter, readonly Blocker[]>();
   /** Waiters in front that wait in turn for this one or its owner; most waiters have none. */
-  readonly #knots = new Map<Waiter, readonly Blocker[]>();
-  readonly #places = new Map<Lock, Standing>();
+  readonly #cycleBlockers = new Map<Waiter, readonly Blocker[]>();
+  readonly #snapshots = new Map<Lock, LockSnapshot>();
   /** How many more blockers are noted. */
-  #left = NOTED_MAX;
+  #budget = BLOCKERS_MAX;
 
   of(waiter: Waiter): readonly Blocker[] {
     if (!this.#isKnown(waiter)) this.#explore(waiter);
     const known = this.#known.get(waiter) ?? NONE;
-    const knot = this.#knots.get(waiter);
-    return knot === undefined ? known : distinct([...known, ...knot]);
+    const inCycle = this.#cycleBlockers.get(waiter);
+    return inCycle === undefined ? known : distinct([...known, ...inCycle]);
   }
 
   #isKnown(waiter: Waiter): boolean {
     if (this.#known.has(waiter)) return true;
-    this.#at(waiter.lock);
-    if (waiter.others !== null) for (const lock of waiter.others) this.#at(lock);
+    this.#snapshotOf(waiter.lock);
+    if (waiter.others !== null) for (const lock of waiter.others) this.#snapshotOf(lock);
     return this.#known.has(waiter);
   }
 
@@ -93,28 +93,31 @@ export class BlockerSearch {
    * The holders and first waiters of a lock. Its queue is gone through from the front, so that nobody has to look
    * far: only a waiter behind one that waits for several locks is left to {@link #explore}.
    */
-  #at(lock: Lock): Standing {
-    const found = this.#places.get(lock);
+  #snapshotOf(lock: Lock): LockSnapshot {
+    const found = this.#snapshots.get(lock);
     if (found !== undefined) return found;
     const queue: Waiter[] = [];
-    let looked = 0;
+    let examined = 0;
     for (const waiter of lock.queue ?? []) {
-      if (looked >= LOCK_EDGES_LOOKED_MAX) break;
-      looked += 1;
-      if (hasAlready(lock, waiter)) continue;
+      if (examined >= LOCK_EDGES_LOOKED_MAX) break;
+      examined += 1;
+      if (alreadyHolds(lock, waiter)) continue;
       // Of requests that stand in one place the oldest speaks for all.
       if (queue.at(-1)?.place === waiter.place) queue.pop();
       queue.push(waiter);
     }
-    const at = { holders: lock.sharedHolders === null ? [] : inOrder(lock.sharedHolders), queue };
-    this.#places.set(lock, at);
+    const snapshot = {
+      holders: lock.sharedHolders === null ? [] : inOrder(lock.sharedHolders),
+      queue,
+    };
+    this.#snapshots.set(lock, snapshot);
     for (const [place, waiter] of queue.entries()) {
       if (waiter.others !== null || this.#known.has(waiter)) continue;
       const step = stepOf(waiter, 0);
-      this.#lookFrom(step, lock, at, place);
+      this.#addBlockersAt(step, lock, snapshot, place);
       if (this.#isReady(step)) this.#finish([step]);
     }
-    return at;
+    return snapshot;
   }
 
   /** Strongly connected components by Tarjan, without recursion: a chain of waiters may be long. */
@@ -159,27 +162,27 @@ export class BlockerSearch {
   #stepOf(waiter: Waiter, place: number): Step {
     const step = stepOf(waiter, place);
     for (const lock of locksOf(waiter)) {
-      const at = this.#at(lock);
-      if (hasAlready(lock, waiter)) continue;
+      const snapshot = this.#snapshotOf(lock);
+      if (alreadyHolds(lock, waiter)) continue;
       const queued = lock.queue?.placeOf(waiter) ?? 0;
       if (queued >= LOCK_EDGES_LOOKED_MAX) continue;
       // Its place in the queue, or further in front by those who do not stand in line.
-      this.#lookFrom(step, lock, at, at.queue.lastIndexOf(waiter, queued));
+      this.#addBlockersAt(step, lock, snapshot, snapshot.queue.lastIndexOf(waiter, queued));
     }
     return step;
   }
 
   /** Adds what is in a waiter's way at one of its locks. */
-  #lookFrom(step: Step, lock: Lock, at: Standing, place: number): void {
+  #addBlockersAt(step: Step, lock: Lock, snapshot: LockSnapshot, place: number): void {
     const { waiter, blockers, fronts } = step;
     const limit = waiter.mode === "permits" ? limitOf(lock) : 2;
     const weight = weightOf(waiter.mode, waiter.permits);
-    addHolders(blockers, lock, at.holders, waiter);
-    this.#left -= blockers.length;
-    for (let index = place - 1; index >= 0 && this.#left > 0; index -= 1) {
-      const other = at.queue[index] as Waiter;
+    addHolders(blockers, lock, snapshot.holders, waiter);
+    this.#budget -= blockers.length;
+    for (let index = place - 1; index >= 0 && this.#budget > 0; index -= 1) {
+      const other = snapshot.queue[index] as Waiter;
       const otherWeight = weightOf(other.mode, other.permits);
-      this.#left -= 1;
+      this.#budget -= 1;
       if (weight + otherWeight > limit) blockers.push({ owner: other.owner, token: "", lock });
       else fronts.push({ waiter: other, lock });
       // A waiter further in front that blocks this one blocks `other`, too.
@@ -192,22 +195,22 @@ export class BlockerSearch {
     const all = steps.length === 1 ? (steps[0] as Step).blockers : [];
     for (const { waiter, blockers, fronts } of steps) {
       if (blockers !== all) for (const blocker of blockers) all.push(blocker);
-      let knot: Blocker[] | null = null;
+      let inCycle: Blocker[] | null = null;
       for (const front of fronts) {
         const known = this.#known.get(front.waiter);
         // Of its own knot, or waiting for what its owner has.
-        let comesBack = known === undefined;
+        let isCyclic = known === undefined;
         for (const blocker of known ?? NONE) {
-          if (this.#left <= 0) break;
-          this.#left -= 1;
+          if (this.#budget <= 0) break;
+          this.#budget -= 1;
           all.push(blocker);
-          if (blocker.owner === waiter.owner) comesBack = true;
+          if (blocker.owner === waiter.owner) isCyclic = true;
         }
-        if (!comesBack) continue;
-        knot ??= [];
-        knot.push({ owner: front.waiter.owner, token: "", lock: front.lock });
+        if (!isCyclic) continue;
+        inCycle ??= [];
+        inCycle.push({ owner: front.waiter.owner, token: "", lock: front.lock });
       }
-      if (knot !== null) this.#knots.set(waiter, knot);
+      if (inCycle !== null) this.#cycleBlockers.set(waiter, inCycle);
     }
     const blockers = distinct(all);
     for (const { waiter } of steps) this.#known.set(waiter, blockers);
@@ -234,12 +237,12 @@ function addHolders(
     blockers.push({ owner: item.value, token, lock });
     return;
   }
-  const goTogether = (lock.mode === "permits") === (mode === "permits");
+  const isSameKind = (lock.mode === "permits") === (mode === "permits");
   const limit = lock.mode === "permits" ? limitOf(lock) : 2;
   const weight = weightOf(mode, permits);
   for (const holder of holders) {
     const fits = holder.owner === owner || weightOf(lock.mode, holder.permits) + weight <= limit;
-    if (goTogether && fits) continue;
+    if (isSameKind && fits) continue;
     const token = formatToken(holder.tokenEpoch, holder.tokenCounter);
     blockers.push({ owner: holder.owner, token, lock });
   }
@@ -251,7 +254,7 @@ function weightOf(mode: LockMode, permits: number): number {
 
 /** Without repeats, in order. */
 function distinct(blockers: readonly Blocker[]): readonly Blocker[] {
-  if (blockers.length <= COMPARED_MAX) {
+  if (blockers.length <= PAIRWISE_MAX) {
     return blockers.filter((one, index) => {
       for (let before = 0; before < index; before += 1) {
         if (isSame(blockers[before] as Blocker, one)) return false;

@@ -4,7 +4,7 @@
  */
 import type { Lock, Waiter } from "./lock-records.ts";
 import type { LockTable } from "./lock-table.ts";
-import { hasAlready, nextInLine } from "./next-in-line.ts";
+import { alreadyHolds, nextInLine } from "./next-in-line.ts";
 
 /** Called with an owner in a database. */
 export type OwnerVisitor = (db: number, owner: string) => void;
@@ -58,6 +58,6 @@ function holdsOne(waiter: Waiter): boolean {
 function holds(lock: Lock, waiter: Waiter): boolean {
   const { item, sharedHolders } = lock;
   const { owner } = waiter;
-  const isHis = sharedHolders === null ? item?.value === owner : sharedHolders.has(owner);
-  return isHis && !hasAlready(lock, waiter);
+  const isHolder = sharedHolders === null ? item?.value === owner : sharedHolders.has(owner);
+  return isHolder && !alreadyHolds(lock, waiter);
 }

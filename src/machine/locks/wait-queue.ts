@@ -5,7 +5,7 @@ import type { Millis } from "../../base/ids.ts";
 import type { LockPolicy } from "./lock-operation.ts";
 
 /** Up to so many waiters are looked through for an owner; more have an index. */
-const INDEXED_FROM = 16;
+const INDEX_THRESHOLD = 16;
 
 /** Fields that decide the order of a queue. */
 export interface Queued {
@@ -19,22 +19,22 @@ export interface Queued {
 }
 
 /** The order of arrival, and the newest first of those that have one place. */
-function standsBefore(a: Queued, b: Queued): boolean {
+function positionBefore(a: Queued, b: Queued): boolean {
   if (a.place === b.place) return a.row > b.row;
   return a.place < b.place;
 }
 
 /** First come, first served; who goes from reading to writing stands before all. */
-function cameBefore(a: Queued, b: Queued): boolean {
-  return a.upgrade === b.upgrade ? standsBefore(a, b) : a.upgrade;
+function fifoBefore(a: Queued, b: Queued): boolean {
+  return a.upgrade === b.upgrade ? positionBefore(a, b) : a.upgrade;
 }
 
 /** The higher priority first; each step of it weighs as much as so much of waiting. */
-function ranksBefore(a: Queued, b: Queued): boolean {
+function priorityBefore(a: Queued, b: Queued): boolean {
   if (a.upgrade !== b.upgrade) return a.upgrade;
   const rankOfA = a.arrivedMs - a.priority * LOCK_PRIORITY_AGE_MS;
   const rankOfB = b.arrivedMs - b.priority * LOCK_PRIORITY_AGE_MS;
-  return rankOfA === rankOfB ? standsBefore(a, b) : rankOfA < rankOfB;
+  return rankOfA === rankOfB ? positionBefore(a, b) : rankOfA < rankOfB;
 }
 
 /** `W` is the waiter's class, which knows its lock and so this file. */
@@ -77,17 +77,17 @@ export class SortedWaiters<W extends Queued> {
 
   add(waiter: W): void {
     this.#order.insert(waiter);
-    if (this.#byOwner !== null) note(this.#byOwner, waiter);
-    else if (this.#order.size > INDEXED_FROM) {
+    if (this.#byOwner !== null) addToIndex(this.#byOwner, waiter);
+    else if (this.#order.size > INDEX_THRESHOLD) {
       this.#byOwner = new Map();
-      for (const one of this.#order) note(this.#byOwner, one);
+      for (const one of this.#order) addToIndex(this.#byOwner, one);
     }
   }
 
   remove(waiter: W): void {
     this.#order.remove(waiter);
     if (this.#byOwner === null) return;
-    if (this.#order.size < INDEXED_FROM / 2) {
+    if (this.#order.size < INDEX_THRESHOLD / 2) {
       this.#byOwner = null;
       return;
     }
@@ -119,10 +119,10 @@ export class SortedWaiters<W extends Queued> {
 }
 
 function listOf<W extends Queued>(policy: LockPolicy): SortedList<W> {
-  return new SortedList<W>(policy === "priority" ? ranksBefore : cameBefore);
+  return new SortedList<W>(policy === "priority" ? priorityBefore : fifoBefore);
 }
 
-function note<W extends Queued>(byOwner: Map<string, W | readonly W[]>, waiter: W): void {
+function addToIndex<W extends Queued>(byOwner: Map<string, W | readonly W[]>, waiter: W): void {
   const known = byOwner.get(waiter.owner);
   if (known === undefined) byOwner.set(waiter.owner, waiter);
   else if ("length" in known) byOwner.set(waiter.owner, [...known, waiter]);

@@ -4,24 +4,24 @@
  */
 import type { SharedWaitTerms, WaitTerms } from "./lock-records.ts";
 
-const REMEMBERED = 8;
+const CACHED_TERMS_MAX = 8;
 
 export class SharedTerms {
-  readonly #known: SharedWaitTerms[] = [];
+  readonly #cache: SharedWaitTerms[] = [];
   #oldest = 0;
 
   /** The same terms, in an object that others may have, too. */
-  of(asked: WaitTerms, upgrade: boolean): SharedWaitTerms {
-    for (const known of this.#known) {
-      if (known.upgrade === upgrade && isSame(known, asked)) return known;
+  of(wanted: WaitTerms, upgrade: boolean): SharedWaitTerms {
+    for (const cached of this.#cache) {
+      if (cached.upgrade === upgrade && isSame(cached, wanted)) return cached;
     }
-    const { mode, permits, ttlMs, reentrant, bind, provisional, all, delayMs } = asked;
-    const { data, node, boot, priority, async, claimMs } = asked;
+    const { mode, permits, ttlMs, reentrant, bind, provisional, all, delayMs } = wanted;
+    const { data, node, boot, priority, async, claimMs } = wanted;
     const common = { mode, permits, ttlMs, reentrant, bind, provisional, all, delayMs };
     const more = { data, node, boot, priority, async, claimMs, upgrade };
     const terms: SharedWaitTerms = { ...common, ...more };
-    this.#known[this.#oldest] = terms;
-    this.#oldest = (this.#oldest + 1) % REMEMBERED;
+    this.#cache[this.#oldest] = terms;
+    this.#oldest = (this.#oldest + 1) % CACHED_TERMS_MAX;
     return terms;
   }
 }

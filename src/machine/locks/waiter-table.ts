@@ -16,18 +16,18 @@ import { locksOf } from "./lock-facts.ts";
 import type { KeyspacePort } from "./keyspace-port.ts";
 import type { LockLedger } from "./lock-ledger.ts";
 import type { LockNotifier } from "./lock-notifier.ts";
-import type { Lock, Terms, WaitPlace, WaitTerms } from "./lock-records.ts";
+import type { Lock, Terms, WaiterFields, WaitTerms } from "./lock-records.ts";
 import { MovedWaiter, Waiter } from "./lock-records.ts";
 import type { SessionTable } from "./session-table.ts";
-import { keysOfElementWait } from "./taking.ts";
+import { keysOfElementWait } from "./pop-command.ts";
 import { SortedWaiters } from "./wait-queue.ts";
 import { SharedTerms } from "./wait-terms.ts";
 
 /** Terms of who may have a ticket. */
-type Queueing = Terms & { readonly async?: boolean };
+type QueuedTerms = Terms & { readonly async?: boolean };
 
 /** Up to so many holders of a lock are looked up among those who wait; of more, one is taken to wait. */
-const HOLDERS_LOOKED_UP_MAX = 16;
+const HOLDERS_CHECKED_MAX = 16;
 
 export class WaiterTable {
   readonly #host: KeyspacePort;
@@ -80,10 +80,10 @@ export class WaiterTable {
     return all;
   }
 
-  #count({ db, owner, others }: Waiter, more: 1 | -1): void {
-    this.#counts[db] = this.countIn(db) + more;
+  #count({ db, owner, others }: Waiter, delta: 1 | -1): void {
+    this.#counts[db] = this.countIn(db) + delta;
     const before = this.#placesOf.get(owner) ?? 0;
-    const places = more * (1 + (others?.length ?? 0));
+    const places = delta * (1 + (others?.length ?? 0));
     if (before > 0) this.#placesOf.remove(owner);
     if (before + places > 0) this.#placesOf.add(owner, before + places);
     this.#places += places;
@@ -93,10 +93,10 @@ export class WaiterTable {
    * False where no chain of waits leads on from a lock in this group: none of its holders waits, and no owner has two
    * places, so that its waiters wait for nothing else.
    */
-  #mayLeadOn({ item, sharedHolders }: Lock): boolean {
+  #mayContinueChain({ item, sharedHolders }: Lock): boolean {
     if (this.#places > this.#placesOf.size) return true;
     if (sharedHolders === null) return item !== null && this.isWaiting(item.value);
-    if (sharedHolders.size > HOLDERS_LOOKED_UP_MAX) return true;
+    if (sharedHolders.size > HOLDERS_CHECKED_MAX) return true;
     for (const owner of sharedHolders.keys()) if (this.isWaiting(owner)) return true;
     return false;
   }
@@ -105,7 +105,7 @@ export class WaiterTable {
    * Bytes that a waiter adds to the state: no less than it will as a holder of all its keys, so that its turn is
    * never refused for want of room. Items have theirs by {@link Lock.reserved}.
    */
-  waiterBytes(keys: readonly { readonly length: number }[], terms: Queueing): number {
+  waiterBytes(keys: readonly { readonly length: number }[], terms: QueuedTerms): number {
     const { owner, session, address, data } = terms;
     const strings = owner.length + session.length + address.length + data.length;
     let bytes = LOCK_WAITER_OVERHEAD_BYTES + strings;
@@ -117,7 +117,7 @@ export class WaiterTable {
   }
 
   /** The most that a new waiter adds: itself, its session, the rows of its locks, and room for items. */
-  queuedBytes(keys: readonly { readonly length: number }[], terms: Queueing): number {
+  queuedBytes(keys: readonly { readonly length: number }[], terms: QueuedTerms): number {
     let bytes = this.waiterBytes(keys, terms);
     bytes += LOCK_SESSION_OVERHEAD_BYTES + terms.session.length;
     for (const { length } of keys) {
@@ -136,13 +136,13 @@ export class WaiterTable {
   }
 
   /** Puts a waiter into the queues of its locks; a place of 0 is behind all others. */
-  enqueue(locks: readonly Lock[], asked: WaitTerms, place: WaitPlace): Waiter {
-    const row = this.#ledger.takeNumber();
-    const waiter = new Waiter(row, locks, this.#terms.of(asked, place.upgrade), place);
+  enqueue(locks: readonly Lock[], wanted: WaitTerms, place: WaiterFields): Waiter {
+    const row = this.#ledger.nextRowId();
+    const waiter = new Waiter(row, locks, this.#terms.of(wanted, place.upgrade), place);
     this.rows.append(waiter);
-    if (!waiter.async || waiter.bind) this.#sessions.follow(waiter);
-    this.#line(waiter);
-    if (this.#mayLeadOn(waiter.lock)) this.#notifier?.cyclePossible();
+    if (!waiter.async || waiter.bind) this.#sessions.linkWaiter(waiter);
+    this.#insert(waiter);
+    if (this.#mayContinueChain(waiter.lock)) this.#notifier?.cyclePossible();
     this.#ledger.markDirty(waiter);
     for (const lock of locks) this.#notifier?.queued(waiter, lock);
     return waiter;
@@ -152,17 +152,17 @@ export class WaiterTable {
   makeWaiter(
     row: number,
     locks: readonly Lock[],
-    asked: WaitTerms & WaitPlace & { readonly ticket?: number },
+    wanted: WaitTerms & WaiterFields & { readonly ticket?: number },
   ): Waiter {
-    const terms = this.#terms.of(asked, asked.upgrade);
-    if (asked.ticket === undefined) return new Waiter(row, locks, terms, asked);
-    const waiter = new MovedWaiter(row, locks, terms, asked);
-    waiter.issued = asked.ticket;
+    const terms = this.#terms.of(wanted, wanted.upgrade);
+    if (wanted.ticket === undefined) return new Waiter(row, locks, terms, wanted);
+    const waiter = new MovedWaiter(row, locks, terms, wanted);
+    waiter.issued = wanted.ticket;
     return waiter;
   }
 
   /** Puts a waiter that has its row into queues, heap and account. */
-  #line(waiter: Waiter): void {
+  #insert(waiter: Waiter): void {
     for (const lock of locksOf(waiter)) {
       lock.queue ??= new SortedWaiters<Waiter>(lock.options.policy);
       lock.queue.add(waiter);
@@ -194,7 +194,7 @@ export class WaiterTable {
     if (this.#moved.size > 0 && waiter instanceof MovedWaiter) this.#moved.delete(waiter.ticket);
     this.#ledger.addBytes(-this.#bytesOfWaiter(waiter));
     this.#ledger.removeRow(waiter);
-    this.#sessions.unfollow(waiter);
+    this.#sessions.unlinkWaiter(waiter);
   }
 
   /** An upgrade whose shared hold has ended loses its place in front: it stands where it arrived. */
@@ -237,8 +237,8 @@ export class WaiterTable {
       return false;
     this.rows.append(waiter);
     if (waiter instanceof MovedWaiter) this.#moved.set(waiter.ticket, waiter);
-    if (!waiter.async || waiter.bind) this.#sessions.follow(waiter);
-    this.#line(waiter);
+    if (!waiter.async || waiter.bind) this.#sessions.linkWaiter(waiter);
+    this.#insert(waiter);
     return true;
   }
 }

@@ -38,25 +38,25 @@ export class BucketIndex<T extends { readonly db: number }> {
   }
 
   hasAnyIn(namespace: number): boolean {
-    this.#make();
+    this.#build();
     return (this.#counts[namespace] ?? 0) > 0;
   }
 
   /** In no order that replicas agree on. */
   in(bucket: number): Iterable<T> {
-    this.#make();
+    this.#build();
     return this.#buckets?.get(bucket) ?? [];
   }
 
-  #make(): void {
+  #build(): void {
     if (this.#buckets !== null) return;
     this.#buckets = new Map();
     for (const record of this.#all()) this.add(record);
   }
 
-  #bucketsOf(record: T, more: number): number[] {
+  #bucketsOf(record: T, delta: number): number[] {
     const namespace = namespaceOf(record.db);
-    this.#counts[namespace] = (this.#counts[namespace] ?? 0) + more;
+    this.#counts[namespace] = (this.#counts[namespace] ?? 0) + delta;
     return this.#keysOf(record).map((key) => bucketOf(keySlot(record.db, key)));
   }
 }

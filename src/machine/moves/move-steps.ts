@@ -22,8 +22,8 @@ import type { Operation, OperationOf } from "../operation.ts";
 import { findTenant, tenantNames } from "../tenants.ts";
 import type { Packet } from "./packet.ts";
 import { decodePacket, encodePacket } from "./packet.ts";
-import { putIn } from "./put-in.ts";
-import { takeOut } from "./take-out.ts";
+import { importPacket } from "./put-in.ts";
+import { exportSlots } from "./take-out.ts";
 
 interface Leave {
   readonly step: "leave";
@@ -96,13 +96,13 @@ function leave(keyspace: Keyspace, { slots: asked, to, move, groups, tiedFor }: 
   if (outgoing !== null || nowMs < pausedUntilMs || to === ownership.group) return null;
   const bytesBefore = keyspace.stateBytes;
   const wanted = ownership.slots.intersection(new KeySlots(asked));
-  const { slots, tooLarge, rows } = takeOut(keyspace, wanted);
+  const { slots, tooLarge, rows } = exportSlots(keyspace, wanted);
   if (slots.size === 0) return [0, ...tooLarge.bounds];
   const head = {
     slots: slots.bounds,
     bytes: bytesBefore - keyspace.stateBytes,
     nowMs,
-    nextRow: keyspace.locks.ledger.takeNumber(),
+    nextRow: keyspace.locks.ledger.nextRowId(),
     tokenEpoch: keyspace.tokenEpoch,
     tokenCounter: keyspace.tokenCounter,
     lockVersion: keyspace.lockVersion,
@@ -132,7 +132,7 @@ function decide(keyspace: Keyspace, { step, from, number }: Decision, text: stri
   if (last?.number === number) return last.isTaken ? TAKEN : REFUSED;
   const packet = step === "enter" ? decodePacket(text) : null;
   const isTaken = packet !== null && hasRoom(keyspace, packet);
-  if (isTaken) putIn(keyspace, packet);
+  if (isTaken) importPacket(keyspace, packet);
   ownership.change({ verdicts: { ...ownership.facts.verdicts, [from]: { number, isTaken } } });
   return isTaken ? TAKEN : REFUSED;
 }
@@ -151,7 +151,7 @@ function hasRoom(keyspace: Keyspace, { bytes, rows, tiedFor: db }: Packet): bool
 function end(keyspace: Keyspace, { step, number }: End): Reply {
   const { ownership, documents } = keyspace;
   if (ownership.facts.outgoing?.number !== number) return 0;
-  if (step === "return") putIn(keyspace, decodePacket(documents.get("packet")));
+  if (step === "return") importPacket(keyspace, decodePacket(documents.get("packet")));
   documents.set("packet", "");
   ownership.change(step === "return" ? { outgoing: null, returned: number } : { outgoing: null });
   return 1;

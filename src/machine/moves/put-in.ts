@@ -19,14 +19,14 @@ import type { Packet, PacketRow } from "./packet.ts";
 /** Stamps are rounded down: without this, what is left of a lease could be shorter by a part of a millisecond. */
 const ROUNDING_MS = 1;
 
-export function putIn(keyspace: Keyspace, packet: Packet): void {
+export function importPacket(keyspace: Keyspace, packet: Packet): void {
   const { ownership } = keyspace;
-  if (ownership.slots.size === 0 && ownership.group !== 0) takeTenants(keyspace, packet);
+  if (ownership.slots.size === 0 && ownership.group !== 0) replaceTenants(keyspace, packet);
   keyspace.advanceCountersPast(packet);
   const shiftMs = keyspace.nowMs - packet.nowMs + ROUNDING_MS;
   const rows = [...packet.rows].sort((a, b) => a.row - b.row);
   const firstVoteRow = rows.find(isVote)?.row ?? Infinity;
-  const sessions = takeSessions(keyspace, rows, shiftMs);
+  const sessions = mergeSessions(keyspace, rows, shiftMs);
   const ids = newIds(keyspace, rows);
   const restore = new LockRestore(keyspace, null);
   for (const row of rows) {
@@ -56,13 +56,13 @@ function isVote(row: PacketRow): boolean {
 }
 
 /** A node that changes a tenant asks all groups that own slots, and may not know of others. */
-function takeTenants(keyspace: Keyspace, { tenants }: Packet): void {
+function replaceTenants(keyspace: Keyspace, { tenants }: Packet): void {
   for (const name of tenantNames(keyspace)) removeTenant(keyspace, name);
   for (const [name, fields] of tenants) writeTenant(keyspace, name, new Map(fields));
 }
 
 /** The first row of a session has its end; further ones are further homes. Answers those that were known here. */
-function takeSessions(keyspace: Keyspace, rows: readonly PacketRow[], shiftMs: Millis): string[] {
+function mergeSessions(keyspace: Keyspace, rows: readonly PacketRow[], shiftMs: Millis): string[] {
   const ends = new Map<string, Millis>();
   const known: string[] = [];
   for (const row of rows) {
@@ -83,7 +83,7 @@ function newIds({ locks }: Keyspace, rows: readonly PacketRow[]): ReadonlyMap<nu
     if (row.kind !== "session") old.add(row.row);
     if ("place" in row) old.add(row.place);
   }
-  return new Map([...old].sort((a, b) => a - b).map((id) => [id, locks.ledger.takeNumber()]));
+  return new Map([...old].sort((a, b) => a - b).map((id) => [id, locks.ledger.nextRowId()]));
 }
 
 /** 0 stands for no end, so one that is long over in a group whose time has just begun is 1. */

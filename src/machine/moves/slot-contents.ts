@@ -5,7 +5,7 @@ import { databasesOf, keySlot, NAMESPACES } from "../../base/key-slots.ts";
 import type { Item } from "../keyspace/item.ts";
 import { BUCKET_SLOTS } from "../keyspace/keyed-rows.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
-import { keysOfElementWait } from "../locks/taking.ts";
+import { keysOfElementWait } from "../locks/pop-command.ts";
 import { lockOf } from "../locks/lock-facts.ts";
 import type { Holder, Lock, Ticket, Waiter } from "../locks/lock-records.ts";
 import { bucketOf } from "./bucket-index.ts";
@@ -26,9 +26,9 @@ export interface Unit {
 
 /** All who hold a lock, or are noted beside those. */
 export function holdersOf(lock: Lock): Holder[] {
-  const { pendingReacquires, suspendedSharedHold, exclusiveHolder, sharedHolders } = lock;
+  const { auxiliaryHolders, suspendedSharedHold, exclusiveHolder, sharedHolders } = lock;
   return [
-    ...(pendingReacquires ?? []),
+    ...(auxiliaryHolders ?? []),
     ...[suspendedSharedHold, exclusiveHolder].filter((holder) => holder !== null),
     ...(sharedHolders?.values() ?? []),
   ];

@@ -12,7 +12,7 @@ import { encodePacketRow } from "./packet.ts";
 import type { Contents } from "./slot-contents.ts";
 import { holdersOf, SlotContents } from "./slot-contents.ts";
 
-export interface TakenOut {
+export interface ExportedSlots {
   /** The slots that were asked for, as far as one packet goes, and the slots linked to them. */
   readonly slots: KeySlots;
   /** Slots that stay, since no packet has room for them. */
@@ -20,11 +20,11 @@ export interface TakenOut {
   readonly rows: readonly string[];
 }
 
-type Thing = Item | Lock | Holder | Waiter | Ticket | Session;
+type MovedRecord = Item | Lock | Holder | Waiter | Ticket | Session;
 
 /** Takes out the first of the `wanted` slots, all of which the group owns. */
-export function takeOut(keyspace: Keyspace, wanted: KeySlots): TakenOut {
-  const packing = new Packing(keyspace);
+export function exportSlots(keyspace: Keyspace, wanted: KeySlots): ExportedSlots {
+  const builder = new PacketBuilder(keyspace);
   const found = new SlotContents(keyspace);
   const linked = new Set<KeySlot>();
   const tooLarge = new Set<KeySlot>();
@@ -32,22 +32,22 @@ export function takeOut(keyspace: Keyspace, wanted: KeySlots): TakenOut {
   for (const slot of found.slotsInUse(wanted)) {
     if (linked.has(slot)) continue;
     const unit = found.unitOf(slot);
-    const outcome = packing.add(unit.contents);
+    const outcome = builder.add(unit.contents);
     if (outcome === "full") end = slot;
     else for (const one of unit.slots) (outcome === "added" ? linked : tooLarge).add(one);
     // A search that has found nothing to move has taken its time, too.
-    if (outcome === "too large" || packing.isFull) end = Math.min(end, slot + 1);
+    if (outcome === "too large" || builder.isFull) end = Math.min(end, slot + 1);
     if (end !== Infinity) break;
   }
-  packing.evict();
+  builder.evict();
   const reached = end === Infinity ? wanted : wanted.intersection(new KeySlots([0, end]));
   const stay = KeySlots.of(tooLarge);
   const slots = reached.union(KeySlots.of(linked)).without(stay);
-  return { slots, tooLarge: stay, rows: packing.rows };
+  return { slots, tooLarge: stay, rows: builder.rows };
 }
 
 /** A packet as it is filled. */
-class Packing {
+class PacketBuilder {
   readonly rows: string[] = [];
   readonly #keyspace: Keyspace;
   readonly #contents: Contents[] = [];
@@ -71,12 +71,12 @@ class Packing {
     let least = contents.items.length;
     for (const { queue } of contents.locks) least = Math.max(least, queue?.size ?? 0);
     if (least > rowsMax) return noRoom;
-    const { things, sessions } = this.#thingsOf(contents);
+    const { things, sessions } = this.#recordsOf(contents);
     if (things.length > rowsMax) return noRoom;
     const rows: string[] = [];
     let bytes = 0;
-    for (const thing of things) {
-      const row = encodePacketRow(this.#rowOf(thing));
+    for (const record of things) {
+      const row = encodePacketRow(this.#rowOf(record));
       rows.push(row);
       bytes += row.length;
       if (bytes > bytesMax) return noRoom;
@@ -89,11 +89,11 @@ class Packing {
   }
 
   /** In order of row id, which all replicas agree on. A session is copied: other keys may have to do with it. */
-  #thingsOf({ items, locks, elementWaiters, tickets }: Contents): {
-    readonly things: readonly Thing[];
+  #recordsOf({ items, locks, elementWaiters, tickets }: Contents): {
+    readonly things: readonly MovedRecord[];
     readonly sessions: ReadonlySet<Session>;
   } {
-    const things = new Set<Thing>([...items, ...tickets, ...elementWaiters]);
+    const things = new Set<MovedRecord>([...items, ...tickets, ...elementWaiters]);
     const sessions = new Set<Session>();
     const belongsTo = (session: Session | null): void => {
       if (session !== null && !this.#sessions.has(session)) sessions.add(session);
@@ -115,10 +115,10 @@ class Packing {
   }
 
   /** A ticket keeps the name that its client knows. */
-  #rowOf(thing: Thing): PacketRow {
-    if (thing instanceof Item) return toItemRow(thing);
+  #rowOf(record: MovedRecord): PacketRow {
+    if (record instanceof Item) return toItemRow(record);
     const { group } = this.#keyspace.ownership;
-    const row = toRecordRow(thing) as PacketRow;
+    const row = toRecordRow(record) as PacketRow;
     if ("ticket" in row) return { ...row, ticket: ticketId(group, row.ticket) };
     if (row.kind !== "waiter" || !row.async) return row;
     return { ...row, kind: "moved-waiter", ticket: ticketId(group, row.row) };

@@ -8,7 +8,7 @@ import { popArguments } from "../legacy/pop-arguments.ts";
 import { popOrWait, putBack } from "../locks/elements.ts";
 import { lookUp } from "../locks/find-request.ts";
 import { giveUp } from "../locks/release.ts";
-import { destinationOf } from "../locks/taking.ts";
+import { destinationOf } from "../locks/pop-command.ts";
 import { slotOfTicket } from "../locks/tickets.ts";
 import { changeMap, readMap } from "../moves/map-operations.ts";
 import { executeMoveStep } from "../moves/move-steps.ts";

@@ -9,10 +9,10 @@ import {
 } from "../../base/limits.ts";
 import { confirm } from "../legacy/confirm.ts";
 import { acquire, acquireAll } from "../locks/acquire.ts";
-import { beginDeadlockSearch, refuseVictim } from "../locks/deadlock-victim.ts";
+import { beginDeadlockSearch, rejectVictim } from "../locks/deadlock-victim.ts";
 import { LOCK_MODES, LOCK_POLICIES } from "../locks/lock-operation.ts";
 import { breakLock, release, renew, setOptions, withdraw } from "../locks/release.ts";
-import { detachSession, nodeLost, sessionAttach } from "../locks/sessions.ts";
+import { detachSession, nodeLost, attachSession } from "../locks/sessions.ts";
 import { ticket } from "../locks/tickets.ts";
 import { defineOperation } from "./definition.ts";
 import {
@@ -239,7 +239,7 @@ export const LOCK_SESSION_ATTACH = defineOperation({
   kind: "lock-session-attach",
   code: 44,
   fields: { session: text, node, boot: varint },
-}).implement({ isWrite: true, apply: sessionAttach });
+}).implement({ isWrite: true, apply: attachSession });
 
 /**
  * Ends the sessions of a node that has failed or restarted, up to and including `boot`. If a session has
@@ -272,4 +272,4 @@ export const LOCK_VICTIM = defineOperation({
     /** The owners in the cycle, for the error message. The victim is listed first and last. */
     cycle: texts,
   },
-}).implement({ isWrite: true, apply: refuseVictim });
+}).implement({ isWrite: true, apply: rejectVictim });
