@@ -1,9 +1,11 @@
 /**
- * The cluster map: which groups are wanted, and which moves. Group 0 keeps it, as JSON, and so it is read for ever.
+ * The cluster map records which groups and slot moves are wanted. Group 0 stores it as JSON, which every later release
+ * must be able to read.
  *
- * [C1] The map wants, logs decide. The owner of a slot is in the logs of the groups; a move here is a wish that their
- *      leaders carry out, and it shrinks as its slots are seen to arrive.
- * [C3] A group is founded once, by the members that the map names. Closed, it owns nothing and keeps its log.
+ * [C1] The map states intent, and the groups' logs decide who owns a slot. The leaders carry out a move, and its
+ * remaining slots shrink as their arrival is reported.
+ *
+ * [C3] A group is created once, with the members that the map names. A closed group owns no slots, but keeps its log.
  */
 import { groupOfHashSlot, HASH_SLOTS, slotsOfGroup } from "../base/hash-slot.ts";
 import type { GroupId, Millis, NodeId, WallMillis } from "../base/ids.ts";
@@ -17,20 +19,20 @@ export interface FoundingMember {
   readonly voter: boolean;
 }
 
-/** Groups that were founded together: those below `groups` that no earlier founding has. */
+/** Groups that were created together: those with an id below `groups` that no earlier founding includes. */
 export interface Founding {
   readonly groups: number;
   readonly members: readonly FoundingMember[];
 }
 
-/** Where the slots of a move go: to one group, or evenly over so many, as in a cluster that is founded with them. */
+/** The destination of a move: one group, or an even spread over `spread` groups, as in a new cluster of that size. */
 export type Destination = { readonly group: GroupId } | { readonly spread: number };
 
 export interface Wish {
-  /** As an operator reads it: `slots 0-8191`. */
+  /** A description for operators, such as `slots 0-8191`. */
   readonly subject: string;
   readonly slots: SlotBounds;
-  /** The slots by which progress is counted: most namespaces belong to no tenant. */
+  /** The slots that count towards the reported progress. It omits the namespaces that no tenant uses. */
   readonly counted: SlotBounds;
   readonly to: Destination;
 }
@@ -38,35 +40,35 @@ export interface Wish {
 export interface Move extends Wish {
   readonly id: number;
   readonly state: "moving" | "done" | "cancelled" | "failed";
-  /** Of `slots`, those that have not arrived, and may still. */
+  /** The slots that have not arrived yet and can still move. */
   readonly left: SlotBounds;
-  /** How many of `counted` have arrived. */
+  /** The number of `counted` slots that have arrived. */
   readonly arrived: number;
-  /** Why some slots stay where they are; empty while none does. */
+  /** The reason why some slots cannot move, or an empty string. */
   readonly reason: string;
   readonly beganMs: WallMillis;
-  /** 0 while it is open. */
+  /** It is 0 while the move is in progress. */
   readonly endedMs: WallMillis;
-  /** The longest time that one of its packets was on its way. */
+  /** The longest time that one of the move's packets was in transit. */
   readonly longestPauseMs: Millis;
 }
 
 export interface ClusterMap {
-  /** Rises with each change. */
+  /** Increases with each change. */
   readonly version: number;
-  /** Groups below this are open; all others are being emptied, or closed. */
+  /** Groups with a lower id are open. The others are closed or being emptied. */
   readonly openGroups: number;
-  /** The first is that of the cluster, whose members each data folder knows. */
+  /** The first founding is the creation of the cluster. Its members are stored in each data directory instead. */
   readonly foundings: readonly Founding[];
   readonly lastMove: number;
-  /** The oldest first. */
+  /** Oldest first. */
   readonly moves: readonly Move[];
   /** The memory limit of the smallest member, see `memory-limit.ts`. Absent until there are several groups. */
   readonly stateBytesMax?: number;
 }
 
 export type MapChange =
-  /** `spread` is null where no slots are to go to new groups. */
+  /** `spread` is null if no slots are to be moved to the new groups. */
   | { readonly kind: "groups"; readonly count: number; readonly spread: Wish | null }
   | ({ readonly kind: "found" } & Founding)
   | ({ readonly kind: "move" } & Wish)
@@ -74,7 +76,7 @@ export type MapChange =
   | { readonly kind: "cancel"; readonly id: number }
   | { readonly kind: "arrived"; readonly id: number; readonly slots: SlotBounds }
   | { readonly kind: "paused"; readonly id: number; readonly pauseMs: Millis }
-  /** These slots cannot move; the others go on. */
+  /** These slots cannot move. The rest of the move continues. */
   | {
       readonly kind: "stuck";
       readonly id: number;
@@ -82,19 +84,19 @@ export type MapChange =
       readonly reason: string;
     };
 
-/** `text` is empty in a cluster whose map was never changed. */
+/** `text` is empty if the cluster's map has never been changed. */
 export function decodeMap(text: string, foundingGroups: number): ClusterMap {
   if (text !== "") return JSON.parse(text) as ClusterMap;
   const foundings = [{ groups: foundingGroups, members: [] }];
   return { version: 0, openGroups: foundingGroups, foundings, lastMove: 0, moves: [] };
 }
 
-/** How many groups there are, open or not. */
+/** Returns the number of groups, open or closed. */
 export function foundedGroups({ foundings }: ClusterMap): number {
   return foundings.at(-1)?.groups ?? 0;
 }
 
-/** The members that a group began with; empty for one that the cluster was founded with. */
+/** Returns the initial members of a group, or an empty list for a group that was created with the cluster. */
 export function foundersOf({ foundings }: ClusterMap, group: GroupId): readonly FoundingMember[] {
   return foundings.find(({ groups }) => group < groups)?.members ?? [];
 }
@@ -103,19 +105,18 @@ export function openMoves({ moves }: ClusterMap): readonly Move[] {
   return moves.filter(({ state }) => state === "moving");
 }
 
-/** The group that a slot of a move goes to. */
 export function destinationOf({ to }: Wish, slot: KeySlot): GroupId {
   return "group" in to ? to.group : groupOfHashSlot(slot % HASH_SLOTS, to.spread);
 }
 
-/** The slots that a move has yet to bring to a group. */
+/** Returns the slots that a move still has to bring to a group. */
 export function leftFor({ to, left }: Move, group: GroupId): KeySlots {
   if ("group" in to) return to.group === group ? new KeySlots(left) : KeySlots.NONE;
   if (group >= to.spread) return KeySlots.NONE;
   return KeySlots.ofHashSlots(...slotsOfGroup(group, to.spread)).intersection(new KeySlots(left));
 }
 
-/** The map after a change, or why there is no such change, in words for a person. */
+/** Returns the changed map, or an error message for the operator. */
 export function changedMap(
   map: ClusterMap,
   change: MapChange,

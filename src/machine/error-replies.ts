@@ -22,7 +22,7 @@ export const VALUE_TOO_LONG = limitReply(
 );
 export const KEY_TOO_LONG = limitReply(`ERR key exceeds maximum allowed size (${KEY_BYTES_MAX})`);
 
-/** Redis's code for a full server, which clients know; the text says what is full. */
+/** Uses Redis's code for a full server, which clients recognise. The text says which limit was reached. */
 export const TOO_MANY_KEYS = limitReply(
   "OOM command not allowed: too many keys in this database of the group",
 );
@@ -31,12 +31,12 @@ export const STATE_TOO_LARGE = limitReply(
   "OOM command not allowed: the keys and values of the group take all the memory they may",
 );
 
-/** The connection is older than the end of its tenant, or a group has not heard of a new one. */
+/** The connection's tenant has been deleted, or the group has not received a new tenant yet. */
 export const TENANT_GONE = limitReply(
   "TRYAGAIN there is no such tenant in the group of the key; connect again, or repeat TENANT SET",
 );
 
-/** A tenant's bound in each of so many groups. */
+/** A tenant's share of a limit in one group, and the number of groups that share the limit. */
 type Bound<Limit extends string> = Readonly<Record<Limit | "groups", number>> & {
   readonly name: string;
 };
@@ -59,7 +59,7 @@ export function tenantHasBytes({ name, bytes, groups }: Bound<"bytes">): ErrorRe
   );
 }
 
-/** The figure is not the one that was set where groups share the limit. */
+/** With several groups, the reported number is only one group's share of the configured limit. */
 function allowedBy(limit: string, groups: number): string {
   return groups === 1
     ? `all that its limit ${limit} allows`
@@ -123,7 +123,7 @@ export const TOO_MUCH_AT_A_TIME = limitReply(
 
 export const NOT_FROM_SCRIPT = errorReply("ERR This Redis command is not allowed from script");
 
-/** Errors of `redis.call` and `redis.error_reply` for arguments of no use. */
+/** The errors of `redis.call` and `redis.error_reply` for invalid arguments. */
 export const NO_COMMAND_IN_CALL = errorReply(
   "ERR Please specify at least one argument for this redis lib call",
 );
@@ -150,7 +150,7 @@ export function scriptNotCompiled(problem: string): ErrorReply {
   return errorReply(`ERR Error compiling script (new function): ${problem}`);
 }
 
-/** The text of an error that a script raised as a table without one. */
+/** The text for an error that a script raised as a table without a message. */
 export const NO_ERROR_TEXT = "ERR unknown error";
 
 export function scriptFailed(sha: string, problem: string): ErrorReply {
@@ -170,8 +170,8 @@ export const NOT_TOLD_IN_TRANSACTION = errorReply(
 );
 
 /**
- * A command that is not there. Redis quotes the arguments until 128 bytes of them are shown and
- * prints C strings, which end at a zero byte; clients look for the words and the quoted name.
+ * Formats the error as Redis does, because clients match its words and the quoted name. Redis shows about 128 bytes of
+ * arguments, and cuts each one at a zero byte.
  */
 export function unknownCommand(args: readonly string[]): ErrorReply {
   let shown = "";
@@ -184,7 +184,9 @@ export function unknownCommand(args: readonly string[]): ErrorReply {
   );
 }
 
-/** Between a group and the node that asked it, which then asks the right one. Clients see it only at their deadline. */
+/**
+ * Tells the requesting node to route the operation again. A client receives it only if its request cannot be retried.
+ */
 export const MOVED = errorReply(
   "TRYAGAIN hash slots of this command are moving to another group; nothing was done, retry in a moment",
   { type: "moved", neededSlot: null },
@@ -204,37 +206,36 @@ export const WHOLE_KEYSPACE = limitReply(
     "call the command outside of the script",
 );
 
-/** The answer to the repeat of a forwarded operation whose own answer had no room in the window. */
+/** The reply to a resent operation whose original reply was too large for the reply window. */
 export const ANSWER_NOT_KEPT = errorReply(
   "UNKNOWN the command was executed once and took effect, but its answer was too large to be kept and " +
     "got lost on the way; do not send it again, read the key instead",
 );
 
-/** The answer to a copy of a forwarded operation that its node has given up; nobody sees it. */
+/** The reply to a delayed copy of an operation that its node no longer waits for. No client receives it. */
 export const STRAGGLER = errorReply(
   "UNKNOWN the command came again after its node had stopped waiting for it; it was not executed now",
 );
 
 /**
- * The answer to a forwarded operation further above the floor than its node may go. It cannot promise
- * that no other copy of the operation comes when there is room, so it is no invitation to retry; nodes
- * keep the bound, and nobody sees it.
+ * The reply to a forwarded operation whose sequence number is beyond the reply window. Another copy could still run
+ * later, so the outcome is unknown. Nodes respect the window, so no client receives it.
  */
 export const TOO_FAR_AHEAD = errorReply(
   "UNKNOWN the command was not executed now: too many commands of its node wait for their answers; " +
     "read the key to see whether another copy of it was executed",
 );
 
-/** EVALSHA of an unknown script. Clients match the first word with the space behind it. */
+/** The reply to EVALSHA for an unknown script. Clients match the first word and the space after it. */
 export const NO_SCRIPT = errorReply("NOSCRIPT No matching script. Please use EVAL.");
 
 /**
- * The answer to an EVAL without body in a group that lacks the script. Below `keptNoScript` the machine knows it by
- * identity, and does not keep it.
+ * The reply to an EVAL that omits the body of a script which the group lacks. Below `keptNoScript`, the machine
+ * recognises this object and does not store it in the reply window.
  */
 export const SCRIPT_BODY_NEEDED = errorReply(NO_SCRIPT.text);
 
-/** Redis's text for a key of another type; here a lock that is shared, or counts permits. */
+/** Redis's error for a key of another type. String commands also return it for a shared lock or a semaphore. */
 export const WRONG_TYPE = errorReply(
   "WRONGTYPE Operation against a key holding the wrong kind of value",
 );
@@ -244,7 +245,7 @@ export const VOTE_FENCED = errorReply(
   "TRYAGAIN the key is held at the Redlock ports of other nodes, which may include a removed node; it was not set",
 );
 
-/** The answer to SET NX GET where nil would say that the key was set. */
+/** The reply to SET NX GET for a reserved key, because nil would mean that the key was set. */
 export const KEPT_FOR_OTHERS = errorReply(
   "TRYAGAIN the key is free, but kept for those who wait for it, or by the DELAY of its lock; it was " +
     "not set",
@@ -256,7 +257,7 @@ const MODE_NAMES = {
   permits: "PERMITS",
 } as const;
 
-/** A lock that counts permits is asked for without, or the reverse. */
+/** A request with PERMITS meets a lock without permits, or the reverse. */
 export function modeDiffers(present: LockMode, asked: LockMode): ErrorReply {
   return errorReply(
     `WRONGTYPE the lock is held or waited for with ${MODE_NAMES[present]}, which ${MODE_NAMES[asked]} ` +
@@ -264,17 +265,16 @@ export function modeDiffers(present: LockMode, asked: LockMode): ErrorReply {
   );
 }
 
-/** As many wait as the lock, or the memory of the group, takes. */
 export function queueFull(waitersMax: number): ErrorReply {
   return limitReply(
     `QUEUEFULL no more than ${waitersMax} may wait; try again later, or raise MAXWAITERS`,
   );
 }
 
-/** Owners of a cycle that an error names: each may be long, and a cycle goes through many. */
+/** Limits the length of the error, because a cycle can have many owners with long names. */
 const OWNERS_SHOWN_MAX = 16;
 
-/** The owners of a cycle, the refused one first and last. */
+/** `cycle` lists the owners, with the victim both first and last. */
 export function deadlock(cycle: readonly string[]): ErrorReply {
   const last = cycle.slice(-1);
   const shown =
@@ -284,7 +284,7 @@ export function deadlock(cycle: readonly string[]): ErrorReply {
   return errorReply(`DEADLOCK ${shown.join(" -> ")}`);
 }
 
-/** PERMITS n OF m with another m than the lock goes by. */
+/** The limit in PERMITS n OF limit differs from the semaphore's limit. */
 export function limitDiffers(limit: number, asked: number): ErrorReply {
   return errorReply(
     `LIMITDIFFERS the lock goes by a limit of ${limit} permits, not ${asked}; ` +
@@ -292,55 +292,55 @@ export function limitDiffers(limit: number, asked: number): ErrorReply {
   );
 }
 
-/** A claim that could never be granted, or not any more. */
+/** The request can never be granted. A queued request also gets this error if the limit is lowered. */
 export const PERMITS_ABOVE_LIMIT = errorReply(
   "ERR more permits than the limit of the lock; ask for fewer, or raise LIMIT by LOCK.SETOPTIONS",
 );
 
-/** The same owner asks for another number of permits than it has. */
+/** A holder requests a different number of permits than it has. */
 export function permitsDiffer(held: number, asked: number): ErrorReply {
   return errorReply(
     `ERR the owner holds ${held} permits and asks for ${asked}; it has to release those first`,
   );
 }
 
-/** A change between SHARED and EXCLUSIVE with several holds. */
+/** An owner with several reentrant holds tries to upgrade or downgrade. */
 export function modeOfSeveralHolds(holds: number): ErrorReply {
   return errorReply(
     `ERR the owner holds the lock ${holds} times; it can change its mode when it holds it once`,
   );
 }
 
-/** One more hold, for which the others would have to go: it would be held in another mode than they are. */
+/** A shared holder requests an additional hold in exclusive mode. All holds of an owner must have one mode. */
 export const SHARES_ALREADY = errorReply(
   "ERR the owner shares the lock; ask without REENTRANT to have it exclusively, or release it first",
 );
 
-/** A hold by BIND belongs to a connection that is gone: soon that one is back, or the hold has ended. */
+/** The owner's hold is bound to a disconnected session, which will soon either resume or end. */
 export const HOLDER_AWAY = errorReply(
   "TRYAGAIN the owner holds the lock by a connection that is gone; come back with its session, or ask " +
     "again when the session has ended",
 );
 
-/** One more hold of a lock that would end with another connection than the others, or with none. */
+/** An additional hold would be bound differently from the owner's existing holds. */
 export const HOLDS_AT_ODDS = errorReply(
   "ERR the owner's holds would end apart; take all of them with BIND over one connection, or all " +
     "without BIND",
 );
 
-/** Several keys are to be shared, one of which the owner has alone: it would wait for itself. */
+/** A shared multi-key request includes a lock that the owner holds exclusively, so it would wait for itself. */
 export const HOLDS_ALONE = errorReply(
   "ERR the owner holds one of the locks exclusively; let others share it first, by LOCK.ACQUIRE " +
     "with SHARED, or release it",
 );
 
-/** A lease of 0 ms has no end, so something else must end the lock: its connection. */
+/** A lease of 0 ms never expires, so the lock must be bound to a session. */
 export const ENDLESS_WITHOUT_BIND = errorReply("ERR a lease of 0 ms goes with BIND alone");
 export const ENDLESS_RENEWAL = errorReply(
   "ERR a lease of 0 ms goes with a lock that was taken with BIND alone",
 );
 
-/** A lease longer than the lock's option MAXTTL; one of 0 ms has no end. */
+/** The lease exceeds the lock's MAXTTL. A lease of 0 ms never expires, so it exceeds any limit. */
 export function leaseTooLong(ttlMs: number, maxTtlMs: number): ErrorReply {
   const [lease, less] =
     ttlMs === 0 ? ["without end", `for ${maxTtlMs} ms at most`] : [`of ${ttlMs} ms`, "for less"];
@@ -349,14 +349,12 @@ export function leaseTooLong(ttlMs: number, maxTtlMs: number): ErrorReply {
   );
 }
 
-/** The holders of one lock are as many as they may be. */
 export function tooManyHolders(holdersMax: number): ErrorReply {
   return limitReply(
     `OOM command not allowed: the lock has ${holdersMax} holders, as many as may be`,
   );
 }
 
-/** REENTRANT, once too often. */
 export function tooManyHolds(holdsMax: number): ErrorReply {
   return limitReply(
     `ERR the owner holds the lock ${holdsMax} times already; it releases too seldom`,

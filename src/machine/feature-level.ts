@@ -1,81 +1,78 @@
 /**
- * The features by number: every change of what a log entry does since commit 7fc2ca5.
+ * The feature levels, which version every change in what a log entry does. Commit 7fc2ca5 has level 0.
  *
- * An old log must replay alike, and nodes of two releases apply the same entries. So each entry names
- * the feature level that its leader goes by, the state keeps the highest that it has met, and what runs
- * inside `Machine.apply` does the new thing from that level on and the old thing before it:
+ * Old logs must replay identically, and nodes of two releases must apply the same entries in the same way. Each entry
+ * therefore carries a level, which the leader raises once all members support it. The state keeps the highest level
+ * that it has applied, and code inside `Machine.apply` chooses its behaviour by that level:
  *
- *     if (keyspace.level >= FEATURES.someFeature) … the new way … else … as it was …
+ *     if (keyspace.level >= FEATURES.someFeature) … new behaviour … else … old behaviour …
  *
- * Locks ask `host.level`; script engines have it in `ScriptRun`, parsers of script commands as an
- * argument. What 7fc2ca5 wrote has level 0. A leader names a level once all members of the group know
- * it, and it never falls.
+ * The lock tables read `host.level`, script engines read `ScriptRun.level`, and command parsers receive an argument.
  *
- * To add a feature: a line below, with what changes. Its number is that of the release in the making:
- * one above the last that was released. Both ways stay, each with a test (`new Rig({ level })`). Numbers
- * that were released never change.
+ * To add a feature, list it below with the level that follows the last released one. Keep both behaviours, and test
+ * each with `new Rig({ level })`. Never change a released level.
  *
- * A new kind of operation, or of message between nodes, belongs to a feature, too. A node sends it only to
- * those that know the feature, see `Outbound.featureLevelOf`, and refuses the command until then.
+ * A new kind of operation or peer message is a feature too. A node sends it only to peers that support it (see
+ * `Outbound.featureLevelOf`), and rejects the client's command until then.
  */
 
 export const FEATURES = {
-  // Level 1: the first release after 7fc2ca5.
-  /** Entries and states name their level; nothing that a client can tell. */
+  // Level 1.
+  /** Entries and checkpoints record their feature level. Clients see no change. */
   featureLevel: 1,
   /**
-   * A bound lock ends with the last session that was granted it, a session with its last connection; a request to
-   * read from elsewhere does not end the writing.
+   * A bound lock ends with the last session that was granted it, and a session ends with its last connection. A shared
+   * request from another connection does not downgrade an exclusive hold.
    */
   sharedSessions: 1,
-  /** Entries may name a bound for the bytes of the state, which else is that of the largest node. */
+  /** An entry may set the group's memory limit. Otherwise the limit is that of the largest supported node. */
   stateBytesMax: 1,
-  /** A script that calls an unknown command is told its name; and that UNWATCH is one, but not for scripts. */
+  /** The error for an unknown command in a script names the command. UNWATCH exists, but scripts may not call it. */
   namedUnknownCommands: 1,
-  /** The log may carry a command as it was sent, and transactions; SUBSTR and INCRBYFLOAT are commands. */
+  /** The log may contain verbatim commands and transactions. SUBSTR and INCRBYFLOAT exist. */
   commandsInLog: 1,
 
-  // Level 2: the next release.
-  /** Clients may wait for an element of a list or a sorted set: BLPOP and its kin. */
+  // Level 2.
+  /** BLPOP and the other blocking pops exist. */
   elementWaits: 2,
-  /** A client that gives a wait up ends all requests of its owner that stand in the same place. */
+  /** CLIENT UNBLOCK also ends the owner's other requests at the same queue position. */
   givenUpTogether: 2,
-  /** There are databases for the Redlock ports of the nodes. */
+  /** Each node's Redlock port has a database. */
   redlockDatabases: 2,
-  /** HRANDFIELD, SPOP, SRANDMEMBER, ZINTER and others are commands; ZRANK takes WITHSCORE. */
+  /** HRANDFIELD, SPOP, SRANDMEMBER, ZINTER and others exist, and ZRANK accepts WITHSCORE. */
   moreOfContents: 2,
-  /** SENTINEL and others are commands, but not for scripts. */
+  /** SENTINEL and other server commands exist, but scripts may not call them. */
   serverCommands: 2,
-  /** SPUBLISH is a command, for scripts and between nodes, too. */
+  /** SPUBLISH exists, also in scripts and as a peer message. */
   shardChannels: 2,
   /** Scripts have `cmsgpack` and `struct`. */
   packing: 2,
-  /** Group 0 keeps users, and scripts may only do what theirs may. */
+  /** Group 0 stores users, and a script has only its user's permissions. */
   users: 2,
-  /** Users may belong to a tenant, which has a database and channels of its own. */
+  /** Users may belong to a tenant, which has its own database and channels. */
   tenants: 2,
-  /** The leader answers who waits; before, each node found out for its clients as it applied the log. */
+  /** The leader notifies waiting clients. At lower levels, each node notifies its own clients as it applies the log. */
   leaderAnswers: 2,
-  /** NOSCRIPT is kept as any answer to a forwarded operation: its client sends EVAL, so no late copy may run. */
+  /** The reply window also stores NOSCRIPT. The client retries with EVAL, so a delayed copy of EVALSHA must not run. */
   keptNoScript: 2,
-  /** The bound that an entry names for the bytes of the state is kept with it. */
+  /** The memory limit that an entry sets is stored in checkpoints. */
   keptStateBytesMax: 2,
-  /** A list has a bound for its elements and one for their own bytes; before, one for the memory that they count. */
+  /** A list has separate limits for its length and its data. At lower levels, it has one limit for its total memory. */
   longLists: 2,
-  /** Each element or key that a command searches, combines or copies is a step of the script that calls it. */
+  /** Each element or key that a command searches, combines or copies counts as a step of the calling script. */
   scriptsPayForScans: 2,
 
   // Level 3.
   /**
-   * Hash slots move between groups, and groups are founded; a script that touches a key of another group is undone;
-   * the version that WATCH sees of a key outlasts a move.
+   * Hash slots can move between groups, and groups can be added. A script that accesses a key of another group is
+   * rolled back. The key versions that WATCH uses survive a move.
    */
   moves: 3,
-  /** Leaders answer SCRIPT EXISTS; before, each node did by what it had applied. */
+  /** Leaders answer SCRIPT EXISTS. At lower levels, each node answers from its own replica. */
   leaderKnowsScripts: 3,
 
   // Level 4.
-  /** A request for several locks that its owner came to share while its session was away is granted as that returns. */
+  /** A multi-key request whose owner got shared holds while it was disconnected is granted when its session resumes. */
   sharedWhileAway: 4,
 
   // Level 5.
@@ -107,13 +104,15 @@ export const FEATURES = {
   binaryInternalOperations: 6,
 } as const;
 
-/** The highest level that this build knows. */
+/** The highest feature level that this build supports. */
 export const FEATURE_LEVEL: number = Math.max(...Object.values(FEATURES));
 
-/** The level that every node linked with this one knows: older ones are refused, see `handshake.ts`. */
+/** The level that every connected peer supports, because the handshake rejects older nodes. */
 export const LEAST_FEATURE_LEVEL = 1;
 
-/** Why a node that knows `known` can do nothing with `subject`, and what to do. */
+/**
+ * Returns the error message for data whose feature level is above `known`, the highest level that the node supports.
+ */
 export function levelRefusal(subject: string, level: number, known: number): string {
   return `${subject} has feature level ${level}, and this release of Paxlock knows levels up to ${known}; start the newest release that the cluster has run`;
 }

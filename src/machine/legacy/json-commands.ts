@@ -72,7 +72,7 @@ export function downgrade(operation: Operation, level: number): Operation {
 }
 
 /**
- * Returns the typed operation that a JSON command stands for, and any other operation unchanged. Below the feature
+ * Returns the typed operation that a JSON command encodes, and any other operation unchanged. Below the feature
  * level that introduced it, a command also stays unchanged, and fails as unknown just as it does on older nodes.
  */
 export function upgrade(operation: Operation, level: number): Operation {

@@ -63,7 +63,7 @@ export function supersedeReacquires({ holders }: Tables, hold: Hold): void {
 }
 
 /**
- * Makes a provisional hold final for another request of its owner. No client was told of the hold, so the new request
+ * Makes a provisional hold final for another request of its owner. No client knows of the hold, so the new request
  * sets its terms. The caller must start the lease.
  */
 export function adoptProvisionalHold(

@@ -1,4 +1,4 @@
-/** LOCK.ACQUIRE and LOCK.ACQUIREALL: granted at once, refused, or put in line. */
+/** Applies LOCK.ACQUIRE and LOCK.ACQUIREALL. A request is granted immediately, rejected or queued. */
 import {
   LOCK_HOLDER_OVERHEAD_BYTES,
   LOCK_HOLDERS_MAX,
@@ -48,7 +48,6 @@ import { nextInLine } from "./next-in-line.ts";
 
 type AcquireRequest = LockAcquireOperation | LockAcquireAllOperation;
 
-/** LOCK.ACQUIRE. */
 export function acquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply {
   const reply = tryAcquire(keyspace, operation);
   if (reply === null || isError(reply)) {
@@ -65,7 +64,7 @@ function tryAcquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply 
   const lock = keyspace.locks.find(db, key);
   const own = grantOf(item, lock, owner);
   const held = item === null ? null : (lock?.mode ?? "exclusive");
-  // An exclusive holder may also acquire in shared mode: one more hold of the lock, which stays exclusive.
+  // An exclusive holder may request the lock in shared mode. That counts as another hold, and the lock stays exclusive.
   const staysExclusive =
     held === "exclusive" &&
     mode === "shared" &&
@@ -91,9 +90,9 @@ function tryAcquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply 
 }
 
 /**
- * True when a request to read may be older than the grant to write. Its owner has read before, and asks over a
- * connection that neither grant came by: it may have given up on a silent node, which carries its first request out
- * now. So it goes on writing, and is answered with that.
+ * True if a shared request may be a delayed duplicate from before the owner's upgrade. That is possible when it arrives
+ * on a connection that acquired neither hold, for example through a node that was frozen. Such a request must not
+ * downgrade the lock, so it receives the exclusive grant.
  */
 function mayBeStaleSharedRequest(
   { level, locks }: Keyspace,
@@ -110,7 +109,7 @@ function mayBeStaleSharedRequest(
   );
 }
 
-/** LOCK.ACQUIREALL, for the keys of this group. */
+/** Acquires all keys or none. All keys must belong to this group. */
 export function acquireAll(keyspace: Keyspace, operation: LockAcquireAllOperation): Reply {
   const reply = tryAcquireAll(keyspace, operation);
   if (reply === null || isError(reply)) {
@@ -155,7 +154,7 @@ function tryAcquireAll(keyspace: Keyspace, operation: LockAcquireAllOperation): 
   );
 }
 
-/** The most that it adds if a grant is from now on that of the connection that asks. */
+/** Returns the maximum memory that is needed to transfer a hold to the requesting connection. */
 function takeoverBytes(
   { locks }: Keyspace,
   holder: Grant["holder"],
@@ -166,8 +165,8 @@ function takeoverBytes(
 }
 
 /**
- * Why a claim does not go with a lock at all, whoever holds it. What its own holder asks for again was
- * granted by the options of then; one more hold is granted by those of now.
+ * Returns an error if the request is invalid or incompatible with the lock's options or mode. A plain retry by the
+ * holder is not checked against the current options, but an additional reentrant hold is.
  */
 function checkRequest(
   lock: Lock | null,
@@ -191,16 +190,16 @@ function checkRequest(
     : null;
 }
 
-/** The most that a request adds whose owner holds the lock already. */
+/** Returns the maximum memory that a request adds when its owner already holds the lock. */
 function repeatBytes({ key, owner, async }: LockAcquireOperation, needsHolder: boolean): number {
   const ticket = async ? LOCK_TICKET_OVERHEAD_BYTES + key.length + owner.length : 0;
   return ticket + (needsHolder ? LOCK_HOLDER_OVERHEAD_BYTES : 0);
 }
 
-/** Answers a request for what its owner has already. */
+/** Builds the reply for an owner that already holds the lock. */
 function replyToHolder(keyspace: Keyspace, operation: LockAcquireOperation, grant: Grant): Reply {
   if (!operation.async) return grantReply(keyspace, grant);
-  // Nothing is left to be claimed or to be given back.
+  // The owner already has the lock, so the ticket starts out as claimed.
   const ticket = keyspace.locks.ledger.nextRowId();
   keyspace.locks.tickets.addEnded({ ...ticketFields(operation, grant, ticket), state: "claimed" });
   return ticket;
@@ -212,7 +211,7 @@ function ticketFields({ db, key, owner }: LockAcquireOperation, grant: Grant, ti
   return { ticket, db, key, owner, tokenEpoch, tokenCounter };
 }
 
-/** Grants a claim at once, or lets it wait if it may. */
+/** Grants the request if all its keys are available. Otherwise queues it, or returns nil if it may not wait. */
 function grantOrEnqueue(
   keyspace: Keyspace,
   operation: AcquireRequest,
@@ -235,18 +234,18 @@ function grantOrEnqueue(
   const isFree = keys.every((key) => {
     const item = keyspace.lookup(db, key);
     const lock = locks.find(db, key);
-    // The owner already holds this lock in this mode, so it counts as free: its waiters wait for this very owner.
+    // A key that the owner already holds in this mode counts as available, because its waiters wait for this owner.
     if (grantOf(item, lock, owner) !== null && (lock?.mode ?? "exclusive") === mode) return true;
     if (!fits(item, lock, operation)) return false;
     if (lock === null) return true;
-    // An owner whose own request is next in line, after it was away for its turn, overtakes nobody.
+    // The owner overtakes nobody if its own earlier request, from a closed connection, is next in line.
     const isFirst = duplicates.some((one) => nextInLine(lock) === one);
     return !locks.isDelayed(lock) && (upgrade || isFirst || !locks.hasWaiters(lock));
   });
   if (isFree) {
     const error = checkGrantLimits(keyspace, terms, keys);
     if (error !== null) return error;
-    // No wait ends in a script or transaction, which may be rolled back. The waiter is served afterwards.
+    // Ending a wait cannot be rolled back. In a script or transaction the duplicates stay queued, and are served later.
     if (keyspace.undoRecords === null) {
       for (const one of old) endWaitUngranted(keyspace, one, null, "cancelled");
     }
@@ -268,13 +267,13 @@ function grantOrEnqueue(
   return enqueue(keyspace, terms, keys, { old, place: duplicates[0] ?? null, upgrade });
 }
 
-/** True when the owner is one of those who read the lock. */
+/** True if the owner holds the lock in shared mode. */
 function holdsShared(keyspace: Keyspace, { db, key, owner }: LockAcquireOperation): boolean {
   const lock = keyspace.locks.find(db, key);
   return lock?.mode === "shared" && lock.sharedHolders?.has(owner) === true;
 }
 
-/** The requests of the same owner for the same that wait already, all in one place [L4]. */
+/** Returns the owner's queued requests for the same keys and mode, oldest first. They share one queue position [L4]. */
 function queuedDuplicates(
   lock: Lock | null,
   operation: AcquireRequest,
@@ -293,9 +292,9 @@ function queuedDuplicates(
 }
 
 /**
- * True when an earlier request waits on beside a new one, in the same place: its connection is open, as far as
- * is known, and either may be the one that its client has given up. They are granted one after the other,
- * which is one grant. Else the new one takes the place, as where each grant would count as one more hold.
+ * True if an earlier request may stay queued at the same position as a new one. Both connections appear to be open, and
+ * the server cannot know which of them the client still uses, so both receive the same grant. Otherwise the new request
+ * replaces the earlier one.
  */
 function canSharePosition(
   { level, nowMs }: Keyspace,
@@ -306,7 +305,7 @@ function canSharePosition(
   if (operation.async || old.async || operation.reentrant || old.reentrant || old.upgrade)
     return false;
   if (old.permits !== operation.permits || old.priority !== operation.priority) return false;
-  // A client that asks for a shorter wait gives up the longer one; on a new connection it asks for the rest of it.
+  // A clearly shorter wait replaces the longer one. A retry on a new connection asks for about the remaining time.
   const endsMs = operation.waitMs > 0 ? nowMs + operation.waitMs : Infinity;
   if (endsMs + LOCK_TOGETHER_MARGIN_MS < old.deadlineMs) return false;
   const session = old.belongsTo;
@@ -375,7 +374,7 @@ function grantNow(
   return ticket;
 }
 
-/** The first who counts permits says how many there are. */
+/** The first request for a semaphore sets its limit, unless LOCK.SETOPTIONS has set one. */
 function initPermitLimit(
   keyspace: Keyspace,
   operation: AcquireRequest & Terms,
@@ -399,9 +398,9 @@ function enqueue(
     place,
     upgrade,
   }: {
-    /** Wait no more when it does. */
+    /** The queued duplicates that this request replaces. */
     readonly old: readonly Waiter[];
-    /** Where it stands; null for behind all others. */
+    /** The waiter whose queue position this request takes, or null for the end of the queue. */
     readonly place: Waiter | null;
     readonly upgrade: boolean;
   },

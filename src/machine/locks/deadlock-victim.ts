@@ -1,11 +1,11 @@
-/** A cycle of waiting owners is broken: one of them is refused. */
+/** Breaks a deadlock by rejecting one of the waiting requests in the cycle. */
 import type { Reply } from "../../base/reply.ts";
 import { deadlock } from "../error-replies.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { LockLookOperation, LockVictimOperation } from "./lock-operation.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
 
-/** A new search voids the older ones: they may have found the same cycle, but with another waiter as its youngest. */
+/** Starts a deadlock search, and invalidates older ones, which may have chosen another victim for the same cycle. */
 export function beginDeadlockSearch({ locks }: Keyspace, { look }: LockLookOperation): Reply {
   if (look <= locks.deadlockLook) return 0;
   locks.deadlockLook = look;
@@ -13,8 +13,8 @@ export function beginDeadlockSearch({ locks }: Keyspace, { look }: LockLookOpera
 }
 
 /**
- * Refuses the waiter if it still waits and nobody has looked since, and with it the requests that stand in
- * its place: as long as one of them waits, so does their owner.
+ * Rejects the victim if it is still waiting and no newer search has started. The owner's duplicates at the same queue
+ * position are rejected too, because any of them would keep the cycle alive.
  */
 export function rejectVictim(keyspace: Keyspace, operation: LockVictimOperation): Reply {
   const { locks, nowMs } = keyspace;

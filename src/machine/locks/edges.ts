@@ -1,4 +1,4 @@
-/** Wait-for edges for the deadlock search, and the last deadlocks for people to read. */
+/** Builds the replies that list wait-for edges, for deadlock detection, and recent deadlocks, for LOCK.DEADLOCKS. */
 import type { Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { LockEdgesOperation } from "./lock-operation.ts";
@@ -7,8 +7,8 @@ import { map } from "./lock-view.ts";
 import { BlockerSearch } from "./wait-edges.ts";
 
 /**
- * The edges of this group, of at most `count`: an array each, in the order of `LockEdge`. Requests that
- * stand in one place are one waiter, the oldest of them: they are refused together.
+ * Returns at most `count` wait-for edges, each as an array of the fields of `LockEdge`. Requests at the same queue
+ * position are rejected together, so only the oldest of them is reported.
  */
 export function lockEdges(keyspace: Keyspace, operation: LockEdgesOperation): Reply {
   const { count, waiters } = operation;
@@ -19,9 +19,9 @@ export function lockEdges(keyspace: Keyspace, operation: LockEdgesOperation): Re
     const { row, arrivedMs, owner } = waiter;
     for (const { owner: holder, token, lock } of blockers.of(waiter)) {
       if (edges.length >= count) return false;
-      // One who waits for itself is in no cycle with others.
+      // An edge from an owner to itself cannot be part of a cycle with other owners.
       if (holder === owner) continue;
-      // Times of arrival are the group's own; how long it has waited means something to all groups.
+      // Arrival times cannot be compared between groups, but durations can.
       const waitedMs = Math.max(0, keyspace.nowMs - arrivedMs);
       edges.push([lock.db, lock.key, row, arrivedMs, owner, holder, token, waitedMs]);
     }
@@ -43,7 +43,7 @@ export function lockEdges(keyspace: Keyspace, operation: LockEdgesOperation): Re
   return edges;
 }
 
-/** LOCK.DEADLOCKS: the last cycles that were broken, newest first. */
+/** LOCK.DEADLOCKS: returns the most recently broken cycles, newest first. */
 export function lockDeadlocks({ locks, nowMs }: Keyspace): Reply {
   return [...locks.deadlocks].reverse().map(({ atMs, db, key, cycle }) =>
     map([

@@ -1,7 +1,7 @@
 /**
- * Answers to clients that have waited for an element are kept for a while: a leader that dies may not have told their
- * nodes, which ask the next one then, see `find-request.ts`; and a taken element is nowhere else.
- * A grant needs no such answer, since the holder of the lock is one.
+ * Stores the replies to blocking pops for a short time. If the leader fails before it delivers a reply, the client's
+ * node fetches it from the next leader (see `find-request.ts`). Otherwise the popped element would be lost. Lock grants
+ * need no stored reply, because the holder record contains the same information.
  */
 import type { Millis, NodeId } from "../../base/ids.ts";
 import {
@@ -23,9 +23,9 @@ export class ElementAnswer extends LockRecord {
   readonly node: NodeId;
   readonly boot: number;
   readonly request: number;
-  /** When the key ends that the element came from, in group time; 0 for never. */
+  /** The group time at which the element's key expires, or 0 for never. */
   readonly endsMs: Millis;
-  /** One. */
+  /** Contains exactly one reply. It is a list so that it can use the row format of reply windows. */
   readonly replies: readonly StoredReply[];
 
   constructor(row: number, from: RequestId & Pick<ElementAnswer, "endsMs" | "replies">) {
@@ -40,7 +40,7 @@ export class ElementAnswer extends LockRecord {
 
 export class ElementAnswers {
   readonly #ledger: LockLedger;
-  /** In the order in which they were given, which is that of their deadlines. */
+  /** In insertion order, which is also the order of the deadlines. */
   readonly #byRequest = new Map<string, ElementAnswer>();
   #bytes = 0;
 
@@ -67,18 +67,20 @@ export class ElementAnswers {
     this.#dropAbove(ELEMENT_ANSWERS_BYTES_MAX);
   }
 
-  /** Drops the oldest replies until they take no more memory than stays free. `freeBytes` is what is free now. */
+  /**
+   * Drops the oldest replies until the rest use no more memory than remains free. `freeBytes` is the free memory now.
+   */
   leaveRoom(freeBytes: number): void {
     this.#dropAbove((this.#bytes + freeBytes) / 2);
   }
 
-  /** Drops the oldest replies until they are within their share of the group's memory. The newest one stays. */
+  /** Drops the oldest replies until the rest fit their share of the group's memory. The newest reply is always kept. */
   trimToShare(groupBytesMax: number): void {
     this.#dropAbove(groupBytesMax * KEPT_RECORDS_MEMORY_SHARE, 1);
   }
 
   #dropAbove(bytesMax: number, countLeast = 0): void {
-    // Even starting an iteration takes time after many deletions.
+    // Return early, because creating a Map iterator is slow after many deletions.
     if (this.#bytes <= bytesMax) return;
     for (const oldest of this.#byRequest.values()) {
       if (this.#bytes <= bytesMax || this.#byRequest.size <= countLeast) return;
@@ -97,7 +99,7 @@ export class ElementAnswers {
     this.#ledger.removeRow(answer);
   }
 
-  /** Takes an answer of a checkpoint; false for one that is there already. */
+  /** Adds a reply from a checkpoint. Returns false for a duplicate. */
   restore(answer: ElementAnswer): boolean {
     if (this.find(answer) !== null) return false;
     this.#add(answer);

@@ -1,4 +1,4 @@
-/** Queues of requests that wait for an element of a key. They are separate: locks know nothing of them. */
+/** The queues of blocking pops, by key. They are independent of the lock queue of the same key. */
 import type { Millis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import { FEATURES } from "../feature-level.ts";
@@ -16,9 +16,8 @@ export class ElementQueues {
   readonly #host: KeyspacePort;
   readonly waiters: WaiterTable;
   readonly answers: ElementAnswers;
-  /** Per database: the queues of keys. */
   readonly #byKey = new PerDatabase(() => new KeyMap<ElementQueue>());
-  /** Those to look at when the operation ends, in the order in which their keys were fed. */
+  /** The queues to serve when the operation ends, in the order in which their keys became ready. */
   #touched: Lock[] = [];
 
   constructor(
@@ -34,7 +33,7 @@ export class ElementQueues {
     this.waiters = new WaiterTable(host, { ...parts, notifier: null, touch });
   }
 
-  /** The queue of a key, made where there is none. */
+  /** Returns the queue of a key, and creates it if necessary. */
   queueFor(db: number, key: string): ElementQueue {
     const queues = this.#byKey.of(db);
     const known = queues.get(key);
@@ -44,7 +43,9 @@ export class ElementQueues {
     return queue;
   }
 
-  /** Keeps what a wait has come to, for its node; `endsMs` is the end of the element's key, 0 for none. */
+  /**
+   * Stores the final reply of a wait, so that the client's node can fetch it. `endsMs` is the key's expiry time, or 0.
+   */
   storeReply(waiter: Waiter, reply: Reply, endsMs: Millis): void {
     const { level, nowMs } = this.#host;
     if (level >= FEATURES.leaderAnswers) this.answers.keep(waiter, reply, { endsMs, nowMs });
@@ -52,21 +53,21 @@ export class ElementQueues {
       this.answers.trimToShare(this.#host.limits.entryBytesMax);
   }
 
-  /** A key has come to have elements. */
+  /** Call this when elements are added to a key. */
   signalKeyAsReady(db: number, key: string): void {
     const queues = this.#byKey.of(db);
     const queue = queues.size === 0 ? undefined : queues.get(key);
     if (queue !== undefined) this.touch(queue);
   }
 
-  /** Has a queue looked at when the operation ends. */
+  /** Schedules a queue to be served when the operation ends. */
   touch(queue: Lock): void {
     if (queue.touched) return;
     queue.touched = true;
     this.#touched.push(queue);
   }
 
-  /** The next queue to look at in which somebody waits, or null. Those where nobody does are forgotten. */
+  /** Returns the next scheduled queue that has waiters, or null. Empty queues are deleted along the way. */
   takeTouched(): Lock | null {
     for (let queue = this.#touched.shift(); queue !== undefined; queue = this.#touched.shift()) {
       queue.touched = false;
@@ -76,7 +77,7 @@ export class ElementQueues {
     return null;
   }
 
-  /** Forgets that queues were touched while they were restored. */
+  /** Call this after a restore, which must not cause any queue to be served. */
   restored(): void {
     for (const queue of this.#touched) queue.touched = false;
     this.#touched = [];

@@ -1,9 +1,9 @@
 /**
- * Commands that wait until a key has an element: BLPOP and its kin. Such a command does what another one does that
- * does not wait, on the first of its keys that has something.
+ * Implements BLPOP and the other blocking pops. Each one runs a non-blocking pop command on the first of its keys that
+ * has an element.
  *
- * [L15] An element goes to whoever has waited longest of those who can take it, when the operation that brought
- *       it has ended: a whole script, or transaction.
+ * [L15] When a command, script or transaction that added an element ends, the element goes to the longest-waiting
+ * client that can pop it.
  */
 import type { Millis } from "../../base/ids.ts";
 import { LOCK_WAITERS_MAX } from "../../base/limits.ts";
@@ -20,12 +20,12 @@ import type { Lock, Waiter } from "./lock-records.ts";
 import { keepAlive } from "./sessions.ts";
 import type { PopCommand } from "./pop-command.ts";
 
-/** A command that waits, before anybody has said who asks. */
+/** A parsed blocking pop. The router adds the client's identity to make it an operation. */
 export interface ElementRequest extends PopCommand {
   readonly kind: "element";
   readonly db: number;
   readonly keys: readonly string[];
-  /** 0: answers nil where no key has an element. */
+  /** With 0, the reply is nil if no key has an element. */
   readonly waitMs: Millis;
 }
 
@@ -38,9 +38,8 @@ export function elementOperation(request: ElementRequest, asker: Asker | null): 
 type PutBackOperation = OperationOf<"element-put-back">;
 
 /**
- * The command that undoes one that has waited and was answered `reply`: its elements go back to where they were.
- * `endsMs` is when their key would have ended, in group time; 0 for never. Null where nothing can be undone: a moved
- * element is in its place.
+ * Builds the operation that restores the elements in `reply` to their key. `endsMs` is the group time at which the key
+ * would have expired, or 0 for never. Returns null if nothing was popped, or if the element was moved to another list.
  */
 export function putBackOperation(
   { db, before, after }: Pick<ElementRequest, "db" | "before" | "after">,
@@ -69,7 +68,7 @@ function isList(reply: Reply): reply is readonly Reply[] {
   return Array.isArray(reply);
 }
 
-/** ZMPOP answers pairs the other way round. */
+/** Converts a pair from ZMPOP, which has the member first, to arguments for ZADD. */
 function scoreAndMember(pair: Reply): readonly string[] {
   const [member = null, score = null] = isList(pair) ? pair : [];
   const value =
@@ -95,7 +94,7 @@ export function putBack(
   return reply;
 }
 
-/** Takes an element if there is one, and waits else. */
+/** Pops an element if one is available, and otherwise queues the request. */
 export function popOrWait(
   keyspace: Keyspace,
   { db, keys, pop, waitMs, asker }: OperationOf<"element-pop">,
@@ -107,11 +106,11 @@ export function popOrWait(
     if (item.content?.type !== pop.type) return WRONG_TYPE;
     const endsMs = item.deadlineMs;
     const reply = runPop(keyspace, { db, key }, pop, commands);
-    // If the reply is lost, the client's node finds the element here, as after a wait.
+    // Store the reply, so that the client's node can still fetch the element if the reply is lost.
     if (asker !== null && keyspace.level >= FEATURES.keptImmediatePops) {
       const { answers } = keyspace.locks.elements;
       answers.keep(asker, reply, { endsMs, nowMs: keyspace.nowMs });
-      // A reply takes more memory than its element did, and a busy consumer must not fill the group.
+      // A stored reply is larger than its element, so a busy consumer could otherwise fill the group's memory.
       answers.leaveRoom(keyspace.limits.entryBytesMax - keyspace.stateBytes);
     }
     return reply;
@@ -146,7 +145,7 @@ function enqueue(
   const { waiters } = locks.elements;
   const terms = { ...POP_TERMS, data: JSON.stringify(pop), node, boot };
   const place = { place: 0, arrivedMs: nowMs, deadlineMs: nowMs + waitMs, upgrade: false };
-  // A queue finds waiters by owner, of whom each must have few.
+  // Queues index their waiters by owner. Using the session as the owner keeps each index entry short.
   const who = { owner: session, session, request, address };
   const error =
     keyspace.limits.checkKeyLengths(keys) ??
@@ -163,7 +162,7 @@ function enqueue(
   return QUEUED;
 }
 
-/** Lock terms that are the same for every waiter for an element. */
+/** Blocking pops reuse the waiter records of locks, with these constant terms. */
 export const POP_TERMS = {
   mode: "exclusive",
   permits: 1,
@@ -178,7 +177,7 @@ export const POP_TERMS = {
   claimMs: 0,
 } as const;
 
-/** Hands out the elements that an operation has brought; true if there was one for somebody. */
+/** Serves the blocked pops whose keys received elements. Returns true if any pop was served. */
 export function serveBlockedPops(keyspace: Keyspace, commands: MachineCommands): boolean {
   const { elements } = keyspace.locks;
   let found = false;
@@ -207,8 +206,8 @@ function serveFirstWaiter(keyspace: Keyspace, queue: Lock, commands: MachineComm
 }
 
 /**
- * True when its client can be told, as far as the group knows. One that has taken its session up at another node does
- * not hear what this request is given.
+ * True if the reply can reach the waiter's client, as far as the group knows. A client that has resumed its session on
+ * another node cannot receive the reply to its old request.
  */
 function isReachable({ locks }: Keyspace, waiter: Waiter): boolean {
   const session = waiter.belongsTo;

@@ -1,18 +1,22 @@
-/** The end of a wait that is no grant, and what a ticket that waits is worth. */
+/** Ends a wait without a grant, for example after a timeout, a cancellation or a deadlock. */
 import type { Reply } from "../../base/reply.ts";
 import type { DenialKind } from "../events.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { TicketState, Waiter } from "./lock-records.ts";
 import { ElementQueue } from "./lock-records.ts";
 
-/** True when a waiter goes from reading to writing still: who reads no more waits as anybody else. */
+/**
+ * True if the waiter is an upgrade and its owner still has the shared hold. Without that hold it is an ordinary waiter.
+ */
 export function isUpgrade({ locks }: Keyspace, { upgrade, lock, owner }: Waiter): boolean {
   if (!upgrade || lock.mode !== "shared") return false;
   const holder = lock.sharedHolders?.get(owner);
   return holder !== undefined && !locks.ledger.isPast(locks.holders.endOf(holder));
 }
 
-/** A waiter waits no more, was not granted, and its client is told so. */
+/**
+ * Removes a waiter from its queues and sends `reply` to its client. `state` is the final state of its ticket, if any.
+ */
 export function endWaitUngranted(
   keyspace: Keyspace,
   waiter: Waiter,
@@ -31,7 +35,7 @@ function denialKind(state: TicketState, reply: Reply): DenialKind {
   return reply === null ? "cancelled" : "rejected";
 }
 
-/** {@link endWaitUngranted} without an answer to the client. */
+/** Like {@link endWaitUngranted}, but sends no reply. */
 export function removeWaiter({ locks }: Keyspace, waiter: Waiter, state: TicketState): void {
   locks.leave(waiter);
   if (!waiter.async) return;

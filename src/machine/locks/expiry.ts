@@ -1,4 +1,4 @@
-/** [L13] What group time ends: keys, leases, waits, delays, sessions, claims, and what is kept for a while. */
+/** [L13] Expires everything that has a deadline: keys, leases, waits, delays, sessions, tickets and stored replies. */
 import { isDue } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { LockRecord } from "./lock-records.ts";
@@ -9,7 +9,7 @@ import { endSession } from "./sessions.ts";
 import { endUnclaimed } from "./tickets.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
 
-/** Ends up to `limit` things that are due, in order of deadline, then row id. */
+/** Expires up to `limit` overdue keys and records, ordered by deadline and then by row id. */
 export function expireDue(keyspace: Keyspace, limit: number): void {
   const { locks, nowMs } = keyspace;
   for (let count = 0; count < limit; count += 1) {
@@ -41,7 +41,7 @@ function end(keyspace: Keyspace, record: LockRecord): void {
   } else if (record instanceof LostSession) {
     locks.sessions.lost.forget(record);
   } else if (record instanceof Lock) {
-    // Its delay is over, or a notice has been kept for long enough.
+    // The lock's delay has ended, or the record of its last break has expired.
     locks.deadlinePassed(record);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The fate of requests that waited, for the node that has sent them: the leader that told it, or was about to,
- * may be gone. Asked as a read, so that whoever leads answers, by a name that is none of a client's commands.
+ * Looks up the state of blocked requests for the node that sent them. The node uses this read when a notification may
+ * have been lost, for example after a leader change.
  */
 import type { Millis } from "../../base/ids.ts";
 import type { KeySlot } from "../../base/key-slots.ts";
@@ -18,16 +18,16 @@ const HAS_MOVED = 2;
 
 type RequestId = Pick<LockWithdrawOperation, "session" | "node" | "boot" | "request">;
 
-/** The end of a wait, as the client's node hears of it. */
+/** The outcome of a wait, as it is reported to the client's node. */
 export interface WaitEnd {
   readonly reply: Reply;
-  /** The session lives at other nodes, too: its client may have gone there. */
+  /** True if the session is also attached to another node, which the client may be using now. */
   readonly elsewhere: boolean;
-  /** Of an element: when the key that it came from ends, in group time; 0 for never. */
+  /** For a popped element, the group time at which its key expires. Otherwise 0. */
   readonly endsMs: Millis;
 }
 
-/** `unknown`: it ended so that nothing is left of it, or has not come yet. `moved`: another group may know. */
+/** `unknown`: the request has not arrived yet, or has ended without a trace. `moved`: another group may have it. */
 export type RequestState = "unknown" | "waiting" | "moved" | (WaitEnd & { readonly keys: number });
 
 export function lookUpOperation(
@@ -38,7 +38,7 @@ export function lookUpOperation(
   return { kind: "lock-requests", node, boot, requests: names };
 }
 
-/** Reads the reply to {@link lookUpOperation}: the states of the first requests, or of all. */
+/** Parses the reply to {@link lookUpOperation}. It may cover only the first requests. */
 export function requestStates(reply: Reply): readonly RequestState[] {
   return (reply as readonly Reply[]).map((state): RequestState => {
     if (state === null) return "unknown";
@@ -55,8 +55,8 @@ export function requestStates(reply: Reply): readonly RequestState[] {
 }
 
 /**
- * Answers {@link lookUpOperation}; undefined for any other command. Elements may be long: the answer ends with the one
- * that fills a body, and the node asks about the rest again.
+ * Returns the states of the requests, in order. Popped elements can be large, so the reply stops once it fills a peer
+ * message, and the node asks again for the rest.
  */
 export function lookUp(
   keyspace: Keyspace,
@@ -67,7 +67,7 @@ export function lookUp(
   const { hasMoved, slots } = keyspace.ownership;
   for (const { session, request, slot } of requests) {
     const isElsewhere = hasMoved && slot !== null && !slots.has(slot);
-    // The answer to a wait for an element stays where it was given.
+    // Search before reporting a move, because the stored reply of a pop stays in the group that produced it.
     const state =
       stateOf(keyspace, { session, node, boot, request }) ?? (isElsewhere ? HAS_MOVED : null);
     states.push(state);
@@ -88,7 +88,7 @@ function stateOf(keyspace: Keyspace, requestId: RequestId): Reply {
   for (const holder of locks.holders.ofRequest(session, node, boot, request)) {
     const { lock } = holder;
     const { item, key } = lock;
-    // A read that comes across a lease that is over is done again when an entry has ended it.
+    // If this lookup finds an expired lease, the replica repeats the read after the expiry has been logged.
     if (item === null || keyspace.lookup(item.db, key) !== item) continue;
     const isSuspended = holder === lock.suspendedSharedHold;
     if (isSuspended && locks.holders.suspendedSharedHoldOf(lock) === null) continue;

@@ -1,9 +1,9 @@
-/** Fencing tokens as clients see them. */
+/** Formats fencing tokens for clients. */
 
-/** How far the 16 bits of group changes stand above the 48 of the grant counter. */
+/** A token has a 16-bit epoch above a 48-bit grant counter. */
 const TOKEN_COUNTER_BITS = 48n;
 
-/** A token in decimal. A string, since many clients lose integers above 2^53. */
+/** Returns the token as a decimal string, because many clients round integers above 2^53. */
 export function formatToken(epoch: number, counter: number): string {
   if (epoch === 0) return String(counter);
   return String((BigInt(epoch) << TOKEN_COUNTER_BITS) + BigInt(counter));

@@ -1,12 +1,15 @@
 /**
- * [L1] Waiters are granted when an operation has ended, at the locks that it touched: in their order,
- *      until the next one does not fit [L2].
- * [L3] A waiter whose wait is over is never granted, nor is one whose connection is gone: it keeps its
- *      place until it comes back or its session ends.
+ * Grants locks to waiters.
  *
- * An owner that waits for several locks and holds some of them already needs its turn at the others alone.
- * The effect on the grants it has depends on which of its requests comes first, so these come last, in
- * their order: else it would depend on the order in which the operation touched the locks.
+ * [L1] After each operation, the waiters of every lock that it touched are granted in queue order, until one conflicts
+ * with the holders [L2].
+ *
+ * [L3] A waiter is never granted after its timeout. A disconnected waiter is not granted either, but keeps its position
+ * until it reconnects or its session ends.
+ *
+ * A request for several locks needs to wait only for those that its owner does not hold yet. Granting it also changes
+ * the owner's existing holds. Such requests are therefore deferred and granted last, in queue order, so that the result
+ * does not depend on the order in which the operation touched the locks.
  */
 import { assert } from "../../base/assert.ts";
 import { PERMITS_ABOVE_LIMIT } from "../error-replies.ts";
@@ -28,7 +31,7 @@ import { locksOf } from "./lock-facts.ts";
 import { endWaitUngranted, isUpgrade } from "./end-wait-ungranted.ts";
 import { alreadyHolds, nextInLine } from "./next-in-line.ts";
 
-/** Grants whose turn it is. After each operation, and after what was due has ended. */
+/** Call this after each operation, and after expiring records. */
 export function grantWaiters(keyspace: Keyspace): void {
   const { locks } = keyspace;
   if (locks.isSettled) return;
@@ -68,7 +71,9 @@ function grantNextWaiters(keyspace: Keyspace, lock: Lock): void {
   }
 }
 
-/** A new holder's other requests may need only this lock: look at them again. */
+/**
+ * Defers the queued multi-key requests of the lock's new holders, because this lock may have been all that they lacked.
+ */
 function deferHoldersRequests(keyspace: Keyspace, lock: Lock): void {
   const { queue, joined } = lock;
   lock.joined = null;
@@ -85,7 +90,7 @@ function defer({ locks }: Keyspace, waiter: Waiter): void {
   if (locks.deferred.indexOf(waiter) < 0) locks.deferred.insert(waiter);
 }
 
-/** Grants the first of those who hold some of their locks already, if one has its turn. */
+/** Grants the first deferred waiter that is grantable. Returns false if there is none. */
 function grantFirstDeferred(keyspace: Keyspace): boolean {
   const { locks } = keyspace;
   const { deferred } = locks;
@@ -103,24 +108,24 @@ function finalState({ nowMs }: Keyspace, { deadlineMs }: Waiter): "timed-out" | 
   return nowMs > deadlineMs ? "timed-out" : "cancelled";
 }
 
-/** The limit has come down since: it would never have its turn, nor would those behind it. */
+/** True if the limit was lowered below the waiter's permits. It could never be granted, and would block the queue. */
 function exceedsPermitLimit(lock: Lock, { mode, permits }: Waiter): boolean {
   const limit = limitOf(lock);
   return mode === "permits" && limit !== 0 && permits > limit;
 }
 
-/** The token of what the owner has already, or nothing. */
+/** Returns the token with which the waiter's owner already holds the lock, or an empty string. */
 function heldToken(keyspace: Keyspace, { lock, owner }: Waiter): string {
   const grant = grantOf(keyspace.lookup(lock.db, lock.key), lock, owner);
   return grant === null ? "" : tokenOf(grant);
 }
 
 function isGrantable(keyspace: Keyspace, waiter: Waiter): boolean {
-  // Its client is away: nobody would hear of a grant, and whether it comes back is known after the grace.
+  // The client is disconnected and would not receive the grant. It may still return within the grace period.
   if ((waiter.belongsTo?.deadlineMs ?? 0) !== 0) return false;
   if (waiter.others === null) return isFree(keyspace, waiter.lock, waiter);
   return locksOf(waiter).every((lock) => {
-    // The lookup frees the lock if its lease is over by now.
+    // The lookup releases the lock if its lease has expired.
     keyspace.lookup(lock.db, lock.key);
     if (alreadyHolds(lock, waiter)) return true;
     return nextInLine(lock) === waiter && isFree(keyspace, lock, waiter);
@@ -130,7 +135,7 @@ function isGrantable(keyspace: Keyspace, waiter: Waiter): boolean {
 function isFree(keyspace: Keyspace, lock: Lock, waiter: Waiter): boolean {
   if (keyspace.locks.isDelayed(lock)) return false;
   const item = keyspace.lookup(lock.db, lock.key);
-  // An end that came to light just now may have brought a delay.
+  // The lookup may have expired the lease, which can start a delay.
   if (keyspace.locks.isDelayed(lock)) return false;
   const { owner, mode, permits } = waiter;
   return fits(item, lock, { owner, mode, permits, limit: limitOf(lock) });
@@ -140,7 +145,7 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
   const { locks } = keyspace;
   const { owner, async, claimMs } = waiter;
   const keys = locksOf(waiter);
-  // Those that are free count from now on, however long it has waited.
+  // The tenant's limits are checked now, because a free lock counts against them only once it is granted.
   const aboveQuota = checkTenantGrant(keyspace, keys, waiter);
   if (aboveQuota !== null) {
     endWaitUngranted(keyspace, waiter, aboveQuota, "lost");
@@ -148,7 +153,7 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
   }
   for (const lock of keys) {
     const { db, key } = lock;
-    // Its bytes are counted already, but not its place among the keys.
+    // Memory was reserved when the request was queued, but the limit on the number of keys must still be checked.
     const noRoom = keyspace.limits.checkKeyCount(db, key);
     const own = grantOf(keyspace.lookup(db, key), lock, owner);
     const error = noRoom ?? (own === null ? null : reentryError(keyspace, own, waiter));
@@ -168,7 +173,7 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
     const { db, key } = waiter.lock;
     const part = { ticket: waiter.ticket, db, key, owner, ...tokenPartsOf(first) };
     if (previousToken === tokenOf(first)) {
-      // Nothing is left to be claimed or to be given back.
+      // The owner already had the lock, so the ticket starts out as claimed.
       locks.tickets.addEnded({ ...part, state: "claimed" });
     } else {
       const { holder } = first;

@@ -1,4 +1,4 @@
-/** Grants: a claim either fits beside the present holders of a lock or not, and a grant changes what they hold. */
+/** Decides whether a request is compatible with a lock's holders, and grants, upgrades or downgrades the lock. */
 import { assert, present } from "../../base/assert.ts";
 import type { Millis } from "../../base/ids.ts";
 import { LOCK_HOLDERS_MAX } from "../../base/limits.ts";
@@ -14,18 +14,18 @@ import type { Asker, Acquisition } from "./lock-operation.ts";
 import type { Holder, Lock, Terms } from "./lock-records.ts";
 import { formatToken } from "./format-token.ts";
 
-/** LOCK.ACQUIRE's answer for the remaining time of a lease without end. */
+/** The remaining time that replies report for a lease that never expires. */
 const NO_EXPIRY = -1;
 
-/** Somebody holds a key. */
+/** One owner's hold on a key. */
 export interface Grant {
   readonly key: string;
   readonly item: Item;
-  /** The holder as LOCK.ACQUIRE has recorded it; null for a lock taken by SET. */
+  /** Null for a lock that was acquired with SET, which has only the item. */
   readonly holder: Holder | null;
 }
 
-/** The grant of an owner, or null when it does not hold the key. */
+/** Returns the owner's grant, or null if the owner does not hold the key. */
 export function grantOf(item: Item | null, lock: Lock | null, owner: string): Grant | null {
   if (item === null) return null;
   if (lock === null || lock.mode === "exclusive") {
@@ -37,8 +37,8 @@ export function grantOf(item: Item | null, lock: Lock | null, owner: string): Gr
 }
 
 /**
- * The grant of an owner with this token; an empty one stands for any. Who writes may still name the
- * token under which it has read, and may not know any other.
+ * Returns the owner's grant with the given token. An empty token matches any. After an upgrade, the token of the shared
+ * hold still matches, because the client may not have received the new one.
  */
 export function findGrant(
   keyspace: Keyspace,
@@ -59,45 +59,45 @@ export function findGrant(
   return holder !== null && tokenOf(sharedGrant) === token ? sharedGrant : null;
 }
 
-/** The holder with a token and a lease of its own, as one of several has; else its item has them. */
+/**
+ * Returns the holder if it has its own token and lease, as shared holders do. For an exclusive lock, the item has them.
+ */
 function sharedHolderOf({ holder }: Grant): Holder | null {
   return holder !== null && holder.tokenCounter !== 0 ? holder : null;
 }
 
-/** The fencing token of a grant. */
 export function tokenOf(grant: Grant): string {
   const { tokenEpoch, tokenCounter } = tokenPartsOf(grant);
   return formatToken(tokenEpoch, tokenCounter);
 }
 
-/** The two parts of a grant's token. */
 export function tokenPartsOf(grant: Grant): Pick<Holder, "tokenEpoch" | "tokenCounter"> {
   const { tokenEpoch, tokenCounter } = sharedHolderOf(grant) ?? grant.item;
   return { tokenEpoch, tokenCounter };
 }
 
-/** The group time through which a grant's lease goes; 0 for none. */
+/** Returns the group time at which the lease expires, or 0 for never. */
 export function deadlineOfGrant(grant: Grant): Millis {
   return (sharedHolderOf(grant) ?? grant.item).deadlineMs;
 }
 
-/** The remaining time of a grant's lease; -1 for one without end. */
+/** Returns the remaining lease time in milliseconds, or -1 if the lease never expires. */
 export function remainingOf(keyspace: Keyspace, grant: Grant): number {
   const deadlineMs = deadlineOfGrant(grant);
   return deadlineMs === 0 ? NO_EXPIRY : Math.max(0, deadlineMs - keyspace.nowMs);
 }
 
-/** LOCK.ACQUIRE's answer: fencing token, remaining time, holds. */
+/** Builds the reply to LOCK.ACQUIRE: the fencing token, the remaining time and the hold count. */
 export function grantReply(keyspace: Keyspace, grant: Grant): Reply {
   return [tokenOf(grant), remainingOf(keyspace, grant), grant.holder?.holds ?? 1];
 }
 
-/** LOCK.ACQUIREALL's answer: keys with their fencing tokens, the shortest of the remaining times. */
+/** Builds the reply to LOCK.ACQUIREALL: each key with its fencing token, and the shortest remaining time. */
 export function grantsReply(keyspace: Keyspace, grants: readonly Grant[]): Reply {
   return [grants.map((grant) => [grant.key, tokenOf(grant)]), leastRemaining(keyspace, grants)];
 }
 
-/** The remaining time of the lease that ends first; -1 where none has an end. */
+/** Returns the shortest remaining lease time, or -1 if no lease expires. */
 export function leastRemaining(keyspace: Keyspace, grants: readonly Grant[]): number {
   let least = NO_EXPIRY;
   for (const grant of grants) {
@@ -107,13 +107,13 @@ export function leastRemaining(keyspace: Keyspace, grants: readonly Grant[]): nu
   return least;
 }
 
-/** The limit that a lock goes by; 0 while nobody has named one. */
+/** Returns the semaphore's permit limit, or 0 if none is set. */
 export function limitOf(lock: Lock | null): number {
   if (lock === null) return 0;
   return lock.options.limit === 0 ? lock.limit : lock.options.limit;
 }
 
-/** True when a claim fits beside those who hold the key; its own owner is in nobody's way. */
+/** True if the request is compatible with the current holders. The requesting owner's own hold is ignored. */
 export function fits(
   item: Item | null,
   lock: Lock | null,
@@ -133,18 +133,18 @@ export function fits(
   return mode === "shared" || lock.used - (own?.permits ?? 0) + permits <= limitOf(lock);
 }
 
-/** When a new grant ends by itself; 0 for one that is provisional: its lease begins when it is confirmed. */
+/** Returns the deadline of a new grant. A provisional grant has none until it is confirmed. */
 function initialDeadline(keyspace: Keyspace, lock: Lock | null, terms: Terms): Millis {
   return terms.provisional === true ? 0 : keyspace.locks.leaseEnd(lock, terms.ttlMs);
 }
 
-/** True when a lease is longer than the lock's MAXTTL. */
+/** A `ttlMs` of 0 means no expiry, which exceeds any MAXTTL. */
 export function exceedsMaxTtl(lock: Lock | null, ttlMs: Millis): boolean {
   const max = lock?.options.maxTtlMs ?? 0;
   return max !== 0 && (ttlMs === 0 || ttlMs > max);
 }
 
-/** Why the tenant of a lock may not have it for so long, or null; 0 ms have no end. */
+/** Returns an error if the lease is longer than the tenant may have. A `ttlMs` of 0 means no expiry. */
 export function checkTenantLease(
   keyspace: Keyspace,
   { db, ttlMs }: { readonly db: number; readonly ttlMs: Millis },
@@ -152,7 +152,7 @@ export function checkTenantLease(
   return keyspace.limits.checkTenantLease(db, ttlMs === 0 ? 0 : keyspace.nowMs + ttlMs);
 }
 
-/** Why the tenant of some locks may not have them beside what it has, or null. They are all of one database. */
+/** Returns an error if granting the locks would exceed their tenant's limits. The locks must be in one database. */
 export function checkTenantGrant(
   keyspace: Keyspace,
   locks: readonly { readonly db: number; readonly key: string }[],
@@ -168,7 +168,6 @@ export function checkTenantGrant(
   return keyspace.limits.checkTenant(db, { keys: free.length, bytes });
 }
 
-/** Sets the lease of a grant. */
 export function setGrantLease(keyspace: Keyspace, grant: Grant, deadlineMs: Millis): void {
   const holder = sharedHolderOf(grant);
   if (holder === null) keyspace.extend(grant.item, deadlineMs);
@@ -176,9 +175,8 @@ export function setGrantLease(keyspace: Keyspace, grant: Grant, deadlineMs: Mill
 }
 
 /**
- * Lets a claim hold the key, which it fits and may have. Who has that right already keeps it as it is;
- * the only one that reads and wants to write gets a new right, and with it a new token [L4] [L5], and
- * has the old one as well: see `LockTable.endItem`.
+ * Grants the lock. The caller must have checked compatibility and limits. An owner that already holds the lock in this
+ * mode keeps its token [L4]. An upgrade gets a new token [L5] and keeps its shared hold, see `LockTable.endItem`.
  */
 export function grantLock(keyspace: Keyspace, db: number, key: string, terms: Terms): Grant {
   const { locks } = keyspace;
@@ -194,13 +192,13 @@ export function grantLock(keyspace: Keyspace, db: number, key: string, terms: Te
   if (lock === null || lock.mode === terms.mode) return grantAgain(keyspace, own, terms);
   const suspendedSharedHold = present(own.holder, "who reads is a holder");
   if (suspendedSharedHold.ticket === null) {
-    // Its client may never hear of the new hold, so it keeps the old one until then.
+    // The client may miss the reply and keep relying on its shared hold, so that hold is only suspended.
     locks.holders.suspend(suspendedSharedHold);
   } else {
     locks.tickets.end(suspendedSharedHold.ticket, "lost");
     locks.holders.detach(suspendedSharedHold);
   }
-  // They have asked to read.
+  // The auxiliary holders belong to the shared hold.
   locks.holders.dropAuxiliaries(suspendedSharedHold);
   locks.change(lock);
   lock.mode = "exclusive";
@@ -228,7 +226,7 @@ function attachExclusiveHolder(
   return { key: item.key, item, holder };
 }
 
-/** One more holder of a lock that has several. */
+/** Adds a holder to a shared lock or semaphore. */
 function grantShared(
   keyspace: Keyspace,
   at: { db: number; key: string; item: Item | null },
@@ -256,11 +254,8 @@ function grantShared(
 }
 
 /**
- * The same owner asks for what it has, and is told so: it may rely on that, whatever becomes of the
- * ticket, the request or the connection by which it came to it.
- *
- * Where another group may refuse still, nothing of that is so yet. The request is noted, and all of it
- * comes about when it is confirmed.
+ * Grants a lock to the owner that already holds it. The owner may rely on this reply, so cancelling the original
+ * request or ticket must no longer release the lock. A provisional request changes nothing until it is confirmed.
  */
 export function grantAgain(keyspace: Keyspace, held: Grant, terms: Terms): Grant {
   const { locks } = keyspace;
@@ -273,14 +268,14 @@ export function grantAgain(keyspace: Keyspace, held: Grant, terms: Terms): Grant
     return held;
   }
   const lock = locks.find(db, key);
-  // Scripts ask in nobody's name.
+  // A script has no session, so its request supersedes nothing.
   if (lock !== null && lock.auxiliaryHolders !== null && terms.session !== "") {
     supersedeReacquires(locks, { lock, owner: lock.mode === "exclusive" ? "" : terms.owner });
   }
   return acknowledgeHold(keyspace, held, terms);
 }
 
-/** The owner is told that it has a lock, and by which connection and for how long it goes on. */
+/** Applies a repeated request to an existing hold: its connection, its hold count if it is reentrant, and its lease. */
 export function acknowledgeHold(keyspace: Keyspace, held: Grant, terms: RepeatTerms): Grant {
   const { locks } = keyspace;
   if (held.holder?.provisional === true) {
@@ -308,24 +303,25 @@ export function acknowledgeHold(keyspace: Keyspace, held: Grant, terms: RepeatTe
   return counted;
 }
 
-/** 0 stands for the option of the lock, which counts beside a delay that was named. */
+/** Returns the longer of two delays. A delay of 0 means the lock's DELAY option. */
 function longerDelay({ options }: Lock, a: Millis, b: Millis): Millis {
   if (a === b) return a;
   return Math.max(a, b, a === 0 || b === 0 ? options.delayMs : 0);
 }
 
-/** Fields of a request that matter to an owner that has the lock already. */
+/** The fields of a request that matter when its owner already holds the lock. */
 type RepeatTerms = Asker &
   Pick<Terms, "bind" | "ttlMs" | "reentrant" | "delayMs"> & {
-    /** The owner was answered over another connection since, and goes on by that. */
+    /** Old logs only: a newer request of the owner has taken over the hold, so this one must not. */
     readonly superseded?: boolean;
   };
 
 /**
- * The last request decides how a single hold ends. With BIND it ends with the connections that were granted it so,
- * when all of them have ended; without, it does not end with another connection than the one that asked. Several
- * holds end in the same way, see `reentryError`. An owner that goes on over another connection gets the lock's events
- * there; a lock taken by SET belongs to no connection.
+ * Transfers a hold to the requesting connection, which then receives the lock's events.
+ *
+ * The latest request decides when a single hold ends. With BIND, the hold lasts until all sessions that requested it
+ * with BIND have ended. Without BIND, it no longer depends on any other session. For reentrant holds see
+ * `reentryError`. A lock acquired with SET has no connection, and gets one only through BIND.
  */
 function takeOver(
   keyspace: Keyspace,
@@ -335,7 +331,7 @@ function takeOver(
   const { locks } = keyspace;
   const { session, bind } = terms;
   const boundTo = grant.holder?.bind === true ? grant.holder.session : null;
-  // Scripts ask in nobody's name.
+  // A script has no session, so it takes nothing over.
   if (session === "" || boundTo === session) return grant;
   if (boundTo === null && !bind) {
     const known = grant.holder?.session ?? "";
@@ -360,7 +356,7 @@ function takeOver(
   return next;
 }
 
-/** Makes room to note more of an owner by SET, of which nothing is known. */
+/** Creates a holder record, without client details, for a lock that was acquired with SET. */
 export function attachAnonymousHolder(keyspace: Keyspace, item: Item): Holder {
   return keyspace.locks.holders.attach(keyspace.locks.lockFor(item.db, item.key), {
     ...{ session: "", node: 0, boot: 0, request: 0, address: "", data: "" },
@@ -372,7 +368,7 @@ export function attachAnonymousHolder(keyspace: Keyspace, item: Item): Holder {
   });
 }
 
-/** The one that writes becomes one of those that read, with the token it has [L5]. */
+/** Converts an exclusive hold to a shared hold with the same token [L5]. */
 export function downgrade(keyspace: Keyspace, grant: Grant, terms: Terms): Grant {
   const { locks } = keyspace;
   const { item } = grant;
@@ -385,7 +381,7 @@ export function downgrade(keyspace: Keyspace, grant: Grant, terms: Terms): Grant
     locks.holders.detach(old);
   }
   if (lock.suspendedSharedHold !== null) locks.holders.detach(lock.suspendedSharedHold);
-  // They have asked to write.
+  // The auxiliary holders belong to the exclusive hold.
   locks.holders.dropAuxiliaries({ lock, owner: "" });
   locks.change(lock);
   lock.mode = "shared";

@@ -1,4 +1,4 @@
-/** The holders of which LOCK.ACQUIRE knows: their place at the lock, their lease, their request and session. */
+/** Manages holder records: their links to locks and sessions, their leases, and the index by request. */
 import { present } from "../../base/assert.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
 import {
@@ -32,7 +32,7 @@ export class HolderTable {
       readonly rows: RowLedger;
       readonly ledger: LockLedger;
       readonly sessions: SessionTable;
-      /** Told of a lock that shows something else of its holders. */
+      /** Called when the visible details of a lock's holders change. */
       readonly changed: (lock: Lock) => void;
     },
   ) {
@@ -43,13 +43,13 @@ export class HolderTable {
     this.#changed = parts.changed;
   }
 
-  /** Bytes that a new holder, or the notes to an exclusive one, add to the state. */
+  /** Returns the memory that a holder record uses. */
   holderBytes(mode: LockMode, { owner, session, address, data }: Terms): number {
     const strings = session.length + address.length + data.length;
     return LOCK_HOLDER_OVERHEAD_BYTES + strings + (mode === "exclusive" ? 0 : owner.length);
   }
 
-  /** The most that a grant adds beside its item: the holder, and what it may bring along. */
+  /** Returns the maximum memory that a grant needs apart from its item: a holder, a lock record and a session. */
   grantBytes(terms: Terms): number {
     return (
       this.holderBytes(terms.mode, terms) +
@@ -59,7 +59,7 @@ export class HolderTable {
     );
   }
 
-  /** Makes a holder of a lock that is held already, as far as its item goes. */
+  /** Creates a holder record. The lock's item must already exist. */
   attach(lock: Lock, terms: Terms, auxiliary = false): Holder {
     const owner = lock.mode === "exclusive" ? "" : terms.owner;
     const holder = new Holder(this.#ledger.nextRowId(), lock, owner, terms);
@@ -73,7 +73,7 @@ export class HolderTable {
     return holder;
   }
 
-  /** Takes a holder out of its lock. */
+  /** Removes a holder record from its lock and its session. */
   detach(holder: Holder): void {
     const isSuspended = holder.lock.suspendedSharedHold === holder;
     this.unbind(holder);
@@ -88,7 +88,7 @@ export class HolderTable {
     });
   }
 
-  /** Puts a holder into its place, by the mode of its lock. */
+  /** Stores the holder in the field of its lock that matches its role. */
   link(holder: Holder): void {
     const { lock } = holder;
     if (holder.auxiliary) lock.auxiliaryHolders = [...(lock.auxiliaryHolders ?? []), holder];
@@ -107,7 +107,7 @@ export class HolderTable {
     else this.removeShared(holder);
   }
 
-  /** A holder becomes one of several. */
+  /** Adds a holder to the lock's shared holders. */
   addShared(holder: Holder): void {
     const { lock } = holder;
     lock.sharedHolders ??= new Map();
@@ -148,7 +148,7 @@ export class HolderTable {
     return this.#requests.of(lock.db);
   }
 
-  /** The only one that reads is about to write. */
+  /** Suspends the only shared hold of a lock, for an upgrade. */
   suspend(holder: Holder): void {
     const { lock } = holder;
     this.removeShared(holder);
@@ -159,29 +159,29 @@ export class HolderTable {
     });
   }
 
-  /** The pending reacquires of a hold's owner, in order; empty where there are none. */
+  /** Returns the auxiliary holders of a hold, ordered by row id. */
   auxiliariesOf({ lock, owner }: Pick<Holder, "lock" | "owner">): readonly Holder[] {
     if (lock.auxiliaryHolders === null) return NONE;
     return lock.auxiliaryHolders.filter((one) => one.owner === owner).sort((a, b) => a.row - b.row);
   }
 
-  /** Drops the pending reacquires of a hold's owner: it releases the lock, or has another hold. */
+  /** Removes the auxiliary holders of a hold that is released or changes its mode. */
   dropAuxiliaries(holder: Pick<Holder, "lock" | "owner">): void {
     for (const auxiliary of this.auxiliariesOf(holder)) this.detach(auxiliary);
   }
 
-  /** The further sessions that a holder is bound to. */
+  /** Returns the records that bind a hold to additional sessions. */
   bindingsOf(holder: Pick<Holder, "lock" | "owner">): readonly Holder[] {
     if (holder.lock.auxiliaryHolders === null) return NONE;
     return this.auxiliariesOf(holder).filter(({ isBinding: isBond }) => isBond);
   }
 
-  /** A holder has ended: its sessions hold nothing by it any more. */
+  /** Removes the additional session bindings of a hold that has ended. */
   dropBindings(holder: Pick<Holder, "lock" | "owner">): void {
     for (const binding of this.bindingsOf(holder)) this.detach(binding);
   }
 
-  /** True when a holder ends with this session, alone or among others. */
+  /** True if the hold is bound to this session, alone or among others. */
   isBoundTo(holder: Holder, session: string): boolean {
     if (!holder.bind) return false;
     return (
@@ -190,8 +190,8 @@ export class HolderTable {
   }
 
   /**
-   * The owner of a bound holder is granted it over another connection: it ends with neither of the two
-   * alone. It is shown as that of the one that came last.
+   * Binds a bound hold to one more session, so that it lasts until all its sessions have ended. The holder record shows
+   * the newest session, and the previous one becomes an auxiliary holder.
    */
   addBinding(holder: Holder, to: Asker): void {
     const { lock, session, node, boot, address, permits } = holder;
@@ -200,12 +200,15 @@ export class HolderTable {
     const who = { session, node, boot, address, request: 0, owner: holder.owner, data: "" };
     const terms = { ...who, mode: lock.mode, permits, ttlMs: 0, delayMs: 0, reentrant: false };
     this.attach(lock, { ...terms, bind: true }, true);
-    // A waiter has its fields from elsewhere: to spread it would lose them.
+    // `to` may be a waiter, whose fields are getters that a spread would not copy.
     const asker = { session: to.session, node: to.node, boot: to.boot, address: to.address };
     this.handOver(holder, { ...asker, request: to.request, bind: true });
   }
 
-  /** Binds a holder to the one of its sessions that lives longest, by the holder or one of its bonds. */
+  /**
+   * Makes the longest-lived session of a hold its primary one. Takes the holder or any of its bindings. Returns true if
+   * the primary session changed.
+   */
   bindToLongest(one: Holder): boolean {
     const { lock, owner } = one;
     const own =
@@ -220,19 +223,21 @@ export class HolderTable {
     return true;
   }
 
-  /** The shared hold to which a lock's exclusive holder returns; null where it had none, or that has ended. */
+  /** Returns the shared hold that an upgraded owner can fall back to, or null if there is none or it has expired. */
   suspendedSharedHoldOf({ suspendedSharedHold }: Lock): Holder | null {
     return suspendedSharedHold === null || this.#ledger.isPast(this.endOf(suspendedSharedHold))
       ? null
       : suspendedSharedHold;
   }
 
-  /** When a holder ends that has a lease of its own, by that or with its session. */
+  /** Returns the earlier of the holder's own lease deadline and the end of its session, or 0 if neither is set. */
   endOf({ deadlineMs, boundTo }: Holder): Millis {
     return earlier(deadlineMs, boundTo?.deadlineMs ?? 0);
   }
 
-  /** Before fields of a holder are changed that no index depends on. */
+  /**
+   * Call this before changing holder fields that no index depends on. It marks the row dirty and records an undo step.
+   */
   change(holder: Holder): void {
     holder.version += 1;
     this.#host.database(holder.lock.db).touch(holder);
@@ -245,7 +250,7 @@ export class HolderTable {
     this.#ledger.undoable(() => Object.assign(holder, image, more));
   }
 
-  /** The lease of a holder that shares the lock; 0 for none. */
+  /** Sets the lease deadline of a shared holder. 0 means no expiry. */
   setLease(holder: Holder, deadlineMs: Millis): void {
     const before = holder.deadlineMs;
     if (before === deadlineMs) return;
@@ -258,12 +263,12 @@ export class HolderTable {
   }
 
   #setLease(holder: Holder, deadlineMs: Millis): void {
-    // The lease of one that reads no more is looked at only when it is to read again.
+    // A suspended hold is not in the deadline heap. Its lease is checked when it is used.
     if (holder.lock.suspendedSharedHold === holder) holder.deadlineMs = deadlineMs;
     else this.#ledger.setDeadline(holder, deadlineMs);
   }
 
-  /** Notes what a holder shows and counts. */
+  /** Updates the client details of a holder, and the memory that they use. */
   setClientInfo(holder: Holder, info: Pick<Terms, "session" | "address" | "data">): void {
     const database = this.#host.database(holder.lock.db);
     const before = storedBytes(holder);
@@ -278,7 +283,7 @@ export class HolderTable {
     });
   }
 
-  /** The owner goes on over another connection, which the holder ends with if it is bound. */
+  /** Transfers a holder to another connection. A bound holder then ends with that connection's session. */
   handOver(holder: Holder, to: Asker & Pick<Terms, "bind">): void {
     this.unbind(holder);
     this.setClientInfo(holder, { session: to.session, address: to.address, data: holder.data });
@@ -290,7 +295,7 @@ export class HolderTable {
     this.bind(holder);
   }
 
-  /** Another request was answered with the same grant: nobody may give it back for the first. */
+  /** Unlinks a hold from the request that acquired it, so that withdrawing that request no longer releases it. */
   clearRequest(holder: Holder): void {
     const { request } = holder;
     if (request === 0) return;
@@ -304,10 +309,10 @@ export class HolderTable {
     });
   }
 
-  /** A claim is answered with the grant: it may be given back as one of that request. */
+  /** Links a hold to the request that claimed its ticket, so that withdrawing that request releases it. */
   claimedBy(holder: Holder, { session, node, boot, request, address }: Asker): void {
     this.clearRequest(holder);
-    // A hold bound to another session than the claimer's ends with that session, so it is not left behind.
+    // A hold that is bound to another session ends with that session, so it cannot leak.
     if (holder.bound && holder.session !== session) return;
     this.setClientInfo(holder, { session, address, data: holder.data });
     holder.node = node;
@@ -320,7 +325,7 @@ export class HolderTable {
     });
   }
 
-  /** The holders that came of a request, in all databases. */
+  /** Returns the holders that a request acquired, in all databases. */
   ofRequest(session: string, node: NodeId, boot: number, request: number): Holder[] {
     if (request === 0) return [];
     return this.#requests.inUse
@@ -328,7 +333,7 @@ export class HolderTable {
       .filter((one) => one.session === session && one.node === node && one.boot === boot);
   }
 
-  /** Ties a holder to its session, which is known. */
+  /** Links a holder to its session, which must exist. */
   bind(holder: Holder): void {
     if (holder.boundTo !== null) return;
     const session = present(
@@ -341,7 +346,7 @@ export class HolderTable {
     });
   }
 
-  /** Cuts a holder's tie to its session. */
+  /** Unlinks a holder from its session. */
   unbind(holder: Holder): void {
     const session = holder.boundTo;
     if (session === null) return;
@@ -365,7 +370,7 @@ export class HolderTable {
     return true;
   }
 
-  /** With a flush no request has a holder in the database any more. */
+  /** Clears the request index of a database that is flushed. */
   dropRequests(db: number): void {
     const requests = this.#requests.of(db);
     this.#requests.replace(db, new RequestIndex<Holder>());

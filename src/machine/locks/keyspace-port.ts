@@ -1,11 +1,11 @@
-/** The keyspace as the records of locks need it. */
+/** The part of the keyspace that the lock tables use. */
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import type { EventRecorder } from "../event-recorder.ts";
 import type { Database } from "../keyspace/database.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { UndoRecord } from "../keyspace/undo-journal.ts";
 
-/** How a holder's time ended, as its event is called. */
+/** The reason why a hold ended. It is also the kind of the resulting event. */
 export type Ending = "released" | "expired" | "broken" | "lost";
 
 export interface KeyspacePort {
@@ -18,13 +18,13 @@ export interface KeyspacePort {
   readonly reading: boolean;
   /** The memory limit of the group for this entry. */
   readonly limits: { readonly entryBytesMax: number };
-  /** Changes of the running script so far; null outside of one. */
+  /** The undo journal of the running script or transaction, or null if there is none. */
   readonly undoRecords: UndoRecord[] | null;
   database(db: number): Database;
-  /** Writes value and deadline of an item, which keeps its token. */
+  /** Changes the value and deadline of an item, and keeps its token. */
   rewrite(item: Item, value: string, deadlineMs: Millis): void;
-  /** Frees a key: ends all its holders, and the item. */
+  /** Deletes an item and ends all its holds. */
   remove(item: Item, ending?: Ending, reason?: string): void;
-  /** The same where all keys go, of which nobody is told one by one. */
+  /** Like {@link remove}, for an item that is deleted by a flush of its database. */
   displace(item: Item): void;
 }

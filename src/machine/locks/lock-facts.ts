@@ -1,37 +1,37 @@
-/** Facts that follow from the records of locks alone. */
+/** Pure helper functions on lock records. */
 import type { Millis } from "../../base/ids.ts";
 import { LOCK_RECORD_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Holder, Lock, Waiter } from "./lock-records.ts";
 import { NO_OPTIONS } from "./lock-records.ts";
 
-/** The lock of an item; null for a plain key. */
+/** Returns the lock record of an item, or null for a plain key. */
 export function lockOf(item: Item): Lock | null {
   return item.lock as Lock | null;
 }
 
-/** True when the value of a key is no string. */
+/** True if the key exists and string commands cannot read it. */
 export function isNonString(item: Item | null): boolean {
   return item !== null && (item.content !== null || hasSharedHolders(item));
 }
 
-/** True when a key is a lock that is shared or counts permits, and so no string. */
+/** True if the key is a shared lock or a semaphore. */
 export function hasSharedHolders(item: Item | null): boolean {
   if (item === null || item.lock === null) return false;
   return (item.lock as Lock).mode !== "exclusive";
 }
 
-/** The locks that a waiter stands in line for. */
+/** Returns all locks that a waiter is queued for. */
 export function locksOf({ lock, others }: Waiter): readonly Lock[] {
   return others === null ? [lock] : [lock, ...others];
 }
 
-/** In the order in which they came: a Map may have another after an undo. */
+/** Returns the holders ordered by row id. The order of the Map can differ between replicas after a rollback. */
 export function inOrder(sharedHolders: ReadonlyMap<string, Holder>): Holder[] {
   return [...sharedHolders.values()].sort((a, b) => a.row - b.row);
 }
 
-/** True when a lock is more than its holder, and so has a row when the operation ends. */
+/** True if the lock has state that its holder's row does not store, and therefore needs its own row. */
 export function needsRow(lock: Lock): boolean {
   return (
     lock.queue !== null ||
@@ -45,7 +45,7 @@ export function needsRow(lock: Lock): boolean {
   );
 }
 
-/** The earlier of two deadlines, 0 for none. */
+/** Returns the earlier of two deadlines, where 0 means no deadline. */
 export function earlier(a: Millis, b: Millis): Millis {
   if (a === 0 || b === 0) return a + b;
   return Math.min(a, b);

@@ -1,6 +1,6 @@
 /**
- * The ledger that all records of locks share: numbers, deadlines, rows that a checkpoint has to write, bytes that
- * count for the bound of the state, and changes that a script which fails takes back.
+ * Bookkeeping that all lock records share: row ids, the deadline heap, dirty rows for the next checkpoint, memory use
+ * and undo steps.
  */
 import { Heap } from "../../base/heap.ts";
 import type { Millis } from "../../base/ids.ts";
@@ -15,7 +15,7 @@ export class LockLedger {
   readonly #rows: RowLedger;
   readonly #host: KeyspacePort;
   readonly heap = new Heap<LockRecord>(endsBefore);
-  /** Rows other than holders that the last checkpoint does not have as they are now. */
+  /** The records that changed since the last checkpoint. Holders are tracked by their database instead. */
   #dirty: LockRecord[] = [];
   #bytes = 0;
 
@@ -24,7 +24,7 @@ export class LockLedger {
     this.#host = host;
   }
 
-  /** Bytes of waiters, sessions, tickets and the rows of locks; holders count with their database. */
+  /** The memory used by waiters, sessions, tickets and lock records. Holders are counted by their database. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -37,23 +37,23 @@ export class LockLedger {
     return this.#dirty.length;
   }
 
-  /** A number for a request that does not wait, but has a ticket. */
+  /** Allocates a row id. Ticket numbers come from the same sequence. */
   nextRowId(): number {
     return this.#rows.take();
   }
 
-  /** True when things are due that wait for their turn to end: then each touch has to look for them. */
+  /** True if some overdue records have not been expired yet. Every access to a lock must then check its deadlines. */
   get hasOverdue(): boolean {
     const first = this.heap.peek();
     return first !== null && !this.#host.reading && first.deadlineMs < this.#host.nowMs;
   }
 
-  /** True when a deadline is over; 0 never is. */
+  /** True if the deadline has passed. A deadline of 0 never passes. */
   isPast(deadlineMs: Millis): boolean {
     return deadlineMs !== 0 && this.#host.nowMs > deadlineMs;
   }
 
-  /** Sets the deadline of a record, and its place among others. */
+  /** Sets the deadline of a record and updates the heap. */
   setDeadline(record: LockRecord, deadlineMs: Millis): void {
     const before = record.deadlineMs;
     if (before === deadlineMs) return;
@@ -67,14 +67,14 @@ export class LockLedger {
     }
   }
 
-  /** The next checkpoint has to write the row of a record. */
+  /** Schedules the record's row for the next checkpoint. */
   markDirty(record: LockRecord): void {
     if (record.dirtyIndex !== CLEAN) return;
     record.dirtyIndex = this.#dirty.length;
     this.#dirty.push(record);
   }
 
-  /** A record is no more: checkpoints forget its row. */
+  /** Deletes the record's row in the next checkpoint. */
   removeRow(record: LockRecord): void {
     const index = record.dirtyIndex;
     if (index !== CLEAN) {
@@ -88,7 +88,7 @@ export class LockLedger {
     if (record.storedMark !== NOT_STORED) this.#rows.remove(record.row, record.storedMark);
   }
 
-  /** Hands over the rows that changed, which count as clean from now on. */
+  /** Returns the changed records and marks them clean. */
   takeDirty(): readonly LockRecord[] {
     const taken = this.#dirty;
     this.#dirty = [];
@@ -96,7 +96,7 @@ export class LockLedger {
     return taken;
   }
 
-  /** Notes how a change is taken back, while a script runs. */
+  /** Registers an undo step if a script or transaction is running. */
   undoable(undo: () => void): void {
     this.#host.undoRecords?.push({ kind: "other", undo });
   }

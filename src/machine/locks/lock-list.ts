@@ -1,7 +1,7 @@
 /**
- * LOCK.LIST: one walk in order of row id over keys and locks with a row together. Every new row is
- * above all others, so a lock that stays held or waited for is met, however it changes on the way: under
- * the row that it has when the walk comes there. One that has both rows is shown at the lower of them.
+ * Implements LOCK.LIST as one scan over keys and lock records, in order of row id. New rows always get the highest id,
+ * so the scan cannot miss a lock that stays held or waited for throughout. A lock that has both a key and a lock record
+ * is listed at the lower row id.
  */
 import type { Reply } from "../../base/reply.ts";
 import { matchesGlob } from "../keyspace/glob.ts";
@@ -14,9 +14,8 @@ import { lockOf } from "./lock-facts.ts";
 import { infoOf, map } from "./lock-view.ts";
 
 /**
- * One step: the row to go on after or 0, and the locks. Each further holder of a lock counts as one more
- * that was looked at: with thousands who share each lock, a step would take seconds, and its answer would
- * be too long to be sent.
+ * Returns the next cursor, or 0 at the end, and a page of locks. Each additional holder counts towards `count`.
+ * Otherwise a page of locks with thousands of holders would take seconds and exceed the reply size limit.
  */
 export function listLocks(keyspace: Keyspace, operation: LockListOperation): Reply {
   const { db, cursor, count, which, through = Infinity } = operation;
@@ -61,14 +60,14 @@ export function listLocks(keyspace: Keyspace, operation: LockListOperation): Rep
   return [isOver ? 0 : last, page];
 }
 
-/** Adds a lock to those that are shown if it is asked for; how many holders it has beside the first. */
+/** Appends the lock to the page if it matches the filters. Returns the number of its holders beyond the first. */
 function appendIfMatching(
   keyspace: Keyspace,
   { match, owner, which }: LockListOperation,
   { item, lock }: { readonly item: Item | null; readonly lock: Lock | null },
   page: Reply[],
 ): number {
-  // A hash is no lock, though others may wait for its key.
+  // A key of a non-string type is not a lock, even if requests are queued for it.
   if (item !== null && item.content !== null) return 0;
   const key = item?.key ?? lock?.key ?? "";
   if (match !== null && !matchesGlob(match, key, keyspace.work)) return 0;

@@ -1,16 +1,15 @@
 /**
- * Records of the lock engine beyond plain keys: locks, holders, waiters, sessions, tickets.
+ * The records of the lock state machine: locks, holders, waiters, sessions and tickets.
  *
  * ```
- *     Item ── Lock ─┬─ exclusiveHolder: set where LOCK.ACQUIRE knows more than the item
- *                   ├─ sharedHolders: those that share it or count permits, by owner
- *                   ├─ suspendedSharedHold: what the exclusive holder goes back to, see `LockTable.endItem`
- *                   ├─ pendingReacquires: what its owners ask for again together with keys of other groups, and
- *                   │                      further sessions that a hold is bound to
+ *     Item ── Lock ─┬─ exclusiveHolder: the details of an exclusive hold that the item lacks
+ *                   ├─ sharedHolders: the holders of a shared lock or semaphore, by owner
+ *                   ├─ suspendedSharedHold: the shared hold of an owner that has upgraded
+ *                   ├─ auxiliaryHolders: additional sessions that a hold is bound to
  *                   └─ queue ── Waiter ── Session ── Holder (bound)
  * ```
- * Fields only; what changes them is in the tables beside it, and above. Each record is a row of the
- * checkpoint, see `lock-rows.ts`, and may be in the heap of deadlines.
+ * These classes only hold data, and the `*-table.ts` files change it. Each record is a row in checkpoints (see
+ * `lock-rows.ts`), and is in the deadline heap if it has a deadline.
  */
 import type { HeapItem } from "../../base/heap.ts";
 import { NOT_IN_HEAP } from "../../base/heap.ts";
@@ -21,7 +20,7 @@ import { NOT_STORED } from "../row-ledger.ts";
 import type { Acquisition, LockMode, LockPolicy } from "./lock-operation.ts";
 import type { SortedWaiters } from "./wait-queue.ts";
 
-/** The options of a lock as LOCK.SETOPTIONS leaves them; 0 is an option that is not set. */
+/** The options set with LOCK.SETOPTIONS. 0 means that an option is not set. */
 export interface LockOptions {
   readonly limit: number;
   readonly policy: LockPolicy;
@@ -30,7 +29,7 @@ export interface LockOptions {
   readonly maxWaiters: number;
 }
 
-/** The client that broke a lock or asked for it back, its reason, and the time. */
+/** Records who sent LOCK.BREAK or LOCK.REVOKE, why and when. */
 export interface LockNotice {
   readonly reason: string;
   /** The client's address. */
@@ -38,17 +37,17 @@ export interface LockNotice {
   readonly atMs: Millis;
 }
 
-/** A cycle of waiting owners that was broken by refusing a waiter. */
+/** A deadlock that was broken by rejecting a waiter. */
 export interface DeadlockRecord {
   readonly atMs: Millis;
   readonly db: number;
-  /** The key that the victim waited for, the first of several. */
+  /** The key that the victim waited for, or the first one if there were several. */
   readonly key: string;
-  /** The owners, the victim first and last. */
+  /** The owners in the cycle. The victim is both the first and the last. */
   readonly cycle: readonly string[];
 }
 
-/** The options of a lock that has none. */
+/** The default options. They are compared by identity. */
 export const NO_OPTIONS: LockOptions = Object.freeze({
   limit: 0,
   policy: "fifo",
@@ -57,11 +56,11 @@ export const NO_OPTIONS: LockOptions = Object.freeze({
   maxWaiters: 0,
 });
 
-/** A row that may have a deadline. */
+/** The base class of all lock records. */
 export abstract class LockRecord implements HeapItem {
-  /** 0 for a lock that says nothing beyond its holder. */
+  /** The row id. It is 0 for a lock that needs no row of its own. */
   row: number;
-  /** Group time after which something happens to it; 0 for none. It is in the heap unless this is 0. */
+  /** The group time after which the record expires, or 0 for never. */
   deadlineMs: Millis = 0;
   heapIndex = NOT_IN_HEAP;
   dirtyIndex = CLEAN;
@@ -72,54 +71,55 @@ export abstract class LockRecord implements HeapItem {
   }
 }
 
-/** The order in which records end; that of items and records together, see `expiresBefore`. */
+/** Orders records by deadline and then by row id, as `expiresBefore` orders items. */
 export function endsBefore(a: LockRecord, b: LockRecord): boolean {
   return a.deadlineMs < b.deadlineMs || (a.deadlineMs === b.deadlineMs && a.row < b.row);
 }
 
 /**
- * A key as a lock. There is one while it has waiters or holders that an item alone does not tell, and
- * it has a row while it says more than its holders do.
+ * The lock state of a key. It exists only while the key has state that its item cannot store, such as waiters or holder
+ * details. `needsRow` decides whether it also has its own row.
  */
 export class Lock extends LockRecord implements ItemLock {
   readonly db: number;
   readonly key: string;
-  /** Raised by each change of the row. */
+  /** Increases with each change of the row. */
   version = 0;
   item: Item | null = null;
-  /** How it is held, while it is. */
+  /** The mode of the current holders. It is meaningless while the lock is free. */
   mode: LockMode = "exclusive";
   exclusiveHolder: Holder | null = null;
   sharedHolders: Map<string, Holder> | null = null;
-  /** The owner's shared hold from before its upgrade; it may resume when that ends, see `LockTable.endItem`. */
+  /**
+   * The owner's shared hold from before its upgrade. It resumes if the exclusive hold expires, see `LockTable.endItem`.
+   */
   suspendedSharedHold: Holder | null = null;
   /**
-   * Requests for several locks by holders of this one, while other groups may refuse still. They change nothing,
-   * until they are confirmed or the hold ends beside which they stand. And the further sessions of a hold, see
-   * {@link Holder.isBinding}.
+   * Holder records that accompany a hold without being one: its additional session bindings ({@link Holder.isBinding})
+   * and, in old logs, pending reacquires (`legacy/provisional-holds.ts`).
    */
   auxiliaryHolders: readonly Holder[] | null = null;
-  /** The permits that are held. */
+  /** The number of permits in use. */
   used = 0;
-  /** How many permits there are while some are held or waited for; 0 else. */
+  /** The semaphore's permit limit while it has holders or waiters, and 0 otherwise. */
   limit = 0;
   options: LockOptions = NO_OPTIONS;
-  /** Nobody gets the lock through this group time; 0 for no delay. */
+  /** The lock cannot be acquired until after this group time. 0 means no delay. */
   delayUntilMs: Millis = 0;
   revoke: LockNotice | null = null;
   lastBreak: LockNotice | null = null;
   queue: SortedWaiters<Waiter> | null = null;
-  /** The waiter that is next in line behind some of several holders, if that is known: see `nextInLine`. */
+  /** The cached result of `nextInLine`, or undefined if it must be recomputed. */
   next: Waiter | null | undefined = undefined;
-  /** Owners that came to be among several holders while others wait, or came back, since it was last looked at. */
+  /** Shared holders whose queued requests must be rechecked, because they just acquired the lock or reconnected. */
   joined: string[] | null = null;
-  /** Bytes that count for the bound of the state, while it has a row. */
+  /** The memory that the lock's row counts against the group's limit. */
   bytes = 0;
-  /** Bytes reserved beside that: room for the item of the next holder, while there is none. */
+  /** Memory reserved for the next holder's item, while the lock is free and has waiters. */
   reserved = 0;
-  /** It is looked at when the operation ends. */
+  /** True if the lock is scheduled to be checked when the operation ends. */
   touched = false;
-  /** Its row is not as it was when it was last looked at. */
+  /** True if the lock's row has changed during this operation. */
   changed = false;
 
   constructor(db: number, key: string) {
@@ -129,10 +129,14 @@ export class Lock extends LockRecord implements ItemLock {
   }
 }
 
-/** A key as those see it who wait for an element of it, see `elements.ts`. It is never held. */
+/**
+ * The queue of blocking pops for a key, see `elements.ts`. It reuses the wait queue of a lock, and never has holders.
+ */
 export class ElementQueue extends Lock {}
 
-/** A holder; of an exclusive one the item has owner, lease and token, and they are empty here. */
+/**
+ * One owner's hold. For an exclusive hold the item stores the owner, lease and token, and those fields are empty here.
+ */
 export class Holder extends LockRecord {
   readonly lock: Lock;
   version = 1;
@@ -142,30 +146,30 @@ export class Holder extends LockRecord {
   sinceMs: Millis = 0;
   holds = 1;
   permits = 1;
-  /** The delay after an unclean end that the grant asked for; 0 leaves it to the options. */
+  /** The DELAY of the request that acquired the hold. With 0, the lock's option applies. */
   delayMs: Millis = 0;
-  /** Ends with its session. */
+  /** True if the hold was acquired with BIND. */
   bind = false;
-  /** Of LOCK.ACQUIREALL before it was confirmed: has no lease yet, and ends with its session. */
+  /** Old logs only: true until the hold is confirmed, see `legacy/provisional-holds.ts`. */
   provisional = false;
-  /** It is one of {@link Lock.auxiliaryHolders}. */
+  /** True if this record is one of {@link Lock.auxiliaryHolders}. */
   auxiliary = false;
-  /** Of a pending reacquire: after it was confirmed its owner asked over another connection, and goes on by that. */
+  /** Old logs only: true for a pending reacquire whose owner has since made a newer request. */
   superseded = false;
-  /** Came of LOCK.ACQUIREALL. */
+  /** True if the hold was acquired with LOCK.ACQUIREALL. */
   all = false;
   session = "";
   node: NodeId = 0;
   boot = 0;
-  /** The request that was answered with it, if no other was since; 0 for none. */
+  /** The number of the request that acquired the hold. It is reset to 0 when another request relies on the hold. */
   request = 0;
   address = "";
   data = "";
-  /** The session with which it ends. */
+  /** The session whose end also ends the hold. */
   boundTo: Session | null = null;
   previous: Holder | null = null;
   next: Holder | null = null;
-  /** The ticket that was granted and is not claimed yet. */
+  /** The ticket of an asynchronous grant that has not been claimed yet. */
   ticket: Ticket | null = null;
 
   constructor(row: number, lock: Lock, owner: string, terms: Omit<Terms, "ttlMs" | "reentrant">) {
@@ -193,34 +197,31 @@ export class Holder extends LockRecord {
     return this.lock.key;
   }
 
-  /** That of its lock, but for what the exclusive holder goes back to. */
+  /** The lock's mode, except for a suspended shared hold. */
   get mode(): LockMode {
     return this === this.lock.suspendedSharedHold ? "shared" : this.lock.mode;
   }
 
-  /**
-   * A bond stands for a further session of the right beside it, which ends with the last of them. A
-   * {@link auxiliary} is that when it belongs to no request, which could be refused still.
-   */
+  /** True if this record binds a hold to an additional session. Unlike a pending reacquire, it has no request. */
   get isBinding(): boolean {
     return this.auxiliary && this.request === 0;
   }
 
-  /** True when it ends with its session, for now at least. */
+  /** True if the record currently ends with its session. */
   get bound(): boolean {
     return this.bind || this.provisional || this.auxiliary;
   }
 }
 
-/** Terms of a request that its grant needs. LOCK.ACQUIRE is its own terms: a copy costs time. */
+/** The fields of a request that a grant needs. A LOCK.ACQUIRE operation has this type, so it need not be copied. */
 export type Terms = Omit<Acquisition, "db" | "waitMs" | "limit" | "priority"> & {
-  /** See `LockAcquireAllOperation`; absent: false. */
+  /** Old logs only, see `legacy/provisional-holds.ts`. The default is false. */
   readonly provisional?: boolean;
-  /** It was LOCK.ACQUIREALL; absent: false. */
+  /** True for LOCK.ACQUIREALL. The default is false. */
   readonly all?: boolean;
 };
 
-/** Terms that the waiters of one program have in common, and share in memory. */
+/** The terms that are usually equal for all waiters of one application. Waiters share them to save memory. */
 export type WaitTerms = Required<
   Pick<
     Terms,
@@ -238,31 +239,31 @@ export type WaitTerms = Required<
   >
 > & { readonly priority: number; readonly async: boolean; readonly claimMs: Millis };
 
-/** {@link WaitTerms} as they are shared. */
+/** The interned form of {@link WaitTerms}, see `wait-terms.ts`. */
 export type SharedWaitTerms = WaitTerms & {
-  /** It holds the lock shared, and comes before all others. */
+  /** True if the owner has a shared hold and waits for an exclusive one. Upgrades go to the front of the queue. */
   readonly upgrade: boolean;
 };
 
-/** Fields that tell a waiter from others. */
+/** The fields that differ from waiter to waiter. */
 export type WaiterFields = Pick<
   Waiter,
   "place" | "arrivedMs" | "deadlineMs" | "upgrade" | "owner" | "session" | "request" | "address"
 >;
 
-/** A request that waits. Its row id is the number of its ticket. There may be a million of them. */
+/** A queued request. Its row id is also its ticket number. Keep it small, because there may be a million waiters. */
 export class Waiter extends LockRecord {
   terms: SharedWaitTerms;
-  /** Its place by order of arrival: the row id, or that of the request whose place it took. */
+  /** The sort key for arrival order: the waiter's row id, or that of the earlier duplicate whose position it took. */
   readonly place: number;
   readonly arrivedMs: Millis;
   readonly lock: Lock;
-  /** The other locks that it waits for, of LOCK.ACQUIREALL. */
+  /** The remaining locks of a LOCK.ACQUIREALL request, or null for LOCK.ACQUIRE. */
   readonly others: readonly Lock[] | null;
   readonly owner: string;
   readonly request: number;
   readonly address: string;
-  /** The session with which it ends; of a ticket that is not bound the id alone. */
+  /** The waiter's session. An asynchronous request without BIND outlives its session, and has only the id. */
   from: Session | string;
   previous: Waiter | null = null;
   next: Waiter | null = null;
@@ -285,7 +286,7 @@ export class Waiter extends LockRecord {
     return this.lock.db;
   }
 
-  /** The number of its ticket, if it has one. */
+  /** The ticket number. It is meaningful only for an asynchronous request. */
   get ticket(): number {
     return this.row;
   }
@@ -299,7 +300,7 @@ export class Waiter extends LockRecord {
     return typeof this.from === "string" ? this.from : this.from.session;
   }
 
-  /** The session with which it ends, or did; null for a ticket that is not bound. */
+  /** The session whose end cancels the wait, or null for an asynchronous request without BIND. */
   get belongsTo(): Session | null {
     return typeof this.from === "string" ? null : this.from;
   }
@@ -340,7 +341,7 @@ export class Waiter extends LockRecord {
     return this.terms.all;
   }
 
-  /** It has a ticket instead of a client that waits. */
+  /** True if the client received a ticket instead of blocking. */
   get async(): boolean {
     return this.terms.async;
   }
@@ -366,9 +367,9 @@ export class Waiter extends LockRecord {
   }
 }
 
-/** A waiter with a ticket that has come from another group: its row id is new, and its ticket is not. */
+/** An asynchronous waiter that was moved from another group. It has a new row id but keeps its ticket. */
 export class MovedWaiter extends Waiter {
-  /** See `ticket-id.ts`. */
+  /** The ticket id, see `ticket-id.ts`. */
   issued = 0;
 
   override get ticket(): number {
@@ -376,29 +377,26 @@ export class MovedWaiter extends Waiter {
   }
 }
 
-/** A start of a node. */
+/** Identifies one run of a node's process. */
 export interface NodeBoot {
   readonly node: NodeId;
   readonly boot: number;
 }
 
-/** The homes of a session. Many sessions share one of these in memory: nearly all have one home alone. */
+/** The nodes that a session is attached to. Most sessions have only one, and share this object to save memory. */
 export interface SessionNodes extends NodeBoot {
-  /** A record of the same name for each further home, with nothing but that. */
+  /** One placeholder record for each additional node, so that the node is stored as a row. */
   readonly others: readonly Session[];
 }
 
-/**
- * A session to which something in this group belongs. It lives on through the connections of each node that
- * has taken it up.
- */
+/** A client session that holds or waits for something in this group. It lives as long as it is attached to any node. */
 export class Session extends LockRecord {
   readonly session: string;
   version = 1;
   home: SessionNodes;
-  /** The newest of its waiters. */
+  /** The head of the linked list of the session's waiters, newest first. */
   waiters: Waiter | null = null;
-  /** The newest of what is bound to it. */
+  /** The head of the linked list of the session's bound holders, newest first. */
   holders: Holder | null = null;
 
   constructor(row: number, session: string, home: SessionNodes) {
@@ -415,7 +413,7 @@ export class Session extends LockRecord {
     return this.home.boot;
   }
 
-  /** Its connection is closed; the group time through which it may come back. 0 for one that lives. */
+  /** The end of the grace period of a disconnected session, in group time. It is 0 while the session is connected. */
   get endsMs(): Millis {
     return this.deadlineMs;
   }
@@ -424,19 +422,19 @@ export class Session extends LockRecord {
     return this.home.others;
   }
 
-  /** True when a connection of this start of a node goes on with it, or was the last one. */
+  /** True if the session is attached to this node, or was last attached to it before it disconnected. */
   isAt({ node, boot }: NodeBoot): boolean {
     const isIt = ({ home }: Session): boolean => home.node === node && home.boot === boot;
     return isIt(this) || this.others.some(isIt);
   }
 
-  /** True when it lives at another start of a node than this. */
+  /** True if the session is attached to any other node or boot. */
   isElsewhere({ node, boot }: NodeBoot): boolean {
     return this.others.length > 0 || this.node !== node || this.boot !== boot;
   }
 }
 
-/** States of an asynchronous request that waits no more; while it is pending it is a {@link Waiter}. Append only. */
+/** The states of a ticket that is no longer pending. They are stored by index, so add new states at the end. */
 export const TICKET_STATES = [
   "granted",
   "claimed",
@@ -453,16 +451,19 @@ export type TicketFields = Pick<
   "ticket" | "state" | "db" | "key" | "owner" | "tokenEpoch" | "tokenCounter"
 >;
 
-/** A ticket that was granted or has come to its end: it has to be claimed, or is kept, through its deadline. */
+/**
+ * An asynchronous request that is no longer a {@link Waiter}. If it is granted, it must be claimed by its deadline. In
+ * any other state it is kept until its deadline, so that the client can read the outcome.
+ */
 export class Ticket extends LockRecord {
-  /** The id under which its client knows it. */
+  /** The ticket number that the client uses. */
   readonly ticket: number;
   version = 1;
   state: TicketState;
   readonly db: number;
   readonly key: string;
   readonly owner: string;
-  /** The fencing token of the grant; 0 for none. */
+  /** The fencing token of the grant, or 0 if there was no grant. */
   readonly tokenEpoch: number;
   readonly tokenCounter: number;
 

@@ -1,6 +1,6 @@
 /**
- * Reads the rows of locks back, of a checkpoint or of a packet. They come in order of row id, which says nothing of what belongs to
- * what: so they are noted first, and tied together when all are there.
+ * Rebuilds lock records from the rows of a checkpoint or a packet. Rows arrive in order of row id, so a row can precede
+ * the rows that it refers to. The records are therefore created first, and linked when all rows have been read.
  */
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { RowLedger } from "../row-ledger.ts";
@@ -13,7 +13,6 @@ import type { LockStateRow } from "./lock-rows.ts";
 import { markOfRecord } from "./lock-rows.ts";
 import { LostSession } from "./lost-sessions.ts";
 
-/** The row of a kind. */
 type RowOf<Kind extends LockStateRow["kind"]> = Extract<LockStateRow, { readonly kind: Kind }>;
 
 const INCONSISTENT = "rows of locks do not fit together";
@@ -27,13 +26,13 @@ export class LockRestore {
   readonly #elementWaiters: Waiter[] = [];
   readonly #tickets: Ticket[] = [];
 
-  /** `rows` is null for those of a packet: they are not stored yet, and their sessions are there already. */
+  /** Pass null as `rows` for a packet. Its rows are not stored yet, and its sessions must already have been merged. */
   constructor(keyspace: Keyspace, rows: RowLedger | null) {
     this.#keyspace = keyspace;
     this.#rows = rows;
   }
 
-  /** Takes a row; false for one that does not belong to those before it. */
+  /** Adds a row. Returns false if it is inconsistent with the earlier rows. */
   take(row: LockStateRow): boolean {
     const storedMark = this.#rows === null ? NOT_STORED : markOfRecord(row);
     this.#rows?.store(NOT_STORED, storedMark);
@@ -78,7 +77,7 @@ export class LockRestore {
     }
   }
 
-  /** Ties all together; what is wrong with the rows, or null. */
+  /** Links the records. Returns a description of the problem if the rows are inconsistent, or null. */
   finish(): string | null {
     const { locks } = this.#keyspace;
     for (const holder of this.#holders) {
@@ -124,7 +123,7 @@ export class LockRestore {
     }
   }
 
-  /** The holder of a granted ticket that nobody has claimed yet. */
+  /** Finds the holder of a ticket that is granted but not claimed. */
   #holderOfTicket({ db, key, owner, tokenEpoch, tokenCounter }: Ticket): Holder | null {
     const lock = this.#keyspace.locks.find(db, key);
     if (lock === null) return null;

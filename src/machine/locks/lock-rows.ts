@@ -1,6 +1,6 @@
 /**
- * The rows of locks, holders, waiters, sessions and tickets, and what they add to the digest. A start reads a million
- * of them, so each is one literal: an object made by spreading others costs microseconds.
+ * The stored rows of lock records, and their contribution to the state digest. Startup may read a million rows, so each
+ * is built as one object literal. A spread would cost microseconds per row.
  */
 import { assert } from "../../base/assert.ts";
 import { DATABASES, STATE_DATABASES } from "../../base/limits.ts";
@@ -26,8 +26,7 @@ import type { LockTable } from "./lock-table.ts";
 import { LostSession } from "./lost-sessions.ts";
 
 /**
- * The facts of a lock that its holders and waiters do not tell. There is a row while the lock has waiters, several
- * holders or permits, a holder that goes back to a shared hold, options, a delay, or a notice.
+ * The state of a lock that is not in the rows of its holders and waiters. `needsRow` decides whether a lock has one.
  */
 export const LOCK_ROW = rowFormat((fields, from: Lock) => ({
   kind: "lock" as const,
@@ -57,9 +56,8 @@ const NOTICE = (fields: RowFields, from: LockNotice): LockNotice => ({
 });
 
 /**
- * A holder. An exclusive one has a row of its item, to which this adds what LOCK.ACQUIRE knows; its
- * owner, times and token stand there alone and are empty and 0 here. A shared one beside an exclusive
- * one is older and of the same owner: what it goes back to when it writes no more.
+ * A holder. For an exclusive hold, the item's row has the owner, times and token, which are empty or 0 here. If a key
+ * has both a shared and an exclusive holder row, the shared one is the suspended hold from before an upgrade.
  */
 export const HOLDER_ROW = rowFormat((fields, from: Holder) => ({
   kind: "holder" as const,
@@ -89,7 +87,6 @@ export const HOLDER_ROW = rowFormat((fields, from: Holder) => ({
   data: fields.text(from.data),
 }));
 
-/** A request that waits. */
 export const WAITER_ROW = rowFormat((fields, from: Waiter) => ({
   kind: "waiter" as const,
   row: fields.varint(from.row),
@@ -119,14 +116,14 @@ export const WAITER_ROW = rowFormat((fields, from: Waiter) => ({
   data: fields.text(from.data),
 }));
 
-/** A waiter whose ticket is not its row id. */
+/** An asynchronous waiter from another group, whose ticket differs from its row id. */
 export const MOVED_WAITER_ROW = rowFormat((fields, from: Waiter) => ({
   ...WAITER_ROW(fields, from),
   kind: "moved-waiter" as const,
   ticket: fields.varint(from.ticket),
 }));
 
-/** A request that waits for an element of a list or a sorted set; its row id is its place. */
+/** A blocked pop. Its row id determines its queue position. */
 export const ELEMENT_WAITER_ROW = rowFormat((fields, from: Waiter) => ({
   kind: "element-waiter" as const,
   row: fields.varint(from.row),
@@ -142,7 +139,7 @@ export const ELEMENT_WAITER_ROW = rowFormat((fields, from: Waiter) => ({
   data: fields.text(from.data),
 }));
 
-/** The answer to a request that has waited for an element. */
+/** The stored reply to a blocking pop. */
 export const ELEMENT_ANSWER_ROW = rowFormat((fields, from: ElementAnswer) => ({
   kind: "element-answer" as const,
   row: fields.varint(from.row),
@@ -154,7 +151,6 @@ export const ELEMENT_ANSWER_ROW = rowFormat((fields, from: ElementAnswer) => ({
   replies: fields.replies(0, from.replies),
 }));
 
-/** A session to which something in this group belongs. */
 export const SESSION_ROW = rowFormat((fields, from: Session) => ({
   kind: "session" as const,
   row: fields.varint(from.row),
@@ -173,7 +169,7 @@ export const LOST_SESSION_ROW = rowFormat((fields, from: LostSession) => ({
   deadlineMs: fields.number(from.deadlineMs),
 }));
 
-/** A ticket that was granted or has come to an end. */
+/** A ticket that is no longer pending. */
 export const TICKET_ROW = rowFormat((fields, from: Ticket) => ({
   kind: "ticket" as const,
   row: fields.varint(from.row),
@@ -204,8 +200,8 @@ export type LockStateRow =
     >;
 
 /**
- * The mark of a row that tells its versions apart by a count. A waiter's changes only when it stands
- * before all others no more.
+ * Returns a value that distinguishes the versions of a record's row. Waiters have no version counter, because they
+ * change only once, when an upgrade becomes an ordinary request.
  */
 export function markOfRecord(record: {
   readonly row: number;
@@ -216,7 +212,6 @@ export function markOfRecord(record: {
   return markOf({ row, tokenCounter: version, deadlineMs: 0, writtenMs: 0 });
 }
 
-/** The row of a record. */
 export function toRecordRow(record: LockRecord): LockStateRow {
   if (record instanceof Holder) return HOLDER_ROW(COPY, record);
   if (record instanceof MovedWaiter) return MOVED_WAITER_ROW(COPY, record);
@@ -232,7 +227,7 @@ export function toRecordRow(record: LockRecord): LockStateRow {
   return TICKET_ROW(COPY, record);
 }
 
-/** Adds what replicas must agree on beside the holders of exclusive locks. */
+/** Adds all lock records to the digest, except exclusive holders, which are added with their items. */
 export function digestLocks(digest: Digest, locks: LockTable): void {
   const add = (record: LockRecord): true => {
     digestRecord(digest, record);
@@ -271,7 +266,7 @@ export function digestLocks(digest: Digest, locks: LockTable): void {
   }
 }
 
-/** Adds every field of a record's row, in the order in which it was written down above. */
+/** Adds every field of the record's row, in the order of its format. */
 export function digestRecord(digest: Digest, record: LockRecord): void {
   for (const value of Object.values(toRecordRow(record))) digestValue(digest, value);
 }

@@ -1,10 +1,9 @@
 /**
- * The records of all locks of a group, and the few changes of which the lock engine is made: holders
- * come and go, waiters stand in line, sessions and tickets begin and end. What changes here is undone
- * with a script that fails, is counted for the bound of the state, and is written by checkpoints.
+ * Holds all lock records of a group, and provides the basic changes that lock commands are made of. These changes are
+ * rolled back with a script, counted against the memory limit and written by checkpoints.
  *
- * [L1] Nobody is granted in here: what a change makes possible is found out when the operation has
- *      ended, see `grant-waiters.ts`.
+ * [L1] This file never grants a lock to a waiter. It marks locks as touched, and `grant-waiters.ts` serves their queues
+ * when the operation ends.
  */
 import { present } from "../../base/assert.ts";
 import {
@@ -43,16 +42,16 @@ export class LockTable {
   readonly holders: HolderTable;
   readonly waiters: WaiterTable;
   readonly elements: ElementQueues;
-  /** Per database: the locks of keys that have no item. */
+  /** By database, the locks whose keys have no item. */
   readonly absent = new PerDatabase(() => new KeyMap<Lock>());
-  /** Per database: the locks that have a row. */
+  /** By database, the locks that have a row. */
   readonly records = new PerDatabase(() => new KeyedRows<Lock>());
-  /** Locks to look at when the operation ends. */
+  /** The locks to check when the operation ends. */
   #touched: Lock[] = [];
-  /** Waiters to look at after them, by their places; empty between operations. */
+  /** The waiters to check after the touched locks, in queue order. It is empty between operations. */
   readonly deferred = new SortedList<Waiter>((a, b) => a.place < b.place);
   #deadlocks: DeadlockRecord[] = [];
-  /** The last look for deadlocks that came to this group, see `LockLookOperation`. */
+  /** The number of the latest deadlock search that reached this group, see `LockLookOperation`. */
   deadlockLook = 0;
 
   constructor(rows: RowLedger, host: KeyspacePort) {
@@ -75,19 +74,21 @@ export class LockTable {
     this.elements = new ElementQueues(host, { ledger, sessions });
   }
 
-  /** The lock of a key, or null for a key that is no more than its item. */
+  /** Returns the lock record of a key, or null if it has none. */
   find(db: number, key: string): Lock | null {
     const item = this.#host.database(db).get(key);
     return item === undefined ? this.findAbsent(db, key) : lockOf(item);
   }
 
-  /** The lock of a key that has no item. */
+  /** Returns the lock record of a key that has no item. */
   findAbsent(db: number, key: string): Lock | null {
     const locks = this.absent.of(db);
     return locks.size === 0 ? null : (locks.get(key) ?? null);
   }
 
-  /** The lock of a key, made where there is none; what says nothing is forgotten with the operation. */
+  /**
+   * Returns the lock record of a key, and creates it if necessary. An unused record is dropped when the operation ends.
+   */
   lockFor(db: number, key: string): Lock {
     const item = this.#host.database(db).get(key);
     const known = item === undefined ? this.findAbsent(db, key) : lockOf(item);
@@ -99,14 +100,16 @@ export class LockTable {
     return lock;
   }
 
-  /** Looks at a lock when the operation ends. */
+  /** Schedules a lock to be checked when the operation ends. */
   touch(lock: Lock): void {
     if (lock.touched) return;
     lock.touched = true;
     this.#touched.push(lock);
   }
 
-  /** The next lock to look at, or null. */
+  /**
+   * Returns the touched lock at `index` and clears its flag, so that it can be touched again. Returns null at the end.
+   */
   takeTouched(index: number): Lock | null {
     const lock = this.#touched[index];
     if (lock === undefined) return null;
@@ -114,12 +117,12 @@ export class LockTable {
     return lock;
   }
 
-  /** True when an operation left anything to look at. */
+  /** True if no lock or session needs to be checked. */
   get isSettled(): boolean {
     return this.#touched.length === 0 && this.sessions.isSettled;
   }
 
-  /** Ends the look: rows of locks that say something, and no more of those that do not. */
+  /** Finishes an operation: updates the rows of the touched locks, and drops the records that are no longer needed. */
   settle(): void {
     for (const lock of this.#touched) this.#settle(lock);
     this.#touched = [];
@@ -127,7 +130,7 @@ export class LockTable {
     this.tickets.evictOldest();
   }
 
-  /** Before a lock's own fields are changed. */
+  /** Call this before changing a lock's fields. It marks the lock as changed and records an undo step. */
   change(lock: Lock): void {
     lock.changed = true;
     this.touch(lock);
@@ -146,19 +149,19 @@ export class LockTable {
     lock.options = isNone ? NO_OPTIONS : options;
   }
 
-  /** When a lease ends that begins now; the lock's MAXTTL may make it shorter. */
+  /** Returns the deadline of a lease that starts now, limited by the lock's MAXTTL. 0 means no expiry. */
   leaseEnd(lock: Lock | null, ttlMs: Millis): Millis {
     const maxTtlMs = lock?.options.maxTtlMs ?? 0;
     const leaseMs = maxTtlMs !== 0 && (ttlMs === 0 || ttlMs > maxTtlMs) ? maxTtlMs : ttlMs;
     return leaseMs === 0 ? 0 : this.#host.nowMs + leaseMs;
   }
 
-  /** True when nobody gets the lock yet, after an unclean end. */
+  /** True during the DELAY that follows an expired lease or a lost session. */
   isDelayed(lock: Lock): boolean {
     return lock.delayUntilMs !== 0 && this.#host.nowMs <= lock.delayUntilMs;
   }
 
-  /** True when somebody stands in line for the lock whose time is not over. */
+  /** True if the lock has a waiter that has not timed out and does not already hold it. */
   hasWaiters(lock: Lock): boolean {
     if (!this.ledger.hasOverdue) return nextInLine(lock) !== null;
     for (const waiter of lock.queue ?? []) {
@@ -167,13 +170,13 @@ export class LockTable {
     return false;
   }
 
-  /** True when the present item of a key may not be made by one who respects others [L2]. */
+  /** True if the key is free but has waiters or a delay, so that SET NX must not take it [L2]. */
   isReserved(db: number, key: string): boolean {
     const lock = this.findAbsent(db, key);
     return lock !== null && (this.isDelayed(lock) || this.hasWaiters(lock));
   }
 
-  /** True when a waiter's time is over, or its session's. */
+  /** True if the waiter has timed out or its session has expired. */
   isOver({ deadlineMs, belongsTo }: Waiter): boolean {
     return (
       this.ledger.isPast(deadlineMs) ||
@@ -181,7 +184,7 @@ export class LockTable {
     );
   }
 
-  /** Ends what is due of a lock that is touched, in order of time. Afterwards its item may be gone. */
+  /** Ends the overdue holds of a lock, oldest deadline first. This may delete its item. */
   refresh(lock: Lock): void {
     if (!this.ledger.hasOverdue) return;
     const { exclusiveHolder, sharedHolders, item } = lock;
@@ -202,13 +205,13 @@ export class LockTable {
     }
   }
 
-  /** True when the session of an item's holder ends no later than its lease does. */
+  /** True if the holder's session ends no later than its lease. */
   endsWithSession(item: Item): boolean {
     const endsMs = lockOf(item)?.exclusiveHolder?.boundTo?.deadlineMs ?? 0;
     return endsMs !== 0 && endsMs <= item.deadlineMs;
   }
 
-  /** A key has an item now; a plain write ends a delay. */
+  /** Call this when a key gets an item. It ends any delay, because an unconditional write ignores delays. */
   created(item: Item): void {
     const lock = this.findAbsent(item.db, item.key);
     if (lock === null) return;
@@ -219,7 +222,7 @@ export class LockTable {
     lock.delayUntilMs = 0;
   }
 
-  /** Another owner takes over an item by a plain write. The item is still as it was. */
+  /** Call this before an unconditional write gives an item another owner. It breaks all current holds. */
   overwritten(item: Item, lock: Lock): void {
     this.#endAll(item, lock, "broken", "");
     this.#freed(lock);
@@ -229,8 +232,8 @@ export class LockTable {
   }
 
   /**
-   * The owner of an item has renewed it by a plain write, and was told so: nobody takes the lock back for
-   * want of a claim, or of a client that hears of it. What other groups may refuse still is as it was.
+   * Call this when the owner renews a lock with a plain Redis command. The owner now relies on the lock, so neither an
+   * unclaimed ticket nor a withdrawn request may release it. A provisional hold is left unchanged.
    */
   renewed({ exclusiveHolder }: Lock): void {
     if (exclusiveHolder === null || exclusiveHolder.provisional) return;
@@ -238,7 +241,7 @@ export class LockTable {
     this.holders.clearRequest(exclusiveHolder);
   }
 
-  /** The ticket of a grant that its owner knows of by now needs no claim, and takes nothing back. */
+  /** Marks the holder's ticket as claimed, because the owner has learned of the grant in some other way. */
   claimTicket(holder: Holder): void {
     const { ticket } = holder;
     if (ticket === null) return;
@@ -247,7 +250,7 @@ export class LockTable {
     this.tickets.end(ticket, "claimed");
   }
 
-  /** An item goes. */
+  /** Call this before an item is deleted. It ends all holds. */
   removing(item: Item, lock: Lock, ending: Ending, reason: string): void {
     this.#endAll(item, lock, ending, reason);
     this.#freed(lock);
@@ -256,7 +259,9 @@ export class LockTable {
     this.touch(lock);
   }
 
-  /** The last of its holders has gone; who comes next was asked nothing, and counts anew. */
+  /**
+   * Resets the state that belonged to the previous holders: the revoke notice, and a permit limit that no waiter uses.
+   */
   #freed(lock: Lock): void {
     const isCounted = lock.queue?.first()?.mode === "permits";
     if (lock.revoke === null && (lock.limit === 0 || isCounted)) return;
@@ -282,10 +287,9 @@ export class LockTable {
   }
 
   /**
-   * The right to an item ends that one owner has for itself: by its lease, with its session, or because
-   * its client could not be told. An owner that held the lock shared before does so again, with the token
-   * and the lease that it was told then; one that asks for it again with keys of other groups goes on by
-   * that request. Else the item goes. False if it stays.
+   * Ends an exclusive hold that expired, lost its session or was withdrawn. An owner that had upgraded falls back to
+   * its shared hold, with that hold's token and lease. In old logs, a pending reacquire can replace the hold. Otherwise
+   * the item is deleted. Returns true if it was deleted.
    */
   endItem(item: Item, ending: Ending, reason = ""): boolean {
     const lock = lockOf(item);
@@ -327,7 +331,7 @@ export class LockTable {
     this.notifier.notifyOfHolder("renewed", suspendedSharedHold);
   }
 
-  /** True when the owner of an item goes on when its right to it ends, see {@link endItem}. */
+  /** True if the owner would keep the lock after {@link endItem}. */
   hasFallbackHold(lock: Lock): boolean {
     const { holders } = this;
     return (
@@ -336,7 +340,7 @@ export class LockTable {
     );
   }
 
-  /** A holder holds no more; the last one takes the item along, but see {@link endItem}. */
+  /** Ends one hold. Ending the last hold deletes the item, except as described at {@link endItem}. */
   endHolder(holder: Holder, ending: Ending, reason = ""): void {
     const item = present(holder.lock.item, "who holds has an item");
     if (holder.auxiliary || holder.lock.suspendedSharedHold === holder) {
@@ -367,7 +371,7 @@ export class LockTable {
     this.holders.detach(holder);
   }
 
-  /** After an unclean end nobody gets the lock for a while [L8]. */
+  /** Starts the DELAY after an expired lease or a lost session [L8]. */
   #startDelay(lock: Lock, holder: Holder | null, ending: Ending): void {
     if (ending !== "expired" && ending !== "lost") return;
     const own = holder?.delayMs ?? 0;
@@ -415,9 +419,9 @@ export class LockTable {
     });
   }
 
-  /** After a flush of the database every lock in it is free, also one that nobody would get yet. */
+  /** Ends all delays in a database that is flushed. */
   endDelays(db: number): void {
-    // Those touched in this operation may have no row yet.
+    // Locks that this operation touched may not have a row yet.
     const locks = this.#touched.filter((lock) => lock.db === db);
     this.records.of(db).visitAfter(0, (lock) => {
       locks.push(lock);
@@ -430,7 +434,7 @@ export class LockTable {
     }
   }
 
-  /** Frees what a flush of the database cannot drop as a whole. */
+  /** Deletes the items that other lock records refer to. The caller then drops the rest of the database at once. */
   flush(db: number): void {
     this.notifier.changed(db, null);
     const items: Item[] = [];
@@ -449,7 +453,7 @@ export class LockTable {
         state === "granted" && ticketDb === db ? this.#host.database(db).get(key) : undefined;
       if (item?.lock?.item === item && item !== undefined) items.push(item);
     }
-    // Touched in this operation, so that it has no row yet.
+    // Locks that this operation touched may not have a row yet.
     for (const lock of this.#touched) {
       if (lock.db === db && lock.item !== null) items.push(lock.item);
     }
@@ -506,7 +510,7 @@ export class LockTable {
     this.ledger.markDirty(lock);
   }
 
-  /** The deadline of a lock is over. */
+  /** Clears the lock's delay and the record of its last break, if they have expired. */
   deadlinePassed(lock: Lock): void {
     if (lock.delayUntilMs !== 0 && !this.isDelayed(lock)) lock.delayUntilMs = 0;
     const { lastBreak } = lock;
@@ -532,7 +536,7 @@ export class LockTable {
     lock.changed = false;
     if (lock.item === null) {
       const locks = this.absent.of(lock.db);
-      // One that a script has made and taken back is nowhere.
+      // A lock that a rolled-back script created is not in the map.
       if (locks.get(lock.key) === lock) locks.remove(lock.key);
     } else if (lock.exclusiveHolder === null) {
       lock.item.lock = null;
@@ -540,7 +544,9 @@ export class LockTable {
     }
   }
 
-  /** A lock without holders and waiters goes to another group, with all that it says. Its item goes next. */
+  /**
+   * Removes a lock that moves to another group. The caller removes its holders and waiters before, and its item after.
+   */
   evict(lock: Lock): void {
     if (lock.item !== null) lock.item.lock = null;
     Object.assign(lock, { item: null, options: NO_OPTIONS, delayUntilMs: 0 });
@@ -552,7 +558,7 @@ export class LockTable {
     this.#deadlocks = [...deadlocks];
   }
 
-  /** The lock of a key while rows come in any order: items are looked for at the end. */
+  /** Returns or creates a lock during a restore. It is linked to its item later, by {@link attachRestored}. */
   restoringLock(db: number, key: string): Lock {
     const known = this.findAbsent(db, key);
     if (known !== null) return known;
@@ -565,13 +571,13 @@ export class LockTable {
     this.records.of(lock.db).append(lock);
   }
 
-  /** Takes out who waits, for a lock or for an element. */
+  /** Removes a lock waiter or a blocked pop from its queues. */
   leave(waiter: Waiter): void {
     const isForElement = waiter.lock instanceof ElementQueue;
     (isForElement ? this.elements.waiters : this.waiters).leave(waiter);
   }
 
-  /** Puts a lock of a restore in the place where it belongs; false where it belongs nowhere. */
+  /** Links a restored lock to its item. Returns false if the stored rows are inconsistent. */
   attachRestored(lock: Lock): boolean {
     const item = this.#host.database(lock.db).get(lock.key);
     if (item !== undefined) {
@@ -584,7 +590,7 @@ export class LockTable {
     }
     if (!needsRow(lock) && lock.exclusiveHolder === null) return false;
     if (lock.row === 0) return !needsRow(lock);
-    // The row may be unneeded: a lock whose bonds were dropped keeps it until the lock is next touched.
+    // The row may be unnecessary: a lock whose bindings were dropped keeps its row until it is next touched.
     lock.bytes = recordBytes(lock);
     this.ledger.addBytes(lock.bytes);
     const { delayUntilMs, lastBreak } = lock;
@@ -593,7 +599,7 @@ export class LockTable {
     return true;
   }
 
-  /** Forgets that rows were touched while they were restored. */
+  /** Call this after a restore, which must not cause any lock to be checked. */
   restored(): void {
     for (const lock of this.#touched) lock.touched = false;
     this.#touched = [];

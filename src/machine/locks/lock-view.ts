@@ -1,4 +1,4 @@
-/** Replies of LOCK.INFO, LOCK.QUEUE, LOCK.GETOPTIONS, LOCK.TOKEN and LOCK.CHECK about one lock. */
+/** Builds the replies of LOCK.INFO, LOCK.QUEUE, LOCK.GETOPTIONS, LOCK.TOKEN and LOCK.CHECK. */
 import type { MapReply, Reply } from "../../base/reply.ts";
 import { WRONG_TYPE } from "../error-replies.ts";
 import type { Item } from "../keyspace/item.ts";
@@ -15,7 +15,7 @@ import { NO_OPTIONS } from "./lock-records.ts";
 import { inOrder, lockOf, needsRow } from "./lock-facts.ts";
 import { formatToken } from "./format-token.ts";
 
-/** LOCK.TOKEN: the newest fencing token, or nil when nobody holds the lock. */
+/** LOCK.TOKEN: returns the newest fencing token among the holders, or nil if the lock is free. */
 export function lockToken(keyspace: Keyspace, operation: LockKeyOperation): Reply {
   const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item === null) return null;
@@ -29,7 +29,7 @@ export function lockToken(keyspace: Keyspace, operation: LockKeyOperation): Repl
   return formatToken(newest.tokenEpoch, newest.tokenCounter);
 }
 
-/** LOCK.CHECK: whether a token is that of a present holder. */
+/** LOCK.CHECK: returns 1 if the token belongs to a current holder, and 0 otherwise. */
 export function checkToken(keyspace: Keyspace, operation: LockCheckOperation): Reply {
   const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item === null) return 0;
@@ -49,22 +49,22 @@ export function checkToken(keyspace: Keyspace, operation: LockCheckOperation): R
     : 0;
 }
 
-/** LOCK.INFO: a map, or nil for a lock that nobody holds, waits for, or has set options of. */
+/** LOCK.INFO: returns a map, or nil if the lock has no holders, waiters or other state. */
 export function lockInfo(keyspace: Keyspace, operation: LockKeyOperation): Reply {
   const item = keyspace.lookupForRead(operation.db, operation.key);
   if (item !== null && item.content !== null) return WRONG_TYPE;
   const lock = keyspace.locks.find(operation.db, operation.key);
-  // In the middle of a script there may be a lock of which nothing is left.
+  // During a script, an unused lock record may not have been dropped yet.
   if (item === null && (lock === null || !needsRow(lock))) return null;
   return map(infoOf(keyspace, item, lock));
 }
 
-/** LOCK.WATCH's look: the applied slot, and LOCK.INFO. */
+/** The read behind LOCK.WATCH: returns the group's lock version and the reply of LOCK.INFO. */
 export function lockState(keyspace: Keyspace, { db, key }: LockStateOperation): Reply {
   return [keyspace.lockVersion, lockInfo(keyspace, { kind: "lock-info", db, key })];
 }
 
-/** The fields of LOCK.INFO. A later version may add fields. */
+/** Returns the fields of LOCK.INFO. Later releases may add fields. */
 export function infoOf(keyspace: Keyspace, item: Item | null, lock: Lock | null): [Reply, Reply][] {
   const { nowMs } = keyspace;
   const delayMs = lock !== null && keyspace.locks.isDelayed(lock) ? lock.delayUntilMs - nowMs : 0;
@@ -80,7 +80,7 @@ export function infoOf(keyspace: Keyspace, item: Item | null, lock: Lock | null)
   ];
 }
 
-/** How it is held; of one that is free, how the first is waiting for it. */
+/** Returns the mode of the holders or, if the lock is free, that of the first waiter. */
 function modeOf(item: Item | null, lock: Lock | null): string {
   if (item !== null) return lock?.mode ?? "exclusive";
   return lock?.queue?.first()?.mode ?? "free";
@@ -136,7 +136,7 @@ function notice(of: LockNotice | null, nowMs: number): Reply {
   ]);
 }
 
-/** LOCK.GETOPTIONS: 0 is an option that is not set. */
+/** LOCK.GETOPTIONS: returns the options, with 0 for those that are not set. */
 export function getOptions(keyspace: Keyspace, operation: LockKeyOperation): Reply {
   return options(keyspace.locks.find(operation.db, operation.key)?.options ?? NO_OPTIONS);
 }
@@ -151,10 +151,7 @@ function options({ limit, policy, maxTtlMs, delayMs, maxWaiters }: LockOptions):
   ]);
 }
 
-/**
- * LOCK.QUEUE: the first waiters in the order of their turns. Requests of one owner that stand in one place have
- * one position, and count as one.
- */
+/** LOCK.QUEUE: returns the first `count` queue positions. An owner's duplicate requests share one position. */
 export function lockQueue(keyspace: Keyspace, operation: LockQueueOperation): Reply {
   const view: Reply[] = [];
   const queue = keyspace.locks.find(operation.db, operation.key)?.queue ?? null;

@@ -1,9 +1,9 @@
-/** The waiter that gets a lock next. */
+/** Finds the waiter that gets a lock next. */
 import type { Lock, Waiter } from "./lock-records.ts";
 
 /**
- * True when a waiter for several locks has no need to stand in line for this one: its owner holds it as it
- * asks for it, and waits for the others alone. It keeps its place for when that is over.
+ * True if a multi-key waiter's owner already holds this lock as requested. The waiter then blocks nobody here, but
+ * keeps its queue position in case the hold ends.
  */
 export function alreadyHolds({ item, mode, sharedHolders }: Lock, waiter: Waiter): boolean {
   if (waiter.others === null || item === null || mode !== waiter.mode) return false;
@@ -11,7 +11,7 @@ export function alreadyHolds({ item, mode, sharedHolders }: Lock, waiter: Waiter
   return sharedHolders.get(waiter.owner)?.permits === waiter.permits;
 }
 
-/** The waiter that is next in line for a lock; null if nobody stands in line for it. */
+/** Returns the first waiter that does not already hold the lock, or null. */
 export function nextInLine(lock: Lock): Waiter | null {
   const first = lock.queue?.first() ?? null;
   if (first === null || !alreadyHolds(lock, first)) return first;
@@ -22,7 +22,7 @@ export function nextInLine(lock: Lock): Waiter | null {
     next = waiter;
     break;
   }
-  // One owner has few requests, but thousands that share the lock may all wait for others with it.
+  // Cache the result for a shared lock, where thousands of holders may be queued ahead with multi-key requests.
   if (lock.sharedHolders !== null) lock.next = next;
   return next;
 }

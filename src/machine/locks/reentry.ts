@@ -1,7 +1,7 @@
 /**
- * An owner asks for a lock that it has: once more, or in another mode. No hold takes anything from the
- * others, so some do not go together. That is looked at as the owner asks, again when its turn comes, and
- * when other groups have granted their part: it may have come to hold the lock since.
+ * Checks a request by an owner that already holds the lock. A new hold must not weaken the existing ones, so some
+ * combinations of mode and binding are rejected. The check runs when the request arrives, and again when it is granted,
+ * because the owner may have acquired the lock while the request waited.
  */
 import { LOCK_HOLDS_MAX } from "../../base/limits.ts";
 import type { ErrorReply } from "../../base/reply.ts";
@@ -21,7 +21,7 @@ import type { Terms } from "./lock-records.ts";
 
 type RepeatTerms = Pick<Terms, "mode" | "permits" | "reentrant" | "bind" | "session" | "all">;
 
-/** Why the owner of a grant does not get what it asks for, or null. */
+/** Returns an error if the request conflicts with the owner's existing grant, or null. */
 export function reentryError(
   { locks }: Keyspace,
   { item, holder }: Grant,
@@ -43,19 +43,19 @@ export function reentryError(
   }
   if (reentrant && holds >= LOCK_HOLDS_MAX) return tooManyHolds(LOCK_HOLDS_MAX);
   if (holder?.provisional === true) {
-    // Nobody was told of it, but its owner may have been told before that it shares the lock.
+    // No client knows of a provisional hold, but the owner may rely on the shared hold from before it.
     const shares = lock !== null && locks.holders.suspendedSharedHoldOf(lock) !== null;
     return reentrant && shares ? SHARES_ALREADY : null;
   }
-  // One hold goes over to the connection that asks; who asks in a script takes nothing over.
+  // A single hold can move to the requesting connection. A script has no session, and moves nothing.
   if (!reentrant && (holds === 1 || terms.session === "")) return null;
   if (hasSameBinding(locks, holder, terms)) return null;
   return (holder?.boundTo?.deadlineMs ?? 0) === 0 ? HOLDS_AT_ODDS : HOLDER_AWAY;
 }
 
 /**
- * True when what is asked for ends with the same connection as what is held, or both with none. Who is not
- * counted, and asks over that connection without BIND, changes nothing.
+ * True if the request and the hold are bound to the same session, or are both unbound. A non-reentrant request without
+ * BIND on the bound session also qualifies, because it changes nothing.
  */
 function hasSameBinding(
   { holders }: Keyspace["locks"],

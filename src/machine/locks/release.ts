@@ -1,4 +1,4 @@
-/** LOCK.RELEASE, LOCK.RENEW, LOCK.BREAK, LOCK.REVOKE, LOCK.SETOPTIONS, and what nodes do on behalf. */
+/** Applies LOCK.RELEASE, LOCK.RENEW, LOCK.BREAK, LOCK.REVOKE and LOCK.SETOPTIONS, and withdraws requests. */
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import { LOCK_RECORD_OVERHEAD_BYTES } from "../../base/limits.ts";
@@ -27,9 +27,9 @@ import type {
 import type { Holder } from "./lock-records.ts";
 import { inOrder, lockOf } from "./lock-facts.ts";
 
-/** Ends a grant that its owner, or someone on its behalf, lets go of. */
+/** Releases a grant, whatever its hold count. */
 export function releaseGrant(keyspace: Keyspace, { item, holder }: Grant): void {
-  // An exclusive holder that releases frees the lock: it does not return to an earlier shared hold.
+  // Releasing an exclusive hold frees the lock. The owner does not fall back to a suspended shared hold.
   if (holder === null || holder === holder.lock.exclusiveHolder) keyspace.remove(item);
   else {
     if (holder !== holder.lock.suspendedSharedHold) keyspace.locks.holders.dropAuxiliaries(holder);
@@ -37,7 +37,7 @@ export function releaseGrant(keyspace: Keyspace, { item, holder }: Grant): void 
   }
 }
 
-/** LOCK.RELEASE. */
+/** LOCK.RELEASE: returns 1 if the owner held the lock, and 0 otherwise. */
 export function release(keyspace: Keyspace, operation: LockReleaseOperation): Reply {
   const grant = findGrant(keyspace, operation);
   if (grant === null) return 0;
@@ -51,7 +51,7 @@ export function release(keyspace: Keyspace, operation: LockReleaseOperation): Re
   return 1;
 }
 
-/** LOCK.RENEW. */
+/** LOCK.RENEW: returns the token and the remaining time, or nil if the owner does not hold the lock. */
 export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply {
   const { ttlMs } = operation;
   const grant = findGrant(keyspace, operation);
@@ -64,7 +64,7 @@ export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply 
   if (error !== null) return error;
   const wanted = keyspace.locks.leaseEnd(lock, ttlMs);
   const before = deadlineOfGrant(grant);
-  // A renewal of one of several holds takes nothing from the others.
+  // With several reentrant holds, a renewal must not shorten the lease that the others rely on.
   const isShorter = wanted !== 0 && (before === 0 || wanted < before);
   const deadlineMs = isShorter && (holder?.holds ?? 1) > 1 ? before : wanted;
   setGrantLease(keyspace, grant, deadlineMs);
@@ -75,14 +75,14 @@ export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply 
     operation.token === "" &&
     (deadlineMs !== 0 || suspendedSharedHold.bound)
   ) {
-    // Its client may not know that it is answered for another right than the one it was told of.
+    // The client may not know about its upgrade, and may mean to renew the shared hold.
     keyspace.locks.holders.setLease(suspendedSharedHold, deadlineMs);
   }
   if (holder === null) keyspace.locks.notifier.notifyOfItem("renewed", item, null);
   else {
     keyspace.locks.claimTicket(holder);
     confirmIfProvisional(keyspace, grant, ttlMs);
-    // Without a token its client may mean the right to read, and be told that the one to write is gone.
+    // A renewal without a token may refer to the shared hold, so the upgrade can still be withdrawn.
     if (suspendedSharedHold === null || operation.token !== "")
       keyspace.locks.holders.clearRequest(holder);
     keyspace.locks.notifier.notifyOfHolder("renewed", holder);
@@ -90,14 +90,13 @@ export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply 
   return [tokenOf(grant), remainingOf(keyspace, grant)];
 }
 
-/** LOCK.SETOPTIONS. */
 export function setOptions(keyspace: Keyspace, operation: LockSetOptionsOperation): Reply {
   const { locks } = keyspace;
   const { db, key } = operation;
   const item = keyspace.lookup(db, key);
   const known = locks.find(db, key);
   if (known === null || known.row === 0) {
-    // Those of free locks take room as a lock does.
+    // The options of a free lock count against the tenant's limit like a held lock.
     const free = item === null ? 1 + locks.absent.of(db).size : 0;
     const error =
       keyspace.limits.checkKeyLengths([key]) ??
@@ -118,7 +117,7 @@ export function setOptions(keyspace: Keyspace, operation: LockSetOptionsOperatio
   return OK;
 }
 
-/** LOCK.REVOKE and LOCK.BREAK. */
+/** LOCK.REVOKE and LOCK.BREAK: returns the number of affected holders. */
 export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Reply {
   const { locks } = keyspace;
   const { db, key, reason, address } = operation;
@@ -136,7 +135,7 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
   const notice = { reason, address, atMs: keyspace.nowMs };
   keyspace.events.senderAddress = address;
   if (isBreak) {
-    // To free a lock is never refused; where there is no room for the note, it is all that is missing.
+    // A break succeeds even when memory is full. Only the record of the break is then omitted.
     if (error === null) lock.lastBreak = notice;
     keyspace.remove(item, "broken", reason);
     return count;
@@ -150,7 +149,7 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
   return count;
 }
 
-/** The client of a request wants it no more, or cannot be told. */
+/** Cancels a request whose client has given up or disconnected: removes it from the queue, or releases its grant. */
 export function withdraw(
   keyspace: Keyspace,
   operation: OperationOf<"lock-withdraw" | "lock-give-up">,
@@ -165,7 +164,7 @@ export function withdraw(
   let found = 0;
   for (const holder of keyspace.locks.holders.ofRequest(session, node, boot, request)) {
     const { item } = holder.lock;
-    // One whose lease is over has ended by itself.
+    // The lookup ends a hold whose lease has expired, so there is nothing to release.
     if (item === null || keyspace.lookup(item.db, item.key) !== item) continue;
     const isSecondary =
       holder.auxiliary || keyspace.locks.holders.suspendedSharedHoldOf(holder.lock) === holder;
@@ -181,8 +180,8 @@ export function giveUpOperation(withdrawal: LockWithdrawOperation): Operation {
 }
 
 /**
- * The client of a request has ended its wait on purpose, with CLIENT UNBLOCK. What it has asked elsewhere before, of a
- * node that fell silent, stands in the same place and ends as well: nobody would ever hear of its grant.
+ * Withdraws a request that CLIENT UNBLOCK ended, together with the owner's duplicates at the same queue position. The
+ * client may have sent those through a node that stopped responding, and would never receive their grant.
  */
 export function giveUp(keyspace: Keyspace, operation: OperationOf<"lock-give-up">): Reply {
   const waiter = keyspace.locks.sessions.waiterOf(operation);

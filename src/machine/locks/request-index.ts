@@ -1,13 +1,13 @@
 /**
- * Holders or waiters by the number of their request, so that its node can ask what has become of it, and take it
- * back. Split as a `KeyMap` is, for a Map of a million stops for long when it grows.
+ * Indexes holders or waiters by request number, so that a node can look up or withdraw its requests. The index is
+ * sharded like `KeyMap`, because growing a Map with a million entries causes a long pause.
  */
 interface HasRequest {
   readonly row: number;
   readonly request: number;
 }
 
-/** A power of two. */
+/** Must be a power of two. */
 const SHARDS = 64;
 
 type Entry<T> = T | readonly T[];
@@ -15,7 +15,7 @@ type Entry<T> = T | readonly T[];
 export class RequestIndex<T extends HasRequest> {
   readonly #shards: Map<number, Entry<T>>[] = [];
 
-  /** Adds one that has a request. Several of LOCK.ACQUIREALL, or of several nodes, share a number. */
+  /** Several records can have the same number: the holders of one LOCK.ACQUIREALL, or requests of different nodes. */
   add(item: T): void {
     while (this.#shards.length < SHARDS) this.#shards.push(new Map());
     const shard = this.#shards[item.request & (SHARDS - 1)] as Map<number, Entry<T>>;
@@ -24,7 +24,7 @@ export class RequestIndex<T extends HasRequest> {
     else shard.set(item.request, [...listOf(known), item]);
   }
 
-  /** Removes one that is in the index. */
+  /** The record must be in the index. */
   remove(item: T): void {
     const shard = this.#shards[item.request & (SHARDS - 1)] as Map<number, Entry<T>>;
     const known = shard.get(item.request);
@@ -38,7 +38,7 @@ export class RequestIndex<T extends HasRequest> {
     else shard.set(item.request, rest.length === 1 ? only : rest);
   }
 
-  /** All records of a number, in order of row id. */
+  /** Returns all records with this request number, ordered by row id. */
   of(request: number): T[] {
     const known = this.#shards[request & (SHARDS - 1)]?.get(request);
     return listOf(known).sort((a, b) => a.row - b.row);

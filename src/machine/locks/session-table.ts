@@ -1,4 +1,4 @@
-/** The sessions to which something in this group belongs, and what belongs to them. */
+/** Manages the sessions that hold or wait for something in this group, and their lists of holders and waiters. */
 import { present } from "../../base/assert.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
 import { LOCK_SESSION_OVERHEAD_BYTES } from "../../base/limits.ts";
@@ -11,7 +11,7 @@ import { Session } from "./lock-records.ts";
 import { LostSessions } from "./lost-sessions.ts";
 import { RequestIndex } from "./request-index.ts";
 
-/** As many as a cluster has nodes. */
+/** The maximum number of nodes in a cluster. */
 const CACHED_NODES_MAX = 9;
 
 const NONE: readonly Session[] = [];
@@ -23,10 +23,10 @@ export class SessionTable {
   readonly rows = new RowList<Session>();
   readonly lost: LostSessions;
   readonly #byId = new KeyMap<Session>();
-  /** The starts of nodes that sessions were met of last. */
+  /** Recently used node objects, which new sessions share. */
   readonly #homes: SessionNodes[] = [];
   readonly #waiters = new RequestIndex<Waiter>();
-  /** Sessions to which nothing may belong any more: they are looked at when the operation ends. */
+  /** Sessions that may have lost their last holder or waiter. They are checked when the operation ends. */
   readonly #idle = new Set<Session>();
 
   constructor(ledger: LockLedger) {
@@ -34,17 +34,17 @@ export class SessionTable {
     this.lost = new LostSessions(ledger);
   }
 
-  /** True when nothing was left by an operation to be forgotten. */
+  /** True if no session needs to be checked. */
   get isSettled(): boolean {
     return this.#idle.size === 0;
   }
 
-  /** The session with an id, or null where nothing here belongs to it. */
+  /** Returns null if the session has no holder or waiter in this group. */
   find(id: string): Session | null {
     return this.#byId.get(id) ?? null;
   }
 
-  /** Something is about to belong to a session. */
+  /** Creates the session if it does not exist. Call this before linking a holder or waiter to it. */
   ensure({ session, node, boot }: Pick<Terms, "session" | "node" | "boot">): void {
     if (this.find(session) !== null) return;
     const met = new Session(this.#ledger.nextRowId(), session, this.home(node, boot));
@@ -53,7 +53,7 @@ export class SessionTable {
     this.checkIdle(met);
   }
 
-  /** The start of a node, in an object that other sessions may have, too. */
+  /** Returns a shared object for one boot of a node. */
   home(node: NodeId, boot: number): SessionNodes {
     for (const known of this.#homes) if (known.node === node && known.boot === boot) return known;
     const home = { node, boot, others: NONE };
@@ -84,7 +84,7 @@ export class SessionTable {
     this.#ledger.removeRow(session);
   }
 
-  /** Each session once, also one that lives at several nodes. */
+  /** Returns each session once, without the placeholder records for its additional nodes. */
   all(): Session[] {
     const found: Session[] = [];
     this.rows.visitAfter(0, (row) => {
@@ -94,12 +94,12 @@ export class SessionTable {
     return found;
   }
 
-  /** Forgets a session with the operation if nothing belongs to it then. */
+  /** Schedules the session for removal at the end of the operation, if it then has no holders or waiters. */
   checkIdle(session: Session): void {
     this.#idle.add(session);
   }
 
-  /** When a session ends; 0 for one that lives. */
+  /** Sets the end of the session's grace period. 0 marks the session as connected. */
   setEnd(session: Session, endsMs: Millis): void {
     session.version += 1;
     this.#ledger.setDeadline(session, endsMs);
@@ -113,7 +113,7 @@ export class SessionTable {
     this.#ledger.markDirty(session);
   }
 
-  /** A session that lives goes on at one more node. */
+  /** Attaches a connected session to one more node. */
   addNode(session: Session, node: NodeId, boot: number): void {
     if (session.isAt({ node, boot })) return;
     const other = new Session(this.#ledger.nextRowId(), session.session, this.home(node, boot));
@@ -127,7 +127,7 @@ export class SessionTable {
     this.#addRow(other);
   }
 
-  /** Some of a session's homes are gone; false where all are, and the last one is kept. */
+  /** Detaches the session from the nodes that match `isGone`. If all match, it keeps one node and returns false. */
   removeNodes(session: Session, isGone: (home: NodeBoot) => boolean): boolean {
     const { others } = session;
     if (others.length === 0) return !isGone(session.home);
@@ -141,7 +141,7 @@ export class SessionTable {
     return !isPrimaryGone || next !== undefined;
   }
 
-  /** A holder ends with a session from now on. */
+  /** Adds a holder to the session's list, so that it ends with the session. */
   linkHolder(holder: Holder, session: Session): void {
     holder.boundTo = session;
     holder.next = session.holders;
@@ -160,7 +160,7 @@ export class SessionTable {
     holder.next = null;
   }
 
-  /** A waiter belongs to its session, which is known. */
+  /** Adds a waiter to the list of its session, which must exist. */
   linkWaiter(waiter: Waiter): void {
     const session = present(this.find(waiter.session), "a session is met before it waits");
     waiter.from = session;
@@ -170,7 +170,7 @@ export class SessionTable {
     this.#waiters.add(waiter);
   }
 
-  /** The request that waits, if it does; not one for a ticket. */
+  /** Returns the waiter of a blocked request, or null. Asynchronous requests are not found. */
   waiterOf({ session, node, boot, request }: RequestId): Waiter | null {
     const found = this.#waiters
       .of(request)
@@ -191,7 +191,7 @@ export class SessionTable {
     return true;
   }
 
-  /** Forgets those to which nothing belongs any more. */
+  /** Removes the scheduled sessions that have no holders or waiters. */
   removeIdle(): void {
     for (const session of this.#idle) {
       if (session.waiters === null && session.holders === null) this.#forget(session);
@@ -199,7 +199,7 @@ export class SessionTable {
     if (this.#idle.size > 0) this.#idle.clear();
   }
 
-  /** A waiter belongs to its session no more. */
+  /** Undoes {@link linkWaiter}. */
   unlinkWaiter(waiter: Waiter): void {
     const { belongsTo: session, previous, next } = waiter;
     if (session === null) return;

@@ -1,10 +1,10 @@
 /**
- * Sessions end with their last connection or its node, after a grace in which they may come back [L9].
+ * Applies the operations that detach, resume and end sessions. A session ends when it has had no connection for a grace
+ * period [L9].
  *
- * A client that gives up on a silent node comes back elsewhere, and the silent node carries out what it was
- * asked much later, behind all that has come since: so no order of these operations may matter. A
- * connection that takes a session up, or is granted what another one holds, takes nothing from that one;
- * and one that closes takes itself away alone.
+ * A client may abandon a frozen node and continue on another one, and the frozen node may submit its operations much
+ * later. These operations must therefore work in any order. Attaching a connection never detaches another one, and
+ * closing a connection detaches only that one.
  */
 import { present } from "../../base/assert.ts";
 import type { Millis } from "../../base/ids.ts";
@@ -23,7 +23,7 @@ import { earlier, locksOf } from "./lock-facts.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
 import { attachmentReply } from "./lost-sessions.ts";
 
-/** A session that is there, and not one whose time is over. */
+/** Returns the session, or null if it does not exist. A session whose grace period is over is ended first. */
 function findLiveSession(keyspace: Keyspace, id: string): Session | null {
   const session = keyspace.locks.sessions.find(id);
   if (session === null || session.deadlineMs === 0) return session;
@@ -32,7 +32,7 @@ function findLiveSession(keyspace: Keyspace, id: string): Session | null {
   return null;
 }
 
-/** A connection has closed. */
+/** Handles a closed connection. The grace period starts if the session is attached to no other node. */
 export function detachSession(keyspace: Keyspace, operation: LockSessionEndOperation): Reply {
   const { node, boot } = operation;
   const session = findLiveSession(keyspace, operation.session);
@@ -44,7 +44,7 @@ export function detachSession(keyspace: Keyspace, operation: LockSessionEndOpera
   return 1;
 }
 
-/** A client has come back. */
+/** Handles LOCK.SESSION RESUME. */
 export function attachSession(keyspace: Keyspace, operation: LockSessionAttachOperation): Reply {
   const session = findLiveSession(keyspace, operation.session);
   if (session !== null) resume(keyspace, session, operation);
@@ -53,14 +53,14 @@ export function attachSession(keyspace: Keyspace, operation: LockSessionAttachOp
 }
 
 /**
- * A connection asks for something that will belong to its session, and so has that session. As it came
- * back, nothing here may have belonged to the session yet; or its node was taken for lost since.
+ * Attaches the session to the node that sent a request in its name. The group may not know of that attachment: it may
+ * have had no record of the session when the client resumed, or the node may have been declared lost since.
  */
 export function keepAlive(
   keyspace: Keyspace,
   asker: NodeBoot & { readonly session: string },
 ): void {
-  // Scripts ask in nobody's name.
+  // A script has no session.
   if (asker.session === "" || keyspace.level < FEATURES.sharedSessions) return;
   const session = findLiveSession(keyspace, asker.session);
   if (session === null || (session.deadlineMs === 0 && session.isAt(asker))) return;
@@ -75,11 +75,11 @@ function resume(keyspace: Keyspace, session: Session, { node, boot }: NodeBoot):
     keyspace.locks.sessions.move(session, node, boot);
     bindToLongest(keyspace, session);
   }
-  // It may have its turn by now.
+  // The session's waiters were skipped while it was disconnected, and may be grantable now.
   for (let waiter = session.waiters; waiter !== null; waiter = waiter.next) {
     for (const lock of locksOf(waiter)) {
       (lock instanceof ElementQueue ? keyspace.locks.elements : keyspace.locks).touch(lock);
-      // A waiter that holds all of its locks by now is next in line at none of them.
+      // A waiter that already holds all its locks is not next in line at any of them, so it needs an explicit recheck.
       if (lock.sharedHolders !== null && keyspace.level >= FEATURES.sharedWhileAway) {
         (lock.joined ??= []).push(waiter.owner);
       }
@@ -88,8 +88,9 @@ function resume(keyspace: Keyspace, session: Session, { node, boot }: NodeBoot):
 }
 
 /**
- * A session comes with moving slots, from one of its homes; `endsMs` is 0 where it lives. This group may know it, too,
- * and either may have heard more: the longer life counts. Its node ends it again where that was too long.
+ * Merges one node of a session that arrives with moved slots. `endsMs` is 0 if the session is connected. If this group
+ * also knows the session, either side may be out of date, so the longer lifetime wins. If that is too long, the
+ * session's node ends it again.
  */
 export function mergeSession(
   keyspace: Keyspace,
@@ -109,14 +110,14 @@ export function mergeSession(
   }
 }
 
-/** Sessions that were merged have their holders now. */
+/** Call this for merged sessions once their holders have been restored. */
 export function bindAllToLongest(keyspace: Keyspace, ids: readonly string[]): void {
   for (const id of ids) {
     bindToLongest(keyspace, present(keyspace.locks.sessions.find(id), "it was merged"));
   }
 }
 
-/** A node is gone, or has started anew. */
+/** Starts the grace period of the sessions of a node that has failed or restarted. Returns their number. */
 export function nodeLost(keyspace: Keyspace, operation: LockNodeLostOperation): Reply {
   const { node, boot, graceMs } = operation;
   const isLost = (one: NodeBoot): boolean => one.node === node && one.boot <= boot;
@@ -124,7 +125,7 @@ export function nodeLost(keyspace: Keyspace, operation: LockNodeLostOperation): 
   for (const session of sessions) keyspace.locks.sessions.removeNodes(session, isLost);
   const stranded = sessions.filter((one) => !isLost(one)).flatMap((one) => strandedHolds(one));
   const lostHolds = stranded.filter(isLost);
-  // Pending reacquires end first: they must not succeed a hold that ends with its session.
+  // End pending reacquires first, so that they cannot replace a hold that ends with its session.
   releaseAll(
     keyspace,
     lostHolds.filter(({ auxiliary }) => auxiliary),
@@ -135,7 +136,7 @@ export function nodeLost(keyspace: Keyspace, operation: LockNodeLostOperation): 
     startSessionGrace(keyspace, session, graceMs);
     count += 1;
   }
-  // After the waiters of those sessions, who must not get it.
+  // End the holds after the sessions, so that a waiter of a lost session cannot get the lock.
   releaseAll(
     keyspace,
     lostHolds.filter(({ auxiliary }) => !auxiliary),
@@ -150,7 +151,7 @@ function startSessionGrace(keyspace: Keyspace, session: Session, graceMs: Millis
   if (graceMs === 0) endSession(keyspace, session);
 }
 
-/** Sees to it that what is bound to this session among others ends with the one that lives longest. */
+/** Makes each hold that is bound to this session and others depend on the session that lives longest. */
 function bindToLongest({ locks }: Keyspace, session: Session): void {
   const shared: Holder[] = [];
   for (let holder = session.holders; holder !== null; holder = holder.next) {
@@ -162,10 +163,10 @@ function bindToLongest({ locks }: Keyspace, session: Session): void {
   }
 }
 
-/** Cancels what waits and frees what is bound, in order of row id; the session is then forgotten. */
+/** Cancels the session's waiters and releases its bound holds, in order of row id. */
 export function endSession(keyspace: Keyspace, session: Session): void {
   const { locks } = keyspace;
-  // Nothing of it is due by itself any more, also where nothing belonged to it.
+  // Remove the session from the deadline heap, even if it has no holders or waiters.
   locks.sessions.setEnd(session, 0);
   const waiters = [];
   for (let waiter = session.waiters; waiter !== null; waiter = waiter.next) waiters.push(waiter);
@@ -174,7 +175,7 @@ export function endSession(keyspace: Keyspace, session: Session): void {
   }
   const holders = [];
   for (let holder = session.holders; holder !== null; holder = holder.next) holders.push(holder);
-  // A group that owns every slot has the whole session, so no other group can keep a part of it.
+  // A tombstone is needed only if another group may keep the session alive.
   const mayLiveElsewhere = !keyspace.ownership.ownsEverything;
   if (holders.length > 0 && mayLiveElsewhere && keyspace.level >= FEATURES.lostSessions) {
     locks.sessions.lost.record(session.session, keyspace.nowMs, keyspace.limits.entryBytesMax);
@@ -182,12 +183,12 @@ export function endSession(keyspace: Keyspace, session: Session): void {
   releaseAll(keyspace, holders);
 }
 
-/** Ends what is bound to a session, in order of row id. */
+/** Ends the holds as lost, in order of row id. */
 function releaseAll({ locks }: Keyspace, holders: Holder[]): void {
-  // Pending reacquires end first: one over the lost connection must not succeed a hold of that connection.
+  // End auxiliary holders first, so that a pending reacquire cannot replace a hold of the same lost session.
   const rank = ({ auxiliary }: Holder): number => (auxiliary ? 0 : 1);
   for (const holder of holders.sort((a, b) => rank(a) - rank(b) || a.row - b.row)) {
-    // Freeing one may have freed others.
+    // Ending one hold may already have ended others.
     if (holder.boundTo !== null) locks.endHolder(holder, "lost");
   }
 }

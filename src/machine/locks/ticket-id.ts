@@ -1,28 +1,31 @@
 /**
- * A client knows a ticket as `group-number`, by the group that issued it, and goes on using that name when its lock has
- * moved. So a ticket has an *id* that is the same in all groups; inside the group that issued it, it is its number alone.
+ * Converts between ticket numbers and ticket ids. A client names a ticket `group-number`, after the group that issued
+ * it, even when the lock has moved. The *id* combines both parts and is valid in every group. The issuing group uses
+ * the plain number.
  */
 import type { GroupId } from "../../base/ids.ts";
 
-/** Row ids stay below this for seven years at 20,000 a second; with 1,024 groups, ids stay safe integers. */
+/**
+ * At 20,000 rows per second, row ids stay below this for seven years. With 1,024 groups, ids are still safe integers.
+ */
 const NUMBERS = 2 ** 42;
 
-/** The id of what `group` calls `ticket`, which may be an id already. */
+/** Returns the id of a ticket. `ticket` is either a number issued by `group`, or already an id. */
 export function ticketId(group: GroupId, ticket: number): number {
   return ticket < NUMBERS ? (group + 1) * NUMBERS + ticket : ticket;
 }
 
-/** The group that issued a ticket, and its number there. */
+/** Splits an id into the issuing group and the number. */
 export function ticketOrigin(id: number): { readonly group: GroupId; readonly number: number } {
   return { group: Math.floor(id / NUMBERS) - 1, number: id % NUMBERS };
 }
 
-/** The number that a ticket has in `group`, from its id or from that number. */
+/** Returns the value under which `group` stores a ticket: the number if that group issued it, and otherwise the id. */
 export function ticketNumber(group: GroupId, ticket: number): number {
   return ticketOrigin(ticket).group === group ? ticket % NUMBERS : ticket;
 }
 
-/** True when a group can have issued a ticket with this number. */
+/** True if the value is in the range of ticket numbers. */
 export function isTicketNumber(number: number): boolean {
   return number < NUMBERS;
 }

@@ -1,4 +1,4 @@
-/** Tickets that were granted or have come to their end; pending ones are waiters. */
+/** Manages the tickets that are granted or finished. A pending ticket is a waiter instead. */
 import { assert, present } from "../../base/assert.ts";
 import type { Millis } from "../../base/ids.ts";
 import {
@@ -16,13 +16,13 @@ import { endsBefore, Ticket } from "./lock-records.ts";
 export class TicketTable {
   readonly #ledger: LockLedger;
   readonly #host: KeyspacePort;
-  /** By number of ticket, in no order that matters. */
+  /** The iteration order can differ between replicas. */
   readonly byNumber = new Map<number, Ticket>();
   readonly bySlot = new BucketIndex(
     () => this.byNumber.values(),
     ({ key }: Ticket) => [key],
   );
-  /** Those that have come to their end, the oldest first. */
+  /** The finished tickets, oldest first. */
   readonly #ended = new SortedList<Ticket>(endsBefore);
 
   constructor(ledger: LockLedger, host: KeyspacePort) {
@@ -30,7 +30,7 @@ export class TicketTable {
     this.#host = host;
   }
 
-  /** A ticket that is pending no more, or never was. Granted: `deadlineMs` is the end of its claim. */
+  /** Adds a ticket. For a granted ticket, `deadlineMs` is the time by which it must be claimed. */
   add(fields: TicketFields, deadlineMs: Millis): Ticket {
     const ticket = new Ticket(this.#ledger.nextRowId(), fields);
     this.#insert(ticket, deadlineMs);
@@ -38,7 +38,7 @@ export class TicketTable {
     return ticket;
   }
 
-  /** A ticket that has come to its end is kept for a while. */
+  /** Adds a finished ticket, which is kept for a while so that its client can read the outcome. */
   addEnded(fields: TicketFields): void {
     this.add(fields, this.#host.nowMs + LOCK_TICKET_KEPT_MS);
   }
@@ -52,7 +52,7 @@ export class TicketTable {
     if (ticket.state !== "granted") this.#ended.insert(ticket);
   }
 
-  /** A granted ticket ends: its grant is claimed or given back. */
+  /** Finishes a granted ticket, because its grant was claimed or released. */
   end(ticket: Ticket, state: TicketState): void {
     assert(ticket.state === "granted", "a ticket ends once");
     const { deadlineMs } = ticket;
@@ -83,7 +83,7 @@ export class TicketTable {
     return true;
   }
 
-  /** Forgets the oldest of those that have come to their end, where they are too many. */
+  /** Drops the oldest finished tickets if there are too many. */
   evictOldest(): void {
     while (this.#ended.size > LOCK_TICKETS_KEPT_MAX) {
       this.forget(present(this.#ended.first(), "the list is not empty"));

@@ -1,4 +1,4 @@
-/** LOCK.TICKET and LOCK.CANCEL: requests whose client did not stay to wait [L10]. */
+/** Applies LOCK.TICKET and LOCK.CANCEL, which follow up on asynchronous requests [L10]. */
 import { keySlot } from "../../base/key-slots.ts";
 import type { KeySlot } from "../../base/key-slots.ts";
 import type { MapReply, Reply } from "../../base/reply.ts";
@@ -14,7 +14,7 @@ import { formatToken } from "./format-token.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
 import { ticketNumber } from "./ticket-id.ts";
 
-/** LOCK.TICKET claims what was granted, LOCK.CANCEL gives it back; both tell what has become of it. */
+/** LOCK.TICKET claims a grant, and LOCK.CANCEL releases an unclaimed one. Both return the ticket's state. */
 export function ticket(keyspace: Keyspace, operation: LockTicketOperation): Reply {
   const { locks, nowMs } = keyspace;
   const number = ticketNumber(keyspace.ownership.group, operation.ticket);
@@ -32,14 +32,14 @@ export function ticket(keyspace: Keyspace, operation: LockTicketOperation): Repl
     locks.tickets.forget(found);
     return null;
   } else if (found.state === "claimed" && operation.kind === "lock-ticket") {
-    // The client that gets this answer may rely on the grant, so no request may give it back any more.
+    // The client that receives this reply may rely on the grant, so no withdrawal may release it any more.
     const holder = grantOfTicket(keyspace, found)?.holder ?? null;
     if (holder !== null) locks.holders.clearRequest(holder);
   }
   return ticketReply(keyspace, found);
 }
 
-/** The lock of a ticket, which it has for good; null for one that is not known here (any more). */
+/** Returns the lock that a ticket refers to, which never changes, or null if this group does not have the ticket. */
 export function lockOfTicket(
   { locks, ownership }: Keyspace,
   id: number,
@@ -48,7 +48,7 @@ export function lockOfTicket(
   return locks.waiters.withTicket(number)?.lock ?? locks.tickets.byNumber.get(number) ?? null;
 }
 
-/** The key of a ticket; null for one of another tenant, or that is not known (any more). */
+/** Returns the key of a ticket, or null if the ticket is unknown or belongs to another tenant. */
 export function keyOfTicket(keyspace: Keyspace, id: number, db: number): string | null {
   const found = lockOfTicket(keyspace, id);
   return found !== null && isSameTenant(found.db, db) ? found.key : null;
@@ -63,13 +63,13 @@ export function slotOfTicket(keyspace: Keyspace, id: number): KeySlot | null {
   return found === null ? null : keySlot(found.db, found.key);
 }
 
-/** A granted ticket is claimed, or given back unclaimed. */
+/** Claims a granted ticket, or releases its grant if it is cancelled or overdue. */
 function settleGrant(
   keyspace: Keyspace,
   found: Ticket,
   { kind, claimer }: LockTicketOperation,
 ): void {
-  // A lease or a session that is over takes the ticket along.
+  // If the lease or session has expired, this lookup ends the hold and the ticket.
   keyspace.lookup(found.db, found.key);
   if (found.state !== "granted") return;
   if (keyspace.nowMs > found.deadlineMs) endUnclaimed(keyspace, found);
@@ -84,19 +84,19 @@ function settleGrant(
   }
 }
 
-/** From now on the grant is that of the request that claims it, if there is one. */
+/** Links the hold to the request that claims it, if any, so that the claim can be withdrawn. */
 function claimFor(keyspace: Keyspace, holder: Holder, claimer: Asker | undefined): void {
   const { locks } = keyspace;
   const currentBytes = holder.session.length + holder.address.length;
   const growth =
     claimer === undefined ? 0 : claimer.session.length + claimer.address.length - currentBytes;
-  // A claim is never refused for want of room; it cannot be taken back then.
+  // A claim succeeds even when memory is full, but then it cannot be withdrawn.
   const isFull = growth > 0 && keyspace.limits.checkGrowth(growth) !== null;
   if (claimer === undefined || isFull) locks.holders.clearRequest(holder);
   else locks.holders.claimedBy(holder, claimer);
 }
 
-/** A grant that nobody has claimed in time is given back. */
+/** Releases a grant that was not claimed in time. */
 export function endUnclaimed(keyspace: Keyspace, found: Ticket): void {
   releaseUnclaimed(keyspace, found, "lost");
 }
@@ -108,13 +108,11 @@ function releaseUnclaimed(keyspace: Keyspace, found: Ticket, state: "lost" | "ca
   if (holder !== null) keyspace.locks.endHolder(holder, "released");
 }
 
-/** The ticket has nothing to do with the holder any more. */
 function detachTicket(keyspace: Keyspace, holder: Holder): void {
   keyspace.locks.holders.change(holder);
   holder.ticket = null;
 }
 
-/** The holder that has the ticket. */
 function holderOf({ locks }: Keyspace, found: Ticket): Holder | null {
   const lock = locks.find(found.db, found.key);
   if (lock === null) return null;
@@ -123,7 +121,7 @@ function holderOf({ locks }: Keyspace, found: Ticket): Holder | null {
   return holder?.ticket === found ? holder : null;
 }
 
-/** The ticket's grant, as long as it is held. */
+/** Returns the ticket's grant, or null if that hold has ended. */
 function grantOfTicket(keyspace: Keyspace, found: Ticket): Grant | null {
   const item = keyspace.lookup(found.db, found.key);
   const grant = grantOf(item, item === null ? null : lockOf(item), found.owner);
@@ -155,7 +153,7 @@ function ticketReply(keyspace: Keyspace, found: Ticket): MapReply {
   ];
   if (state !== "claimed") return { kind: "map", entries };
   const grant = grantOfTicket(keyspace, found);
-  // 0 ms are left of a grant that was claimed and has ended since.
+  // A claimed grant that has since ended is reported with 0 ms remaining.
   entries.push(["token", formatToken(found.tokenEpoch, found.tokenCounter)]);
   entries.push(["remaining-ms", grant === null ? 0 : remainingOf(keyspace, grant)]);
   entries.push(["holds", grant === null ? 0 : (grant.holder?.holds ?? 1)]);

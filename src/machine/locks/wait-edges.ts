@@ -1,16 +1,16 @@
 /**
- * In whose way is whom: holders that a waiter's claim does not go with, and waiters in front of it that
- * theirs does not go with. Of those the nearest is named: it waits for all that stand further in front.
+ * Computes the blockers of each waiter, for deadlock detection. A waiter is blocked by the holders that conflict with
+ * it, and by conflicting waiters earlier in the queue. Only the nearest such waiter is reported, because it in turn
+ * waits for the earlier ones.
  *
- * A waiter in front that it goes with lets it wait, too: for whatever that one waits for, at all the
- * locks of its request. Requests for several locks may stand crosswise, each in front of the other
- * somewhere, perhaps by way of more of them. Such a knot is looked at as one, as all in it wait for the
- * same; and since none of it ever has its turn, each waits for those of the knot in front of it.
+ * A compatible earlier waiter also delays a waiter, which therefore inherits its blockers at all of its locks.
+ * Multi-key requests can be queued in opposite orders at different locks, and so form a cycle. The members of such a
+ * cycle have the same blockers. None of them can ever be granted, so each is also blocked by the members ahead of it:
  *
- *     a: first, second     `first` and `second` read both keys and would go together, but neither is
- *     b: second, first     the first at both of them
+ *     lock a: first, second     Both requests want shared holds on both locks, so they are compatible,
+ *     lock b: second, first     but neither is at the front of both queues.
  *
- * Shared and exclusive claims count as one and two permits of two: then all claims are compared alike.
+ * To compare all modes in the same way, a shared request counts as one of two permits, and an exclusive one as both.
  */
 import { LOCK_EDGES_LOOKED_MAX } from "../../base/limits.ts";
 import { limitOf } from "./grant.ts";
@@ -20,59 +20,59 @@ import { inOrder, locksOf } from "./lock-facts.ts";
 import { formatToken } from "./format-token.ts";
 import { alreadyHolds } from "./next-in-line.ts";
 
-/** Somebody has to let go, or have its turn, first. */
+/** An owner that must release the lock, or be granted it, before the waiter can get it. */
 export interface Blocker {
   readonly owner: string;
-  /** Empty for one that waits itself. */
+  /** The holder's fencing token. It is empty if the blocker is a waiter. */
   readonly token: string;
   readonly lock: Lock;
 }
 
-/** A waiter that stands in front of another one at a lock. */
+/** A waiter that is ahead of another one in the queue of `lock`. */
 interface EarlierWaiter {
   readonly waiter: Waiter;
   readonly lock: Lock;
 }
 
-/** The holders of a lock, and the first of the waiters that stand in line for it, in order. */
+/** The holders of a lock, and the first waiters that do not already hold it, in order. */
 interface LockSnapshot {
   readonly holders: readonly Holder[];
   readonly queue: readonly Waiter[];
 }
 
-/** A waiter that is being looked at. */
+/** The search state of one waiter. */
 interface Step {
   readonly waiter: Waiter;
-  /** Blockers of the waiter itself, not of those in front of it. */
+  /** The direct blockers, without those inherited from earlier waiters. */
   readonly blockers: Blocker[];
-  /** Those in front that it goes with; one after another they are looked at as well. */
+  /** The compatible earlier waiters, whose blockers this waiter inherits. */
   readonly fronts: EarlierWaiter[];
   next: number;
-  /** Its place among those that are not done. */
+  /** The waiter's index on the stack of Tarjan's algorithm. */
   readonly place: number;
-  /** The lowest place that it leads to. */
+  /** The lowest stack index that is reachable from the waiter. */
   low: number;
 }
 
 /**
- * Blockers that one look notes, mostly those of others again and again: more would be more edges than
- * one look tells in any case, and take longer than others can wait.
+ * Limits the work of one search, most of which is copying inherited blockers. More blockers would exceed the number of
+ * edges that a reply can have, and would delay other requests.
  */
 const BLOCKERS_MAX = 10 * LOCK_EDGES_LOOKED_MAX;
 
-/** Up to so many are compared each with each; names of more are noted. */
+/** Lists up to this length are deduplicated by comparing all pairs. Longer ones use a Set. */
 const PAIRWISE_MAX = 8;
 
 const NONE: readonly Blocker[] = [];
 
-/** One look at all queues, each of which is gone through once. Nothing may change meanwhile. */
+/** One search, which reads each queue once and caches the results. The lock state must not change during the search. */
 export class BlockerSearch {
-  /** Blockers of each waiter; they also block those behind it that it goes with. */
+  /** The blockers of each finished waiter. Compatible later waiters inherit them. */
   readonly #known = new Map<Waiter, readonly Blocker[]>();
-  /** Waiters in front that wait in turn for this one or its owner; most waiters have none. */
+  /** Earlier waiters that in turn wait for this waiter or its owner. Most waiters have none. */
   readonly #cycleBlockers = new Map<Waiter, readonly Blocker[]>();
   readonly #snapshots = new Map<Lock, LockSnapshot>();
-  /** How many more blockers are noted. */
+  /** The number of blockers that the search may still record. */
   #budget = BLOCKERS_MAX;
 
   of(waiter: Waiter): readonly Blocker[] {
@@ -90,8 +90,9 @@ export class BlockerSearch {
   }
 
   /**
-   * The holders and first waiters of a lock. Its queue is gone through from the front, so that nobody has to look
-   * far: only a waiter behind one that waits for several locks is left to {@link #explore}.
+   * Returns the snapshot of a lock. On first use it also computes the blockers from the front of the queue, so that
+   * each waiter can reuse earlier results. Multi-key waiters and those that depend on them are left to {@link
+   * #explore}.
    */
   #snapshotOf(lock: Lock): LockSnapshot {
     const found = this.#snapshots.get(lock);
@@ -102,7 +103,7 @@ export class BlockerSearch {
       if (examined >= LOCK_EDGES_LOOKED_MAX) break;
       examined += 1;
       if (alreadyHolds(lock, waiter)) continue;
-      // Of requests that stand in one place the oldest speaks for all.
+      // The oldest request at a queue position represents its duplicates.
       if (queue.at(-1)?.place === waiter.place) queue.pop();
       queue.push(waiter);
     }
@@ -120,7 +121,9 @@ export class BlockerSearch {
     return snapshot;
   }
 
-  /** Strongly connected components by Tarjan, without recursion: a chain of waiters may be long. */
+  /**
+   * Runs Tarjan's algorithm for strongly connected components. It is iterative, because chains of waiters can be long.
+   */
   #explore(root: Waiter): void {
     const first = this.#stepOf(root, 0);
     if (this.#isReady(first)) {
@@ -153,7 +156,7 @@ export class BlockerSearch {
     }
   }
 
-  /** True when all that it stands behind is known. */
+  /** True if the blockers of all earlier compatible waiters have been computed. */
   #isReady({ fronts }: Step): boolean {
     for (const { waiter } of fronts) if (!this.#known.has(waiter)) return false;
     return true;
@@ -166,13 +169,13 @@ export class BlockerSearch {
       if (alreadyHolds(lock, waiter)) continue;
       const queued = lock.queue?.placeOf(waiter) ?? 0;
       if (queued >= LOCK_EDGES_LOOKED_MAX) continue;
-      // Its place in the queue, or further in front by those who do not stand in line.
+      // The snapshot omits some waiters, so the waiter's index there is at most its queue position.
       this.#addBlockersAt(step, lock, snapshot, snapshot.queue.lastIndexOf(waiter, queued));
     }
     return step;
   }
 
-  /** Adds what is in a waiter's way at one of its locks. */
+  /** Adds the waiter's direct blockers at one of its locks. */
   #addBlockersAt(step: Step, lock: Lock, snapshot: LockSnapshot, place: number): void {
     const { waiter, blockers, fronts } = step;
     const limit = waiter.mode === "permits" ? limitOf(lock) : 2;
@@ -185,12 +188,15 @@ export class BlockerSearch {
       this.#budget -= 1;
       if (weight + otherWeight > limit) blockers.push({ owner: other.owner, token: "", lock });
       else fronts.push({ waiter: other, lock });
-      // A waiter further in front that blocks this one blocks `other`, too.
+      // Any earlier waiter that blocks this one also blocks `other`, so the search can stop.
       if (otherWeight >= weight) break;
     }
   }
 
-  /** Notes what a waiter waits for, or those of a knot, when all that they stand behind is known. */
+  /**
+   * Records the blockers of one waiter, or of all members of a cycle. Earlier waiters outside the cycle must be
+   * finished.
+   */
   #finish(steps: readonly Step[]): void {
     const all = steps.length === 1 ? (steps[0] as Step).blockers : [];
     for (const { waiter, blockers, fronts } of steps) {
@@ -198,7 +204,7 @@ export class BlockerSearch {
       let inCycle: Blocker[] | null = null;
       for (const front of fronts) {
         const known = this.#known.get(front.waiter);
-        // Of its own knot, or waiting for what its owner has.
+        // The earlier waiter is in the same cycle, or (see below) is blocked by this waiter's owner.
         let isCyclic = known === undefined;
         for (const blocker of known ?? NONE) {
           if (this.#budget <= 0) break;
@@ -228,10 +234,10 @@ function addHolders(
   { owner, mode, permits }: Waiter,
 ): void {
   const { item } = lock;
-  // A value that is no string has no owner.
+  // A key of a non-string type has no owner.
   if (item === null || item.content !== null) return;
   if (holders.length === 0) {
-    // Its own owner is in its way only where it asks for less than it has.
+    // The owner's own exclusive hold blocks it only if it requests another mode.
     if (item.value === owner && mode === "exclusive") return;
     const token = formatToken(item.tokenEpoch, item.tokenCounter);
     blockers.push({ owner: item.value, token, lock });
@@ -252,7 +258,7 @@ function weightOf(mode: LockMode, permits: number): number {
   return mode === "permits" ? permits : mode === "exclusive" ? 2 : 1;
 }
 
-/** Without repeats, in order. */
+/** Removes duplicates and keeps the order. */
 function distinct(blockers: readonly Blocker[]): readonly Blocker[] {
   if (blockers.length <= PAIRWISE_MAX) {
     return blockers.filter((one, index) => {

@@ -1,18 +1,17 @@
 /**
- * Owners in front at the locks that others wait for, and owners that wait: a look that costs little, to see whether a
- * search for deadlocks has anything to search for.
+ * Lists the owners that block others and the owners that wait. This is much cheaper than computing wait-for edges, and
+ * shows whether a deadlock search is needed at all.
  */
 import type { Lock, Waiter } from "./lock-records.ts";
 import type { LockTable } from "./lock-table.ts";
 import { alreadyHolds, nextInLine } from "./next-in-line.ts";
 
-/** Called with an owner in a database. */
 export type OwnerVisitor = (db: number, owner: string) => void;
 
 /**
- * Called with an owner that waits. `isFront`: it is the first at its lock, and waits for no other by the
- * same request. `holdsOne`: it holds a lock that it waits for, in another way than it asks for or by another
- * request, and may stand there behind those who wait for it. False ends the visit.
+ * Receives the owner of a waiter, and returns false to stop the iteration. `isFront` is true for a single-key request
+ * at the front of its queue. `holdsOne` is true if the owner holds a requested lock in a way that does not satisfy the
+ * request, so that the waiters ahead of it may be waiting for this owner.
  */
 export type WaiterVisitor = (
   db: number,
@@ -21,7 +20,7 @@ export type WaiterVisitor = (
   holdsOne: boolean,
 ) => boolean;
 
-/** The holders of all locks for which somebody stands in line, and who is next there. */
+/** Visits the holders and the next waiter of every lock that has waiters. */
 export function visitFronts({ waiters }: LockTable, visit: OwnerVisitor): void {
   waiters.rows.visitAfter(0, (waiter) => {
     visitFront(waiter.lock, waiter, visit);
@@ -40,7 +39,7 @@ function visitFront(lock: Lock, waiter: Waiter, visit: OwnerVisitor): void {
   else if (item !== null && item.content === null) visit(db, item.value);
 }
 
-/** Every waiter's owner, in order of arrival. */
+/** Visits the owner of every waiter, in order of arrival. */
 export function visitWaiting({ waiters }: LockTable, visit: WaiterVisitor): void {
   waiters.rows.visitAfter(0, (waiter) => {
     const { lock, others, owner } = waiter;
@@ -49,7 +48,7 @@ export function visitWaiting({ waiters }: LockTable, visit: WaiterVisitor): void
   });
 }
 
-/** Asked of every waiter, of whom there may be 100,000 at one lock. */
+/** This runs for every waiter, and one lock can have 100,000, so it must be fast. */
 function holdsOne(waiter: Waiter): boolean {
   const { lock, others } = waiter;
   return holds(lock, waiter) || others?.some((other) => holds(other, waiter)) === true;

@@ -1,35 +1,35 @@
-/** Those who wait for one lock, in the order of their turns. */
+/** The queue of waiters for one lock, in the order in which they are granted. */
 import { LOCK_PRIORITY_AGE_MS } from "../../base/limits.ts";
 import { SortedList } from "../../base/sorted-list.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { LockPolicy } from "./lock-operation.ts";
 
-/** Up to so many waiters are looked through for an owner; more have an index. */
+/** A longer queue gets an index by owner. A shorter one is searched linearly. */
 const INDEX_THRESHOLD = 16;
 
-/** Fields that decide the order of a queue. */
+/** The fields that determine the order of a queue. */
 export interface Queued {
   readonly owner: string;
   readonly row: number;
-  /** Several requests of one owner for the same may have one place. */
+  /** The sort key for arrival order. An owner's duplicate requests have the same value. */
   readonly place: number;
   readonly arrivedMs: Millis;
   readonly priority: number;
   readonly upgrade: boolean;
 }
 
-/** The order of arrival, and the newest first of those that have one place. */
+/** Orders by arrival. Among duplicates at the same position, the newest comes first. */
 function positionBefore(a: Queued, b: Queued): boolean {
   if (a.place === b.place) return a.row > b.row;
   return a.place < b.place;
 }
 
-/** First come, first served; who goes from reading to writing stands before all. */
+/** Orders by arrival, with upgrades first. */
 function fifoBefore(a: Queued, b: Queued): boolean {
   return a.upgrade === b.upgrade ? positionBefore(a, b) : a.upgrade;
 }
 
-/** The higher priority first; each step of it weighs as much as so much of waiting. */
+/** Orders by arrival, where each priority level counts as `LOCK_PRIORITY_AGE_MS` of waiting. Upgrades come first. */
 function priorityBefore(a: Queued, b: Queued): boolean {
   if (a.upgrade !== b.upgrade) return a.upgrade;
   const rankOfA = a.arrivedMs - a.priority * LOCK_PRIORITY_AGE_MS;
@@ -37,11 +37,11 @@ function priorityBefore(a: Queued, b: Queued): boolean {
   return rankOfA === rankOfB ? positionBefore(a, b) : rankOfA < rankOfB;
 }
 
-/** `W` is the waiter's class, which knows its lock and so this file. */
+/** The waiter class is a type parameter, because importing it would create an import cycle. */
 export class SortedWaiters<W extends Queued> {
   #order: SortedList<W>;
   #policy: LockPolicy;
-  /** Waiters by owner, while there are many; an owner may wait in several ways. */
+  /** The index by owner, which only long queues have. An owner can have several waiters. */
   #byOwner: Map<string, W | readonly W[]> | null = null;
 
   constructor(policy: LockPolicy) {
@@ -57,7 +57,7 @@ export class SortedWaiters<W extends Queued> {
     return this.#policy;
   }
 
-  /** Sorts the queue anew. */
+  /** Changing the policy sorts the queue again. */
   set policy(policy: LockPolicy) {
     if (policy === this.#policy) return;
     const order = listOf<W>(policy);
@@ -70,7 +70,7 @@ export class SortedWaiters<W extends Queued> {
     return this.#order.first();
   }
 
-  /** The place of a waiter, counted from 0. */
+  /** Returns the waiter's zero-based position, or -1 if it is not in the queue. */
   placeOf(waiter: W): number {
     return this.#order.indexOf(waiter);
   }
@@ -100,7 +100,7 @@ export class SortedWaiters<W extends Queued> {
     }
   }
 
-  /** The waiters of an owner, in no order that is the same on all replicas. */
+  /** Returns the owner's waiters. Their order can differ between replicas. */
   of(owner: string): readonly W[] {
     if (this.#byOwner === null) {
       const found: W[] = [];
@@ -112,7 +112,7 @@ export class SortedWaiters<W extends Queued> {
     return "length" in known ? known : [known];
   }
 
-  /** In the order of their turns. The queue must not change meanwhile. */
+  /** Iterates in grant order. The queue must not change during the iteration. */
   [Symbol.iterator](): IterableIterator<W> {
     return this.#order[Symbol.iterator]();
   }

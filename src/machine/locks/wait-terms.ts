@@ -1,6 +1,6 @@
 /**
- * Terms that many waiters have in common, once each: the clients of one program ask alike. A few are
- * remembered, the oldest forgotten first; who comes with others has its own.
+ * Interns the terms of waiters to save memory, because the clients of one application usually send identical terms.
+ * Only the most recently added terms are cached.
  */
 import type { SharedWaitTerms, WaitTerms } from "./lock-records.ts";
 
@@ -10,7 +10,7 @@ export class SharedTerms {
   readonly #cache: SharedWaitTerms[] = [];
   #oldest = 0;
 
-  /** The same terms, in an object that others may have, too. */
+  /** Returns an object with equal terms, which other waiters may share. */
   of(wanted: WaitTerms, upgrade: boolean): SharedWaitTerms {
     for (const cached of this.#cache) {
       if (cached.upgrade === upgrade && isSame(cached, wanted)) return cached;

@@ -1,4 +1,4 @@
-/** Those who wait: they join the queues of their locks, and leave them. */
+/** Manages waiters: adds them to the queues of their locks, removes them, and accounts for their memory. */
 import { assert, present } from "../../base/assert.ts";
 import {
   LOCK_HOLDER_OVERHEAD_BYTES,
@@ -23,10 +23,9 @@ import { keysOfElementWait } from "./pop-command.ts";
 import { SortedWaiters } from "./wait-queue.ts";
 import { SharedTerms } from "./wait-terms.ts";
 
-/** Terms of who may have a ticket. */
 type QueuedTerms = Terms & { readonly async?: boolean };
 
-/** Up to so many holders of a lock are looked up among those who wait; of more, one is taken to wait. */
+/** If a lock has more holders than this, the cycle check assumes that one of them is waiting. */
 const HOLDERS_CHECKED_MAX = 16;
 
 export class WaiterTable {
@@ -36,14 +35,14 @@ export class WaiterTable {
   readonly #sessions: SessionTable;
   readonly #touch: (lock: Lock) => void;
   readonly rows = new RowList<Waiter>();
-  /** Of those that wait for elements; the others are found by their locks. */
+  /** Used only for blocked pops. A slot move finds lock waiters through their locks. */
   readonly bySlot = new BucketIndex(() => this.#all(), keysOfElementWait);
-  /** By ticket. */
+  /** The waiters that were moved from other groups, by ticket. */
   readonly #moved = new Map<number, Waiter>();
   readonly #terms = new SharedTerms();
-  /** By database. */
+  /** The number of waiters in each database. */
   readonly #counts = new Uint32Array(STATE_DATABASES);
-  /** By owner, of whichever database: how many places in queues it has. */
+  /** The number of queue entries of each owner, across all databases. */
   readonly #placesOf = new KeyMap<number>();
   #places = 0;
 
@@ -53,7 +52,7 @@ export class WaiterTable {
       readonly ledger: LockLedger;
       readonly notifier: LockNotifier | null;
       readonly sessions: SessionTable;
-      /** Has a lock looked at when the operation ends. */
+      /** Schedules a lock to be checked when the operation ends. */
       readonly touch: (lock: Lock) => void;
     },
   ) {
@@ -64,12 +63,11 @@ export class WaiterTable {
     this.#touch = parts.touch;
   }
 
-  /** How many wait in a database. */
   countIn(db: number): number {
     return this.#counts[db] ?? 0;
   }
 
-  /** False when an owner is in no queue: asked first, since few are that hold a lock or ask for one. */
+  /** True if the owner is in any queue. This is a cheap check before searching a queue, and is usually false. */
   isWaiting(owner: string): boolean {
     return this.#placesOf.get(owner) !== undefined;
   }
@@ -90,8 +88,8 @@ export class WaiterTable {
   }
 
   /**
-   * False where no chain of waits leads on from a lock in this group: none of its holders waits, and no owner has two
-   * places, so that its waiters wait for nothing else.
+   * Returns false if no wait-for chain in this group can continue from the lock. That is the case when none of its
+   * holders is waiting, and no owner is in two queues.
    */
   #mayContinueChain({ item, sharedHolders }: Lock): boolean {
     if (this.#places > this.#placesOf.size) return true;
@@ -102,8 +100,8 @@ export class WaiterTable {
   }
 
   /**
-   * Bytes that a waiter adds to the state: no less than it will as a holder of all its keys, so that its turn is
-   * never refused for want of room. Items have theirs by {@link Lock.reserved}.
+   * Returns the memory that a waiter is charged. It covers the holder records for all its keys, so that its grant never
+   * fails for lack of memory. {@link Lock.reserved} covers the items.
    */
   waiterBytes(keys: readonly { readonly length: number }[], terms: QueuedTerms): number {
     const { owner, session, address, data } = terms;
@@ -116,7 +114,9 @@ export class WaiterTable {
     return bytes;
   }
 
-  /** The most that a new waiter adds: itself, its session, the rows of its locks, and room for items. */
+  /**
+   * Returns the maximum memory that queueing a request adds: the waiter, its session, lock records and reserved items.
+   */
   queuedBytes(keys: readonly { readonly length: number }[], terms: QueuedTerms): number {
     let bytes = this.waiterBytes(keys, terms);
     bytes += LOCK_SESSION_OVERHEAD_BYTES + terms.session.length;
@@ -135,7 +135,7 @@ export class WaiterTable {
     );
   }
 
-  /** Puts a waiter into the queues of its locks; a place of 0 is behind all others. */
+  /** Adds a waiter to the queues of its locks. A `place` of 0 means the end of the queue. */
   enqueue(locks: readonly Lock[], wanted: WaitTerms, place: WaiterFields): Waiter {
     const row = this.#ledger.nextRowId();
     const waiter = new Waiter(row, locks, this.#terms.of(wanted, place.upgrade), place);
@@ -148,7 +148,7 @@ export class WaiterTable {
     return waiter;
   }
 
-  /** A waiter of a checkpoint, which {@link restore} puts in its place. */
+  /** Creates a waiter from a stored row. Pass it to {@link restore} once its session exists. */
   makeWaiter(
     row: number,
     locks: readonly Lock[],
@@ -161,7 +161,7 @@ export class WaiterTable {
     return waiter;
   }
 
-  /** Puts a waiter that has its row into queues, heap and account. */
+  /** Adds a waiter to its queues, the indexes and the deadline heap, and charges its memory. */
   #insert(waiter: Waiter): void {
     for (const lock of locksOf(waiter)) {
       lock.queue ??= new SortedWaiters<Waiter>(lock.options.policy);
@@ -176,7 +176,7 @@ export class WaiterTable {
     this.#ledger.addBytes(this.#bytesOfWaiter(waiter));
   }
 
-  /** Takes a waiter out; what it waited for is looked at when the operation ends. */
+  /** Removes a waiter. Its locks are checked when the operation ends. */
   leave(waiter: Waiter): void {
     assert(this.#host.undoRecords === null, "nobody stops waiting in a script");
     for (const lock of locksOf(waiter)) {
@@ -197,7 +197,7 @@ export class WaiterTable {
     this.#sessions.unlinkWaiter(waiter);
   }
 
-  /** An upgrade whose shared hold has ended loses its place in front: it stands where it arrived. */
+  /** Moves an upgrade whose shared hold has ended from the front of the queue to its position by arrival. */
   demote(waiter: Waiter): void {
     const { lock } = waiter;
     const queue = present(lock.queue, "who waits is in a queue");
@@ -209,13 +209,13 @@ export class WaiterTable {
     this.#notifier?.changed(lock.db, lock.key);
   }
 
-  /** The waiter with a ticket. */
+  /** Returns the asynchronous waiter with this ticket, or null. */
   withTicket(ticket: number): Waiter | null {
     const waiter = this.#moved.get(ticket) ?? this.find(ticket);
     return waiter?.async === true && waiter.ticket === ticket ? waiter : null;
   }
 
-  /** The waiter with a row id. */
+  /** Returns the waiter with this row id, or null. */
   find(row: number): Waiter | null {
     let found: Waiter | null = null;
     this.rows.visitAfter(row - 1, (waiter) => {
@@ -225,7 +225,7 @@ export class WaiterTable {
     return found;
   }
 
-  /** Keeps room for an item where somebody waits and there is none: a turn is never refused for it. */
+  /** Reserves memory for the item of a free lock that has waiters, so that the grant cannot fail for lack of memory. */
   reserve(lock: Lock): void {
     const bytes = lock.queue !== null && lock.item === null ? bytesOf(lock.key.length, 0) : 0;
     this.#ledger.addBytes(bytes - lock.reserved);

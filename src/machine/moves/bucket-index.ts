@@ -1,6 +1,6 @@
 /**
- * Records by the buckets of their keys' slots, for those that `KeyedRows` does not fit: one may have several keys. It is
- * made when it is first asked for, and is not part of the state.
+ * Indexes records by the slot buckets of their keys. Unlike `KeyedRows`, it allows several keys per record. The index
+ * is built on first use, and is not part of the replicated state.
  */
 import type { KeySlot } from "../../base/key-slots.ts";
 import { keySlot, namespaceOf } from "../../base/key-slots.ts";
@@ -14,7 +14,7 @@ export class BucketIndex<T extends { readonly db: number }> {
   readonly #all: () => Iterable<T>;
   readonly #keysOf: (record: T) => readonly string[];
   #buckets: Map<number, Set<T>> | null = null;
-  /** By namespace. */
+  /** The number of records in each namespace. */
   readonly #counts: number[] = [];
 
   constructor(all: () => Iterable<T>, keysOf: (record: T) => readonly string[]) {
@@ -42,7 +42,7 @@ export class BucketIndex<T extends { readonly db: number }> {
     return (this.#counts[namespace] ?? 0) > 0;
   }
 
-  /** In no order that replicas agree on. */
+  /** The order can differ between replicas. */
   in(bucket: number): Iterable<T> {
     this.#build();
     return this.#buckets?.get(bucket) ?? [];

@@ -1,14 +1,14 @@
 /**
- * The steps of a move, as the logs of the two groups have them. Each may be repeated without harm.
+ * Applies the steps of a slot move in the logs of the source and destination groups. Every step is idempotent.
  *
- *     old group   leave ──────────────────────┬─▶ forget
- *                   │                 taken   │
- *     new group     └─▶ enter | refuse ───────┤
- *                                     refused │
- *     old group                               └─▶ return
+ *     source        leave ──────────────────────┬─▶ forget
+ *                     │                 taken   │
+ *     destination     └─▶ enter | refuse ───────┤
+ *                                       refused │
+ *     source                                    └─▶ return
  *
- * [M1] A slot has at most one owner: `enter` carries a packet that `leave` has made, the first of `enter` and `refuse`
- *      counts for ever, and `return` follows a refusal only. A group has one packet on its way at a time.
+ * [M1] A slot has at most one owner. `enter` carries the packet that `leave` created. Whichever of `enter` and
+ * `refuse` is applied first is final, and `return` only follows a refusal. A group has at most one outgoing packet.
  */
 import type { GroupId } from "../../base/ids.ts";
 import type { SlotBounds } from "../../base/key-slots.ts";
@@ -29,11 +29,11 @@ interface Leave {
   readonly step: "leave";
   readonly slots: SlotBounds;
   readonly to: GroupId;
-  /** See `Outgoing`. */
+  /** The id of the move in the cluster map, see `Outgoing`. */
   readonly move: number;
-  /** How many groups are open. */
+  /** The number of open groups. */
   readonly groups: number;
-  /** Of a tie: a database of the client that needs it, whose namespace has all the slots. */
+  /** Set only for a tie: the database of the client that needs it. All the slots are in that database's namespace. */
   readonly tiedFor?: number | undefined;
 }
 
@@ -48,26 +48,26 @@ interface End {
   readonly number: number;
 }
 
-/** `pause` keeps slots where they are for a moment, for a command over all groups. */
+/** `pause` briefly stops slots from leaving, so that a command can run in all groups. */
 export type MoveStep = Leave | Decision | End | { readonly step: "pause" };
 
-/** The answers to `enter` and `refuse`. One that is repeated when its group has sent later packets gets neither. */
+/** The replies to `enter` and `refuse`. A repeated step gets nil instead if a later packet has been decided since. */
 export const TAKEN = "taken";
 export const REFUSED = "refused";
 
-/** `packet` is that of `enter`. */
+/** Only `enter` has a packet. */
 export function moveOperation(step: MoveStep, packet = ""): Operation {
   return { kind: "move-step", step: step as OperationOf<"move-step">["step"], packet };
 }
 
-/** The answer to `leave`. */
+/** The parsed reply to `leave`. */
 export interface Departure {
-  /** The number of the packet; 0 where none has left. */
+  /** The number of the packet, or 0 if no slot has left. */
   readonly number: number;
   readonly tooLarge: KeySlots;
 }
 
-/** Null for an error, and where the group lets no slots leave just now. */
+/** Returns null for an error, or if the group does not let slots leave at the moment. */
 export function departureOf(reply: Reply): Departure | null {
   if (reply === null || isError(reply)) return null;
   const [number = 0, ...tooLarge] = reply as readonly number[];
@@ -137,7 +137,7 @@ function decide(keyspace: Keyspace, { step, from, number }: Decision, text: stri
   return isTaken ? TAKEN : REFUSED;
 }
 
-/** A tenant's tie counts for its limits here: else it could fill a group again and again, and tie what it has away. */
+/** A tenant's tie counts against its limits in this group. Otherwise ties would let it exceed them without bound. */
 function hasRoom(keyspace: Keyspace, { bytes, rows, tiedFor: db }: Packet): boolean {
   if (keyspace.limits.checkGrowth(bytes) !== null) return false;
   if (db === undefined) return true;
@@ -147,7 +147,9 @@ function hasRoom(keyspace: Keyspace, { bytes, rows, tiedFor: db }: Packet): bool
   return keyspace.limits.checkTenant(db, { keys, bytes }) === null;
 }
 
-/** A packet that comes back is never refused for want of room: it has nowhere else to go. */
+/**
+ * Completes a move in the source group. A returning packet ignores the memory limit, because it has nowhere else to go.
+ */
 function end(keyspace: Keyspace, { step, number }: End): Reply {
   const { ownership, documents } = keyspace;
   if (ownership.facts.outgoing?.number !== number) return 0;

@@ -1,47 +1,50 @@
-/** The key slots that a group owns at this point of its log, and what it remembers of packets. */
+/**
+ * Tracks the key slots that a group owns at the current point of its log, and the packets that it has sent and
+ * received.
+ */
 import { HASH_SLOTS, slotsOfGroup } from "../../base/hash-slot.ts";
 import type { GroupId, Millis } from "../../base/ids.ts";
 import type { SlotBounds } from "../../base/key-slots.ts";
 import { keySlot, KeySlots, namespaceOf } from "../../base/key-slots.ts";
 import type { Documents } from "../documents.ts";
 
-/** A packet that has left the group, and was neither forgotten nor taken back yet. */
+/** A packet that has left the group, and has been neither forgotten nor returned yet. */
 export interface Outgoing {
-  /** Counts the packets of the group, from 1. */
+  /** The group's packets are numbered from 1. */
   readonly number: number;
   readonly to: GroupId;
   readonly slots: SlotBounds;
-  /** The move of the cluster map that it belongs to; 0 for a tie, and from a group that is being emptied. */
+  /** The id of the move in the cluster map. It is 0 for a tie, and when a closed group is being emptied. */
   readonly move: number;
 }
 
-/** The newest packet of another group that was taken or refused here. That group has no earlier one any more. */
+/** The decision on the newest packet from another group. That group has completed all its earlier packets. */
 export interface Verdict {
   readonly number: number;
   readonly isTaken: boolean;
 }
 
 export interface OwnershipFacts {
-  /** Rises each time slots leave or enter; 0 while the group has those that it was founded with. */
+  /** Increases whenever slots leave or enter. It is 0 while the group has its initial slots. */
   readonly version: number;
   readonly slots: SlotBounds;
-  /** How many groups were open as slots last left or entered. */
+  /** The number of open groups when slots last left or entered. */
   readonly groups: number;
-  /** Added to the log index for the versions of LOCK.WATCH, which must rise through a move [M4]. */
+  /** Added to the log index to form the versions of LOCK.WATCH, which must keep increasing across a move [M4]. */
   readonly versionBase: number;
-  /** No slots leave through this group time. */
+  /** No slots leave until after this group time. */
   readonly pausedUntilMs: Millis;
-  /** The numbers of the last packet that left, and of the last one that came back. */
+  /** The numbers of the last packet that was sent, and of the last one that was returned. */
   readonly sent: number;
   readonly returned: number;
   readonly outgoing: Outgoing | null;
-  /** By the group that sent the packet. */
+  /** By source group. */
   readonly verdicts: Readonly<Record<GroupId, Verdict>>;
 }
 
 export class Ownership {
   readonly group: GroupId;
-  /** How many groups the cluster was founded with. A later one begins without slots. */
+  /** The number of groups that the cluster was created with. Groups added later start without slots. */
   readonly foundingGroups: number;
   readonly #documents: Documents;
   #facts: OwnershipFacts;
@@ -69,7 +72,7 @@ export class Ownership {
     return this.#slots;
   }
 
-  /** True once slots have left or entered: from then on a request may come to the wrong group. */
+  /** True once slots have left or entered. From then on, a request may reach the wrong group. */
   get hasMoved(): boolean {
     return this.#facts.version !== 0;
   }
@@ -82,7 +85,7 @@ export class Ownership {
     return this.ownsEverything || this.#slots.has(keySlot(db, key));
   }
 
-  /** The part of the hash slots of a database that the group owns, from 0 to 1. */
+  /** Returns the fraction of a database's hash slots that the group owns, from 0 to 1. */
   partOf(db: number): number {
     return this.ownsEverything ? 1 : this.#slots.inNamespace(namespaceOf(db)).size / HASH_SLOTS;
   }
@@ -92,7 +95,7 @@ export class Ownership {
     this.#documents.set("ownership", JSON.stringify(this.#facts));
   }
 
-  /** The rows of a checkpoint are all there. */
+  /** Call this when all rows of a checkpoint have been restored. */
   restored(): void {
     const text = this.#documents.get("ownership");
     if (text !== "") this.#take(JSON.parse(text) as OwnershipFacts);

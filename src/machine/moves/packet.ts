@@ -1,6 +1,6 @@
 /**
- * A packet: all rows of some key slots, on their way from one group to another. It is JSON, in the log of the group
- * that takes it and in the state of the one that sent it, and so is read for ever.
+ * Encodes packets. A packet carries all rows of some key slots from one group to another. It is stored as JSON in the
+ * source's state and the destination's log, so every later release must be able to read it.
  */
 import type { Millis } from "../../base/ids.ts";
 import type { SlotBounds } from "../../base/key-slots.ts";
@@ -8,7 +8,7 @@ import type { RowFields, RowFormat } from "../row-fields.ts";
 import type { StateRow } from "../state.ts";
 import { ROW_FORMATS } from "../state.ts";
 
-/** Rows that belong to keys, and the sessions that those belong to. */
+/** The rows that belong to keys, and the sessions that those rows refer to. */
 export type PacketRow = Exclude<
   StateRow,
   {
@@ -22,24 +22,24 @@ export type PacketRow = Exclude<
   }
 >;
 
-/** The state of the old group as the packet left: the new one goes on above it [M4]. */
+/** The state of the source group when the packet left. The destination raises its counters above these values [M4]. */
 export interface PacketHead {
   readonly slots: SlotBounds;
-  /** Bytes that the rows count for the bound of the state. */
+  /** The memory that the rows count against the group's limit. */
   readonly bytes: number;
   readonly nowMs: Millis;
   readonly nextRow: number;
   readonly tokenEpoch: number;
   readonly tokenCounter: number;
-  /** Of LOCK.WATCH. */
+  /** The version that LOCK.WATCH reports. */
   readonly lockVersion: number;
-  /** How many groups are open. */
+  /** The number of open groups. */
   readonly groups: number;
-  /** See `leave`. */
+  /** For a tie, the database of the client that needs it. */
   readonly tiedFor?: number | undefined;
   /** See `redlock-votes.ts`. Absent below its feature level. */
   readonly voteFence?: string | undefined;
-  /** Names and fields, for a group that has had no slots and may have missed changes. */
+  /** The names and fields of all tenants. A group without slots may have missed changes to them. */
   readonly tenants: readonly (readonly [string, readonly (readonly [string, string])[]])[];
 }
 
@@ -51,7 +51,7 @@ const FORMATS = ROW_FORMATS as unknown as Readonly<
   Record<PacketRow["kind"], RowFormat<never, PacketRow>>
 >;
 
-/** A row as a packet has it: its kind, then its fields in the order of its format. */
+/** Encodes a row as a JSON array: its kind, followed by its fields in the order of its format. */
 export function encodePacketRow(row: PacketRow): string {
   const values: unknown[] = [row.kind];
   FORMATS[row.kind](
@@ -64,7 +64,7 @@ export function encodePacketRow(row: PacketRow): string {
   return JSON.stringify(values);
 }
 
-/** `rows` are those of {@link encodePacketRow}, in any order. */
+/** `rows` are results of {@link encodePacketRow}, in any order. */
 export function encodePacket(head: PacketHead, rows: readonly string[]): string {
   return `[${JSON.stringify(head)},[${rows.join(",")}]]`;
 }
@@ -82,7 +82,7 @@ export function decodePacket(text: string): Packet {
   return { ...head, rows };
 }
 
-/** Fields that are all one value of JSON. */
+/** Returns an implementation of `RowFields` that treats every field as a single JSON value. */
 function fieldsOf(take: <T>(value: T) => T): RowFields {
   const second = <T>(_how: unknown, value: T): T => take(value);
   return {

@@ -1,8 +1,8 @@
 /**
- * Puts the rows of a packet into a group that is in use.
+ * Imports the rows of a packet into a running group.
  *
- * [M4] The group's tokens, row ids and versions of LOCK.WATCH are above those of the old group before it grants or
- *      answers anything. Times travel as what was left of them: a lease is longer by the move, never shorter.
+ * [M4] The group first raises its tokens, row ids and LOCK.WATCH versions above those of the source group. Deadlines
+ * are transferred as remaining time, so a move can extend a lease but never shorten it.
  */
 import { assert } from "../../base/assert.ts";
 import type { Millis } from "../../base/ids.ts";
@@ -16,7 +16,7 @@ import { isRedlockDatabase } from "../namespace.ts";
 import { removeTenant, tenantNames, writeTenant } from "../tenants.ts";
 import type { Packet, PacketRow } from "./packet.ts";
 
-/** Stamps are rounded down: without this, what is left of a lease could be shorter by a part of a millisecond. */
+/** Timestamps are rounded down, which could otherwise shorten a lease by a fraction of a millisecond. */
 const ROUNDING_MS = 1;
 
 export function importPacket(keyspace: Keyspace, packet: Packet): void {
@@ -55,13 +55,18 @@ function isVote(row: PacketRow): boolean {
   return isKey && row.deadlineMs !== 0 && isRedlockDatabase(row.db);
 }
 
-/** A node that changes a tenant asks all groups that own slots, and may not know of others. */
+/**
+ * Tenant changes are sent only to groups that own slots, so a group without slots takes the tenants from the packet.
+ */
 function replaceTenants(keyspace: Keyspace, { tenants }: Packet): void {
   for (const name of tenantNames(keyspace)) removeTenant(keyspace, name);
   for (const [name, fields] of tenants) writeTenant(keyspace, name, new Map(fields));
 }
 
-/** The first row of a session has its end; further ones are further homes. Answers those that were known here. */
+/**
+ * Merges the packet's sessions, and returns the ids of those that this group already had. A session's first row has its
+ * deadline, and each further row names another node.
+ */
 function mergeSessions(keyspace: Keyspace, rows: readonly PacketRow[], shiftMs: Millis): string[] {
   const ends = new Map<string, Millis>();
   const known: string[] = [];
@@ -76,7 +81,7 @@ function mergeSessions(keyspace: Keyspace, rows: readonly PacketRow[], shiftMs: 
   return known;
 }
 
-/** New row ids in the order of the old ones, which is that of the queues: a place is a row id, too. */
+/** Maps old row ids to new ones in the same order. Queue positions are row ids too, so queues keep their order. */
 function newIds({ locks }: Keyspace, rows: readonly PacketRow[]): ReadonlyMap<number, number> {
   const old = new Set<number>();
   for (const row of rows) {
@@ -86,7 +91,7 @@ function newIds({ locks }: Keyspace, rows: readonly PacketRow[]): ReadonlyMap<nu
   return new Map([...old].sort((a, b) => a - b).map((id) => [id, locks.ledger.nextRowId()]));
 }
 
-/** 0 stands for no end, so one that is long over in a group whose time has just begun is 1. */
+/** Converts a deadline to this group's time. 0 means no deadline, so a result of 0 or less becomes 1. */
 function shiftedEnd(endsMs: Millis, shiftMs: Millis): Millis {
   return endsMs === 0 ? 0 : Math.max(1, endsMs + shiftMs);
 }
@@ -95,7 +100,7 @@ type TranslatedField =
   | ("row" | "place" | "ticket" | "revoke" | "lastBreak")
   | `${"deadline" | "arrived" | "written" | "since" | "delayUntil"}Ms`;
 
-/** A row with the ids and times of the new group. */
+/** Converts the row ids and times of a row to those of this group. */
 function translated(
   row: Exclude<PacketRow, { readonly kind: "session" }>,
   into: {
@@ -105,7 +110,7 @@ function translated(
   },
 ): Exclude<PacketRow, { readonly kind: "session" }> {
   const { ids, shiftMs } = into;
-  // The row is the caller's own, and a copy of each would double the pause.
+  // The row is changed in place, because copying each row would double the pause of the move.
   const own = row as Partial<Record<TranslatedField, unknown>>;
   own.row = ids.get(row.row);
   if ("place" in row) own.place = ids.get(row.place);
@@ -113,7 +118,7 @@ function translated(
   if ("deadlineMs" in row) own.deadlineMs = shiftedEnd(row.deadlineMs, shiftMs);
   if ("arrivedMs" in row) own.arrivedMs = row.arrivedMs + shiftMs;
   if ("writtenMs" in row) own.writtenMs = row.writtenMs + shiftMs;
-  // The item of an exclusive holder has its times.
+  // An exclusive holder's start time is stored in its item.
   const isOfItem = row.kind === "holder" && row.tokenCounter === 0;
   if ("sinceMs" in row && !isOfItem) own.sinceMs = row.sinceMs + shiftMs;
   if (row.kind === "lock") {

@@ -1,4 +1,4 @@
-/** Finds what a group has in key slots, and which slots have to move together. Changes nothing. */
+/** Finds the records in given key slots, and the slots that must move together. It changes no state. */
 import { HASH_SLOTS } from "../../base/hash-slot.ts";
 import type { KeySlot, KeySlots } from "../../base/key-slots.ts";
 import { databasesOf, keySlot, NAMESPACES } from "../../base/key-slots.ts";
@@ -10,7 +10,7 @@ import { lockOf } from "../locks/lock-facts.ts";
 import type { Holder, Lock, Ticket, Waiter } from "../locks/lock-records.ts";
 import { bucketOf } from "./bucket-index.ts";
 
-/** Things of one slot, or of several. */
+/** The records in one or more slots. */
 export class Contents {
   readonly items: Item[] = [];
   readonly locks = new Set<Lock>();
@@ -18,13 +18,13 @@ export class Contents {
   readonly tickets: Ticket[] = [];
 }
 
-/** Slots that no move may part, and their things. */
+/** Slots that must move together, and their records. */
 export interface Unit {
   readonly slots: ReadonlySet<KeySlot>;
   readonly contents: Contents;
 }
 
-/** All who hold a lock, or are noted beside those. */
+/** Returns all holder records of a lock, including suspended and auxiliary ones. */
 export function holdersOf(lock: Lock): Holder[] {
   const { auxiliaryHolders, suspendedSharedHold, exclusiveHolder, sharedHolders } = lock;
   return [
@@ -37,7 +37,7 @@ export function holdersOf(lock: Lock): Holder[] {
 export class SlotContents {
   readonly #keyspace: Keyspace;
   readonly #buckets = new Map<number, Map<KeySlot, Contents>>();
-  /** By namespace: those that have keys or locks. */
+  /** By namespace, the databases that have keys or locks. */
   readonly #databases: (readonly number[] | undefined)[] = [];
   readonly #loadedBuckets = new Set<number>();
 
@@ -45,7 +45,7 @@ export class SlotContents {
     this.#keyspace = keyspace;
   }
 
-  /** The `wanted` slots that have anything, in ascending order; buckets are read as they are reached. */
+  /** Yields the `wanted` slots that have records, in ascending order. Buckets are loaded lazily. */
   *slotsInUse(wanted: KeySlots): Generator<KeySlot> {
     for (let namespace = 0; namespace < NAMESPACES; namespace += 1) {
       if (this.#isEmpty(namespace)) continue;
@@ -59,8 +59,8 @@ export class SlotContents {
   }
 
   /**
-   * A slot with all that are linked to it by a request for several keys, one that waits or one that may be given back
-   * still: such a request is granted, asked about and withdrawn in one group.
+   * Returns a slot together with all slots that are linked to it by a multi-key request that is waiting or can still be
+   * withdrawn. Such a request must be granted, looked up and withdrawn in a single group.
    */
   unitOf(first: KeySlot): Unit {
     const slots = new Set([first]);
@@ -84,7 +84,9 @@ export class SlotContents {
     return { slots, contents: all };
   }
 
-  /** Requests in `followed` are left out, and the others added to it. */
+  /**
+   * Yields the locks that share a multi-key request with `lock`. Skips the requests in `followed`, and adds the others.
+   */
   *#linkedTo(lock: Lock, followed: Set<Holder | Waiter>): Generator<Lock> {
     for (const waiter of lock.queue ?? []) {
       if (waiter.others === null || followed.has(waiter)) continue;

@@ -1,4 +1,7 @@
-/** Takes key slots out of a group, as the rows of a packet. Nobody is told: no lock ends, and no wait. */
+/**
+ * Removes key slots from a group and returns them as the rows of a packet. No hold or wait ends, so no client is
+ * notified.
+ */
 import type { KeySlot } from "../../base/key-slots.ts";
 import { KeySlots } from "../../base/key-slots.ts";
 import { PACKET_BYTES, PACKET_BYTES_MAX, PACKET_ROWS, PACKET_ROWS_MAX } from "../../base/limits.ts";
@@ -13,16 +16,16 @@ import type { Contents } from "./slot-contents.ts";
 import { holdersOf, SlotContents } from "./slot-contents.ts";
 
 export interface ExportedSlots {
-  /** The slots that were asked for, as far as one packet goes, and the slots linked to them. */
+  /** The requested slots that fit into one packet, and the slots linked to them. */
   readonly slots: KeySlots;
-  /** Slots that stay, since no packet has room for them. */
+  /** Slots that stay in the group because they exceed the maximum packet size. */
   readonly tooLarge: KeySlots;
   readonly rows: readonly string[];
 }
 
 type MovedRecord = Item | Lock | Holder | Waiter | Ticket | Session;
 
-/** Takes out the first of the `wanted` slots, all of which the group owns. */
+/** Exports as many of the `wanted` slots as fit into one packet, lowest first. The group must own all of them. */
 export function exportSlots(keyspace: Keyspace, wanted: KeySlots): ExportedSlots {
   const builder = new PacketBuilder(keyspace);
   const found = new SlotContents(keyspace);
@@ -35,7 +38,7 @@ export function exportSlots(keyspace: Keyspace, wanted: KeySlots): ExportedSlots
     const outcome = builder.add(unit.contents);
     if (outcome === "full") end = slot;
     else for (const one of unit.slots) (outcome === "added" ? linked : tooLarge).add(one);
-    // A search that has found nothing to move has taken its time, too.
+    // Also stop after an oversized slot, because examining it has used up the time for this step.
     if (outcome === "too large" || builder.isFull) end = Math.min(end, slot + 1);
     if (end !== Infinity) break;
   }
@@ -46,7 +49,6 @@ export function exportSlots(keyspace: Keyspace, wanted: KeySlots): ExportedSlots
   return { slots, tooLarge: stay, rows: builder.rows };
 }
 
-/** A packet as it is filled. */
 class PacketBuilder {
   readonly rows: string[] = [];
   readonly #keyspace: Keyspace;
@@ -62,7 +64,7 @@ class PacketBuilder {
     return this.rows.length >= PACKET_ROWS || this.#bytes >= PACKET_BYTES;
   }
 
-  /** Contents that are more than a packet should have go in one of their own, if any has room for them. */
+  /** Contents that exceed the normal packet size get a packet of their own, up to the maximum size. */
   add(contents: Contents): "added" | "full" | "too large" {
     const isFirst = this.rows.length === 0;
     const rowsMax = isFirst ? PACKET_ROWS_MAX : PACKET_ROWS;
@@ -88,7 +90,10 @@ class PacketBuilder {
     return "added";
   }
 
-  /** In order of row id, which all replicas agree on. A session is copied: other keys may have to do with it. */
+  /**
+   * Returns the records in order of row id, which is the same on all replicas. Sessions are copied rather than moved,
+   * because keys that stay may also refer to them.
+   */
   #recordsOf({ items, locks, elementWaiters, tickets }: Contents): {
     readonly things: readonly MovedRecord[];
     readonly sessions: ReadonlySet<Session>;
@@ -114,7 +119,7 @@ class PacketBuilder {
     return { things: [...things].sort((a, b) => a.row - b.row), sessions };
   }
 
-  /** A ticket keeps the name that its client knows. */
+  /** Converts ticket numbers to ids, so that clients can keep using their tickets. */
   #rowOf(record: MovedRecord): PacketRow {
     if (record instanceof Item) return toItemRow(record);
     const { group } = this.#keyspace.ownership;
@@ -124,7 +129,7 @@ class PacketBuilder {
     return { ...row, kind: "moved-waiter", ticket: ticketId(group, row.row) };
   }
 
-  /** Takes all that was added out of the group. */
+  /** Removes all added records from the group. */
   evict(): void {
     const keyspace = this.#keyspace;
     const { locks } = keyspace;
