@@ -622,11 +622,10 @@ export const MUTANTS: readonly Mutant[] = [
     known: "a-8",
   },
   {
-    title: "a node gives up on its proposals before it looks for them in the snapshot that it got",
+    title: "a node reports that its proposals had no effect, although its new snapshot contains them",
     file: "replica/group-replica.ts",
-    find: "this.paxos.installed(slot, members);",
-    replace:
-      "this.paxos.installed(slot, members);\n    for (const batch of skipped) batch.forget(errors.UNDECIDED_IN_TIME);",
+    find: "batch.forget(errors.UNDECIDED_IN_TIME);",
+    replace: "batch.forget(errors.NO_LEADER_IN_TIME);",
     scenario: {
       file: "replica/lock-waits.test.ts",
       title: "a node that led as it was cut off finds its waiters",
