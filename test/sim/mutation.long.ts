@@ -74,6 +74,7 @@ async function search(
   if (!given.includes("--redlock")) flags.push("--no-redlock");
   const startedMs = performance.now();
   const { exit, stdout, stderr } = await execute([program, ...flags]);
+  assertRuns(stdout + stderr);
   const seconds = ((performance.now() - startedMs) / 1000).toFixed(0);
   const caught = FAILURES.includes(exit);
   const reason = /^FAILED (.*)$/m.exec(stdout)?.[1] ?? (stderr.slice(0, 400) || "not caught");
@@ -89,6 +90,7 @@ async function runScenario(
 ): Promise<Caught> {
   const program = await plant(directory, mutant, join("test", file));
   const { exit, stdout } = await execute([program], { ONLY: title });
+  assertRuns(stdout);
   const failures = stdout.split("\n").filter((line) => /^ +FAIL +/.test(line));
   const reason = failures.find((line) => line.includes(title))?.trim();
   return {
@@ -96,6 +98,11 @@ async function runScenario(
     where: file,
     reason: reason ?? "not caught",
   };
+}
+
+/** A replacement that uses an undefined name would fail any test, so its failure proves nothing. */
+function assertRuns(output: string): void {
+  assert.not.match(output, /\w+ is not defined/, "the replacement uses a name that is not in scope");
 }
 
 interface Executed {
