@@ -102,7 +102,11 @@ async function runScenario(
 
 /** A replacement that uses an undefined name would fail any test, so its failure proves nothing. */
 function assertRuns(output: string): void {
-  assert.not.match(output, /\w+ is not defined/, "the replacement uses a name that is not in scope");
+  assert.not.match(
+    output,
+    /\w+ is not defined/,
+    "the replacement uses a name that is not in scope",
+  );
 }
 
 interface Executed {

@@ -4,9 +4,9 @@ import { OK } from "../../src/base/reply.ts";
 import { NO_OP } from "../../src/paxos/records.ts";
 import { decodeGroupMeta } from "../../src/wire/state-codec.ts";
 import { suite } from "../support/suite.ts";
-import type { TestNode } from "./cluster-world.ts";
-import { ClusterWorld } from "./cluster-world.ts";
-import { get, setNx } from "./world.ts";
+import type { TestNode } from "../replica/cluster-world.ts";
+import { ClusterWorld } from "../replica/cluster-world.ts";
+import { get, setNx } from "../replica/world.ts";
 
 /** The members of group 0 that the disk of a node knows by its checkpoint. */
 function durableMembers(node: TestNode): number[] {
@@ -21,7 +21,7 @@ function isGone(world: ClusterWorld, id: number): boolean {
   );
 }
 
-suite("replica/departures", (test) => {
+suite("cluster/departures", (test) => {
   test("a change of members is reported when a restart of the leader would find it", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);

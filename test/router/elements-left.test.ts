@@ -5,10 +5,10 @@ import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import type { ElementRequest } from "../../src/machine/locks/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
-import type { TestNode } from "./cluster-world.ts";
-import { ClusterWorld, textOf } from "./cluster-world.ts";
-import { LockClient } from "./lock-world.ts";
-import { Answer } from "./world.ts";
+import type { TestNode } from "../replica/cluster-world.ts";
+import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
+import { LockClient } from "../replica/lock-world.ts";
+import { Answer } from "../replica/world.ts";
 
 const KEY = "0k";
 /** Longer than an entry takes from a client's node to the leader, to the disks and back. */
@@ -67,7 +67,7 @@ function popAndCut(world: ClusterWorld, node: TestNode, afterMs: number): Answer
   return answer;
 }
 
-suite("replica/elements-left", (test) => {
+suite("router/elements-left", (test) => {
   test("a client that loses the permission gets the error, and an element on its way goes back", () => {
     const world = ready();
     const denial = errorReply("NOPERM");

@@ -62,7 +62,7 @@ function untilStill(locks: Locks): Locks | null {
   }
 }
 
-suite("replica/wait suspects", (test) => {
+suite("group/wait-suspects", (test) => {
   test("where nothing goes on any more, somebody is suspected", () => {
     const owner = fc.constantFrom("a", "b", "c", "d", "e");
     const lock = fc.record({ holder: owner, queue: fc.uniqueArray(owner, { maxLength: 4 }) });

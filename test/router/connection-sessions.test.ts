@@ -6,10 +6,10 @@ import type { LockConnection } from "../../src/server/lock-connection.ts";
 import { LockPlans } from "../../src/server/lock-plans.ts";
 import { localEntry } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
-import type { TestNode } from "./cluster-world.ts";
-import { ClusterWorld, textOf } from "./cluster-world.ts";
-import { acquire, holderOf, LockClient, waitersOf } from "./lock-world.ts";
-import { Answer } from "./world.ts";
+import type { TestNode } from "../replica/cluster-world.ts";
+import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
+import { acquire, holderOf, LockClient, waitersOf } from "../replica/lock-world.ts";
+import { Answer } from "../replica/world.ts";
 
 const BOUND = { bind: true, ttlMs: 0 } as const;
 
@@ -64,7 +64,7 @@ function sessionCommands({ replica }: TestNode): (id: string | null) => Answer {
   };
 }
 
-suite("replica/connection-sessions", (test) => {
+suite("router/connection-sessions", (test) => {
   test("RESUME that is repeated on its connection after an error reports a loss", () => {
     const world = ClusterWorld.ready();
     const client = bound(world, world.node(1), "0k");

@@ -4,8 +4,8 @@ import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
-import type { TestNode } from "./cluster-world.ts";
-import { ClusterWorld } from "./cluster-world.ts";
+import type { TestNode } from "../replica/cluster-world.ts";
+import { ClusterWorld } from "../replica/cluster-world.ts";
 import {
   acquire,
   acquireAll,
@@ -14,8 +14,8 @@ import {
   LockAnswer,
   LockClient,
   waitersOf,
-} from "./lock-world.ts";
-import { Answer, setNx } from "./world.ts";
+} from "../replica/lock-world.ts";
+import { Answer, setNx } from "../replica/world.ts";
 
 /** What stops a node: SIGSTOP, or its machine is suspended, whose monotonic clock then stands still. */
 const STOPS = ["freeze", "suspend"] as const;
@@ -104,7 +104,7 @@ function claimUnknown(): Claiming {
   return made;
 }
 
-suite("replica/lock-waits", (test) => {
+suite("router/lock-waits", (test) => {
   test("whoever waits at one node is granted what is released at another, without a heartbeat in between", () => {
     const world = ClusterWorld.ready();
     const [leader, one, two] = byRole(world, 0);

@@ -5,8 +5,8 @@ import { suite } from "../support/suite.ts";
 import { encodePeerBody } from "../../src/wire/peer-codec.ts";
 import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import { ByteWriter } from "../../src/base/bytes.ts";
-import { ClusterWorld, textOf } from "./cluster-world.ts";
-import { Answer } from "./world.ts";
+import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
+import { Answer } from "../replica/world.ts";
 
 function bodyOf(message: PeerMessage): Uint8Array {
   const writer = new ByteWriter();
@@ -16,7 +16,7 @@ function bodyOf(message: PeerMessage): Uint8Array {
 
 const SILENT = /^TRYAGAIN node 3 does not reply to node 1, .* PAXOS\.REMOVENODE$/;
 
-suite("replica/subscription-queries", (test) => {
+suite("router/subscription-queries", (test) => {
   test("all nodes are asked, when the question comes", () => {
     const world = ClusterWorld.ready();
     world.node(3).subscribers = 1;

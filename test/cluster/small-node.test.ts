@@ -6,8 +6,8 @@ import { FEATURES } from "../../src/machine/feature-level.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
-import { ClusterWorld, textOf } from "./cluster-world.ts";
-import { Answer, setNx } from "./world.ts";
+import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
+import { Answer, setNx } from "../replica/world.ts";
 
 const KEY_BYTES = 500_000;
 /** Room for three of the keys that are set here, and not for four. */
@@ -47,7 +47,7 @@ function moveAll(world: ClusterWorld): string {
   return state();
 }
 
-suite("replica/small-node", (test) => {
+suite("cluster/small-node", (test) => {
   test("while the smallest node is away, moves and writes can use its memory limit, and no more", () => {
     for (const groups of [1, 2]) {
       const world = ClusterWorld.ready({ groups, stateBytesMax: { 3: 6_000_000 } });

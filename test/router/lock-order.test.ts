@@ -7,9 +7,9 @@ import type { NodeId } from "../../src/base/ids.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { decodePeerBody } from "../../src/wire/peer-codec.ts";
 import { suite } from "../support/suite.ts";
-import type { TestNode } from "./cluster-world.ts";
-import { ClusterWorld } from "./cluster-world.ts";
-import { acquire, holderOf, LockClient, waitersOf } from "./lock-world.ts";
+import type { TestNode } from "../replica/cluster-world.ts";
+import { ClusterWorld } from "../replica/cluster-world.ts";
+import { acquire, holderOf, LockClient, waitersOf } from "../replica/lock-world.ts";
 
 const BOUND = { bind: true, ttlMs: 0 } as const;
 
@@ -38,7 +38,7 @@ function isOver(world: ClusterWorld, node: TestNode, key: string): void {
   assert.is(node.replica.locks.statistics.cleanups, 0, "nothing is owed");
 }
 
-suite("replica/lock-order", (test) => {
+suite("router/lock-order", (test) => {
   test("a request that is lost and sent again comes before the end of its session", () => {
     for (const operation of [acquire("0k", "o", BOUND), acquire("0k", "o", { waitMs: 0 })]) {
       const world = ClusterWorld.ready();

@@ -10,9 +10,9 @@ import { Lane } from "../../src/router/lane.ts";
 import { get, set } from "../machine/machine-fixture.ts";
 import { dispatch } from "../sim/dispatch.ts";
 import { suite } from "../support/suite.ts";
-import type { ClusterOptions, TestNode } from "./cluster-world.ts";
-import { ClusterWorld, textOf } from "./cluster-world.ts";
-import { Answer } from "./world.ts";
+import type { ClusterOptions, TestNode } from "../replica/cluster-world.ts";
+import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
+import { Answer } from "../replica/world.ts";
 
 const UNLOCK = `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) end`;
 
@@ -49,7 +49,7 @@ function ready(options: ClusterOptions = {}): ClusterWorld {
   return world;
 }
 
-suite("replica/script-order", (test) => {
+suite("router/script-order", (test) => {
   test("a script that needs a tie is not run after a later command on its undeclared key", () => {
     for (const later of [set("{b}k", "later"), script("b", "set {b}k later", "another")]) {
       const world = ready();

@@ -9,9 +9,9 @@ import { raiseRedlockLevel } from "../../src/cluster/redlock-level.ts";
 import { redlockDatabase } from "../../src/server/server.ts";
 import { decodePeerBody } from "../../src/wire/peer-codec.ts";
 import { suite } from "../support/suite.ts";
-import { ClusterWorld, textOf } from "./cluster-world.ts";
-import type { TestNode } from "./cluster-world.ts";
-import { get, setNx } from "./world.ts";
+import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
+import type { TestNode } from "../replica/cluster-world.ts";
+import { get, setNx } from "../replica/world.ts";
 
 const SHA = "a".repeat(40);
 
@@ -42,7 +42,7 @@ function voters(node: TestNode, group: number): readonly number[] {
     .map(({ id }) => id);
 }
 
-suite("replica/snapshots", (test) => {
+suite("cluster/snapshots", (test) => {
   test("a follower that was away shortly catches up by entries", () => {
     const world = ClusterWorld.ready();
     const away = world.follower(0);
@@ -176,7 +176,7 @@ suite("replica/snapshots", (test) => {
   });
 });
 
-suite("replica/members", (test) => {
+suite("cluster/members", (test) => {
   test("the only member leads again after it crashed while adding the second", () => {
     const world = ClusterWorld.ready({ nodes: 1, groups: 1 });
     const first = world.node(1);
@@ -585,7 +585,7 @@ suite("replica/members", (test) => {
   });
 });
 
-suite("replica/scripts of a cluster", (test) => {
+suite("cluster/scripts of a cluster", (test) => {
   test("EVALSHA through a node that has not heard of the script finds it", () => {
     const world = ClusterWorld.ready();
     const behind = world.follower(0);

@@ -67,7 +67,7 @@ class Stage {
   }
 }
 
-suite("replica/lock-changes", (test) => {
+suite("router/lock-changes", (test) => {
   test("a watcher is called once for each entry that changes its lock, after it, and for no other", () => {
     const stage = new Stage();
     stage.watch("a");

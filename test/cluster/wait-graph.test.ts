@@ -43,7 +43,7 @@ function hasCycle(edges: readonly GroupEdge[]): boolean {
   });
 }
 
-suite("replica/wait-graph", (test) => {
+suite("cluster/wait-graph", (test) => {
   test("two owners that wait for one another are a cycle, and the younger is refused", () => {
     assert.equal(found([edge("a>b", 10), edge("b>a", 20)]), ["b -> a -> b"]);
     assert.equal(found([edge("a>b", 20), edge("b>a", 10)]), ["a -> b -> a"]);

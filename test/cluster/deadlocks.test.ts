@@ -6,10 +6,10 @@ import type { Reply } from "../../src/base/reply.ts";
 import type { LockAcquireOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { ReplySink } from "../../src/group/request.ts";
 import { suite } from "../support/suite.ts";
-import type { TestNode } from "./cluster-world.ts";
-import { ClusterWorld } from "./cluster-world.ts";
-import type { LockAnswer } from "./lock-world.ts";
-import { acquire, acquireAll, holderOf, LockClient, waitersOf } from "./lock-world.ts";
+import type { TestNode } from "../replica/cluster-world.ts";
+import { ClusterWorld } from "../replica/cluster-world.ts";
+import type { LockAnswer } from "../replica/lock-world.ts";
+import { acquire, acquireAll, holderOf, LockClient, waitersOf } from "../replica/lock-world.ts";
 
 /** Clients, each of which holds the key of its name, at nodes in turn. */
 function cycle(world: ClusterWorld, keys: readonly string[]): LockClient[] {
@@ -105,7 +105,7 @@ const AT_ONCE_MS = 30;
 /** The leaders stay where they are. */
 const STEADY = { timings: { steadyMs: 60_000 } };
 
-suite("replica/deadlocks", (test) => {
+suite("cluster/deadlocks", (test) => {
   test("owners that wait for one another in three groups: the youngest is refused within a second", () => {
     const world = ClusterWorld.ready();
     world.pass(1_000);

@@ -32,7 +32,7 @@ function received(...filters: readonly EventFilter[]): number[][] {
   return calls;
 }
 
-suite("replica/subscriptions", (test) => {
+suite("group/subscriptions", (test) => {
   test("a listener is called once per entry, with the events of its kinds, group and stage", () => {
     assert.equal(received({ kinds: ["released", "acquired"] }), [[1, 2, 3]]);
     assert.equal(received({ kinds: ["released"], group: 1 }), [[2]]);

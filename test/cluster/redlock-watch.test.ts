@@ -2,8 +2,8 @@
 import * as assert from "uvu/assert";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
-import type { TestNode } from "./cluster-world.ts";
-import { ClusterWorld } from "./cluster-world.ts";
+import type { TestNode } from "../replica/cluster-world.ts";
+import { ClusterWorld } from "../replica/cluster-world.ts";
 
 function setIfNone(key: string, value: string): Operation {
   return {
@@ -29,7 +29,7 @@ function told(asked: (world: ClusterWorld) => readonly (readonly [TestNode, Oper
 
 const value = (attempt: number): string => `random-value-${attempt}-0123456789`;
 
-suite("replica/redlock-watch", (test) => {
+suite("cluster/redlock-watch", (test) => {
   test("one key with one random value through several nodes is told once", () => {
     const attempts = [1, 2, 3, 4, 5];
     const count = told((world) =>

@@ -51,7 +51,7 @@ function stage(): Stage {
   return made;
 }
 
-suite("replica/broadcast", (test) => {
+suite("router/broadcast", (test) => {
   test("a message goes to all other nodes that there is a link to, once, and leaves this turn", () => {
     const made = stage();
     assert.ok(made.broadcast.publish("c", "\xff"));

@@ -8,10 +8,10 @@ import { isWrite } from "../../src/machine/operations/table.ts";
 import { Lane } from "../../src/router/lane.ts";
 import { append, get, many, mset, set } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
-import { ClusterWorld, textOf } from "./cluster-world.ts";
-import { acquire, acquireAll, LockAnswer, LockClient, release } from "./lock-world.ts";
-import { Answer } from "./world.ts";
-import type { TestNode } from "./cluster-world.ts";
+import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
+import { acquire, acquireAll, LockAnswer, LockClient, release } from "../replica/lock-world.ts";
+import { Answer } from "../replica/world.ts";
+import type { TestNode } from "../replica/cluster-world.ts";
 import { present } from "../../src/base/assert.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { MapChange } from "../../src/machine/cluster-map.ts";
@@ -70,7 +70,7 @@ const groupOf = (node: TestNode, key: string) => node.replica.routing.routes.gro
 const hasPacket = (node: TestNode, group: number) =>
   node.group(group).machine.inspect.ownership.facts.outgoing !== null;
 
-suite("replica/moves", (test) => {
+suite("router/moves", (test) => {
   test("a pipeline keeps its order while its key moves to and fro", () => {
     const world = ClusterWorld.ready();
     const lanes = world.nodes.map(() => new Lane());
