@@ -35,7 +35,8 @@ import type { ForwardPort, ForwardRequest, ForwardVisitor, SentRequest } from ".
 
 /** A request in the queue. It is also the sink of its operation if this node becomes the leader. */
 class PendingForward implements SentRequest {
-  #operation: Operation;
+  readonly #operation: Operation;
+  #isCancelled = false;
   readonly read: boolean;
   readonly sinceTick: number;
   readonly bytes: number;
@@ -62,7 +63,7 @@ class PendingForward implements SentRequest {
   /** The operation to send. It becomes a no-op once the client has abandoned the request. */
   get operation(): Operation {
     this.cancelIfAbandoned();
-    return this.#operation;
+    return this.#isCancelled ? NO_OP : this.#operation;
   }
 
   /** True for a write whose earlier copies were not all rejected, so one of them may have been executed. */
@@ -72,8 +73,8 @@ class PendingForward implements SentRequest {
 
   /** Replaces the write with a no-op if its client has abandoned it. Returns true if this call did so. */
   cancelIfAbandoned(): boolean {
-    if (this.read || this.#operation === NO_OP || this.context?.isAbandoned !== true) return false;
-    this.#operation = NO_OP;
+    if (this.read || this.#isCancelled || this.context?.isAbandoned !== true) return false;
+    this.#isCancelled = true;
     return true;
   }
 
@@ -100,13 +101,13 @@ class PendingForward implements SentRequest {
 
   reply(reply: Reply): void {
     // The reply may come from the no-op or from the original write, so the outcome is unknown.
-    const isLost = this.#operation === NO_OP && reply === 0;
+    const isLost = this.#isCancelled && reply === 0;
     this.#sink.resolve(isLost ? errors.GIVEN_UP : reply);
   }
 
   /** The sink to use if an unsent request goes into this node's own log. */
   get sink(): ReplySink {
-    if (this.#operation !== NO_OP) return this.#sink;
+    if (!this.#isCancelled) return this.#sink;
     return {
       resolve: (reply) => {
         this.reply(reply);

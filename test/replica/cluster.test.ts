@@ -4,6 +4,7 @@ import { ByteWriter } from "../../src/base/bytes.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { preferredLeader } from "../../src/cluster/leadership-policy.ts";
+import { NO_OP } from "../../src/group/no-op.ts";
 import { encodePeerBody } from "../../src/wire/peer-codec.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./cluster-world.ts";
@@ -36,6 +37,12 @@ suite("replica/cluster", (test) => {
     for (const node of world.nodes) {
       assert.is(world.answered(node.read(0, get("a"))), "me", `node ${node.id}`);
     }
+  });
+
+  test("a forwarded no-op succeeds, and is not mistaken for a cancelled write", () => {
+    const world = ClusterWorld.ready();
+
+    assert.is(world.answered(world.follower(0).write(0, NO_OP)), 0);
   });
 
   test("the leader answers reads under its lease without asking anybody", () => {
