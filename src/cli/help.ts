@@ -76,7 +76,7 @@ interface Page {
   readonly paragraphs: readonly string[];
 }
 
-const PAGES: readonly Page[] = [
+export const PAGES: readonly Page[] = [
   {
     command: LOCAL_COMMAND,
     does: "starts a cluster on this machine, with one process per node.",
@@ -189,7 +189,7 @@ function pageText({ command, does, usage, paragraphs }: Page): string {
     lines.push(...wrap(meaning, "      "));
     if (value !== undefined) lines.push(...wrap(`Default: ${value}.`, "      "));
   }
-  if (command.takesServeOptions) {
+  if (!command.rejectsServeOptions) {
     lines.push(
       "",
       ...wrap('The options of serve are also accepted: see "paxlock help serve".', "  "),

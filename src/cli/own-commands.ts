@@ -19,8 +19,8 @@ export interface OwnCommand {
   /** The full name, such as `log dump`. Its first word is the topic for `paxlock help`. */
   readonly name: string;
   readonly options: readonly OwnOption[];
-  /** True if the command also accepts the options of `serve`. */
-  readonly takesServeOptions: boolean;
+  /** Set for a command that does not accept the options of `serve`, because it contacts no node. */
+  readonly rejectsServeOptions?: true;
   /** The names of the required positional arguments, such as `KEY`. */
   readonly operands?: readonly string[];
   /** True if a command line to run follows. It must come after `--` if it has options of its own. */
@@ -32,7 +32,6 @@ export const LOCAL_NODES = { default: 3, max: 9 } as const;
 
 export const LOCAL_COMMAND = {
   name: "local",
-  takesServeOptions: true,
   options: [
     {
       name: "nodes",
@@ -76,7 +75,6 @@ export const STATUS_WAIT_MS = { default: 3_000, max: 600_000 } as const;
 
 export const STATUS_COMMAND = {
   name: "status",
-  takesServeOptions: true,
   options: [
     ...NODE_OPTIONS,
     { name: "json", meaning: "Prints one line of JSON." },
@@ -101,7 +99,7 @@ export const STATUS_COMMAND = {
 
 export const LOG_DUMP_COMMAND = {
   name: "log dump",
-  takesServeOptions: false,
+  rejectsServeOptions: true,
   options: [
     {
       name: "dir",
@@ -147,7 +145,6 @@ export const EXEC_MS = {
 
 export const EXEC_COMMAND = {
   name: "exec",
-  takesServeOptions: true,
   operands: ["KEY"],
   takesCommand: true,
   options: [
@@ -211,7 +208,6 @@ export const LOCKS_SHOWN = { default: 100, max: 100_000 } as const;
 
 export const LOCKS_COMMAND = {
   name: "locks",
-  takesServeOptions: true,
   options: [
     ...ADDRESS_OPTIONS,
     {
@@ -255,14 +251,12 @@ export const LOCKS_COMMAND = {
 
 export const INFO_COMMAND = {
   name: "info",
-  takesServeOptions: true,
   operands: ["KEY"],
   options: [...ADDRESS_OPTIONS, { name: "json", meaning: "Prints one line of JSON." }],
 } as const satisfies OwnCommand;
 
 export const BREAK_COMMAND = {
   name: "break",
-  takesServeOptions: true,
   operands: ["KEY"],
   options: [
     ...ADDRESS_OPTIONS,
@@ -277,13 +271,11 @@ export const BREAK_COMMAND = {
 
 export const TENANTS_COMMAND = {
   name: "tenants",
-  takesServeOptions: true,
   options: [...NODE_OPTIONS, { name: "json", meaning: "Prints one line of JSON per tenant." }],
 } as const satisfies OwnCommand;
 
 export const MOVE_COMMAND = {
   name: "move",
-  takesServeOptions: true,
   options: [
     {
       name: "key",
@@ -327,16 +319,3 @@ export const MOVE_COMMAND = {
     },
   ],
 } as const satisfies OwnCommand;
-
-/** Every command that has a table of options here. */
-export const OWN_COMMANDS: readonly OwnCommand[] = [
-  LOCAL_COMMAND,
-  STATUS_COMMAND,
-  LOG_DUMP_COMMAND,
-  EXEC_COMMAND,
-  LOCKS_COMMAND,
-  INFO_COMMAND,
-  BREAK_COMMAND,
-  TENANTS_COMMAND,
-  MOVE_COMMAND,
-];

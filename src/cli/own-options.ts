@@ -54,7 +54,7 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
     const name = argument.slice(2, equals < 0 ? undefined : equals);
     const option = command.options.find((each) => each.name === name);
     const known = OPTIONS.find((each) => each.name === name);
-    if (option === undefined && (known === undefined || !command.takesServeOptions)) {
+    if (option === undefined && (known === undefined || command.rejectsServeOptions)) {
       throw new UsageError(unknownOption(name, command));
     }
     if (option !== undefined && option.placeholder === undefined) {
@@ -125,7 +125,7 @@ export function ownDuration(
 
 function unknownOption(name: string, command: OwnCommand): string {
   const names = command.options.map((each) => `--${each.name}`);
-  if (command.takesServeOptions) names.push(...OPTIONS.map((each) => `--${each.name}`));
+  if (!command.rejectsServeOptions) names.push(...OPTIONS.map((each) => `--${each.name}`));
   const guess = closest(`--${name}`, names);
   const shown = quote(`--${name}`).slice(1, -1);
   return `unknown option ${shown}${guess === null ? "" : ` (did you mean ${guess}?)`}; ${seeHelp(command)}`;

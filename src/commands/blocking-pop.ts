@@ -12,20 +12,13 @@ import { FEATURES } from "../machine/feature-level.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";
 import { isWord } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
-import {
-  LIST_ENDS,
-  lmpopSpec,
-  multiPopArguments,
-  parseMultiPop,
-  SCORE_ENDS,
-  zmpopSpec,
-} from "./multi-pop.ts";
+import { LIST_ENDS, multiPopArguments, parseMultiPop, SCORE_ENDS } from "./multi-pop.ts";
 import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import { parseScore } from "./scores.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
-import { countedKeys, keyAt, KEYS, oneOf, token } from "./spec.ts";
+import { countedKeys, keyAt, KEYS, oneOf, SOURCE_AND_DESTINATION, token } from "./spec.ts";
 
 const INT64_MAX = 2 ** 63;
 
@@ -186,12 +179,7 @@ const moveShape = {
   complexity: "O(1)",
 } as const;
 
-const BOTH = [
-  { name: "source", type: "key", keySpecIndex: 0 },
-  { name: "destination", type: "key", keySpecIndex: 1 },
-] as const;
-
-export const listPopSpecs: readonly CommandSpec[] = [
+export const blockingPopSpecs: readonly CommandSpec[] = [
   {
     ...moveShape,
     name: "blmove",
@@ -199,7 +187,7 @@ export const listPopSpecs: readonly CommandSpec[] = [
     summary: "Does what LMOVE does, and waits for an element if there is none",
     since: "6.2.0",
     arguments: [
-      ...BOTH,
+      ...SOURCE_AND_DESTINATION,
       oneOf("wherefrom", [token("LEFT"), token("RIGHT")]),
       oneOf("whereto", [token("LEFT"), token("RIGHT")]),
       TIMEOUT,
@@ -228,13 +216,9 @@ export const listPopSpecs: readonly CommandSpec[] = [
     deprecatedSince: "6.2.0",
     replacedBy: "`BLMOVE` with the `RIGHT` and `LEFT` arguments",
     history: AS_DOUBLE,
-    arguments: [...BOTH, TIMEOUT],
+    arguments: [...SOURCE_AND_DESTINATION, TIMEOUT],
     ...waiting(parseRotate),
   },
-  lmpopSpec,
-];
-
-export const sortedSetPopSpecs: readonly CommandSpec[] = [
   manySpec("bzmpop", "zset", "Does what ZMPOP does, and waits for a member if there is none"),
   popSpec(
     "bzpopmax",
@@ -248,5 +232,4 @@ export const sortedSetPopSpecs: readonly CommandSpec[] = [
     "min",
     "Takes the member with the lowest score, and waits for one if need be",
   ),
-  zmpopSpec,
 ];

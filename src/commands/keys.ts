@@ -2,7 +2,7 @@
 import { isWord, parseDatabase } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";
-import { KEY, keyAt, KEYS, keysToEnd, token } from "./spec.ts";
+import { KEY, keyAt, KEYS, keysToEnd, SOURCE_AND_DESTINATION, token } from "./spec.ts";
 
 const counting = {
   arity: -2,
@@ -21,6 +21,10 @@ const renaming = {
   complexity: "O(1)",
   arguments: [KEY, { name: "newkey", type: "key", keySpecIndex: 1 }],
 } as const;
+
+function parseRename(args: readonly string[], db: number, onlyIfNone: boolean): Parsed {
+  return { kind: "rename", db, key: args[1] ?? "", newKey: args[2] ?? "", onlyIfNone };
+}
 
 function parseCopy(args: readonly string[], db: number): Parsed {
   const key = args[1] ?? "";
@@ -78,13 +82,7 @@ export const genericKeySpecs: readonly CommandSpec[] = [
     flags: ["write"],
     keySpecs: [keyAt(1, ["RW", "access", "delete"]), keyAt(2, ["OW", "update"])],
     summary: "Renames a key, replacing any key with the new name",
-    parse: (args, db) => ({
-      kind: "rename",
-      db,
-      key: args[1] ?? "",
-      newKey: args[2] ?? "",
-      onlyIfNone: false,
-    }),
+    parse: (args, db) => parseRename(args, db, false),
   },
   {
     ...renaming,
@@ -93,13 +91,7 @@ export const genericKeySpecs: readonly CommandSpec[] = [
     keySpecs: [keyAt(1, ["RW", "access", "delete"]), keyAt(2, ["OW", "insert"])],
     summary: "Renames a key unless the new name exists",
     history: [["3.2.0", "No error where both names are the same."]],
-    parse: (args, db) => ({
-      kind: "rename",
-      db,
-      key: args[1] ?? "",
-      newKey: args[2] ?? "",
-      onlyIfNone: true,
-    }),
+    parse: (args, db) => parseRename(args, db, true),
   },
   {
     name: "copy",
@@ -111,8 +103,7 @@ export const genericKeySpecs: readonly CommandSpec[] = [
     since: "6.2.0",
     complexity: "O(1)",
     arguments: [
-      { name: "source", type: "key", keySpecIndex: 0 },
-      { name: "destination", type: "key", keySpecIndex: 1 },
+      ...SOURCE_AND_DESTINATION,
       { name: "destination-db", type: "integer", token: "DB", optional: true },
       token("REPLACE", { optional: true }),
     ],

@@ -16,7 +16,7 @@ import {
 } from "./content-commands.ts";
 import * as errors from "./error-replies.ts";
 import type { CommandSpec } from "./spec.ts";
-import { KEY, keyAt, oneOf, token } from "./spec.ts";
+import { KEY, keyAt, oneOf, SOURCE_AND_DESTINATION, token } from "./spec.ts";
 
 type End = "left" | "right";
 
@@ -257,10 +257,6 @@ const INDEX = { name: "index", type: "integer" } as const;
 const two = {
   keySpecs: [keyAt(1, ["RW", "access", "delete"]), keyAt(2, ["RW", "insert"])],
 } as const;
-const BOTH = [
-  { name: "source", type: "key", keySpecIndex: 0 },
-  { name: "destination", type: "key", keySpecIndex: 1 },
-] as const;
 
 function pushSpec(name: string, end: End, summary: string): CommandSpec {
   return {
@@ -350,7 +346,7 @@ export const listSpecs: readonly CommandSpec[] = [
     summary: "Moves an element from one end of a list to one end of another one, and returns it",
     since: "6.2.0",
     arguments: [
-      ...BOTH,
+      ...SOURCE_AND_DESTINATION,
       oneOf("wherefrom", [token("LEFT"), token("RIGHT")]),
       oneOf("whereto", [token("LEFT"), token("RIGHT")]),
     ],
@@ -427,7 +423,7 @@ export const listSpecs: readonly CommandSpec[] = [
     since: "1.2.0",
     deprecatedSince: "6.2.0",
     replacedBy: "`LMOVE` with the `RIGHT` and `LEFT` arguments",
-    arguments: BOTH,
+    arguments: SOURCE_AND_DESTINATION,
     run: rotate,
   },
   pushSpec("rpush", "right", "Puts elements behind a list"),

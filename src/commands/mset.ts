@@ -24,31 +24,30 @@ function parsePairs(args: readonly string[], db: number, onlyIfNone: boolean): P
   return { kind: "mset", db, keys, values, onlyIfNone };
 }
 
+const shape = {
+  arity: -3,
+  flags: ["write", "denyoom"],
+  group: "string",
+  since: "1.0.1",
+  complexity: "O(N) in the number of keys",
+  arguments: [PAIRS],
+} as const;
+
 export const msetSpecs: readonly CommandSpec[] = [
   {
+    ...shape,
     name: "mset",
-    arity: -3,
-    flags: ["write", "denyoom"],
     keySpecs: [keysToEnd(["OW", "update"], 2)],
     tips: ["request_policy:multi_shard", "response_policy:all_succeeded"],
-    group: "string",
     summary: "Sets several strings at once",
-    since: "1.0.1",
-    complexity: "O(N) in the number of keys",
-    arguments: [PAIRS],
     parse: (args, db) => parsePairs(args, db, false),
   },
   {
+    ...shape,
     name: "msetnx",
-    arity: -3,
-    flags: ["write", "denyoom"],
     keySpecs: [keysToEnd(["OW", "insert"], 2)],
     tips: ["request_policy:multi_shard", "response_policy:agg_min"],
-    group: "string",
     summary: "Sets several strings at once if none of the keys exists",
-    since: "1.0.1",
-    complexity: "O(N) in the number of keys",
-    arguments: [PAIRS],
     parse: (args, db) => parsePairs(args, db, true),
   },
 ];

@@ -94,21 +94,22 @@ const shape = {
   level: FEATURES.elementWaits,
 } as const;
 
-export const lmpopSpec: CommandSpec = {
-  ...shape,
-  name: "lmpop",
-  group: "list",
-  summary: "Takes elements from the first of several lists that has any, and returns them",
-  arguments: multiPopArguments(LIST_ENDS),
-  run: popping(List, LIST_ENDS, popElements),
-};
-
-export const zmpopSpec: CommandSpec = {
-  ...shape,
-  name: "zmpop",
-  group: "sorted-set",
-  summary:
-    "Takes the members with the lowest or highest scores from the first of several sorted sets that has any",
-  arguments: multiPopArguments(SCORE_ENDS),
-  run: popping(SortedSet, SCORE_ENDS, popMembers),
-};
+export const multiPopSpecs: readonly CommandSpec[] = [
+  {
+    ...shape,
+    name: "lmpop",
+    group: "list",
+    summary: "Takes elements from the first of several lists that has any, and returns them",
+    arguments: multiPopArguments(LIST_ENDS),
+    run: popping(List, LIST_ENDS, popElements),
+  },
+  {
+    ...shape,
+    name: "zmpop",
+    group: "sorted-set",
+    summary:
+      "Takes the members with the lowest or highest scores from the first of several sorted sets that has any",
+    arguments: multiPopArguments(SCORE_ENDS),
+    run: popping(SortedSet, SCORE_ENDS, popMembers),
+  },
+];

@@ -23,7 +23,7 @@ import {
 import { drawing } from "./draw.ts";
 import * as errors from "./error-replies.ts";
 import type { CommandSpec } from "./spec.ts";
-import { countedKeys, KEY, keyAt, KEYS, keysToEnd } from "./spec.ts";
+import { countedKeys, KEY, keyAt, KEYS, keysToEnd, SOURCE_AND_DESTINATION } from "./spec.ts";
 
 /** Adds members. `event` names the keyspace notification; with null, the caller sends it. */
 function put(
@@ -282,11 +282,7 @@ export const setSpecs: readonly CommandSpec[] = [
     keySpecs: [keyAt(1, ["RW", "access", "delete"]), keyAt(2, ["RW", "insert"])],
     summary: "Moves a member from one set to another",
     complexity: "O(1)",
-    arguments: [
-      { name: "source", type: "key", keySpecIndex: 0 },
-      { name: "destination", type: "key", keySpecIndex: 1 },
-      MEMBER,
-    ],
+    arguments: [...SOURCE_AND_DESTINATION, MEMBER],
     run: move,
   },
   {

@@ -243,41 +243,19 @@ function showSpec(name: string, way: Way, summary: string): CommandSpec {
   };
 }
 
-export const zdiffSpec = showSpec(
-  "zdiff",
-  "diff",
-  "Returns the members of a sorted set that others do not have",
-);
-export const zdiffstoreSpec = storeSpec(
-  "zdiffstore",
-  "diff",
-  "Keeps what ZDIFF returns under a key",
-);
-export const zinterSpec = showSpec(
-  "zinter",
-  "inter",
-  "Returns the members that several sorted sets have",
-);
-export const zinterstoreSpec = storeSpec(
-  "zinterstore",
-  "inter",
-  "Keeps the members that several sorted sets have",
-);
-export const zunionSpec = showSpec(
-  "zunion",
-  "union",
-  "Returns the members that any of several sorted sets has",
-);
-export const zunionstoreSpec = storeSpec(
-  "zunionstore",
-  "union",
-  "Keeps the members that any of several sorted sets has",
-);
-export const zintercardSpec: CommandSpec = {
-  ...reads,
-  name: "zintercard",
-  summary: "Counts the members that several sorted sets have",
-  since: "7.0.0",
-  arguments: [NUMBER_OF_KEYS, KEYS, COUNT_LIMIT],
-  run: count,
-};
+export const combineSpecs: readonly CommandSpec[] = [
+  showSpec("zdiff", "diff", "Returns the members of a sorted set that others do not have"),
+  storeSpec("zdiffstore", "diff", "Keeps what ZDIFF returns under a key"),
+  showSpec("zinter", "inter", "Returns the members that several sorted sets have"),
+  storeSpec("zinterstore", "inter", "Keeps the members that several sorted sets have"),
+  showSpec("zunion", "union", "Returns the members that any of several sorted sets has"),
+  storeSpec("zunionstore", "union", "Keeps the members that any of several sorted sets has"),
+  {
+    ...reads,
+    name: "zintercard",
+    summary: "Counts the members that several sorted sets have",
+    since: "7.0.0",
+    arguments: [NUMBER_OF_KEYS, KEYS, COUNT_LIMIT],
+    run: count,
+  },
+];

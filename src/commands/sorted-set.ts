@@ -23,15 +23,6 @@ import * as errors from "./error-replies.ts";
 import type { ArgumentSpec } from "./metadata.ts";
 import type { Range } from "./scores.ts";
 import { double, lexRange, parseScore, rankRange, scoreRange, shown } from "./scores.ts";
-import {
-  zdiffSpec,
-  zdiffstoreSpec,
-  zinterSpec,
-  zintercardSpec,
-  zinterstoreSpec,
-  zunionSpec,
-  zunionstoreSpec,
-} from "./sorted-set-combine.ts";
 import type { CommandSpec } from "./spec.ts";
 import { KEY, keyAt, oneOf, token } from "./spec.ts";
 import { formatDouble } from "../resp/double.ts";
@@ -398,8 +389,6 @@ export const sortedSetSpecs: readonly CommandSpec[] = [
     arguments: [KEY, MIN, MAX],
     run: counting(scoreRange),
   },
-  zdiffSpec,
-  zdiffstoreSpec,
   {
     ...shape,
     name: "zincrby",
@@ -411,9 +400,6 @@ export const sortedSetSpecs: readonly CommandSpec[] = [
     arguments: [KEY, { name: "increment", type: "integer" }, MEMBER],
     run: adding(["incr"]),
   },
-  zinterSpec,
-  zintercardSpec,
-  zinterstoreSpec,
   {
     ...readsSoon,
     name: "zlexcount",
@@ -643,6 +629,4 @@ export const sortedSetSpecs: readonly CommandSpec[] = [
       return score === null ? null : double(score);
     }),
   },
-  zunionSpec,
-  zunionstoreSpec,
 ];

@@ -97,6 +97,12 @@ export const KEY: ArgumentSpec = { name: "key", type: "key", keySpecIndex: 0 };
 /** One or more keys. */
 export const KEYS: ArgumentSpec = { name: "key", type: "key", keySpecIndex: 0, multiple: true };
 
+/** The first two arguments of commands such as COPY and LMOVE. */
+export const SOURCE_AND_DESTINATION: readonly ArgumentSpec[] = [
+  { name: "source", type: "key", keySpecIndex: 0 },
+  { name: "destination", type: "key", keySpecIndex: 1 },
+];
+
 /** A keyword argument without a value, such as NX. */
 export function token(word: string, more: Partial<ArgumentSpec> = {}): ArgumentSpec {
   return { name: word.toLowerCase(), type: "pure-token", token: word, ...more };

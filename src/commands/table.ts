@@ -13,7 +13,7 @@ import { aclSpec } from "./acl.ts";
 import { contextOf } from "./acl-log.ts";
 import { needsLogin } from "./acl-user.ts";
 import { isWord } from "./arguments.ts";
-import { listPopSpecs, sortedSetPopSpecs } from "./blocking-pop.ts";
+import { blockingPopSpecs } from "./blocking-pop.ts";
 import { clientSpec } from "./client.ts";
 import { clusterSpecs } from "./cluster.ts";
 import type { Catalog } from "./command.ts";
@@ -35,6 +35,7 @@ import type { Plan } from "./plan.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 import { setSpecs } from "./set-members.ts";
+import { combineSpecs } from "./sorted-set-combine.ts";
 import { sortedSetSpecs } from "./sorted-set.ts";
 import { loginSpecs } from "./hello.ts";
 import { incrbyfloatSpec } from "./incrbyfloat.ts";
@@ -60,6 +61,7 @@ import { lockWatchSpec } from "./lock-watch.ts";
 import { GROUP_CATEGORIES } from "./metadata.ts";
 import { monitorSpec, showMonitors } from "./monitor.ts";
 import { msetSpecs } from "./mset.ts";
+import { multiPopSpecs } from "./multi-pop.ts";
 import { objectSpec } from "./object.ts";
 import { requestError, script } from "../machine/operations/fields.ts";
 import { limitError } from "../machine/operations/table.ts";
@@ -110,10 +112,11 @@ export const ALL: readonly CommandSpec[] = [
   objectSpec,
   ...hashSpecs,
   ...listSpecs,
-  ...listPopSpecs,
+  ...blockingPopSpecs,
+  ...multiPopSpecs,
   ...setSpecs,
   ...sortedSetSpecs,
-  ...sortedSetPopSpecs,
+  ...combineSpecs,
   lockAcquireSpec,
   lockAcquireAllSpec,
   lockDeadlocksSpec,

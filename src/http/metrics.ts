@@ -16,38 +16,37 @@ import { TimeHistogram, type Times } from "./time-histogram.ts";
 
 export interface MetricsSource {
   readonly server: ServerPort;
-  /** Calls the listener for each command that is answered without a wait for others; the answer ends that. */
+  /** Calls the listener after each non-blocking command. Returns the unsubscribe function. */
   readonly onAnswered: (listener: CommandListener) => () => void;
   readonly events: EventSource;
 }
 
-/** `name` as the client has sent it, and the time from its arrival to the answer. */
+/** Receives the command name as the client sent it, and the time from the command's arrival to its reply. */
 export type CommandListener = (name: string, seconds: number) => void;
 
-/** The labels of the figures in {@link ROWS}. */
+/** The labels of the metrics in {@link ROWS}. */
 const LABELS = ["version", "node", "cluster", "group", "db", "tenant", "resource"] as const;
 type Labels = Readonly<Partial<Record<(typeof LABELS)[number], string | number>>>;
 type Sample = readonly [value: number, labels?: Labels];
 
-/** Names that a label may have; others count as "unknown", since a client could send anything. */
+/** The values of the `command` label. Other names become "unknown", so that clients cannot create new series. */
 const COMMANDS: ReadonlySet<string> = new Set(ALL.map(({ name }) => name));
 
-/** From a read in memory to a disk that hangs. */
+/** Latency buckets, ranging from an in-memory read to a stalled disk. */
 const SECONDS = [
   0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 10,
 ];
 
-/** From a short critical section to a job of hours. */
+/** Buckets for waits and holds, ranging from a short critical section to a job that takes hours. */
 const LONG_SECONDS = [0.001, 0.01, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 1_800, 7_200];
 
-/** Clients have one or two spellings of a command each. */
+/** The limit on cached upper- and lower-case spellings of command names. Real clients use one or two each. */
 const SPELLINGS_MAX = 1_000;
 
-/** `total` is one that only rises, but for a restart and CONFIG RESETSTAT. */
+/** A metric that is read on each scrape. A name that ends in `_total` is a counter, and any other name is a gauge. */
 interface Row {
   readonly name: string;
   readonly help: string;
-  readonly kind: "now" | "total";
   readonly read: (server: ServerPort) => readonly Sample[];
 }
 
@@ -55,151 +54,127 @@ const ROWS: readonly Row[] = [
   {
     name: "paxlock_info",
     help: "Always 1; the labels give the version, node id and cluster name",
-    kind: "now",
     read: ({ version, nodeId, cluster }) => [[1, { version, node: nodeId, cluster }]],
   },
   {
     name: "paxlock_nodes",
     help: "Number of nodes in the cluster",
-    kind: "now",
     read: (server) => [[server.nodes()]],
   },
   {
     name: "paxlock_group_leaderless",
     help: "1 if this node has not heard from a leader of the group for longer than a normal failover",
-    kind: "now",
     read: groups(({ leaderless }) => Number(leaderless)),
   },
   {
     name: "paxlock_group_leader",
     help: "Node id of the group's leader as known to this node; 0 if there is none",
-    kind: "now",
     read: groups(({ leader }) => leader),
   },
   {
     name: "paxlock_group_ballots_total",
     help: "Elections in the group, including those without a winner",
-    kind: "total",
-    // As in 17.2: the 17th, of node 2.
+    // Ballot 17.2 is round 17, proposed by node 2.
     read: groups(({ ballot }) => Number(ballot.split(".", 1)[0]) || 0),
   },
   {
     name: "paxlock_group_refuses_writes",
     help: "1 if the group rejects writes because too few disks are writable",
-    kind: "now",
     read: groups(({ refusesWrites }) => Number(refusesWrites)),
   },
   {
     name: "paxlock_group_applied_entries_total",
     help: "Log entries of the group that this node has applied",
-    kind: "total",
     read: groups(({ appliedSlot }) => appliedSlot),
   },
   {
     name: "paxlock_group_log_bytes",
     help: "Size of the group's log on this node's disk, in bytes",
-    kind: "now",
     read: groups(({ logBytes }) => logBytes),
   },
   {
     name: "paxlock_disk_works",
     help: "0 if the last write to this node's disk failed, otherwise 1",
-    kind: "now",
     read: (server) => [[Number(server.statistics().diskWorks)]],
   },
   {
     name: "paxlock_disk_commits_total",
     help: "Commits written and fsynced to this node's disk",
-    kind: "total",
     read: (server) => [[server.statistics().commits]],
   },
   {
     name: "paxlock_disk_commit_seconds_total",
     help: "Total time spent writing and fsyncing commits, in seconds",
-    kind: "total",
     read: (server) => [[server.statistics().commitMicroseconds / 1e6]],
   },
   {
     name: "paxlock_state_bytes",
     help: "Memory used by keys, values, locks and waiters, in bytes",
-    kind: "now",
     read: (server) => [[server.memory().state]],
   },
   {
     name: "paxlock_state_bytes_max",
     help: "Limit for paxlock_state_bytes; at the limit, writes that need more memory fail with OOM",
-    kind: "now",
     read: (server) => [[server.memory().stateMax]],
   },
   {
     name: "paxlock_keys",
     help: "Number of keys per database, including held locks",
-    kind: "now",
     read: keys,
   },
   {
     name: "paxlock_expired_keys_total",
     help: "Keys that have expired on this node, including locks whose lease was not renewed",
-    kind: "total",
     read: (server) => [[server.statistics().expiredKeys]],
   },
   {
     name: "paxlock_lock_waiters",
     help: "Requests waiting for a lock in the whole cluster",
-    kind: "now",
     read: (server) => [[server.locks.statistics().waiters]],
   },
   {
     name: "paxlock_deadlocks_total",
     help: "Deadlocks that this node has resolved; sum over all nodes for the cluster total",
-    kind: "total",
     read: (server) => [[server.locks.statistics().deadlocks]],
   },
   {
     name: "paxlock_tenant_used",
     help: "Usage per tenant and resource: rate (requests per second), locks (including other keys), waiters and bytes",
-    kind: "now",
     read: tenants((_, used) => used),
   },
   {
     name: "paxlock_tenant_limit",
     help: "Limit per tenant and resource; absent if no limit is set",
-    kind: "now",
     read: tenants((limit) => limit),
   },
   {
     name: "paxlock_connections",
     help: "Clients connected to this node",
-    kind: "now",
     read: (server) => [[[...server.sessions()].length]],
   },
   {
     name: "paxlock_connections_received_total",
     help: "Client connections received, including rejected ones",
-    kind: "total",
     read: (server) => [[server.statistics().connectionsReceived]],
   },
   {
     name: "paxlock_connections_rejected_total",
     help: "Client connections rejected",
-    kind: "total",
     read: (server) => [[server.statistics().connectionsRejected]],
   },
   {
     name: "paxlock_commands_total",
     help: "Commands received from clients",
-    kind: "total",
     read: (server) => [[server.statistics().commandsProcessed]],
   },
   {
     name: "paxlock_error_replies_total",
     help: "Commands that returned an error",
-    kind: "total",
     read: (server) => [[server.statistics().errorReplies]],
   },
 ];
 
-/** The names of all figures of Paxlock's own, for the page that explains them. */
+/** The names of Paxlock's own metrics, without those of the Node.js runtime. */
 export const METRIC_NAMES: readonly string[] = [
   ...ROWS.map(({ name }) => name),
   "paxlock_command_seconds",
@@ -217,11 +192,11 @@ export class Metrics {
     label: "command",
     bounds: SECONDS,
   });
-  /** By name as clients have sent it, in which they may mix capitals. */
+  /** The latency series by command name as sent, which saves converting the case for every command. */
   readonly #timesBySpelling = new Map<string, Times>();
   readonly #events = new Map<LockEventKind, { count: number }>();
   readonly #timer: LockTimer;
-  #ends: (() => void)[] | null = null;
+  #unsubscribes: (() => void)[] | null = null;
 
   constructor(source: MetricsSource) {
     this.#source = source;
@@ -261,7 +236,7 @@ export class Metrics {
   }
 
   async text(): Promise<string> {
-    this.#ends ??= [
+    this.#unsubscribes ??= [
       this.#source.onAnswered((name, seconds) => {
         const times = this.#timesBySpelling.get(name) ?? this.#timesOf(name);
         times.add(seconds);
@@ -288,14 +263,14 @@ export class Metrics {
   }
 
   close(): void {
-    for (const end of this.#ends ?? []) end();
+    for (const end of this.#unsubscribes ?? []) end();
     this.#registry.clear();
   }
 
-  #add({ name, help, kind, read }: Row): void {
+  #add({ name, help, read }: Row): void {
     const { server } = this.#source;
     const common = { name, help, labelNames: LABELS, registers: [this.#registry] };
-    if (kind === "now") {
+    if (!name.endsWith("_total")) {
       new Gauge({
         ...common,
         collect() {
@@ -316,24 +291,24 @@ export class Metrics {
 }
 
 function groups(
-  figure: (group: ReturnType<ServerPort["groupStatistics"]>[number]) => number,
+  measure: (group: ReturnType<ServerPort["groupStatistics"]>[number]) => number,
 ): Row["read"] {
   return (server) =>
-    server.groupStatistics().map((group): Sample => [figure(group), { group: group.group }]);
+    server.groupStatistics().map((group): Sample => [measure(group), { group: group.group }]);
 }
 
-/** Of every tenant and each of its limits, also those that it does not have: these are null. */
-function tenants(figure: (limit: number | null, used: number) => number | null): Row["read"] {
+/** Produces one sample per tenant and resource. `limit` is null if unset, and a null result omits the sample. */
+function tenants(measure: (limit: number | null, used: number) => number | null): Row["read"] {
   return (server) =>
     server.tenants.records().flatMap(([tenant, record]) =>
       usageByLimit(record, server).flatMap(([resource, used]): Sample[] => {
-        const value = figure(record.has(resource) ? Number(record.get(resource)) : null, used);
+        const value = measure(record.has(resource) ? Number(record.get(resource)) : null, used);
         return value === null ? [] : [[value, { tenant, resource }]];
       }),
     );
 }
 
-/** Of every database, also while it is empty. */
+/** Counts the keys of each database. Database 0 is reported even when it is empty. */
 function keys(server: ServerPort): readonly Sample[] {
   const byDatabase = new Map<number, number>([[0, 0]]);
   for (const { keyspace } of server.groupStatistics()) {

@@ -2,7 +2,7 @@
 import type { FastifyInstance } from "fastify";
 import { viewCluster } from "../commands/cluster-view.ts";
 import { readStatus, type NodeStatus } from "../commands/paxos-status.ts";
-import { isErrorReply, type ClientReply } from "../resp/reply-parser.ts";
+import { isErrorReply } from "../resp/reply-parser.ts";
 import * as answers from "./answers.ts";
 import { STARTING, type ServingNode } from "./command-client.ts";
 import { userOf } from "./login.ts";
@@ -25,13 +25,13 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
       try {
         const said = await client.call("PAXOS.STATUS");
         if (isErrorReply(said)) return await sendProblem(reply, problemOf(said));
-        const asked = statusOf(said);
+        const asked = readStatus(said);
         if (asked === null) throw new Error("a node knows its own status");
         const others: NodeStatus[] = [];
         for (const { node: id, connected } of asked.nodes) {
           if (id === asked.node || !connected) continue;
-          const other = statusOf(await client.call("PAXOS.STATUS", String(id)));
-          // It was reached a moment ago and now is not: the view shows it as down.
+          const other = readStatus(await client.call("PAXOS.STATUS", String(id)));
+          // A node that has just become unreachable is left out, so the view shows it as down.
           if (other !== null) others.push(other);
         }
         return viewCluster(asked, others);
@@ -71,8 +71,4 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
       };
     },
   );
-}
-
-function statusOf(reply: ClientReply): NodeStatus | null {
-  return readStatus(reply);
 }

@@ -21,7 +21,7 @@ import { createServerPort } from "../server/server-port.ts";
 import type { Dispatch } from "../server/server.ts";
 import type { Server } from "../server/server.ts";
 import { UserWatch } from "../server/user-watch.ts";
-import { systemClock, systemScheduler } from "./clock.ts";
+import { systemClock } from "./clock.ts";
 import type { DataFolder } from "./data-folder.ts";
 import type { Logger } from "./log.ts";
 import type { StartedCore } from "./start-core.ts";
@@ -66,7 +66,7 @@ export async function serveClients(parts: ServingParts): Promise<void> {
     port,
   });
   server.paceTenants((db) => serverPort.tenants.rate(db));
-  const nodes = new ClientNodes({ node: core, clock: systemClock, scheduler: systemScheduler });
+  const nodes = new ClientNodes(core);
   if (ports.has("sentinel")) {
     if (!configuration.sentinelAuth) server.pubsub.isolateSentinelPort();
     const names = { configured: configuration.sentinelMaster, asked: server.masterNames };

@@ -6,7 +6,6 @@
  */
 import { parseEndpoint } from "../base/address.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
-import type { Clock, Scheduler } from "../base/ports.ts";
 import type { NodeStatus } from "../commands/paxos-status.ts";
 import { readStatus } from "../commands/paxos-status.ts";
 import type { ClientNode } from "../commands/plan.ts";
@@ -27,27 +26,19 @@ type NodesListener = (nodes: readonly ClientNode[]) => void;
 
 export class ClientNodes {
   readonly #node: NodeCore;
-  readonly #clock: Clock;
-  readonly #scheduler: Scheduler;
   #cached: { readonly atMs: Millis; readonly statuses: readonly NodeStatus[] } | null = null;
   /** The callbacks that wait for the refresh in progress, or null if there is none. */
   #waiting: (() => void)[] | null = null;
   #onRefresh: NodesListener | null = null;
 
-  constructor(parts: {
-    readonly node: NodeCore;
-    readonly clock: Clock;
-    readonly scheduler: Scheduler;
-  }) {
-    this.#node = parts.node;
-    this.#clock = parts.clock;
-    this.#scheduler = parts.scheduler;
+  constructor(node: NodeCore) {
+    this.#node = node;
   }
 
   /** Passes the reachable nodes, sorted by id, to `done`. `own` is the address that the client connected to. */
   ask(own: string, done: NodesListener): void {
     const cached = this.#cached;
-    if (cached !== null && this.#clock.monotonicMs() - cached.atMs < CACHE_MS) {
+    if (cached !== null && this.#node.clock.monotonicMs() - cached.atMs < CACHE_MS) {
       done(this.#nodes(cached.statuses, own));
       return;
     }
@@ -72,7 +63,7 @@ export class ClientNodes {
           if (before !== null && before !== address) switched(`${before} ${address}`);
           before = address;
         }
-        this.#scheduler.after(WATCH_MS, poll);
+        this.#node.scheduler.after(WATCH_MS, poll);
       });
     };
     poll();
@@ -85,13 +76,13 @@ export class ClientNodes {
     const check = (): void => {
       const { members, outbound } = this.#node;
       const links = members.map(({ id }) => (outbound.isConnected(id) ? id : 0)).join();
-      const ageMs = this.#clock.monotonicMs() - (this.#cached?.atMs ?? -Infinity);
+      const ageMs = this.#node.clock.monotonicMs() - (this.#cached?.atMs ?? -Infinity);
       if (this.#waiting === null && (links !== askedLinks || ageMs >= WATCH_MS)) {
         askedLinks = links;
         this.#waiting = [];
         this.#refresh();
       }
-      this.#scheduler.after(LINKS_CHECK_MS, check);
+      this.#node.scheduler.after(LINKS_CHECK_MS, check);
     };
     check();
   }
@@ -105,7 +96,7 @@ export class ClientNodes {
     const done = (): void => {
       const waiting = this.#waiting ?? [];
       this.#waiting = null;
-      this.#cached = { atMs: this.#clock.monotonicMs(), statuses: [...statuses] };
+      this.#cached = { atMs: this.#node.clock.monotonicMs(), statuses: [...statuses] };
       missing = -1;
       cancel();
       this.#onRefresh?.(this.#nodes(statuses, ""));
@@ -115,7 +106,7 @@ export class ClientNodes {
       done();
       return;
     }
-    cancel = this.#scheduler.after(STATUS_TIMEOUT_MS, done);
+    cancel = this.#node.scheduler.after(STATUS_TIMEOUT_MS, done);
     for (const { node } of others) {
       this.#node.admin.request(["paxos.status", String(node)], {
         resolve: (reply) => {
