@@ -6,7 +6,7 @@
  */
 import type { GroupId } from "../base/ids.ts";
 import type { EventDemand, EventKind, EventOf, GroupEvent } from "../machine/events.ts";
-import { demandFor } from "../machine/events.ts";
+import { addDemand, demandFor } from "../machine/events.ts";
 import { ticketId } from "../machine/locks/ticket-id.ts";
 import type { KeyWitness } from "./key-witness.ts";
 
@@ -135,10 +135,6 @@ export class Subscriptions {
     const gap = [{ kind: "gap", group, index, position: 0 }] as const;
     for (const stage of Object.keys(this.#stages)) this.deliver(stage as Stage, gap);
   }
-}
-
-function addDemand(demand: EventDemand, kinds: readonly EventKind[], change: number): void {
-  for (const kind of kinds) demand[kind] += change;
 }
 
 /** Adds the event to the batch of each matching subscriber, and lists subscribers with a new batch in `ready`. */

@@ -1,6 +1,6 @@
 /** Collects and numbers the events of the entry that is being applied. `locks/lock-notifier.ts` adds lock events. */
 import type { GroupId, NodeId, Slot } from "../base/ids.ts";
-import type { EventDemand, EventKind, GroupEvent, NotificationClass } from "./events.ts";
+import type { EventDemand, GroupEvent, LockEventKind, NotificationClass } from "./events.ts";
 import { demandFor, NO_OPERATION, NOTIFICATION_KINDS } from "./events.ts";
 import { isRecordDatabase } from "./namespace.ts";
 
@@ -60,15 +60,14 @@ export class EventRecorder {
     this.position = this.#undoPosition;
   }
 
-  /** Takes the next position [E1]. Returns true if the caller must build the event. */
-  next(kind: EventKind): boolean {
+  /** Takes the position of a lock event [E1]. Returns true if the caller must build the event. */
+  next(kind: LockEventKind): boolean {
     this.position += 1;
-    return this.demand[kind] > 0;
+    return this.demand.anyLock > 0 && this.demand[kind] > 0;
   }
 
   keyChanged(db: number, key: string): void {
     this.position += 1;
-    // Every write passes here, and a constant property name is faster than the lookup in `next`.
     if (this.demand["key-changed"] === 0) return;
     // Users and tenants are stored as keys, but tracking clients must not learn their names.
     if (isRecordDatabase(db)) return;
@@ -90,14 +89,17 @@ export class EventRecorder {
   }
 
   flushed(db: number): void {
-    if (!this.next("flushed")) return;
+    this.position += 1;
+    if (this.demand.flushed === 0) return;
     const { group, index, position } = this;
     this.list.push({ kind: "flushed", group, index, position, operation: this.#operation, db });
   }
 
   notification(letter: NotificationClass, name: string, db: number, key: string): void {
+    this.position += 1;
+    if (this.demand.anyNotification === 0) return;
     const kind = NOTIFICATION_KINDS[letter];
-    if (!this.next(kind)) return;
+    if (this.demand[kind] === 0) return;
     const { group, index, position } = this;
     this.list.push({ kind, group, index, position, name, db, key });
   }

@@ -205,6 +205,8 @@ export type EventKind = GroupEvent["kind"];
 /** The events of the given kinds. */
 export type EventOf<Kind extends EventKind> = Extract<GroupEvent, { readonly kind: Kind }>;
 
+const LOCK_EVENT_KINDS: readonly EventKind[] = [...LOCK_KINDS, ...DENIAL_KINDS];
+
 /** The kinds that are published to Pub/Sub clients. */
 export const PUBLISHED_KINDS: readonly EventKind[] = [
   ...Object.values(NOTIFICATION_KINDS),
@@ -212,11 +214,7 @@ export const PUBLISHED_KINDS: readonly EventKind[] = [
 ];
 
 /** The kinds that a restarted node must not deliver again while it replays its log. */
-export const ANNOUNCEMENT_KINDS: readonly EventKind[] = [
-  ...LOCK_KINDS,
-  ...DENIAL_KINDS,
-  ...PUBLISHED_KINDS,
-];
+export const ANNOUNCEMENT_KINDS: readonly EventKind[] = [...LOCK_EVENT_KINDS, ...PUBLISHED_KINDS];
 
 export const EVENT_KINDS: readonly EventKind[] = [
   ...ANNOUNCEMENT_KINDS,
@@ -235,10 +233,29 @@ export const EVENT_KINDS: readonly EventKind[] = [
  * The number of subscriptions to each kind. A machine builds only the kinds that have one, plus the four that its
  * replica always needs: `wait-ended`, `message`, `document` and `record`.
  */
-export type EventDemand = Record<EventKind, number>;
+export interface EventDemand extends Record<EventKind, number> {
+  /** The sum over all kinds of {@link LockEvent}. The hot path checks the sums first, to avoid a lookup by kind. */
+  anyLock: number;
+  /** The sum over all kinds of {@link NotificationEvent}. */
+  anyNotification: number;
+}
+
+/** Adds `change` to the demand for each of `kinds`. */
+export function addDemand(demand: EventDemand, kinds: readonly EventKind[], change: number): void {
+  for (const kind of kinds) {
+    demand[kind] += change;
+    if (LOCK_EVENT_KINDS.includes(kind)) demand.anyLock += change;
+    else if (kind.startsWith("notify-")) demand.anyNotification += change;
+  }
+}
 
 /** Returns the demand of one subscription to `kinds`. */
 export function demandFor(kinds: readonly EventKind[]): EventDemand {
-  const counts = EVENT_KINDS.map((kind) => [kind, Number(kinds.includes(kind))]);
-  return Object.fromEntries(counts) as EventDemand;
+  const names = [...EVENT_KINDS, "anyLock", "anyNotification"];
+  const demand = Object.fromEntries(names.map((name) => [name, 0])) as Record<
+    keyof EventDemand,
+    number
+  >;
+  addDemand(demand, kinds, 1);
+  return demand;
 }

@@ -12,7 +12,6 @@ import {
 } from "../base/limits.ts";
 import type { Commit, StateWrite, Storage } from "../base/ports.ts";
 import type { PeerContext } from "../group/context.ts";
-import { LOCK_KINDS } from "../machine/events.ts";
 import type { PersistEffect } from "../paxos/effects.ts";
 import type { GroupReplica } from "./group-replica.ts";
 
@@ -160,8 +159,7 @@ export class DiskQueue {
     if (isHurried) return true;
     for (const { paxos } of marks.keys()) if (paxos.awaitsDisk) return true;
     // After a crash, the lock events of an entry that is not yet on disk would be announced again.
-    const { demand } = this.#context.events;
-    if (LOCK_KINDS.some((kind) => demand[kind] > 0)) return true;
+    if (this.#context.events.demand.anyLock > 0) return true;
     const sinceMs = this.#context.clock.monotonicMs() - this.#committingSinceMs;
     return bytes > UNHURRIED_LOG_BYTES_MAX || sinceMs >= this.#context.timings.tickMs / 2;
   }

@@ -55,8 +55,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "an event that nobody wants takes no position",
     file: "machine/event-recorder.ts",
-    find: "this.position += 1;\n    return this.demand[kind] > 0;",
-    replace: "if (this.demand[kind] > 0) this.position += 1;\n    return this.demand[kind] > 0;",
+    find: "this.position += 1;\n    return this.demand.anyLock",
+    replace: "if (this.demand[kind] > 0) this.position += 1;\n    return this.demand.anyLock",
     flags: ["--short"],
   },
   {
