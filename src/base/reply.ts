@@ -64,7 +64,7 @@ export interface NilArrayReply {
 export interface MapReply {
   readonly kind: "map";
   readonly entries: readonly (readonly [Reply, Reply])[];
-  /** The entries have an order, or come twice: RESP3 has an array of pairs. */
+  /** Set if the order matters or keys can repeat. RESP3 then encodes the map as an array of pairs. */
   readonly pairs?: true;
 }
 
@@ -105,7 +105,6 @@ export const OK: StatusReply = { kind: "status", text: "OK" };
 /** The shared nil array. */
 export const NIL_ARRAY: NilArrayReply = { kind: "nil-array" };
 
-/** A status reply with the given text. */
 export function status(text: string): StatusReply {
   return { kind: "status", text };
 }
@@ -136,8 +135,8 @@ export function causeOf(reply: Reply): ErrorCause | undefined {
 const LIMIT_ERRORS = new WeakSet<ErrorReply>();
 
 /**
- * An error for a limit of Paxlock's own. Clients written for Redis do not expect one, so a script or transaction that
- * meets it is rolled back. Which errors these are decides what a log entry does: it can change only with a feature level.
+ * Creates an error for a limit that Redis does not have. Redis clients do not expect such an error, so it rolls back
+ * the script or transaction. That affects log replay, so an error can become a limit error only with a feature level.
  */
 export function limitReply(text: string): ErrorReply {
   const reply = errorReply(text);
@@ -145,12 +144,11 @@ export function limitReply(text: string): ErrorReply {
   return reply;
 }
 
-/** True for a reply that {@link limitReply} made. A copy, or a script's own error with the same text, is none. */
+/** True for an error created by {@link limitReply}, but not for a copy or a script's own error with the same text. */
 export function isLimitError(reply: Reply): reply is ErrorReply {
   return isError(reply) && LIMIT_ERRORS.has(reply);
 }
 
-/** True when a reply is an error. */
 export function isError(reply: Reply): reply is ErrorReply {
   return typeof reply === "object" && reply !== null && "kind" in reply && reply.kind === "error";
 }

@@ -1,10 +1,8 @@
 /**
- * Commands as the state runs them, from the log and from scripts: the same table, with Redis's own error texts
- * for scripts.
+ * Gives the state machine access to the command table, for verbatim log entries and for calls from scripts.
  *
- * Which keys a script may touch, and that a read-only script may not write, is for the machine to
- * say, which knows its group. Nothing here depends on a node, a clock or a connection, so that all
- * replicas parse a script's commands alike.
+ * The machine itself checks which keys a script may access and whether it may write. Nothing here depends on a node,
+ * a clock or a connection, so all replicas parse a script's commands in the same way.
  */
 import { FEATURE_LEVEL, FEATURES } from "../machine/feature-level.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
@@ -24,15 +22,15 @@ const WRONG_ARITY: ScriptCommand = {
   reply: errors.WRONG_ARITY_IN_SCRIPT,
 };
 
-/** The commands that {@link DirectCommands} stand for. */
+/** The commands that {@link DirectCommands} implements. */
 const DIRECT = ALL.filter(({ name }) =>
   ["get", "del", "exists", "set", "pexpire", "pttl"].includes(name),
 );
 
-/** Without state, so that all groups share it. */
+/** This object is stateless, so all groups share it. */
 export const machineCommands: MachineCommands = {
   execute: (keyspace, { args, db }) => {
-    // Another release may have proposed it. A read is nobody's but this node's.
+    // A write must behave as at the group's level. A read runs only on this node, so it can use every feature.
     const level = keyspace.reading ? FEATURE_LEVEL : keyspace.level;
     const run = atLevel(lookup(args), level)?.spec.run;
     return run === undefined ? errors.unknownCommand(args) : run(keyspace, args, db);
@@ -59,7 +57,7 @@ export const machineCommands: MachineCommands = {
   mayCallDirectly: (access, keys) => accessOf(access).allowsAll(DIRECT, keys),
 };
 
-/** The command, or null at a level below its own: old entries must find the table of commands as it was. */
+/** Returns null if the command did not exist at this level, so that old entries replay identically. */
 function atLevel(command: Command | null, level: number): Command | null {
   return command !== null && level >= (command.spec.level ?? 0) ? command : null;
 }

@@ -1,6 +1,6 @@
 /**
- * PAXOS.GROUPS, PAXOS.MOVE, PAXOS.MOVES, PAXOS.CANCEL: an operator's wishes for the cluster map. The leaders of the
- * groups carry them out, see `cluster/README.md`. Commands of Paxlock's own.
+ * PAXOS.GROUPS, PAXOS.MOVE, PAXOS.MOVES and PAXOS.CANCEL. These commands only read or change the cluster map. The
+ * group leaders then carry out the changes, see `cluster/README.md`.
  */
 import { HASH_SLOTS, hashSlot } from "../base/hash-slot.ts";
 import type { GroupId } from "../base/ids.ts";
@@ -8,7 +8,7 @@ import { KeySlots, namespaceOf } from "../base/key-slots.ts";
 import { GROUPS_MAX, MOVE_PARTS_MAX } from "../base/limits.ts";
 import type { ErrorReply, MapReply, Reply } from "../base/reply.ts";
 import { isError, OK } from "../base/reply.ts";
-import type { ClusterMap, MapChange, Move, Wish } from "../machine/cluster-map.ts";
+import type { ClusterMap, MapChange, Move, MoveRequest } from "../machine/cluster-map.ts";
 import { foundedGroups, leftFor } from "../machine/cluster-map.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { changeMapOperation, mapOfReply, READ_MAP } from "../machine/moves/map-operations.ts";
@@ -21,7 +21,7 @@ import type { ServerPort } from "./server-port.ts";
 import type { CommandSpec } from "./spec.ts";
 import { token } from "./spec.ts";
 
-function askMap(operation: Operation, finish: (reply: Reply) => Reply): GroupPlan {
+function planMapOperation(operation: Operation, finish: (reply: Reply) => Reply): GroupPlan {
   return {
     kind: "group",
     group: 0,
@@ -34,11 +34,11 @@ function askMap(operation: Operation, finish: (reply: Reply) => Reply): GroupPla
 }
 
 function change(wanted: MapChange, finish: (lastMove: Reply) => Reply): GroupPlan {
-  return askMap(changeMapOperation(wanted), finish);
+  return planMapOperation(changeMapOperation(wanted), finish);
 }
 
 function show(reply: (map: ClusterMap) => Reply): Plan {
-  return askMap(READ_MAP, (text) => {
+  return planMapOperation(READ_MAP, (text) => {
     const map = mapOfReply(text);
     return map === null ? text : reply(map);
   });
@@ -49,7 +49,7 @@ function numberIn(text: string, least: number, most: number): number | null {
   return value !== null && value >= least && value <= most ? Number(value) : null;
 }
 
-/** Key slots of clients without a tenant, and of the tenants that there are. */
+/** Returns the key slots of the default namespace and of all existing tenants. */
 function inUse(server: ServerPort): KeySlots {
   const namespaces = server.slots.tenantDatabases().values();
   return [...namespaces].reduce(
@@ -67,7 +67,7 @@ function planGroups(args: readonly string[], server: ServerPort): Plan {
   if (count === null) return answer(errors.outOfBounds("the number of groups", 1, GROUPS_MAX));
   if (option === undefined) return change({ kind: "groups", count, spread: null }, () => OK);
   if (!isWord(option, "spread") || rest.length > 0) return answer(errors.SYNTAX_ERROR);
-  const spread: Wish = {
+  const spread: MoveRequest = {
     subject: "all slots",
     slots: KeySlots.ALL.bounds,
     counted: inUse(server).bounds,
@@ -102,9 +102,9 @@ function groupsReply(map: ClusterMap, server: ServerPort): Reply {
 
 // --- PAXOS.MOVE ---
 
-interface Asked {
+interface MoveArguments {
   readonly subjects: string[];
-  /** Hash slots, in each namespace; null for all. */
+  /** The named hash slots in every namespace, or null for all slots. */
   slots: KeySlots | null;
   hasKeys: boolean;
   tenant: string | null;
@@ -113,14 +113,20 @@ interface Asked {
 
 const RANGE = /^(\d{1,5})(?:-(\d{1,5}))?$/;
 
-/** Of keys and ranges that are named, so many are shown. */
+/** The number of keys and ranges that a move's description lists. */
 const SUBJECTS_SHOWN = 4;
 
-function parseMove(args: readonly string[]): Asked | ErrorReply {
-  const asked: Asked = { subjects: [], slots: null, hasKeys: false, tenant: null, to: null };
+function parseMove(args: readonly string[]): MoveArguments | ErrorReply {
+  const parsed: MoveArguments = {
+    subjects: [],
+    slots: null,
+    hasKeys: false,
+    tenant: null,
+    to: null,
+  };
   const add = (subject: string, first: number, last: number): void => {
-    asked.subjects.push(subject);
-    asked.slots = KeySlots.ofHashSlots(first, last).union(asked.slots ?? KeySlots.NONE);
+    parsed.subjects.push(subject);
+    parsed.slots = KeySlots.ofHashSlots(first, last).union(parsed.slots ?? KeySlots.NONE);
   };
   if (args.length > 1 + 2 * MOVE_PARTS_MAX) return errors.TOO_MANY_MOVE_PARTS;
   for (let index = 1; index < args.length; index += 2) {
@@ -129,46 +135,46 @@ function parseMove(args: readonly string[]): Asked | ErrorReply {
     if (text === undefined) return errors.SYNTAX_ERROR;
     if (word === "key") {
       const slot = hashSlot(text);
-      asked.hasKeys = true;
+      parsed.hasKeys = true;
       add(`key ${text.slice(0, 64).replaceAll(/[^ -~]/g, "?")} (slot ${slot})`, slot, slot);
     } else if (word === "slots") {
       const [, first = "NaN", last = first] = RANGE.exec(text) ?? [];
       const isRange = Number(first) <= Number(last) && Number(last) < HASH_SLOTS;
       if (!isRange) return errors.notASlotRange(text);
       add(`slots ${text}`, Number(first), Number(last));
-    } else if (word === "tenant" && asked.tenant === null) {
-      asked.tenant = text;
-    } else if (word === "to" && asked.to === null) {
-      asked.to = numberIn(text, 0, GROUPS_MAX - 1);
-      if (asked.to === null) return errors.outOfBounds("TO", 0, GROUPS_MAX - 1);
+    } else if (word === "tenant" && parsed.tenant === null) {
+      parsed.tenant = text;
+    } else if (word === "to" && parsed.to === null) {
+      parsed.to = numberIn(text, 0, GROUPS_MAX - 1);
+      if (parsed.to === null) return errors.outOfBounds("TO", 0, GROUPS_MAX - 1);
     } else {
       return errors.SYNTAX_ERROR;
     }
   }
-  return asked.slots === null && asked.tenant === null ? errors.NOTHING_TO_MOVE : asked;
+  return parsed.slots === null && parsed.tenant === null ? errors.NOTHING_TO_MOVE : parsed;
 }
 
 function planMove(args: readonly string[], server: ServerPort): Plan {
-  const asked = parseMove(args);
-  if ("text" in asked) return answer(asked);
-  const { subjects, tenant, hasKeys } = asked;
+  const parsed = parseMove(args);
+  if ("text" in parsed) return answer(parsed);
+  const { subjects, tenant, hasKeys } = parsed;
   const db = tenant === null ? 0 : server.slots.tenantDatabases().get(tenant);
   if (db === undefined) return answer(errors.noSuchTenant(tenant ?? ""));
-  const named = asked.slots ?? KeySlots.ALL;
-  // Ranges are those of everybody; a key is that of one namespace.
+  const named = parsed.slots ?? KeySlots.ALL;
+  // A slot range applies to all namespaces, but a key belongs to one.
   const slots = tenant === null && !hasKeys ? named : named.inNamespace(namespaceOf(db));
   const shown = subjects.slice(0, SUBJECTS_SHOWN);
   if (subjects.length > SUBJECTS_SHOWN) shown.push(`${subjects.length - SUBJECTS_SHOWN} more`);
   if (tenant !== null) shown.push(`tenant ${tenant}`);
   const counted = slots.intersection(inUse(server)).bounds;
   const moveTo = (group: GroupId): Plan => {
-    const wish = { subject: shown.join(", "), slots: slots.bounds, counted, to: { group } };
-    return { kind: "steps", first: change({ kind: "move", ...wish }, (id) => id), next: answer };
+    const request = { subject: shown.join(", "), slots: slots.bounds, counted, to: { group } };
+    return { kind: "steps", first: change({ kind: "move", ...request }, (id) => id), next: answer };
   };
-  if (asked.to !== null) return moveTo(asked.to);
+  if (parsed.to !== null) return moveTo(parsed.to);
   return {
     kind: "steps",
-    first: askMap(READ_MAP, (text) => text),
+    first: planMapOperation(READ_MAP, (text) => text),
     next: (text) => {
       const map = mapOfReply(text);
       if (map === null) return answer(text);
@@ -178,7 +184,7 @@ function planMove(args: readonly string[], server: ServerPort): Plan {
   };
 }
 
-/** The open group with the fewest slots, of those that do not have all of `slots` already. */
+/** Returns the open group with the fewest slots, ignoring any that already owns all of `slots`. */
 function emptiestGroup(map: ClusterMap, slots: KeySlots, server: ServerPort): GroupId | null {
   const used = inUse(server);
   const candidates = Array.from({ length: map.openGroups }, (_, group) => {
@@ -190,7 +196,7 @@ function emptiestGroup(map: ClusterMap, slots: KeySlots, server: ServerPort): Gr
 
 // --- PAXOS.MOVES, PAXOS.CANCEL ---
 
-/** The groups that have slots which the move has yet to bring elsewhere, as far as this node knows. */
+/** Returns the groups that slots of this move still have to leave, as far as this node knows. */
 function sourcesOf(move: Move, server: ServerPort): GroupId[] {
   const left = new KeySlots(move.left).intersection(new KeySlots(move.counted));
   return Array.from({ length: left.size === 0 ? 0 : server.groups }, (_, group) => group).filter(

@@ -28,7 +28,7 @@ export interface Founding {
 /** The destination of a move: one group, or an even spread over `spread` groups, as in a new cluster of that size. */
 export type Destination = { readonly group: GroupId } | { readonly spread: number };
 
-export interface Wish {
+export interface MoveRequest {
   /** A description for operators, such as `slots 0-8191`. */
   readonly subject: string;
   readonly slots: SlotBounds;
@@ -37,7 +37,7 @@ export interface Wish {
   readonly to: Destination;
 }
 
-export interface Move extends Wish {
+export interface Move extends MoveRequest {
   readonly id: number;
   readonly state: "moving" | "done" | "cancelled" | "failed";
   /** The slots that have not arrived yet and can still move. */
@@ -69,9 +69,9 @@ export interface ClusterMap {
 
 export type MapChange =
   /** `spread` is null if no slots are to be moved to the new groups. */
-  | { readonly kind: "groups"; readonly count: number; readonly spread: Wish | null }
+  | { readonly kind: "groups"; readonly count: number; readonly spread: MoveRequest | null }
   | ({ readonly kind: "found" } & Founding)
-  | ({ readonly kind: "move" } & Wish)
+  | ({ readonly kind: "move" } & MoveRequest)
   | { readonly kind: "memory"; readonly bytes: number }
   | { readonly kind: "cancel"; readonly id: number }
   | { readonly kind: "arrived"; readonly id: number; readonly slots: SlotBounds }
@@ -105,7 +105,7 @@ export function openMoves({ moves }: ClusterMap): readonly Move[] {
   return moves.filter(({ state }) => state === "moving");
 }
 
-export function destinationOf({ to }: Wish, slot: KeySlot): GroupId {
+export function destinationOf({ to }: MoveRequest, slot: KeySlot): GroupId {
   return "group" in to ? to.group : groupOfHashSlot(slot % HASH_SLOTS, to.spread);
 }
 
@@ -161,16 +161,16 @@ function withGroups(
   { count, spread }: Extract<MapChange, { kind: "groups" }>,
   wallMs: WallMillis,
 ): ClusterMap | string {
-  const inTheWay = openMoves(map).find(({ to }) => highestGroup(to) >= count);
-  if (inTheWay !== undefined) {
-    return `move ${inTheWay.id} brings slots to group ${highestGroup(inTheWay.to)}; wait for it, or end it with PAXOS.CANCEL`;
+  const conflicting = openMoves(map).find(({ to }) => highestGroup(to) >= count);
+  if (conflicting !== undefined) {
+    return `move ${conflicting.id} brings slots to group ${highestGroup(conflicting.to)}; wait for it, or end it with PAXOS.CANCEL`;
   }
   const next = { ...map, openGroups: count };
   return spread === null ? next : withMove(next, spread, wallMs);
 }
 
-function withMove(map: ClusterMap, wish: Wish, wallMs: WallMillis): ClusterMap | string {
-  const { subject, slots, counted, to } = wish;
+function withMove(map: ClusterMap, request: MoveRequest, wallMs: WallMillis): ClusterMap | string {
+  const { subject, slots, counted, to } = request;
   const group = highestGroup(to);
   if (group >= map.openGroups) {
     const state = group < foundedGroups(map) ? "is closed, or being emptied" : "does not exist";

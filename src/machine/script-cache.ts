@@ -34,7 +34,7 @@ export interface Script {
   readonly body: string;
   /** The database of a tenant, or {@link COMMON}. */
   readonly owner: number;
-  /** True if it came by SCRIPT LOAD, false if by EVAL. */
+  /** True if the script was added by SCRIPT LOAD, and false if by EVAL. */
   readonly loaded: boolean;
   stored: boolean;
 }
@@ -60,7 +60,7 @@ export const TENANT_SCRIPT_ROW = rowFormat((fields, from: Script) => ({
 
 export type TenantScriptRow = ReturnType<typeof TENANT_SCRIPT_ROW>;
 
-/** The scripts that one owner has loaded, or evaluated. */
+/** One owner's loaded scripts, or its evaluated scripts. */
 class Pool {
   /** In order of row id, so the first is the oldest. */
   readonly scripts = new Map<string, Script>();
@@ -94,7 +94,7 @@ function newPools(owner: number): Pools {
 export class ScriptCache {
   readonly #rows: RowLedger;
   readonly #pools = new Map<number, Pools>();
-  /** By SHA-1: the body, and how many owners keep it. */
+  /** By SHA-1: the body, and the number of owners that cache it. */
   readonly #bodies = new Map<string, { readonly body: string; owners: number }>();
   /** By row id. */
   readonly #dirty = new Map<number, Script>();
@@ -125,13 +125,13 @@ export class ScriptCache {
     return this.#bodies.get(sha)?.body ?? null;
   }
 
-  /** Keeps a script that EVAL brought, unless any owner has it. The owner's oldest ones may be evicted. */
+  /** Caches a script from EVAL, unless any owner already has it. This may evict the owner's oldest scripts. */
   addEvaluated(sha: string, body: string, owner: number): void {
     if (this.#bodies.has(sha)) return;
     this.#add({ row: this.#rows.take(), sha, body, owner, loaded: false, stored: false });
   }
 
-  /** Keeps a script for SCRIPT LOAD; false when the common part is full. */
+  /** Caches a script from SCRIPT LOAD. Returns false if the common partition is full. */
   addLoaded(sha: string, body: string, owner: number): boolean {
     const { evaluated, loaded } = this.#poolsOf(owner);
     if (loaded.scripts.has(sha)) return true;
@@ -144,13 +144,13 @@ export class ScriptCache {
     return true;
   }
 
-  /** Forgets all scripts. They are few enough to go one by one. */
+  /** Removes all scripts. The cache is small enough to delete them one by one. */
   flush(): void {
     for (const script of this.#all()) this.#remove(script);
     this.#flushedBelow = this.#rows.next;
   }
 
-  /** Hands over what changed. */
+  /** Returns the rows that changed since the last checkpoint. */
   takeChanged(): (ScriptRow | TenantScriptRow)[] {
     const changed: (ScriptRow | TenantScriptRow)[] = [];
     for (const script of this.#dirty.values()) {
@@ -167,8 +167,8 @@ export class ScriptCache {
   }
 
   /**
-   * Takes a row of a checkpoint; rows come in ascending order of row id. Returns false for a script
-   * that its owner has in another row already.
+   * Restores a row from a checkpoint. Rows must arrive in order of row id. Returns false if the owner already has
+   * the script.
    */
   restoreRow(stored: ScriptRow | TenantScriptRow): boolean {
     const { row, sha, body, loaded } = stored;
@@ -184,7 +184,7 @@ export class ScriptCache {
     return true;
   }
 
-  /** Adds everything that replicas must agree on. */
+  /** Adds the replicated state of the cache to the digest. */
   digest(digest: Digest): void {
     const scripts = this.#all();
     digest.addNumber(this.#flushedBelow);
@@ -219,7 +219,7 @@ export class ScriptCache {
     return this.#poolsOf(owner)[loaded ? "loaded" : "evaluated"];
   }
 
-  /** Adds a script, and evicts older ones of its pool until that is within its limits. */
+  /** Adds a script, and evicts the oldest scripts of its pool until the pool is within its limits. */
   #add(script: Script): void {
     this.#link(script);
     this.#dirty.set(script.row, script);

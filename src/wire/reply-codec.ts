@@ -21,7 +21,7 @@
  * | 19 | verbatim | format:text, text |
  * | 20 | map as an array of pairs | as that of a map |
  *
- * Never change or reuse a code.
+ * Never change or reuse a code. Typed results are encoded as their text, see `machine/result-encoding.ts`.
  */
 import { assert, unreachable } from "../base/assert.ts";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
@@ -52,29 +52,29 @@ const NOT_A_NUMBER = 18;
 const VERBATIM = 19;
 const PAIRS = 20;
 
-/** Used again for every reply. */
+/** Reused for every reply. */
 const scratch = new ByteWriter();
 
-/** The bytes of a reply, in a buffer of their own. */
+/** Encodes a reply into a new buffer. */
 export function encodeReply(reply: Reply): Uint8Array {
   scratch.reset();
   writeReply(scratch, reply);
   return scratch.take();
 }
 
-/** The reply of the bytes, or undefined when they are not one (null is the reply nil). */
+/** Returns undefined for malformed input, because null is the nil reply. */
 export function decodeReply(bytes: Uint8Array): Reply | undefined {
   const reader = new ByteReader(bytes);
   const reply = readReply(reader);
   return reader.finished() ? reply : undefined;
 }
 
-/** Appends a reply to what the writer holds. Nests at most {@link REPLY_DEPTH_MAX} deep. */
+/** Appends a reply to the writer. The reply may be nested at most {@link REPLY_DEPTH_MAX} deep. */
 export function writeReply(writer: ByteWriter, reply: Reply): void {
   write(writer, reply, REPLY_DEPTH_MAX);
 }
 
-/** Reads a reply; on bad bytes the reader has failed and the result is not used. */
+/** On malformed input this marks the reader as failed, and the caller must discard the result. */
 export function readReply(reader: ByteReader): Reply {
   return read(reader, REPLY_DEPTH_MAX);
 }
@@ -98,7 +98,6 @@ function write(writer: ByteWriter, reply: Reply, depth: number): void {
   }
 }
 
-/** A reply that carries its kind. */
 type KindReply = Extract<Reply, { readonly kind: string }>;
 
 function writeKind(writer: ByteWriter, reply: KindReply, depth: number): void {

@@ -7,7 +7,7 @@ import type { GroupId } from "../../src/base/ids.ts";
 import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { isError } from "../../src/base/reply.ts";
-import type { ClusterMap, MapChange, Wish } from "../../src/machine/cluster-map.ts";
+import type { ClusterMap, MapChange, MoveRequest } from "../../src/machine/cluster-map.ts";
 import { foundedGroups, openMoves } from "../../src/machine/cluster-map.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import type { Routes } from "../../src/router/routes.ts";
@@ -20,7 +20,7 @@ import type { Count } from "./tally.ts";
 /** A wish, and what it counts as when the map takes it. */
 type Deed = readonly [MapChange, Count];
 
-const wishFor = (slots: KeySlots, to: Wish["to"]): Wish => ({
+const wishFor = (slots: KeySlots, to: MoveRequest["to"]): MoveRequest => ({
   subject: "slots",
   slots: slots.bounds,
   counted: slots.inNamespace(0).bounds,

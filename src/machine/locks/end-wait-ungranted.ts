@@ -40,6 +40,6 @@ export function removeWaiter({ locks }: Keyspace, waiter: Waiter, state: TicketS
   locks.leave(waiter);
   if (!waiter.async) return;
   const { ticket, owner, lock } = waiter;
-  const part = { ticket, state, db: lock.db, key: lock.key, owner };
-  locks.tickets.addEnded({ ...part, tokenEpoch: 0, tokenCounter: 0 });
+  const fields = { ticket, state, db: lock.db, key: lock.key, owner };
+  locks.tickets.addEnded({ ...fields, tokenEpoch: 0, tokenCounter: 0 });
 }

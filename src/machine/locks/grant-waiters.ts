@@ -171,14 +171,14 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
   if (first === undefined) return;
   if (async) {
     const { db, key } = waiter.lock;
-    const part = { ticket: waiter.ticket, db, key, owner, ...tokenPartsOf(first) };
+    const fields = { ticket: waiter.ticket, db, key, owner, ...tokenPartsOf(first) };
     if (previousToken === tokenOf(first)) {
       // The owner already had the lock, so the ticket starts out as claimed.
-      locks.tickets.addEnded({ ...part, state: "claimed" });
+      locks.tickets.addEnded({ ...fields, state: "claimed" });
     } else {
       const { holder } = first;
       assert(holder !== null, "a grant of LOCK.ACQUIRE has a holder");
-      holder.ticket = locks.tickets.add({ ...part, state: "granted" }, keyspace.nowMs + claimMs);
+      holder.ticket = locks.tickets.add({ ...fields, state: "granted" }, keyspace.nowMs + claimMs);
     }
   }
   const reply =

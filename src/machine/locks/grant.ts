@@ -188,9 +188,9 @@ export function grantLock(keyspace: Keyspace, db: number, key: string, terms: Te
       ? grantExclusive(keyspace, { db, key, lock }, terms)
       : grantShared(keyspace, { db, key, item }, terms);
   }
-  assert(item !== null, "who holds has an item");
+  assert(item !== null, "a held lock has an item");
   if (lock === null || lock.mode === terms.mode) return grantAgain(keyspace, own, terms);
-  const suspendedSharedHold = present(own.holder, "who reads is a holder");
+  const suspendedSharedHold = present(own.holder, "a shared hold has a holder record");
   if (suspendedSharedHold.ticket === null) {
     // The client may miss the reply and keep relying on its shared hold, so that hold is only suspended.
     locks.holders.suspend(suspendedSharedHold);

@@ -213,7 +213,7 @@ export class HolderTable {
     const { lock, owner } = one;
     const own =
       lock.mode === "exclusive" ? lock.exclusiveHolder : (lock.sharedHolders?.get(owner) ?? null);
-    const holder = present(own, "a bond stands beside a holder");
+    const holder = present(own, "a binding belongs to a holder");
     const endOf = ({ boundTo }: Holder): Millis => boundTo?.deadlineMs || Infinity;
     let longest = holder;
     for (const binding of this.bindingsOf(holder))
@@ -336,10 +336,7 @@ export class HolderTable {
   /** Links a holder to its session, which must exist. */
   bind(holder: Holder): void {
     if (holder.boundTo !== null) return;
-    const session = present(
-      this.#sessions.find(holder.session),
-      "a session is met before it binds",
-    );
+    const session = present(this.#sessions.find(holder.session), "the holder's session exists");
     this.#sessions.linkHolder(holder, session);
     this.#ledger.undoable(() => {
       this.#sessions.unlinkHolder(holder, session);

@@ -393,24 +393,24 @@ export interface SessionNodes extends NodeBoot {
 export class Session extends LockRecord {
   readonly session: string;
   version = 1;
-  home: SessionNodes;
+  nodes: SessionNodes;
   /** The head of the linked list of the session's waiters, newest first. */
   waiters: Waiter | null = null;
   /** The head of the linked list of the session's bound holders, newest first. */
   holders: Holder | null = null;
 
-  constructor(row: number, session: string, home: SessionNodes) {
+  constructor(row: number, session: string, nodes: SessionNodes) {
     super(row);
     this.session = session;
-    this.home = home;
+    this.nodes = nodes;
   }
 
   get node(): NodeId {
-    return this.home.node;
+    return this.nodes.node;
   }
 
   get boot(): number {
-    return this.home.boot;
+    return this.nodes.boot;
   }
 
   /** The end of the grace period of a disconnected session, in group time. It is 0 while the session is connected. */
@@ -419,12 +419,12 @@ export class Session extends LockRecord {
   }
 
   get others(): readonly Session[] {
-    return this.home.others;
+    return this.nodes.others;
   }
 
   /** True if the session is attached to this node, or was last attached to it before it disconnected. */
   isAt({ node, boot }: NodeBoot): boolean {
-    const isIt = ({ home }: Session): boolean => home.node === node && home.boot === boot;
+    const isIt = ({ nodes }: Session): boolean => nodes.node === node && nodes.boot === boot;
     return isIt(this) || this.others.some(isIt);
   }
 

@@ -55,7 +55,7 @@ export class LockRestore {
       }
       case "session": {
         const { session: id, node, boot, version, endsMs } = row;
-        const home = this.#keyspace.locks.sessions.home(node, boot);
+        const home = this.#keyspace.locks.sessions.sharedNodes(node, boot);
         const session = new Session(row.row, id, home);
         session.version = version;
         session.deadlineMs = endsMs;

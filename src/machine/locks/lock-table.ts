@@ -342,7 +342,7 @@ export class LockTable {
 
   /** Ends one hold. Ending the last hold deletes the item, except as described at {@link endItem}. */
   endHolder(holder: Holder, ending: Ending, reason = ""): void {
-    const item = present(holder.lock.item, "who holds has an item");
+    const item = present(holder.lock.item, "a held lock has an item");
     if (holder.auxiliary || holder.lock.suspendedSharedHold === holder) {
       this.holders.detach(holder);
       this.touch(holder.lock);

@@ -24,7 +24,7 @@ export class SessionTable {
   readonly lost: LostSessions;
   readonly #byId = new KeyMap<Session>();
   /** Recently used node objects, which new sessions share. */
-  readonly #homes: SessionNodes[] = [];
+  readonly #cachedNodes: SessionNodes[] = [];
   readonly #waiters = new RequestIndex<Waiter>();
   /** Sessions that may have lost their last holder or waiter. They are checked when the operation ends. */
   readonly #idle = new Set<Session>();
@@ -47,18 +47,19 @@ export class SessionTable {
   /** Creates the session if it does not exist. Call this before linking a holder or waiter to it. */
   ensure({ session, node, boot }: Pick<Terms, "session" | "node" | "boot">): void {
     if (this.find(session) !== null) return;
-    const met = new Session(this.#ledger.nextRowId(), session, this.home(node, boot));
-    this.#add(met);
-    this.#ledger.markDirty(met);
-    this.checkIdle(met);
+    const created = new Session(this.#ledger.nextRowId(), session, this.sharedNodes(node, boot));
+    this.#add(created);
+    this.#ledger.markDirty(created);
+    this.checkIdle(created);
   }
 
   /** Returns a shared object for one boot of a node. */
-  home(node: NodeId, boot: number): SessionNodes {
-    for (const known of this.#homes) if (known.node === node && known.boot === boot) return known;
-    const home = { node, boot, others: NONE };
-    if (this.#homes.push(home) > CACHED_NODES_MAX) this.#homes.shift();
-    return home;
+  sharedNodes(node: NodeId, boot: number): SessionNodes {
+    for (const known of this.#cachedNodes)
+      if (known.node === node && known.boot === boot) return known;
+    const nodes = { node, boot, others: NONE };
+    if (this.#cachedNodes.push(nodes) > CACHED_NODES_MAX) this.#cachedNodes.shift();
+    return nodes;
   }
 
   #add(session: Session): void {
@@ -109,35 +110,39 @@ export class SessionTable {
 
   move(session: Session, node: NodeId, boot: number): void {
     session.version += 1;
-    session.home = this.home(node, boot);
+    session.nodes = this.sharedNodes(node, boot);
     this.#ledger.markDirty(session);
   }
 
   /** Attaches a connected session to one more node. */
   addNode(session: Session, node: NodeId, boot: number): void {
     if (session.isAt({ node, boot })) return;
-    const other = new Session(this.#ledger.nextRowId(), session.session, this.home(node, boot));
+    const other = new Session(
+      this.#ledger.nextRowId(),
+      session.session,
+      this.sharedNodes(node, boot),
+    );
     this.#addOther(session, other);
     this.#ledger.markDirty(other);
   }
 
   #addOther(session: Session, other: Session): void {
-    const { node, boot, others } = session.home;
-    session.home = { node, boot, others: [...others, other] };
+    const { node, boot, others } = session.nodes;
+    session.nodes = { node, boot, others: [...others, other] };
     this.#addRow(other);
   }
 
   /** Detaches the session from the nodes that match `isGone`. If all match, it keeps one node and returns false. */
-  removeNodes(session: Session, isGone: (home: NodeBoot) => boolean): boolean {
+  removeNodes(session: Session, isGone: (nodes: NodeBoot) => boolean): boolean {
     const { others } = session;
-    if (others.length === 0) return !isGone(session.home);
-    const left = others.filter(({ home }) => !isGone(home));
-    const isPrimaryGone = isGone(session.home);
+    if (others.length === 0) return !isGone(session.nodes);
+    const left = others.filter(({ nodes }) => !isGone(nodes));
+    const isPrimaryGone = isGone(session.nodes);
     const next = isPrimaryGone ? left.shift() : undefined;
     if (next !== undefined) this.move(session, next.node, next.boot);
     for (const other of others) if (!left.includes(other)) this.#removeRow(other);
     const { node, boot } = session;
-    session.home = left.length === 0 ? this.home(node, boot) : { node, boot, others: left };
+    session.nodes = left.length === 0 ? this.sharedNodes(node, boot) : { node, boot, others: left };
     return !isPrimaryGone || next !== undefined;
   }
 
@@ -162,7 +167,7 @@ export class SessionTable {
 
   /** Adds a waiter to the list of its session, which must exist. */
   linkWaiter(waiter: Waiter): void {
-    const session = present(this.find(waiter.session), "a session is met before it waits");
+    const session = present(this.find(waiter.session), "the waiter's session exists");
     waiter.from = session;
     waiter.next = session.waiters;
     if (session.waiters !== null) session.waiters.previous = waiter;

@@ -101,7 +101,7 @@ export function mergeSession(
   const known = sessions.find(from.session);
   if (known === null) {
     sessions.ensure(from);
-    const added = present(sessions.find(from.session), "it was met");
+    const added = present(sessions.find(from.session), "the session was just created");
     if (endsMs !== 0) sessions.setEnd(added, endsMs);
   } else if (endsMs === 0) {
     if (known.deadlineMs !== 0 || !known.isAt(from)) resume(keyspace, known, from);
@@ -113,7 +113,7 @@ export function mergeSession(
 /** Call this for merged sessions once their holders have been restored. */
 export function bindAllToLongest(keyspace: Keyspace, ids: readonly string[]): void {
   for (const id of ids) {
-    bindToLongest(keyspace, present(keyspace.locks.sessions.find(id), "it was merged"));
+    bindToLongest(keyspace, present(keyspace.locks.sessions.find(id), "a merged session exists"));
   }
 }
 

@@ -178,7 +178,7 @@ export class WaiterTable {
 
   /** Removes a waiter. Its locks are checked when the operation ends. */
   leave(waiter: Waiter): void {
-    assert(this.#host.undoRecords === null, "nobody stops waiting in a script");
+    assert(this.#host.undoRecords === null, "no wait ends during a script");
     for (const lock of locksOf(waiter)) {
       lock.queue?.remove(waiter);
       if (lock.next === waiter) lock.next = undefined;
@@ -200,7 +200,7 @@ export class WaiterTable {
   /** Moves an upgrade whose shared hold has ended from the front of the queue to its position by arrival. */
   demote(waiter: Waiter): void {
     const { lock } = waiter;
-    const queue = present(lock.queue, "who waits is in a queue");
+    const queue = present(lock.queue, "a waiter is in a queue");
     queue.remove(waiter);
     waiter.terms = this.#terms.of(waiter, false);
     queue.add(waiter);

@@ -90,12 +90,12 @@ export function executeMoveStep(keyspace: Keyspace, step: MoveStep, packet: stri
   }
 }
 
-function leave(keyspace: Keyspace, { slots: asked, to, move, groups, tiedFor }: Leave): Reply {
+function leave(keyspace: Keyspace, { slots: requested, to, move, groups, tiedFor }: Leave): Reply {
   const { ownership, nowMs } = keyspace;
   const { version, sent, outgoing, pausedUntilMs } = ownership.facts;
   if (outgoing !== null || nowMs < pausedUntilMs || to === ownership.group) return null;
   const bytesBefore = keyspace.stateBytes;
-  const wanted = ownership.slots.intersection(new KeySlots(asked));
+  const wanted = ownership.slots.intersection(new KeySlots(requested));
   const { slots, tooLarge, rows } = exportSlots(keyspace, wanted);
   if (slots.size === 0) return [0, ...tooLarge.bounds];
   const head = {

@@ -36,9 +36,9 @@ export function importPacket(keyspace: Keyspace, packet: Packet): void {
       moved.kind === "string" || moved.kind === "content"
         ? keyspace.admit(moved)
         : restore.take(moved);
-    assert(fits, "a group has nothing of a slot that it does not own");
+    assert(fits, "a group has no rows in a slot that it does not own");
   }
-  assert(restore.finish() === null, "the rows of a packet fit together");
+  assert(restore.finish() === null, "the rows of a packet are consistent");
   bindAllToLongest(keyspace, sessions);
   fenceMovedVotes(keyspace, packet.voteFence, firstVoteRow);
   const { version, versionBase } = ownership.facts;

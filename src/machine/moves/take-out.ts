@@ -73,11 +73,11 @@ class PacketBuilder {
     let least = contents.items.length;
     for (const { queue } of contents.locks) least = Math.max(least, queue?.size ?? 0);
     if (least > rowsMax) return noRoom;
-    const { things, sessions } = this.#recordsOf(contents);
-    if (things.length > rowsMax) return noRoom;
+    const { records, sessions } = this.#recordsOf(contents);
+    if (records.length > rowsMax) return noRoom;
     const rows: string[] = [];
     let bytes = 0;
-    for (const record of things) {
+    for (const record of records) {
       const row = encodePacketRow(this.#rowOf(record));
       rows.push(row);
       bytes += row.length;
@@ -95,28 +95,29 @@ class PacketBuilder {
    * because keys that stay may also refer to them.
    */
   #recordsOf({ items, locks, elementWaiters, tickets }: Contents): {
-    readonly things: readonly MovedRecord[];
+    readonly records: readonly MovedRecord[];
     readonly sessions: ReadonlySet<Session>;
   } {
-    const things = new Set<MovedRecord>([...items, ...tickets, ...elementWaiters]);
+    const records = new Set<MovedRecord>([...items, ...tickets, ...elementWaiters]);
     const sessions = new Set<Session>();
     const belongsTo = (session: Session | null): void => {
       if (session !== null && !this.#sessions.has(session)) sessions.add(session);
     };
     for (const waiter of elementWaiters) belongsTo(waiter.belongsTo);
     for (const lock of locks) {
-      if (lock.row !== 0) things.add(lock);
+      if (lock.row !== 0) records.add(lock);
       for (const holder of holdersOf(lock)) {
-        things.add(holder);
+        records.add(holder);
         belongsTo(holder.boundTo);
       }
       for (const waiter of lock.queue ?? []) {
-        things.add(waiter);
+        records.add(waiter);
         belongsTo(waiter.belongsTo);
       }
     }
-    for (const session of sessions) for (const one of [session, ...session.others]) things.add(one);
-    return { things: [...things].sort((a, b) => a.row - b.row), sessions };
+    for (const session of sessions)
+      for (const one of [session, ...session.others]) records.add(one);
+    return { records: [...records].sort((a, b) => a.row - b.row), sessions };
   }
 
   /** Converts ticket numbers to ids, so that clients can keep using their tickets. */
