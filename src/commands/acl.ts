@@ -1,6 +1,8 @@
 /**
- * ACL: the users of the cluster. They are in the state of group 0, which executes the commands that change or show them; the
- * rest is answered by the node. Passwords are hashed before they leave it.
+ * The ACL command.
+ *
+ * Users are stored in group 0, which executes the subcommands that read or change them. The client's node
+ * handles the other subcommands, and hashes passwords before it sends them to the group.
  */
 import { cText } from "../base/bytes.ts";
 import { PASSWORD_BITS_MAX, USER_BYTES_MAX, USERS_MAX } from "../base/limits.ts";

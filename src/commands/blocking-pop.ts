@@ -1,5 +1,5 @@
 /**
- * BLPOP and its kin: each does what another command does that does not wait, as soon as one of its keys has an
+ * Blocking pops such as BLPOP. Each runs its non-blocking equivalent as soon as one of its keys has an
  * element; see `machine/locks/elements.ts`.
  */
 import { EXPIRE_MS_MAX } from "../base/limits.ts";

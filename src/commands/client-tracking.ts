@@ -1,4 +1,4 @@
-/** CLIENT TRACKING and its kin: client side caching, as in Redis 7.2. */
+/** CLIENT TRACKING and the related subcommands for client-side caching, as in Redis 7.2. */
 import { SUBSCRIPTION_OVERHEAD_BYTES, TRACKED_PREFIXES_BYTES_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";

@@ -1,4 +1,4 @@
-/** CLIENT: this connection and the others. */
+/** The CLIENT command, which inspects and manages client connections. */
 import { OK } from "../base/reply.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import { isWord, parseInteger } from "./arguments.ts";

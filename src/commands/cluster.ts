@@ -1,10 +1,9 @@
 /**
- * CLUSTER, READONLY, READWRITE, ASKING.
+ * CLUSTER, READONLY, READWRITE and ASKING.
  *
- * On the port for clients in cluster mode the nodes share the hash slots, so that clients spread over them; each
- * of them serves any key, and nobody is ever sent elsewhere. On the others they answer as a Redis does that is
- * not in cluster mode: clients probe with them and take the word "cluster" in the error for the sign to use one
- * server alone.
+ * On the Cluster port, the nodes divide the hash slots among themselves to spread clients, although any node
+ * serves any key. On other ports, these commands fail as they do on a standalone Redis. Some clients look for
+ * the word "cluster" in that error to detect a standalone server.
  */
 import type { Reply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";

@@ -1,4 +1,4 @@
-/** Specs as COMMAND INFO and COMMAND DOCS show them, in Redis's shape. */
+/** Formats command definitions as the replies to COMMAND INFO and COMMAND DOCS. */
 import type { Reply } from "../base/reply.ts";
 import { status } from "../base/reply.ts";
 import type { ArgumentSpec, KeySpec } from "./metadata.ts";

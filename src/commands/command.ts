@@ -1,4 +1,4 @@
-/** COMMAND: the table of commands, for clients and for redis-cli's hints. */
+/** COMMAND, which describes the command table to client libraries and to redis-cli. */
 import { PATTERN_BYTES_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { NIL_ARRAY, status } from "../base/reply.ts";

@@ -1,4 +1,4 @@
-/** CONFIG: settings by Redis's names. What may be changed, and to what, is `config`'s to say. */
+/** The CONFIG command. `config/redis-parameters.ts` defines the parameters and their valid values. */
 import { KEY_BYTES_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { errorReply, OK } from "../base/reply.ts";

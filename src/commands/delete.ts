@@ -1,4 +1,4 @@
-/** DEL, UNLINK, DELEX, DELIFEQ: deleting keys; of a lock, releasing it. */
+/** DEL, UNLINK, DELEX and DELIFEQ. Deleting the key of a lock releases the lock. */
 import { isWord } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";

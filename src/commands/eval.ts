@@ -1,4 +1,4 @@
-/** EVAL, EVALSHA, EVAL_RO, EVALSHA_RO: scripts, run in the group of their keys. */
+/** EVAL, EVALSHA, EVAL_RO and EVALSHA_RO. A script runs in the group that owns its keys. */
 import { parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";

@@ -1,4 +1,4 @@
-/** EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT, PERSIST: leases of keys that exist. */
+/** EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT and PERSIST, which change the expiry of an existing key. */
 import { EXPIRE_MS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import type { ExpireOperation } from "../machine/operation.ts";

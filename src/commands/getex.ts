@@ -1,4 +1,4 @@
-/** GETEX: reads a string and changes its lease. */
+/** GETEX, which reads a string and changes its expiry. */
 import type { ExpireMode } from "../machine/operation.ts";
 import { isWord, parseExpireTime } from "./arguments.ts";
 import * as errors from "./error-replies.ts";

@@ -1,4 +1,4 @@
-/** Hashes: fields and their values under one key. */
+/** The hash commands. */
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isError, OK } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";

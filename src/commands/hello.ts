@@ -1,4 +1,4 @@
-/** HELLO, AUTH: the protocol and the user of a connection. */
+/** HELLO and AUTH, which set a connection's protocol version and user. */
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";

@@ -1,7 +1,4 @@
-/**
- * INFO: the fields of Redis that clients and dashboards read, as far as there is something to tell,
- * and a section of Paxlock's own. A field that would have to be made up is left out.
- */
+/** The INFO command. It reports the Redis fields that have a meaning in Paxlock, and adds a `paxlock` section. */
 import { isTenantDatabase, shownDatabase } from "../machine/namespace.ts";
 import { reportedSlots } from "./advertised-slots.ts";
 import { clientType } from "./client-list.ts";

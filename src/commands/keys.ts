@@ -1,4 +1,4 @@
-/** EXISTS, TYPE, TOUCH, RENAME, RENAMENX, COPY: keys whatever they hold. */
+/** EXISTS, TYPE, TOUCH, RENAME, RENAMENX and COPY, which work on keys of any type. */
 import { isWord, parseDatabase } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";

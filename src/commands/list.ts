@@ -1,4 +1,4 @@
-/** Lists: elements in an order that their writers choose. */
+/** The non-blocking list commands. */
 import type { Reply } from "../base/reply.ts";
 import { NIL_ARRAY, OK } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";

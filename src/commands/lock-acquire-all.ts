@@ -1,4 +1,4 @@
-/** LOCK.ACQUIREALL: takes several locks, all of them or none. */
+/** LOCK.ACQUIREALL, which acquires several locks atomically. */
 import { LOCK_KEYS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import type { LockAcquireAllOperation } from "../machine/locks/lock-operation.ts";

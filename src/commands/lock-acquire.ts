@@ -1,4 +1,4 @@
-/** LOCK.ACQUIRE: takes a lock, at once or when its turn comes. */
+/** LOCK.ACQUIRE, which acquires a lock immediately or after waiting in its queue. */
 import type { ErrorReply } from "../base/reply.ts";
 import type { LockAcquireOperation } from "../machine/locks/lock-operation.ts";
 import { acquireOperation } from "../machine/locks/lock-operation.ts";

@@ -1,4 +1,4 @@
-/** LOCK.REVOKE and LOCK.BREAK: what others do to a holder. */
+/** LOCK.REVOKE, which asks the holders to release a lock, and LOCK.BREAK, which releases it by force. */
 import type { ErrorReply } from "../base/reply.ts";
 import type { LockBreakOperation } from "../machine/locks/lock-operation.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";

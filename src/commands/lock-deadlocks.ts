@@ -1,4 +1,4 @@
-/** LOCK.DEADLOCKS: who waits for whom in all groups, and the last cycles that were broken. */
+/** LOCK.DEADLOCKS, which shows the wait-for graph of all groups and the most recently resolved deadlocks. */
 import { LOCK_EDGES_SHOWN_MAX } from "../base/limits.ts";
 import type { MapReply, Reply } from "../base/reply.ts";
 import type { LockEdge } from "../machine/locks/lock-views.ts";

@@ -1,4 +1,4 @@
-/** LOCK.HELP: the commands of locks, for those who sit at a terminal. */
+/** LOCK.HELP, which prints a summary of the lock commands. */
 import { status } from "../base/reply.ts";
 import { answer } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";

@@ -1,4 +1,4 @@
-/** LOCK.LIST: the locks of all groups, some at a time. */
+/** LOCK.LIST, which iterates over the locks of all groups with a cursor. */
 import {
   LOCK_LIST_COUNT_DEFAULT,
   LOCK_LIST_COUNT_MAX,

@@ -1,4 +1,4 @@
-/** LOCK.INFO, LOCK.TOKEN, LOCK.CHECK, LOCK.QUEUE: what there is to know of one lock. */
+/** LOCK.INFO, LOCK.TOKEN, LOCK.CHECK and LOCK.QUEUE, which inspect one lock. */
 import { LOCK_QUEUE_COUNT_DEFAULT, LOCK_QUEUE_COUNT_MAX } from "../base/limits.ts";
 import type { ErrorReply, MapReply, Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";

@@ -1,4 +1,4 @@
-/** LOCK.SETOPTIONS and LOCK.GETOPTIONS: what one lock does otherwise than others. */
+/** LOCK.SETOPTIONS and LOCK.GETOPTIONS, which manage per-lock settings. */
 import { EXPIRE_MS_MAX, LOCK_PERMITS_MAX, LOCK_WAITERS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import type { LockPolicy } from "../machine/locks/lock-operation.ts";

@@ -1,4 +1,4 @@
-/** LOCK.RELEASE and LOCK.RENEW: what a holder does with its lock. */
+/** LOCK.RELEASE, which releases a held lock, and LOCK.RENEW, which extends its lease. */
 import { EXPIRE_MS_MAX } from "../base/limits.ts";
 import { parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";

@@ -1,4 +1,4 @@
-/** LOCK.SESSION: a name for what belongs to a connection, so that it outlives a broken one. */
+/** LOCK.SESSION, which lets a client keep its queued requests and bound locks across a reconnect. */
 import * as errors from "./error-replies.ts";
 import { readOptions } from "./lock-arguments.ts";
 import type { Plan } from "./plan.ts";

@@ -1,4 +1,4 @@
-/** LOCK.TICKET and LOCK.CANCEL: requests whose client did not stay to wait. */
+/** LOCK.TICKET and LOCK.CANCEL, which query and cancel asynchronous lock requests. */
 import type { GroupId } from "../base/ids.ts";
 import { GROUPS_MAX } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";

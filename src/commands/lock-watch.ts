@@ -1,4 +1,4 @@
-/** LOCK.WATCH: waits until the state of a lock is newer than what the client has seen. */
+/** LOCK.WATCH, which waits until a lock changes after a given version. */
 import { LOCK_WATCH_MS_DEFAULT } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { ScriptCommand } from "../machine/script/port.ts";

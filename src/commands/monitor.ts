@@ -1,4 +1,4 @@
-/** MONITOR: the commands of this node's clients, for someone who looks on. */
+/** MONITOR, which streams the commands that this node receives from clients. */
 import { VALUE_BYTES_MAX } from "../base/limits.ts";
 import { OK } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";

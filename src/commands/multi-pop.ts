@@ -1,4 +1,4 @@
-/** LMPOP and ZMPOP: elements from the first of several keys that has any. */
+/** LMPOP and ZMPOP, which pop elements from the first non-empty key. */
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { NIL_ARRAY } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";

@@ -1,4 +1,4 @@
-/** OBJECT: how a value is kept. */
+/** OBJECT, which reports a value's internal encoding. */
 import * as errors from "./error-replies.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";
 import { CONTAINER, helpSubcommand, keyAt } from "./spec.ts";

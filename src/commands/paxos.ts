@@ -1,7 +1,7 @@
 /**
- * PAXOS.STATUS, PAXOS.HEALTH, PAXOS.HANDOVER, PAXOS.ADDNODE, PAXOS.REMOVENODE: what an operator asks of the
- * cluster. The arguments are checked here; the replica carries the commands out, and asks the node
- * that can, where this one cannot. Commands of Paxlock's own.
+ * PAXOS.STATUS, PAXOS.HEALTH, PAXOS.HANDOVER, PAXOS.ADDNODE and PAXOS.REMOVENODE.
+ *
+ * This file validates the arguments, and `cluster/admin.ts` executes the commands.
  */
 import { parseEndpoint } from "../base/address.ts";
 import { GROUPS_MAX, NODE_ID_MAX } from "../base/limits.ts";

@@ -1,4 +1,4 @@
-/** Small plans and mergers that several commands use. */
+/** Helpers for building command plans and for merging the replies of several groups. */
 import type { Reply } from "../base/reply.ts";
 import { isError, OK } from "../base/reply.ts";
 import { isWrite } from "../machine/operations/table.ts";

@@ -1,11 +1,11 @@
 /**
- * SUBSCRIBE, UNSUBSCRIBE, PSUBSCRIBE, PUNSUBSCRIBE, PUBLISH, PUBSUB, and the same for shard channels.
+ * The Pub/Sub commands, including those for shard channels.
  *
- * Channels that begin with `__lock@` are the server's own: `__lock@0__:name` tells what happens to
- * the lock `name` of database 0. All others are the clients', as in Redis.
+ * Channels that start with `__lock@` are reserved for lock events: `__lock@0__:name` carries the events of
+ * the lock `name` in database 0.
  *
- * Shard channels are names of their own. In a Redis Cluster one shard alone has a message of them; here it
- * reaches subscribers of all nodes, so that it matters nowhere which node a client is connected to.
+ * Shard channels have a separate namespace. Unlike in Redis Cluster, their messages reach subscribers on
+ * every node.
  */
 import { isInRange } from "../base/hash-slot.ts";
 import {

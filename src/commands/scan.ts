@@ -1,4 +1,7 @@
-/** SCAN, KEYS, RANDOMKEY, DBSIZE: the keys of all groups; on the Cluster port, those of the advertised slots. */
+/**
+ * SCAN, KEYS, RANDOMKEY and DBSIZE. They cover all groups, but on the Cluster port only the node's advertised
+ * slots.
+ */
 import type { SlotRange } from "../base/hash-slot.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { namesInRange, pagesInRange, reportedSlots } from "./advertised-slots.ts";

@@ -1,4 +1,4 @@
-/** SCRIPT: the scripts that EVALSHA can name. They are replicated state, in every group. */
+/** The SCRIPT command, which manages the replicated script cache of every group. */
 import type { Reply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";

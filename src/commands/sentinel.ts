@@ -1,6 +1,7 @@
 /**
- * SENTINEL, on the port for clients that ask for the master first. Under any name it is the node that leads the
- * first group: others serve as well, and would send on what they are asked.
+ * The SENTINEL command, for clients that discover their server through Redis Sentinel.
+ *
+ * For every master name, it reports the leader of group 0, which saves clients a forwarding hop.
  */
 import type { Reply } from "../base/reply.ts";
 import { NIL_ARRAY } from "../base/reply.ts";

@@ -1,4 +1,4 @@
-/** TIME, LASTSAVE, ROLE, WAIT, WAITAOF, SHUTDOWN: the node as a whole. */
+/** TIME, LASTSAVE, ROLE, WAIT, WAITAOF and SHUTDOWN. */
 import type { ErrorReply } from "../base/reply.ts";
 import { isWord, parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";

@@ -1,4 +1,4 @@
-/** Sets: members without an order, each once. */
+/** The commands for the set data type. */
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";

@@ -1,4 +1,4 @@
-/** SETNX, SETEX, PSETEX, GETSET: what SET does with options, from before it had them. */
+/** SETNX, SETEX, PSETEX and GETSET, the older equivalents of SET with options. */
 import type { Millis } from "../base/ids.ts";
 import type { SetOperation, ValueCondition } from "../machine/operation.ts";
 import { parseExpireTime } from "./arguments.ts";

@@ -1,4 +1,4 @@
-/** SLOWLOG: the commands that took longest from being read to being answered. */
+/** SLOWLOG, which lists recent slow commands. */
 import { OK } from "../base/reply.ts";
 import { parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";

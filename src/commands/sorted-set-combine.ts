@@ -1,4 +1,4 @@
-/** Sorted sets put together: ZUNION, ZINTER, ZDIFF and their kin. Sets go, too, whose members have a score of 1. */
+/** ZUNION, ZINTER, ZDIFF and their variants. Plain sets are accepted as input, with a score of 1 for each member. */
 import { ELEMENT_OVERHEAD_BYTES } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";

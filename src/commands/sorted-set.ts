@@ -1,4 +1,4 @@
-/** Sorted sets: members with a score each. */
+/** The sorted set commands, except the blocking pops and those that combine several sets. */
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { NIL_ARRAY } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";

@@ -1,12 +1,12 @@
 /**
- * TENANT: teams that share a cluster, each with a database and channels of its own, and limits. Users belong to one by
- * the rule `tenant=name` of ACL SETUSER. The state keeps these fields of a tenant:
+ * The TENANT command. A tenant has its own database, channels and limits. The ACL rule `tenant=name` assigns
+ * a user to a tenant. A tenant is stored as these fields:
  *
- *     database   the number of its database
- *     id         another one each time a tenant is made, also where it has the name or database of an earlier one
- *     open       yes, from when it is ready for users until it is about to go
- *     groups     how many groups share its limits, until slots move
- *     rate locks waiters lease bytes   its limits; those that it does not have are left out
+ *     database   the number of the tenant's database
+ *     id         a unique ID, which differs even if the name or database is reused
+ *     open       yes while users may log in: after creation completes and before deletion starts
+ *     groups     the number of groups that share the limits, until slots move
+ *     rate, locks, waiters, lease, bytes   the limits; unset limits are omitted
  */
 import { TENANT_LIMIT_MAX, TENANT_NAME_BYTES_MAX } from "../base/limits.ts";
 import type { MapReply, Reply } from "../base/reply.ts";

@@ -1,7 +1,9 @@
 /**
- * MULTI, EXEC, DISCARD, WATCH, UNWATCH. What stands between MULTI and EXEC is kept by the connection and goes
- * into the log as one operation. A command that fails there leaves the others as they are, as in Redis, unless it
- * fails for one of Paxlock's own limits: then the transaction has no effect.
+ * MULTI, EXEC, DISCARD, WATCH and UNWATCH.
+ *
+ * The connection queues the commands, and EXEC logs them as one operation. As in Redis, one failing command
+ * does not undo the others. The exception is a command that exceeds a Paxlock limit, which rolls back the
+ * whole transaction.
  */
 import { ENTRY_OPERATIONS_MAX, OPERATION_BYTES_MAX, WATCHED_BYTES_MAX } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";

@@ -1,4 +1,4 @@
-/** TTL, PTTL, EXPIRETIME, PEXPIRETIME: how long a key has left, -1 without lease, -2 without key. */
+/** TTL, PTTL, EXPIRETIME and PEXPIRETIME. They return -1 for a key without expiry and -2 for a missing key. */
 import type { CommandSpec } from "./spec.ts";
 import { KEY, keyAt } from "./spec.ts";
 
