@@ -150,8 +150,12 @@ export class NodeCore implements NodeContext {
     this.routing = { routes: this.routes, router, everyGroup };
     this.#mover = new Mover(this, departures);
     this.#founder = new GroupFounder(this, this.replica, (id, members) => {
-      this.addGroup(options.newGroup(id, members));
-      this.replica.startGroup(id);
+      const group = options.newGroup(id, members);
+      if ("query" in group) this.addRemoteGroup(group);
+      else {
+        this.addGroup(group);
+        this.replica.startGroup(id);
+      }
     });
     this.locks = new LockService(this);
     this.lostNodes = new LostNodes(this, this.locks.cleanups);
@@ -168,9 +172,16 @@ export class NodeCore implements NodeContext {
     this.#addClient(this.replica.addGroup(recovered, forwards), forwards);
   }
 
-  /** Adds a group that runs only on other nodes. Call {@link wake} whenever its summary has changed. */
+  /** Adds a group that runs only on other nodes. Call {@link summaryChanged} whenever its summary has changed. */
   addRemoteGroup(group: RemoteGroup): void {
     this.#remote.push(this.#addClient(group, new ForwardQueue(group.id, this, this.#forwardLoad)));
+  }
+
+  /** Follows the new leader or slot ownership of a remote group. A replica reports such changes as events instead. */
+  summaryChanged(): void {
+    this.routes.refresh();
+    if (!this.isStopping) this.routing.router.retry();
+    this.wake();
   }
 
   #addClient(source: ReplicaPort | RemoteGroup, forwards: ForwardQueue): GroupClient {

@@ -7,6 +7,7 @@ import type { Timings } from "../group/timings.ts";
 import type { Member } from "../paxos/members.ts";
 import type { RecoveredGroup, ReplicaOptions } from "../replica/options.ts";
 import type { OnPublished } from "../router/broadcast.ts";
+import type { RemoteGroup } from "../router/group-client.ts";
 import type { RouterOptions } from "../router/node-context.ts";
 
 export interface CoreOptions extends ReplicaOptions, RouterOptions {
@@ -18,8 +19,8 @@ export interface CoreOptions extends ReplicaOptions, RouterOptions {
   readonly timings?: Partial<Timings>;
   /** The memory limit for all keys and values on this node. @default NODE_STATE_BYTES_MAX */
   readonly stateBytesMax?: number;
-  /** Creates the empty replica of a group that is added while this node is running. */
-  readonly newGroup: (group: GroupId, members: readonly Member[]) => RecoveredGroup;
+  /** Called for a group that is added while this node is running. Returns its empty replica if this node hosts it. */
+  readonly newGroup: (group: GroupId, members: readonly Member[]) => RecoveredGroup | RemoteGroup;
   /** Reports the progress of requests that have a trace. @default false */
   readonly traces?: boolean;
   readonly onEvent?: (event: NodeEvent) => void;

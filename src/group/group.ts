@@ -14,11 +14,12 @@ import type { Operation } from "../machine/operation.ts";
 import type { ReplySink } from "./request.ts";
 import type { HostedGroup } from "./hosted-group.ts";
 import type { QueryArguments, QueryName, QueryResult } from "./queries.ts";
-import type { GroupSummary } from "./summary.ts";
+import type { DeliveredState, GroupSummary } from "./summary.ts";
 
 export interface Group {
   readonly id: GroupId;
   readonly summary: GroupSummary;
+  readonly delivered: DeliveredState;
   /** The replica on this node, or null if the group runs only on other nodes. */
   readonly hosted: HostedGroup | null;
   /** Commits an operation through the log. `sink` receives the result or an error, at the latest at the timeout. */

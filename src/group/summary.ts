@@ -46,6 +46,12 @@ export interface GroupSummary {
   counts(db: number): GroupCounts;
 }
 
+/**
+ * The state of a group as of the last entry whose events were delivered on this node. An event listener must use this
+ * instead of the summary: without a local replica, the summary may be ahead of the events or behind them.
+ */
+export type DeliveredState = Pick<GroupSummary, "level" | "lockVersion" | "slots" | "ownership">;
+
 /** The contents of one database in one group. */
 export interface GroupCounts {
   readonly keys: number;

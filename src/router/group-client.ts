@@ -8,17 +8,18 @@ import type { ReplicaPort } from "../group/ports.ts";
 import type { QueryArguments, QueryName, QueryResult } from "../group/queries.ts";
 import { runQuery } from "../group/queries.ts";
 import type { ReplySink } from "../group/request.ts";
-import type { GroupSummary } from "../group/summary.ts";
+import type { DeliveredState, GroupSummary } from "../group/summary.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ForwardQueue } from "./forwarding.ts";
 import type { Scripts } from "./scripts.ts";
 
 /** Supplies the state of a group that has no replica on this node. */
-export type RemoteGroup = Pick<Group, "id" | "summary" | "query">;
+export type RemoteGroup = Pick<Group, "id" | "summary" | "delivered" | "query">;
 
 export class GroupClient implements Group {
   readonly id: GroupId;
   readonly summary: GroupSummary;
+  readonly delivered: DeliveredState;
   readonly hosted: ReplicaPort | null;
   readonly forwards: ForwardQueue;
   readonly #source: ReplicaPort | RemoteGroup;
@@ -35,6 +36,7 @@ export class GroupClient implements Group {
   ) {
     this.id = source.id;
     this.summary = source.summary;
+    this.delivered = "query" in source ? source.delivered : source.summary;
     this.hosted = "query" in source ? null : source;
     this.forwards = parts.forwards;
     this.#source = source;

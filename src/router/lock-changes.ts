@@ -4,11 +4,10 @@
  *
  *          unknown │ since ─ ─ latest change per key ─ ─▶ applied
  */
-import type { GroupId } from "../base/ids.ts";
 import { keySlot } from "../base/key-slots.ts";
 import { LOCK_CHANGES_KEPT_MAX } from "../base/limits.ts";
+import type { Group } from "../group/group.ts";
 import type { EventSource } from "../group/subscriptions.ts";
-import type { GroupSummary } from "../group/summary.ts";
 import type { EventOf } from "../machine/events.ts";
 
 const KINDS = ["lock-changed", "document", "gap"] as const;
@@ -18,10 +17,7 @@ interface LockName {
   readonly key: string;
 }
 
-interface WatchedGroup {
-  readonly id: GroupId;
-  readonly summary: Pick<GroupSummary, "lockVersion" | "ownership" | "slots">;
-}
+type WatchedGroup = Pick<Group, "id" | "delivered">;
 
 export class LockChanges {
   readonly #source: EventSource;
@@ -51,11 +47,11 @@ export class LockChanges {
    * unsubscribe function.
    */
   watch({ db, key }: LockName, listener: () => void): () => void {
-    const { id: group, summary } = this.#group;
+    const { id: group, delivered } = this.#group;
     if (this.#unsubscribe === null) this.#startRecording();
     const stop = this.#source.subscribe({ kinds: KINDS, group, about: { db, key } }, (events) => {
       const hasChanged = events.some(({ kind }) => kind !== "document");
-      if (hasChanged || !summary.slots.has(keySlot(db, key))) listener();
+      if (hasChanged || !delivered.slots.has(keySlot(db, key))) listener();
     });
     this.#watchers += 1;
     let isWatching = true;
@@ -68,6 +64,8 @@ export class LockChanges {
 
   /** Returns true if the lock has changed after `version`, or if this node cannot rule that out. */
   mayHaveChanged(db: number, key: string, version: number): boolean {
+    // The routes of a remote group can show that a key has arrived before the group's events do.
+    if (!this.#group.delivered.slots.has(keySlot(db, key))) return true;
     return version < this.#since || (this.#changedAt.get(`${db}:${key}`) ?? 0) > version;
   }
 
@@ -95,14 +93,14 @@ export class LockChanges {
   #record(event: EventOf<(typeof KINDS)[number]>): void {
     if (event.kind === "document") {
       // Nothing is known about the past of slots that have just arrived.
-      if (this.#group.summary.ownership.version !== this.#ownershipVersion) this.#forgetHistory();
+      if (this.#group.delivered.ownership.version !== this.#ownershipVersion) this.#forgetHistory();
     } else if (event.kind === "gap" || event.key === null) this.#forgetHistory();
     else this.#recordChange(`${event.db}:${event.key}`);
   }
 
   #recordChange(name: string): void {
     this.#changedAt.delete(name);
-    this.#changedAt.set(name, this.#group.summary.lockVersion);
+    this.#changedAt.set(name, this.#group.delivered.lockVersion);
     if (this.#changedAt.size <= LOCK_CHANGES_KEPT_MAX) return;
     for (const [oldest, version] of this.#changedAt) {
       this.#changedAt.delete(oldest);
@@ -112,7 +110,7 @@ export class LockChanges {
   }
 
   #forgetHistory(): void {
-    const { lockVersion, ownership } = this.#group.summary;
+    const { lockVersion, ownership } = this.#group.delivered;
     this.#since = lockVersion;
     this.#ownershipVersion = ownership.version;
     this.#changedAt.clear();

@@ -159,6 +159,6 @@ export class LockWatch extends BlockedRequest {
   }
 
   get #appliedVersion(): number {
-    return this.#host.context.group(this.#group).summary.lockVersion;
+    return this.#host.context.group(this.#group).delivered.lockVersion;
   }
 }

@@ -13,13 +13,13 @@ import type { NodeContext } from "./node-context.ts";
 /** `requests` receives the notifications for this node's own clients. */
 export function notifyEndedWaits(context: NodeContext, requests: LockRequestTracker): void {
   context.events.subscribe({ kinds: ["wait-ended", "gap"], stage: "answer" }, (events) => {
-    const { id, summary, hosted } = context.group(events[0].group);
+    const { id, delivered, hosted } = context.group(events[0].group);
     const ageMs = hosted?.ageMs ?? null;
     for (const event of events) {
       if (event.kind === "gap") requests.skippedLog(id);
       // A ticket has no client node: every `TicketWait` subscribes for itself.
       else if (event.ticket !== 0) continue;
-      else if (summary.level < FEATURES.leaderAnswers) requests.foundInLog(id, event);
+      else if (delivered.level < FEATURES.leaderAnswers) requests.foundInLog(id, event);
       else if (hosted?.isLeader === true) {
         const message = notificationOf(id, event, ageMs);
         if (event.node === context.self) requests.told(context.self, message);

@@ -11,16 +11,19 @@ import { Subscriptions } from "../../src/group/subscriptions.ts";
 
 /** A group's machine with what is known of its changes. */
 class Stage {
-  readonly rig = new Rig();
+  readonly rig: Rig;
   readonly table = new Subscriptions();
   readonly changes: LockChanges;
-  machine = this.rig.machine;
+  machine: Machine;
   /** Keys whose watchers were called, in order. */
   called: string[] = [];
 
-  constructor() {
+  constructor(rig = new Rig()) {
+    this.rig = rig;
+    this.machine = rig.machine;
     const machine = (): Machine => this.machine;
-    const summary = {
+    const delivered = {
+      level: 0,
       get lockVersion() {
         return machine().inspect.lockVersion;
       },
@@ -31,7 +34,7 @@ class Stage {
         return machine().inspect.ownership.slots;
       },
     };
-    this.changes = new LockChanges(this.table, { id: 0, summary });
+    this.changes = new LockChanges(this.table, { id: 0, delivered });
     this.machine.buildEventsFor(this.table.demand);
   }
 
@@ -131,6 +134,14 @@ suite("router/lock-changes", (test) => {
     assert.not(stage.changes.mayHaveChanged(0, "b", after));
     stop();
     assert.not(stage.changes.mayHaveChanged(0, "b", after), "kept for a while after the last");
+  });
+
+  test("a key counts as changed until the events show that the group owns its slot", () => {
+    // Of two groups, group 0 owns "b" but not "a".
+    const stage = new Stage(new Rig({ group: 0, groups: 2 }));
+    stage.watch("b");
+    assert.not(stage.changes.mayHaveChanged(0, "b", stage.slot));
+    assert.ok(stage.changes.mayHaveChanged(0, "a", stage.slot));
   });
 
   test("a flush calls all watchers of its database, and nobody can tell of earlier versions", () => {
