@@ -66,7 +66,7 @@ function submitToGroup(replica: NodeCore, plan: GroupPlan, sink: RoutedSink): vo
 }
 
 function pagePlan(replica: NodeCore, { operation, cursor }: PageAsk): Plan {
-  const groups = replica.replica.groups.length;
+  const groups = replica.groups.length;
   const place = parseCursor(cursor, groups);
   // It names a group that this node has not founded yet.
   if (place === null) return { kind: "reply", reply: END_OF_CURSOR };

@@ -158,6 +158,12 @@ export class LockClients {
       this.#clients.push(client);
       client.think();
     }
+    for (let id = 1; id <= this.swarm.watchers; id += 1) {
+      const client = new LockClient(3_000 + id, this, this.#random.split(`watcher ${id}`));
+      client.isWatcher = true;
+      this.#clients.push(client);
+      client.think();
+    }
   }
 
   /** No client begins anything new. */
@@ -235,6 +241,10 @@ class LockClient {
   #call: LockCall | null = null;
   #shared: Call | null = null;
   #next: Next | null = null;
+  /** By key, the version in the last reply to LOCK.WATCH. */
+  readonly #versions = new Map<string, number>();
+  /** True for a client that uses only LOCK.WATCH and tickets, which both depend on the event stream. */
+  isWatcher = false;
 
   constructor(id: number, all: LockClients, random: Prng) {
     this.#id = id;
@@ -249,7 +259,10 @@ class LockClient {
     const { thinkMs } = this.#all.swarm;
     const delayMs = this.#random.below((thinkMs + 3) * 1000) / 1000;
     this.#all.later(delayMs, () => {
-      if (!this.#all.stopped) this.#play();
+      if (this.#all.stopped) return;
+      if (!this.isWatcher) this.#play();
+      else if (this.#random.chance(1, 3)) this.#ticket(this.#random.pick(SHARED));
+      else this.#follow(this.#random.pick([...MIXED, ...SHARED, ...CROSSED]));
     });
   }
 
@@ -813,6 +826,18 @@ class LockClient {
         this.#walk("0", { fromMs: this.#all.nowMs, keys: new Set() });
         break;
     }
+  }
+
+  /** Watches a lock repeatedly, each time from the version that the previous reply reported. */
+  #follow(key: string): void {
+    const operation = { kind: "lock-state", db: 0, key } as const;
+    const version = this.#versions.get(key) ?? 0;
+    const waitMs = 1 + this.#random.below(this.#random.pick([20, 200]));
+    this.#ask({ kind: "lock-watch", operation, version, waitMs }, ({ reply }) => {
+      if (isArray(reply)) this.#versions.set(key, Number(reply[0]));
+      if (!isArray(reply) || this.#all.stopped || this.#random.chance(1, 4)) this.think();
+      else this.#follow(key);
+    });
   }
 
   /** LOCK.LIST from its beginning to its end. */

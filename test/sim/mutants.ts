@@ -40,6 +40,15 @@ const EMPTY_DISKS = ["--empty-disks", "--clients=2", "--groups=1"] as const;
 /** The same, with pipelines of scripts that use undeclared keys. */
 const SCRIPTS = [...MOVES, "--scripts", "--faults=none", "--clients=1", "--element-clients=0"];
 
+/** Small runs with a node that has a replica of group 0 only. */
+const REMOTE = [
+  "--remote-nodes=2",
+  "--groups=2",
+  "--clients=1",
+  "--lock-clients=8",
+  "--ticks=2000",
+];
+
 /** Small runs in which Redlock clients vote while members change. */
 const REDLOCK = ["--redlock", "--clients=1", "--groups=1", "--nodes=3", "--faults=none"] as const;
 
@@ -568,6 +577,21 @@ export const MUTANTS: readonly Mutant[] = [
     find: "else context.outbound.add(event.node, message);",
     replace: "",
     scenario: { file: "router/lock-waits.test.ts", title: "without a heartbeat in between" },
+  },
+  {
+    title: "LOCK.WATCH ignores a gap in the events of a remote group",
+    file: "router/lock-changes.ts",
+    find: 'const KINDS = ["lock-changed", "document", "gap"] as const;',
+    replace: 'const KINDS = ["lock-changed", "document"] as const;',
+    flags: [...REMOTE, "--faults=network"],
+  },
+  {
+    // With a local replica the two are the same object, so only a remote node can show this bug.
+    title: "the summary of a remote group is taken for the position of its events",
+    file: "router/group-client.ts",
+    find: 'this.delivered = "query" in source ? source.delivered : source.summary;',
+    replace: "this.delivered = source.summary;",
+    flags: [...REMOTE, "--faults=none"],
   },
   {
     title: "the sessions of a node that starts anew live on",

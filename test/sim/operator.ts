@@ -68,8 +68,7 @@ export class Operator {
     if (replica === null) return null;
     const { map } = replica.routing.routes;
     const groups = Math.max(map.openGroups, foundedGroups(map));
-    if (replica.replica.groups.length < groups)
-      return `node ${id} has not founded group ${groups - 1}`;
+    if (replica.groups.length < groups) return `node ${id} has not founded group ${groups - 1}`;
     for (const { id: group, machine } of replica.replica.groups) {
       const { facts, slots } = machine.inspect.ownership;
       if (facts.outgoing !== null || machine.inspect.document("packet") !== "") {

@@ -40,6 +40,8 @@ export const USAGE = `npm run sim -- [flags]
   --no-empty-disks   none does
   --redlock          Redlock clients vote while members change, as in a sixth of all runs
   --no-redlock       none does
+  --remote-nodes=N   nodes that have a replica of group 0 only, 0 to 4. An eighth of all runs
+                     has one or two
   --scripts          pipelines have scripts that use undeclared keys
   --tenant           a tenant runs into its limits, as in an eighth of all runs
   --short            a second under faults, with few clients
@@ -64,6 +66,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         runs: { type: "string" },
         minutes: { type: "string" },
         nodes: { type: "string" },
+        "remote-nodes": { type: "string" },
         groups: { type: "string" },
         ticks: { type: "string" },
         clients: { type: "string" },
@@ -108,6 +111,7 @@ class Reader {
     const given: { -readonly [Name in keyof Swarm]?: Swarm[Name] } = {};
     const numbers = {
       nodes: this.#number("nodes", 1, 9, true),
+      remoteNodes: this.#number("remote-nodes", 0, 4, true),
       groups: this.#number("groups", 1, 16, true),
       ticks: this.#number("ticks", 100, 100_000_000, true),
       clients: this.#number("clients", 1, 1_000, true),
@@ -116,6 +120,7 @@ class Reader {
     };
     for (const name of [
       "nodes",
+      "remoteNodes",
       "groups",
       "ticks",
       "clients",
@@ -141,6 +146,11 @@ class Reader {
         given[name] = flag === switches[name];
         this.#overrides.push(`--${flag}`);
       }
+    }
+    const { remoteNodes = 0, nodes = Infinity } = given;
+    if (remoteNodes >= nodes) this.#problem ??= "--remote-nodes must be less than --nodes";
+    if (remoteNodes > 0 && (given.emptyDisks === true || given.redlock === true)) {
+      this.#problem ??= "--remote-nodes cannot be combined with --empty-disks or --redlock";
     }
     const faults = this.#faults();
     if (faults !== null) given.faults = faults;

@@ -2,20 +2,23 @@
  * One machine: a disk that lasts, and one process after another that runs the production replica on
  * fake ports. The counterpart of `node/node.ts`.
  */
-import type { NodeId } from "../../src/base/ids.ts";
-import type { Recovery, Scheduler } from "../../src/base/ports.ts";
+import type { GroupId, NodeId } from "../../src/base/ids.ts";
+import type { Recovery, Scheduler, Transport } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
+import { foundedGroups, foundersOf } from "../../src/machine/cluster-map.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
 import type { MachineParts, RecoveryOptions } from "../../src/node/recovery.ts";
-import { newGroup, newMachine, recoverGroups } from "../../src/node/recovery.ts";
+import { newGroup, newMachine, recoverGroup, recoverGroups } from "../../src/node/recovery.ts";
 import type { ReplySink } from "../../src/group/request.ts";
 import type { NodeEvent } from "../../src/group/node-event.ts";
 import type { Timings } from "../../src/group/timings.ts";
 import type { RecoveredGroup } from "../../src/replica/options.ts";
 import { NodeCore } from "../../src/core/node-core.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";
+import type { Member } from "../../src/paxos/members.ts";
+import type { RemoteGroup } from "../../src/router/group-client.ts";
 import { LockPlans } from "../../src/server/lock-plans.ts";
 import { BootstrapCheck, isEmptyDirectory } from "../../src/transport/bootstrap-check.ts";
 import type { NodeView } from "./checkers/checker.ts";
@@ -30,9 +33,11 @@ import { NodeClock } from "./node-clock.ts";
 import type { GroupWitness } from "./observe.ts";
 import { observeMachine, observePaxos } from "./observe.ts";
 import { SimProcess } from "./process.ts";
+import { hosts, placed, RemoteEndpoint } from "./remote/placement.ts";
 import { nativeScripts } from "./script-engine.ts";
 import type { Swarm } from "./swarm.ts";
 import { ELECTION_TICKS, tickMsOf } from "./swarm.ts";
+import type { Tally } from "./tally.ts";
 
 /** What the cluster's nodes agree on, as options would say it. */
 export interface ClusterOptions {
@@ -64,6 +69,7 @@ export interface World {
   readonly events: EventQueue;
   readonly network: Network;
   readonly cluster: ClusterOptions;
+  readonly tally: Tally;
 }
 
 export const addressOf = (id: NodeId): string => `node-${id}:7000`;
@@ -182,7 +188,7 @@ export class SimNode {
     const transport = network.attach(release, process);
     const random = this.#random.split(`sessions of life ${this.life}`);
     process.enter(() => {
-      const replica = new NodeCore({
+      const replica: NodeCore = new NodeCore({
         self: this.id,
         boot: this.disk.boot,
         storage,
@@ -194,8 +200,7 @@ export class SimNode {
         keptSlots: cluster.swarm.keptSlots,
         newMachine: (group) =>
           observeMachine(group, newMachine(this.#machineParts(), group), this.#witness),
-        newGroup: (id, initialMembers) =>
-          this.#observed(newGroup({ ...this.#groupOptions(), id, initialMembers })),
+        newGroup: (id, members) => this.#newGroup(id, members, endpoint),
         newSessionId: () => sessionId(random),
         onAnswered: () => undefined,
         onStorage: () => undefined,
@@ -205,10 +210,9 @@ export class SimNode {
         compiles: (sha, body) => nativeScripts.compile(sha, body, FEATURE_LEVEL) === null,
       });
       const plans = new LockPlans({ replica });
-      for (const group of recoverGroups({ ...this.#groupOptions(), recovery })) {
-        replica.addGroup(this.#observed(group));
-      }
-      transport.listen(replica);
+      const endpoint = this.#remoteEndpoint(replica, transport);
+      this.#addGroups(replica, recovery, endpoint);
+      transport.listen(endpoint?.handler ?? replica);
       const start = (): void => {
         this.#replica = replica;
         this.#plans = plans;
@@ -222,6 +226,52 @@ export class SimNode {
       if (bootstrap?.endpoint.isEmpty === true && replica.alone) startReplica = start;
       else start();
     });
+  }
+
+  /** Returns null in a run without remote nodes. */
+  #remoteEndpoint(node: NodeCore, transport: Transport): RemoteEndpoint | null {
+    const { cluster, tally } = this.#world;
+    if (cluster.swarm.remoteNodes === 0) return null;
+    const random = this.#random.split(`carrier of life ${this.life}`);
+    return new RemoteEndpoint(node, { swarm: cluster.swarm, transport, random, tally });
+  }
+
+  #addGroups(node: NodeCore, recovery: Recovery, endpoint: RemoteEndpoint | null): void {
+    const options = { ...this.#groupOptions(), recovery };
+    if (endpoint === null) {
+      for (const group of recoverGroups(options)) node.addGroup(this.#observed(group));
+      return;
+    }
+    const { swarm } = this.#world.cluster;
+    node.addGroup(this.#observed(recoverGroup({ ...options, id: 0 })));
+    const { map } = node.routes;
+    for (let id = 1; id < foundedGroups(map); id += 1) {
+      const members = id < swarm.groups ? options.initialMembers : foundersOf(map, id);
+      const initialMembers = placed(swarm, id, members);
+      if (hosts(swarm, this.id, id)) {
+        node.addGroup(this.#observed(recoverGroup({ ...options, id, initialMembers })));
+      } else node.addRemoteGroup(this.#remoteGroup(id, initialMembers, endpoint));
+    }
+  }
+
+  #newGroup(
+    id: GroupId,
+    members: readonly Member[],
+    endpoint: RemoteEndpoint | null,
+  ): RecoveredGroup | RemoteGroup {
+    const { swarm } = this.#world.cluster;
+    const initialMembers = placed(swarm, id, members);
+    return endpoint === null || hosts(swarm, this.id, id)
+      ? this.#observed(newGroup({ ...this.#groupOptions(), id, initialMembers }))
+      : this.#remoteGroup(id, initialMembers, endpoint);
+  }
+
+  #remoteGroup(id: GroupId, members: readonly Member[], endpoint: RemoteEndpoint): RemoteGroup {
+    return endpoint.newGroup(
+      id,
+      members,
+      newMachine(this.#machineParts(), id).inspect.ownership.facts,
+    );
   }
 
   /** Kills the process and changes the disk. `emptied` is null for the node's own disk. */

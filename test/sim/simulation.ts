@@ -38,6 +38,7 @@ import { LockList } from "./checkers/lock-list.ts";
 import { LockQueue } from "./checkers/lock-queue.ts";
 import { LockRefused } from "./checkers/lock-refused.ts";
 import { LockTold } from "./checkers/lock-told.ts";
+import { LockWatch } from "./checkers/lock-watch.ts";
 import { MovedLeases } from "./checkers/moved-leases.ts";
 import { OneLease } from "./checkers/one-lease.ts";
 import { SameEvents } from "./checkers/same-events.ts";
@@ -59,6 +60,7 @@ import { claimOf } from "./lock-history.ts";
 import { Network } from "./network.ts";
 import { Operator } from "./operator.ts";
 import { REDLOCK_KEYS, RedlockClients } from "./redlock-clients.ts";
+import { hosts } from "./remote/placement.ts";
 import type { NodeWitness, World } from "./sim-node.ts";
 import { SimNode } from "./sim-node.ts";
 import { SOLE_KEYS, SoleClient } from "./sole-client.ts";
@@ -175,6 +177,7 @@ export class Simulation implements World, FaultyWorld {
     const founders = Array.from({ length: swarm.nodes }, (_, index) => index + 1);
     this.cluster = { swarm, founders };
     this.#agreement = new Agreement(groupsMax, founders);
+    for (let group = 1; group < swarm.groups; group += 1) this.#founded(group, founders);
     const committed = (group: GroupId, slot: Slot): number | null =>
       this.#agreement.committed(group, slot);
     this.#owners = new SlotOwners({ groups: swarm.groups, groupsMax }, tally);
@@ -202,6 +205,7 @@ export class Simulation implements World, FaultyWorld {
       new LockDelivered(twins),
       new LockTold(swarm.driftPpm),
       new LockRefused(twins),
+      new LockWatch(twins),
       new LockBound(twins, swarm.driftPpm),
       this.#lockAnswers,
     ];
@@ -538,13 +542,20 @@ export class Simulation implements World, FaultyWorld {
     const map = decodeMap(text, this.swarm.groups);
     for (; this.#groups < foundedGroups(map); this.#groups += 1) {
       const voters = foundersOf(map, this.#groups).filter(({ voter }) => voter);
-      this.#agreement.founded(
+      this.#founded(
         this.#groups,
         voters.map(({ id }) => id),
       );
       this.tally.add("groups founded");
       this.#aimAt(0);
     }
+  }
+
+  #founded(group: GroupId, voters: readonly NodeId[]): void {
+    this.#agreement.founded(
+      group,
+      voters.filter((id) => hosts(this.swarm, id, group)),
+    );
   }
 
   #restored(node: SimNode, { id, machine, paxos }: RecoveredGroup): void {
@@ -563,11 +574,18 @@ export class Simulation implements World, FaultyWorld {
     });
   }
 
+  /** The nodes that clients choose from. Remote nodes are listed three times, so that they serve most clients. */
+  #serverIds(): readonly NodeId[] {
+    const ids = this.#nodes.filter(({ retired }) => !retired).map(({ id }) => id);
+    const remote = ids.filter((id) => !hosts(this.swarm, id, 1));
+    return [...ids, ...remote, ...remote];
+  }
+
   #lockServers(): ConstructorParameters<typeof LockClients>[2]["servers"] {
-    const nodes = this.#nodes;
+    const serverIds = (): readonly NodeId[] => this.#serverIds();
     return {
       get ids() {
-        return nodes.filter(({ retired }) => !retired).map(({ id }) => id);
+        return serverIds();
       },
       connect: (id, user) => {
         this.#connections += 1;
@@ -648,10 +666,10 @@ export class Simulation implements World, FaultyWorld {
   }
 
   #servers(): ConstructorParameters<typeof Clients>[2]["servers"] {
-    const nodes = this.#nodes;
+    const serverIds = (): readonly NodeId[] => this.#serverIds();
     return {
       get ids() {
-        return nodes.filter(({ retired }) => !retired).map(({ id }) => id);
+        return serverIds();
       },
       request: (id, operation, sink) =>
         this.node(id).request([{ ask: { kind: "operation", operation }, sink }]),
@@ -731,6 +749,10 @@ export class Simulation implements World, FaultyWorld {
       let leaders = 0;
       for (const node of this.#nodes) {
         if (node.retired) continue;
+        if (!hosts(this.swarm, node.id, group)) {
+          slots.add(node.replica?.groups[group]?.summary.appliedSlot ?? -1);
+          continue;
+        }
         const replica = node.replica?.replica.groups[group];
         if (replica === undefined) return `node ${node.id} is down, or lacks group ${group}`;
         slots.add(replica.machine.appliedSlot);

@@ -130,6 +130,19 @@ suite(
       assert.ok(tally.of("Redlock lists changed") > 0);
     });
 
+    test("a node that has a replica of group 0 only serves its clients under faults", () => {
+      const cluster = { remoteNodes: 1, groups: 3, moves: true, short: true, ticks: 1_000 };
+      const clients = { clients: 2, lockClients: 8, cycles: false };
+      const { tally } = passed("remote", {
+        ...cluster,
+        ...clients,
+        faults: ["network", "handover"],
+      });
+      for (const kind of ["writes", "waits", "watches", "queries", "events"] as const) {
+        assert.ok(tally.of(`remote ${kind}`) > 0, `no remote ${kind}`);
+      }
+    });
+
     test("one node alone survives its crashes and its disk", () => {
       passed("alone", { nodes: 1, faults: ["crash", "disk", "clock", "pause"] });
     });

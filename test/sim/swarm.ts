@@ -21,6 +21,8 @@ export interface Swarm {
   readonly nodes: number;
   /** Nodes that are added right after the start. */
   readonly addedNodes: number;
+  /** How many of the initial members have a replica of group 0 only: see `remote/remote-group.ts`. */
+  readonly remoteNodes: number;
   /** Nodes restart with an empty disk, see `empty-disks.ts`. */
   readonly emptyDisks: boolean;
   /** Redlock clients vote while members change, see `redlock-clients.ts`. */
@@ -49,6 +51,8 @@ export interface Swarm {
   readonly clients: number;
   /** Clients of the lock engine: with connections, that wait for their turn. */
   readonly lockClients: number;
+  /** Clients that use only LOCK.WATCH and tickets. */
+  readonly watchers: number;
   /** Clients that wait for elements of lists, where there are none of locks. */
   readonly elementClients: number;
   /** They do nothing but wait for one another in cycles. */
@@ -92,6 +96,9 @@ export const DRIFT_BEYOND = 40;
 
 const LATE_ODDS_OF_CIRCLES = 10;
 
+/** The number of nodes that host all groups in a cluster with remote nodes. */
+const HOSTS = 3;
+
 /** A leader lease lasts about so many ticks, and nobody seeks to lead before. */
 export const ELECTION_TICKS = 12;
 
@@ -105,6 +112,40 @@ export function groupsMaxOf({ groups, moves }: Pick<Swarm, "groups" | "moves">):
 }
 
 export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
+  const remote = random.split("remote");
+  // Named seeds and planted bugs specify `moves`, so this draw does not change them.
+  const isFree = [given.moves, given.nodes, given.groups, given.emptyDisks, given.redlock].every(
+    (option) => option === undefined,
+  );
+  const isRemote = remote.chance(1, 8) && isFree;
+  const remoteNodes = given.remoteNodes ?? (isRemote ? 1 : 0);
+  return drawOptions(random, remoteNodes === 0 ? given : withRemoteNodes(remote, given));
+}
+
+/**
+ * Adds remote nodes to a cluster in which three nodes host every group. Redlock clients and emptied disks are off,
+ * because they remove nodes, and PAXOS.REMOVENODE waits until all groups have the same voters.
+ */
+function withRemoteNodes(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
+  const drawn = {
+    remoteNodes: random.pick([1, 1, 2]),
+    groups: random.pick([2, 3, 4]),
+    moves: random.chance(1, 2),
+    scripts: random.chance(1, 2),
+    tenant: random.chance(1, 8),
+    cycles: random.chance(1, 3),
+    lockClients: random.pick([0, 4, 8, 8]),
+    clients: random.pick([2, 4]),
+    ...(given.short === true ? {} : { ticks: 2_500, aftermathMs: 700 }),
+  };
+  const { remoteNodes, lockClients, ...options } = { ...drawn, ...given };
+  const nodes = given.nodes ?? HOSTS + remoteNodes;
+  const watchers = lockClients === 0 ? 0 : 3;
+  const fixed = { emptyDisks: false, redlock: false };
+  return { watchers, ...options, remoteNodes, lockClients, nodes, ...fixed };
+}
+
+function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
   // Each of them is on in two thirds of the runs.
   const faults = FAULT_KINDS.filter(() => random.chance(2, 3));
   const mode = random.pick(["stream", "stream", "datagram"] as const);
@@ -126,6 +167,7 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
   const drawn: Swarm = {
     nodes: random.pick([3, 3, 3, 5]),
     addedNodes: 0,
+    remoteNodes: 0,
     emptyDisks: false,
     redlock: random.split("redlock").chance(1, 4) && noisy.includes("members"),
     groups: random.pick([1, 2, 4, 4]),
@@ -142,6 +184,7 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
     faultEveryMs: random.pick([100, 250, 600]),
     clients: Math.min(random.pick([4, 16, 48]), most.clients),
     lockClients,
+    watchers: 0,
     elementClients: lockClients > 0 ? 0 : random.split("elements").pick([0, 0, 0, 5]),
     cycles,
     lockWaitMsMost: locks.pick([30, 300, 1_500]),

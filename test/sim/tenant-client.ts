@@ -89,8 +89,7 @@ export class TenantClient {
       ({ up, retired, replica }) =>
         up &&
         !retired &&
-        replica?.replica.groups.every(({ machine }) => machine.level >= FEATURES.limitRollback) ===
-          true,
+        replica?.groups.every(({ summary }) => summary.level >= FEATURES.limitRollback) === true,
     );
     if (ready.length === 0 || this.stopped) return;
     const later = (reply: Reply): void => {

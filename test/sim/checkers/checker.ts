@@ -19,7 +19,10 @@ import type { LockCall } from "../lock-history.ts";
 export interface MachineView {
   readonly nowMs: number;
   readonly appliedSlot: Slot;
-  readonly inspect?: { readonly ownership: { readonly ownsEverything: boolean } };
+  readonly inspect?: {
+    readonly lockVersion: number;
+    readonly ownership: { readonly ownsEverything: boolean };
+  };
   digest(): string;
   read(operation: Operation, context: { readonly nowMs: number; readonly wallMs: number }): Reply;
 }

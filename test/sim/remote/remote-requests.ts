@@ -1,0 +1,50 @@
+/** Counts the requests that a remote node completes, so that a series of runs fails if it leaves a feature unused. */
+import type { Reply } from "../../../src/base/reply.ts";
+import { isError } from "../../../src/base/reply.ts";
+import type { Group } from "../../../src/group/group.ts";
+import type { ReplySink } from "../../../src/group/request.ts";
+import type { Operation } from "../../../src/machine/operation.ts";
+import { isQueued } from "../../../src/machine/results.ts";
+import { moveStepOf } from "../checkers/slot-owners.ts";
+import type { Count, Tally } from "../tally.ts";
+
+const METHODS = {
+  write: "remote writes",
+  read: "remote reads",
+  readBehindWrites: "remote pipelined reads",
+} as const;
+
+const FEATURES: { readonly [Kind in Operation["kind"]]?: Count } = {
+  eval: "remote scripts",
+  "lock-state": "remote watches",
+  "lock-ticket": "remote tickets",
+  "lock-session-attach": "remote sessions resumed",
+  "lock-node-lost": "remote boots cleaned up",
+  "lock-victim": "remote deadlock victims",
+};
+
+export function countRequests(group: Group, tally: Tally): void {
+  for (const method of ["write", "read", "readBehindWrites"] as const) {
+    const submit = group[method].bind(group);
+    group[method] = (operation, sink) => {
+      const resolve = (reply: Reply): void => {
+        if (!isError(reply)) {
+          tally.add(METHODS[method]);
+          const feature = featureOf(operation, reply);
+          if (feature !== undefined) tally.add(feature);
+        }
+        sink.resolve(reply);
+      };
+      const { context, isOvertaken } = sink;
+      const counting: ReplySink = { context, isOvertaken: isOvertaken?.bind(sink), resolve };
+      submit(operation, counting);
+    };
+  }
+}
+
+function featureOf(operation: Operation, reply: Reply): Count | undefined {
+  if (operation.kind === "guard") return featureOf(operation.operation, reply);
+  if (isQueued(reply)) return "remote waits";
+  if (moveStepOf(operation)?.step === "leave") return "remote ties";
+  return FEATURES[operation.kind];
+}
