@@ -173,7 +173,7 @@ export class LockRestore {
     holder.deadlineMs = row.deadlineMs;
     holder.sinceMs = row.sinceMs;
     holder.holds = row.holds;
-    holder.auxiliary = row.reacquire;
+    holder.auxiliary = row.auxiliary;
     holder.superseded = row.superseded;
     holder.storedMark = storedMark;
     this.#holders.push(holder);

@@ -77,7 +77,7 @@ export const HOLDER_ROW = rowFormat((fields, from: Holder) => ({
   bind: fields.flag(0, from.bind),
   provisional: fields.flag(1, from.provisional),
   all: fields.flag(2, from.all),
-  reacquire: fields.flag(3, from.auxiliary),
+  auxiliary: fields.flag(3, from.auxiliary),
   superseded: fields.flag(4, from.superseded),
   session: fields.text(from.session),
   node: fields.optionalNode(from.node),
