@@ -22,7 +22,7 @@ import type { KeyWitness } from "./key-witness.ts";
  */
 export type Stage = "invalidate" | "publish" | "notify" | "answer" | "resume";
 
-/** What a subscription can be limited to: a key, a session or a ticket id. */
+/** The key, session or ticket id to which a subscription is limited. */
 export type Subject =
   | { readonly db: number; readonly key: string }
   | { readonly session: string }

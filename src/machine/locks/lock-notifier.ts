@@ -47,7 +47,7 @@ export class LockNotifier {
     this.#events = host.events;
   }
 
-  /** Reports that `LOCK.WATCH` may show another state. A null key stands for the whole database. */
+  /** Reports that `LOCK.WATCH` may show another state. A null key means the whole database. */
   changed(db: number, key: string | null): void {
     if (this.#events.demand["lock-changed"] === 0) return;
     const { list, group, index, position } = this.#events;
