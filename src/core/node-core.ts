@@ -252,7 +252,7 @@ export class NodeCore implements NodeContext {
   }
 
   get diskFailure(): string {
-    return this.replica.disk.complaint;
+    return this.replica.disk.problem;
   }
 
   get lastCheckpointWallMs(): number {
@@ -403,8 +403,8 @@ export class NodeCore implements NodeContext {
     const { disk } = this.replica;
     this.replica.checkDisks();
     // Reports are repeated because any one of them may be lost.
-    if (disk.sick || this.tick % (POLICY_RUNS_PER_REPORT * this.#policyTicks) === 0) this.#report();
-    if (disk.sick) {
+    if (disk.isUnhealthy || this.tick % (POLICY_RUNS_PER_REPORT * this.#policyTicks) === 0) this.#report();
+    if (disk.isUnhealthy) {
       this.#leadership.giveUpForDisk();
       return;
     }

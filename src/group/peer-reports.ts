@@ -79,7 +79,7 @@ export class PeerReports {
 }
 
 /** The voters with failed disks, and the failure of the first one. */
-export interface DisksMissed {
+export interface FailedDisks {
   readonly nodes: readonly NodeId[];
   readonly reason: string;
 }
@@ -92,17 +92,17 @@ export interface KnownDisks {
 }
 
 /** Returns the voters with failed disks if the remaining voters are not a majority, and null otherwise. */
-export function disksMissed(
+export function disksBlockingQuorum(
   { self, diskFailure, reports }: KnownDisks,
   members: readonly Member[],
-): DisksMissed | null {
+): FailedDisks | null {
   const { voters, quorum } = new Membership(members);
   const failing = voters
-    .map((node) => ({ node, why: node === self ? diskFailure : reports.diskFailureOf(node) }))
-    .filter(({ why }) => why !== "");
+    .map((node) => ({ node, reason: node === self ? diskFailure : reports.diskFailureOf(node) }))
+    .filter(({ reason }) => reason !== "");
   const first = failing[0];
   if (first === undefined || voters.length - failing.length >= quorum) return null;
-  return { nodes: failing.map(({ node }) => node), reason: first.why };
+  return { nodes: failing.map(({ node }) => node), reason: first.reason };
 }
 
 export function reportMessage(report: NodeReport): AdminMessage {

@@ -12,7 +12,7 @@ export interface RequestTrace {
 }
 
 /** Reports a step for all traced requests of a batch. */
-export function tellTraces(
+export function reportStep(
   sinks: readonly { readonly context?: { readonly trace?: RequestTrace | null } | undefined }[],
   step: RequestStep,
   about: Readonly<Record<string, number>>,

@@ -79,7 +79,7 @@ export class DiskQueue {
   }
 
   /** True if the disk is failing or so slow that this node should not be a leader. */
-  get sick(): boolean {
+  get isUnhealthy(): boolean {
     return this.failure !== null || this.#slow;
   }
 
@@ -93,8 +93,8 @@ export class DiskQueue {
     return this.#checkpointFailure !== null && this.#storage.logBytes(group.id) > LOG_SEGMENT_BYTES;
   }
 
-  /** The reason why the disk is {@link sick}, or an empty string. */
-  get complaint(): string {
+  /** The reason why the disk is unhealthy, or an empty string. */
+  get problem(): string {
     if (this.failure !== null) return this.failure.message;
     return this.#slow ? "it does not respond in time" : "";
   }

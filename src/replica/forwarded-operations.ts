@@ -72,9 +72,9 @@ export class ForwardedOperations {
     this.#reads = reads;
   }
 
-  received(from: NodeId, message: ForwardMessage, isDiskSick: boolean): void {
+  received(from: NodeId, message: ForwardMessage, isDiskUnhealthy: boolean): void {
     const { boot, sequence, attempt, floor, operation, read } = message;
-    const rejection = this.#rejection(read, isDiskSick);
+    const rejection = this.#rejection(read, isDiskUnhealthy);
     if (rejection !== null) {
       const header = { kind: "forwarded", group: this.#group.id, boot, sequence, attempt } as const;
       this.#context.outbound.add(from, { ...header, outcome: "refused", ...rejection });
@@ -127,7 +127,7 @@ export class ForwardedOperations {
   }
 
   /** Returns null if the operation is accepted. If `leader` is this node, the origin gives the error to its client. */
-  #rejection(read: boolean, isDiskSick: boolean): { reply: Reply; leader: NodeId } | null {
+  #rejection(read: boolean, isDiskUnhealthy: boolean): { reply: Reply; leader: NodeId } | null {
     const { self, load, isStopping } = this.#context;
     const { isLeader, leader, diskRefusal } = this.#group;
     if (!isLeader) return { reply: errors.NOT_LEADING, leader };
@@ -135,7 +135,7 @@ export class ForwardedOperations {
       return read ? null : { reply: diskRefusal, leader: self };
     }
     // This node is about to transfer the leadership.
-    if (isStopping || isDiskSick) return { reply: errors.NOT_LEADING, leader: 0 };
+    if (isStopping || isDiskUnhealthy) return { reply: errors.NOT_LEADING, leader: 0 };
     return load.full ? { reply: errors.TOO_MANY_IN_FLIGHT, leader: self } : null;
   }
 }

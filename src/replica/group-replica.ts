@@ -15,7 +15,7 @@ import * as errors from "../group/error-replies.ts";
 import type { LogProgress } from "../group/hosted-group.ts";
 import type { ForwardPort, ReplicaPort } from "../group/ports.ts";
 import type { GroupQueries } from "../group/queries.ts";
-import { tellTraces } from "../group/request-trace.ts";
+import { reportStep } from "../group/request-trace.ts";
 import type { ReplySink } from "../group/request.ts";
 import type { GroupSummary } from "../group/summary.ts";
 import type { Entry } from "../machine/entry.ts";
@@ -73,7 +73,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   readonly proposals: Proposals;
   readonly proposer: Proposer;
   readonly reads: LeaderReads;
-  readonly serving: ForwardedOperations;
+  readonly peerRequests: ForwardedOperations;
   readonly checkpoints: GroupCheckpoints;
   diskRefusal: ErrorReply | null = null;
   /** True while the group is queued for the next turn. */
@@ -114,7 +114,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.proposals = proposals;
     this.proposer = new Proposer(this, context, proposals, host.hooks);
     this.reads = new LeaderReads(this, context, proposals);
-    this.serving = new ForwardedOperations(this, context, proposals, this.reads);
+    this.peerRequests = new ForwardedOperations(this, context, proposals, this.reads);
     this.checkpoints = new GroupCheckpoints(this, host.options);
     this.#failover = new Failover(this, context, {
       proposals,
@@ -340,7 +340,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     const { batch, entry, bytes } = flight;
     if (bytes === value || sameBytes(bytes, value)) {
       if (!this.#machine.isVoid(entry)) {
-        if (this.#context.traces) tellTraces(batch.sinks, "chosen", { group: this.id, slot });
+        if (this.#context.traces) reportStep(batch.sinks, "chosen", { group: this.id, slot });
         this.#reply(batch, this.#run(entry, slot, batch));
         return;
       }

@@ -34,7 +34,7 @@ import type { OriginName } from "./batch.ts";
 import { Batch } from "./batch.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
-import { tellTraces } from "../group/request-trace.ts";
+import { reportStep } from "../group/request-trace.ts";
 
 /** A proposed batch. `entry` is kept so that the leader need not decode its own bytes. */
 export interface InFlight {
@@ -190,7 +190,7 @@ export class Proposals {
     const bytes = encodeEntry(entry);
     const slot = paxos.propose(bytes);
     this.#inFlight.push({ slot, sinceMs: this.#context.clock.monotonicMs(), batch, entry, bytes });
-    if (this.#context.traces) tellTraces(batch.sinks, "proposed", { slot });
+    if (this.#context.traces) reportStep(batch.sinks, "proposed", { slot });
   }
 
   /** Removes and returns the batch that this node proposed for a committed log index, if there is one. */

@@ -2,7 +2,7 @@
 import type { Millis, NodeId } from "../base/ids.ts";
 import { LONE_WINDOW_SLOTS } from "../base/limits.ts";
 import type { PeerContext } from "../group/context.ts";
-import { disksMissed } from "../group/peer-reports.ts";
+import { disksBlockingQuorum } from "../group/peer-reports.ts";
 import type { MemberChange } from "../paxos/members.ts";
 import { changed } from "../paxos/members.ts";
 import type { GroupState } from "./group-state.ts";
@@ -84,10 +84,10 @@ export class Proposer {
   changeMembers(change: MemberChange): string | null {
     const { paxos, alone } = this.#group;
     const after = changed(paxos.members, change);
-    const missed = typeof after === "string" ? null : disksMissed(this.#context, after);
-    if (missed !== null) {
+    const failed = typeof after === "string" ? null : disksBlockingQuorum(this.#context, after);
+    if (failed !== null) {
       return (
-        `the disks of nodes ${missed.nodes.join(", ")} do not accept writes (${missed.reason}); ` +
+        `the disks of nodes ${failed.nodes.join(", ")} do not accept writes (${failed.reason}); ` +
         "the other nodes would not be a majority"
       );
     }

@@ -99,7 +99,7 @@ export class ReplicaLoop {
     this.#listed = [];
     for (const group of listed) {
       group.listed = false;
-      if (group.alone || !this.#parts.disk.sick) group.proposer.propose();
+      if (group.alone || !this.#parts.disk.isUnhealthy) group.proposer.propose();
       group.reads.serve();
       this.#collect(group);
       group.forwards.flush();

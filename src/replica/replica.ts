@@ -16,7 +16,7 @@ import type { ErrorReply } from "../base/reply.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
-import { disksMissed } from "../group/peer-reports.ts";
+import { disksBlockingQuorum } from "../group/peer-reports.ts";
 import type { ForwardPort } from "../group/ports.ts";
 import type { PaxosMessage } from "../paxos/messages.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
@@ -193,7 +193,7 @@ export class Replica implements GroupHost {
         this.#step(group, from, message.message);
         break;
       case "forward":
-        group.serving.received(from, message, this.disk.sick);
+        group.peerRequests.received(from, message, this.disk.isUnhealthy);
         break;
       case "snapshot-request":
         if (!this.context.isStopping) this.#sender.requested(from, message);
@@ -311,8 +311,8 @@ export class Replica implements GroupHost {
   #diskRefusal({ alone, members }: GroupReplica): ErrorReply | null {
     const { failure } = this.disk;
     if (alone) return failure === null ? null : errors.diskRefusal(failure.message);
-    const missed = disksMissed(this.context, members);
-    return missed === null ? null : errors.disksRefusal(missed.nodes, missed.reason);
+    const failed = disksBlockingQuorum(this.context, members);
+    return failed === null ? null : errors.disksRefusal(failed.nodes, failed.reason);
   }
 
   /** The disk queue retries the failed write. A node that is starting or stopping gives up instead. */
