@@ -201,7 +201,7 @@ export class Deadlocks {
     this.#confirmation = confirmation;
     for (const [group, edges] of byGroup) {
       const operation = { kind: "lock-look", look: confirmation.number } as const;
-      this.#context.write(group, operation, {
+      this.#context.group(group).write(operation, {
         resolve: (reply) => {
           if (this.#confirmation !== confirmation) return;
           if (reply === 1) this.#confirm(confirmation, group, edges);
@@ -225,7 +225,7 @@ export class Deadlocks {
     const scanned = new Set(edges.map(edgeIdentity));
     const waiters = [...new Set(edges.map(({ waiter }) => waiter))];
     const operation = { kind: "lock-edges", count: LOCK_EDGES_LOOKED_MAX, waiters } as const;
-    this.#context.read(group, operation, {
+    this.#context.group(group).read(operation, {
       resolve: (reply) => {
         if (this.#confirmation !== confirmation) return;
         const elapsedMs = this.#context.clock.boottimeMs() - confirmation.startMs;
@@ -256,7 +256,7 @@ export class Deadlocks {
         waiter,
         cycle: ownersOf(cycle),
       } as const;
-      this.#context.write(group, operation, {
+      this.#context.group(group).write(operation, {
         resolve: (reply) => {
           this.#abortsInFlight -= 1;
           if (reply === 1) this.#victims += 1;

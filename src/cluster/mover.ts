@@ -67,7 +67,7 @@ export class Mover {
     const operation = isCancelled
       ? moveOperation({ step: "refuse", from, number })
       : moveOperation({ step: "enter", from, number }, group.outgoingPacket());
-    this.#context.write(to, operation, {
+    this.#context.group(to).write(operation, {
       resolve: (decision) => {
         if (decision !== TAKEN && decision !== REFUSED) {
           this.#nextDeliveryTick.set(from, this.#context.tick + 1);
@@ -77,7 +77,7 @@ export class Mover {
           this.#recordArrival(outgoing, Math.ceil(clock.monotonicMs() - startMs));
         else if (!isCancelled) this.#recordTargetFull(from, outgoing);
         const step = decision === TAKEN ? "forget" : "return";
-        this.#context.write(from, moveOperation({ step, number }), {
+        this.#context.group(from).write(moveOperation({ step, number }), {
           resolve: (reply) => {
             this.#nextDeliveryTick.set(
               from,
@@ -195,7 +195,7 @@ export class Mover {
 
   #changeMap(change: MapChange): void {
     this.#pendingMapChanges += 1;
-    this.#context.write(0, changeMapOperation(change), {
+    this.#context.group(0).write(changeMapOperation(change), {
       resolve: () => {
         this.#pendingMapChanges -= 1;
       },

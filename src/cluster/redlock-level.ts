@@ -15,7 +15,7 @@ const RETRY_MS = 1_000;
 export function raiseRedlockLevel(context: NodeContext): void {
   const behind = context.groups.filter(({ summary }) => summary.level < FEATURES.voteFence);
   if (behind.length === 0 || context.isStopping) return;
-  for (const { id } of behind) context.write(id, NO_OP, { resolve: () => undefined });
+  for (const { id } of behind) context.group(id).write(NO_OP, { resolve: () => undefined });
   context.scheduler.after(RETRY_MS, () => {
     raiseRedlockLevel(context);
   });

@@ -36,11 +36,9 @@ import type { NodeEvent } from "../group/node-event.ts";
 import { Outbound } from "../group/outbound.ts";
 import { PeerReports, reportMessage } from "../group/peer-reports.ts";
 import type { ReplicaPort } from "../group/ports.ts";
-import type { ReplySink } from "../group/request.ts";
 import { Subscriptions } from "../group/subscriptions.ts";
 import type { Timings } from "../group/timings.ts";
 import { DEFAULT_TIMINGS } from "../group/timings.ts";
-import type { Operation } from "../machine/operation.ts";
 import type { Member } from "../paxos/members.ts";
 import type { Ended, RecoveredGroup, ReplicaHooks } from "../replica/options.ts";
 import { Replica } from "../replica/replica.ts";
@@ -94,11 +92,8 @@ export class NodeCore implements NodeContext {
   readonly hosted: readonly HostedGroup[];
   readonly catalog: Catalog;
   readonly routes: Routes;
-  readonly routing: {
-    readonly routes: Routes;
-    readonly router: Router;
-    readonly everyGroup: EveryGroup;
-  };
+  readonly router: Router;
+  readonly everyGroup: EveryGroup;
   readonly locks: LockService;
   readonly scripts: Scripts;
   readonly admin: Admin;
@@ -145,9 +140,8 @@ export class NodeCore implements NodeContext {
       options.onSubscriptionsAsked ?? (() => null),
     );
     const departures = new Departures(this);
-    const everyGroup = new EveryGroup(this);
-    const router = new Router(this, everyGroup, departures);
-    this.routing = { routes: this.routes, router, everyGroup };
+    this.everyGroup = new EveryGroup(this);
+    this.router = new Router(this, this.everyGroup, departures);
     this.#mover = new Mover(this, departures);
     this.#founder = new GroupFounder(this, this.replica, (id, members) => {
       const group = options.newGroup(id, members);
@@ -180,7 +174,7 @@ export class NodeCore implements NodeContext {
   /** Follows the new leader or slot ownership of a remote group. A replica reports such changes as events instead. */
   summaryChanged(): void {
     this.routes.refresh();
-    if (!this.isStopping) this.routing.router.retry();
+    if (!this.isStopping) this.router.retry();
     this.wake();
   }
 
@@ -196,29 +190,9 @@ export class NodeCore implements NodeContext {
     return present(this.#groups[id], "the routing names an existing group");
   }
 
-  write(group: GroupId, operation: Operation, sink: ReplySink): void {
-    this.group(group).write(operation, sink);
-  }
-
-  read(group: GroupId, operation: Operation, sink: ReplySink): void {
-    this.group(group).read(operation, sink);
-  }
-
-  readBehindWrites(group: GroupId, operation: Operation, sink: ReplySink): void {
-    this.group(group).readBehindWrites(operation, sink);
-  }
-
-  tryRead(group: GroupId, operation: Operation): Reply | undefined {
-    return this.group(group).tryRead(operation);
-  }
-
   /** Returns the error with which any group would reject a write, or null. Check it before writing to all groups. */
   refusalOfAll(): Reply {
     return this.#groups.find(({ writeError }) => writeError !== null)?.writeError ?? null;
-  }
-
-  scriptBody(sha: string): string | null {
-    return this.scripts.body(sha);
   }
 
   wake(group?: GroupId): void {
@@ -284,7 +258,7 @@ export class NodeCore implements NodeContext {
   stop(done: Ended): void {
     this.isStopping = true;
     this.#handoverSinceTick = this.tick;
-    this.routing.router.stop();
+    this.router.stop();
     this.#stopHousekeeping?.();
     this.replica.stop((failure) => {
       this.#stopTimers();
@@ -376,7 +350,7 @@ export class NodeCore implements NodeContext {
     if (this.#remote.length > 0) this.wake();
     this.admin.tick();
     this.subscriptions.expire();
-    this.routing.router.tick();
+    this.router.tick();
     if (!this.isStopping) this.#mover.tick();
     this.locks.tick();
     this.deadlocks.tick();
@@ -403,7 +377,8 @@ export class NodeCore implements NodeContext {
     const { disk } = this.replica;
     this.replica.checkDisks();
     // Reports are repeated because any one of them may be lost.
-    if (disk.isUnhealthy || this.tick % (POLICY_RUNS_PER_REPORT * this.#policyTicks) === 0) this.#report();
+    if (disk.isUnhealthy || this.tick % (POLICY_RUNS_PER_REPORT * this.#policyTicks) === 0)
+      this.#report();
     if (disk.isUnhealthy) {
       this.#leadership.giveUpForDisk();
       return;
@@ -442,7 +417,7 @@ export class NodeCore implements NodeContext {
       if (this.isStopping) return;
       const { hosted } = this.group(group);
       if (hosted !== null) this.#mover.deliver(hosted);
-      this.routing.router.retry();
+      this.router.retry();
       this.#founder.check(group);
     });
   }

@@ -153,7 +153,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     port,
     directory: configuration.directory,
     version: VERSION,
-    groups: core.routing.routes.map.openGroups,
+    groups: core.routes.map.openGroups,
     stop,
     stopped,
   };

@@ -72,7 +72,7 @@ export class LockSessions {
    */
   attach(session: LockSession, sink: ReplySink): void {
     const { id } = session;
-    const { self, boot, groups, routing } = this.#context;
+    const { self, boot, groups, everyGroup } = this.#context;
     session.isResuming = true;
     const attach = { kind: "lock-session-attach", session: id, node: self, boot } as const;
     const finish = (replies: readonly Reply[]): void => {
@@ -93,14 +93,16 @@ export class LockSessions {
         missing -= 1;
         if (missing === 0) {
           // Part of the session may be in transit between groups, and would arrive with its grace period still running.
-          if (replies.some(isMoved)) routing.everyGroup.send(attach, { resolve: finish });
+          if (replies.some(isMoved)) everyGroup.send(attach, { resolve: finish });
           else finish(replies);
         }
         session.replied(group);
       };
       // The session's next end must follow this attachment, and this attachment must follow the previous end.
       session.asked(group);
-      this.#cleanups.cancel(group, isEnd, () => this.#context.write(group, attach, { resolve }));
+      this.#cleanups.cancel(group, isEnd, () =>
+        this.#context.group(group).write(attach, { resolve }),
+      );
     }
   }
 
@@ -128,7 +130,7 @@ export class LockSessions {
         if (cleared.push(reply) === losses.length) done(cleared.find(isError) ?? null);
       };
       for (const [group, { lossRow }] of losses) {
-        this.#context.write(group, clearLossOperation(session.id, lossRow), { resolve });
+        this.#context.group(group).write(clearLossOperation(session.id, lossRow), { resolve });
       }
     }
   }

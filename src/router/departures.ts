@@ -46,7 +46,7 @@ export class Departures {
     const leave = moveOperation({ step: "leave", slots: slots.bounds, to, move, groups, tiedFor });
     this.#inFlight.add(from);
     // If a group is below the feature level for moves, any entry raises it, provided that all members support it.
-    this.#context.write(behind?.id ?? from, behind === undefined ? leave : NO_OP, {
+    this.#context.group(behind?.id ?? from).write(behind === undefined ? leave : NO_OP, {
       resolve: (reply) => {
         this.#inFlight.delete(from);
         const departure = behind === undefined ? departureOf(reply) : null;

@@ -73,7 +73,7 @@ export class EveryGroup {
     for (const { id: group, summary } of groups) {
       const { version } = summary.ownership;
       const own = visitsSlots && version !== 0 ? guarded(operation, { version }) : operation;
-      this.#context[method](group, own, {
+      this.#context.group(group)[method](own, {
         context,
         isOvertaken: sink.isOvertaken,
         resolve: (reply) => {
@@ -95,7 +95,7 @@ export class EveryGroup {
     if (this.#pausedTick === this.#context.tick) return;
     this.#pausedTick = this.#context.tick;
     for (const { id, summary } of this.#context.groups) {
-      if (summary.level >= FEATURES.moves) this.#context.write(id, PAUSE, IGNORE_REPLY);
+      if (summary.level >= FEATURES.moves) this.#context.group(id).write(PAUSE, IGNORE_REPLY);
     }
   }
 }

@@ -69,8 +69,8 @@ export class LockCleanups {
     };
     const send = (): void => {
       if (cleanup.cancelled) end();
-      else if (anchor === undefined) this.#context.write(group, operation, cleanup);
-      else this.#context.routing.router.send(group, operation, "write", cleanup);
+      else if (anchor === undefined) this.#context.group(group).write(operation, cleanup);
+      else this.#context.router.send(group, operation, "write", cleanup);
     };
     const resolve = (reply: Reply): void => {
       if (!mayHaveFailed(reply) || (atMostOnce && isUnknown(reply))) {

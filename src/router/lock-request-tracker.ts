@@ -80,7 +80,7 @@ export class LockRequestTracker implements RequestHost {
     if (request.waits) this.table.addWait(request, true);
     if (leavesSessionState(operation, session.resumable)) session.touched.add(request.group);
     const command = withAsker(operation, this.#askerOf(request));
-    this.context.routing.router.send(group, command, "write", request);
+    this.context.router.send(group, command, "write", request);
     return request;
   }
 
@@ -93,11 +93,11 @@ export class LockRequestTracker implements RequestHost {
     { group: issuer, ticket }: { readonly group: GroupId; readonly ticket: number },
     sink: RoutedSink,
   ): LockRequest {
-    const { routes, routing } = this.context;
+    const { routes, router } = this.context;
     const group = routes.knows(issuer) ? issuer : 0;
     const request = this.#create(session, group, ticketId(issuer, ticket), sink);
     const claimer = this.#askerOf(request);
-    routing.router.send(issuer, { kind: "lock-ticket", ticket, claimer }, "write", request);
+    router.send(issuer, { kind: "lock-ticket", ticket, claimer }, "write", request);
     return request;
   }
 
@@ -225,7 +225,7 @@ export class LockRequestTracker implements RequestHost {
     }));
     const delayBefore = this.#delays.get(group);
     const wereQueued = requests.map(({ isQueued }) => isQueued);
-    this.context.read(group, lookUpOperation({ node, boot }, names), {
+    this.context.group(group).read(lookUpOperation({ node, boot }, names), {
       resolve: (reply) => {
         const delay = this.#delays.get(group);
         const mayBeLate = delay !== undefined && delay !== delayBefore;
@@ -276,9 +276,9 @@ export class LockRequestTracker implements RequestHost {
 
   /** The result of a pop stays in the group that served it, and its key may have moved through that group unnoticed. */
   lookUpInAllGroups(request: LockRequest): void {
-    const { self: node, boot, routing } = this.context;
+    const { self: node, boot, everyGroup } = this.context;
     const name = { session: request.session.id, request: request.number };
-    routing.everyGroup.send(lookUpOperation({ node, boot }, [name]), {
+    everyGroup.send(lookUpOperation({ node, boot }, [name]), {
       resolve: (replies) => {
         if (request.isFinished || replies.some(isError)) return;
         const states = replies.flatMap(requestStates);

@@ -125,7 +125,7 @@ export class LockWatch extends BlockedRequest {
         return;
       }
       // Version 0 means "no version" to a client, so a group with an empty log gets an entry first.
-      this.#host.context.write(this.#group, NO_OP, {
+      this.#host.context.group(this.#group).write(NO_OP, {
         resolve: (reply) => {
           if (isError(reply)) this.#end(reply);
           else this.#readAndReply();
@@ -144,7 +144,7 @@ export class LockWatch extends BlockedRequest {
   }
 
   #read(resolve: (reply: Reply) => void): void {
-    const { router } = this.#host.context.routing;
+    const { router } = this.#host.context;
     const sink = { context: { lane: this.lane }, resolve };
     router.send(this.#currentGroup, this.#plan.operation, "readBehindWrites", sink);
   }

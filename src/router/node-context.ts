@@ -5,7 +5,7 @@ import type { Catalog } from "../group/catalog.ts";
 import type { PeerContext } from "../group/context.ts";
 import type { Group } from "../group/group.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
-import type { GroupsSink, ReplySink } from "../group/request.ts";
+import type { GroupsSink } from "../group/request.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { RoutedSink, SendMethod } from "./lane.ts";
 import type { Routes } from "./routes.ts";
@@ -32,23 +32,17 @@ export interface NodeContext extends PeerContext {
   readonly hosted: readonly HostedGroup[];
   readonly catalog: Catalog;
   readonly routes: Routes;
-  readonly routing: {
-    /** Sends an operation to the group that owns its keys, even if they are being moved: see `Router`. */
-    readonly router: {
-      send(group: GroupId, operation: Operation, method: SendMethod, sink: RoutedSink): void;
-    };
-    /** Sends an operation to all groups: see `EveryGroup`. */
-    readonly everyGroup: { send(operation: Operation, sink: GroupsSink): void };
+  /** Sends an operation to the group that owns its keys, even if they are being moved: see `Router`. */
+  readonly router: {
+    send(group: GroupId, operation: Operation, method: SendMethod, sink: RoutedSink): void;
   };
+  /** Sends an operation to all groups: see `EveryGroup`. */
+  readonly everyGroup: { send(operation: Operation, sink: GroupsSink): void };
   /** The lowest memory limit of this node and of the members that have reported theirs. */
   readonly stateBytesMax: number;
   /** The group must exist. */
   group(id: GroupId): Group;
-  /** These three are shorthands for the methods of {@link Group}. */
-  write(group: GroupId, operation: Operation, sink: ReplySink): void;
-  read(group: GroupId, operation: Operation, sink: ReplySink): void;
-  readBehindWrites(group: GroupId, operation: Operation, sink: ReplySink): void;
-  /** Returns the body of a script that this node knows: see `Scripts.body`. */
-  scriptBody(sha: string): string | null;
+  /** See `Scripts.body`. */
+  readonly scripts: { body(sha: string): string | null };
   status(): NodeStatus;
 }

@@ -148,7 +148,7 @@ export class Router {
     lane.recordSent(request);
     if (this.#context.groups.length > 1) lane.reserveSlots(request);
     request.sink.sentTo?.(group);
-    this.#context[request.method](group, this.#operationFor(request, group), request);
+    this.#context.group(group)[request.method](this.#operationFor(request, group), request);
   }
 
   #operationFor(request: RoutedRequest, group: GroupId): Operation {
@@ -159,7 +159,7 @@ export class Router {
       const confinedTo = request.reach === "confined" ? request.extraSlots : undefined;
       if (!lacksBody && confinedTo === undefined) return operation;
       const { db, sha, keys, args, readOnly, access } = operation;
-      const body = lacksBody ? this.#context.scriptBody(sha) : operation.body;
+      const body = lacksBody ? this.#context.scripts.body(sha) : operation.body;
       return evalOperation({ db, sha, body, keys, args, readOnly, access, confinedTo });
     }
     if (!this.#context.routes.hasMoved || !needsGuard(operation)) return operation;

@@ -51,7 +51,7 @@ export class ScriptReach {
   #kindOf({ sha, body }: EvalOperation): ScriptKind {
     const known = this.#kinds.get(sha);
     if (known !== undefined) return known;
-    const source = body ?? this.#context.scriptBody(sha);
+    const source = body ?? this.#context.scripts.body(sha);
     if (source === null) return "lua";
     const kind = recognise(source) === null ? "lua" : "native";
     this.#remember(sha, kind);

@@ -115,7 +115,7 @@ export class TicketWait extends BlockedRequest {
     const { group, ticket } = this.#name;
     const resolve = (key: Reply): void => this.#checked(check, key);
     const sink = aboutTicket(ticketId(group, ticket), { context, resolve });
-    this.#host.context.routing.router.send(group, check.operation, "readBehindWrites", sink);
+    this.#host.context.router.send(group, check.operation, "readBehindWrites", sink);
   }
 
   /** A user without permission neither claims the ticket nor learns anything about it. */

@@ -58,7 +58,7 @@ export class CatchUp {
         });
       }
     };
-    this.#node.read(group, READ_VERSION, {
+    this.#node.group(group).read(READ_VERSION, {
       resolve: (state) => {
         if (isError(state)) done(state);
         else check(versionOf(state) ?? Infinity, 1);

@@ -77,8 +77,8 @@ export class Dispatcher {
     this.#lockLog = options.lockLog;
     this.#node = options.node;
     this.#catchUp = new CatchUp(options.node);
-    this.#routes = options.node.routing.routes;
-    this.#router = options.node.routing.router;
+    this.#routes = options.node.routes;
+    this.#router = options.node.router;
     this.#port = options.port;
     this.#pubsub = options.pubsub;
     this.#tracking = options.tracking;
@@ -273,7 +273,8 @@ export class Dispatcher {
   ): void {
     const { operation, finish, fresh } = read;
     const isFirst = connection.pendingReplies === 0;
-    const reply = isFirst && group !== NO_GROUP ? this.#node.tryRead(group, operation) : undefined;
+    const reply =
+      isFirst && group !== NO_GROUP ? this.#node.group(group).tryRead(operation) : undefined;
     if (reply === undefined || isMoved(reply)) {
       const pending = connection.defer(args, finish, fresh);
       this.#router.send(group, operation, isFirst ? "read" : "readBehindWrites", pending);

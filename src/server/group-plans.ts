@@ -24,12 +24,12 @@ export function sendToGroup(
       else sink.resolve(finish(reply));
     },
   };
-  if (ticket === undefined) node[way](group, operation, finishing);
-  else node.routing.router.send(group, operation, way, aboutTicket(ticket, finishing));
+  if (ticket === undefined) node.group(group)[way](operation, finishing);
+  else node.router.send(group, operation, way, aboutTicket(ticket, finishing));
 }
 
 export function sendToAll(node: NodeCore, plan: EveryGroupPlan, sink: RoutedSink): void {
-  const { everyGroup } = node.routing;
+  const { everyGroup } = node;
   const merging: GroupsSink = {
     context: sink.context,
     isOvertaken: sink.context?.lane?.watchWrites(),

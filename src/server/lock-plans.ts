@@ -86,7 +86,7 @@ export class LockPlans {
       connection.reply(refusal, args);
       return;
     }
-    const { routes } = this.#replica.routing;
+    const { routes } = this.#replica;
     const group =
       operation.kind === "lock-acquire"
         ? routes.groupOf(operation.db, operation.key)
@@ -119,7 +119,7 @@ export class LockPlans {
       const { ticket } = operation;
       // An overloaded node still lets the client claim its grant. Such a claim has no session, so it is never withdrawn.
       if (refusal !== null)
-        this.#replica.routing.router.send(
+        this.#replica.router.send(
           group,
           operation,
           "write",
@@ -176,12 +176,12 @@ export class LockPlans {
       if (missing === 0) sink.resolve(plan.merge(edges, cycles));
     };
     for (const { id } of groups) {
-      this.#replica.readBehindWrites(id, plan.edges, {
+      this.#replica.group(id).readBehindWrites(plan.edges, {
         resolve: (reply) => {
           take(edges, id, reply);
         },
       });
-      this.#replica.readBehindWrites(id, plan.cycles, {
+      this.#replica.group(id).readBehindWrites(plan.cycles, {
         resolve: (reply) => {
           take(cycles, id, reply);
         },

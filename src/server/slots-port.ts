@@ -8,7 +8,7 @@ import { queryAll } from "../group/group.ts";
 import { databaseOf } from "../machine/tenants.ts";
 import * as errors from "./error-replies.ts";
 
-export function slotsPort({ groups, hosted, catalog, routing: { routes } }: NodeCore): SlotsPort {
+export function slotsPort({ groups, hosted, catalog, routes }: NodeCore): SlotsPort {
   const { foundingGroups } = routes;
   return {
     foundingGroups,

@@ -5,6 +5,7 @@ import { DEADLOCK_EARLY_CREDIT_MS } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { LockAcquireOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { ReplySink } from "../../src/group/request.ts";
+import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
@@ -43,25 +44,35 @@ function holdEdges(
   group: GroupId,
   holds: (asked: number) => boolean,
 ): (() => void)[] {
-  const { replica } = node;
-  const read = replica.read.bind(replica);
+  const client = node.replica.group(group);
+  const read = client.read.bind(client);
   const held: (() => void)[] = [];
-  replica.read = (of, operation, sink) => {
-    if (of !== group || operation.kind !== "lock-edges" || !holds(held.length)) {
-      read(of, operation, sink);
+  client.read = (operation, sink) => {
+    if (operation.kind !== "lock-edges" || !holds(held.length)) {
+      read(operation, sink);
       return;
     }
     let answer: Reply | undefined;
     held.push(() => {
       if (answer !== undefined) sink.resolve(answer);
     });
-    read(of, operation, {
+    read(operation, {
       resolve: (reply) => {
         answer = reply;
       },
     });
   };
   return held;
+}
+
+type Write = (group: GroupId, operation: Operation, sink: ReplySink) => void;
+
+/** Passes all writes of a node to `intercept`. Returns the function that really writes. */
+function interceptWrites({ replica }: TestNode, intercept: Write): Write {
+  const writes = replica.groups.map((group) => group.write.bind(group));
+  for (const group of replica.groups)
+    group.write = (operation, sink) => intercept(group.id, operation, sink);
+  return (group, operation, sink) => writes[group]?.(operation, sink);
 }
 
 /** Makes a node's queries of a group asynchronous. Calling an element of the result delivers one query's result. */
@@ -220,13 +231,11 @@ suite("cluster/deadlocks", (test) => {
 
   test("a node whose look another one has made void leaves the next to the periodic look", () => {
     const world = apart();
-    const { replica } = world.leader(1);
-    const write = replica.write.bind(replica);
     const verdicts: ReplySink[] = [];
-    replica.write = (group, operation, sink) => {
+    const write: Write = interceptWrites(world.leader(1), (group, operation, sink) => {
       if (operation.kind === "lock-victim") verdicts.push(sink);
       else write(group, operation, sink);
-    };
+    });
     const keys = ["1a", "1b"];
     const answers = closeCircle(world, cycle(world, keys), keys);
     world.until("a verdict", () => verdicts.length === 1);
@@ -488,13 +497,11 @@ suite("cluster/deadlocks", (test) => {
   test("no look begins while a verdict is on its way, however long that takes", () => {
     const world = ClusterWorld.ready(STEADY);
     world.pass(1_000);
-    const { replica } = world.leader(0);
-    const write = replica.write.bind(replica);
     const verdicts: (() => void)[] = [];
-    replica.write = (group, operation, sink) => {
+    const write: Write = interceptWrites(world.leader(0), (group, operation, sink) => {
       if (operation.kind !== "lock-victim") write(group, operation, sink);
       else verdicts.push(() => write(group, operation, sink));
-    };
+    });
     const keys = ["0a", "1b", "2c"];
     const answers = closeCircle(world, cycle(world, keys), keys);
 
@@ -513,9 +520,8 @@ suite("cluster/deadlocks", (test) => {
     const before = world.leader(0);
     const keys = ["1a", "2b"];
     const clients = cycle(world, keys);
-    const write = before.replica.write.bind(before.replica);
     const late: (() => void)[] = [];
-    before.replica.write = (group, operation, sink) => {
+    const write: Write = interceptWrites(before, (group, operation, sink) => {
       if (operation.kind !== "lock-victim") {
         write(group, operation, sink);
         return;
@@ -530,7 +536,7 @@ suite("cluster/deadlocks", (test) => {
       late.push(() => {
         write(elsewhere, verdict, sink);
       });
-    };
+    });
     const answers = closeCircle(world, clients, keys);
     world.until("a verdict is on its way", () => late.length > 0, 1_000);
     const next = world.follower(0);

@@ -596,7 +596,7 @@ suite("cluster/scripts of a cluster", (test) => {
       loader.write(id, { kind: "script-load", sha: SHA, body: "body" }),
     );
     for (const load of loads) world.answered(load);
-    assert.is(behind.replica.scriptBody(SHA), null);
+    assert.is(behind.replica.scripts.body(SHA), null);
     world.heal();
 
     assert.is(world.answered(behind.write(0, script(null))), "body");

@@ -415,21 +415,21 @@ export class TestNode {
 
   write(group: GroupId, operation: Operation): Answer {
     const answer = new Answer();
-    this.replica.write(group, operation, answer);
+    this.replica.group(group).write(operation, answer);
     return answer;
   }
 
   read(group: GroupId, operation: Operation): Answer {
     const answer = new Answer();
-    const reply = this.replica.tryRead(group, operation);
-    if (reply === undefined) this.replica.read(group, operation, answer);
+    const reply = this.replica.group(group).tryRead(operation);
+    if (reply === undefined) this.replica.group(group).read(operation, answer);
     else answer.resolve(reply);
     return answer;
   }
 
   readBehindWrites(group: GroupId, operation: Operation): Answer {
     const answer = new Answer();
-    this.replica.readBehindWrites(group, operation, answer);
+    this.replica.group(group).readBehindWrites(operation, answer);
     return answer;
   }
 

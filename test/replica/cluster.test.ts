@@ -48,7 +48,7 @@ suite("replica/cluster", (test) => {
   test("the leader answers reads under its lease without asking anybody", () => {
     const world = ClusterWorld.ready();
     const leader = world.leader(0);
-    world.until("a lease", () => leader.replica.tryRead(0, get("a")) !== undefined);
+    world.until("a lease", () => leader.replica.group(0).tryRead(get("a")) !== undefined);
     leader.sent.length = 0;
 
     const answer = leader.read(0, get("a"));
@@ -73,7 +73,7 @@ suite("replica/cluster", (test) => {
     const world = ClusterWorld.ready();
     const leader = world.leader(0);
     world.answered(leader.write(0, setNx("a", "me")));
-    world.until("a lease", () => leader.replica.tryRead(0, get("a")) !== undefined);
+    world.until("a lease", () => leader.replica.group(0).tryRead(get("a")) !== undefined);
     const { machine } = leader.group(0);
     const read = machine.read.bind(machine);
     machine.read = (operation, context) => {
@@ -82,21 +82,21 @@ suite("replica/cluster", (test) => {
       return reply;
     };
 
-    assert.is(leader.replica.tryRead(0, get("a")), undefined);
+    assert.is(leader.replica.group(0).tryRead(get("a")), undefined);
   });
 
   test("a leader whose machine was suspended asks a majority, though its clock has stood still", () => {
     const world = ClusterWorld.ready();
     const leader = world.leader(0);
     world.answered(leader.write(0, setNx("a", "me")));
-    world.until("a lease", () => leader.replica.tryRead(0, get("a")) !== undefined);
+    world.until("a lease", () => leader.replica.group(0).tryRead(get("a")) !== undefined);
 
     world.clock.suspend(60_000);
     const answer = leader.read(0, get("a"));
 
     assert.equal(answer.replies, [], "what others have done meanwhile is not known");
     assert.is(world.answered(answer, 10), "me");
-    world.until("a lease", () => leader.replica.tryRead(0, get("a")) !== undefined);
+    world.until("a lease", () => leader.replica.group(0).tryRead(get("a")) !== undefined);
   });
 
   test("a leader that was cut off answers no read from its old state", () => {
@@ -159,7 +159,7 @@ suite("replica/cluster", (test) => {
     world.pass(2);
     // The third node has it, and the answer is lost.
     world.cut(writer.id, leader.id);
-    world.until("it is done", () => leader.replica.tryRead(0, get("done")) === "1");
+    world.until("it is done", () => leader.replica.group(0).tryRead(get("done")) === "1");
     assert.equal(done.replies, []);
     leader.kill();
     world.heal();
@@ -626,9 +626,9 @@ suite("replica/cluster: scripts", (test) => {
     const [node, sha] = [world.follower(0), "a".repeat(40)];
 
     world.answered(node.write(0, { kind: "script-load", sha, body: "body" }));
-    assert.is(node.replica.scriptBody(sha), "body");
+    assert.is(node.replica.scripts.body(sha), "body");
     world.answered(node.write(0, { kind: "script-flush" }));
-    assert.is(node.replica.scriptBody(sha), null);
+    assert.is(node.replica.scripts.body(sha), null);
   });
 
   test("a follower that is behind tells the scripts that the leader has", () => {
@@ -639,7 +639,7 @@ suite("replica/cluster: scripts", (test) => {
     world.cut(behind.id);
     world.answered(leader.write(0, { kind: "script-load", sha, body: "body" }));
     const answer = behind.read(0, known);
-    assert.is(behind.replica.scriptBody(sha), null);
+    assert.is(behind.replica.scripts.body(sha), null);
     world.heal();
     assert.equal(world.answered(answer), [1, 0]);
   });

@@ -49,7 +49,7 @@ suite("replica/publications", (test) => {
     const world = ClusterWorld.ready();
     const leader = world.leader(0);
     const order: string[] = [];
-    leader.replica.write(0, publish("m"), {
+    leader.replica.group(0).write(publish("m"), {
       resolve: () => {
         order.push(...heard(leader), "answer");
       },

@@ -36,14 +36,14 @@ suite("replica/durability", (test) => {
     assert.equal(answer.replies, []);
     assert.is(world.storage.inFlight?.log.length, 1);
     assert.is(
-      world.replica.tryRead(0, get("a")),
+      world.replica.group(0).tryRead(get("a")),
       null,
       "nothing changes before the entry is applied",
     );
     world.storage.succeed();
     world.scheduler.settle();
     assert.equal(answer.replies, [OK]);
-    assert.is(world.replica.tryRead(0, get("a")), "me");
+    assert.is(world.replica.group(0).tryRead(get("a")), "me");
   });
 
   test("all groups of a turn share one disk commit", () => {
@@ -76,13 +76,13 @@ suite("replica/durability", (test) => {
 
     const slots = world.storage.stored.map((commit) => commit.log.length);
     assert.ok(slots.length <= 3, `commits: ${slots.join(" ")}`);
-    assert.is(world.replica.tryRead(0, get("k99")), "v");
+    assert.is(world.replica.group(0).tryRead(get("k99")), "v");
   });
 
   test("the next commit is with the disk before the last one is answered", () => {
     const world = World.ready();
     let inFlightWhenAnswered: unknown = null;
-    world.replica.write(0, setNx("a", "v"), {
+    world.replica.group(0).write(setNx("a", "v"), {
       resolve: () => {
         inFlightWhenAnswered = world.storage.inFlight;
       },
@@ -127,10 +127,10 @@ suite("replica/durability", (test) => {
 
     const [reply = null] = refused.replies;
     assert.ok(isError(reply) && /^MISCONF .*no space/.test(reply.text));
-    assert.is(world.replica.tryRead(0, get("a")), "v");
+    assert.is(world.replica.group(0).tryRead(get("a")), "v");
     world.scheduler.pass(STORAGE_RETRY_MS);
     world.finishDisk();
-    assert.is(world.replica.tryRead(1, get("c")), null, "what was refused never happens");
+    assert.is(world.replica.group(1).tryRead(get("c")), null, "what was refused never happens");
     assert.equal(world.write(1, setNx("c", "v")).replies, [], "writes are taken again");
   });
 });
@@ -161,8 +161,8 @@ suite("replica/broken disk", (test) => {
 
     world.scheduler.pass(STORAGE_RETRY_MS);
     world.finishDisk();
-    assert.is(world.replica.tryRead(0, get("a")), "v", "it may still take effect");
-    assert.is(world.replica.tryRead(0, get("c")), null, "what was refused never happens");
+    assert.is(world.replica.group(0).tryRead(get("a")), "v", "it may still take effect");
+    assert.is(world.replica.group(0).tryRead(get("c")), null, "what was refused never happens");
     assert.equal([inFlight.replies.length, second.replies.length], [1, 1], "nobody hears twice");
     assert.equal(world.write(0, setNx("d", "v")).replies, []);
   });
@@ -182,7 +182,7 @@ suite("replica/broken disk", (test) => {
     assert.equal(read.replies, [null]);
     world.scheduler.pass(STORAGE_RETRY_MS);
     world.finishDisk();
-    assert.is(world.replica.tryRead(0, get("a")), "v");
+    assert.is(world.replica.group(0).tryRead(get("a")), "v");
   });
 
   test("stopping gives up with the reason instead of waiting for ever", () => {
@@ -284,10 +284,10 @@ suite("replica/time", (test) => {
       world.write(0, { ...setNx("a", "v", atMs), when: "always", expireMode: "at" });
       world.finishDisk();
       world.clock.monotonic += 0.15;
-      found.push(world.replica.tryRead(0, read));
+      found.push(world.replica.group(0).tryRead(read));
     }
     world.clock.wall += 60_000;
-    found.push(world.replica.tryRead(0, read));
+    found.push(world.replica.group(0).tryRead(read));
 
     assert.equal([...new Set(found)], [atMs, atMs + 60_000], "and follows a clock that was set");
   });
@@ -299,11 +299,11 @@ suite("replica/time", (test) => {
 
     world.scheduler.pass(100);
     world.finishDisk();
-    assert.is(world.replica.tryRead(0, get("a")), "v", "a lease is never cut short");
+    assert.is(world.replica.group(0).tryRead(get("a")), "v", "a lease is never cut short");
     world.scheduler.pass(1);
     world.finishDisk();
 
-    assert.is(world.replica.tryRead(0, get("a")), null);
+    assert.is(world.replica.group(0).tryRead(get("a")), null);
   });
 
   test("a read that comes across a due key waits for the entry that takes it away", () => {
@@ -312,9 +312,9 @@ suite("replica/time", (test) => {
     world.finishDisk();
     world.clock.monotonic += 101;
 
-    assert.is(world.replica.tryRead(0, get("a")), undefined);
+    assert.is(world.replica.group(0).tryRead(get("a")), undefined);
     const answer = new Answer();
-    world.replica.read(0, get("a"), answer);
+    world.replica.group(0).read(get("a"), answer);
     world.scheduler.settle();
     assert.equal(answer.replies, []);
     world.finishDisk();
@@ -590,9 +590,9 @@ suite("replica/scripts", (test) => {
     const world = World.ready();
     world.write(0, { kind: "script-load", sha: SHA, body: "body" });
 
-    assert.is(world.replica.scriptBody(SHA), "body");
+    assert.is(world.replica.scripts.body(SHA), "body");
     world.finishDisk();
-    assert.is(world.replica.scriptBody(SHA), "body");
+    assert.is(world.replica.scripts.body(SHA), "body");
     assert.is(world.replica.scripts.groupHas(0, SHA), true);
     assert.is(world.replica.scripts.groupHas(1, SHA), false);
   });
@@ -603,13 +603,13 @@ suite("replica/scripts", (test) => {
     world.finishDisk();
 
     for (const group of [0, 1]) world.write(group, { kind: "script-flush" });
-    assert.is(world.replica.scriptBody(SHA), null);
+    assert.is(world.replica.scripts.body(SHA), null);
     world.write(0, { kind: "script-load", sha: SHA, body: "body" });
-    const answer = world.write(1, script(world.replica.scriptBody(SHA)));
+    const answer = world.write(1, script(world.replica.scripts.body(SHA)));
     world.finishDisk();
 
     assert.equal(answer.replies, ["body"]);
-    assert.is(world.replica.scriptBody(SHA), "body");
+    assert.is(world.replica.scripts.body(SHA), "body");
   });
 
   test("an EVAL whose script is evicted before its turn runs all the same, in its place", () => {
@@ -661,7 +661,7 @@ suite("replica/scripts", (test) => {
 
     world.write(0, { kind: "script-load", sha: SHA, body: "no Lua" });
 
-    assert.is(world.replica.scriptBody(SHA), null);
+    assert.is(world.replica.scripts.body(SHA), null);
   });
 
   test("while a flush is on its way no script is known", () => {
@@ -671,9 +671,9 @@ suite("replica/scripts", (test) => {
 
     world.write(0, { kind: "script-flush" });
 
-    assert.is(world.replica.scriptBody(SHA), null);
+    assert.is(world.replica.scripts.body(SHA), null);
     world.finishDisk();
-    assert.is(world.replica.scriptBody(SHA), null);
+    assert.is(world.replica.scripts.body(SHA), null);
     assert.is(world.replica.scripts.count, 0);
   });
 

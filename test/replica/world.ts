@@ -260,13 +260,13 @@ export class World {
 
   write(group: GroupId, operation: Operation): Answer {
     const answer = new Answer();
-    this.replica.write(group, operation, answer);
+    this.replica.group(group).write(operation, answer);
     return answer;
   }
 
   readBehindWrites(group: GroupId, operation: Operation): Answer {
     const answer = new Answer();
-    this.replica.readBehindWrites(group, operation, answer);
+    this.replica.group(group).readBehindWrites(operation, answer);
     return answer;
   }
 

@@ -269,7 +269,7 @@ suite("router/elements-left", (test) => {
       const world = ready();
       world.answered(world.leader(0).write(0, command("rpush", KEY, "a")));
       const node = world.follower(0);
-      const { router } = node.replica.routing;
+      const { router } = node.replica;
       const send = router.send.bind(router);
       const held = new Answer();
       router.send = (group, operation, method) => {

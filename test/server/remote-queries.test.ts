@@ -33,11 +33,9 @@ function remoteNode(states: readonly (Partial<GroupQueries> | null)[]) {
     groups,
     hosted: [],
     scripts: { body: () => null },
-    routing: {
-      routes: { hasMoved: true, groupOfKeys: () => 0 },
-      router: { send: (_: number, operation: Operation) => sent.push(operation) },
-      everyGroup: { send: (operation: Operation) => sent.push(operation) },
-    },
+    routes: { hasMoved: true, groupOfKeys: () => 0 },
+    router: { send: (_: number, operation: Operation) => sent.push(operation) },
+    everyGroup: { send: (operation: Operation) => sent.push(operation) },
   } as unknown as NodeCore;
   const slots = slotsPort(node);
   const dispatcher = new Dispatcher({

@@ -48,19 +48,19 @@ export function dispatch(replica: NodeCore, ask: Ask, sink: RoutedSink, isFirst 
 }
 
 function submit(replica: NodeCore, operation: Operation, sink: RoutedSink, isFirst: boolean): void {
-  const { routes, router } = replica.routing;
+  const { routes, router } = replica;
   const group = routes.groupOfOperation(operation);
   if (isWrite(operation)) {
     router.send(group, operation, "write", sink);
     return;
   }
-  const reply = isFirst && group !== NO_GROUP ? replica.tryRead(group, operation) : undefined;
+  const reply = isFirst && group !== NO_GROUP ? replica.group(group).tryRead(operation) : undefined;
   if (reply !== undefined && !isMoved(reply)) sink.resolve(reply);
   else router.send(group, operation, isFirst ? "read" : "readBehindWrites", sink);
 }
 
 function submitToGroup(replica: NodeCore, plan: GroupPlan, sink: RoutedSink): void {
-  if (plan.afterMoves !== undefined && replica.routing.routes.hasMoved) {
+  if (plan.afterMoves !== undefined && replica.routes.hasMoved) {
     sendToAll(replica, plan.afterMoves(), sink);
   } else sendToGroup(replica, plan, isWrite(plan.operation) ? "write" : "read", sink);
 }

@@ -248,7 +248,7 @@ export class FaultInjector {
     if (living.length < 3) return false;
     if (living.some((node) => node !== victim && (!node.up || node.disk.rotten > 0))) return false;
     // A group that is being founded has yet to find its majority.
-    const wanted = living.map(({ replica }) => replica?.routing.routes.map.openGroups ?? 0);
+    const wanted = living.map(({ replica }) => replica?.routes.map.openGroups ?? 0);
     const groups = Math.max(
       ...wanted,
       ...living.map(({ replica }) => replica?.replica.groups.length ?? 0),

@@ -66,7 +66,7 @@ export class Operator {
   /** What is left to do about moves as a node sees them, or null. */
   static unrest({ id, replica }: SimNode): string | null {
     if (replica === null) return null;
-    const { map } = replica.routing.routes;
+    const { map } = replica.routes;
     const groups = Math.max(map.openGroups, foundedGroups(map));
     if (replica.groups.length < groups) return `node ${id} has not founded group ${groups - 1}`;
     for (const { id: group, machine } of replica.replica.groups) {
@@ -78,13 +78,13 @@ export class Operator {
     }
     const [open] = openMoves(map);
     if (open !== undefined) return `move ${open.id} is open`;
-    return replica.routing.routes.isWhole ? null : `node ${id} knows no owner of some slots`;
+    return replica.routes.isWhole ? null : `node ${id} knows no owner of some slots`;
   }
 
   #ask(draw: (routes: Routes) => Deed): void {
     const up = this.#world.nodes.filter((node) => node.up && !node.retired);
     const node = up.length === 0 ? null : this.#random.pick(up);
-    const routes = node?.replica?.routing.routes;
+    const routes = node?.replica?.routes;
     if (node === null || routes === undefined) return;
     const [change, count] = draw(routes);
     const ask = { kind: "group", group: 0, operation: changeMapOperation(change) } as const;

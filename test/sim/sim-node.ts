@@ -382,8 +382,7 @@ export class SimNode {
   #armStall(process: SimProcess, replica: NodeCore, ask: Ask): void {
     if (this.stallReadMs === 0 || !process.running) return;
     if (ask.kind !== "operation" || isWrite(ask.operation)) return;
-    if (!replica.replica.groups[replica.routing.routes.groupOfOperation(ask.operation)]?.leads)
-      return;
+    if (!replica.replica.groups[replica.routes.groupOfOperation(ask.operation)]?.leads) return;
     process.stallAfter(2, this.stallReadMs * 1000);
     this.stallReadMs = 0;
   }
