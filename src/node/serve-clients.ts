@@ -48,7 +48,7 @@ interface ServingParts extends StartedCore {
 export async function serveClients(parts: ServingParts): Promise<void> {
   const { core, settings, log, storage, server, http, port, ports, lockLog, traces } = parts;
   const { configuration } = settings;
-  const locks = new LockPlans({ replica: core, log: lockLog });
+  const locks = new LockPlans({ core: core, log: lockLog });
   new LockChannels(server.pubsub, core.events);
   server.tracking.connect(core.events);
   const eventMessages = new EventMessages(core.events, server.pubsub, settings.values.keyEvents);

@@ -23,18 +23,18 @@ import type { LockLog } from "./lock-log.ts";
 import { LockPushes } from "./lock-pushes.ts";
 
 export class LockPlans {
-  readonly #replica: NodeCore;
+  readonly #core: NodeCore;
   readonly #pushes: LockPushes;
   readonly #log: LockLog | null;
 
   constructor(options: {
-    readonly replica: NodeCore;
+    readonly core: NodeCore;
     /** Receives lock requests and the ends of their waits. @default null */
     readonly log?: LockLog | null;
   }) {
     this.#log = options.log ?? null;
-    this.#replica = options.replica;
-    this.#pushes = new LockPushes(options.replica.events);
+    this.#core = options.core;
+    this.#pushes = new LockPushes(options.core.events);
   }
 
   carryOut(plan: LockPlan, args: readonly string[], connection: LockConnection): void {
@@ -44,11 +44,11 @@ export class LockPlans {
         this.#ask(plan, args, connection);
         return;
       case "lock-watch":
-        if (!this.#replica.locks.blocked.acceptsPoll) {
+        if (!this.#core.locks.blocked.acceptsPoll) {
           connection.reply(errors.TOO_MANY_WATCHERS, args);
           return;
         }
-        connection.blockedBy(new LockWatch(this.#replica.locks, plan, connection.block(undefined)));
+        connection.blockedBy(new LockWatch(this.#core.locks, plan, connection.block(undefined)));
         return;
       case "lock-ticket":
         this.#ticket(plan, args, connection);
@@ -71,7 +71,7 @@ export class LockPlans {
     session.lockSession = null;
     if (lockSession === null) return;
     this.#pushes.left(connection, lockSession);
-    this.#replica.locks.sessions.close(lockSession);
+    this.#core.locks.sessions.close(lockSession);
   }
 
   #ask(
@@ -80,13 +80,13 @@ export class LockPlans {
     connection: LockConnection,
   ): void {
     const { operation, finish } = plan;
-    const { locks } = this.#replica;
+    const { locks } = this.#core;
     const refusal = locks.sessions.refusal();
     if (refusal !== null) {
       connection.reply(refusal, args);
       return;
     }
-    const { routes } = this.#replica;
+    const { routes } = this.#core;
     const group =
       operation.kind === "lock-acquire"
         ? routes.groupOf(operation.db, operation.key)
@@ -112,14 +112,14 @@ export class LockPlans {
     connection: LockConnection,
   ): void {
     const { group, operation, waitMs, check } = plan;
-    const { locks } = this.#replica;
+    const { locks } = this.#core;
     const refusal = locks.sessions.refusal();
     if (waitMs === 0 && check === undefined) {
       const sink = connection.defer(args, undefined, true);
       const { ticket } = operation;
       // An overloaded node still lets the client claim its grant. Such a claim has no session, so it is never withdrawn.
       if (refusal !== null)
-        this.#replica.router.send(
+        this.#core.router.send(
           group,
           operation,
           "write",
@@ -137,7 +137,7 @@ export class LockPlans {
   }
 
   #session(resume: string | null, args: readonly string[], connection: LockConnection): void {
-    const { sessions } = this.#replica.locks;
+    const { sessions } = this.#core.locks;
     const refusal = sessions.refusal();
     if (refusal !== null) {
       connection.reply(refusal, args);
@@ -165,7 +165,7 @@ export class LockPlans {
     args: readonly string[],
     connection: LockConnection,
   ): void {
-    const { groups } = this.#replica;
+    const { groups } = this.#core;
     const sink = connection.defer(args, undefined, true);
     const edges: Reply[] = groups.map(() => null);
     const cycles: Reply[] = groups.map(() => null);
@@ -176,12 +176,12 @@ export class LockPlans {
       if (missing === 0) sink.resolve(plan.merge(edges, cycles));
     };
     for (const { id } of groups) {
-      this.#replica.group(id).readBehindWrites(plan.edges, {
+      this.#core.group(id).readBehindWrites(plan.edges, {
         resolve: (reply) => {
           take(edges, id, reply);
         },
       });
-      this.#replica.group(id).readBehindWrites(plan.cycles, {
+      this.#core.group(id).readBehindWrites(plan.cycles, {
         resolve: (reply) => {
           take(cycles, id, reply);
         },
@@ -195,7 +195,7 @@ export class LockPlans {
       if (known !== null) this.#pushes.left(connection, known);
       return this.#adoptSession(
         connection,
-        this.#replica.locks.sessions.open(connection.session.address),
+        this.#core.locks.sessions.open(connection.session.address),
       );
     }
     this.#pushes.joined(connection, known);
@@ -214,7 +214,7 @@ export class LockPlans {
 
 /** Implements the lock functions of CLIENT UNBLOCK, RESET and INFO. `connection` looks up a connection by its id. */
 export function lockPort(
-  replica: NodeCore,
+  core: NodeCore,
   parts: {
     readonly connection: (id: number) => Connection | undefined;
     readonly plans: LockPlans;
@@ -229,6 +229,6 @@ export function lockPort(
       const connection = parts.connection(id);
       if (connection !== undefined) parts.plans.endSession(connection);
     },
-    statistics: () => ({ ...replica.locks.statistics, deadlocks: replica.deadlocks.victims }),
+    statistics: () => ({ ...core.locks.statistics, deadlocks: core.deadlocks.victims }),
   };
 }

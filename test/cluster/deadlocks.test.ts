@@ -44,7 +44,7 @@ function holdEdges(
   group: GroupId,
   holds: (asked: number) => boolean,
 ): (() => void)[] {
-  const client = node.replica.group(group);
+  const client = node.core.group(group);
   const read = client.read.bind(client);
   const held: (() => void)[] = [];
   client.read = (operation, sink) => {
@@ -68,16 +68,16 @@ function holdEdges(
 type Write = (group: GroupId, operation: Operation, sink: ReplySink) => void;
 
 /** Passes all writes of a node to `intercept`. Returns the function that really writes. */
-function interceptWrites({ replica }: TestNode, intercept: Write): Write {
-  const writes = replica.groups.map((group) => group.write.bind(group));
-  for (const group of replica.groups)
+function interceptWrites({ core }: TestNode, intercept: Write): Write {
+  const writes = core.groups.map((group) => group.write.bind(group));
+  for (const group of core.groups)
     group.write = (operation, sink) => intercept(group.id, operation, sink);
   return (group, operation, sink) => writes[group]?.(operation, sink);
 }
 
 /** Makes a node's queries of a group asynchronous. Calling an element of the result delivers one query's result. */
 function delayQueries(node: TestNode, id: GroupId): (() => void)[] {
-  const group = node.replica.group(id);
+  const group = node.core.group(id);
   const query = group.query.bind(group);
   const delayed: (() => void)[] = [];
   group.query = (name, args, done) => {

@@ -17,7 +17,7 @@ function durableMembers(node: TestNode): number[] {
 
 function isGone(world: ClusterWorld, id: number): boolean {
   return world.up.every((node) =>
-    node.replica.replica.groups.every(({ members }) => members.every((member) => member.id !== id)),
+    node.core.replica.groups.every(({ members }) => members.every((member) => member.id !== id)),
   );
 }
 
@@ -51,8 +51,8 @@ suite("cluster/departures", (test) => {
     const away = world.follower(0);
     away.kill();
     world.answered(leader.write(0, setNx("a", "me")));
-    for (const { replica } of world.up) {
-      for (const { paxos } of replica.replica.groups) paxos.compact(paxos.appliedSlot);
+    for (const { core } of world.up) {
+      for (const { paxos } of core.replica.groups) paxos.compact(paxos.appliedSlot);
     }
     away.start();
     const isInstalled = (): boolean =>

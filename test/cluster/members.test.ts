@@ -31,7 +31,7 @@ function fill(world: ClusterWorld, node: TestNode, keys = 100): void {
 /** Cuts the logs of all nodes, as after thousands of entries. */
 function cutLogs(world: ClusterWorld): void {
   for (const node of world.up) {
-    for (const group of node.replica.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+    for (const group of node.core.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
   }
 }
 
@@ -225,7 +225,7 @@ suite("cluster/members", (test) => {
     const options = { featureLevel: FEATURES.voteFence - 1 };
     const world = ClusterWorld.ready(options);
     const first = world.node(1);
-    raiseRedlockLevel(first.replica);
+    raiseRedlockLevel(first.core);
     world.pass(1_500);
     assert.is(first.group(0).machine.level, FEATURES.voteFence - 1);
     options.featureLevel = FEATURES.voteFence;
@@ -257,15 +257,14 @@ suite("cluster/members", (test) => {
     );
     assert.equal(world.answered(asked.admin("PAXOS.ADDNODE", "4", "host:4")), OK);
     const votesEverywhere = (): boolean =>
-      joining.replica.replica.groups.every((group) => voters(world.node(1), group.id).includes(4));
+      joining.core.replica.groups.every((group) => voters(world.node(1), group.id).includes(4));
     world.until("node 4 votes in every group", votesEverywhere, 30_000);
     assert.equal(world.answered(asked.admin("PAXOS.REMOVENODE", "3")), OK);
     const isGone = (): boolean =>
-      asked.replica.replica.groups.every((group) => !voters(asked, group.id).includes(3));
+      asked.core.replica.groups.every((group) => !voters(asked, group.id).includes(3));
     world.until("node 3 is gone everywhere", isGone, 30_000);
 
-    for (const group of asked.replica.replica.groups)
-      assert.equal(voters(asked, group.id), [1, 2, 4]);
+    for (const group of asked.core.replica.groups) assert.equal(voters(asked, group.id), [1, 2, 4]);
     assert.equal(asked.peers, [1, 2, 4], "links follow the members");
     // The new node counts: it and one other are a majority.
     world.node(2).kill();
@@ -298,9 +297,9 @@ suite("cluster/members", (test) => {
     fill(world, world.leader(0));
     cutLogs(world);
     const joining = world.join(4);
-    for (const { replica } of world.nodes) {
-      const received = replica.received.bind(replica);
-      replica.received = (from, body) => {
+    for (const { core } of world.nodes) {
+      const received = core.received.bind(core);
+      core.received = (from, body) => {
         const messages = decodePeerBody(body);
         const isAsked = Array.isArray(messages)
           ? messages.some(({ kind }) => kind === "snapshot-request")
@@ -363,7 +362,7 @@ suite("cluster/members", (test) => {
 
         const reply = world.answered(removed);
         assert.equal(reply, OK, `by way of ${asked.id}, killed after ${ms} ms: ${textOf(reply)}`);
-        for (const group of asked.replica.replica.groups) {
+        for (const group of asked.core.replica.groups) {
           assert.ok(voters(asked, group.id).every((id) => id !== leaving.id));
         }
       }
@@ -472,7 +471,7 @@ suite("cluster/members", (test) => {
     const answer = asked.admin("PAXOS.REMOVENODE", String(old.id));
 
     assert.equal(world.answered(answer, 4_000), OK);
-    for (const { members } of asked.replica.replica.groups) {
+    for (const { members } of asked.core.replica.groups) {
       assert.ok(members.every(({ id }) => id !== old.id));
     }
   });
@@ -518,10 +517,9 @@ suite("cluster/members", (test) => {
 
     assert.ok(refusals.length > 0);
     for (const text of refusals) assert.match(text, /^ERR an earlier membership change is still/);
-    for (const group of asked.replica.replica.groups)
-      assert.ok(voters(asked, group.id).includes(4));
+    for (const group of asked.core.replica.groups) assert.ok(voters(asked, group.id).includes(4));
     const isGone = (): boolean =>
-      asked.replica.replica.groups.every((group) => !voters(asked, group.id).includes(3));
+      asked.core.replica.groups.every((group) => !voters(asked, group.id).includes(3));
     world.until("node 3 is gone everywhere", isGone, 30_000);
     assert.equal(world.answered(asked.write(0, setNx("b", "me"))), OK);
   });
@@ -540,7 +538,7 @@ suite("cluster/members", (test) => {
     assert.equal(world.answered(asked.admin("PAXOS.REMOVENODE", "5")), OK);
 
     const isGone = (): boolean =>
-      asked.replica.replica.groups.every(({ members }) => members.every(({ id }) => id !== 5));
+      asked.core.replica.groups.every(({ members }) => members.every(({ id }) => id !== 5));
     world.until("node 5 is gone everywhere", isGone, 30_000);
   });
 
@@ -596,7 +594,7 @@ suite("cluster/scripts of a cluster", (test) => {
       loader.write(id, { kind: "script-load", sha: SHA, body: "body" }),
     );
     for (const load of loads) world.answered(load);
-    assert.is(behind.replica.scripts.body(SHA), null);
+    assert.is(behind.core.scripts.body(SHA), null);
     world.heal();
 
     assert.is(world.answered(behind.write(0, script(null))), "body");

@@ -19,7 +19,7 @@ function del(key: string): Operation {
 
 /** Stores up to `count` values of 100 KB through node 1, until one is rejected. Returns how many were stored. */
 function fill(world: ClusterWorld, prefix: string, count: number): number {
-  const { router, routes } = world.node(1).replica;
+  const { router, routes } = world.node(1).core;
   for (let index = 0; index < count; index += 1) {
     const operation = setNx(`${index}:${prefix}`, "v".repeat(100_000), 3_600_000);
     const answer = new Answer();
@@ -42,7 +42,7 @@ function moveAll(world: ClusterWorld): string {
   const { bounds: slots } = KeySlots.ALL;
   const wish = { subject: "all", slots, counted: slots, to: { group: 1 } };
   world.answered(world.node(1).write(0, changeMapOperation({ kind: "move", ...wish })));
-  const state = (): string => world.node(1).replica.routes.map.moves[0]?.state ?? "moving";
+  const state = (): string => world.node(1).core.routes.map.moves[0]?.state ?? "moving";
   world.until("the move has ended", () => state() !== "moving");
   return state();
 }
@@ -72,7 +72,7 @@ suite("cluster/small-node", (test) => {
 
     world.pass(500);
 
-    assert.is(world.node(1).replica.routes.map.version, 0);
+    assert.is(world.node(1).core.routes.map.version, 0);
   });
 
   test("whoever leads refuses what the smallest node has no room for, and all replicas agree", () => {
@@ -85,7 +85,7 @@ suite("cluster/small-node", (test) => {
 
     for (const node of world.nodes) {
       assert.match(textOf(world.answered(node.write(0, setNx("d", value)))), /^OOM /);
-      assert.is(node.replica.stateBytesMax, SMALL, "CONFIG GET maxmemory");
+      assert.is(node.core.stateBytesMax, SMALL, "CONFIG GET maxmemory");
     }
     world.leader(0).kill();
     world.until("another leads", () => world.allLed());
@@ -120,7 +120,7 @@ suite("cluster/small-node", (test) => {
     for (const id of [1, 2]) {
       const node = world.node(id);
       let isStopped = false;
-      node.replica.stop(() => {
+      node.core.stop(() => {
         isStopped = true;
       });
       world.until("it has stopped", () => isStopped, 10_000);

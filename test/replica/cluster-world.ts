@@ -299,7 +299,7 @@ export class TestNode {
   readonly #initialMembers: readonly Member[];
   readonly #clock: TestClock;
   #scheduler: NodeScheduler | null = null;
-  #replica: NodeCore | null = null;
+  #core: NodeCore | null = null;
   peers: readonly NodeId[] = [];
   boot = 0;
 
@@ -311,12 +311,12 @@ export class TestNode {
     this.disk = new TestDisk(world.groupCount);
   }
 
-  get replica(): NodeCore {
-    return present(this.#replica, `node ${this.id} runs`);
+  get core(): NodeCore {
+    return present(this.#core, `node ${this.id} runs`);
   }
 
   get isUp(): boolean {
-    return this.#replica !== null;
+    return this.#core !== null;
   }
 
   start(): void {
@@ -335,7 +335,7 @@ export class TestNode {
       featureLevel: options.featureLevels?.[this.id] ?? FEATURE_LEVEL,
     };
     const parts = { self: this.id, machine, random };
-    const replica = new NodeCore({
+    const core = new NodeCore({
       self: this.id,
       boot: this.boot,
       cluster: "test",
@@ -361,14 +361,13 @@ export class TestNode {
       onSubscriptionsAsked: () => this.subscribers,
       compiles: () => true,
     });
-    replica.events.subscribe({ kinds: ["message"], stage: "publish" }, (messages) => {
+    core.events.subscribe({ kinds: ["message"], stage: "publish" }, (messages) => {
       for (const { channel, message } of messages) this.published.push([channel, message]);
     });
     const initialMembers = this.#initialMembers;
-    for (const group of recoverGroups({ ...parts, recovery, initialMembers }))
-      replica.addGroup(group);
-    this.#replica = replica;
-    replica.start((failure) => {
+    for (const group of recoverGroups({ ...parts, recovery, initialMembers })) core.addGroup(group);
+    this.#core = core;
+    core.start((failure) => {
       if (failure !== null) throw failure;
     });
     this.#world.linksOf(this);
@@ -377,7 +376,7 @@ export class TestNode {
   /** The process is gone; what was not on the disk is lost. */
   kill(): void {
     if (this.#scheduler !== null) this.#scheduler.alive = false;
-    this.#replica = null;
+    this.#core = null;
     this.#world.linksOf(this);
   }
 
@@ -399,9 +398,9 @@ export class TestNode {
   }
 
   received(from: NodeId, body: Uint8Array): void {
-    const { replica } = this;
+    const { core } = this;
     this.#running.run(() => {
-      replica.received(from, body);
+      core.received(from, body);
     });
   }
 
@@ -410,38 +409,38 @@ export class TestNode {
   }
 
   group(id: GroupId): GroupReplica {
-    return this.replica.replica.group(id);
+    return this.core.replica.group(id);
   }
 
   write(group: GroupId, operation: Operation): Answer {
     const answer = new Answer();
-    this.replica.group(group).write(operation, answer);
+    this.core.group(group).write(operation, answer);
     return answer;
   }
 
   read(group: GroupId, operation: Operation): Answer {
     const answer = new Answer();
-    const reply = this.replica.group(group).tryRead(operation);
-    if (reply === undefined) this.replica.group(group).read(operation, answer);
+    const reply = this.core.group(group).tryRead(operation);
+    if (reply === undefined) this.core.group(group).read(operation, answer);
     else answer.resolve(reply);
     return answer;
   }
 
   readBehindWrites(group: GroupId, operation: Operation): Answer {
     const answer = new Answer();
-    this.replica.group(group).readBehindWrites(operation, answer);
+    this.core.group(group).readBehindWrites(operation, answer);
     return answer;
   }
 
   askSubscriptions(): Answer {
     const answer = new Answer();
-    this.replica.subscriptions.ask(["subscribers", "c"], answer);
+    this.core.subscriptions.ask(["subscribers", "c"], answer);
     return answer;
   }
 
   admin(...args: readonly string[]): Answer {
     const answer = new Answer();
-    this.replica.admin.request(args, answer);
+    this.core.admin.request(args, answer);
     return answer;
   }
 }
@@ -552,7 +551,7 @@ export class ClusterWorld {
   describe(): string {
     return this.up
       .flatMap((node) =>
-        node.replica.replica.groups.map((group) => `${group.id}: ${group.paxos.describe()}`),
+        node.core.replica.groups.map((group) => `${group.id}: ${group.paxos.describe()}`),
       )
       .join("\n");
   }
@@ -631,11 +630,11 @@ export class ClusterWorld {
 
   #tell(node: TestNode, peer: NodeId, connected: boolean): void {
     if (!node.isUp) return;
-    const { replica } = node;
+    const { core } = node;
     this.scheduler.defer(() => {
-      if (!node.isUp || node.replica !== replica) return;
-      if (connected) replica.connected(peer);
-      else replica.disconnected(peer);
+      if (!node.isUp || node.core !== core) return;
+      if (connected) core.connected(peer);
+      else core.disconnected(peer);
     });
   }
 }

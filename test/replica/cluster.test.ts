@@ -48,7 +48,7 @@ suite("replica/cluster", (test) => {
   test("the leader answers reads under its lease without asking anybody", () => {
     const world = ClusterWorld.ready();
     const leader = world.leader(0);
-    world.until("a lease", () => leader.replica.group(0).tryRead(get("a")) !== undefined);
+    world.until("a lease", () => leader.core.group(0).tryRead(get("a")) !== undefined);
     leader.sent.length = 0;
 
     const answer = leader.read(0, get("a"));
@@ -73,7 +73,7 @@ suite("replica/cluster", (test) => {
     const world = ClusterWorld.ready();
     const leader = world.leader(0);
     world.answered(leader.write(0, setNx("a", "me")));
-    world.until("a lease", () => leader.replica.group(0).tryRead(get("a")) !== undefined);
+    world.until("a lease", () => leader.core.group(0).tryRead(get("a")) !== undefined);
     const { machine } = leader.group(0);
     const read = machine.read.bind(machine);
     machine.read = (operation, context) => {
@@ -82,21 +82,21 @@ suite("replica/cluster", (test) => {
       return reply;
     };
 
-    assert.is(leader.replica.group(0).tryRead(get("a")), undefined);
+    assert.is(leader.core.group(0).tryRead(get("a")), undefined);
   });
 
   test("a leader whose machine was suspended asks a majority, though its clock has stood still", () => {
     const world = ClusterWorld.ready();
     const leader = world.leader(0);
     world.answered(leader.write(0, setNx("a", "me")));
-    world.until("a lease", () => leader.replica.group(0).tryRead(get("a")) !== undefined);
+    world.until("a lease", () => leader.core.group(0).tryRead(get("a")) !== undefined);
 
     world.clock.suspend(60_000);
     const answer = leader.read(0, get("a"));
 
     assert.equal(answer.replies, [], "what others have done meanwhile is not known");
     assert.is(world.answered(answer, 10), "me");
-    world.until("a lease", () => leader.replica.group(0).tryRead(get("a")) !== undefined);
+    world.until("a lease", () => leader.core.group(0).tryRead(get("a")) !== undefined);
   });
 
   test("a leader that was cut off answers no read from its old state", () => {
@@ -159,7 +159,7 @@ suite("replica/cluster", (test) => {
     world.pass(2);
     // The third node has it, and the answer is lost.
     world.cut(writer.id, leader.id);
-    world.until("it is done", () => leader.replica.group(0).tryRead(get("done")) === "1");
+    world.until("it is done", () => leader.core.group(0).tryRead(get("done")) === "1");
     assert.equal(done.replies, []);
     leader.kill();
     world.heal();
@@ -291,7 +291,7 @@ suite("replica/cluster", (test) => {
     const body = new ByteWriter();
     encodePeerBody(body, [refused, refused]);
 
-    writer.replica.received(leader.id, body.take());
+    writer.core.received(leader.id, body.take());
 
     assert.equal(write.replies, [], "the first copy may still be executed");
     for (const node of world.nodes) node.disk.release();
@@ -408,7 +408,7 @@ suite("replica/leadership", (test) => {
       world.pass(2_800);
 
       if (way === "operator") old.admin("PAXOS.HANDOVER", "0", String(world.follower(0).id));
-      else old.replica.stop(() => undefined);
+      else old.core.stop(() => undefined);
       world.until("another node leads", () =>
         world.up.some((node) => node !== old && node.group(0).leads),
       );
@@ -450,7 +450,7 @@ suite("replica/leadership", (test) => {
       world.pass(10);
 
       let isStopped = false;
-      old.replica.stop(() => {
+      old.core.stop(() => {
         isStopped = true;
       });
       const pauseMs = longestWithoutLeader(world, () => isStopped);
@@ -495,7 +495,7 @@ suite("replica/leadership", (test) => {
       answers.push(answer);
       if (round === 50) {
         answers.push(leader.write(0, increment("n")));
-        leader.replica.stop((failure) => {
+        leader.core.stop((failure) => {
           stopped = failure?.message ?? "well";
           writes = leader.disk.writes;
         });
@@ -519,7 +519,7 @@ suite("replica/leadership", (test) => {
     const other = world.follower(0);
     let stoppedMs = 0;
     const beganMs = world.clock.monotonic;
-    leader.replica.stop(() => {
+    leader.core.stop(() => {
       stoppedMs = world.clock.monotonic;
     });
 
@@ -541,7 +541,7 @@ suite("replica/leadership", (test) => {
     const answer = leader.write(0, increment("n"));
     let stopped = false;
 
-    leader.replica.stop(() => {
+    leader.core.stop(() => {
       stopped = true;
     });
 
@@ -563,7 +563,7 @@ suite("replica/leadership", (test) => {
     const events = other.events.length;
     world.pass(10_000);
     assert.is(other.events.length, events, "the others keep what they have");
-    for (const group of sick.replica.replica.groups) assert.is(group.isLeader, false);
+    for (const group of sick.core.replica.groups) assert.is(group.isLeader, false);
     sick.disk.failing = null;
     world.until("it gets group 0 back", () => sick.group(0).leads, 20_000);
     assert.is(world.answered(sick.read(0, get("a"))), "me");
@@ -626,9 +626,9 @@ suite("replica/cluster: scripts", (test) => {
     const [node, sha] = [world.follower(0), "a".repeat(40)];
 
     world.answered(node.write(0, { kind: "script-load", sha, body: "body" }));
-    assert.is(node.replica.scripts.body(sha), "body");
+    assert.is(node.core.scripts.body(sha), "body");
     world.answered(node.write(0, { kind: "script-flush" }));
-    assert.is(node.replica.scripts.body(sha), null);
+    assert.is(node.core.scripts.body(sha), null);
   });
 
   test("a follower that is behind tells the scripts that the leader has", () => {
@@ -639,7 +639,7 @@ suite("replica/cluster: scripts", (test) => {
     world.cut(behind.id);
     world.answered(leader.write(0, { kind: "script-load", sha, body: "body" }));
     const answer = behind.read(0, known);
-    assert.is(behind.replica.scripts.body(sha), null);
+    assert.is(behind.core.scripts.body(sha), null);
     world.heal();
     assert.equal(world.answered(answer), [1, 0]);
   });

@@ -45,8 +45,8 @@ function readsOnly(world: ClusterWorld, unaware: readonly TestNode[] = []): void
       const value = world.answered(node.read(0, get("held")), 1_000);
       assert.is(value, "me", `node ${node.id}, second ${second}: ${textOf(value)}`);
       assert.is(world.answered(node.read(0, SCRIPT), 1_000), "body", `node ${node.id}`);
-      assert.is(node.replica.group(0).summary.refusesWrites, true);
-      const { diskFailure, groups } = node.replica.status();
+      assert.is(node.core.group(0).summary.refusesWrites, true);
+      const { diskFailure, groups } = node.core.status();
       assert.is(groups[0]?.refusesWrites, true, `node ${node.id}, second ${second}`);
       assert.is(
         diskFailure,
@@ -69,8 +69,8 @@ function goesOn(world: ClusterWorld): void {
     assert.equal(reply, OK, `node ${node.id}`);
   }
   world.pass(2_000);
-  for (const { id, replica } of world.up) {
-    const { diskFailure, groups } = replica.status();
+  for (const { id, core } of world.up) {
+    const { diskFailure, groups } = core.status();
     assert.equal([diskFailure, groups[0]?.refusesWrites], ["", false], `node ${id}`);
   }
 }
@@ -148,7 +148,7 @@ suite("replica/full-disks", (test) => {
     fillButForLogs(world.nodes);
     const first = world.leader(0);
     world.until("every node sees its disk full", () =>
-      world.up.every(({ replica }) => replica.status().diskFailure !== ""),
+      world.up.every(({ core }) => core.status().diskFailure !== ""),
     );
     first.kill();
     world.until("another leads", () => world.ledByAnother(0, first));

@@ -9,7 +9,7 @@ const SAID_WITHIN_MS = 3_000;
 
 /** Who leads group 0, by what the node tells clients and probes. */
 function leaderSaid(node: TestNode): NodeId | undefined {
-  return node.replica.status().groups[0]?.leader;
+  return node.core.status().groups[0]?.leader;
 }
 
 suite("replica/leaderless", (test) => {

@@ -30,7 +30,7 @@ interface Listener {
 function listen(node: TestNode): Listener {
   const heard: LockEvent[] = [];
   const gaps: number[] = [];
-  node.replica.events.subscribe({ kinds: [...LOCK_KINDS, "gap"] }, (events) => {
+  node.core.events.subscribe({ kinds: [...LOCK_KINDS, "gap"] }, (events) => {
     for (const event of events) {
       if (event.kind !== "gap") heard.push(event);
       else if (event.group === 0) gaps.push(event.index);
@@ -102,7 +102,7 @@ suite("replica/lock-feed", (test) => {
     world.pass(3_000);
     for (const node of world.nodes) {
       if (node === away) continue;
-      for (const group of node.replica.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+      for (const group of node.core.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
     }
     world.heal();
     world.until("it has a snapshot", () =>

@@ -83,7 +83,7 @@ export class LockClient {
   }
 
   get session(): LockSession {
-    this.#session ??= this.node.replica.locks.sessions.open(`client of ${this.node.id}`);
+    this.#session ??= this.node.core.locks.sessions.open(`client of ${this.node.id}`);
     return this.#session;
   }
 
@@ -96,14 +96,14 @@ export class LockClient {
   /** LOCK.SESSION RESUME. */
   resume(id: string): Answer {
     const answer = new Answer();
-    this.#session = this.node.replica.locks.sessions.resume(id, "resumed", answer);
+    this.#session = this.node.core.locks.sessions.resume(id, "resumed", answer);
     return answer;
   }
 
   ask(operation: LockAcquireOperation): LockAnswer {
     const answer = new LockAnswer();
     const what = { group: groupOf(operation.key), operation };
-    answer.request = this.node.replica.locks.requests.ask(this.session, what, answer);
+    answer.request = this.node.core.locks.requests.ask(this.session, what, answer);
     return answer;
   }
 
@@ -111,7 +111,7 @@ export class LockClient {
   askAll(operation: LockAcquireAllOperation): LockAnswer {
     const answer = new LockAnswer();
     const what = { group: groupOf(operation.keys[0] ?? ""), operation };
-    answer.request = this.node.replica.locks.requests.ask(this.session, what, answer);
+    answer.request = this.node.core.locks.requests.ask(this.session, what, answer);
     return answer;
   }
 
@@ -120,7 +120,7 @@ export class LockClient {
   }
 
   close(): void {
-    if (this.#session !== null) this.node.replica.locks.sessions.close(this.#session);
+    if (this.#session !== null) this.node.core.locks.sessions.close(this.#session);
   }
 }
 

@@ -49,7 +49,7 @@ suite("replica/publications", (test) => {
     const world = ClusterWorld.ready();
     const leader = world.leader(0);
     const order: string[] = [];
-    leader.replica.group(0).write(publish("m"), {
+    leader.core.group(0).write(publish("m"), {
       resolve: () => {
         order.push(...heard(leader), "answer");
       },
@@ -122,7 +122,7 @@ suite("replica/publications", (test) => {
     const leader = world.leader(0);
     const listen = (node: TestNode): string[] => {
       const keys: string[] = [];
-      node.replica.events.subscribe({ kinds: LOCK_KINDS }, (events) => {
+      node.core.events.subscribe({ kinds: LOCK_KINDS }, (events) => {
         keys.push(...events.map(({ key }) => key));
       });
       return keys;

@@ -23,7 +23,7 @@ function connect(node: TestNode, lane = new Lane()): (operation: Operation) => A
   return (operation) => {
     const answer = new Answer();
     const sink = { context: { lane }, resolve: answer.resolve.bind(answer) };
-    dispatch(node.replica, { kind: "operation", operation }, sink, lane.inFlight === 0);
+    dispatch(node.core, { kind: "operation", operation }, sink, lane.inFlight === 0);
     return answer;
   };
 }
@@ -125,7 +125,7 @@ suite("replica/read-order", (test) => {
     const count = new Answer();
     const operation = { kind: "dbsize", db: 0, pick: 0 } as const;
     const plan = { kind: "every-group", operation, merge: mergeSum } as const;
-    dispatch(follower.replica, plan, { context: { lane }, resolve: count.resolve.bind(count) });
+    dispatch(follower.core, plan, { context: { lane }, resolve: count.resolve.bind(count) });
     connect(follower, lane)(set("other", "new"));
     const send = connect(follower);
     const read = send(get("k"));

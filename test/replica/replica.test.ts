@@ -36,14 +36,14 @@ suite("replica/durability", (test) => {
     assert.equal(answer.replies, []);
     assert.is(world.storage.inFlight?.log.length, 1);
     assert.is(
-      world.replica.group(0).tryRead(get("a")),
+      world.core.group(0).tryRead(get("a")),
       null,
       "nothing changes before the entry is applied",
     );
     world.storage.succeed();
     world.scheduler.settle();
     assert.equal(answer.replies, [OK]);
-    assert.is(world.replica.group(0).tryRead(get("a")), "me");
+    assert.is(world.core.group(0).tryRead(get("a")), "me");
   });
 
   test("all groups of a turn share one disk commit", () => {
@@ -76,13 +76,13 @@ suite("replica/durability", (test) => {
 
     const slots = world.storage.stored.map((commit) => commit.log.length);
     assert.ok(slots.length <= 3, `commits: ${slots.join(" ")}`);
-    assert.is(world.replica.group(0).tryRead(get("k99")), "v");
+    assert.is(world.core.group(0).tryRead(get("k99")), "v");
   });
 
   test("the next commit is with the disk before the last one is answered", () => {
     const world = World.ready();
     let inFlightWhenAnswered: unknown = null;
-    world.replica.group(0).write(setNx("a", "v"), {
+    world.core.group(0).write(setNx("a", "v"), {
       resolve: () => {
         inFlightWhenAnswered = world.storage.inFlight;
       },
@@ -127,10 +127,10 @@ suite("replica/durability", (test) => {
 
     const [reply = null] = refused.replies;
     assert.ok(isError(reply) && /^MISCONF .*no space/.test(reply.text));
-    assert.is(world.replica.group(0).tryRead(get("a")), "v");
+    assert.is(world.core.group(0).tryRead(get("a")), "v");
     world.scheduler.pass(STORAGE_RETRY_MS);
     world.finishDisk();
-    assert.is(world.replica.group(1).tryRead(get("c")), null, "what was refused never happens");
+    assert.is(world.core.group(1).tryRead(get("c")), null, "what was refused never happens");
     assert.equal(world.write(1, setNx("c", "v")).replies, [], "writes are taken again");
   });
 });
@@ -161,8 +161,8 @@ suite("replica/broken disk", (test) => {
 
     world.scheduler.pass(STORAGE_RETRY_MS);
     world.finishDisk();
-    assert.is(world.replica.group(0).tryRead(get("a")), "v", "it may still take effect");
-    assert.is(world.replica.group(0).tryRead(get("c")), null, "what was refused never happens");
+    assert.is(world.core.group(0).tryRead(get("a")), "v", "it may still take effect");
+    assert.is(world.core.group(0).tryRead(get("c")), null, "what was refused never happens");
     assert.equal([inFlight.replies.length, second.replies.length], [1, 1], "nobody hears twice");
     assert.equal(world.write(0, setNx("d", "v")).replies, []);
   });
@@ -182,7 +182,7 @@ suite("replica/broken disk", (test) => {
     assert.equal(read.replies, [null]);
     world.scheduler.pass(STORAGE_RETRY_MS);
     world.finishDisk();
-    assert.is(world.replica.group(0).tryRead(get("a")), "v");
+    assert.is(world.core.group(0).tryRead(get("a")), "v");
   });
 
   test("stopping gives up with the reason instead of waiting for ever", () => {
@@ -192,7 +192,7 @@ suite("replica/broken disk", (test) => {
     world.storage.fail("no space");
     let ended: string | null | undefined;
 
-    world.replica.stop((failure) => {
+    world.core.stop((failure) => {
       ended = failure?.message ?? null;
     });
     world.scheduler.settle();
@@ -207,7 +207,7 @@ suite("replica/broken disk", (test) => {
     const world = new World();
     let ended: string | null | undefined;
 
-    world.replica.start((failure) => {
+    world.core.start((failure) => {
       ended = failure?.message ?? null;
     });
     world.scheduler.settle();
@@ -284,10 +284,10 @@ suite("replica/time", (test) => {
       world.write(0, { ...setNx("a", "v", atMs), when: "always", expireMode: "at" });
       world.finishDisk();
       world.clock.monotonic += 0.15;
-      found.push(world.replica.group(0).tryRead(read));
+      found.push(world.core.group(0).tryRead(read));
     }
     world.clock.wall += 60_000;
-    found.push(world.replica.group(0).tryRead(read));
+    found.push(world.core.group(0).tryRead(read));
 
     assert.equal([...new Set(found)], [atMs, atMs + 60_000], "and follows a clock that was set");
   });
@@ -299,11 +299,11 @@ suite("replica/time", (test) => {
 
     world.scheduler.pass(100);
     world.finishDisk();
-    assert.is(world.replica.group(0).tryRead(get("a")), "v", "a lease is never cut short");
+    assert.is(world.core.group(0).tryRead(get("a")), "v", "a lease is never cut short");
     world.scheduler.pass(1);
     world.finishDisk();
 
-    assert.is(world.replica.group(0).tryRead(get("a")), null);
+    assert.is(world.core.group(0).tryRead(get("a")), null);
   });
 
   test("a read that comes across a due key waits for the entry that takes it away", () => {
@@ -312,9 +312,9 @@ suite("replica/time", (test) => {
     world.finishDisk();
     world.clock.monotonic += 101;
 
-    assert.is(world.replica.group(0).tryRead(get("a")), undefined);
+    assert.is(world.core.group(0).tryRead(get("a")), undefined);
     const answer = new Answer();
-    world.replica.group(0).read(get("a"), answer);
+    world.core.group(0).read(get("a"), answer);
     world.scheduler.settle();
     assert.equal(answer.replies, []);
     world.finishDisk();
@@ -335,7 +335,7 @@ suite("replica/time", (test) => {
     }
 
     assert.ok(world.storage.stored.length <= 100 / EXPIRY_INTERVAL_MS + 2);
-    assert.is(world.replica.replica.groups[0]?.machine.inspect.counts(0).keys, 0);
+    assert.is(world.core.replica.groups[0]?.machine.inspect.counts(0).keys, 0);
   });
 });
 
@@ -424,7 +424,7 @@ suite("replica/checkpoints", (test) => {
     world.storage.checkpoints.length = 0;
     let stopped = false;
 
-    world.replica.stop(() => {
+    world.core.stop(() => {
       stopped = true;
     });
     world.finishDisk();
@@ -432,8 +432,7 @@ suite("replica/checkpoints", (test) => {
     assert.is(stopped, true);
     assert.is(world.storage.checkpoints.length, 1, "the flush is in it; the next start goes on");
     assert.ok(
-      present(world.replica.replica.groups[0], "there is a group").machine.checkpoints.dirtyRows() >
-        0,
+      present(world.core.replica.groups[0], "there is a group").machine.checkpoints.dirtyRows() > 0,
     );
   });
 
@@ -463,11 +462,11 @@ suite("replica/checkpoints", (test) => {
     }
     const entries = world.storage.stored.flatMap((commit) => commit.log);
     world.clock.monotonic += 1_500;
-    world.replica.stop(() => undefined);
+    world.core.stop(() => undefined);
     world.finishDisk();
 
     assert.ok(entries.length >= 10 && entries.length <= 13, `${entries.length} entries`);
-    assert.is(world.replica.replica.groups[0]?.machine.nowMs, 61_500);
+    assert.is(world.core.replica.groups[0]?.machine.nowMs, 61_500);
   });
 
   test("a checkpoint on disk cuts the log in memory too", () => {
@@ -481,7 +480,7 @@ suite("replica/checkpoints", (test) => {
         world.scheduler.pass(ms);
         world.finishDisk();
       }
-      const cut = present(world.replica.replica.groups[0], "there is a group").paxos.cutSlot;
+      const cut = present(world.core.replica.groups[0], "there is a group").paxos.cutSlot;
       assert.ok(cut > cutBefore, `cut ${cut} after ${cutBefore}`);
       cutBefore = cut;
     }
@@ -492,7 +491,7 @@ suite("replica/checkpoints", (test) => {
     const before = world.write(0, setNx("a", "v"));
     let stopped = false;
 
-    world.replica.stop(() => {
+    world.core.stop(() => {
       stopped = true;
     });
     const after = world.write(0, setNx("b", "v"));
@@ -530,9 +529,9 @@ suite("replica/checkpoints", (test) => {
       [[OK], [OK], [OK]],
     );
     assert.is(world.storage.checkpointInFlight?.appliedSlot, 1, "the same one, still");
-    assert.is(world.replica.replica.groups[0]?.paxos.cutSlot, 0);
+    assert.is(world.core.replica.groups[0]?.paxos.cutSlot, 0);
     world.storage.succeedCheckpoint();
-    assert.is(world.replica.replica.groups[0]?.paxos.cutSlot, 1);
+    assert.is(world.core.replica.groups[0]?.paxos.cutSlot, 1);
   });
 
   test("a failed checkpoint refuses new writes and is tried again as it is", () => {
@@ -563,7 +562,7 @@ suite("replica/checkpoints", (test) => {
       world.storage.succeed();
       world.scheduler.settle();
       let ended: string | null | undefined;
-      world.replica.stop((failure) => {
+      world.core.stop((failure) => {
         ended = failure?.message ?? null;
       });
       world.scheduler.settle();
@@ -590,11 +589,11 @@ suite("replica/scripts", (test) => {
     const world = World.ready();
     world.write(0, { kind: "script-load", sha: SHA, body: "body" });
 
-    assert.is(world.replica.scripts.body(SHA), "body");
+    assert.is(world.core.scripts.body(SHA), "body");
     world.finishDisk();
-    assert.is(world.replica.scripts.body(SHA), "body");
-    assert.is(world.replica.scripts.groupHas(0, SHA), true);
-    assert.is(world.replica.scripts.groupHas(1, SHA), false);
+    assert.is(world.core.scripts.body(SHA), "body");
+    assert.is(world.core.scripts.groupHas(0, SHA), true);
+    assert.is(world.core.scripts.groupHas(1, SHA), false);
   });
 
   test("an EVALSHA behind a flush and a load finds what was loaded", () => {
@@ -603,13 +602,13 @@ suite("replica/scripts", (test) => {
     world.finishDisk();
 
     for (const group of [0, 1]) world.write(group, { kind: "script-flush" });
-    assert.is(world.replica.scripts.body(SHA), null);
+    assert.is(world.core.scripts.body(SHA), null);
     world.write(0, { kind: "script-load", sha: SHA, body: "body" });
-    const answer = world.write(1, script(world.replica.scripts.body(SHA)));
+    const answer = world.write(1, script(world.core.scripts.body(SHA)));
     world.finishDisk();
 
     assert.equal(answer.replies, ["body"]);
-    assert.is(world.replica.scripts.body(SHA), "body");
+    assert.is(world.core.scripts.body(SHA), "body");
   });
 
   test("an EVAL whose script is evicted before its turn runs all the same, in its place", () => {
@@ -661,7 +660,7 @@ suite("replica/scripts", (test) => {
 
     world.write(0, { kind: "script-load", sha: SHA, body: "no Lua" });
 
-    assert.is(world.replica.scripts.body(SHA), null);
+    assert.is(world.core.scripts.body(SHA), null);
   });
 
   test("while a flush is on its way no script is known", () => {
@@ -671,10 +670,10 @@ suite("replica/scripts", (test) => {
 
     world.write(0, { kind: "script-flush" });
 
-    assert.is(world.replica.scripts.body(SHA), null);
+    assert.is(world.core.scripts.body(SHA), null);
     world.finishDisk();
-    assert.is(world.replica.scripts.body(SHA), null);
-    assert.is(world.replica.scripts.count, 0);
+    assert.is(world.core.scripts.body(SHA), null);
+    assert.is(world.core.scripts.count, 0);
   });
 
   test("an EVALSHA does not run behind the later command that brings its script", () => {

@@ -203,13 +203,13 @@ export class World {
   readonly clock = new ManualClock();
   readonly scheduler = new ManualScheduler(this.clock);
   readonly storage: ManualStorage;
-  readonly replica: NodeCore;
+  readonly core: NodeCore;
   readonly storageReports: (string | null)[] = [];
   answeredRounds = 0;
 
   constructor(options: { readonly groups?: number; readonly storage?: ManualStorage } = {}) {
     this.storage = options.storage ?? new ManualStorage();
-    this.replica = new NodeCore({
+    this.core = new NodeCore({
       self: 1,
       boot: 1,
       transport: null,
@@ -228,14 +228,14 @@ export class World {
       newGroup: (id) => this.#group(id, 1),
     });
     const { groups = 2 } = options;
-    for (let id = 0; id < groups; id += 1) this.replica.addGroup(this.#group(id, groups));
+    for (let id = 0; id < groups; id += 1) this.core.addGroup(this.#group(id, groups));
   }
 
   /** A replica that leads all its groups, with nothing in flight. */
   static ready(options: { readonly groups?: number } = {}): World {
     const world = new World(options);
     const started = { ready: false };
-    world.replica.start((failure) => {
+    world.core.start((failure) => {
       started.ready = failure === null;
     });
     world.scheduler.settle();
@@ -260,13 +260,13 @@ export class World {
 
   write(group: GroupId, operation: Operation): Answer {
     const answer = new Answer();
-    this.replica.group(group).write(operation, answer);
+    this.core.group(group).write(operation, answer);
     return answer;
   }
 
   readBehindWrites(group: GroupId, operation: Operation): Answer {
     const answer = new Answer();
-    this.replica.group(group).readBehindWrites(operation, answer);
+    this.core.group(group).readBehindWrites(operation, answer);
     return answer;
   }
 

@@ -43,8 +43,8 @@ function halfLost(world: ClusterWorld): string {
 }
 
 /** A connection to the node. The function sends LOCK.SESSION over it, with RESUME unless the id is null. */
-function sessionCommands({ replica }: TestNode): (id: string | null) => Answer {
-  const plans = new LockPlans({ replica });
+function sessionCommands({ core }: TestNode): (id: string | null) => Answer {
+  const plans = new LockPlans({ core });
   let answer = new Answer();
   const connection: LockConnection = {
     session: { address: "client", name: "", blocked: false, protocol: 2, lockSession: null },
@@ -107,7 +107,7 @@ suite("router/connection-sessions", (test) => {
     const world = ClusterWorld.ready({ timings: { sessionGraceMs: 60_000 } });
     const id = halfLost(world);
     let running = world.nodes.length;
-    for (const { replica } of world.nodes) replica.stop(() => void (running -= 1));
+    for (const { core } of world.nodes) core.stop(() => void (running -= 1));
     world.until("all have stopped", () => running === 0);
     for (const node of world.nodes) node.kill();
     for (const node of world.nodes) node.start();
@@ -348,7 +348,7 @@ suite("router/connection-sessions", (test) => {
     world.heal();
 
     isFreed(world, "0k", 8_000);
-    world.until("nothing is owed", () => one.replica.locks.statistics.cleanups === 0);
+    world.until("nothing is owed", () => one.core.locks.statistics.cleanups === 0);
   });
 
   test("a node that is gone for the session timeout loses the sessions of its clients, not before", () => {

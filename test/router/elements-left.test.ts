@@ -45,7 +45,7 @@ function list(world: ClusterWorld): string {
 function askAndGo(world: ClusterWorld, node: TestNode, afterMs: number): boolean {
   const client = new LockClient(node);
   const answer = new Answer();
-  const request = node.replica.locks.requests.ask(
+  const request = node.core.locks.requests.ask(
     client.session,
     { group: 0, operation: pop },
     answer,
@@ -61,7 +61,7 @@ function askAndGo(world: ClusterWorld, node: TestNode, afterMs: number): boolean
 function popAndCut(world: ClusterWorld, node: TestNode, afterMs: number): Answer {
   const answer = new Answer();
   const what = { group: 0, operation: { ...pop, waitMs: 1_000 } };
-  node.replica.locks.requests.ask(new LockClient(node).session, what, answer);
+  node.core.locks.requests.ask(new LockClient(node).session, what, answer);
   world.pass(afterMs);
   world.cut(node.id);
   return answer;
@@ -76,7 +76,7 @@ suite("router/elements-left", (test) => {
     for (let afterMs = 0; afterMs < WAY_MS; afterMs += 1) {
       const answer = new Answer();
       const what = { group: 0, operation: pop };
-      const request = client.node.replica.locks.requests.ask(client.session, what, answer);
+      const request = client.node.core.locks.requests.ask(client.session, what, answer);
       world.pass(WAY_MS);
       world.leader(0).write(0, command("rpush", KEY, "a", "b"));
       world.pass(afterMs);
@@ -112,7 +112,7 @@ suite("router/elements-left", (test) => {
       const node = world.follower(0);
       const first = new LockClient(node);
       const answer = new Answer();
-      const request = node.replica.locks.requests.ask(
+      const request = node.core.locks.requests.ask(
         first.session,
         { group: 0, operation: pop },
         answer,
@@ -128,7 +128,7 @@ suite("router/elements-left", (test) => {
       const next = new Answer();
       const other = world
         .leader(0)
-        .replica.locks.requests.ask(second.session, { group: 0, operation: pop }, next);
+        .core.locks.requests.ask(second.session, { group: 0, operation: pop }, next);
       world.pass(2_000);
       assert.is(next.replies.length > 0, !had, `gone after ${afterMs} ms`);
       other?.gone();
@@ -143,7 +143,7 @@ suite("router/elements-left", (test) => {
       const node = world.follower(0);
       const client = new LockClient(node);
       const answer = new Answer();
-      const request = node.replica.locks.requests.ask(
+      const request = node.core.locks.requests.ask(
         client.session,
         { group: 0, operation: pop },
         answer,
@@ -167,7 +167,7 @@ suite("router/elements-left", (test) => {
       const node = world.follower(0);
       const client = new LockClient(node);
       const answer = new Answer();
-      const request = node.replica.locks.requests.ask(
+      const request = node.core.locks.requests.ask(
         client.session,
         { group: 0, operation: pop },
         answer,
@@ -187,7 +187,7 @@ suite("router/elements-left", (test) => {
 
       assert.is(JSON.stringify(answer.replies).includes('"a"'), false);
       assert.is(list(world), '["a"]', end);
-      assert.is(node.replica.locks.statistics.requests, 0);
+      assert.is(node.core.locks.statistics.requests, 0);
     }
   });
 
@@ -230,7 +230,7 @@ suite("router/elements-left", (test) => {
     const node = world.follower(0);
     for (let at = 0; at < 100; at += 1) {
       const { session } = new LockClient(node);
-      node.replica.locks.requests.ask(session, { group: 0, operation: pop }, new Answer());
+      node.core.locks.requests.ask(session, { group: 0, operation: pop }, new Answer());
     }
     world.pass(200);
     node.sent.length = 0;
@@ -248,7 +248,7 @@ suite("router/elements-left", (test) => {
     const answers = Array.from({ length: 9 }, () => {
       const answer = new Answer();
       const { session } = new LockClient(node);
-      node.replica.locks.requests.ask(session, { group: 0, operation: pop }, answer);
+      node.core.locks.requests.ask(session, { group: 0, operation: pop }, answer);
       return answer;
     });
     world.pass(200);
@@ -269,7 +269,7 @@ suite("router/elements-left", (test) => {
       const world = ready();
       world.answered(world.leader(0).write(0, command("rpush", KEY, "a")));
       const node = world.follower(0);
-      const { router } = node.replica;
+      const { router } = node.core;
       const send = router.send.bind(router);
       const held = new Answer();
       router.send = (group, operation, method) => {
@@ -278,14 +278,10 @@ suite("router/elements-left", (test) => {
       };
       const answer = new Answer();
       const { session } = new LockClient(node);
-      const request = node.replica.locks.requests.ask(
-        session,
-        { group: 0, operation: pop },
-        answer,
-      );
+      const request = node.core.locks.requests.ask(session, { group: 0, operation: pop }, answer);
       const reply = world.answered(held);
       if (isGone) request?.gone();
-      world.until("a lookup finds it", () => node.replica.locks.blocked.waits.size === 0);
+      world.until("a lookup finds it", () => node.core.locks.blocked.waits.size === 0);
 
       request?.resolve(reply);
       world.pass(100);
@@ -302,7 +298,7 @@ suite("router/elements-left", (test) => {
       const node = world.follower(0);
       const client = new LockClient(node);
       const answer = new Answer();
-      const request = node.replica.locks.requests.ask(
+      const request = node.core.locks.requests.ask(
         client.session,
         { group: 0, operation: pop },
         answer,

@@ -15,10 +15,10 @@ const BOUND = { bind: true, ttlMs: 0 } as const;
 
 /** `leader` does not get the next forwarded operation of this kind; what comes later it gets. */
 function lose(leader: TestNode, kind: Operation["kind"]): { readonly lost: () => number } {
-  const { replica } = leader;
-  const received = replica.received.bind(replica);
+  const { core } = leader;
+  const received = core.received.bind(core);
   let lost = 0;
-  replica.received = (from: NodeId, body: Uint8Array): void => {
+  core.received = (from: NodeId, body: Uint8Array): void => {
     const messages = decodePeerBody(body);
     const isIt =
       lost === 0 &&
@@ -35,7 +35,7 @@ function isOver(world: ClusterWorld, node: TestNode, key: string): void {
   world.pass(10_000);
   assert.is(holderOf(world, key), "", "nobody holds it");
   assert.is(waitersOf(world, 0), 0, "nobody waits");
-  assert.is(node.replica.locks.statistics.cleanups, 0, "nothing is owed");
+  assert.is(node.core.locks.statistics.cleanups, 0, "nothing is owed");
 }
 
 suite("router/lock-order", (test) => {

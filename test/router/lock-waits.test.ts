@@ -48,8 +48,8 @@ function queued(world: ClusterWorld, key: string, count: number): void {
 /** Nothing waits, and nothing is owed, on any node. */
 function atRest(world: ClusterWorld): void {
   world.until("all is over", () =>
-    world.up.every(({ replica }) => {
-      const { requests, cleanups, waiters } = replica.locks.statistics;
+    world.up.every(({ core }) => {
+      const { requests, cleanups, waiters } = core.locks.statistics;
       return requests + cleanups + waiters === 0;
     }),
   );
@@ -58,7 +58,7 @@ function atRest(world: ClusterWorld): void {
 /** LOCK.TICKET. */
 function claim(client: LockClient, ticket: number): Answer {
   const answer = new Answer();
-  client.node.replica.locks.requests.claim(client.session, { group: 0, ticket }, answer);
+  client.node.core.locks.requests.claim(client.session, { group: 0, ticket }, answer);
   return answer;
 }
 
@@ -220,8 +220,8 @@ suite("router/lock-waits", (test) => {
       if (outcome === "granted") first.release("0k", "holder");
       for (let at = 0; at < 30; at += 1) leader.write(0, setNx(`0x${at}`, "v"));
       world.pass(3_000);
-      for (const { replica } of [leader]) {
-        for (const group of replica.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+      for (const { core } of [leader]) {
+        for (const group of core.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
       }
 
       world.heal();
@@ -498,7 +498,7 @@ suite("router/lock-waits", (test) => {
     new LockClient(leader).ask(acquire("0k", "next"));
     // The group is checkpointed in a quiet moment, and once the lease is over the log goes on from there.
     world.pass(2_500);
-    for (const { paxos } of leader.replica.replica.groups) paxos.compact(paxos.appliedSlot);
+    for (const { paxos } of leader.core.replica.groups) paxos.compact(paxos.appliedSlot);
     world.pass(1_000);
     assert.is(holderOf(world, "0k"), "next");
 
@@ -527,8 +527,8 @@ suite("router/lock-waits", (test) => {
         if (outcome === "granted") first.release("0k", "holder");
         for (let at = 0; at < 30; at += 1) next.write(0, setNx(`0x${at}`, "v"));
         world.pass(200);
-        for (const { replica } of [one, two]) {
-          for (const group of replica.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+        for (const { core } of [one, two]) {
+          for (const group of core.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
         }
 
         world.heal();
@@ -552,7 +552,7 @@ suite("router/lock-waits", (test) => {
     world.cut(away.id);
     for (let at = 0; at < 30; at += 1) leader.write(0, setNx(`0x${at}`, "v"));
     world.pass(3_000);
-    for (const group of leader.replica.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+    for (const group of leader.core.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
     world.heal();
     const has = (state: string) => (): boolean =>
       away.events.some((event) => event.kind === "snapshot" && event.state === state);
@@ -582,14 +582,14 @@ suite("router/lock-waits", (test) => {
     told(world, client.ask(acquire("0k", "waiter")));
     const answer = new LockAnswer();
     const what = { group: 0, operation: acquireAll(["0j", "0k"], "waiter") };
-    away.replica.locks.requests.ask(client.session, what, answer);
+    away.core.locks.requests.ask(client.session, what, answer);
     queued(world, "0k", 1);
     world.until("its reply", () => away.group(0).forwards.size === 0);
     world.cut(away.id);
     first.release("0j", "holder");
     for (let at = 0; at < 30; at += 1) leader.write(0, setNx(`0x${at}`, "v"));
     world.pass(3_000);
-    for (const group of leader.replica.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
+    for (const group of leader.core.replica.groups) group.paxos.compact(group.paxos.appliedSlot);
 
     world.heal();
 
@@ -772,7 +772,7 @@ suite("router/lock-waits", (test) => {
     const { world, node } = claimUnknown();
     const stopped = { is: false };
 
-    node.replica.locks.stop(() => {
+    node.core.locks.stop(() => {
       stopped.is = true;
     });
     world.until("nothing is owed", () => stopped.is, 1_300);
@@ -814,7 +814,7 @@ suite("router/lock-waits", (test) => {
     told(world, bound.ask(acquire("1b", "bound", { bind: true, ttlMs: 0 })));
     const ended = { is: false };
 
-    two.replica.locks.stop(() => {
+    two.core.locks.stop(() => {
       ended.is = true;
     });
     world.until("its sessions have ended", () => ended.is, 2_500);

@@ -27,7 +27,7 @@ const slotsOf = (...keys: string[]) => KeySlots.of(keys.map((key) => keySlot(0, 
 const anyNode = ({ up }: ClusterWorld) => present(up[0], "a node runs");
 
 function send(node: TestNode, operation: Operation, lane?: Lane) {
-  const { router, routes } = node.replica;
+  const { router, routes } = node.core;
   const answer = Object.assign(new Answer(), { context: { lane } });
   const way = isWrite(operation) ? "write" : "readBehindWrites";
   router.send(routes.groupOfOperation(operation), operation, way, answer);
@@ -35,7 +35,7 @@ function send(node: TestNode, operation: Operation, lane?: Lane) {
 }
 
 function ask(client: LockClient, operation: LockAcquireOperation | LockAcquireAllOperation) {
-  const { locks, routes } = client.node.replica;
+  const { locks, routes } = client.node.core;
   const answer = new LockAnswer();
   const what = { group: routes.groupOfOperation(operation), operation };
   answer.request = locks.requests.ask(client.session, what, answer);
@@ -53,9 +53,9 @@ function beginMove(world: ClusterWorld, slots: KeySlots, group: number) {
 }
 
 function ended(world: ClusterWorld, id: Reply) {
-  const moveAt = ({ replica }: TestNode) => replica.routes.map.moves.find((one) => one.id === id);
+  const moveAt = ({ core }: TestNode) => core.routes.map.moves.find((one) => one.id === id);
   const isOver = (node: TestNode) => (moveAt(node)?.state ?? "moving") !== "moving";
-  const isWhole = ({ replica }: TestNode) => replica.routes.isWhole;
+  const isWhole = ({ core }: TestNode) => core.routes.isWhole;
   world.until("the move has ended", () => world.up.every((node) => isOver(node) && isWhole(node)));
   return moveAt(anyNode(world));
 }
@@ -64,7 +64,7 @@ function move(world: ClusterWorld, slots: KeySlots, group: number) {
   assert.is(ended(world, beginMove(world, slots, group))?.state, "done");
 }
 
-const groupOf = (node: TestNode, key: string) => node.replica.routes.groupOf(0, key);
+const groupOf = (node: TestNode, key: string) => node.core.routes.groupOf(0, key);
 
 const hasPacket = (node: TestNode, group: number) =>
   node.group(group).machine.inspect.ownership.facts.outgoing !== null;
@@ -178,7 +178,7 @@ suite("router/moves", (test) => {
     leader.kill();
     const flushed = new Answer();
 
-    anyNode(world).replica.everyGroup.send({ kind: "flush", db: null }, flushed);
+    anyNode(world).core.everyGroup.send({ kind: "flush", db: null }, flushed);
 
     assert.equal(world.answered(flushed), [OK, OK, OK]);
     assert.is(ended(world, id)?.state, "done");
@@ -236,9 +236,9 @@ suite("router/moves", (test) => {
     const counted = new Answer();
     const leave = { step: "leave", slots: slotsOf("a").bounds, to: 0, move: 0, groups: 3 } as const;
 
-    node.replica.group(2).write(moveOperation(leave), {
+    node.core.group(2).write(moveOperation(leave), {
       resolve: () => {
-        node.replica.everyGroup.send({ kind: "dbsize", db: 0, pick: 0 }, counted);
+        node.core.everyGroup.send({ kind: "dbsize", db: 0, pick: 0 }, counted);
       },
     });
 
@@ -250,7 +250,7 @@ suite("router/moves", (test) => {
     const node = world.node(1);
     const tie = (): void => {
       const operation = mset({ a: "1", b: "2" });
-      const { router, routes } = node.replica;
+      const { router, routes } = node.core;
       router.send(routes.groupOfOperation(operation), operation, "write", { resolve: tie });
     };
     tie();
@@ -264,7 +264,7 @@ suite("router/moves", (test) => {
     const client = new LockClient(world.node(1));
     const answer = new Answer();
 
-    client.node.replica.locks.requests.claim(client.session, { group: 7, ticket: 1 }, answer);
+    client.node.core.locks.requests.claim(client.session, { group: 7, ticket: 1 }, answer);
     client.id();
 
     assert.is(world.answered(answer), null);

@@ -28,7 +28,7 @@ function send(node: TestNode, pipeline: readonly Operation[], lane = new Lane())
   return pipeline.map((operation, index) => {
     const answer = new Answer();
     const sink = { context: { lane }, resolve: answer.resolve.bind(answer) };
-    dispatch(node.replica, { kind: "operation", operation }, sink, index === 0);
+    dispatch(node.core, { kind: "operation", operation }, sink, index === 0);
     return answer;
   });
 }
@@ -113,7 +113,7 @@ suite("router/script-order", (test) => {
     const world = ready({ groups: 1 });
     const founding = changeMapOperation({ kind: "groups", count: 2, spread: null });
     world.answered(world.node(1).write(0, founding));
-    world.until("there are two groups", () => world.node(1).replica.replica.groups.length === 2);
+    world.until("there are two groups", () => world.node(1).core.replica.groups.length === 2);
 
     assert.equal(run(world, script("a", "dbsize")), ["3"]);
     assert.equal(run(world, script("a", "dbsize", "new"), set("d", "")), ["TRYAGAIN", "OK"]);

@@ -86,7 +86,7 @@ suite("router/subscription-queries", (test) => {
       nodes: [1, 2],
       question: ["patterns"],
     } as const;
-    world.node(1).replica.received(2, bodyOf(message));
+    world.node(1).core.received(2, bodyOf(message));
     world.pass(2);
     const replies = world
       .node(1)
@@ -98,11 +98,11 @@ suite("router/subscription-queries", (test) => {
 
   test("questions that wait for an answer are bounded", () => {
     const world = ClusterWorld.ready();
-    const { replica } = world.node(1);
+    const { core } = world.node(1);
     world.node(3).freeze();
     const ask = (name: string): Answer => {
       const answer = new Answer();
-      replica.subscriptions.ask(["subscribers", name], answer);
+      core.subscriptions.ask(["subscribers", name], answer);
       return answer;
     };
     const large = ask("x".repeat(SUBSCRIPTION_QUERIES_BYTES_MAX));

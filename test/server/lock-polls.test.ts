@@ -32,10 +32,10 @@ class Poll extends Answer {
   constructor(client: LockClient, ticket: number, waitMs: number) {
     super();
     const { session, node } = client;
-    const { replica } = node;
+    const { core } = node;
     const operation = { kind: "lock-ticket", ticket } as const;
     const plan = { kind: "lock-ticket", group: 0, operation, waitMs } as const;
-    this.wait = new TicketWait(replica.locks, session, plan, this);
+    this.wait = new TicketWait(core.locks, session, plan, this);
   }
 }
 
@@ -45,8 +45,8 @@ function pollLock(
 ): Answer {
   const answer = new Answer();
   const plan = { kind: "lock-watch", operation: STATE, version, waitMs } as const;
-  const { replica } = node;
-  new LockWatch(replica.locks, plan, answer);
+  const { core } = node;
+  new LockWatch(core.locks, plan, answer);
   return answer;
 }
 
@@ -177,7 +177,7 @@ suite("server/lock-polls", (test) => {
     client.release("0j", "holder");
     world.until("it claims", () => claimer.session.requests.size > 0);
 
-    node.replica.locks.stop(() => undefined);
+    node.core.locks.stop(() => undefined);
 
     assert.equal(
       [watch, poll].map(({ replies }) => replies.map(codeOf)),
@@ -195,7 +195,7 @@ suite("server/lock-polls", (test) => {
       stopped: (poll) => poll.stop(),
     };
     const { world, node, client, ticket } = staged();
-    const { locks } = node.replica;
+    const { locks } = node.core;
     for (const [name, end] of Object.entries(ends)) {
       const version = versionOf(world, node);
       const plan = { kind: "lock-watch", operation: STATE, version, waitMs: 300 } as const;

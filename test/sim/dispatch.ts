@@ -25,51 +25,51 @@ export type Ask =
   | PageAsk;
 
 /** `isFirst`: no earlier command of the connection waits for its answer. */
-export function dispatch(replica: NodeCore, ask: Ask, sink: RoutedSink, isFirst = true): void {
+export function dispatch(core: NodeCore, ask: Ask, sink: RoutedSink, isFirst = true): void {
   switch (ask.kind) {
     case "operation":
-      submit(replica, ask.operation, sink, isFirst);
+      submit(core, ask.operation, sink, isFirst);
       return;
     case "group":
-      submitToGroup(replica, ask, sink);
+      submitToGroup(core, ask, sink);
       return;
     case "every-group": {
-      const refusal = isWrite(ask.operation) ? replica.refusalOfAll() : null;
-      if (refusal === null) sendToAll(replica, ask, sink);
+      const refusal = isWrite(ask.operation) ? core.refusalOfAll() : null;
+      if (refusal === null) sendToAll(core, ask, sink);
       else sink.resolve(refusal);
       return;
     }
     case "page": {
-      const plan = pagePlan(replica, ask);
-      if (plan.kind === "group" || plan.kind === "every-group") dispatch(replica, plan, sink);
+      const plan = pagePlan(core, ask);
+      if (plan.kind === "group" || plan.kind === "every-group") dispatch(core, plan, sink);
       else if (plan.kind === "reply") sink.resolve(plan.reply);
     }
   }
 }
 
-function submit(replica: NodeCore, operation: Operation, sink: RoutedSink, isFirst: boolean): void {
-  const { routes, router } = replica;
+function submit(core: NodeCore, operation: Operation, sink: RoutedSink, isFirst: boolean): void {
+  const { routes, router } = core;
   const group = routes.groupOfOperation(operation);
   if (isWrite(operation)) {
     router.send(group, operation, "write", sink);
     return;
   }
-  const reply = isFirst && group !== NO_GROUP ? replica.group(group).tryRead(operation) : undefined;
+  const reply = isFirst && group !== NO_GROUP ? core.group(group).tryRead(operation) : undefined;
   if (reply !== undefined && !isMoved(reply)) sink.resolve(reply);
   else router.send(group, operation, isFirst ? "read" : "readBehindWrites", sink);
 }
 
-function submitToGroup(replica: NodeCore, plan: GroupPlan, sink: RoutedSink): void {
-  if (plan.afterMoves !== undefined && replica.routes.hasMoved) {
-    sendToAll(replica, plan.afterMoves(), sink);
-  } else sendToGroup(replica, plan, isWrite(plan.operation) ? "write" : "read", sink);
+function submitToGroup(core: NodeCore, plan: GroupPlan, sink: RoutedSink): void {
+  if (plan.afterMoves !== undefined && core.routes.hasMoved) {
+    sendToAll(core, plan.afterMoves(), sink);
+  } else sendToGroup(core, plan, isWrite(plan.operation) ? "write" : "read", sink);
 }
 
-function pagePlan(replica: NodeCore, { operation, cursor }: PageAsk): Plan {
-  const groups = replica.groups.length;
+function pagePlan(core: NodeCore, { operation, cursor }: PageAsk): Plan {
+  const groups = core.groups.length;
   const place = parseCursor(cursor, groups);
   // It names a group that this node has not founded yet.
   if (place === null) return { kind: "reply", reply: END_OF_CURSOR };
   if ("kind" in place) throw new Error(`a page has led to cursor ${cursor}`);
-  return planPage(operation, place, { groups, slots: slotsPort(replica) });
+  return planPage(operation, place, { groups, slots: slotsPort(core) });
 }

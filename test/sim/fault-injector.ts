@@ -227,7 +227,7 @@ export class FaultInjector {
     if (fault.leaderOf !== null) {
       const { leaderOf } = fault;
       const leader = living.find(
-        ({ replica }) => replica?.replica.groups[leaderOf]?.paxos.isLeader === true,
+        ({ core }) => core?.replica.groups[leaderOf]?.paxos.isLeader === true,
       );
       if (leader !== undefined) return leader;
     }
@@ -248,16 +248,14 @@ export class FaultInjector {
     if (living.length < 3) return false;
     if (living.some((node) => node !== victim && (!node.up || node.disk.rotten > 0))) return false;
     // A group that is being founded has yet to find its majority.
-    const wanted = living.map(({ replica }) => replica?.routes.map.openGroups ?? 0);
+    const wanted = living.map(({ core }) => core?.routes.map.openGroups ?? 0);
     const groups = Math.max(
       ...wanted,
-      ...living.map(({ replica }) => replica?.replica.groups.length ?? 0),
+      ...living.map(({ core }) => core?.replica.groups.length ?? 0),
     );
     for (let group = 0; group < groups; group += 1) {
-      const leader = living.find(
-        ({ replica }) => replica?.replica.groups[group]?.isLeader === true,
-      );
-      const members = leader?.replica?.replica.groups[group]?.paxos.members ?? [];
+      const leader = living.find(({ core }) => core?.replica.groups[group]?.isLeader === true);
+      const members = leader?.core?.replica.groups[group]?.paxos.members ?? [];
       const voters = members.filter(({ voter }) => voter).map(({ id }) => id);
       if (voters.length !== living.length) return false;
       if (living.some(({ id }) => !voters.includes(id))) return false;
@@ -349,8 +347,8 @@ export class FaultInjector {
     this.#runningErrands = true;
     const { nodes, swarm } = this.#world;
     // In a cluster that grows from the start, most nodes are not members yet and could only refuse.
-    const mayAsk = ({ replica }: SimNode): boolean =>
-      swarm.addedNodes === 0 || replica?.membership === "member";
+    const mayAsk = ({ core }: SimNode): boolean =>
+      swarm.addedNodes === 0 || core?.membership === "member";
     const up = nodes.filter((node) => node.up && !node.retired && !node.isEmptied && mayAsk(node));
     const askAgain = (): void => {
       this.#runningErrands = false;

@@ -25,7 +25,7 @@ export interface ConnectionUser {
 /** The other end. */
 export interface ConnectionHost {
   readonly process: SimProcess;
-  readonly replica: NodeCore;
+  readonly core: NodeCore;
   readonly plans: LockPlans;
   /** The connection is closed. */
   forget(connection: SimConnection): void;
@@ -157,7 +157,7 @@ export class SimConnection implements LockConnection {
       case "group":
       case "every-group":
       case "page":
-        dispatch(this.#host.replica, ask, this.defer([], undefined, true));
+        dispatch(this.#host.core, ask, this.defer([], undefined, true));
         break;
       case "lock-wait":
       case "element-wait":

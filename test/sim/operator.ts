@@ -64,12 +64,12 @@ export class Operator {
   }
 
   /** What is left to do about moves as a node sees them, or null. */
-  static unrest({ id, replica }: SimNode): string | null {
-    if (replica === null) return null;
-    const { map } = replica.routes;
+  static unrest({ id, core }: SimNode): string | null {
+    if (core === null) return null;
+    const { map } = core.routes;
     const groups = Math.max(map.openGroups, foundedGroups(map));
-    if (replica.groups.length < groups) return `node ${id} has not founded group ${groups - 1}`;
-    for (const { id: group, machine } of replica.replica.groups) {
+    if (core.groups.length < groups) return `node ${id} has not founded group ${groups - 1}`;
+    for (const { id: group, machine } of core.replica.groups) {
       const { facts, slots } = machine.inspect.ownership;
       if (facts.outgoing !== null || machine.inspect.document("packet") !== "") {
         return `group ${group} has a packet on its way`;
@@ -78,13 +78,13 @@ export class Operator {
     }
     const [open] = openMoves(map);
     if (open !== undefined) return `move ${open.id} is open`;
-    return replica.routes.isWhole ? null : `node ${id} knows no owner of some slots`;
+    return core.routes.isWhole ? null : `node ${id} knows no owner of some slots`;
   }
 
   #ask(draw: (routes: Routes) => Deed): void {
     const up = this.#world.nodes.filter((node) => node.up && !node.retired);
     const node = up.length === 0 ? null : this.#random.pick(up);
-    const routes = node?.replica?.routes;
+    const routes = node?.core?.routes;
     if (node === null || routes === undefined) return;
     const [change, count] = draw(routes);
     const ask = { kind: "group", group: 0, operation: changeMapOperation(change) } as const;

@@ -56,14 +56,14 @@ export class RedlockClients {
   start(): void {
     this.#after(200, () => {
       const { nodes } = this.#world;
-      if (nodes.some(({ up, replica }) => up && protectsVotes(replica?.replica.groups ?? []))) {
+      if (nodes.some(({ up, core }) => up && protectsVotes(core?.replica.groups ?? []))) {
         for (let client = 0; client < CLIENTS; client += 1) this.#attempt(this.#currentList());
         this.#changeMembers();
         return;
       }
-      const { process, replica } = this.#random.pick(nodes);
+      const { process, core } = this.#random.pick(nodes);
       process?.post(0, () => {
-        if (replica !== null) raiseRedlockLevel(replica);
+        if (core !== null) raiseRedlockLevel(core);
       });
       this.start();
     });
@@ -89,8 +89,8 @@ export class RedlockClients {
   }
 
   #currentList(): readonly NodeId[] {
-    for (const { up, replica } of this.#world.nodes) {
-      const group = up ? replica?.replica.groups[0] : undefined;
+    for (const { up, core } of this.#world.nodes) {
+      const group = up ? core?.replica.groups[0] : undefined;
       if (group === undefined || group.machine.appliedSlot <= this.#members.slot) continue;
       if (group.members.length === 0) continue;
       this.#members = { ids: group.members.map(({ id }) => id), slot: group.machine.appliedSlot };

@@ -93,7 +93,7 @@ export class SimNode {
   #wallMs: number;
   #clock: NodeClock;
   #process: SimProcess | null = null;
-  #replica: NodeCore | null = null;
+  #core: NodeCore | null = null;
   #plans: LockPlans | null = null;
   /** Connections to the process that runs. */
   readonly #connections = new Set<SimConnection>();
@@ -143,8 +143,8 @@ export class SimNode {
     return this.#process;
   }
 
-  get replica(): NodeCore | null {
-    return this.#replica;
+  get core(): NodeCore | null {
+    return this.#core;
   }
 
   get clock(): NodeClock {
@@ -183,12 +183,12 @@ export class SimNode {
       disk: this.disk,
       featureLevel: this.#featureLevel,
       levelInUse: () =>
-        Math.max(...(this.#replica?.replica.groups ?? []).map(({ machine }) => machine.level), 0),
+        Math.max(...(this.#core?.replica.groups ?? []).map(({ machine }) => machine.level), 0),
     };
     const transport = network.attach(release, process);
     const random = this.#random.split(`sessions of life ${this.life}`);
     process.enter(() => {
-      const replica: NodeCore = new NodeCore({
+      const core: NodeCore = new NodeCore({
         self: this.id,
         boot: this.disk.boot,
         storage,
@@ -209,21 +209,21 @@ export class SimNode {
         },
         compiles: (sha, body) => nativeScripts.compile(sha, body, FEATURE_LEVEL) === null,
       });
-      const plans = new LockPlans({ replica });
-      const endpoint = this.#remoteEndpoint(replica, transport);
-      this.#addGroups(replica, recovery, endpoint);
-      transport.listen(endpoint?.handler ?? replica);
+      const plans = new LockPlans({ core });
+      const endpoint = this.#remoteEndpoint(core, transport);
+      this.#addGroups(core, recovery, endpoint);
+      transport.listen(endpoint?.handler ?? core);
       const start = (): void => {
-        this.#replica = replica;
+        this.#core = core;
         this.#plans = plans;
-        replica.start(() => undefined);
+        core.start(() => undefined);
       };
       if (bootstrap !== null) {
         transport.setPeers(bootstrap.peers.map((id) => ({ id, address: addressOf(id) })));
         bootstrap.check.start();
       }
       // As in `startPeers`: the only initial member needs no link to vote, so its replica waits.
-      if (bootstrap?.endpoint.isEmpty === true && replica.alone) startReplica = start;
+      if (bootstrap?.endpoint.isEmpty === true && core.alone) startReplica = start;
       else start();
     });
   }
@@ -338,11 +338,11 @@ export class SimNode {
   /** Hands a pipeline of commands to the process; false when there is none, or it does not listen. */
   request(pipeline: readonly { readonly ask: Ask; readonly sink: RoutedSink }[]): boolean {
     const process = this.#process;
-    const replica = this.#replica;
-    if (process === null || replica === null) return false;
-    if (pipeline[0] !== undefined) this.#armStall(process, replica, pipeline[0].ask);
+    const core = this.#core;
+    if (process === null || core === null) return false;
+    if (pipeline[0] !== undefined) this.#armStall(process, core, pipeline[0].ask);
     const receive = (): void => {
-      for (const [at, { ask, sink }] of pipeline.entries()) dispatch(replica, ask, sink, at === 0);
+      for (const [at, { ask, sink }] of pipeline.entries()) dispatch(core, ask, sink, at === 0);
     };
     if (process.running) process.enter(receive);
     else process.post(0, receive);
@@ -352,21 +352,21 @@ export class SimNode {
   /** Connects a client that sends commands of locks; null when there is no process. */
   connect(id: number, user: ConnectionUser): SimConnection | null {
     const process = this.#process;
-    const replica = this.#replica;
+    const core = this.#core;
     const plans = this.#plans;
-    if (process === null || replica === null || plans === null) return null;
+    if (process === null || core === null || plans === null) return null;
     const forget = (connection: SimConnection): void => {
       this.#connections.delete(connection);
     };
-    const connection = new SimConnection(id, { process, replica, plans, forget }, user);
+    const connection = new SimConnection(id, { process, core, plans, forget }, user);
     this.#connections.add(connection);
     return connection;
   }
 
   /** Runs an admin command, as a client of this node would. */
   admin(args: readonly string[], sink: ReplySink): void {
-    const replica = this.#replica;
-    this.#process?.post(0, () => replica?.admin.request(args, sink));
+    const core = this.#core;
+    this.#process?.post(0, () => core?.admin.request(args, sink));
   }
 
   view(): NodeView {
@@ -374,15 +374,15 @@ export class SimNode {
       id: this.id,
       clockMs: this.#clock.peekMs(),
       awakeSinceMs: this.#clock.peekAwakeSinceMs,
-      groups: this.up ? (this.#replica?.replica.groups ?? []) : [],
+      groups: this.up ? (this.#core?.replica.groups ?? []) : [],
     };
   }
 
   /** Between the two looks at the lease there is a reading of the clock, or several. */
-  #armStall(process: SimProcess, replica: NodeCore, ask: Ask): void {
+  #armStall(process: SimProcess, core: NodeCore, ask: Ask): void {
     if (this.stallReadMs === 0 || !process.running) return;
     if (ask.kind !== "operation" || isWrite(ask.operation)) return;
-    if (!replica.replica.groups[replica.routes.groupOfOperation(ask.operation)]?.leads) return;
+    if (!core.replica.groups[core.routes.groupOfOperation(ask.operation)]?.leads) return;
     process.stallAfter(2, this.stallReadMs * 1000);
     this.stallReadMs = 0;
   }
@@ -456,7 +456,7 @@ export class SimNode {
   #killed(): void {
     this.#stalls = this.stalls;
     this.#process = null;
-    this.#replica = null;
+    this.#core = null;
     this.#plans = null;
     const connections = [...this.#connections];
     this.#connections.clear();

@@ -426,10 +426,10 @@ export class Simulation implements World, FaultyWorld {
   describe(): readonly string[] {
     const lines: string[] = [];
     for (const node of this.#nodes) {
-      const { id, life, replica, up, retired } = node;
+      const { id, life, core, up, retired } = node;
       const state = retired ? "retired" : up ? "up" : "down";
       lines.push(`  node ${id}  ${state}  life ${life}  clock ${node.clock.peekMs().toFixed(3)}`);
-      for (const group of (up ? replica?.replica.groups : undefined) ?? []) {
+      for (const group of (up ? core?.replica.groups : undefined) ?? []) {
         lines.push(`    group ${group.id}  ${group.paxos.describe()}`);
       }
     }
@@ -501,7 +501,7 @@ export class Simulation implements World, FaultyWorld {
       event: (event) => {
         if (event.kind !== "snapshot" || event.state !== "installed") return;
         this.tally.add("snapshots installed");
-        const group = present(node().replica?.replica.groups[event.group], "the group exists");
+        const group = present(node().core?.replica.groups[event.group], "the group exists");
         this.line("install", id, group.id, group.machine.appliedSlot, NONE);
         this.#restored(node(), group);
       },
@@ -750,10 +750,10 @@ export class Simulation implements World, FaultyWorld {
       for (const node of this.#nodes) {
         if (node.retired) continue;
         if (!hosts(this.swarm, node.id, group)) {
-          slots.add(node.replica?.groups[group]?.summary.appliedSlot ?? -1);
+          slots.add(node.core?.groups[group]?.summary.appliedSlot ?? -1);
           continue;
         }
-        const replica = node.replica?.replica.groups[group];
+        const replica = node.core?.replica.groups[group];
         if (replica === undefined) return `node ${node.id} is down, or lacks group ${group}`;
         slots.add(replica.machine.appliedSlot);
         if (replica.paxos.canRead(node.clock.peekMs(), node.clock.peekAwakeSinceMs)) leaders += 1;
@@ -785,11 +785,11 @@ export class Simulation implements World, FaultyWorld {
     const { nowMs } = this.events;
     return this.#led.slice(0, this.#groups).map((before, group) => {
       const leader = this.#nodes.find(
-        ({ replica, clock }) =>
-          replica?.replica.groups[group]?.paxos.canRead(clock.peekMs(), clock.peekAwakeSinceMs) ===
+        ({ core, clock }) =>
+          core?.replica.groups[group]?.paxos.canRead(clock.peekMs(), clock.peekAwakeSinceMs) ===
           true,
       );
-      const ballot = leader?.replica?.replica.groups[group]?.paxos.ballot ?? 0;
+      const ballot = leader?.core?.replica.groups[group]?.paxos.ballot ?? 0;
       const led = ballot === before.ballot ? before : { ballot, sinceMs: nowMs };
       this.#led[group] = led;
       return ballot === 0 ? 0 : nowMs - led.sinceMs;
@@ -829,7 +829,7 @@ export class Simulation implements World, FaultyWorld {
     this.tally.add("keys left unjudged", this.#linearizable.undecided);
     for (const node of this.#nodes) {
       this.tally.add("stalls", node.stalls);
-      for (const { machine } of node.replica?.replica.groups ?? []) {
+      for (const { machine } of node.core?.replica.groups ?? []) {
         this.tally.add("expiries", machine.inspect.expiredKeys);
       }
     }

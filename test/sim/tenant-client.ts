@@ -86,10 +86,10 @@ export class TenantClient {
   /** Sends through a node that knows the rollback to be in force. No reply may ever come. */
   #send(ask: Ask, resolve: (reply: Reply) => void): void {
     const ready = this.#world.nodes.filter(
-      ({ up, retired, replica }) =>
+      ({ up, retired, core }) =>
         up &&
         !retired &&
-        replica?.groups.every(({ summary }) => summary.level >= FEATURES.limitRollback) === true,
+        core?.groups.every(({ summary }) => summary.level >= FEATURES.limitRollback) === true,
     );
     if (ready.length === 0 || this.stopped) return;
     const later = (reply: Reply): void => {
