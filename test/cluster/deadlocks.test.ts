@@ -89,7 +89,7 @@ function delayQueries(node: TestNode, id: GroupId): (() => void)[] {
 /** Counts the looks of a node while somebody waits in a group; each takes `costMs` of its time. */
 function countLooks(world: ClusterWorld, group: GroupId, costMs = 0): { count: number } {
   const { machine } = world.leader(group).group(group);
-  const visitFronts = machine.inspect.visitFronts.bind(machine);
+  const visitFronts = machine.inspect.visitFronts.bind(machine.inspect);
   const looks = { count: 0 };
   machine.inspect.visitFronts = (visit) => {
     looks.count += 1;
