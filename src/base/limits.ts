@@ -127,6 +127,9 @@ export const MOVE_PARTS_MAX = 64;
 /** Finished moves that PAXOS.MOVES still lists. */
 export const MOVES_KEPT_MAX = 32;
 
+/** Recent placement and balancing actions that the cluster map keeps, with their reasons. */
+export const PLACEMENT_ACTIONS_KEPT_MAX = 16;
+
 /**
  * Undeclared keys (not in `KEYS`) that a script accesses in other Paxos groups. Each undeclared key makes Paxlock move
  * the script's keys into one group and rerun the script.

@@ -17,6 +17,8 @@ export interface GroupSummary {
   /** The duration of the leader's lease. */
   readonly leaseMs: Millis;
   readonly members: readonly Member[];
+  /** The nodes that may write through the group [G3]. Empty without placement, where they are its members. */
+  readonly clusterNodes: readonly NodeId[];
   /** True if so many disks have failed that no majority can store a write. */
   readonly refusesWrites: boolean;
   /** The feature level at which the group applies entries. */

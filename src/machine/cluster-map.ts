@@ -53,6 +53,33 @@ export interface Move extends MoveRequest {
   readonly longestPauseMs: Millis;
 }
 
+/** A change and its cause, in words for an operator. */
+export interface ActionNote {
+  readonly action: string;
+  readonly reason: string;
+}
+
+export interface Action extends ActionNote {
+  readonly wallMs: WallMillis;
+  /** The id of the move that the action started, or 0. */
+  readonly move: number;
+}
+
+/** Which nodes should host each group, see `placement.ts`. */
+export interface Placement {
+  /** Increases with each placement change. Unlike the map's version, it ignores the progress of moves. */
+  readonly version: number;
+  readonly replicas: number;
+  /** Indexed by group. Read it with `hostsOf`, because it may lack the newest groups. */
+  readonly hosts: readonly (readonly NodeId[])[];
+  /** Only the nodes that have a zone. */
+  readonly zones: readonly { readonly node: NodeId; readonly zone: string }[];
+  readonly draining: readonly NodeId[];
+  readonly balancing: boolean;
+  /** The most recent actions, oldest first. */
+  readonly actions: readonly Action[];
+}
+
 export interface ClusterMap {
   /** Increases with each change. */
   readonly version: number;
@@ -65,6 +92,8 @@ export interface ClusterMap {
   readonly moves: readonly Move[];
   /** The memory limit of the smallest member, see `memory-limit.ts`. Absent until there are several groups. */
   readonly stateBytesMax?: number;
+  /** Absent while every node hosts every group. */
+  readonly placement?: Placement;
 }
 
 export type MapChange =

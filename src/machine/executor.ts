@@ -28,6 +28,7 @@ import type {
 } from "./operation.ts";
 import type { OperationHost } from "./operations/definition.ts";
 import { applyOperation, databaseOf, isOverAllKeys, reportRead } from "./operations/table.ts";
+import type { ReplyWindows } from "./reply-window.ts";
 import { escapeScriptReply } from "./result-encoding.ts";
 import { scriptNeeds } from "./results.ts";
 import { RunningScript } from "./running-script.ts";
@@ -41,6 +42,7 @@ import { executeTransaction } from "./transaction.ts";
 export class Executor implements OperationHost {
   readonly keyspace: Keyspace;
   readonly commands: MachineCommands;
+  readonly replyWindows: ReplyWindows;
   readonly messages = new MessageBudget();
   readonly #scripts: ScriptCache;
   readonly #tenantWork: TenantWork;
@@ -53,6 +55,7 @@ export class Executor implements OperationHost {
 
   constructor(state: MachineState, engine: ScriptEngine, commands: MachineCommands) {
     this.keyspace = state.keyspace;
+    this.replyWindows = state.replyWindows;
     this.#scripts = state.scripts;
     this.#tenantWork = state.tenantWork;
     this.#engine = engine;

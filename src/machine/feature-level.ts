@@ -100,6 +100,8 @@ export const FEATURES = {
   tenantWork: 5,
 
   // Level 6.
+  /** The cluster map may assign each group to some of the nodes. Groups then log the cluster's node list. */
+  placement: 6,
   /** Internal operations, such as the steps of a move, have a binary encoding instead of being JSON commands. */
   binaryInternalOperations: 6,
 } as const;

@@ -1,6 +1,8 @@
 /** Read access to a machine's state for its own node: statistics, routing, cleanup and deadlock detection. */
 import type { Millis } from "../base/ids.ts";
 import type { KeySlot } from "../base/key-slots.ts";
+import type { ClusterNodes } from "./cluster-nodes.ts";
+import { clusterNodesOf } from "./cluster-nodes.ts";
 import type { DocumentName } from "./documents.ts";
 import type { Database } from "./keyspace/database.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
@@ -31,6 +33,7 @@ export interface DatabaseCounts {
 export class Inspector {
   readonly #state: MachineState;
   readonly #keyspace: Keyspace;
+  #clusterNodes: { readonly text: string; readonly list: ClusterNodes } | null = null;
 
   constructor(state: MachineState) {
     this.#state = state;
@@ -111,6 +114,15 @@ export class Inspector {
   /** Returns the empty string for a document that was never written. */
   document(name: DocumentName): string {
     return this.#keyspace.documents.get(name);
+  }
+
+  /** The parsed list is cached, because a leader checks it for every forwarded operation. */
+  get clusterNodes(): ClusterNodes {
+    const text = this.document("cluster-nodes");
+    if (this.#clusterNodes?.text !== text) {
+      this.#clusterNodes = { text, list: clusterNodesOf(this.#keyspace.documents) };
+    }
+    return this.#clusterNodes.list;
   }
 
   /** The version that `LOCK.WATCH` reports for the applied state. */

@@ -151,9 +151,11 @@ export class Machine {
 
   /**
    * Applies a membership change. Call it right after the log entry that made the change. Operations that a removed
-   * node has forwarded are no longer executed, and its stored replies are dropped.
+   * node has forwarded are no longer executed, and its stored replies are dropped. Once the group has logged the
+   * cluster's node list, that list has these effects instead [G3].
    */
   changeMembers(before: readonly NodeId[], now: readonly NodeId[]): void {
+    if (this.inspect.clusterNodes.nodes.length > 0) return;
     const { replyWindows } = this.#state;
     for (const id of before) if (!now.includes(id)) replyWindows.retire(id);
     for (const id of now) if (!before.includes(id)) replyWindows.admit(id);

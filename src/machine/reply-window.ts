@@ -131,6 +131,11 @@ export class ReplyWindows {
     this.#dirty.add(window);
   }
 
+  /** Returns the nodes that have a window which is not closed. */
+  openNodes(): NodeId[] {
+    return [...this.#windows.values()].filter(({ boot }) => boot !== SHUT).map(({ node }) => node);
+  }
+
   /** Drops the answers of a node; what it has sent is a straggler from now on. */
   retire(node: NodeId): void {
     const window = this.#windows.get(node) ?? this.#add(node, 0, 0);

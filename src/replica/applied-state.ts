@@ -37,6 +37,10 @@ export class LocalSummary implements GroupSummary {
     return this.#group.members;
   }
 
+  get clusterNodes(): readonly NodeId[] {
+    return this.#group.machine.inspect.clusterNodes.nodes;
+  }
+
   get refusesWrites(): boolean {
     return this.#group.diskRefusal !== null;
   }

@@ -4,7 +4,7 @@ import type { Operation, OperationOf } from "../../src/machine/operation.ts";
 export const INTERNAL_KINDS = [
   ...(["element-pop", "element-put-back", "script-exists", "guard", "move-step"] as const),
   ...(["lock-give-up", "lock-requests", "lock-ticket-slot", "lock-session-clear"] as const),
-  ...(["map-change", "map-read"] as const),
+  ...(["map-change", "map-read", "placement-change", "cluster-nodes"] as const),
 ];
 
 export type InternalOperation = OperationOf<(typeof INTERNAL_KINDS)[number]>;

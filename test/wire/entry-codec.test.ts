@@ -18,7 +18,7 @@ import {
 import { golden, released } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
 import { truncations } from "./damage.ts";
-import { internalEntry } from "./internal-samples.ts";
+import { internalEntry, placementEntry } from "./internal-samples.ts";
 import {
   chainedEntry,
   entry,
@@ -361,6 +361,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(internalEntry), bytes);
   });
 
+  test("placement operations have their golden bytes", () => {
+    const bytes = golden("log-v2/placement", () => encodeEntry(placementEntry));
+
+    assert.equal(decodeEntry(bytes), placementEntry);
+    assert.equal(encodeEntry(placementEntry), bytes);
+  });
+
   test("a guard or transaction inside a guard is rejected", () => {
     const transaction = { kind: "transaction", watched: [], operations: [] } as const;
     for (const inner of [transaction, guarded({ kind: "map-read" }, { slot: 1 })]) {
@@ -371,7 +378,7 @@ suite("wire/entry-codec", (test) => {
 
   test("every kind of operation is in a golden entry", () => {
     assert.equal(
-      kindsOf(goldenEntry, lockEntry, commandEntry, transactionEntry, internalEntry),
+      kindsOf(goldenEntry, lockEntry, commandEntry, transactionEntry, internalEntry, placementEntry),
       new Set(kinds),
     );
   });

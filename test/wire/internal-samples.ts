@@ -3,7 +3,7 @@ import type { MapChange } from "../../src/machine/cluster-map.ts";
 import type { Entry } from "../../src/machine/entry.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import { guarded } from "../../src/machine/moves/guard.ts";
-import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
+import { changeMapOperation, placementOperation } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 
 const request = { session: "session", node: 2, boot: 3, request: 300 };
@@ -65,5 +65,23 @@ export const internalEntry: Entry = {
     guarded({ kind: "lock-withdraw", ...request }, { slot: 12 }),
     guarded(scan, { version: 1 }),
     guarded({ ...scan, through: Number.MAX_SAFE_INTEGER }, { version: 2 }),
+  ],
+};
+
+export const placementEntry: Entry = {
+  ...internalEntry,
+  operations: [
+    placementOperation({ kind: "replicas", count: 3, hosts: [[1, 2, 3], [4, 5, 255]] }, { expected: 0 }),
+    placementOperation(
+      { kind: "hosts", group: 1, hosts: [4, 5, 7] },
+      { expected: 300, note: { action: "replace node 6", reason: "it is unreachable" } },
+    ),
+    placementOperation({ kind: "open", hosts: [{ id: 4, address: "10.0.0.4:16379" }] }),
+    placementOperation({ kind: "drain", node: 2, draining: true }),
+    placementOperation({ kind: "balancing", on: false }),
+    placementOperation({ kind: "zone", node: 3, zone: "eu-west-1a" }),
+    placementOperation({ kind: "move", ...move, to: { group: 1 } }),
+    placementOperation({ kind: "note" }, { note: { action: "wait", reason: "" } }),
+    { kind: "cluster-nodes", asOf: 70_000, nodes: [1, 2, 200] },
   ],
 };

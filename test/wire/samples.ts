@@ -57,6 +57,8 @@ const moveFields = {
 const scanFields = { kind: tag("scan"), db, cursor: row, count: row, match: text, type: text };
 const requestFields = { session: text, ...startFields, request: row };
 
+const nodeList = fc.array(fc.integer({ min: 1, max: 255 }), { maxLength: 5 });
+
 /** The fields of each kind; a kind without a generator does not compile. */
 const fields: {
   readonly [Kind in Operation["kind"]]: Readonly<Record<string, fc.Arbitrary<unknown>>>;
@@ -211,6 +213,17 @@ const fields: {
     ),
   },
   "map-read": {},
+  "placement-change": {
+    expected: fc.option(row),
+    edit: fc.oneof(
+      recordOf({ kind: tag("replicas"), count: row, hosts: fc.array(nodeList, { maxLength: 3 }) }),
+      recordOf({ kind: tag("hosts"), group: row, hosts: nodeList }),
+      recordOf({ kind: tag("balancing"), on: fc.boolean() }),
+      recordOf({ kind: tag("note") }),
+    ),
+    note: fc.option(recordOf({ action: text, reason: text })),
+  },
+  "cluster-nodes": { asOf: row, nodes: nodeList },
   guard: {
     expected: fc.oneof(recordOf({ slot: row }), recordOf({ version: row })),
     operation: fc.oneof(

@@ -1,16 +1,27 @@
 /** Builds and applies the operations that change or read the cluster map, which group 0 stores. */
 import type { Reply } from "../../base/reply.ts";
-import type { ClusterMap, MapChange } from "../cluster-map.ts";
+import type { ActionNote, ClusterMap, MapChange } from "../cluster-map.ts";
 import { changedMap, decodeMap } from "../cluster-map.ts";
 import { mapRefusal } from "../error-replies.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { Operation } from "../operation.ts";
+import type { PlacementChange, PlacementEdit } from "../placement.ts";
+import { changedPlacement, placementVersion } from "../placement.ts";
 
 export function changeMapOperation(change: MapChange): Operation {
   if (change.kind !== "found") return { kind: "map-change", change };
   // The map is stored as JSON, so the leader must have the same properties in the same order as a follower decodes.
   const members = change.members.map(({ id, address, voter }) => ({ id, address, voter }));
   return { kind: "map-change", change: { ...change, members } };
+}
+
+/** {@link PlacementChange} describes the options. */
+export function placementOperation(
+  edit: PlacementEdit,
+  options: { readonly expected?: number; readonly note?: ActionNote } = {},
+): Operation {
+  const { expected = null, note = null } = options;
+  return { kind: "placement-change", expected, edit, note };
 }
 
 export const READ_MAP: Operation = { kind: "map-read" };
@@ -29,6 +40,16 @@ export function changeMap(keyspace: Keyspace, change: MapChange): Reply {
   if (typeof next === "string") return mapRefusal(next);
   keyspace.documents.set("cluster-map", JSON.stringify(next));
   return next.lastMove;
+}
+
+export function changePlacement(keyspace: Keyspace, change: PlacementChange): Reply {
+  const { edit } = change;
+  const stored = storedMap(keyspace);
+  const map = edit.kind === "move" ? changedMap(stored, edit, keyspace.wallMs) : stored;
+  const next = typeof map === "string" ? map : changedPlacement(map, change, keyspace.wallMs);
+  if (typeof next === "string") return mapRefusal(next);
+  keyspace.documents.set("cluster-map", JSON.stringify(next));
+  return placementVersion(next);
 }
 
 function storedMap({ documents, ownership }: Keyspace): ClusterMap {

@@ -16,6 +16,7 @@ import type { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { EvalOperation, ScriptLoadOperation, TransactionOperation } from "../operation.ts";
+import type { ReplyWindows } from "../reply-window.ts";
 import type { MachineCommands } from "../script/port.ts";
 import type { Fields, ValuesOf } from "./fields.ts";
 import type { RecordField } from "./record.ts";
@@ -24,6 +25,7 @@ import { recordOf } from "./record.ts";
 /** The parts of the state machine, other than the keyspace, that an operation can use. */
 export interface OperationHost {
   readonly commands: MachineCommands;
+  readonly replyWindows: ReplyWindows;
   evaluate(operation: EvalOperation): Reply;
   loadScript(operation: ScriptLoadOperation): Reply;
   flushScripts(): Reply;

@@ -3,6 +3,7 @@
  * converted to an older form before they leave the node, see `legacy/json-commands.ts`.
  */
 
+import { setClusterNodes } from "../cluster-nodes.ts";
 import { FEATURES } from "../feature-level.ts";
 import { popArguments } from "../legacy/pop-arguments.ts";
 import { popOrWait, putBack } from "../locks/elements.ts";
@@ -10,7 +11,7 @@ import { lookUp } from "../locks/find-request.ts";
 import { giveUp } from "../locks/release.ts";
 import { destinationOf } from "../locks/pop-command.ts";
 import { slotOfTicket } from "../locks/tickets.ts";
-import { changeMap, readMap } from "../moves/map-operations.ts";
+import { changeMap, changePlacement, readMap } from "../moves/map-operations.ts";
 import { executeMoveStep } from "../moves/move-steps.ts";
 import { defineOperation } from "./definition.ts";
 import {
@@ -191,4 +192,39 @@ export const MAP_READ = defineOperation({ kind: "map-read", code: 66, fields: {}
   level,
   isWrite: false,
   apply: readMap,
+});
+
+/** Changes the placement in group 0. Returns the new placement version, or an error. Build it with `placementOperation`. */
+export const PLACEMENT_CHANGE = defineOperation({
+  kind: "placement-change",
+  code: 68,
+  fields: {
+    expected: nullable(varint),
+    edit: unionOf("kind", {
+      replicas: { count: varint, hosts: listOf(listOf(node)) },
+      hosts: { group: varint, hosts: listOf(node) },
+      open: { hosts: listOf(recordOf({ id: node, address: text })) },
+      drain: { node, draining: flag },
+      balancing: { on: flag },
+      zone: { node, zone: text },
+      move: MOVE_REQUEST,
+      note: {},
+    }),
+    note: nullable(recordOf({ action: text, reason: text })),
+  },
+}).implement({
+  level: FEATURES.placement,
+  isWrite: true,
+  apply: (keyspace, change) => changePlacement(keyspace, change),
+});
+
+/** Stores the cluster's node list in a group, see `cluster-nodes.ts`. */
+export const CLUSTER_NODES = defineOperation({
+  kind: "cluster-nodes",
+  code: 69,
+  fields: { asOf: varint, nodes: listOf(node) },
+}).implement({
+  level: FEATURES.placement,
+  isWrite: true,
+  apply: (keyspace, list, host) => setClusterNodes(keyspace, host.replyWindows, list),
 });

@@ -103,5 +103,6 @@ function summaryData(summary: GroupSummary): SummaryData {
     ...{ leader, ballot, leaseMs, members, refusesWrites, level, chosenSlot, appliedSlot },
     ...{ nowMs, lockVersion, ownership, stateBytes, entryBytesMax, waiterCount },
     ...{ deadlockLook, expiredKeys, keyspaceHits, keyspaceMisses },
+    clusterNodes: summary.clusterNodes,
   };
 }
