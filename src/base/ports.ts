@@ -89,6 +89,15 @@ export interface Commit {
   readonly promises: readonly PromiseRecord[];
 }
 
+/** What a node remembers of a replica that it has deleted [G1]. It is kept even if the node hosts the group again. */
+export interface DropMark {
+  readonly group: GroupId;
+  /** The highest ballot that the replica had promised. */
+  readonly promised: Ballot;
+  /** The replica had accepted nothing after this log index. A new replica must start from a snapshot that includes it. */
+  readonly through: Slot;
+}
+
 /** Told how a write ended: null when it is durable, else why nothing of it may be relied on. */
 export type Stored = (failure: Error | null) => void;
 
@@ -122,6 +131,12 @@ export interface Storage {
    * group until it is finished or aborted.
    */
   install(group: GroupId): SnapshotInstall;
+  /**
+   * Atomically stores the mark and deletes the group's checkpoint, its rows and its log records up to `mark.through`,
+   * including those of commits in flight. No checkpoint or install of the group may be in progress. A failed drop has
+   * changed nothing and may be retried.
+   */
+  drop(mark: DropMark, done: Stored): void;
 }
 
 /** The disk did not give what it holds: it fails, or this process has no descriptor left. */
@@ -173,6 +188,8 @@ export interface Recovery {
   readonly groups: number;
   /** The newest promise of a group, or 0 when it never promised. */
   promise(group: GroupId): Ballot;
+  /** The mark of the last replica of the group that this node deleted, or null. */
+  dropped(group: GroupId): DropMark | null;
   /** The newest checkpoint of a group, or null: `(appliedSlot, meta)`. */
   checkpoint(group: GroupId): { readonly appliedSlot: Slot; readonly meta: Uint8Array } | null;
   /**

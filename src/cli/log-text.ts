@@ -22,6 +22,8 @@ export interface GroupHead {
   readonly promised: string;
   /** The newest checkpoint, or null. */
   readonly checkpoint: CheckpointLine | null;
+  /** Present if this node has deleted a replica of the group: the last log index of that replica. */
+  readonly droppedThrough?: Slot;
 }
 
 /** The head of a checkpoint. */
@@ -82,11 +84,13 @@ export function dump(
 ): void {
   for (let group = 0; group < recovery.groups; group += 1) {
     if (only !== null && only !== group) continue;
+    const mark = recovery.dropped(group);
     visit({
       kind: "group",
       group,
-      promised: describeBallot(recovery.promise(group)),
+      promised: describeBallot(Math.max(recovery.promise(group), mark?.promised ?? 0)),
       checkpoint: checkpointLine(recovery, group),
+      ...(mark === null ? {} : { droppedThrough: mark.through }),
     });
     recovery.log(group, (record) => {
       if (record.slot >= from) visit(recordLine(record));
@@ -152,8 +156,9 @@ function proposalText({ node, boot, number, after }: Proposal): string {
 /** A line as a person reads it; operations stand below their record. */
 export function lineText(line: DumpLine): string {
   if (line.kind === "group") {
-    const { group, promised, checkpoint } = line;
-    return `group ${group}: promised ${promised}, ${checkpointText(checkpoint)}\n`;
+    const { group, promised, checkpoint, droppedThrough } = line;
+    const dropped = droppedThrough === undefined ? "" : `dropped at index ${droppedThrough}, `;
+    return `group ${group}: promised ${promised}, ${dropped}${checkpointText(checkpoint)}\n`;
   }
   const { slot, ballot, bytes, value } = line;
   const head = `  index ${slot} ballot ${ballot} (${bytes} bytes)`;

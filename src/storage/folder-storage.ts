@@ -17,6 +17,7 @@ import type { GroupId, NodeId } from "../base/ids.ts";
 import { LOG_SEGMENT_BYTES } from "../base/limits.ts";
 import type {
   Commit,
+  DropMark,
   Recovery,
   SnapshotInstall,
   SnapshotView,
@@ -46,7 +47,14 @@ import { rewriteLogEnd } from "./rewrite.ts";
 import { openView } from "./snapshots.ts";
 import { StateWriteQueue } from "./state-write-queue.ts";
 import { WorkThread } from "./work-thread.ts";
-import { listCheckpoint, listClear, listLogHead, listPeer, listRows } from "./write-list.ts";
+import {
+  listCheckpoint,
+  listClear,
+  listDrop,
+  listLogHead,
+  listPeer,
+  listRows,
+} from "./write-list.ts";
 
 export type { StorageOptions } from "./folder.ts";
 export type { FolderMeta, PeerStart } from "./format.ts";
@@ -117,7 +125,7 @@ function takeOver(folder: OpenFolder, read: Scan): number {
   state.rewriteLast();
   const boot = read.boot + 1;
   state.appendStart((transaction) => {
-    transaction.value(META_ROW, encodeFolderMeta(meta));
+    transaction.value(META_ROW, encodeFolderMeta(meta, read.hasDropMarks));
     transaction.value(BOOT_ROW, encodeBoot(boot));
     read.sides.forEach((side, group) => {
       const table = rowsTable({ group, side: otherSide(side) });
@@ -279,6 +287,22 @@ export class FolderStorage implements Storage {
         if (!hasEnded) end(place.side);
       },
     };
+  }
+
+  drop(mark: DropMark, done: Stored): void {
+    const { group, through } = mark;
+    assert(this.#closing === null, "the storage is open");
+    assert(!this.#installing.has(group), "a group is not dropped during an install");
+    this.#state.run(
+      (writer) => listDrop(writer, mark, this.#folder.meta),
+      (failure) => {
+        if (failure === null) {
+          this.#sides[group] = 0;
+          this.#cut(group, through);
+        }
+        done(failure);
+      },
+    );
   }
 
   /** By node: the start of its folder that was last remembered. */

@@ -9,6 +9,7 @@
  * | 0 | 2: log | firstSegment:varint firstSequence:varint lastSequence:varint check |
  * | 0 | 2^16 + node: peer | node:varint incarnation:text boot:varint session:text check |
  * | 0 | 2^17 + group: checkpoint | version:u8 (2) group:varint appliedSlot:varint cutThrough:varint side:varint check meta |
+ * | 0 | 2^18 + group: drop mark | group:varint promised:varint through:varint check |
  * | 1 + 2 × group + side | as the machine chose | a state row, as given |
  *
  * Each `check` is the CRC-32C of the preceding bytes. A checkpoint's metadata and rows have their own
@@ -20,15 +21,22 @@
  * The `log` row lists what recovery must find: all segments from `firstSegment` on, and all commits from
  * `firstSequence` to `lastSequence`. Older segments are left over from an interrupted deletion.
  *
+ * Format 5 is format 4 with drop marks. The transaction that stores the first mark also raises the format, because an
+ * older release would ignore the mark and start the group again with an empty log.
+ *
  * Formats 2 and 3 store the same rows in the LMDB file `data.mdb`, and are converted to format 4 at the first
  * start (`migration.ts`). Format 2 has no feature levels. Format 1 was never released and is rejected.
  */
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import type { GroupId, NodeId, Slot } from "../base/ids.ts";
+import type { DropMark } from "../base/ports.ts";
 
-/** The format of the folder that this version writes. */
-export const FOLDER_FORMAT = 4;
+/** The newest format that this version reads and writes. */
+export const FOLDER_FORMAT = 5;
+
+/** The format of a directory that has no drop mark. */
+const PLAIN_FORMAT = 4;
 
 /** The oldest format that is read. */
 const OLDEST_FORMAT = 2;
@@ -84,6 +92,7 @@ export const BOOT_ROW = 1;
 export const LOG_ROW = 2;
 const PEER_ROWS = 2 ** 16;
 const CHECKPOINT_ROWS = 2 ** 17;
+const DROP_ROWS = 2 ** 18;
 
 /** The row of what is known of another node. */
 export function peerRow(node: NodeId): number {
@@ -93,6 +102,10 @@ export function peerRow(node: NodeId): number {
 /** True for a {@link peerRow}. */
 export function isPeerRow(row: number): boolean {
   return row >= PEER_ROWS && row < CHECKPOINT_ROWS;
+}
+
+export function dropRow(group: GroupId): number {
+  return DROP_ROWS + group;
 }
 
 export function checkpointRow(group: GroupId): number {
@@ -106,10 +119,11 @@ export function rowsTable({ group, side }: RowsPlace): number {
   return 1 + 2 * group + side;
 }
 
-/** The stored identity of a folder. */
-export function encodeFolderMeta(meta: FolderMeta): Uint8Array {
+/** Encodes the identity of a directory, with the lowest format that can represent its contents. */
+export function encodeFolderMeta(meta: FolderMeta, hasDropMarks = false): Uint8Array {
   const { clusterId, nodeId, groups, createdBy, incarnation, initialMembers } = meta;
-  return checked(FOLDER_FORMAT, clusterId, nodeId, groups, createdBy, incarnation, initialMembers);
+  const format = hasDropMarks ? FOLDER_FORMAT : PLAIN_FORMAT;
+  return checked(format, clusterId, nodeId, groups, createdBy, incarnation, initialMembers);
 }
 
 /** Numbers as varints and strings as texts, with their check. */
@@ -234,4 +248,17 @@ export function decodeCheckpoint(
   if (check !== crc32c(bytes, 0, end)) return null;
   if (side !== 0 && side !== 1) return null;
   return { head: { group, appliedSlot, cutThrough, side }, meta: reader.bytes(reader.remaining) };
+}
+
+export function encodeDropMark({ group, promised, through }: DropMark): Uint8Array {
+  return checked(group, promised, through);
+}
+
+/** Returns null if the bytes are damaged. */
+export function decodeDropMark(bytes: Uint8Array): DropMark | null {
+  const reader = new ByteReader(bytes);
+  const group = reader.varint();
+  const promised = reader.varint();
+  const through = reader.varint();
+  return isChecked(reader, bytes) ? { group, promised, through } : null;
 }

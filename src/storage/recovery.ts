@@ -2,7 +2,7 @@
 import { assert, present } from "../base/assert.ts";
 import type { Ballot, GroupId, NodeId, Slot } from "../base/ids.ts";
 import { GROUPS_MAX } from "../base/limits.ts";
-import type { AcceptedRecord, Recovery } from "../base/ports.ts";
+import type { AcceptedRecord, DropMark, Recovery } from "../base/ports.ts";
 import { isIntact } from "../wire/state-codec.ts";
 import type { OpenFolder } from "./folder.ts";
 import {
@@ -11,8 +11,10 @@ import {
   DATA_FILE,
   decodeBoot,
   decodeCheckpoint,
+  decodeDropMark,
   decodeLogHead,
   decodePeer,
+  dropRow,
   isPeerRow,
   LOG_ROW,
   rowsTable,
@@ -33,6 +35,9 @@ type Checkpoint = { readonly head: CheckpointHead; readonly meta: Uint8Array } |
 interface RecoveredGroup {
   promise: Ballot;
   readonly checkpoint: Checkpoint;
+  readonly dropped: DropMark | null;
+  /** Log records up to this index are obsolete. */
+  readonly cutThrough: Slot;
   readonly log: AcceptedRecord[];
   /** By slot: the highest ballot in `log`. */
   readonly ballots: Map<Slot, Ballot>;
@@ -56,6 +61,10 @@ export class FolderRecovery implements Recovery {
 
   promise(group: GroupId): Ballot {
     return this.#of(group).promise;
+  }
+
+  dropped(group: GroupId): DropMark | null {
+    return this.#of(group).dropped;
   }
 
   checkpoint(group: GroupId): { readonly appliedSlot: Slot; readonly meta: Uint8Array } | null {
@@ -92,7 +101,7 @@ export class FolderRecovery implements Recovery {
 
   #of(group: GroupId): RecoveredGroup {
     assert(this.#state !== null, "the recovery is not over");
-    return this.#groups[group] ?? emptyGroup(null);
+    return this.#groups[group] ?? storedGroup(null, null);
   }
 }
 
@@ -109,26 +118,26 @@ export interface Scan {
   /** By group. */
   readonly sides: readonly Side[];
   readonly promises: readonly Ballot[];
+  readonly hasDropMarks: boolean;
 }
 
 /** Reads everything but the rows. Throws {@link StorageOpenError} `corrupt`; changes nothing. */
 export function scan(folder: OpenFolder): Scan {
   const { state, meta, directory } = folder;
   const { boot, logHead, peers } = readFolderValues(folder);
-  const checkpoints = Array.from({ length: GROUPS_MAX }, (_, group) =>
-    readCheckpoint(folder, group),
+  const groups = Array.from({ length: GROUPS_MAX }, (_, group) =>
+    storedGroup(readCheckpoint(folder, group), readDropMark(folder, group)),
   );
-  checkpoints.length = Math.max(meta.groups, checkpoints.findLastIndex((one) => one !== null) + 1);
-  const groups = checkpoints.map(emptyGroup);
+  const last = groups.findLastIndex(({ checkpoint, dropped }) => (checkpoint ?? dropped) !== null);
+  groups.length = Math.max(meta.groups, last + 1);
+  const sides = groups.map(({ checkpoint }) => checkpoint?.head.side ?? 0);
   const index = new LogIndex();
-  groups.forEach(({ checkpoint }, group) => {
-    if (checkpoint !== null) index.cut(group, checkpoint.head.cutThrough);
-  });
+  groups.forEach(({ cutThrough }, group) => index.cut(group, cutThrough));
   const seed = frameSeed(meta.incarnation);
   const source = { directory, seed, head: logHead };
   const logEnd = readLog(source, (segment, { sequence, records, promises }) => {
     const of = (group: GroupId): RecoveredGroup => {
-      while (groups.length <= group && group < GROUPS_MAX) groups.push(emptyGroup(null));
+      while (groups.length <= group && group < GROUPS_MAX) groups.push(storedGroup(null, null));
       const found = groups[group];
       if (found !== undefined) return found;
       const place = `write batch ${sequence} in ${segmentName(segment)}`;
@@ -136,8 +145,8 @@ export function scan(folder: OpenFolder): Scan {
     };
     for (const { group, ballot } of promises) of(group).promise = ballot;
     for (const record of records) {
-      const { checkpoint, log, ballots } = of(record.group);
-      if (record.slot <= (checkpoint?.head.cutThrough ?? 0)) continue;
+      const { cutThrough, log, ballots } = of(record.group);
+      if (record.slot <= cutThrough) continue;
       // A record that was carried on into a newer segment may come after one that replaced it.
       if (record.ballot <= (ballots.get(record.slot) ?? -1)) continue;
       ballots.set(record.slot, record.ballot);
@@ -155,13 +164,15 @@ export function scan(folder: OpenFolder): Scan {
     logEnd,
     boot,
     peers,
-    sides: checkpoints.map((checkpoint) => checkpoint?.head.side ?? 0),
+    sides,
+    hasDropMarks: groups.some(({ dropped }) => dropped !== null),
     promises: groups.map(({ promise }) => promise),
   };
 }
 
-function emptyGroup(checkpoint: Checkpoint): RecoveredGroup {
-  return { promise: 0, checkpoint, log: [], ballots: new Map() };
+function storedGroup(checkpoint: Checkpoint, dropped: DropMark | null): RecoveredGroup {
+  const cutThrough = Math.max(checkpoint?.head.cutThrough ?? 0, dropped?.through ?? 0);
+  return { promise: 0, checkpoint, dropped, cutThrough, log: [], ballots: new Map() };
 }
 
 function readFolderValues({
@@ -192,4 +203,12 @@ function readCheckpoint({ values, directory }: OpenFolder, group: GroupId): Chec
   }
   assert(checkpoint.head.cutThrough <= checkpoint.head.appliedSlot, "a cut is at most applied");
   return checkpoint;
+}
+
+function readDropMark({ values, directory }: OpenFolder, group: GroupId): DropMark | null {
+  const bytes = values.get(dropRow(group));
+  if (bytes === undefined) return null;
+  const mark = decodeDropMark(bytes);
+  if (mark?.group === group) return mark;
+  throw corrupt(directory, `the drop mark of group ${group}`, "it is damaged");
 }

@@ -10,18 +10,23 @@
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
-import type { RowWrite } from "../base/ports.ts";
+import type { DropMark, RowWrite } from "../base/ports.ts";
 import { RowBlocks, type RowBlock } from "../wire/row-blocks.ts";
 import {
   checkpointRow,
+  dropRow,
+  encodeDropMark,
+  encodeFolderMeta,
   encodeLogHead,
   encodePeer,
   FOLDER_TABLE,
   LOG_ROW,
+  META_ROW,
   peerRow,
   rowsTable,
   writeCheckpointHead,
   type CheckpointHead,
+  type FolderMeta,
   type LogHead,
   type Peer,
   type RowsPlace,
@@ -56,6 +61,18 @@ export function listRows(writer: ByteWriter, place: RowsPlace, rows: Iterable<Ro
 /** Appends the removal of all rows of a place. */
 export function listClear(writer: ByteWriter, place: RowsPlace): void {
   listBlock(writer, rowsTable(place), { first: 0, last: 0, rows: 0, bytes: new Uint8Array(0) });
+}
+
+/** Appends a drop mark, the removal of the group's checkpoint and rows, and the format that allows drop marks. */
+export function listDrop(writer: ByteWriter, mark: DropMark, meta: FolderMeta): void {
+  const { group } = mark;
+  listTable(writer, FOLDER_TABLE, [
+    { row: META_ROW, bytes: encodeFolderMeta(meta, true) },
+    { row: checkpointRow(group), bytes: null },
+    { row: dropRow(group), bytes: encodeDropMark(mark) },
+  ]);
+  listClear(writer, { group, side: 0 });
+  listClear(writer, { group, side: 1 });
 }
 
 function listTable(writer: ByteWriter, table: number, rows: Iterable<RowWrite>): void {

@@ -59,6 +59,7 @@ function visitOf(records: readonly AcceptedRecord[]): Recovery["log"] {
 
 /** Two groups, the second with a log. */
 const RECOVERY: Recovery = {
+  dropped: () => null,
   groups: 2,
   promise: (group) => (group === 1 ? ballotOf(8, 3) : 0),
   checkpoint: () => null,

@@ -48,6 +48,7 @@ function recovered(
   const recovery: Recovery = {
     groups: 1,
     promise: () => 257,
+    dropped: () => null,
     checkpoint: () =>
       meta && { appliedSlot, meta: encodeGroupMeta({ machine: meta, members: [] }) },
     rows: (_, visit) => {

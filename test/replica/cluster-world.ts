@@ -8,6 +8,7 @@ import type {
   AcceptedRecord,
   Clock,
   Commit,
+  DropMark,
   Recovery,
   Scheduler,
   SnapshotInstall,
@@ -125,6 +126,7 @@ class TestClock implements Clock {
 
 interface DurableGroup {
   promise: number;
+  dropped?: DropMark;
   log: AcceptedRecord[];
   checkpoint: { appliedSlot: Slot; meta: Uint8Array } | null;
   rows: Map<number, Uint8Array>;
@@ -157,7 +159,10 @@ export class TestDisk implements Storage {
     const log = [...commit.log];
     const promises = [...commit.promises];
     this.#later(done, () => {
-      for (const record of log) this.#group(record.group).log.push(record);
+      for (const record of log) {
+        const group = this.#group(record.group);
+        if (record.slot > (group.dropped?.through ?? 0)) group.log.push(record);
+      }
       for (const { group, ballot } of promises) this.#group(group).promise = ballot;
     });
   }
@@ -219,6 +224,17 @@ export class TestDisk implements Storage {
     };
   }
 
+  drop(mark: DropMark, done: Stored): void {
+    const write = (): void => {
+      const group = this.#group(mark.group);
+      group.dropped = mark;
+      group.checkpoint = null;
+      group.rows = new Map();
+      group.log = group.log.filter(({ slot }) => slot > mark.through);
+    };
+    this.#later(done, write, this.full);
+  }
+
   /** Writes go on that were stuck. */
   release(): void {
     this.stuck = false;
@@ -230,6 +246,7 @@ export class TestDisk implements Storage {
     return {
       groups: groups.length,
       promise: (id) => this.#group(id).promise,
+      dropped: (id) => this.#group(id).dropped ?? null,
       checkpoint: (id) => this.#group(id).checkpoint,
       rows: (id, visit) => {
         for (const { row, bytes } of sorted(this.#group(id).rows)) visit(row, bytes);

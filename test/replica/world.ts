@@ -149,6 +149,10 @@ export class ManualStorage implements Storage {
     throw new Error("nothing here installs a snapshot");
   }
 
+  drop(): void {
+    throw new Error("nothing here drops a replica");
+  }
+
   succeed(): void {
     const { write, done } = present(this.#commit, "a commit is in flight");
     this.stored.push(write);

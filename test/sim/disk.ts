@@ -16,6 +16,7 @@ import type { Ballot, GroupId, NodeId, Slot } from "../../src/base/ids.ts";
 import type {
   AcceptedRecord,
   Commit,
+  DropMark,
   Recovery,
   SnapshotInstall,
   SnapshotView,
@@ -55,6 +56,7 @@ export interface DiskTiming {
 export interface DiskWitness {
   durable(commit: Commit): void;
   checkpointed(group: GroupId, appliedSlot: Slot): void;
+  dropped?(mark: DropMark): void;
 }
 
 interface DurableState {
@@ -90,6 +92,7 @@ export class SimDisk {
   readonly #turns = new Map<number, Uint8Array>();
   readonly #promises = new Map<GroupId, Uint8Array>();
   readonly #states = new Map<GroupId, DurableState>();
+  readonly #dropped = new Map<GroupId, DropMark>();
   readonly #cuts: Slot[];
   #index: TurnIndex;
   /** Of the last commit that the next one follows. */
@@ -274,6 +277,32 @@ export class SimDisk {
     };
   }
 
+  /** One transaction that deletes the state of a group and stores its drop mark. */
+  drop(mark: DropMark): DiskWrite {
+    const { group, through } = mark;
+    const apply = (): (() => void) => {
+      const state = this.#states.get(group);
+      const cutBefore = this.#cuts[group] ?? 0;
+      const undoMark = put(this.#dropped, group, mark);
+      this.#states.delete(group);
+      this.#cuts[group] = Math.max(cutBefore, through);
+      return () => {
+        undoMark();
+        if (state !== undefined) this.#states.set(group, state);
+        this.#cuts[group] = cutBefore;
+      };
+    };
+    const flushed = (): void => {
+      for (const turn of this.#index.cut(group, through)) this.#turns.delete(turn);
+      this.#witness.dropped?.(mark);
+    };
+    return {
+      write: () => this.#stateCache.write({ place: group, apply, flushed }),
+      flush: () => this.#stateCache.flush(),
+      fail: nothing,
+    };
+  }
+
   #append({ log, promises }: Commit): () => void {
     const undo: (() => void)[] = [];
     if (log.length > 0) {
@@ -343,7 +372,10 @@ export class SimDisk {
     this.#index = index;
     const logged = logs.findLastIndex((log) => log.length > 0);
     return {
-      groups: 1 + Math.max(0, logged, ...promises.keys(), ...this.#states.keys()),
+      groups:
+        1 +
+        Math.max(0, logged, ...promises.keys(), ...this.#states.keys(), ...this.#dropped.keys()),
+      dropped: (group) => this.#dropped.get(group) ?? null,
       promise: (group) => promises.get(group) ?? 0,
       checkpoint: (group) => this.#states.get(group) ?? null,
       rows: (group, visit) => {
@@ -480,6 +512,11 @@ class ProcessStorage implements Storage {
         this.#installing.delete(group);
       },
     };
+  }
+
+  drop(mark: DropMark, done: Stored): void {
+    assert(!this.#installing.has(mark.group), "no drop during an install");
+    this.#write(0, this.#disk.drop(mark), done);
   }
 
   #write(bytes: number, write: DiskWrite, done: Stored): void {

@@ -4,10 +4,12 @@ import { ByteWriter } from "../../src/base/bytes.ts";
 import {
   decodeBoot,
   decodeCheckpoint,
+  decodeDropMark,
   decodeFolderMeta,
   decodeLogHead,
   decodePeer,
   encodeBoot,
+  encodeDropMark,
   encodeFolderMeta,
   encodeLogHead,
   encodePeer,
@@ -38,7 +40,7 @@ suite("storage/format", (test) => {
   });
 
   test("a later format is told by its number, whatever follows", () => {
-    assert.equal(decodeFolderMeta(Uint8Array.of(5, 255, 255)), { kind: "newer", format: 5 });
+    assert.equal(decodeFolderMeta(Uint8Array.of(6, 255, 255)), { kind: "newer", format: 6 });
   });
 
   test("the folder's own values come back as they were; cut off or flipped they are refused", () => {
@@ -59,6 +61,7 @@ suite("storage/format", (test) => {
       decodeLogHead,
     );
     check({ node: 300, incarnation: "00ff", boot: 300, session: "ff" }, encodePeer, decodePeer);
+    check({ group: 300, promised: 513, through: 2 ** 40 }, encodeDropMark, decodeDropMark);
   });
 
   test("a checkpoint comes back as it was; a flipped bit in its head is refused", () => {
@@ -71,6 +74,17 @@ suite("storage/format", (test) => {
     for (const [flipped, bit] of bitFlips(bytes)) {
       if (bit < (bytes.length - meta.length) * 8) assert.is(decodeCheckpoint(flipped), null);
     }
+  });
+
+  test("format 5 has its golden bytes", () => {
+    const mark = { group: 2, promised: 70_001, through: 1_000_000 };
+    const markBytes = golden("folder-v5/drop-mark", () => encodeDropMark(mark));
+    const metaBytes = golden("folder-v5/meta", () => encodeFolderMeta(META, true));
+
+    assert.equal(decodeDropMark(markBytes), mark);
+    assert.equal(encodeDropMark(mark), markBytes);
+    assert.equal(decodeFolderMeta(metaBytes), { kind: "meta", meta: META });
+    assert.equal(encodeFolderMeta(META, true), metaBytes);
   });
 
   test("a folder of format 1, never released, is told by its number", () => {

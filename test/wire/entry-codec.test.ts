@@ -378,7 +378,14 @@ suite("wire/entry-codec", (test) => {
 
   test("every kind of operation is in a golden entry", () => {
     assert.equal(
-      kindsOf(goldenEntry, lockEntry, commandEntry, transactionEntry, internalEntry, placementEntry),
+      kindsOf(
+        goldenEntry,
+        lockEntry,
+        commandEntry,
+        transactionEntry,
+        internalEntry,
+        placementEntry,
+      ),
       new Set(kinds),
     );
   });

@@ -71,7 +71,17 @@ export const internalEntry: Entry = {
 export const placementEntry: Entry = {
   ...internalEntry,
   operations: [
-    placementOperation({ kind: "replicas", count: 3, hosts: [[1, 2, 3], [4, 5, 255]] }, { expected: 0 }),
+    placementOperation(
+      {
+        kind: "replicas",
+        count: 3,
+        hosts: [
+          [1, 2, 3],
+          [4, 5, 255],
+        ],
+      },
+      { expected: 0 },
+    ),
     placementOperation(
       { kind: "hosts", group: 1, hosts: [4, 5, 7] },
       { expected: 300, note: { action: "replace node 6", reason: "it is unreachable" } },

@@ -73,7 +73,15 @@ export class SimRemoteGroup implements RemoteGroup {
     this.delivered = { ...state, index: 0 };
     this.summary = {
       ...state,
-      ...{ leader: 0, leaderless: false, ballot: 0, leaseMs: 0, members: [], clusterNodes: [], refusesWrites: false },
+      ...{
+        leader: 0,
+        leaderless: false,
+        ballot: 0,
+        leaseMs: 0,
+        members: [],
+        clusterNodes: [],
+        refusesWrites: false,
+      },
       ...{ chosenSlot: 0, appliedSlot: 0, nowMs: 0, stateBytes: 0, entryBytesMax: 0 },
       ...{ waiterCount: 0, deadlockLook: 0, expiredKeys: 0, keyspaceHits: 0, keyspaceMisses: 0 },
       counts: () => {
