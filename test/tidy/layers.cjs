@@ -6,8 +6,6 @@
  * folders below it it may know where that is not all of them, and name in `packages` the npm packages
  * it may use, each of which is a dependency with a reason. Tests check that every folder on disk has a row.
  */
-const { readdirSync, readFileSync } = require("node:fs");
-const { join } = require("node:path");
 
 /**
  * @typedef {object} Layer
@@ -81,23 +79,6 @@ const ends = ["cli"];
 /** These folders must work whether or not the node has a replica of a group. */
 const replicaFree = ["group", "router", "cluster", "server", "http"];
 
-/** Files of `machine` that define a class, but are imported for the types and constants of replies. */
-const sharedMachineFiles = [
-  "locks/lock-records.ts",
-  "locks/lost-sessions.ts",
-  "moves/ownership.ts",
-];
-
-/** The state machine and the tables behind it: `state.ts`, and every file of `machine` that exports a class. */
-function statefulMachineFiles() {
-  const directory = join(__dirname, "../../src/machine");
-  const hasClass = (file) =>
-    /^export (abstract )?class /m.test(readFileSync(join(directory, file), "utf8"));
-  return readdirSync(directory, { recursive: true })
-    .filter((file) => file.endsWith(".ts") && (file === "state.ts" || hasClass(file)))
-    .filter((file) => !sharedMachineFiles.includes(file));
-}
-
 /** Folders `layer` may import, itself excepted. */
 function allowed(layer) {
   const { rank, only } = layer;
@@ -115,7 +96,7 @@ function alternatives(names) {
 }
 
 /** Rules for dependency-cruiser; a violation is reported under the rule's name. */
-function cruiserRules() {
+function cruiserRules(statefulMachineFiles) {
   const severity = "error";
   const layerRules = layers.map((layer) => {
     const names = [layer.folder, ...allowed(layer).map(({ folder }) => folder)];
@@ -146,7 +127,7 @@ function cruiserRules() {
       comment: "use the Group interface in src/group instead of a replica or its state machine",
       severity,
       from: { path: `^src/(${alternatives(replicaFree)})/` },
-      to: { path: `^src/(replica/|machine/(${alternatives(statefulMachineFiles())})$)` },
+      to: { path: `^src/(replica/|machine/(${alternatives(statefulMachineFiles)})$)` },
     },
     {
       name: "no-unlisted-folder",
@@ -211,9 +192,9 @@ function cruiserRules() {
 }
 
 /** Options for `cruise()`; `type` imports count, since a type from above is knowledge of above. */
-function cruiserOptions() {
+function cruiserOptions(statefulMachineFiles) {
   return {
-    ruleSet: { forbidden: cruiserRules() },
+    ruleSet: { forbidden: cruiserRules(statefulMachineFiles) },
     validate: true,
     tsPreCompilationDeps: true,
     doNotFollow: { path: "node_modules" },

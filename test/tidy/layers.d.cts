@@ -14,6 +14,6 @@ export interface Layer {
 export const layers: readonly Layer[];
 export const pureFolders: readonly string[];
 export const nodelessFolders: readonly string[];
-export function cruiserOptions(): ICruiseOptions;
-export function cruiserRules(): IForbiddenRuleType[];
+export function cruiserOptions(statefulMachineFiles: readonly string[]): ICruiseOptions;
+export function cruiserRules(statefulMachineFiles: readonly string[]): IForbiddenRuleType[];
 export function mermaid(): string;

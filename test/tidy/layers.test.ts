@@ -13,9 +13,30 @@ import { cruiserOptions, cruiserRules, layers, mermaid, nodelessFolders } from "
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 
+/** Files of `machine` that define a class, but are imported for the types and constants of replies. */
+const sharedMachineFiles = [
+  "locks/lock-records.ts",
+  "locks/lost-sessions.ts",
+  "moves/ownership.ts",
+];
+
+const exportsClass = (file: string): boolean =>
+  /^export (abstract )?class /m.test(readFileSync(join(root, "src/machine", file), "utf8"));
+
+/** The state machine and the tables behind it: `state.ts`, and every file of `machine` that exports a class. */
+const statefulMachineFiles = readdirSync(join(root, "src/machine"), {
+  recursive: true,
+  encoding: "utf8",
+})
+  .filter((file) => file.endsWith(".ts") && (file === "state.ts" || exportsClass(file)))
+  .filter((file) => !sharedMachineFiles.includes(file));
+
 /** Violations as `rule: from -> to`. */
 async function violations(baseDir: string, folders: readonly string[]): Promise<string[]> {
-  const { output } = await cruise([...folders], { ...cruiserOptions(), baseDir });
+  const { output } = await cruise([...folders], {
+    ...cruiserOptions(statefulMachineFiles),
+    baseDir,
+  });
   const { summary } = output as ICruiseResult;
   return summary.violations.map(({ rule, from, to }) => `${rule.name}: ${from} -> ${to}`);
 }
@@ -213,7 +234,7 @@ suite(
     });
 
     test("every rule is an error and says why", () => {
-      for (const { name, severity, comment } of cruiserRules()) {
+      for (const { name, severity, comment } of cruiserRules(statefulMachineFiles)) {
         assert.is(severity, "error", name);
         assert.ok(comment, name);
       }
