@@ -23,6 +23,12 @@ function passed(seed: string, given: Partial<Swarm>): Tally {
   throw new Error(`seed ${seed}: ${outcome.reason}`);
 }
 
+/** A small run in which clients deadlock, and node 1 has a replica of group 0 only. */
+const REMOTE: Partial<Swarm> = {
+  ...{ remoteNodes: 1, groups: 3, short: true, leaseMs: 240, thinkMs: 30 },
+  ...{ lockClients: 6, cycles: true, watchers: 0, clients: 0, scripts: false, tenant: false },
+};
+
 suite(
   "sim/scenarios",
   (test) => {
@@ -108,6 +114,16 @@ suite(
     test("a ticket of a founded group is found by a node that does not know the group", () => {
       const tally = passed("moves2-178", { moves: true, short: true });
       assert.ok(tally.of("groups founded") > 0, "no group was founded");
+    });
+
+    test("a node without replicas of the other groups breaks deadlocks across them", () => {
+      const tally = passed("far", { ...REMOTE, ticks: 1_500, faults: [] });
+      assert.ok(tally.of("remote deadlock victims") > 0, "the remote node broke no deadlock");
+    });
+
+    test("a restarted node ends its earlier sessions in groups that it does not host", () => {
+      const tally = passed("far", { ...REMOTE, remoteNodes: 2, ticks: 1_500, faults: ["crash"] });
+      assert.ok(tally.of("remote boots cleaned up") > 0, "no earlier session was found");
     });
 
     // The first step of a walk came before an entry of the same moment, and the walk had missed its lock.

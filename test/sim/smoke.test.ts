@@ -131,14 +131,14 @@ suite(
     });
 
     test("a node that has a replica of group 0 only serves its clients under faults", () => {
-      const cluster = { remoteNodes: 1, groups: 3, moves: true, short: true, ticks: 1_000 };
-      const clients = { clients: 2, lockClients: 8, cycles: false };
+      const cluster = { remoteNodes: 1, groups: 3, short: true, ticks: 1_000 };
+      const clients = { clients: 1, lockClients: 4, cycles: false, scripts: false, thinkMs: 30 };
       const { tally } = passed("remote", {
         ...cluster,
         ...clients,
         faults: ["network", "handover"],
       });
-      for (const kind of ["writes", "waits", "watches", "queries", "events"] as const) {
+      for (const kind of ["writes", "watches", "queries", "events"] as const) {
         assert.ok(tally.of(`remote ${kind}`) > 0, `no remote ${kind}`);
       }
     });

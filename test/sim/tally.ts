@@ -118,8 +118,12 @@ const KINDS = [
 
 export type Count = (typeof KINDS)[number];
 
-/** What need not happen. */
-const UNWANTED: ReadonlySet<Count> = new Set<Count>(["keys left unjudged"]);
+/** The counts that may stay zero. The remote ones are too rare for a random series, so `scenarios.long.ts` checks them. */
+const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
+  "keys left unjudged",
+  "remote deadlock victims",
+  "remote boots cleaned up",
+]);
 
 export class Tally {
   readonly #counts = new Map<Count, number>(KINDS.map((kind) => [kind, 0]));
@@ -139,7 +143,7 @@ export class Tally {
 
   /** Kinds of which nothing happened. */
   missing(): readonly Count[] {
-    return KINDS.filter((kind) => this.of(kind) === 0 && !UNWANTED.has(kind));
+    return KINDS.filter((kind) => this.of(kind) === 0 && !OPTIONAL.has(kind));
   }
 
   /** One line per kind, in columns. */
