@@ -584,6 +584,8 @@ export const MUTANTS: readonly Mutant[] = [
     find: 'const KINDS = ["lock-changed", "document", "gap"] as const;',
     replace: 'const KINDS = ["lock-changed", "document"] as const;',
     flags: [...REMOTE, "--faults=network"],
+    known: "mutant-26",
+    runs: 200,
   },
   {
     // With a local replica the two are the same object, so only a remote node can show this bug.
@@ -592,6 +594,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: 'this.delivered = "query" in source ? source.delivered : source.summary;',
     replace: "this.delivered = source.summary;",
     flags: [...REMOTE, "--faults=none"],
+    known: "mutant-2",
   },
   {
     title: "the sessions of a node that starts anew live on",
