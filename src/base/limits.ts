@@ -201,6 +201,24 @@ export const PEER_BODY_SPLIT_BYTES = 4 * 1024 * 1024;
 /** Size of one reply between nodes. It must fit into a body together with its envelope. */
 export const PEER_REPLY_BYTES_MAX = 48 * 1024 * 1024;
 
+/** Size of the arguments or the result of a query to another node. A larger query fails. */
+export const QUERY_BYTES_MAX = 16 * 1024 * 1024;
+
+/** Queries that one node has open for a group that it does not host. Further queries fail. */
+export const QUERIES_IN_FLIGHT_MAX = 16_384;
+
+/** How long the hosts of a group keep its events, so that another node can resume its feed at any of them. */
+export const FEED_KEPT_MS = 10_000;
+
+/** Memory for those events, for each group. A node that falls further behind receives a gap. */
+export const FEED_BUFFER_BYTES_MAX = 16 * 1024 * 1024;
+
+/** Size after which a batch of events for another node ends. It bounds the delay for Paxos messages on the same link. */
+export const FEED_BATCH_BYTES = 512 * 1024;
+
+/** Hash buckets by which a node selects the events of other groups. It is part of the peer protocol. */
+export const FEED_BUCKETS = 4_096;
+
 /** Total size of a node's operations that are forwarded or waiting for a leader. */
 export const FORWARDED_BYTES_MAX = 128 * 1024 * 1024;
 

@@ -84,7 +84,7 @@ export class Deadlocks {
 
   constructor(context: NodeContext) {
     this.#context = context;
-    context.events.subscribe({ kinds: ["cycle-possible"] }, ([{ group }]) => {
+    context.events.subscribe({ kinds: ["cycle-possible"], hostedOnly: true }, ([{ group }]) => {
       if (context.group(group).hosted?.leads === true) this.#needsEarlySearch = true;
       if (this.#needsEarlySearch) this.#searchIfDue();
     });

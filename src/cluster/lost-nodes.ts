@@ -34,7 +34,7 @@ export class LostNodes {
     for (const group of groups) {
       if (group.hosted?.leads !== true) this.#leaderSinceTick.delete(group.id);
       else if (!this.#leaderSinceTick.has(group.id)) this.#leaderSinceTick.set(group.id, tick);
-      group.query("sessions", [], (sessions = []) => {
+      group.query("sessions", [group.hosted === null ? this.#context.self : 0], (sessions = []) => {
         for (const [node, boot] of this.#lostBoots(group.id, sessions)) {
           this.#endSessions(group.id, node, boot);
         }

@@ -8,6 +8,7 @@ import type { Replica } from "../replica/replica.ts";
 import type { Broadcast } from "../router/broadcast.ts";
 import type { GroupClient } from "../router/group-client.ts";
 import type { LockService } from "../router/lock-service.ts";
+import type { RemoteAccess } from "../router/remote/remote-access.ts";
 import type { SubscriptionQueries } from "../router/subscription-queries.ts";
 import { decodePeerBody } from "../wire/peer-codec.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
@@ -15,6 +16,7 @@ import type { PeerMessage } from "../wire/peer-messages.ts";
 export interface Recipients extends PeerContext {
   readonly replica: Replica;
   readonly groups: readonly GroupClient[];
+  readonly remote: RemoteAccess;
   readonly locks: LockService;
   readonly lostNodes: LostNodes;
   readonly admin: Admin;
@@ -71,6 +73,15 @@ function dispatch(node: Recipients, from: NodeId, message: PeerMessage): void {
       return;
     case "subscriptions-reply":
       node.subscriptions.answered(from, message);
+      return;
+    case "summary":
+    case "summary-ack":
+    case "query":
+    case "query-reply":
+    case "feed-demand":
+    case "feed-poll":
+    case "feed-batch":
+      node.remote.received(from, message);
       return;
     default:
       unreachable(message);

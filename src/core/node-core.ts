@@ -46,10 +46,12 @@ import { Broadcast } from "../router/broadcast.ts";
 import { Departures } from "../router/departures.ts";
 import { EveryGroup } from "../router/every-group.ts";
 import { ForwardQueue } from "../router/forwarding.ts";
-import type { RemoteGroup } from "../router/group-client.ts";
 import { GroupClient } from "../router/group-client.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import { LockService } from "../router/lock-service.ts";
+import type { RemoteHooks } from "../router/remote/remote-access.ts";
+import { RemoteAccess } from "../router/remote/remote-access.ts";
+import { RemoteGroup } from "../router/remote/remote-group.ts";
 import { Router } from "../router/router.ts";
 import { Routes } from "../router/routes.ts";
 import { Scripts } from "../router/scripts.ts";
@@ -101,8 +103,7 @@ export class NodeCore implements NodeContext {
   readonly lostNodes: LostNodes;
   readonly broadcast: Broadcast;
   readonly subscriptions: SubscriptionQueries;
-  /** The groups without a local replica. The replica drives the forward queues of the others. */
-  readonly #remote: GroupClient[] = [];
+  readonly remote: RemoteAccess;
   readonly #forwardLoad = new InFlightLimit({
     operations: FORWARDED_NODE_OPERATIONS_MAX,
     bytes: FORWARDED_BYTES_MAX,
@@ -131,6 +132,7 @@ export class NodeCore implements NodeContext {
     this.hosted = this.replica.groups;
     this.catalog = this.replica.catalog;
     this.routes = new Routes(this.#groups, this.catalog);
+    this.remote = new RemoteAccess(this, this.#remoteHooks());
     this.scripts = new Scripts(this);
     this.#leadership = new LeadershipPolicy(this);
     this.admin = new Admin(this, this.#leadership);
@@ -145,7 +147,7 @@ export class NodeCore implements NodeContext {
     this.#mover = new Mover(this, departures);
     this.#founder = new GroupFounder(this, this.replica, (id, members) => {
       const group = options.newGroup(id, members);
-      if ("query" in group) this.addRemoteGroup(group);
+      if (group === null) this.addRemoteGroup(id);
       else {
         this.addGroup(group);
         this.replica.startGroup(id);
@@ -163,27 +165,31 @@ export class NodeCore implements NodeContext {
   /** Adds a group that this node hosts. Groups must be added in the order of their ids, starting with group 0. */
   addGroup(recovered: RecoveredGroup): void {
     const forwards = new ForwardQueue(recovered.id, this, this.#forwardLoad);
-    this.#addClient(this.replica.addGroup(recovered, forwards), forwards);
+    this.#addClient(recovered.id, this.replica.addGroup(recovered, forwards), forwards);
   }
 
-  /** Adds a group that runs only on other nodes. Call {@link summaryChanged} whenever its summary has changed. */
-  addRemoteGroup(group: RemoteGroup): void {
-    this.#remote.push(this.#addClient(group, new ForwardQueue(group.id, this, this.#forwardLoad)));
+  /** Adds the next group without a local replica. */
+  addRemoteGroup(id: GroupId): void {
+    this.#addClient(id, null, new ForwardQueue(id, this, this.#forwardLoad));
   }
 
-  /** Follows the new leader or slot ownership of a remote group. A replica reports such changes as events instead. */
-  summaryChanged(): void {
-    this.routes.refresh();
-    if (!this.isStopping) this.router.retry();
-    this.wake();
+  /** Switches a group to a new replica that has its initial state, or with null from a dropped replica to other nodes. */
+  setReplica(id: GroupId, replica: ReplicaPort | null): void {
+    this.remote.setReplica(this.group(id), replica);
   }
 
-  #addClient(source: ReplicaPort | RemoteGroup, forwards: ForwardQueue): GroupClient {
-    assert(source.id === this.#groups.length, "groups are added in order of their ids");
-    const client = new GroupClient(this, source, { forwards, scripts: this.scripts });
+  #addClient(id: GroupId, hosted: ReplicaPort | null, forwards: ForwardQueue): void {
+    assert(id === this.#groups.length, "groups are added in order of their ids");
+    const remote = new RemoteGroup(this, id, {
+      forwards,
+      interest: this.remote.interest,
+      foundingGroups: this.catalog.foundingGroups,
+      leaseMs: this.replica.group(0).summary.leaseMs,
+    });
+    const client = new GroupClient(this, id, hosted, { forwards, scripts: this.scripts, remote });
     this.#groups.push(client);
     this.routes.refresh();
-    return client;
+    this.remote.groupAdded(client);
   }
 
   group(id: GroupId): GroupClient {
@@ -291,6 +297,7 @@ export class NodeCore implements NodeContext {
 
   connected(peer: NodeId): void {
     this.#leadership.connected(peer);
+    this.remote.connected(peer);
     this.#report();
     for (const { id, forwards } of this.#groups) {
       if (forwards.leader !== peer) continue;
@@ -346,8 +353,7 @@ export class NodeCore implements NodeContext {
   #onTick(): void {
     this.tick += 1;
     this.replica.tick();
-    for (const { forwards } of this.#remote) forwards.expire();
-    if (this.#remote.length > 0) this.wake();
+    this.remote.tick();
     this.admin.tick();
     this.subscriptions.expire();
     this.router.tick();
@@ -398,22 +404,30 @@ export class NodeCore implements NodeContext {
       checkpointed: (id) => this.#founder.check(id),
       diskFailed: () => this.#runPolicies(),
       diskRecovered: () => this.#report(),
-      beforeSend: () => {
-        for (const group of this.#remote) {
-          if (group.followSummary()) this.locks.askAgain();
-          group.forwards.flush();
-        }
+      entryApplied: (id, events, origins) => this.remote.entryApplied(id, events, origins),
+      snapshotInstalled: (id) => this.remote.snapshotInstalled(id),
+      beforeSend: () => this.remote.flush(),
+      hasRemoteRequests: () => this.remote.hasRequests,
+    };
+  }
+
+  #remoteHooks(): RemoteHooks {
+    return {
+      routesChanged: () => {
+        this.routes.refresh();
+        if (!this.isStopping) this.router.retry();
+        this.wake();
       },
-      hasRemoteRequests: () => this.#remote.some(({ forwards }) => forwards.size > 0),
+      leaderElected: () => this.locks.askAgain(),
     };
   }
 
   /** Follows changes of slot ownership, packets and the cluster map. */
   #followDocuments(): void {
-    const kinds = ["document", "gap"] as const;
+    const filter = { kinds: ["document", "gap"], hostedOnly: true } as const;
     // Routes must be current before any reply is sent, because its client may send the next command at once.
-    this.events.subscribe({ kinds, stage: "invalidate" }, () => this.routes.refresh());
-    this.events.subscribe({ kinds, stage: "resume" }, ([{ group }]) => {
+    this.events.subscribe({ ...filter, stage: "invalidate" }, () => this.routes.refresh());
+    this.events.subscribe({ ...filter, stage: "resume" }, ([{ group }]) => {
       if (this.isStopping) return;
       const { hosted } = this.group(group);
       if (hosted !== null) this.#mover.deliver(hosted);

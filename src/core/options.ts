@@ -7,7 +7,6 @@ import type { Timings } from "../group/timings.ts";
 import type { Member } from "../paxos/members.ts";
 import type { RecoveredGroup, ReplicaOptions } from "../replica/options.ts";
 import type { OnPublished } from "../router/broadcast.ts";
-import type { RemoteGroup } from "../router/group-client.ts";
 import type { RouterOptions } from "../router/node-context.ts";
 
 export interface CoreOptions extends ReplicaOptions, RouterOptions {
@@ -20,7 +19,7 @@ export interface CoreOptions extends ReplicaOptions, RouterOptions {
   /** The memory limit for all keys and values on this node. @default NODE_STATE_BYTES_MAX */
   readonly stateBytesMax?: number;
   /** Called for a group that is added while this node is running. Returns its empty replica if this node hosts it. */
-  readonly newGroup: (group: GroupId, members: readonly Member[]) => RecoveredGroup | RemoteGroup;
+  readonly newGroup: (group: GroupId, members: readonly Member[]) => RecoveredGroup | null;
   /** Reports the progress of requests that have a trace. @default false */
   readonly traces?: boolean;
   readonly onEvent?: (event: NodeEvent) => void;

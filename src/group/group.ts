@@ -18,7 +18,10 @@ import type { DeliveredState, GroupSummary } from "./summary.ts";
 
 export interface Group {
   readonly id: GroupId;
+  /** This and the next three properties change when a replica is created or dropped, so do not keep them. */
   readonly summary: GroupSummary;
+  /** The latest summary from the leader, which a follower's own may lag behind. Without placement it is `summary`. */
+  readonly leaderSummary: GroupSummary;
   readonly delivered: DeliveredState;
   /** The replica on this node, or null if the group runs only on other nodes. */
   readonly hosted: HostedGroup | null;

@@ -15,6 +15,7 @@ import type { PaxosMessage } from "../paxos/messages.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import { encodePeerBody } from "../wire/peer-codec.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
+import { remoteMessageBytes } from "../wire/remote-codec.ts";
 import { sizeOf } from "../machine/operations/table.ts";
 
 /** Called with messages that the transport did not accept. */
@@ -151,6 +152,14 @@ function estimate(message: PeerMessage): number {
       return message.channel.length + message.message.length + SMALL;
     case "subscriptions":
       return questionBytes(message.question);
+    case "summary":
+    case "summary-ack":
+    case "query":
+    case "query-reply":
+    case "feed-demand":
+    case "feed-poll":
+    case "feed-batch":
+      return remoteMessageBytes(message) + SMALL;
     case "snapshot-request":
     case "snapshot-ack":
     case "admin":

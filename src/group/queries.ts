@@ -1,10 +1,11 @@
 /**
  * Queries return the parts of a group's state that are too large for its summary: see `Group.query`.
  *
- * To add a query, declare it here and implement it in `replica/applied-state.ts`. Its arguments and its result must
- * be plain data.
+ * To add a query, declare it here, implement it in `replica/applied-state.ts`, and give its encoding in
+ * `wire/query-codec.ts`.
  */
 import type { SlotRange } from "../base/hash-slot.ts";
+import type { NodeId } from "../base/ids.ts";
 import type { KeySlot } from "../base/key-slots.ts";
 import type { Reply } from "../base/reply.ts";
 import type { SessionView } from "../machine/locks/lock-views.ts";
@@ -15,8 +16,8 @@ export interface GroupQueries {
   hasScript(sha: string): boolean;
   scriptBody(sha: string): string | null;
   scriptShas(): readonly string[];
-  /** Lists the sessions that hold or wait for a lock, with one element for each node that a session has used. */
-  sessions(): readonly SessionView[];
+  /** Lists the sessions of a node that hold or wait for a lock. For node 0, lists each session once per node it has used. */
+  sessions(node: NodeId): readonly SessionView[];
   /** The first round of the deadlock filter: see `wait-suspects.ts`. */
   lockFronts(): FrontCounts;
   /** The second round of the deadlock filter. `fronts` is the merged result of the first round. */

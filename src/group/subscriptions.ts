@@ -4,7 +4,7 @@
  * A listener is called once per log entry, with its matching events in log order. It receives each event once, even
  * if it has several matching subscriptions.
  */
-import type { GroupId } from "../base/ids.ts";
+import type { GroupId, Slot } from "../base/ids.ts";
 import type { EventDemand, EventKind, EventOf, GroupEvent } from "../machine/events.ts";
 import { addDemand, demandFor } from "../machine/events.ts";
 import { ticketId } from "../machine/locks/ticket-id.ts";
@@ -20,7 +20,9 @@ import type { KeyWitness } from "./key-witness.ts";
  *     answer       requests that waited
  *     resume       work that waited for a slot move or the cluster map
  */
-export type Stage = "invalidate" | "publish" | "notify" | "answer" | "resume";
+export const STAGES = ["invalidate", "publish", "notify", "answer", "resume"] as const;
+
+export type Stage = (typeof STAGES)[number];
 
 /** The key, session or ticket id to which a subscription is limited. */
 export type Subject =
@@ -35,6 +37,13 @@ export interface EventFilter<Kind extends EventKind = EventKind> {
   /** Selects the events about one subject. Events that name no subject, such as a gap, still match. */
   readonly about?: Subject;
   readonly stage?: Stage;
+  /** Selects only the groups that have a replica on this node. Such a subscription causes no network traffic. */
+  readonly hostedOnly?: boolean;
+  /**
+   * Without `about`: returns the keys or channels that the listener needs, or null for all. Other nodes then omit most
+   * other events. Report each name that is added later with {@link Subscriptions.want}.
+   */
+  readonly names?: () => Iterable<string> | null;
 }
 
 /** The tracking clients of this node that sent an entry's operations, indexed by the `operation` of a key event. */
@@ -49,7 +58,7 @@ export type EventListener<Kind extends EventKind = EventKind> = (
 ) => void;
 
 /** The part of the table that consumers use. */
-export type EventSource = Pick<Subscriptions, "subscribe">;
+export type EventSource = Pick<Subscriptions, "subscribe" | "want">;
 
 /** A listener, shared by all its subscriptions. */
 interface Subscriber {
@@ -62,7 +71,15 @@ interface Subscriber {
 interface Subscription extends Pick<EventFilter, "kinds"> {
   readonly group: GroupId | undefined;
   readonly subscriber: Subscriber;
+  readonly filter: EventFilter;
 }
+
+/** Limits a delivery to some subscriptions. Null stands for all. */
+type Audience = ((filter: EventFilter) => boolean) | null;
+
+const HOSTED_ONLY: Audience = ({ hostedOnly }) => hostedOnly === true;
+
+const ANY_GROUP: Audience = ({ hostedOnly }) => hostedOnly !== true;
 
 /** The subscriptions of one stage. */
 class StageTable {
@@ -76,6 +93,10 @@ class StageTable {
 export class Subscriptions {
   /** Updated in place, so that machines can keep a reference to it. */
   readonly demand: Readonly<EventDemand> = demandFor([]);
+  /** Called with each new subscription and each new name of one. */
+  onWanted: ((filter: EventFilter) => void) | null = null;
+  /** For each group with a new replica, the last log index whose events have already come from another node. */
+  readonly #deliveredThrough = new Map<GroupId, Slot>();
   readonly #stages: Readonly<Record<Stage, StageTable>> = {
     invalidate: new StageTable(),
     publish: new StageTable(),
@@ -86,13 +107,14 @@ export class Subscriptions {
 
   /** Subscribes to future events. Returns the unsubscribe function, which is idempotent. */
   subscribe<Kind extends EventKind>(
-    { kinds, group, about, stage = "notify" }: EventFilter<Kind>,
+    filter: EventFilter<Kind>,
     typedListener: EventListener<Kind>,
   ): () => void {
+    const { kinds, group, about, stage = "notify" } = filter;
     const listener = typedListener as unknown as EventListener;
     const { subscribers, withoutSubject, bySubject, subjectDemand } = this.#stages[stage];
     const subscriber = subscribers.get(listener) ?? { listener, subscriptions: 0, batch: null };
-    const subscription = { kinds, group, subscriber };
+    const subscription = { kinds, group, subscriber, filter };
     const name = about === undefined ? null : subjectName(about);
     const peers = name === null ? withoutSubject : (bySubject.get(name) ?? new Set());
     const count = (change: number): void => {
@@ -104,6 +126,7 @@ export class Subscriptions {
     if (name !== null) bySubject.set(name, peers);
     subscribers.set(listener, subscriber);
     count(1);
+    this.onWanted?.(filter);
     return () => {
       if (!peers.delete(subscription)) return;
       count(-1);
@@ -112,28 +135,78 @@ export class Subscriptions {
     };
   }
 
+  /** Reports that the `names` of a subscription now include `name`, or with null that it needs all events. */
+  want(filter: EventFilter, name: string | null): void {
+    this.onWanted?.({ ...filter, names: () => (name === null ? null : [name]) });
+  }
+
+  /** Makes the local replicas build these kinds without a subscription, until the returned function is called. */
+  retain(kinds: readonly EventKind[]): () => void {
+    addDemand(this.demand, kinds, 1);
+    return () => addDemand(this.demand, kinds, -1);
+  }
+
+  /** Lists the filters of all subscriptions. */
+  *filters(): Generator<EventFilter> {
+    for (const { withoutSubject, bySubject } of Object.values(this.#stages)) {
+      for (const peers of [withoutSubject, ...bySubject.values()]) {
+        for (const { filter } of peers) yield filter;
+      }
+    }
+  }
+
+  /** Keeps a new replica from repeating the events up to `index`, which have already come from another node. */
+  skipThrough(group: GroupId, index: Slot): void {
+    this.#deliveredThrough.set(group, index);
+  }
+
   /** Calls the listeners of one stage with the events of one entry. Listeners may subscribe and unsubscribe. */
   deliver(stage: Stage, events: readonly GroupEvent[], witnesses = NO_WITNESSES): void {
-    if (events.length === 0) return;
+    const first = events[0];
+    if (first === undefined) return;
+    const skipped = this.#deliveredThrough;
+    const isRepeat = skipped.size > 0 && first.index <= (skipped.get(first.group) ?? -1);
+    this.#deliver(stage, events, witnesses, isRepeat ? HOSTED_ONLY : null);
+  }
+
+  /** Like {@link deliver}, for events that have come from another node. */
+  deliverRemote(stage: Stage, events: readonly GroupEvent[], witnesses: Witnesses): void {
+    this.#deliver(stage, events, witnesses, ANY_GROUP);
+  }
+
+  /** Reports to all stages that the events of a group up to log index `index` are missing. */
+  deliverGap(group: GroupId, index: Slot): void {
+    for (const stage of STAGES) this.deliver(stage, [{ kind: "gap", group, index, position: 0 }]);
+  }
+
+  /** Reports a gap in the feed from another node to the subscribers of the `missed` kinds, or with null to all. */
+  deliverRemoteGap(group: GroupId, index: Slot, missed: readonly EventKind[] | null): void {
+    const gap = [{ kind: "gap", group, index, position: 0 }] as const;
+    const audience: Audience = ({ hostedOnly, kinds }) =>
+      hostedOnly !== true && (missed?.some((kind) => kinds.includes(kind)) ?? true);
+    for (const stage of STAGES) this.#deliver(stage, gap, NO_WITNESSES, audience);
+  }
+
+  #deliver(
+    stage: Stage,
+    events: readonly GroupEvent[],
+    witnesses: Witnesses,
+    audience: Audience,
+  ): void {
     const { subscribers, withoutSubject, bySubject, subjectDemand } = this.#stages[stage];
     if (subscribers.size === 0) return;
     const ready: Subscriber[] = [];
     for (const event of events) {
-      collect(withoutSubject, event, ready);
+      collect(withoutSubject, event, ready, audience);
       if (bySubject.size === 0 || subjectDemand[event.kind] === 0) continue;
-      for (const name of subjectsOf(event, bySubject)) collect(bySubject.get(name), event, ready);
+      for (const name of subjectsOf(event, bySubject))
+        collect(bySubject.get(name), event, ready, audience);
     }
     for (const subscriber of ready) {
       const { batch } = subscriber;
       subscriber.batch = null;
       if (batch !== null && subscriber.subscriptions > 0) subscriber.listener(batch, witnesses);
     }
-  }
-
-  /** Reports to all stages that the events of a group up to log index `index` are missing. */
-  deliverGap(group: GroupId, index: number): void {
-    const gap = [{ kind: "gap", group, index, position: 0 }] as const;
-    for (const stage of Object.keys(this.#stages)) this.deliver(stage as Stage, gap);
   }
 }
 
@@ -142,10 +215,12 @@ function collect(
   subscriptions: ReadonlySet<Subscription> | undefined,
   event: GroupEvent,
   ready: Subscriber[],
+  audience: Audience,
 ): void {
   if (subscriptions === undefined) return;
-  for (const { kinds, group, subscriber } of subscriptions) {
+  for (const { kinds, group, subscriber, filter } of subscriptions) {
     if (!kinds.includes(event.kind) || (group !== undefined && group !== event.group)) continue;
+    if (audience !== null && !audience(filter)) continue;
     if (subscriber.batch === null) {
       subscriber.batch = [event];
       ready.push(subscriber);

@@ -52,7 +52,9 @@ export interface GroupSummary {
  * The state of a group as of the last entry whose events were delivered on this node. An event listener must use this
  * instead of the summary: without a local replica, the summary may be ahead of the events or behind them.
  */
-export type DeliveredState = Pick<GroupSummary, "level" | "lockVersion" | "slots" | "ownership">;
+export type DeliveredState = Pick<GroupSummary, "level" | "lockVersion" | "slots"> & {
+  readonly ownership: Pick<OwnershipFacts, "version">;
+};
 
 /** The contents of one database in one group. */
 export interface GroupCounts {

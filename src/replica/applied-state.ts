@@ -115,7 +115,8 @@ export function localQueries(group: GroupState): GroupQueries {
     hasScript: (sha) => group.machine.inspect.hasScript(sha),
     scriptBody: (sha) => group.machine.inspect.scriptBody(sha),
     scriptShas: () => [...group.machine.inspect.scriptShas()],
-    sessions: () => group.machine.inspect.sessionViews(),
+    sessions: (node) =>
+      group.machine.inspect.sessionViews().filter((view) => node === 0 || view.node === node),
     lockFronts: () => countFronts(group.machine.inspect),
     deadlockSuspects: (fronts) => findSuspects(group.machine.inspect, fronts),
     waitEdges: (count) => {

@@ -95,6 +95,8 @@ export class GroupReplica implements ReplicaPort, GroupState {
   #membersSlot: Slot = 0;
   /** The last tick in which this node heard from a leader or had a lease of its own. */
   #ledTick: number;
+  /** The forwarded operations that the last entry has run. A void entry runs none. */
+  #lastOrigins = NO_ORIGINS;
   /** The entries that were committed while a snapshot is being installed. Null at all other times. */
   #deferred: Decided[] | null = null;
 
@@ -273,6 +275,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     }
     this.#startTimeIfRecovered(slot);
     if (this.proposals.hasLost || this.forwards.held) this.#failover.retryLost();
+    this.#host.hooks.entryApplied(this.id, this.#machine.events, this.#lastOrigins);
     this.#events.afterEntry();
   }
 
@@ -326,6 +329,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.#setMembers(members);
     const skipped = this.proposals.takeThrough(slot);
     this.paxos.installed(slot, members);
+    this.#host.hooks.snapshotInstalled(this.id);
     // The snapshot shows the outcome of lock requests. The outcome of other skipped requests stays unknown.
     this.#context.events.deliverGap(this.id, slot);
     for (const batch of skipped) batch.forget(errors.UNDECIDED_IN_TIME);
@@ -351,6 +355,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
 
   #run(entry: Entry, slot: Slot, batch: Batch | null = null): readonly Reply[] {
     const replies = this.#machine.apply(entry, slot, batch?.reads);
+    this.#lastOrigins = replies.length > 0 ? entry.origins : NO_ORIGINS;
     this.#events.beforeReplies(entry, batch, replies.length);
     return replies;
   }

@@ -2,6 +2,8 @@
 import type { GroupId, NodeId } from "../base/ids.ts";
 import type { Storage, Transport } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
+import type { Entry } from "../machine/entry.ts";
+import type { GroupEvent } from "../machine/events.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { PaxosGroup } from "../paxos/group.ts";
@@ -36,6 +38,10 @@ export interface ReplicaHooks {
   leaderElected(): void;
   /** Called on the leader of a multi-node group for each applied write. `origin` is the node of the client. */
   writeApplied(operation: Operation, origin: NodeId, reply: Reply): void;
+  /** Called after each applied entry. `origins` lists the forwarded operations that the entry has run. */
+  entryApplied(group: GroupId, events: readonly GroupEvent[], origins: Entry["origins"]): void;
+  /** Called when a snapshot has replaced the state of the group. */
+  snapshotInstalled(group: GroupId): void;
   /** Called when a checkpoint of the group has become durable. */
   checkpointed(group: GroupId): void;
   /** Called when the disk of a running node starts to fail. */

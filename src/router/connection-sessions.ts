@@ -137,9 +137,9 @@ export class LockSessions {
 
   /** Finds this node's sessions that slot moves have brought into the group, and makes sure that the group learns of their end. */
   findMoved(group: Group): void {
-    if (group.summary.ownership.version === 0) return;
+    if (group.summary.ownership.version === 0 || group.summary.slots.size === 0) return;
     const { self, boot } = this.#context;
-    group.query("sessions", [], (views = []) => {
+    group.query("sessions", [self], (views = []) => {
       for (const view of views) {
         if (view.node !== self || view.boot !== boot || view.endsMs !== 0) continue;
         const [open] = this.#open.get(view.session) ?? [];

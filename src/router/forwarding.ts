@@ -243,6 +243,11 @@ export class ForwardQueue implements ForwardPort {
     return witness;
   }
 
+  /** Call this if the events of finished writes will never be delivered. */
+  forgetWitnesses(): void {
+    this.#witnesses.clear();
+  }
+
   /** Removes the request and replies to its client. */
   settle(item: PendingForward, reply: Reply): void {
     if (this.#sent.get(item.sequence) !== item) return;

@@ -1,5 +1,5 @@
 /** Sends the requests for one group to the local replica if that is the leader, and otherwise to the leader's node. */
-import type { Ballot, GroupId, NodeId } from "../base/ids.ts";
+import type { Ballot, GroupId } from "../base/ids.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
@@ -11,37 +11,81 @@ import type { ReplySink } from "../group/request.ts";
 import type { DeliveredState, GroupSummary } from "../group/summary.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ForwardQueue } from "./forwarding.ts";
+import type { RemoteGroup } from "./remote/remote-group.ts";
 import type { Scripts } from "./scripts.ts";
 
-/** Supplies the state of a group that has no replica on this node. */
-export type RemoteGroup = Pick<Group, "id" | "summary" | "delivered" | "query">;
+interface ClientParts {
+  readonly forwards: ForwardQueue;
+  readonly scripts: Scripts;
+  readonly remote: RemoteGroup;
+}
 
 export class GroupClient implements Group {
   readonly id: GroupId;
-  readonly summary: GroupSummary;
-  readonly delivered: DeliveredState;
-  readonly hosted: ReplicaPort | null;
+  summary: GroupSummary;
+  hosted: ReplicaPort | null;
+  /** The queue outlives a replica, so that its sequence numbers continue and no request runs twice. */
   readonly forwards: ForwardQueue;
-  readonly #source: ReplicaPort | RemoteGroup;
+  readonly remote: RemoteGroup;
   readonly #context: PeerContext;
   readonly #scripts: Scripts;
-  /** The leader and ballot that {@link followSummary} last saw. */
-  #leader: NodeId = 0;
+  /** The ballot of the leader that {@link followSummary} last saw. */
   #ballot: Ballot = 0;
 
-  constructor(
-    context: PeerContext,
-    source: ReplicaPort | RemoteGroup,
-    parts: { readonly forwards: ForwardQueue; readonly scripts: Scripts },
-  ) {
-    this.id = source.id;
-    this.summary = source.summary;
-    this.delivered = "query" in source ? source.delivered : source.summary;
-    this.hosted = "query" in source ? null : source;
+  constructor(context: PeerContext, id: GroupId, hosted: ReplicaPort | null, parts: ClientParts) {
+    this.id = id;
+    this.summary = (hosted ?? parts.remote).summary;
+    this.hosted = hosted;
     this.forwards = parts.forwards;
-    this.#source = source;
+    this.remote = parts.remote;
     this.#context = context;
     this.#scripts = parts.scripts;
+  }
+
+  get leaderSummary(): GroupSummary {
+    const { summary } = this.remote;
+    return this.hosted?.isLeader === true || summary.leader === 0 ? this.summary : summary;
+  }
+
+  get delivered(): DeliveredState {
+    const { feed } = this.remote;
+    const local = this.hosted?.summary;
+    return local !== undefined && local.appliedSlot >= (feed.cursor ?? 0) ? local : feed.delivered;
+  }
+
+  /** Switches to a new replica, or with null to the other nodes. Requests in the forward queue stay there. */
+  setReplica(replica: ReplicaPort | null): void {
+    const { hosted: dropped, remote } = this;
+    const { events } = this.#context;
+    if (dropped !== null) {
+      remote.summaries.copyFrom(dropped.summary);
+      remote.summaries.expectSummaries();
+      remote.feed.resumeAfter(dropped.summary);
+      this.summary = remote.summary;
+      this.forwards.held = false;
+      this.#ballot = 0;
+    }
+    this.hosted = replica;
+    if (replica === null) return;
+    const cursor = remote.feed.cursor ?? 0;
+    const { appliedSlot } = replica.summary;
+    events.skipThrough(this.id, cursor);
+    // The feed has covered only the locks that were watched, while LOCK.WATCH relies on a replica to cover all.
+    const missed = appliedSlot > cursor ? null : (["lock-changed"] as const);
+    events.deliverRemoteGap(this.id, Math.max(cursor, appliedSlot), missed);
+  }
+
+  /**
+   * Switches to the summary of a new replica once it has caught up, so that routes never go back. Returns true if this
+   * call did so.
+   */
+  adoptLocalSummary(): boolean {
+    const local = this.hosted?.summary ?? this.summary;
+    if (local === this.summary || local.leader === 0) return false;
+    const isBehind = local.ownership.version < this.summary.ownership.version;
+    if (isBehind || this.delivered !== local) return false;
+    this.summary = local;
+    return true;
   }
 
   /** The error with which a write would be rejected now, or null. */
@@ -87,9 +131,8 @@ export class GroupClient implements Group {
     args: QueryArguments<Name>,
     done: (result: QueryResult<Name> | undefined) => void,
   ): void {
-    const source = this.#source;
-    if ("query" in source) source.query(name, args, done);
-    else done(runQuery(source.queries, name, args));
+    if (this.hosted !== null) done(runQuery(this.hosted.queries, name, args));
+    else this.remote.queries.send(name, args, done as (result: unknown) => void);
   }
 
   /**
@@ -98,11 +141,10 @@ export class GroupClient implements Group {
    */
   followSummary(): boolean {
     const { leader, ballot } = this.summary;
-    if (leader === this.#leader && ballot === this.#ballot) return false;
-    this.#leader = leader;
+    if (leader === 0 || (ballot === this.#ballot && this.forwards.leader !== 0)) return false;
     this.#ballot = ballot;
     this.forwards.setLeader(leader);
-    return leader !== 0;
+    return true;
   }
 
   /** The leader runs a forwarded read after all writes that this node has forwarded before it. */

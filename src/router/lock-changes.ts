@@ -7,7 +7,7 @@
 import { keySlot } from "../base/key-slots.ts";
 import { LOCK_CHANGES_KEPT_MAX } from "../base/limits.ts";
 import type { Group } from "../group/group.ts";
-import type { EventSource } from "../group/subscriptions.ts";
+import type { EventFilter, EventSource } from "../group/subscriptions.ts";
 import type { EventOf } from "../machine/events.ts";
 
 const KINDS = ["lock-changed", "document", "gap"] as const;
@@ -17,7 +17,17 @@ interface LockName {
   readonly key: string;
 }
 
-type WatchedGroup = Pick<Group, "id" | "delivered">;
+interface FollowedLock {
+  readonly key: string;
+  /** Every change of the lock after this version is sent to this node. */
+  readonly since: number;
+  readonly watchedTick: number;
+}
+
+interface WatchedGroup extends Pick<Group, "id" | "delivered"> {
+  readonly summary: Pick<Group["summary"], "lockVersion">;
+  readonly hosted: object | null;
+}
 
 export class LockChanges {
   readonly #source: EventSource;
@@ -30,12 +40,19 @@ export class LockChanges {
   readonly #changedAt = new Map<string, number>();
   /** The version of the group's slot ownership when {@link #since} was last reset. */
   #ownershipVersion = 0;
+  /** The locks whose changes other nodes send here, least recently watched first. A local replica reports all. */
+  readonly #followed = new Map<string, FollowedLock>();
+  readonly #filter: EventFilter<(typeof KINDS)[number]>;
+  #tick = 0;
   #watchers = 0;
   #lastWatchedTick = 0;
 
   constructor(source: EventSource, group: WatchedGroup) {
     this.#source = source;
     this.#group = group;
+    const names = (): string[] => [...this.#followed.values()].map(({ key }) => key);
+    // The early stage keeps the history current for a client that watches again as soon as it has its reply.
+    this.#filter = { kinds: KINDS, group: group.id, stage: "invalidate", names };
   }
 
   get watcherCount(): number {
@@ -47,11 +64,12 @@ export class LockChanges {
    * unsubscribe function.
    */
   watch({ db, key }: LockName, listener: () => void): () => void {
-    const { id: group, delivered } = this.#group;
+    const group = this.#group.id;
     if (this.#unsubscribe === null) this.#startRecording();
+    if (this.#group.hosted === null) this.#follow(db, key);
     const stop = this.#source.subscribe({ kinds: KINDS, group, about: { db, key } }, (events) => {
       const hasChanged = events.some(({ kind }) => kind !== "document");
-      if (hasChanged || !delivered.slots.has(keySlot(db, key))) listener();
+      if (hasChanged || !this.#group.delivered.slots.has(keySlot(db, key))) listener();
     });
     this.#watchers += 1;
     let isWatching = true;
@@ -66,26 +84,46 @@ export class LockChanges {
   mayHaveChanged(db: number, key: string, version: number): boolean {
     // The routes of a remote group can show that a key has arrived before the group's events do.
     if (!this.#group.delivered.slots.has(keySlot(db, key))) return true;
-    return version < this.#since || (this.#changedAt.get(`${db}:${key}`) ?? 0) > version;
+    const name = `${db}:${key}`;
+    const isRemote = this.#group.hosted === null;
+    if (isRemote && version < (this.#followed.get(name)?.since ?? Infinity)) return true;
+    return version < this.#since || (this.#changedAt.get(name) ?? 0) > version;
   }
 
   /** Drops the history once there has been no watcher for `keepTicks`. */
   tick(tick: number, keepTicks: number): void {
+    this.#tick = tick;
     if (this.#unsubscribe === null) return;
+    for (const [name, { watchedTick }] of this.#followed) {
+      if (tick - watchedTick <= keepTicks) break;
+      this.#followed.delete(name);
+    }
     if (this.#watchers > 0) this.#lastWatchedTick = tick;
     else if (tick - this.#lastWatchedTick > keepTicks) {
       this.#unsubscribe();
       this.#unsubscribe = null;
       this.#since = Infinity;
       this.#changedAt.clear();
+      this.#followed.clear();
     }
+  }
+
+  #follow(db: number, key: string): void {
+    const name = `${db}:${key}`;
+    const { summary, delivered } = this.#group;
+    // A new filter applies to all entries after the ones that this node knows of: see `FeedClient`.
+    const since =
+      this.#followed.get(name)?.since ?? Math.max(summary.lockVersion, delivered.lockVersion);
+    this.#followed.delete(name);
+    this.#followed.set(name, { key, since, watchedTick: this.#tick });
+    this.#source.want(this.#filter, key);
+    const [oldest = ""] = this.#followed.keys();
+    if (this.#followed.size > LOCK_CHANGES_KEPT_MAX) this.#followed.delete(oldest);
   }
 
   #startRecording(): void {
     this.#forgetHistory();
-    // The early stage keeps the history current for a client that watches again as soon as it has its reply.
-    const filter = { kinds: KINDS, group: this.#group.id, stage: "invalidate" } as const;
-    this.#unsubscribe = this.#source.subscribe(filter, (events) => {
+    this.#unsubscribe = this.#source.subscribe(this.#filter, (events) => {
       for (const event of events) this.#record(event);
     });
   }

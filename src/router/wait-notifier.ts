@@ -12,7 +12,8 @@ import type { NodeContext } from "./node-context.ts";
 
 /** `requests` receives the notifications for this node's own clients. */
 export function notifyEndedWaits(context: NodeContext, requests: LockRequestTracker): void {
-  context.events.subscribe({ kinds: ["wait-ended", "gap"], stage: "answer" }, (events) => {
+  const filter = { kinds: ["wait-ended", "gap"], stage: "answer", hostedOnly: true } as const;
+  context.events.subscribe(filter, (events) => {
     const { id, delivered, hosted } = context.group(events[0].group);
     const ageMs = hosted?.ageMs ?? null;
     for (const event of events) {

@@ -144,6 +144,7 @@ export class Connection implements ReplyOwner, Subscriber {
   #blocker: Blocker | null = null;
   /** The command that runs when all before it are answered, and holds up those behind it. */
   #postponed: (() => void) | null = null;
+  #isHeldBack = false;
   /** The command in work, where the client tracks keys. */
   tracked: TrackedCommand | null = null;
   /** Called once, when nothing can be told to the client any more. */
@@ -337,6 +338,17 @@ export class Connection implements ReplyOwner, Subscriber {
   inTurn(command: () => void): void {
     if (this.#queue.length === 0) command();
     else this.#postponed = command;
+  }
+
+  /** Like {@link inTurn}, but the command also waits until {@link release} is called. */
+  holdBack(command: () => void): void {
+    this.#postponed = command;
+    this.#isHeldBack = true;
+  }
+
+  release(): void {
+    this.#isHeldBack = false;
+    this.#runPostponedIfDue();
   }
 
   /** Says by what the wait of {@link block} can be ended; nothing when it is over. */
@@ -644,10 +656,12 @@ export class Connection implements ReplyOwner, Subscriber {
       this.#write(head.reply, head.protocol, head.silent);
       if (head.witness !== null) head.witness.answered(head.reply);
     }
-    if (this.#postponed !== null && this.#queue.length === 0) this.#runPostponed(this.#postponed);
+    this.#runPostponedIfDue();
   }
 
-  #runPostponed(command: () => void): void {
+  #runPostponedIfDue(): void {
+    const command = this.#postponed;
+    if (command === null || this.#queue.length > 0 || this.#isHeldBack) return;
     this.#postponed = null;
     // As with all that wait for others, the time of that makes it no slow command.
     this.#chunkAtMs = this.#host.nowMs();

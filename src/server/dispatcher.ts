@@ -26,6 +26,7 @@ import type { Router } from "../router/router.ts";
 import type { Routes } from "../router/routes.ts";
 import { NO_GROUP } from "../router/routes.ts";
 import { recheckBlockedCommand } from "./blocked-permissions.ts";
+import { kindsToPrepare } from "./subscribing-commands.ts";
 import { CatchUp } from "./catch-up.ts";
 import type { ClientNodes } from "./client-nodes.ts";
 import type { Connection } from "./connection.ts";
@@ -90,6 +91,14 @@ export class Dispatcher {
   }
 
   dispatch(args: readonly string[], connection: Connection): void {
+    const { remote } = this.#node;
+    const kinds = remote.isEnabled ? kindsToPrepare(args) : null;
+    if (kinds === null || remote.prepare(kinds, () => connection.release()))
+      this.#run(args, connection);
+    else connection.holdBack(() => this.#run(args, connection));
+  }
+
+  #run(args: readonly string[], connection: Connection): void {
     const session = connection.session;
     session.lastCommandAtMs = connection.commandAtMs;
     session.commandsProcessed += 1;

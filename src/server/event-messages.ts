@@ -3,19 +3,39 @@
  * own `notify-keyspace-events` setting, so the setting must not affect the replicated state.
  */
 import { ENTRY_KEY_EVENTS_MAX } from "../base/limits.ts";
-import type { EventSource } from "../group/subscriptions.ts";
+import type { EventFilter, EventSource } from "../group/subscriptions.ts";
+import type { NotificationKind } from "../machine/events.ts";
 import { notificationKinds } from "../machine/keyspace/key-events.ts";
-import { eventChannel } from "../machine/namespace.ts";
-import type { PubSub } from "./pubsub.ts";
+import { bareName, eventChannel } from "../machine/namespace.ts";
+import type { Audience, PubSub, SubscriptionKind } from "./pubsub.ts";
 
-export class EventMessages {
+const KEYSPACE_CHANNEL = /^__key(space|event)@\d+__:/;
+
+type PublishedKind = "message" | NotificationKind;
+
+type Subscribers = Pick<PubSub, "deliver" | "watch" | "channels" | "patterns" | "shardChannels">;
+
+/** Returns the channel or key by which other nodes select the events for a subscription, or null if it may need any. */
+function nameFor(kind: SubscriptionKind, name: string): string | null {
+  if (kind === "pattern") return null;
+  const [prefix, type] = KEYSPACE_CHANNEL.exec(bareName(name)) ?? [];
+  return prefix === undefined
+    ? name
+    : type === "event"
+      ? null
+      : bareName(name).slice(prefix.length);
+}
+
+export class EventMessages implements Audience {
   readonly #source: EventSource;
-  readonly #pubsub: Pick<PubSub, "deliver">;
+  readonly #pubsub: Subscribers;
+  #filter: EventFilter<PublishedKind> = { kinds: [] };
   #unsubscribe: (() => void) | undefined;
 
-  constructor(source: EventSource, pubsub: Pick<PubSub, "deliver">, letters: string) {
+  constructor(source: EventSource, pubsub: Subscribers, letters: string) {
     this.#source = source;
     this.#pubsub = pubsub;
+    pubsub.watch(this);
     this.configure(letters);
   }
 
@@ -23,7 +43,8 @@ export class EventMessages {
   configure(letters: string): void {
     const kinds = ["message", ...notificationKinds(letters)] as const;
     this.#unsubscribe?.();
-    this.#unsubscribe = this.#source.subscribe({ kinds, stage: "publish" }, (events) => {
+    this.#filter = { kinds, stage: "publish", names: () => this.#names() };
+    this.#unsubscribe = this.#source.subscribe(this.#filter, (events) => {
       let left = ENTRY_KEY_EVENTS_MAX;
       const notify = (channel: string, message: string): void => {
         if (left > 0) this.#pubsub.deliver(channel, message, false);
@@ -39,5 +60,22 @@ export class EventMessages {
         }
       }
     });
+  }
+
+  appeared(kind: SubscriptionKind, name: string): void {
+    this.#source.want(this.#filter, nameFor(kind, name));
+    // A script may publish on a keyspace channel too.
+    this.#source.want(this.#filter, name);
+  }
+
+  /** The filter of other nodes shrinks by itself. */
+  vanished(): void {}
+
+  #names(): string[] | null {
+    const [pattern] = this.#pubsub.patterns();
+    const channels = [...this.#pubsub.channels(), ...this.#pubsub.shardChannels()];
+    const names = channels.map((name) => nameFor("channel", name));
+    if (pattern !== undefined || names.includes(null)) return null;
+    return [...channels, ...names.filter((name) => name !== null)];
   }
 }

@@ -85,7 +85,7 @@ export class PubSub implements Subscriptions {
   #bytes = 0;
   /** Bytes of subscriptions and distinct patterns, by the database of their tenant; 0 for no tenant. */
   readonly #usage = new Map<number, { bytes: number; patterns: number }>();
-  #audience: Audience | null = null;
+  readonly #audiences: Audience[] = [];
   #bytesMax = SUBSCRIPTIONS_BYTES_MAX;
   /** The subscribers of the Sentinel port, if they are isolated. */
   #sentinel: PubSub | null = null;
@@ -103,7 +103,7 @@ export class PubSub implements Subscriptions {
 
   /** Tells `audience` from now on; to be called before anybody subscribes. */
   watch(audience: Audience): void {
-    this.#audience = audience;
+    this.#audiences.push(audience);
   }
 
   get channelCount(): number {
@@ -319,7 +319,7 @@ export class PubSub implements Subscriptions {
     }
     index.set(name, new Set([subscriber]));
     if (kind === "pattern") usage.patterns += 1;
-    this.#audience?.appeared(kind, name);
+    for (const audience of this.#audiences) audience.appeared(kind, name);
   }
 
   #leave(subscriber: Subscriber, kind: SubscriptionKind, name: string): void {
@@ -337,7 +337,7 @@ export class PubSub implements Subscriptions {
     if (subscribers === undefined || subscribers.size > 0) return;
     index.delete(name);
     if (kind === "pattern") usage.patterns -= 1;
-    this.#audience?.vanished(kind, name);
+    for (const audience of this.#audiences) audience.vanished(kind, name);
   }
 
   #index(kind: SubscriptionKind): Index {

@@ -12,7 +12,7 @@ import { TRACKED_KEYS_MAX, TRACKED_NAMES_BYTES_MAX } from "../base/limits.ts";
 import { isSubscriber } from "../commands/pubsub.ts";
 import type { TrackingOptions } from "../commands/session.ts";
 import type { TrackingStatistics } from "../commands/statistics.ts";
-import type { EventSource, Witnesses } from "../group/subscriptions.ts";
+import type { EventFilter, EventSource, Witnesses } from "../group/subscriptions.ts";
 import type { EventOf } from "../machine/events.ts";
 import { bareName, nameIn, ownerOf } from "../machine/namespace.ts";
 import { Frame } from "./pubsub.ts";
@@ -22,7 +22,9 @@ import { ALL_KEYS, Tracker } from "./tracker.ts";
 /** The channel on which a RESP2 client receives redirected invalidations. */
 const CHANNEL = "__redis__:invalidate";
 
-const KINDS = ["key-changed", "keys-read", "flushed", "gap"] as const;
+export const TRACKED_KINDS = ["key-changed", "keys-read", "flushed"] as const;
+
+const KINDS = [...TRACKED_KINDS, "gap"] as const;
 
 /** A key that one client has read. */
 interface Reading {
@@ -46,6 +48,11 @@ export class Tracking implements TrackingTable {
   readonly #prefixes = new Map<number, Map<string, Set<Tracker>>>();
   /** Trackers to notify once the current entry is applied. */
   readonly #pending = new Set<Tracker>();
+  readonly #filter: EventFilter<(typeof KINDS)[number]> = {
+    kinds: KINDS,
+    stage: "invalidate",
+    names: () => (this.#prefixes.size > 0 ? null : this.#readings.keys()),
+  };
 
   constructor(
     clientWith: (id: number) => TrackingClient | undefined,
@@ -78,12 +85,9 @@ export class Tracking implements TrackingTable {
     if (tracker === null) {
       tracker = new Tracker(client, { ...options, prefixes });
       client.session.tracking = tracker;
-      this.#unsubscribe ??= this.#source?.subscribe(
-        { kinds: KINDS, stage: "invalidate" },
-        (events, witnesses) => {
-          this.#applyEvents(events, witnesses);
-        },
-      );
+      this.#unsubscribe ??= this.#source?.subscribe(this.#filter, (events, witnesses) => {
+        this.#applyEvents(events, witnesses);
+      });
       this.#trackers.add(tracker);
     } else {
       tracker.options = { ...options, prefixes };
@@ -197,6 +201,7 @@ export class Tracking implements TrackingTable {
       readings = new Map();
       this.#readings.set(key, readings);
       this.#nameBytes += key.length;
+      this.#source?.want(this.#filter, key);
     }
     const known = readings.get(tracker);
     if (known === undefined) {
@@ -302,6 +307,7 @@ export class Tracking implements TrackingTable {
   }
 
   #join(prefix: string, tracker: Tracker): void {
+    this.#source?.want(this.#filter, null);
     const trackersBy = this.#prefixes.get(prefix.length) ?? new Map<string, Set<Tracker>>();
     this.#prefixes.set(prefix.length, trackersBy);
     const trackers = trackersBy.get(prefix);

@@ -22,6 +22,7 @@
  * shard-publish    = channel:text  message:text
  * tenant-publish   = db:u8  sharded:flag  channel:text  message:text
  * wait-answer      = group  boot:varint  request:varint  isCurrent:flag  elsewhere:flag  endsMs:number  reply
+ * summary, query, feed-poll and the other messages of placement: see remote-codec.ts
  * ```
  * `group` is a varint, `behind` is the sequence number minus the floor, and `gap` is the number of row IDs skipped
  * since the previous row. This codec is about four times as fast as msgpackr, and validates as it decodes.
@@ -54,6 +55,7 @@ import {
   writeWord,
 } from "../base/fields.ts";
 import type { PeerMessage, PublishMessage, SnapshotRow } from "./peer-messages.ts";
+import { REMOTE_ROWS } from "./remote-codec.ts";
 import { readReply, writeReply } from "./reply-codec.ts";
 
 /** The format of bodies that this version writes and reads. */
@@ -293,6 +295,8 @@ const ROWS: {
       };
     },
   },
+  // From the feature `placement` on.
+  ...REMOTE_ROWS,
 };
 
 /** Row of any kind, as {@link encodePeerBody} uses it. */

@@ -10,6 +10,7 @@ import type { Reply } from "../base/reply.ts";
 import type { WaitEnd } from "../machine/locks/find-request.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { PaxosMessage } from "../paxos/messages.ts";
+import type { RemoteMessage } from "./remote-messages.ts";
 
 /** A message of one group's consensus. */
 export interface ConsensusMessage {
@@ -175,4 +176,5 @@ export type PeerMessage =
   | ShardPublishMessage
   | TenantPublishMessage
   | SubscriptionsMessage
-  | SubscriptionsReplyMessage;
+  | SubscriptionsReplyMessage
+  | RemoteMessage;

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { ENTRY_KEY_EVENTS_MAX } from "../../src/base/limits.ts";
 import { Subscriptions } from "../../src/group/subscriptions.ts";
 import { EventMessages } from "../../src/server/event-messages.ts";
+import { PubSub } from "../../src/server/pubsub.ts";
 import { OK } from "../../src/base/reply.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { parseKeyEvents } from "../../src/machine/keyspace/key-events.ts";
@@ -19,7 +20,11 @@ class NotifyingRig extends Rig {
     super();
     const deliver = (channel: string, message: string): number =>
       this.#published.push(`${channel} ${message}`);
-    this.messages = new EventMessages(this.#table, { deliver }, letters);
+    this.messages = new EventMessages(
+      this.#table,
+      Object.assign(new PubSub(), { deliver }),
+      letters,
+    );
     this.machine.buildEventsFor(this.#table.demand);
   }
 

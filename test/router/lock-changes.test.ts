@@ -34,7 +34,12 @@ class Stage {
         return machine().inspect.ownership.slots;
       },
     };
-    this.changes = new LockChanges(this.table, { id: 0, delivered });
+    this.changes = new LockChanges(this.table, {
+      id: 0,
+      delivered,
+      summary: delivered,
+      hosted: {},
+    });
     this.machine.buildEventsFor(this.table.demand);
   }
 

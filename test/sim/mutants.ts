@@ -591,8 +591,8 @@ export const MUTANTS: readonly Mutant[] = [
     // With a local replica the two are the same object, so only a remote node can show this bug.
     title: "the summary of a remote group is taken for the position of its events",
     file: "router/group-client.ts",
-    find: 'this.delivered = "query" in source ? source.delivered : source.summary;',
-    replace: "this.delivered = source.summary;",
+    find: "? local : feed.delivered;",
+    replace: "? local : this.summary;",
     flags: [...REMOTE, "--faults=none"],
     known: "mutant-2",
   },

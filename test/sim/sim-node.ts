@@ -3,7 +3,7 @@
  * fake ports. The counterpart of `node/node.ts`.
  */
 import type { GroupId, NodeId } from "../../src/base/ids.ts";
-import type { Recovery, Scheduler, Transport } from "../../src/base/ports.ts";
+import type { Recovery, Scheduler } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { foundedGroups, foundersOf } from "../../src/machine/cluster-map.ts";
@@ -18,7 +18,6 @@ import type { RecoveredGroup } from "../../src/replica/options.ts";
 import { NodeCore } from "../../src/core/node-core.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";
 import type { Member } from "../../src/paxos/members.ts";
-import type { RemoteGroup } from "../../src/router/group-client.ts";
 import { LockPlans } from "../../src/server/lock-plans.ts";
 import { BootstrapCheck, isEmptyDirectory } from "../../src/transport/bootstrap-check.ts";
 import type { NodeView } from "./checkers/checker.ts";
@@ -33,7 +32,8 @@ import { NodeClock } from "./node-clock.ts";
 import type { GroupWitness } from "./observe.ts";
 import { observeMachine, observePaxos } from "./observe.ts";
 import { SimProcess } from "./process.ts";
-import { hosts, placed, RemoteEndpoint } from "./remote/placement.ts";
+import { hosts, placed } from "./remote/placement.ts";
+import { countRemoteUse } from "./remote/remote-requests.ts";
 import { nativeScripts } from "./script-engine.ts";
 import type { Swarm } from "./swarm.ts";
 import { ELECTION_TICKS, tickMsOf } from "./swarm.ts";
@@ -200,7 +200,7 @@ export class SimNode {
         keptSlots: cluster.swarm.keptSlots,
         newMachine: (group) =>
           observeMachine(group, newMachine(this.#machineParts(), group), this.#witness),
-        newGroup: (id, members) => this.#newGroup(id, members, endpoint),
+        newGroup: (id, members) => this.#newGroup(id, members),
         newSessionId: () => sessionId(random),
         onAnswered: () => undefined,
         onStorage: () => undefined,
@@ -210,9 +210,8 @@ export class SimNode {
         compiles: (sha, body) => nativeScripts.compile(sha, body, FEATURE_LEVEL) === null,
       });
       const plans = new LockPlans({ core });
-      const endpoint = this.#remoteEndpoint(core, transport);
-      this.#addGroups(core, recovery, endpoint);
-      transport.listen(endpoint?.handler ?? core);
+      this.#addGroups(core, recovery);
+      transport.listen(core);
       const start = (): void => {
         this.#core = core;
         this.#plans = plans;
@@ -228,50 +227,31 @@ export class SimNode {
     });
   }
 
-  /** Returns null in a run without remote nodes. */
-  #remoteEndpoint(node: NodeCore, transport: Transport): RemoteEndpoint | null {
-    const { cluster, tally } = this.#world;
-    if (cluster.swarm.remoteNodes === 0) return null;
-    const random = this.#random.split(`carrier of life ${this.life}`);
-    return new RemoteEndpoint(node, { swarm: cluster.swarm, transport, random, tally });
-  }
-
-  #addGroups(node: NodeCore, recovery: Recovery, endpoint: RemoteEndpoint | null): void {
+  #addGroups(node: NodeCore, recovery: Recovery): void {
     const options = { ...this.#groupOptions(), recovery };
-    if (endpoint === null) {
+    const { swarm } = this.#world.cluster;
+    if (swarm.remoteNodes === 0) {
       for (const group of recoverGroups(options)) node.addGroup(this.#observed(group));
       return;
     }
-    const { swarm } = this.#world.cluster;
+    countRemoteUse(node, this.#world.tally);
     node.addGroup(this.#observed(recoverGroup({ ...options, id: 0 })));
+    node.remote.enable();
     const { map } = node.routes;
     for (let id = 1; id < foundedGroups(map); id += 1) {
       const members = id < swarm.groups ? options.initialMembers : foundersOf(map, id);
       const initialMembers = placed(swarm, id, members);
       if (hosts(swarm, this.id, id)) {
         node.addGroup(this.#observed(recoverGroup({ ...options, id, initialMembers })));
-      } else node.addRemoteGroup(this.#remoteGroup(id, initialMembers, endpoint));
+      } else node.addRemoteGroup(id);
     }
   }
 
-  #newGroup(
-    id: GroupId,
-    members: readonly Member[],
-    endpoint: RemoteEndpoint | null,
-  ): RecoveredGroup | RemoteGroup {
+  #newGroup(id: GroupId, members: readonly Member[]): RecoveredGroup | null {
     const { swarm } = this.#world.cluster;
+    if (!hosts(swarm, this.id, id)) return null;
     const initialMembers = placed(swarm, id, members);
-    return endpoint === null || hosts(swarm, this.id, id)
-      ? this.#observed(newGroup({ ...this.#groupOptions(), id, initialMembers }))
-      : this.#remoteGroup(id, initialMembers, endpoint);
-  }
-
-  #remoteGroup(id: GroupId, members: readonly Member[], endpoint: RemoteEndpoint): RemoteGroup {
-    return endpoint.newGroup(
-      id,
-      members,
-      newMachine(this.#machineParts(), id).inspect.ownership.facts,
-    );
+    return this.#observed(newGroup({ ...this.#groupOptions(), id, initialMembers }));
   }
 
   /** Kills the process and changes the disk. `emptied` is null for the node's own disk. */

@@ -21,7 +21,7 @@ export interface Swarm {
   readonly nodes: number;
   /** Nodes that are added right after the start. */
   readonly addedNodes: number;
-  /** How many of the initial members have a replica of group 0 only: see `remote/remote-group.ts`. */
+  /** How many of the initial members have a replica of group 0 only: see `remote/placement.ts`. */
   readonly remoteNodes: number;
   /** Nodes restart with an empty disk, see `empty-disks.ts`. */
   readonly emptyDisks: boolean;

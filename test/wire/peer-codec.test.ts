@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { BugError } from "../../src/base/assert.ts";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import { GROUPS_MAX, PEER_BODY_MESSAGES_MAX } from "../../src/base/limits.ts";
+import { EVENT_KINDS } from "../../src/machine/events.ts";
 import type { PaxosMessage } from "../../src/paxos/messages.ts";
 import { decodePeerBody, encodePeerBody } from "../../src/wire/peer-codec.ts";
 import type { ForwardMessage, PeerMessage } from "../../src/wire/peer-messages.ts";
@@ -20,6 +21,7 @@ import {
   peerMessage,
   peerMessageOf,
 } from "./peer-samples.ts";
+import { goldenOfPlacement, sampleEvents, sampleSummary } from "./remote-samples.ts";
 
 function encode(...messages: readonly PeerMessage[]): Uint8Array {
   const writer = new ByteWriter(1);
@@ -258,6 +260,43 @@ suite("wire/peer-codec", (test) => {
     }
   });
 
+  test("the golden body of placement has every kind of event, and is read and written alike", () => {
+    const bytes = golden("peer-v1/placement", () => encode(...goldenOfPlacement));
+
+    assert.equal(decodePeerBody(bytes), goldenOfPlacement);
+    assert.equal(encode(...goldenOfPlacement), bytes);
+    assert.equal(new Set(sampleEvents.map(({ kind }) => kind)), new Set(EVENT_KINDS));
+  });
+
+  test("a message of placement with a flipped bit is rejected or is another valid message", () => {
+    const messages = goldenOfPlacement.filter((message) => encode(message).length < 200);
+    for (const [flipped] of messages.flatMap((message) => [...bitFlips(encode(message))])) {
+      const decoded = decodePeerBody(flipped);
+      if (typeof decoded !== "string") assert.equal(decodePeerBody(encode(...decoded)), decoded);
+    }
+  });
+
+  test("unordered slots, invalid query arguments and misplaced events are rejected", () => {
+    const exchange = { group: 3, boot: 1, id: 1 };
+    const batch = (group: number, after: number, index: number): PeerMessage => {
+      const entries = [{ index, events: sampleEvents, origins: [], ownership: null }];
+      const result = { outcome: "events", after, through: 600, entries, missed: [] } as const;
+      return { kind: "feed-batch", ...exchange, group, filterVersion: 1, result };
+    };
+    const invalid: PeerMessage[] = [
+      { ...sampleSummary, slots: [5, 4] },
+      { ...sampleSummary, slots: [5] },
+      { kind: "query", ...exchange, call: { name: "countKeys", args: [0, { first: 2, last: 1 }] } },
+      batch(4, 499, 500),
+      batch(3, 500, 500),
+      batch(3, 499, 501),
+    ];
+
+    assert.type(decodePeerBody(encode(batch(3, 499, 500))), "object");
+    for (const message of invalid)
+      assert.match(String(decodePeerBody(encode(message))), "malformed");
+  });
+
   test("the golden body of version 1 is read as it was meant, and written alike", () => {
     const bytes = golden("peer-v1/body", () => encode(...goldenBody));
 
@@ -269,7 +308,7 @@ suite("wire/peer-codec", (test) => {
     const newest = golden("peer-v1/level-2", () => encode(...goldenOfLevel2));
     assert.equal(decodePeerBody(newest), goldenOfLevel2);
     assert.equal(encode(...goldenOfLevel2), newest);
-    const all = [...goldenBody, ...goldenQuestions, ...goldenOfLevel2];
+    const all = [...goldenBody, ...goldenQuestions, ...goldenOfLevel2, ...goldenOfPlacement];
     const seen = all.map(({ kind }) => kind);
     assert.equal(new Set(seen), new Set(peerKinds));
     const consensusSeen = goldenBody.flatMap((message) =>

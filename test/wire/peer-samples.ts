@@ -6,6 +6,7 @@ import { isWrite } from "../../src/machine/operations/table.ts";
 import type { PaxosMessage } from "../../src/paxos/messages.ts";
 import type { AcceptedEntry } from "../../src/paxos/records.ts";
 import type { PeerMessage, SnapshotRow } from "../../src/wire/peer-messages.ts";
+import { remoteFields } from "./remote-samples.ts";
 import { goldenReply, reply, text } from "./reply-samples.ts";
 import { operation } from "./samples.ts";
 
@@ -123,6 +124,7 @@ const peerFields: { readonly [Kind in PeerMessage["kind"]]: Fields } = {
     channel: text,
     message: text,
   },
+  ...remoteFields,
 };
 
 /** All kinds of peer message. */

@@ -42,6 +42,18 @@ export interface OwnershipFacts {
   readonly verdicts: Readonly<Record<GroupId, Verdict>>;
 }
 
+/** Returns the ownership with which a group starts. A group that is added later starts without slots. */
+export function foundingOwnership(group: GroupId, foundingGroups: number): OwnershipFacts {
+  const slots =
+    group < foundingGroups
+      ? KeySlots.ofHashSlots(...slotsOfGroup(group, foundingGroups))
+      : KeySlots.NONE;
+  return {
+    ...{ version: 0, slots: slots.bounds, groups: foundingGroups, versionBase: 0 },
+    ...{ pausedUntilMs: 0, sent: 0, returned: 0, outgoing: null, verdicts: {} },
+  };
+}
+
 export class Ownership {
   readonly group: GroupId;
   /** The number of groups that the cluster was created with. Groups added later start without slots. */
@@ -54,14 +66,8 @@ export class Ownership {
     this.#documents = documents;
     this.group = group;
     this.foundingGroups = foundingGroups;
-    this.#slots =
-      group < foundingGroups
-        ? KeySlots.ofHashSlots(...slotsOfGroup(group, foundingGroups))
-        : KeySlots.NONE;
-    this.#facts = {
-      ...{ version: 0, slots: this.#slots.bounds, groups: foundingGroups, versionBase: 0 },
-      ...{ pausedUntilMs: 0, sent: 0, returned: 0, outgoing: null, verdicts: {} },
-    };
+    this.#facts = foundingOwnership(group, foundingGroups);
+    this.#slots = new KeySlots(this.#facts.slots);
   }
 
   get facts(): OwnershipFacts {
