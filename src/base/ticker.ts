@@ -3,8 +3,8 @@ import type { Millis } from "./ids.ts";
 import type { Scheduler } from "./ports.ts";
 
 /**
- * Runs `task` again and again; returns a function that ends that. A late tick is one tick: a node that was paused
- * must not believe that all others fell silent.
+ * Runs `task` every `everyMs`, and returns a function that stops it. Missed ticks are not repeated, so a node
+ * that was paused does not conclude that its peers have timed out.
  */
 export function startTicker(scheduler: Scheduler, everyMs: Millis, task: () => void): () => void {
   const tick = (): void => {

@@ -19,22 +19,25 @@ import { JobGuard } from "./job-guard.ts";
 import { jobRuns, ownSession, signalJob, stoppedPart, type Job } from "./job-processes.ts";
 import { hasTerminalStream } from "./terminal.ts";
 
-/** As shells have it. */
+/** Shells report death by a signal as this number plus the signal number. */
 const SIGNAL_BASE = 128;
-/** Between two looks whether the job is gone, and so many times what the look took. */
+/** The delay between checks for remaining processes: `LOOK_MS` plus `LOOK_PART` times the duration of a check. */
 const LOOK_MS = 20;
 const LOOK_PART = 10;
-/** The time that SIGKILL may take; a process that waits for a disk or that is another user's may stay. */
+/** How long to wait after SIGKILL. A process that is blocked on disk I/O or belongs to another user may survive. */
 const KILLING_MS_MAX = 2_000;
-/** The time that a command has to stop at Ctrl-Z: an editor sets back the terminal first. */
+/** How long a command may take to suspend after Ctrl-Z. Editors restore the terminal first. */
 const SUSPENDING_MS = 1_000;
-/** Signals that a key of the terminal sends, to all processes of the command. */
+/** Signals that the terminal sends to the whole process group. */
 const FROM_TERMINAL: readonly string[] = ["SIGINT", "SIGQUIT"];
-/** No option of `paxlock`, so its name does not begin like one. */
+/**
+ * The environment variable that marks a job's processes. The leading underscore keeps it from being read as an
+ * option.
+ */
 const MARK = "_PAXLOCK_JOB";
 
 export class ChildCommand {
-  /** Settles with the exit code, 128 and the number of a signal that ended it. */
+  /** Resolves with the exit code, or with 128 plus the signal number. */
   readonly ended: Promise<number>;
   readonly #child: ChildProcess;
   readonly #job: Job;
@@ -42,13 +45,13 @@ export class ChildCommand {
   readonly #unrenewedMs: number;
   readonly #guard: JobGuard;
   readonly #killAlarm: Alarm;
-  /** When SIGKILL comes, or has come, by the clock of the lease. */
+  /** The time at which SIGKILL is sent, on the lease clock. */
   #killAtMs = Infinity;
   #killedMs = Infinity;
   #hasEnded = false;
   #isSuspending = false;
 
-  /** `killAfterMs` is how long it may take to stop, `unrenewedMs` when nobody renews the lock. */
+  /** The command gets `killAfterMs` to stop, or only `unrenewedMs` if the lock is no longer being renewed. */
   constructor(
     words: readonly string[],
     {
@@ -92,8 +95,8 @@ export class ChildCommand {
           end(exitCode);
           return;
         }
-        // A signal that ended the command may have been meant for the whole job, but sent to its first process only.
-        // Ctrl-C has reached the whole job, and processes that clean up after it must not be disturbed.
+        // If a signal killed only the first process, the rest of the job must be stopped too. Ctrl-C has already
+        // reached all processes, so they are left to clean up.
         const isTold = !detached && FROM_TERMINAL.includes(signal ?? "");
         if (!isStopping && jobRuns(this.#job)) this.stop(isTold ? null : "SIGTERM");
         void this.#allEnded().then(() => {
@@ -108,17 +111,14 @@ export class ChildCommand {
     });
   }
 
-  /** A signal that came to us. */
+  /** Handles a signal that `paxlock` received. */
   readonly receive: SignalReceiver = (signal, effect) => {
     if (effect === "stop") this.stop(signal);
     else if (effect === "suspend") this.#suspendOnce(signal);
     else if (effect !== "shared") this.#signal(signal);
   };
 
-  /**
-   * Asks it to end by a signal, unless it has been asked, and sends SIGKILL when that takes too long
-   * since it was asked first.
-   */
+  /** Sends `signal` to the job once, and SIGKILL if the job is still running `withinMs` after the first request. */
   stop(signal: NodeJS.Signals | null = "SIGTERM", withinMs = this.#killAfterMs): void {
     if (this.#hasEnded || this.#job.pid === 0) return;
     if (signal !== null) this.#signal(signal);
@@ -128,7 +128,10 @@ export class ChildCommand {
     this.#killAlarm.set(killAtMs);
   }
 
-  /** The lock cannot be renewed: all is to be over before its lease is, of which `lateMs` have passed already. */
+  /**
+   * Stops the job before its lease expires, because renewal has failed. `lateMs` of the time allowed has already
+   * passed.
+   */
   stopUnrenewed(lateMs: number): void {
     const withinMs = Math.max(0, this.#unrenewedMs - lateMs);
     if (this.#job.pid !== 0 && !this.#hasEnded) this.#guard.killIn(withinMs);
@@ -139,7 +142,7 @@ export class ChildCommand {
     if (this.#job.pid !== 0 && !this.#hasEnded) signalJob(this.#job, signal);
   }
 
-  /** SIGTTIN comes again and again while the job tries to read. */
+  /** Ignores repeated signals, because SIGTTIN recurs for as long as the job tries to read. */
   #suspendOnce(signal: NodeJS.Signals): void {
     if (this.#isSuspending) return;
     this.#isSuspending = true;
@@ -149,8 +152,8 @@ export class ChildCommand {
   }
 
   /**
-   * Stops when the job has. The terminal has told both; `kill` has told us alone, so a job that goes on
-   * is told once more. When it goes on still, so do we, and renew its lock.
+   * Suspends `paxlock` once the job is suspended. A signal from `kill` reaches only `paxlock`, so it is forwarded
+   * to the job. If the job keeps running, `paxlock` does too and keeps renewing the lock.
    */
   async #suspend(signal: NodeJS.Signals): Promise<void> {
     for (const isTold of [true, false]) {
@@ -176,7 +179,7 @@ export class ChildCommand {
         warn("some processes that the command started are still running after SIGKILL");
         return;
       }
-      // Among thousands of processes a look takes a while, and SIGKILL must not come late for it.
+      // Scanning thousands of processes is slow, so scan less often to avoid delaying SIGKILL.
       await sleep(LOOK_MS + LOOK_PART * (nowMs - lookedMs));
     }
   }

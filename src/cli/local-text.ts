@@ -3,26 +3,26 @@ import { formatEndpoint } from "../base/address.ts";
 import type { LocalNode } from "./local-node.ts";
 import { ranges, table } from "./status-text.ts";
 
-/** How a node ends that was asked to, in its `ending`. */
+/** The `ending` of a node that stopped gracefully. */
 const STOPPED = "exit code 0";
 
-/** A node as it is shown. */
+/** The fields of a node that the screen displays. */
 export type ShownNode = Pick<LocalNode, "state" | "pid" | "ending" | "complaint" | "status"> & {
   readonly options: Pick<LocalNode["options"], "id" | "host" | "port">;
 };
 
 export interface Shown {
   readonly version: string;
-  /** As it was given or made absolute. */
+  /** The cluster's directory. */
   readonly directory: string;
   readonly password: boolean;
   readonly nodes: readonly ShownNode[];
   readonly stopping: boolean;
-  /** True when Enter starts again what has ended. */
+  /** True if pressing Enter restarts the nodes that have exited. */
   readonly enterStarts: boolean;
 }
 
-/** The groups that each node leads, by node; groups that no answering node leads are under 0. */
+/** Maps each node to the groups that it leads. Groups without a responding leader are listed under node 0. */
 export function leaders(nodes: readonly ShownNode[]): ReadonlyMap<number, readonly number[]> {
   const answering = nodes.flatMap(({ status }) => (status === null ? [] : [status]));
   const count = Math.max(0, ...answering.map(({ groups }) => groups.length));
@@ -40,7 +40,7 @@ export function isWhole(nodes: readonly ShownNode[]): boolean {
   return nodes.every(({ state }) => state === "up") && found.size > 0 && !found.has(0);
 }
 
-/** The screen. */
+/** Renders the live status screen. */
 export function localScreen(shown: Shown): string {
   const { version, directory, nodes } = shown;
   const found = leaders(nodes);
@@ -68,7 +68,7 @@ export function localScreen(shown: Shown): string {
   ].join("\n");
 }
 
-/** The ports for clients that expect another kind of server, where the nodes have such. */
+/** Lists the Redlock, Sentinel and Cluster ports, if they are enabled. */
 function doorLines(nodes: readonly ShownNode[]): string[] {
   return ["redlock", "sentinel", "cluster"].flatMap((kind) => {
     const ports = nodes.flatMap(({ status }) => status?.clients.ports.get(kind) ?? []);
@@ -84,7 +84,7 @@ function dashboardLine(nodes: readonly ShownNode[]): string[] {
   return first === undefined ? [] : [`  dashboard      ${first}`];
 }
 
-/** A line that takes a lock through one node, and one that sees it through another. */
+/** Returns two example commands: one acquires a lock through one node, and the other inspects it through another. */
 export function tryLines({ nodes, password }: Shown): string[] {
   const up = nodes.filter(({ state }) => state === "up");
   const reached = up.length >= 2 ? up : nodes;
@@ -95,7 +95,7 @@ export function tryLines({ nodes, password }: Shown): string[] {
   });
 }
 
-/** Changes since the last look, as lines for a log; changes of leaders are left out while the cluster stops. */
+/** Returns one log line per state change. Leader changes are omitted during shutdown. */
 export function changes(
   before: readonly ShownNode[],
   now: readonly ShownNode[],
@@ -125,7 +125,7 @@ export function changes(
   }
   if (stopping) return lines;
   const found = leadersText(now);
-  // That nobody leads anything yet goes without saying at the start.
+  // Do not report the initial state, in which no group has a leader yet.
   const begins = leadersText(before) === "" && leaders(now).size === 1 && leaders(now).has(0);
   if (found !== leadersText(before) && found !== "" && !begins) lines.push(found);
   return lines;

@@ -14,7 +14,7 @@ import { decodeMembers, isMembersValue } from "../paxos/members.ts";
 import { decodeGroupMeta } from "../wire/state-codec.ts";
 import { decodeEntry, entryFault } from "../wire/entry-codec.ts";
 
-/** The head of a group: what is known of it beside its log. */
+/** A group's promise and checkpoint, printed before its log records. */
 export interface GroupHead {
   readonly kind: "group";
   readonly group: GroupId;
@@ -26,16 +26,16 @@ export interface GroupHead {
   readonly droppedThrough?: Slot;
 }
 
-/** The head of a checkpoint. */
+/** The metadata of a checkpoint. */
 export interface CheckpointLine {
-  /** It stands for every entry up to here. */
+  /** The last log index that the checkpoint includes. */
   readonly slot: Slot;
-  /** Group time of the last of them. */
+  /** The group time of the last included entry. */
   readonly nowMs: number;
   readonly rows: number;
-  /** Grants so far: the lower part of the last fencing token. */
+  /** The grant counter, which forms the low bits of fencing tokens. */
   readonly grants: number;
-  /** As of `slot`. */
+  /** The group's members at the checkpoint. */
   readonly members: readonly Member[];
 }
 
@@ -51,7 +51,7 @@ export interface RecordLine {
 
 /** The decoded value of a log record. */
 export type RecordValue =
-  /** Fills a gap. */
+  /** An empty entry with which a new leader filled a gap in the log. */
   | { readonly kind: "no-op" }
   | { readonly kind: "members"; readonly members: readonly Member[] }
   | {
@@ -59,7 +59,10 @@ export type RecordValue =
       /** Group time and the leader's wall clock. */
       readonly nowMs: number;
       readonly wall: string;
-      /** `node.boot.number`, ` after ` the number it builds on; null from a node alone. */
+      /**
+       * The proposal as `node.boot.number`, optionally followed by `after` and its predecessor. Null on a single
+       * node.
+       */
       readonly proposal: string | null;
       /** The feature level, which decides what the operations mean: see `feature-level.ts`. */
       readonly level: number;
@@ -69,14 +72,14 @@ export type RecordValue =
 
 export type DumpLine = GroupHead | RecordLine;
 
-/** Which part of a folder is printed. */
+/** Selects the groups and log indexes to print. */
 export interface DumpRange {
   /** Null: all groups. */
   readonly group: GroupId | null;
   readonly from: Slot;
 }
 
-/** Calls `visit` with everything in range, group by group, records in the order written. */
+/** Calls `visit` for each selected line, group by group, with records in write order. */
 export function dump(
   recovery: Recovery,
   { group: only, from }: DumpRange,
@@ -153,7 +156,7 @@ function proposalText({ node, boot, number, after }: Proposal): string {
   return after === 0 ? name : `${name} after ${after}`;
 }
 
-/** A line as a person reads it; operations stand below their record. */
+/** Formats a line for humans. Operations are listed below their log record. */
 export function lineText(line: DumpLine): string {
   if (line.kind === "group") {
     const { group, promised, checkpoint, droppedThrough } = line;
@@ -236,7 +239,7 @@ function fieldsText(of: object, fields: Fields = {}): string {
     .join(",");
 }
 
-/** `expireMs` as `expire-ms`. */
+/** Converts a field name such as `expireMs` to `expire-ms`. */
 function words(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
@@ -244,7 +247,7 @@ function words(name: string): string {
 const TEXT_LENGTH_MAX = 64;
 const LIST_LENGTH_MAX = 16;
 
-/** Texts in quotes with bytes beyond ASCII escaped, long ones and long lists cut. */
+/** Formats a value: quotes strings, escapes non-ASCII bytes, and truncates long strings and lists. */
 function shown(value: unknown): string {
   if (typeof value === "string") {
     const cut = value.length > TEXT_LENGTH_MAX ? `… (${value.length} bytes)` : "";

@@ -26,8 +26,7 @@ const LOADERS = new Map<string, () => Promise<Run>>([
   ["move", async () => (await import("./move.ts")).move],
 ]);
 
-// The reader of our output may go away (`paxlock help serve | head`, a closed terminal). That is no reason to crash,
-// least of all for a node that serves locks.
+// Ignore a closed pipe or terminal (`paxlock help serve | head`), because it must not crash a running node.
 for (const stream of [process.stdout, process.stderr]) stream.on("error", () => undefined);
 
 try {

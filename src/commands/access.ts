@@ -16,9 +16,9 @@ import { isPlainRedisCommand, isRedisName } from "./redis-names.ts";
 import type { Denial, SessionAccess } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
 
-/** The table of commands, which the rules are checked against as they are given. */
+/** The command table, against which new rules are validated. */
 export interface CommandNames {
-  /** By name in any case; `parent|sub` names a subcommand. */
+  /** Looks up a command, ignoring case. `parent|sub` names a subcommand. */
   named(name: string): CommandSpec | null;
 }
 
@@ -50,12 +50,12 @@ export class Access implements SessionAccess {
   #channels: readonly string[] = [];
   /** True when commands that no rule names are allowed. */
   #others = false;
-  /** `+get`, `-config|set`, `+@read`: of those that concern a command the last one decides. */
+  /** The command rules, such as `+get`, `-config|set` or `+@read`. The last matching rule wins. */
   #commands: readonly string[] = [];
   readonly #verdicts = new Map<CommandSpec, Verdict>();
   #text: string | null = null;
 
-  /** The text is one that {@link text} has written. */
+  /** Parses rules in the form that {@link text} returns. */
   static from(text: string): Access {
     const access = new Access();
     for (const rule of text.split(" ")) access.change(rule);
@@ -63,8 +63,8 @@ export class Access implements SessionAccess {
   }
 
   /**
-   * Goes by one rule more; answers why it is none, and changes nothing then. Every name is taken for that of a command:
-   * see {@link commandRuleFault}.
+   * Applies one rule. An invalid rule has no effect and returns the reason. Command names are validated
+   * separately by {@link commandRuleFault}.
    */
   change(rule: string): RuleFault | null {
     this.#verdicts.clear();
@@ -80,7 +80,7 @@ export class Access implements SessionAccess {
     else if (rule.startsWith("~") || rule.startsWith("%")) return this.#addKeys(rule);
     else if (rule.startsWith("&")) return this.#addChannel(rule.slice(1));
     else if (word.startsWith("+") || word.startsWith("-")) {
-      // A rule for a command takes the place of those for its subcommands, too.
+      // A rule for a command also replaces the rules for its subcommands.
       const name = word.slice(1);
       const others = this.#commands.filter(
         (other) => other.slice(1) !== name && !other.startsWith(`${name}|`, 1),
@@ -103,7 +103,7 @@ export class Access implements SessionAccess {
     this.#text = null;
   }
 
-  /** The rules that make it, as ACL LIST shows them. */
+  /** The rules in the format of ACL LIST. */
   get text(): string {
     return (this.#text ??= this.#write());
   }
@@ -129,12 +129,12 @@ export class Access implements SessionAccess {
     return [this.#others ? "+@all" : "-@all", ...this.#commands].join(" ");
   }
 
-  /** Nothing is refused, so that nothing need be asked. */
+  /** True if everything is allowed, so that permission checks can be skipped. */
   get isUnbounded(): boolean {
     return this.text === `${ALL_KEYS} &* +@all`;
   }
 
-  /** Why a command may not be called with these arguments, or null. Its arity was checked. */
+  /** Returns the reason why the command is denied, or null if it is allowed. The caller has checked the arity. */
   denial(spec: CommandSpec, args: readonly string[]): Denial | null {
     if (!spec.flags.includes("no_auth") && !this.#mayCall(spec, args)) {
       return { reason: "command", object: spec.name };
@@ -154,7 +154,7 @@ export class Access implements SessionAccess {
     return null;
   }
 
-  /** True when it may call each of the commands, on keys that it may read and write, whatever their arguments. */
+  /** True if the user may run all these commands, with any arguments, and may read and write all these keys. */
   allowsAll(commands: readonly CommandSpec[], keys: readonly string[]): boolean {
     return (
       commands.every((spec) => this.#mayCall(spec, [])) &&
@@ -162,7 +162,7 @@ export class Access implements SessionAccess {
     );
   }
 
-  /** As in Redis, a pattern may be subscribed to where a rule has the very same. */
+  /** Checks access to a channel. As in Redis, subscribing to a pattern requires a rule with the identical pattern. */
   mayHear(name: string, isPattern: boolean): boolean {
     return this.#channels.some(
       (allowed) =>
@@ -234,7 +234,10 @@ export class Access implements SessionAccess {
     return this.#keys.some(({ glob, reads }) => reads && covers(glob, pattern));
   }
 
-  /** A key that a command only names, as EXISTS does, may be of any pattern. */
+  /**
+   * Checks access to a key. A command that neither reads nor writes the value, such as EXISTS, needs only a
+   * matching pattern.
+   */
   #mayUse(key: string, flags: readonly string[]): boolean {
     const isRead = flags.includes("access");
     const isWritten = flags.some((flag) => WRITES.has(flag));
@@ -245,7 +248,10 @@ export class Access implements SessionAccess {
   }
 }
 
-/** True when the keys of a pattern are among those of a rule: it is the same, or goes on where `orders:*` leaves off. */
+/**
+ * True if the rule `glob` covers every key that matches `pattern`: the two are equal, or `pattern` extends a
+ * prefix rule such as `orders:*`.
+ */
 function covers(glob: string, pattern: string): boolean {
   return glob === pattern || (/^[^*?[\\]*\*$/.test(glob) && pattern.startsWith(glob.slice(0, -1)));
 }
@@ -263,14 +269,14 @@ function channelRule(glob: string): string {
   return `&${glob}`;
 }
 
-/** True for a space as C's `isspace` knows it, and for NUL, which ends a C string. */
+/** True if the text contains white space or a NUL byte. */
 function hasSpace(text: string): boolean {
   return /[ \t\n\v\f\r\0]/.test(text);
 }
 
 /**
- * The fault of `+name`, `-name` or `+@category`; null for none, and for other rules. Only the node that receives the
- * rule may ask: during an upgrade the nodes know different commands, but all have to apply the rule alike.
+ * Validates the name in a `+name`, `-name` or `+@category` rule, and returns null if it is valid. Never call this
+ * inside `apply`, because nodes know different commands during an upgrade.
  */
 export function commandRuleFault(rule: string, commands: CommandNames): RuleFault | null {
   if (!/^[+-]/.test(rule)) return null;
@@ -298,10 +304,10 @@ export function deniesFirstArgument(rule: string, commands: CommandNames): boole
 
 const KNOWN_MAX = 1024;
 
-/** By their texts: scripts of one user come with the same again and again. */
+/** Caches parsed rules by their text, because every script of a user carries the same rules. */
 const KNOWN = new Map<string, Access>();
 
-/** {@link Access.from} for one that is not changed any more. */
+/** A cached {@link Access.from}. The caller must not modify the result. */
 export function accessOf(text: string): Access {
   let access = KNOWN.get(text);
   if (access !== undefined) return access;

@@ -15,7 +15,7 @@ type Options = { -readonly [Field in keyof TrackingOptions]: TrackingOptions[Fie
   readonly prefixes: string[];
 };
 
-/** The options behind ON or OFF; one that lacks its value is none. */
+/** Parses the options that follow ON or OFF. */
 function parseOptions(args: readonly string[], server: ServerPort): Options | ErrorReply {
   const options: Options = {
     redirect: 0,
@@ -52,7 +52,7 @@ function hasSession(server: ServerPort, id: number | bigint): boolean {
   return false;
 }
 
-/** Why tracking cannot begin, or go on, like this; null when it can. */
+/** Returns an error if the options conflict with each other or with the current tracking mode. */
 function conflict(options: TrackingOptions, { tracking }: Session): ErrorReply | null {
   const { broadcast, prefixes, optIn, optOut } = options;
   if (!broadcast && prefixes.length > 0) return errors.PREFIX_WITHOUT_BCAST;
@@ -65,7 +65,7 @@ function conflict(options: TrackingOptions, { tracking }: Session): ErrorReply |
   return broadcast ? prefixError(prefixes, tracking?.prefixes ?? []) : null;
 }
 
-/** No key may have two prefixes of one client. */
+/** Returns an error if two prefixes of one client overlap. */
 function prefixError(prefixes: readonly string[], present: readonly string[]): ErrorReply | null {
   const bytes = [...present, ...prefixes].reduce(
     (sum, { length }) => sum + length + SUBSCRIPTION_OVERHEAD_BYTES,
@@ -98,7 +98,7 @@ function planTracking(args: readonly string[], session: Session, server: ServerP
   if (!isWord(mode, "on")) return answer(errors.SYNTAX_ERROR);
   const error = conflict(options, session);
   if (error !== null) return answer(error);
-  // Every key begins with nothing.
+  // The empty prefix matches every key.
   if (options.broadcast && options.prefixes.length === 0) options.prefixes.push("");
   server.tracking.turnOn(session, options);
   return answer(OK);

@@ -46,12 +46,12 @@ export const DB_OUT_OF_RANGE = errorReply("ERR DB index is out of range");
 export const INVALID_CURSOR = errorReply("ERR invalid cursor");
 export const TOO_FEW_KEYS = errorReply("ERR Number of keys can't be greater than number of args");
 
-/** A number past what Redis takes; its sentence lacks a word. */
+/** Redis's error for a number out of range, including its grammatical mistake. */
 export function notBetween(least: number | bigint, most: number | bigint): ErrorReply {
   return errorReply(`ERR value is out of range, value must between ${least} and ${most}`);
 }
 
-/** A number past what Paxlock takes. */
+/** The error for a number outside Paxlock's own range. */
 export function outOfBounds(what: string, least: number, most: number): ErrorReply {
   return errorReply(`ERR ${what} has to be from ${least} to ${most}`);
 }
@@ -84,19 +84,19 @@ export function unknownSubcommand(parent: string, sub: string): ErrorReply {
   );
 }
 
-/** A subcommand whose arguments Redis counts by hand. */
+/** The arity error for subcommands whose argument count Redis checks in the command itself. */
 export function wrongSubcommandArity(parent: string, sub: string): ErrorReply {
   return errorReply(
     `ERR unknown subcommand or wrong number of arguments for '${cText(sub, 128)}'. Try ${parent.toUpperCase()} HELP.`,
   );
 }
 
-/** A lease of zero, below zero, or past all bounds. */
+/** The error for an expiry time that is zero, negative or too large. */
 export function invalidExpireTime(name: string): ErrorReply {
   return errorReply(`ERR invalid expire time in '${name}' command`);
 }
 
-/** A time above `EXPIRE_MS_MAX`. Redis takes any that fits in 64 bits together with its clock. */
+/** The error for an expiry above `EXPIRE_MS_MAX`, which is lower than Redis's limit. */
 export function expireTimeTooLate(name: string, milliseconds: number): ErrorReply {
   const error = invalidExpireTime(name);
   return milliseconds < 2 ** 63 - 2 ** 44 ? limitReply(error.text) : error;
@@ -104,12 +104,12 @@ export function expireTimeTooLate(name: string, milliseconds: number): ErrorRepl
 
 export { overLimit } from "../machine/error-replies.ts";
 
-/** A reply with several values that would be too long; only reads have such. */
+/** The error for a read whose multi-value reply would exceed the size limit. */
 export const REPLY_TOO_LONG = limitReply(
   `LIMIT the reply is longer than the ${REPLY_BYTES_MAX} bytes this server sends at once; ask for less`,
 );
 
-/** Keys of several groups in one request. Redis's sentence first, then the remedy. */
+/** The error for a request with keys in several groups while slot moves are not available yet. */
 export const NO_MOVES_YET = errorReply(
   "TRYAGAIN not all nodes are known to be of a release that moves hash slots; retry when all are upgraded and running",
 );
@@ -134,7 +134,7 @@ export const CROSS_SLOT = errorReply(
   "CROSSSLOT Keys in request don't hash to the same slot; give keys that belong together one hash tag, as in {order7}:a and {order7}:b",
 );
 
-/** A command for all groups that not all have done. */
+/** The error for a command that succeeded in only some of the groups. */
 export function partlyDone(done: number, groups: number, failure: ErrorReply): ErrorReply {
   return errorReply(
     `UNKNOWN ${done} of ${groups} groups have done it, the others may not have; ` +
@@ -207,7 +207,7 @@ export function tenantHasUser(name: string, user: string): ErrorReply {
   );
 }
 
-/** A command that shows or changes what all have together. */
+/** The error for a tenant's user who runs a command that affects the whole cluster. */
 export function notForTenants(command: string): ErrorReply {
   return errorReply(
     `NOPERM '${command}' concerns the whole cluster, and this user belongs to a tenant`,
@@ -227,7 +227,7 @@ export function tenantAboveRate(name: string, rate: number, retryMs: number): Er
   );
 }
 
-/** The faults of a rule, for {@link invalidRule}. */
+/** The reasons why an ACL rule can be invalid; see {@link invalidRule}. */
 export const RULE_FAULTS = {
   syntax: "Syntax error",
   unknownCommand: "Unknown command or category name in ACL",
@@ -311,7 +311,7 @@ export const UNKNOWN_UNBLOCK_REASON = errorReply(
   "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR",
 );
 
-/** A name with bytes that would break the lines of CLIENT LIST. */
+/** The error for a name with characters that would corrupt the output of CLIENT LIST. */
 export function notPrintable(what: string): ErrorReply {
   return errorReply(`ERR ${what} cannot contain spaces, newlines or special characters.`);
 }
@@ -435,13 +435,13 @@ export const WRONG_ARITY_IN_SCRIPT = errorReply(
   "ERR Wrong number of args calling Redis command from script",
 );
 
-/** Redis's words, and the name where it is given: a library's script may be one line of thirty commands. */
+/** Redis's error for an unknown command in a script, extended with the command's name to help debugging. */
 export function unknownInScript(name?: string): ErrorReply {
   const called = name === undefined ? "" : `: '${cText(name, 128)}'`;
   return errorReply(`ERR Unknown Redis command called from script${called}`);
 }
 
-/** An option that needs a connection. */
+/** The error for an option that scripts cannot use because it needs a connection. */
 export function notInScripts(option: string): ErrorReply {
   return errorReply(
     `ERR ${option} is not allowed from script, where there is no connection that could use it`,
@@ -484,7 +484,7 @@ export function reservedChannel(prefix: string): ErrorReply {
   );
 }
 
-/** A command in RESP2 while its connection is subscribed. */
+/** The error for a command that a subscribed RESP2 connection may not run. */
 export function notWhileSubscribed(name: string): ErrorReply {
   return errorReply(
     `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
@@ -493,7 +493,7 @@ export function notWhileSubscribed(name: string): ErrorReply {
 
 // --- waits and locks --------------------------------------------------------------------------------
 
-/** The timeout of LOCK.ACQUIRE and WAIT in milliseconds, and that of BLPOP in seconds. */
+/** The errors for an invalid timeout argument. */
 export const TIMEOUT_NOT_AN_INTEGER = errorReply("ERR timeout is not an integer or out of range");
 export const TIMEOUT_NOT_A_FLOAT = errorReply("ERR timeout is not a float or out of range");
 export const TIMEOUT_OUT_OF_RANGE = errorReply("ERR timeout is out of range");
@@ -502,7 +502,7 @@ export const TIMEOUT_TOO_LONG = errorReply(
   `ERR timeout is out of range: at most ${LOCK_WAIT_MS_MAX} ms (24 days), then ask again`,
 );
 
-/** Two clients with an empty name would share every lock. */
+/** Empty owners are rejected, because all clients that used one would share their locks. */
 export const EMPTY_OWNER = errorReply(
   "ERR the owner is empty; give each client a name of its own, such as a random UUID",
 );
@@ -517,17 +517,17 @@ export function permitsAboveLimit(permits: number, limit: number): ErrorReply {
   );
 }
 
-/** A ticket of another form than those that LOCK.ACQUIRE answers. */
+/** The error for a malformed ticket ID. */
 export function notATicket(text: string): ErrorReply {
   return notOfForm("a ticket is what LOCK.ACQUIRE answers with ASYNC, such as 3-1207", text);
 }
 
-/** A fencing token of another form than those of this server. */
+/** The error for a malformed fencing token. */
 export function notAToken(text: string): ErrorReply {
   return notOfForm("a token is a whole number as LOCK.ACQUIRE answers it, such as 1207", text);
 }
 
-/** LOCK.SESSION RESUME with something else than an id. */
+/** The error for a malformed session ID. */
 export function notASession(text: string): ErrorReply {
   return notOfForm("a session is what LOCK.SESSION answers, 32 hexadecimal digits", text);
 }
@@ -551,7 +551,7 @@ export function notAnAddress(text: string, problem: string): ErrorReply {
 
 // --- arguments in texts -------------------------------------------------------------------------------
 
-/** How much of an argument that is not what it should be is repeated: enough to find it. */
+/** The maximum number of bytes of an invalid argument that an error message quotes. */
 const SHOWN_BYTES = 64;
 
 function notOfForm(form: string, text: string): ErrorReply {
@@ -559,8 +559,8 @@ function notOfForm(form: string, text: string): ErrorReply {
 }
 
 /**
- * An error that repeats an argument as Redis formats it: a C string, without line ends at either
- * end of the whole text.
+ * Builds an error that quotes an argument as Redis does: cut at the first NUL, with surrounding line breaks
+ * trimmed.
  */
 function quoting(before: string, argument: string, after = ""): ErrorReply {
   return errorReply(`${before}${cText(argument)}${after}`.replace(/[\r\n]+$/, ""));

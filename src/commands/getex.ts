@@ -7,7 +7,7 @@ import { EXPIRY_ARGUMENTS, expiryOptionOf, modeOf, unitOf } from "./set.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";
 import { KEY, keyAt, oneOf, token } from "./spec.ts";
 
-/** Redis looks for the key before it reads the lease, so an absent key answers nil in any case. */
+/** As in Redis, a missing key returns nil even if the expiry argument is invalid. */
 function parseGetex(args: readonly string[], db: number): Parsed {
   const key = args[1] ?? "";
   let persist = false;

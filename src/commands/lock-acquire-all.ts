@@ -14,7 +14,7 @@ import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
 import { countedKeys, KEYS } from "./spec.ts";
 
-/** A key named twice is taken once. */
+/** Parses LOCK.ACQUIREALL. Duplicate keys are ignored. */
 function parseAcquireAll(
   args: readonly string[],
   db: number,

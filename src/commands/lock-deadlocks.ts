@@ -7,8 +7,8 @@ import { firstError } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";
 
 /**
- * The edges in a group's answer to `lock-edges`: an array each, of db, key, waiter, arrival, owner,
- * holder, token and time waited.
+ * Parses the reply to `lock-edges`. Each wait-for edge is an array of db, key, waiter, arrival, owner, holder,
+ * token and wait time.
  */
 export function edgesOf(reply: Reply): LockEdge[] {
   const edges: LockEdge[] = [];
@@ -47,13 +47,13 @@ function edgeMap({ db, key, owner, holder, token }: LockEdge): MapReply {
       ["key", key],
       ["owner", owner],
       ["waits-for", holder],
-      // Empty where the other stands in front of it in the queue.
+      // The token is empty if the blocker is an earlier waiter instead of a holder.
       ["token", token === "" ? null : token],
     ],
   };
 }
 
-/** Each group counts time by itself, but all can tell how long ago something was. */
+/** Sorts deadlocks by age, because the timestamps of different groups are not comparable. */
 function newestFirst(cycles: readonly Reply[]): Reply {
   const all: Reply[] = [];
   for (const reply of cycles) {

@@ -3,7 +3,7 @@ import { status } from "../base/reply.ts";
 import { answer } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";
 
-/** Per command: the arguments, and what it does. A test compares them with the specs. */
+/** The syntax and summary of each lock command. A test compares them with the command definitions. */
 export const HELP_LINES: readonly string[] = [
   "Locks with fair queues. All times are in milliseconds. The commands are:",
   "LOCK.ACQUIRE <key> <owner> <ttl-ms> [WAIT <wait-ms>] [EXCLUSIVE|SHARED|PERMITS <permits> OF <limit>] [PRIORITY <priority>] [REENTRANT] [BIND] [DELAY <delay-ms>] [ASYNC [CLAIM <claim-ms>]] [DATA <data>]",

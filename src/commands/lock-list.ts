@@ -27,7 +27,7 @@ const OPTIONS = [
 /** The pattern of all keys. */
 const ALL = "*";
 
-/** The operation for one group, and the text of the cursor. */
+/** Parses LOCK.LIST into the cursor and the operation to send to each group. */
 function parseList(
   args: readonly string[],
   db: number,

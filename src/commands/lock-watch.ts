@@ -27,7 +27,7 @@ function planWatch(args: readonly string[], db: number): Plan {
   return parsed.kind === "error" ? answer(parsed) : parsed;
 }
 
-/** A script waits for nothing: it gets the state where that may be newer. */
+/** Scripts cannot block, so LOCK.WATCH in a script returns the state immediately if it may have changed. */
 function inScript(args: readonly string[], db: number): ScriptCommand {
   const parsed = parseWatch(args, db);
   if (parsed.kind === "error") return { kind: "reply", reply: parsed };

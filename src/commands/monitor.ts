@@ -17,7 +17,7 @@ const SHORT: ReadonlyMap<string, string> = new Map([
   ["\b", "\\b"],
 ]);
 
-/** An argument in quotes, without bytes that a terminal would take for its own. */
+/** Quotes an argument and escapes terminal control characters. */
 function quote(text: string): string {
   const escaped = text.replace(/["\\]|[^ -~]/g, (byte) => {
     return SHORT.get(byte) ?? `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`;
@@ -25,7 +25,7 @@ function quote(text: string): string {
   return `"${escaped}"`;
 }
 
-/** Arguments in quotes, up to the length of a value: a command is shown before anybody has looked whether it is too long. */
+/** Quotes the arguments and limits their length, because MONITOR sees commands before their size is checked. */
 function quoted(args: readonly string[]): readonly string[] {
   const words: string[] = [];
   let room = VALUE_BYTES_MAX;
@@ -38,7 +38,7 @@ function quoted(args: readonly string[]): readonly string[] {
   return words;
 }
 
-/** Shows a command that is about to be carried out, as Redis does, without its passwords. */
+/** Sends a command to the MONITOR clients before it runs, with passwords redacted. */
 export function showMonitors(args: readonly string[], session: Session, server: ServerPort): void {
   const time = String(server.wallMicroseconds()).padStart(7, "0");
   const words = quoted(withoutPasswords(args)).join(" ");
@@ -46,7 +46,7 @@ export function showMonitors(args: readonly string[], session: Session, server: 
   server.monitors.show(`${time.slice(0, -6)}.${time.slice(-6)} ${from} ${words}`, session);
 }
 
-/** The arguments of a command for others to read. */
+/** Returns the arguments with any passwords redacted. */
 export function withoutPasswords(args: readonly string[]): readonly string[] {
   const name = args[0]?.toLowerCase();
   if (name === "auth") return args.map((arg, index) => (index === 0 ? arg : "(redacted)"));
@@ -76,7 +76,7 @@ export const monitorSpec = {
   since: "1.0.0",
   complexity: "O(1)",
   level: FEATURES.moreOfContents,
-  // Whatever was sent before is answered first: a line is not told from a reply.
+  // Wait for earlier replies first, because a client cannot distinguish MONITOR output from a reply.
   plan: (_args, session, server) => ({
     kind: "alone",
     plan: () => {

@@ -14,7 +14,7 @@ import type { ArgumentSpec } from "./metadata.ts";
 import type { CommandSpec } from "./spec.ts";
 import { countedKeys, KEYS, oneOf, token } from "./spec.ts";
 
-/** `numkeys key [key …] end [COUNT count]`, where an element is taken from the first end or from the last one. */
+/** The parsed form of `numkeys key [key …] end [COUNT count]`, where `end` selects the end to pop from. */
 export interface MultiPop {
   readonly keys: readonly string[];
   readonly fromLast: boolean;
@@ -74,7 +74,7 @@ function popping<T extends List | SortedSet>(
 export const LIST_ENDS = ["left", "right"] as const;
 export const SCORE_ENDS = ["min", "max"] as const;
 
-/** The arguments of such a command after its name, or after its timeout. */
+/** The COMMAND DOCS arguments that LMPOP, ZMPOP and their blocking variants share. */
 export function multiPopArguments(ends: readonly [string, string]): readonly ArgumentSpec[] {
   const forms = ends.map((end) => token(end.toUpperCase()));
   return [

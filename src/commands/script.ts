@@ -21,7 +21,7 @@ function planLoad(args: readonly string[], db: number, server: ServerPort): Plan
   };
 }
 
-/** EVAL leaves its script in one group only, and that is enough for EVALSHA. */
+/** A script exists if any group has cached it, because EVAL caches it in only one group. */
 function planExists(args: readonly string[], server: ServerPort): Plan {
   const shas = args.slice(2).map((sha) => sha.toLowerCase());
   const localReply = (): Reply => shas.map((sha) => Number(server.script(sha) !== null));
@@ -46,7 +46,7 @@ function planFlush(args: readonly string[]): Plan {
   return { kind: "every-group", operation: { kind: "script-flush" }, merge: mergeOk };
 }
 
-/** There is no debugger; leaving the mode that one never enters is fine. */
+/** Paxlock has no script debugger, so only SCRIPT DEBUG NO succeeds. */
 function planDebug(args: readonly string[]): Plan {
   const mode = args[2] ?? "";
   if (isWord(mode, "no")) return answer({ kind: "status", text: "OK" });

@@ -27,7 +27,7 @@ function run(
   const present = item === null ? "" : item.value;
   if (part === "") return present.length;
   const end = Number(start) + part.length;
-  // Before there is a string of that length.
+  // Check the length before allocating the string.
   if (end > REDIS_STRING_BYTES_MAX) return errorReply(errors.VALUE_TOO_LONG.text);
   if (end > VALUE_BYTES_MAX) return errors.VALUE_TOO_LONG;
   const before = present.slice(0, Number(start)).padEnd(Number(start), "\0");

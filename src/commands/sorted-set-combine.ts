@@ -23,7 +23,7 @@ import { countedKeys, keyAt, KEYS, oneOf, token } from "./spec.ts";
 
 type Way = "union" | "inter" | "diff";
 
-/** Each use of the result has options of its own. */
+/** What a command does with the combined set. This determines which options it accepts. */
 type Use = "stored" | "shown" | "counted";
 
 type Scores = ReadonlyMap<string, number>;
@@ -41,7 +41,7 @@ interface Options {
   readonly weights: readonly number[];
   readonly aggregate: "sum" | "min" | "max";
   readonly withScores: boolean;
-  /** How many are counted at most; 0 is all. */
+  /** The maximum number of members to count; 0 means no limit. */
   readonly limit: number;
 }
 
@@ -49,7 +49,7 @@ interface Combined extends Options {
   readonly result: Scores;
 }
 
-/** Does what `args` say from the number of keys on. */
+/** Parses the arguments, starting at `numkeys`, and combines the sets. */
 function combined(
   keyspace: Keyspace,
   {
@@ -120,7 +120,7 @@ function parseOptions(
   return { weights, aggregate, withScores, limit };
 }
 
-/** As in Redis, what is no number counts as 0: infinity without weight, or both infinities together. */
+/** Combines the sets' scores. As in Redis, a NaN result, such as infinity times 0, becomes 0. */
 function combine(
   sources: readonly Scores[],
   way: "union" | "inter",
@@ -130,7 +130,7 @@ function combine(
   for (const [index, source] of sources.entries()) {
     for (const [member, score] of source) {
       const before = result.get(member);
-      // A member that the first set lacks is not in all of them.
+      // A member that is missing from the first set cannot be in the intersection.
       if (way === "inter" && index > 0 && before === undefined) continue;
       const weighed = score * (weights[index] ?? 1) || 0;
       if (before === undefined) result.set(member, weighed);
@@ -154,7 +154,7 @@ function storing(way: Way): Run {
     if ("text" in found) return found;
     const { result } = found;
     const bytes = [...result.keys()].reduce((sum, { length }) => sum + length, 0);
-    // More cost too long to be put in order.
+    // Reject an oversized result before sorting it, because sorting would take too long.
     const error = lengthError("zset", {
       size: result.size,
       bytes: bytes + result.size * ELEMENT_OVERHEAD_BYTES,

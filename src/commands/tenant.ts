@@ -39,7 +39,7 @@ const LIMITS = ["rate", "locks", "waiters", "lease", "bytes"] as const;
 
 const IS_LIMIT: ReadonlySet<string> = new Set(LIMITS);
 
-// --- in the state: the log carries each step with the word of it behind the name ---
+// --- steps that run in the state machine ---
 
 /** Creates a tenant or changes its limits in group 0, and returns its record. */
 function note(keyspace: Keyspace, name: string, changes: TenantRecord): Reply {

@@ -180,7 +180,7 @@ function changeOutputLimits(value: string): Change {
     if (!subscribers && className.toLowerCase() !== "normal") {
       return "Invalid client class specified in buffer limit configuration.";
     }
-    // The bounds are the same for both classes.
+    // The same range applies to both client classes.
     const bytes = withinBounds("output-buffer-limit", parseSize(hard));
     const softBytes = withinBounds("output-buffer-soft-limit", parseSize(soft));
     const softSeconds = withinBounds("output-buffer-soft-time", wholeNumber(time));
@@ -225,6 +225,6 @@ const LEVELS: ReadonlyMap<string, LogLevel> = new Map([
 
 function redisLevel(level: LogLevel): string {
   for (const [name, ours] of LEVELS) if (ours === level) return name;
-  // Redis has nothing between "warning" and silence; ours has "error" and "fatal".
+  // Redis has no "error" or "fatal" level, so both are reported as "warning".
   return "warning";
 }

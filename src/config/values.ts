@@ -14,7 +14,7 @@ import type { DurationOption, DurationUnit, Option } from "./options.ts";
 
 export type OptionValue = number | boolean | string | readonly string[] | readonly PeerAddress[];
 
-/** The value, or what is wrong: the end of a sentence that begins with the option and the text. */
+/** The parsed value, or the problem, worded so that it can follow the option's name and value in a message. */
 export type Parsed =
   | { readonly ok: true; readonly value: OptionValue }
   | { readonly ok: false; readonly problem: string };
@@ -158,7 +158,7 @@ const SIZE_UNITS: ReadonlyMap<string, number> = new Map([
   ["gb", 1024 ** 3],
 ]);
 
-/** Bytes, with Redis's suffixes; null when it is no size. */
+/** Parses a size with Redis's unit suffixes into bytes. Returns null for invalid input. */
 export function parseSize(text: string): number | null {
   const parts = /^([0-9]+)([a-z]*)$/.exec(text.toLowerCase());
   const factor = SIZE_UNITS.get(parts?.[2] ?? "");
@@ -189,7 +189,7 @@ const UNIT_SUFFIX: Readonly<Record<DurationUnit, string>> = {
   microseconds: "us",
 };
 
-/** A time in `unit`; null when the text is none. A plain number is in that unit, and may be a fraction. */
+/** Parses a duration into `unit`, which is also the unit of a plain number. Returns null for invalid input. */
 export function parseDuration(text: string, unit: DurationUnit): number | null {
   if (text === "-1") return -1;
   const parts = /^([0-9]+)([a-z]*)$/.exec(text.toLowerCase());
@@ -207,7 +207,7 @@ export function showDuration(amount: number, unit: DurationUnit): string {
   const microseconds = amount * (MICROSECONDS.get(UNIT_SUFFIX[unit]) ?? 1);
   for (const suffix of ["h", "m", "s", "ms"]) {
     const factor = MICROSECONDS.get(suffix) ?? 1;
-    // Beyond an hour only whole hours read better than the plain unit.
+    // Use the largest unit that divides the value exactly.
     if (microseconds >= factor && microseconds % factor === 0)
       return `${microseconds / factor}${suffix}`;
   }
@@ -279,7 +279,7 @@ function parseBoolean(text: string): Parsed {
 
 function parseAddresses(text: string, countMax: number): Parsed {
   let addresses = text.split(/[\s,]+/).filter((address) => address !== "");
-  // Every address of both families, as redis.conf has it.
+  // `*` already covers IPv6, so drop the `::*` that redis.conf lists with it.
   if (addresses.includes("*")) addresses = addresses.filter((address) => !/^-?::\*$/.test(address));
   if (addresses.length === 0) return bad("names no address");
   if (addresses.length > countMax) return bad(`names more than ${countMax} addresses`);
@@ -298,8 +298,8 @@ function parseAddresses(text: string, countMax: number): Parsed {
 }
 
 /**
- * Nodes by number, `1=host:port`, with spaces or commas between them; in the order of their ids.
- * Each id and each address once: two nodes cannot listen on one address.
+ * Parses a list of `id=host:port`, separated by spaces or commas, and sorts it by ID. IDs and addresses must be
+ * unique.
  */
 function parsePeers(text: string, countMax: number): Parsed {
   const peers: PeerAddress[] = [];
@@ -363,7 +363,7 @@ function parsePath(bytes: string): Parsed {
   return good(text);
 }
 
-/** A value in a message: quoted, cut, and free of control characters and line ends. */
+/** Quotes a value for an error message, truncating it and escaping control characters. */
 export function quote(text: string): string {
   const clean = [...text]
     .map((character) => (/\p{C}/u.test(character) ? "?" : character))

@@ -1,8 +1,9 @@
 /**
- * Metrics of a node, for Prometheus. Most are read when somebody asks for them; only times of commands and events of
- * locks are counted as they happen, from the first time somebody asks.
+ * The node's Prometheus metrics.
  *
- * Labels take few values: groups, databases, tenants, and names of commands that there are.
+ * Most values are read at scrape time. Command latencies and lock events are counted as they happen, starting
+ * with the first scrape. Labels are limited to groups, databases, tenants and known command names, which
+ * keeps cardinality low.
  */
 import { collectDefaultMetrics, Counter, Gauge, Registry } from "prom-client";
 import type { ServerPort } from "../commands/server-port.ts";

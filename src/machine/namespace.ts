@@ -33,36 +33,36 @@ export function isSameTenant(one: number, other: number): boolean {
   return one === other || (!isTenantDatabase(one) && !isTenantDatabase(other));
 }
 
-/** The number by which its clients know a database. */
+/** Returns the database number that clients see for an internal database. */
 export function shownDatabase(db: number): number {
   return isTenantDatabase(db) ? 0 : db;
 }
 
-/** Names have one character per byte: the first that none has. */
+/** The first character code above the byte range, so it cannot occur in a client's name. */
 const FIRST_MARK = 0x100;
 
-/** A name as a client of the database gives it, for use among those of all. */
+/** Adds the tenant prefix of `db`, if it has one, to a channel or key name. */
 export function nameIn(db: number, name: string): string {
   return isTenantDatabase(db) ? String.fromCharCode(FIRST_MARK + db) + name : name;
 }
 
-/** {@link nameIn} for several. */
+/** Applies {@link nameIn} to each name. */
 export function namesIn(db: number, names: readonly string[]): readonly string[] {
   return isTenantDatabase(db) ? names.map((name) => nameIn(db, name)) : names;
 }
 
-/** The database of the tenant that a name belongs to; 0 for everybody else's. */
+/** Returns the database of the tenant that a prefixed name belongs to, or 0 if the name has no prefix. */
 export function ownerOf(name: string): number {
   const mark = name.charCodeAt(0);
   return mark >= FIRST_MARK ? mark - FIRST_MARK : 0;
 }
 
-/** The name as its clients know it. */
+/** Removes the tenant prefix from a name. */
 export function bareName(name: string): string {
   return ownerOf(name) === 0 ? name : name.slice(1);
 }
 
-/** The channel on which Redis tells of a database: `__keyspace@0__:key`. */
+/** Builds the channel name for a notification, such as `__keyspace@0__:key`. */
 export function eventChannel(kind: string, db: number, subject: string): string {
   return nameIn(db, `__${kind}@${shownDatabase(db)}__:${subject}`);
 }

@@ -31,13 +31,16 @@ export class RunningScript implements ScriptHost, DirectCommands {
   readonly #access: string | undefined;
   readonly #keys: readonly string[];
   #readOnly: boolean;
-  /** SELECT in a script is over when the script is. */
+  /** The current database. SELECT changes it only for the rest of the script. */
   #db: number;
   /** The slots that a confined script may touch; null for any other script. */
   readonly #allowedSlots: ReadonlySet<KeySlot> | null;
-  /** The first slot that it has touched although the group does not own it, or its confinement excludes it. */
+  /**
+   * The first hash slot that the script accessed although the group does not own it or `#allowedSlots` excludes
+   * it.
+   */
   foreignSlot: KeySlot | null = null;
-  /** The first error for a limit that one of its commands has met, even if the script has caught it. */
+  /** The first limit error that one of the script's commands returned, even if the script caught it. */
   limitError: ErrorReply | null = null;
 
   constructor(
@@ -82,7 +85,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
     const command = this.#host.commands.parse(args, this.#db, this.#keyspace.level, this.#access);
     switch (command.kind) {
       case "reply":
-        // As in Redis, what may not write at all is not told what else is wrong.
+        // As in Redis, the read-only error takes precedence over argument errors.
         return this.#readOnly && command.write === true ? WRITE_IN_READ_ONLY_SCRIPT : command.reply;
       case "select":
         this.#db = command.db;
@@ -90,7 +93,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
       case "time":
         return timeOf(this.#keyspace.wallMs);
       case "publish":
-        // As in Redis. A read is run by one node alone, so nobody else would hear of it.
+        // A read-only script runs on one node only, so subscribers on other nodes would miss its messages.
         if (this.#readOnly) return WRITE_IN_READ_ONLY_SCRIPT;
         return this.#publish(nameIn(this.#db, command.channel), command.message, command.sharded);
       case "operation":
@@ -118,8 +121,8 @@ export class RunningScript implements ScriptHost, DirectCommands {
   }
 
   /**
-   * The short cuts: `call` without an argument array, for scripts that run natively. Where the user may not do all of
-   * that with the keys, each command has to be looked at.
+   * Fast paths for native scripts, which skip argument parsing. Undefined if the user's permissions require
+   * checking each command.
    */
   get direct(): DirectCommands | undefined {
     if (this.#access === undefined) return this;
@@ -200,13 +203,14 @@ export class RunningScript implements ScriptHost, DirectCommands {
     reportRead(this.#keyspace, operation);
     if (operation.kind === "command") return applyOperation(this.#keyspace, operation, this.#host);
     if (operation.kind === "eval" || !("db" in operation)) return NOT_FROM_SCRIPT;
-    // A part of the answer, or of the effect, would be a lie: refuse what would be partial.
+    // Reject whole-database commands if this group owns only part of the database, because the result would be
+    // incomplete.
     if (keys.length === 0 && this.#keyspace.ownership.partOf(this.#db) < 1) return WHOLE_KEYSPACE;
     if (keys.length === 0 && this.#allowedSlots !== null) {
       this.foreignSlot ??= EVERY_SLOT;
       return WHOLE_KEYSPACE;
     }
-    // There is no connection that it could end with, and nobody to come back for it.
+    // A script has no session to bind a lock to, and cannot claim a ticket later.
     if (operation.kind === "lock-acquire" && (operation.bind || operation.async)) {
       return NOT_FROM_SCRIPT;
     }
@@ -217,7 +221,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
   }
 }
 
-/** Nobody waits in a script: what would wait is answered at once [L14]. */
+/** Converts a blocking operation to a non-blocking one, because scripts never block [L14]. */
 function inScript(operation: Operation): Operation {
   if (operation.kind === "lock-acquire" || operation.kind === "lock-acquire-all") {
     return operation.waitMs === 0 ? operation : { ...operation, waitMs: 0 };

@@ -47,9 +47,9 @@ const COSTLY_BY_NUMBER: ReadonlySet<string> = new Set([
 
 export class TenantWork {
   readonly #keyspace: Keyspace;
-  /** For log entries, by database. Replicated. */
+  /** The debts caused by writes, by database. They are replicated. */
   readonly #writeDebts = new Map<number, TenantDebt>();
-  /** For reads, which only the leader runs. Not part of the replicated state. */
+  /** The debts caused by reads. Only the leader runs reads, so these debts are not replicated. */
   readonly #readDebts = new Map<number, TenantDebt>();
   /** A read may run again before it is answered. It must not be rejected for its own debt. */
   readonly #paidReads = new WeakSet<Operation>();

@@ -115,7 +115,10 @@ export async function startPeers(
   });
 }
 
-/** Makes the finding durable, because the peer may be unreachable at the next start. */
+/**
+ * Records on disk that this node has lost its data, because the reporting peer may be unreachable at the next
+ * start.
+ */
 function markEmptied(configuration: Configuration, peer: NodeId, log: Logger): StartError {
   const { directory, nodeId } = configuration;
   const message = `node ${nodeId} has lost its data: node ${peer} belongs to an existing cluster that knew node ${nodeId} before the data directory ${directory} was created. ${remedy(configuration)}`;

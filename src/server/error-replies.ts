@@ -6,7 +6,7 @@ export { NO_SCRIPT, REPLY_TOO_LONG } from "../commands/error-replies.ts";
 
 export const TOO_MANY_CLIENTS = errorReply("ERR max number of clients reached");
 
-/** Redis's text, so that people find the same help for it. */
+/** Uses the same text as Redis, so that users who search for it find the same advice. */
 export const PROTECTED_MODE = errorReply(
   "DENIED Paxlock is running in protected mode because protected mode is enabled and no password is set for the default user. " +
     "In this mode connections are only accepted from the loopback interface. " +
@@ -18,7 +18,7 @@ export const PROTECTED_MODE = errorReply(
     "NOTE: You only need to do one of the above things in order for the server to start accepting connections from the outside.",
 );
 
-/** A command that was read late, see `StaleInput`. */
+/** The reply to a command whose client disconnected while the node was paused; see `StaleInput`. */
 export const CLIENT_LEFT = errorReply(
   "TRYAGAIN this node was paused, and the client closed the connection meanwhile: nothing " +
     "was done; send the command again, and keep the connection open for the reply",

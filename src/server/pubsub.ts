@@ -25,13 +25,13 @@ import type { Protocol } from "../resp/encoder.ts";
 import { encodeReply } from "../resp/encoder.ts";
 import * as errors from "./error-replies.ts";
 
-/** Something that a connection sends without being asked for it. */
+/** A push message, which the server sends without a request. */
 export interface Message {
   readonly reply: PushReply | StatusReply;
   bytes(protocol: Protocol): Buffer;
 }
 
-/** A message as its subscribers get it. */
+/** A Pub/Sub message, encoded at most once per protocol version. */
 export class Frame implements Message {
   readonly reply: PushReply;
   #resp2: Buffer | null = null;
@@ -41,16 +41,16 @@ export class Frame implements Message {
     this.reply = { kind: "push", items };
   }
 
-  /** The same bytes for all: whoever sends them must not change them. */
+  /** Returns the encoded message. All subscribers share the buffer, so the caller must not modify it. */
   bytes(protocol: Protocol): Buffer {
     if (protocol === 2) return (this.#resp2 ??= encodeReply(this.reply, 2));
     return (this.#resp3 ??= encodeReply(this.reply, 3));
   }
 }
 
-/** A connection, as far as subscriptions concern it. */
+/** The parts of a connection that Pub/Sub needs. */
 export interface Subscriber {
-  /** Kept up to date here. */
+  /** The connection's subscription counts, which `PubSub` maintains. */
   readonly session: {
     readonly db: number;
     readonly listener?: ListenerKind;
@@ -58,13 +58,13 @@ export interface Subscriber {
     patterns: number;
     shardChannels: number;
   };
-  /** Sends a message, or drops it where the connection ends. */
+  /** Sends a message, or drops it if the connection is closing. */
   push(frame: Frame): void;
 }
 
 export type SubscriptionKind = "channel" | "pattern" | "shardChannel";
 
-/** Somebody hears something now that nobody heard before, or nobody hears it any more. */
+/** Is notified when a channel or pattern gains its first subscriber or loses its last. */
 export interface Audience {
   appeared(kind: SubscriptionKind, name: string): void;
   vanished(kind: SubscriptionKind, name: string): void;
@@ -101,7 +101,7 @@ export class PubSub implements Subscriptions {
   /** Subscribers on the Cluster port get keyspace notifications for these slots only; null for all slots. */
   advertisedSlots: SlotRange | null = null;
 
-  /** Tells `audience` from now on; to be called before anybody subscribes. */
+  /** Registers `audience`. Must be called before any client subscribes. */
   watch(audience: Audience): void {
     this.#audiences.push(audience);
   }
@@ -138,7 +138,7 @@ export class PubSub implements Subscriptions {
     return this.#shardChannels.get(channel)?.size ?? 0;
   }
 
-  /** True when `accepts` does so with everything that somebody is subscribed to. */
+  /** True if `accepts` returns true for every channel and pattern that the client is subscribed to. */
   everySubscription(
     subscriber: Subscriber,
     accepts: (name: string, isPattern: boolean) => boolean,
@@ -150,12 +150,15 @@ export class PubSub implements Subscriptions {
     );
   }
 
-  /** True when anybody hears anything. */
+  /** True if this node has no subscriptions. */
   get isEmpty(): boolean {
     return this.#memberships.size === 0;
   }
 
-  /** Carries out SUBSCRIBE and its like: a frame for each name, or the error, and nothing is changed. */
+  /**
+   * Executes a subscribe or unsubscribe command. Returns one confirmation per name, or an error if nothing was
+   * changed.
+   */
   change(plan: SubscriptionPlan, subscriber: Subscriber): readonly PushReply[] | ErrorReply {
     if (this.#sentinel !== null && subscriber.session.listener === "sentinel") {
       return this.#sentinel.change(plan, subscriber);
@@ -176,7 +179,7 @@ export class PubSub implements Subscriptions {
     }
   }
 
-  /** Ends all subscriptions: the connection is closed, or RESET. */
+  /** Removes all subscriptions of a connection, when it closes or runs RESET. */
   leaveAll(subscriber: Subscriber): void {
     this.#sentinel?.leaveAll(subscriber);
     const memberships = this.#memberships.get(subscriber);
@@ -196,7 +199,7 @@ export class PubSub implements Subscriptions {
     for (const owner of owners) this.deliver(nameIn(owner, channel), message);
   }
 
-  /** Sends a message to all who hear the channel; how many times, as Redis counts for PUBLISH. */
+  /** Delivers a message to the channel's subscribers. Returns the number of deliveries, like PUBLISH. */
   deliver(channel: string, message: string, sharded = false): number {
     if (!sharded) return this.deliverMade(channel, message, asItIs);
     // No pattern matches a shard channel.
@@ -205,7 +208,7 @@ export class PubSub implements Subscriptions {
     return send(subscribers, new Frame(["smessage", bareName(channel), message]));
   }
 
-  /** The same where the message is made of `subject`, and only if somebody hears it. */
+  /** Like {@link deliver}, but builds the message from `subject` only if the channel has a subscriber. */
   deliverMade<Subject>(
     channel: string,
     subject: Subject,
@@ -256,7 +259,7 @@ export class PubSub implements Subscriptions {
     });
   }
 
-  /** Names that are repeated, or subscribed to already, count as new ones here. */
+  /** Checks the subscription limits. Duplicate and already subscribed names are counted as new. */
   #refusal(db: number, names: readonly string[], kind: SubscriptionKind): ErrorReply | null {
     let bytes = this.#bytes;
     let patterns = this.#patterns.size;
@@ -290,7 +293,8 @@ export class PubSub implements Subscriptions {
   ): readonly PushReply[] {
     const mine = this.#memberships.get(subscriber)?.[kind] ?? [];
     const leaving = names.length > 0 ? namesIn(subscriber.session.db, names) : [...mine];
-    // As in Redis: whoever leaves everything and was nowhere gets one frame, without a name.
+    // As in Redis, unsubscribing from all channels without any subscription returns one confirmation with a nil
+    // name.
     if (leaving.length === 0) return [confirmation(verb, null, { kind, subscriber })];
     return leaving.map((name) => {
       this.#leave(subscriber, kind, name);
@@ -346,7 +350,7 @@ export class PubSub implements Subscriptions {
   }
 }
 
-/** True when the last of `more` places is still within a tenant's share. */
+/** True if a tenant can take `more` subscriptions without exceeding its fair share. */
 function fitsShare(held: number, more: number, free: number): boolean {
   return more === 0 || isWithinShare(held + more - 1, free - more + 1);
 }
@@ -361,7 +365,7 @@ function count({ session }: Subscriber, memberships: Memberships): void {
   session.shardChannels = memberships.shardChannel.size;
 }
 
-/** Shard channels are counted by themselves. */
+/** Builds a subscription confirmation. Shard channels have their own subscription count. */
 function confirmation(
   verb: SubscriptionPlan["verb"],
   name: string | null,

@@ -19,7 +19,7 @@ export class ClientSession implements Session {
   lastCommand = "";
   protocol: 2 | 3 = 2;
   db: number;
-  /** An administrator in the database of a tenant. */
+  /** True for an administrator who has switched to a tenant's database. */
   readonly isVisitor: boolean;
   rated: Session["rated"] = "each";
   name = "";
@@ -34,9 +34,9 @@ export class ClientSession implements Session {
   watched: Watched | null = null;
   tracking: Tracker | null = null;
   replyMode: "on" | "off" | "skip" = "on";
-  /** In whose name it asks for locks; null before it does. */
+  /** The connection's lock session, or null before its first lock request. */
   lockSession: LockSession | null = null;
-  /** A command of it waits for others, see `Connection.block`. */
+  /** True while a command of this connection is blocked; see `Connection.block`. */
   blocked = false;
   isMonitor = false;
   channels = 0;

@@ -239,7 +239,7 @@ export class Tracking implements TrackingTable {
   #invalidateReaders(key: string, by: TrackedCommand | null): void {
     for (const [tracker, { by: reader, isCached }] of [...(this.#readings.get(key) ?? [])]) {
       if (by?.tracker === tracker) {
-        // A read after the client's own change has that change in it, so the key stays tracked.
+        // Keep tracking the key if the client read it after its own write, because the cached value is current.
         if (reader.number <= by.number) this.#forget(key, tracker);
         this.#invalidateOwnChange(key, by);
         continue;

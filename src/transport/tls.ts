@@ -62,7 +62,7 @@ export class TlsIdentity {
   #read: ReadFiles;
   /** A renewed certificate that is not valid yet. */
   #next: ReadFiles | null = null;
-  /** Of the files that were read last, valid or not. */
+  /** The version stamp of the most recently read files, even if they were invalid. */
   #stamp: string;
 
   constructor(source: Source, read: ReadFiles) {
@@ -92,7 +92,10 @@ export class TlsIdentity {
     return this.#read.material;
   }
 
-  /** A renewal waits for its start date, unless the certificate in use is no better. */
+  /**
+   * Returns the reason to postpone a renewed certificate that is not valid yet, unless the current one is invalid
+   * too.
+   */
   #notYetValid({ validFromMs }: ReadFiles): string | null {
     if (validFromMs <= Math.max(Date.now(), this.#read.validFromMs)) return null;
     const { options, files } = this.#source;
@@ -106,13 +109,13 @@ export class TlsIdentity {
 /** The certificate that a port shows to clients, and whether it asks for theirs. */
 export interface ClientTls {
   readonly identity: TlsIdentity;
-  /** `optional`: a client may show none, but not a bad one. */
+  /** With `optional`, a client may omit its certificate but may not present an invalid one. */
   readonly authClients: "yes" | "no" | "optional";
   /** Receives a line for an invalid renewal or a rejected client. */
   readonly warn: (line: string) => void;
 }
 
-/** Time for the handshake, which a client may begin and leave. */
+/** Limits how long a client may leave a TLS handshake unfinished. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 /** Rejected clients must not be able to fill the log. */
@@ -141,7 +144,7 @@ export function secureListener(
   { identity, authClients, warn }: ClientTls,
 ): void {
   let shown = identity.current(warn);
-  // Before the handshake begins.
+  // Reload the certificate before the handshake starts.
   listener.prependListener("connection", () => {
     const material = identity.current(warn);
     if (material === shown) return;
@@ -188,7 +191,7 @@ function clientAdvice(code: string): string {
 export interface TlsMaterial extends PolicyOptions {
   readonly cert: string;
   readonly key: string;
-  /** Left out: the authorities that Node knows. */
+  /** The trusted certificate authorities. Defaults to Node's built-in list. */
   readonly ca?: string;
   readonly dhparam?: string;
 }
@@ -197,7 +200,7 @@ interface ReadFiles {
   readonly ok: true;
   readonly material: TlsMaterial;
   readonly validFromMs: number;
-  /** Changes when a file does. */
+  /** A version stamp that changes whenever one of the files changes. */
   readonly stamp: string;
 }
 

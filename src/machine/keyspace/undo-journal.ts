@@ -27,12 +27,12 @@ export type UndoRecord =
       readonly database: Database;
       readonly flushedBelow: number;
     }
-  /** Changes beyond the items, as of locks. Each says how it is taken back. */
+  /** A change to something other than a key, such as a lock queue, with its own undo function. */
   | { readonly kind: "other"; readonly undo: () => void };
 
 export interface UndoJournal {
   readonly records: UndoRecord[];
-  /** Of the values that it keeps. */
+  /** The size of the old values that the journal retains. */
   bytes: number;
   /** The usage at the start: of the group, and of the tenant if there is one. */
   readonly before: {

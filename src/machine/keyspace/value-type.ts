@@ -7,24 +7,24 @@
 import type { NotificationClass } from "../events.ts";
 
 export interface Content {
-  /** Its name in `value-decoder.ts`, and the answer of TYPE. */
+  /** The type's name, as listed in `value-decoder.ts` and returned by TYPE. */
   readonly type: string;
   readonly eventKind: NotificationClass;
-  /** How many elements it has; a key whose value has none is not there. */
+  /** The number of elements. A key is deleted when this reaches zero. */
   readonly size: number;
-  /** Bytes that count for the bounds of a value and of the state, the same on every replica. */
+  /** The size counted against the value and memory limits. It must be the same on every replica. */
   readonly bytes: number;
-  /** OBJECT ENCODING. */
+  /** The reply to OBJECT ENCODING. */
   readonly encoding: string;
-  /** All of it, for rows and digests. */
+  /** Returns the whole value as strings, for checkpoints and digests. */
   texts(): readonly string[];
-  /** Another one with the same elements. */
+  /** Returns an independent copy. */
   copy(): Content;
 }
 
-/** A change that was made, and how to take it back. */
+/** A completed change to a value, with the function that undoes it. */
 export interface ContentChange {
-  /** In bytes. */
+  /** The change in size, in bytes. */
   readonly growth: number;
   readonly undo: () => void;
 }

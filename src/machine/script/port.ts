@@ -8,28 +8,27 @@ import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { CommandOperation, Operation } from "../operation.ts";
 
-/** The machine as a running script may use it. */
+/** The state machine's interface for a running script. */
 export interface ScriptHost {
   /** `redis.call`: executes one command of the script; an error reply is raised or returned by the engine. */
   call(args: readonly string[]): Reply;
-  /** Steps that the last `call` costs for the elements and keys that it has gone through. */
+  /** The steps to charge for the elements and keys that the last `call` scanned. */
   readonly scanSteps?: number;
-  /** The limit of a tenant with a RATE, for the steps and, at their price, for the allocated bytes; null for others. */
+  /** The step limit for a tenant with a RATE; allocated memory also counts as steps. Null for other clients. */
   readonly tenantStepsMax?: number | null;
-  /** Called when such a tenant's script has ended in Lua, with its cost in steps. Native scripts cost nothing. */
+  /** Reports the steps that a rate-limited tenant's Lua script used. Native scripts are not charged. */
   spent?(steps: number): void;
-  /** `redis.log`: level 0 (debug) to 3 (warning). Nothing depends on it. */
+  /** Handles `redis.log`, at level 0 (debug) to 3 (warning). It has no effect on the state. */
   log?(level: number, text: string): void;
   /** Called before the first command of a script that declared `#!lua flags=no-writes`. */
   forbidWrites?(): void;
-  /** Short cuts of `call` for scripts that run natively; without them those use `call`. */
+  /** Optional fast paths that native scripts use instead of `call`. */
   readonly direct?: DirectCommands | undefined;
 }
 
 /**
- * Commands of the frequent lock scripts without an argument array to build and parse. Each does and
- * answers exactly what `call` would with the command named. They are for the keys of the script alone. Milliseconds are whole, at least 1 and
- * below 2^52.
+ * The commands of common lock scripts, callable without building and parsing arguments. Each behaves exactly like
+ * `call`. Keys must be among the script's KEYS, and durations must be integers from 1 to below 2^52.
  */
 export interface DirectCommands {
   /** `GET key` */
@@ -48,9 +47,9 @@ export interface DirectCommands {
 
 /** How a script ended. */
 export type ScriptOutcome =
-  /** It returned or raised; `reply` may be an error. Effects so far stay, as in Redis. */
+  /** The script returned or raised an error. As in Redis, its writes are kept. */
   | { readonly kind: "done"; readonly reply: Reply }
-  /** It broke a bound (instructions, memory, depth): all effects must be undone. */
+  /** The script exceeded a limit on instructions, memory or depth. All its writes must be undone. */
   | { readonly kind: "aborted"; readonly reply: Reply };
 
 export interface ScriptRun {
@@ -61,26 +60,28 @@ export interface ScriptRun {
   readonly readOnly: boolean;
   /** The feature level, which decides how commands and errors behave, see `feature-level.ts`. */
   readonly level: number;
-  /** The protocol of the calling client does not matter: values convert by RESP2 rules unless the script asks `redis.setresp(3)`. */
 }
 
-/** Runs Lua 5.1 scripts; deterministic: same script, arguments and host answers, same outcome. */
+/** Runs Lua 5.1 scripts. The outcome must depend only on the script, its arguments and the host's replies. */
 export interface ScriptEngine {
-  /** The error for a body that does not compile, or null. Keeps the compiled form for all levels. */
+  /** Compiles and caches a script. Returns the compilation error, or null. */
   compile(sha: string, body: string, level: number): ErrorReply | null;
   run(run: ScriptRun, host: ScriptHost): ScriptOutcome;
 }
 
-/** The table of commands as the machine needs it, given by the composition root. */
+/** The state machine's view of the command table. It is injected because `machine` may not import `commands`. */
 export interface MachineCommands {
   /** Runs a command of the log, or a read, on the state. */
   execute(keyspace: Keyspace, command: CommandOperation): Reply;
   /**
-   * The command that a script calls: the operation for `args` (name first), an error text as Redis gives it inside
-   * scripts, or a finished reply. `access` is that of the script's operation.
+   * Parses a command that a script calls into an operation or an immediate reply. `access` holds the user's ACL
+   * rules.
    */
   parse(args: readonly string[], db: number, level: number, access?: string): ScriptCommand;
-  /** True when `access` allows all {@link DirectCommands} on these keys. Left out: each call is looked at. */
+  /**
+   * True if `access` allows all {@link DirectCommands} on these keys. If this method is absent, every call is
+   * checked.
+   */
   mayCallDirectly?(access: string, keys: readonly string[]): boolean;
 }
 
@@ -89,11 +90,11 @@ export type ScriptCommand =
       readonly kind: "operation";
       readonly operation: Operation;
       readonly write: boolean;
-      /** The script's answer, made from the machine's. */
+      /** Converts the operation's reply into the reply that the script receives. */
       readonly finish?: (reply: Reply) => Reply;
     }
   | { readonly kind: "select"; readonly db: number }
-  /** A message for subscribers, if the script comes to its end. */
+  /** A message to publish, unless the script is rolled back. */
   | {
       readonly kind: "publish";
       readonly channel: string;
@@ -101,5 +102,5 @@ export type ScriptCommand =
       readonly sharded?: true;
     }
   | { readonly kind: "time" }
-  /** `write`: a command that writes was refused for its arguments. */
+  /** An immediate reply. `write` is set if it rejects the arguments of a write command. */
   | { readonly kind: "reply"; readonly reply: Reply; readonly write?: boolean };
