@@ -1,5 +1,5 @@
 /**
- * Runs PAXOS.STATUS, PAXOS.HANDOVER, PAXOS.ADDNODE and PAXOS.REMOVENODE. Any node accepts these commands.
+ * Runs PAXOS.STATUS, PAXOS.HANDOVER, PAXOS.REPLICAS, PAXOS.ADDNODE and PAXOS.REMOVENODE. Any node accepts these commands.
  *
  * A command that changes a group is forwarded to the group's leader, which replies once the change has taken effect.
  * If the leader fails before it replies, the command is sent to the next leader, which may find the change already
@@ -10,12 +10,14 @@ import type { Reply } from "../base/reply.ts";
 import type { NodeId } from "../base/ids.ts";
 import { ADMIN_REQUESTS_MAX } from "../base/limits.ts";
 import { statusReply } from "../commands/paxos-status.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import type { AdminMessage, AdminReplyMessage } from "../wire/peer-messages.ts";
 import type { ReplySink } from "../group/request.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { Group } from "../group/group.ts";
 import type { LeadershipPolicy } from "./leadership-policy.ts";
+import type { PlacementPolicy } from "./placement-policy.ts";
 
 const WAIT = Symbol("wait");
 
@@ -46,10 +48,12 @@ function reject(text: string): Step {
 export class Admin {
   readonly #context: NodeContext;
   readonly #leadership: LeadershipPolicy;
+  readonly #placement: PlacementPolicy;
   readonly #tasks = new Map<number, Task>();
   #nextId = 1;
 
-  constructor(context: NodeContext, leadership: LeadershipPolicy) {
+  constructor(context: NodeContext, leadership: LeadershipPolicy, placement: PlacementPolicy) {
+    this.#placement = placement;
     this.#context = context;
     this.#leadership = leadership;
   }
@@ -137,6 +141,8 @@ export class Admin {
         return this.#statusOf(first === "" ? this.#context.self : Number(first), task);
       case "paxos.handover":
         return this.#handOver(task, Number(first), Number(second));
+      case "paxos.replicas":
+        return this.#replicas(task, first === "" ? null : Number(first));
       case "paxos.addnode":
         return this.#addNode(task, Number(first), second);
       case "paxos.removenode":
@@ -175,6 +181,26 @@ export class Admin {
       );
     }
     return this.#markStarted(task, group);
+  }
+
+  /** Sets the replica count, or returns it if `count` is null. */
+  #replicas(task: Task, count: number | null): Step {
+    const group = this.#context.group(0);
+    if (!this.#isMember(this.#context.self)) return errors.NO_MEMBER;
+    if (task.isStarted) return WAIT;
+    const current = this.#context.routes.map.placement?.replicas ?? 0;
+    // A leader with an older release does not know this command, and cannot have placement.
+    if (count === null && group.summary.level < FEATURES.placement) return current;
+    const error = count === null || count === current ? null : this.#placement.replicasError(count);
+    if (error !== null) return error;
+    if (group.hosted?.isLeader !== true) return this.#forwardToLeader(task, group);
+    if (!group.hosted.leads) return WAIT;
+    if (count === null) return current;
+    if (count === current) return OK;
+    task.isStarted = this.#placement.setReplicas(count, (reply) => {
+      if (this.#tasks.has(task.id)) this.#finish(task, reply);
+    });
+    return WAIT;
   }
 
   #addNode(task: Task, node: NodeId, address: string): Step {

@@ -3,6 +3,7 @@
  *
  * A group's leader ends the sessions of every node that has been silent for the session timeout. A new leader starts
  * the timeout afresh. A restarted node ends the sessions of its own earlier boots, whose connections no longer exist.
+ * With placement, the node may have no replica of the group, so the leader also does that, using the node's reports.
  *
  * The timeout is counted in ticks, so a node that resumes after a pause does not take all other nodes for failed.
  */
@@ -34,11 +35,10 @@ export class LostNodes {
     for (const group of groups) {
       if (group.hosted?.leads !== true) this.#leaderSinceTick.delete(group.id);
       else if (!this.#leaderSinceTick.has(group.id)) this.#leaderSinceTick.set(group.id, tick);
-      group.query("sessions", [group.hosted === null ? this.#context.self : 0], (sessions = []) => {
-        for (const [node, boot] of this.#lostBoots(group.id, sessions)) {
-          this.#endSessions(group.id, node, boot);
-        }
-      });
+      const sessions = group.hosted?.queries.sessions(0) ?? [];
+      for (const [node, boot] of this.#lostBoots(group.id, sessions)) {
+        this.#endSessions(group.id, node, boot);
+      }
     }
   }
 
@@ -50,10 +50,15 @@ export class LostNodes {
       if (endsMs !== 0) continue;
       if (node === self) {
         if (sessionBoot < boot) lost.set(self, boot - 1);
-      } else if (this.#isLost(group, node))
+      } else if (this.#isLost(group, node) || this.#hasRestarted(group, node, sessionBoot)) {
         lost.set(node, Math.max(sessionBoot, lost.get(node) ?? 0));
+      }
     }
     return lost;
+  }
+
+  #hasRestarted(group: GroupId, node: NodeId, sinceBoot: number): boolean {
+    return this.#leaderSinceTick.has(group) && (this.#context.reports.of(node)?.boot ?? 0) > sinceBoot;
   }
 
   #isLost(group: GroupId, node: NodeId): boolean {

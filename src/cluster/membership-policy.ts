@@ -1,10 +1,12 @@
 /**
- * Propagates membership changes from group 0 to the other groups.
- *
- * Operators change only group 0. The leader of every other group copies that membership one change at a time, so an
+ * Steers the members of each group toward their goal, one change at a time [P10]. The goal is stored in group 0, so an
  * interrupted change completes without the operator.
+ *
+ * Without placement, the goal is the membership of group 0, which only operators change. With placement, it is the
+ * group's hosts in the cluster map. Group 0 then keeps all nodes as members, and its hosts are its voters.
  */
 import type { NodeId } from "../base/ids.ts";
+import { hostsOf } from "../machine/placement.ts";
 import type { Member, MemberChange } from "../paxos/members.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
 import { isCaughtUp, type LeadershipPolicy } from "./leadership-policy.ts";
@@ -13,16 +15,59 @@ import type { NodeContext } from "../router/node-context.ts";
 /** Starts the next membership change in each group that this node leads. */
 export function advanceMemberships(context: NodeContext, leadership: LeadershipPolicy): void {
   for (const group of context.hosted) {
-    const change = group.leads ? nextChange(group, context.members) : null;
+    const change = group.leads ? nextChange(context, group) : null;
     if (change === null) continue;
-    // A leader cannot remove itself, so it transfers leadership and leaves the removal to its successor.
-    if (change.kind === "remove" && change.id === context.self) leadership.giveUp(group);
+    // A leader cannot remove or demote itself, so it transfers leadership and leaves that to its successor.
+    if (change.id === context.self) leadership.giveUp(group);
     else if (group.changeMembers(change) === null) context.wake(group.id);
   }
 }
 
+function nextChange(context: NodeContext, group: HostedGroup): MemberChange | null {
+  const isPlaced = context.routes.map.placement !== undefined;
+  // Until the group has logged the node list, a removal would close the node's reply window [G3]. If it has a list but
+  // the map has no placement, this node's replica of group 0 is behind.
+  if (isPlaced !== group.summary.clusterNodes.length > 0) return null;
+  return isPlaced ? towardHosts(context, group) : towardMembers(group, context.members);
+}
+
+/**
+ * No step reduces the number of failures that the group survives, even if this node's map is out of date. A learner
+ * counts for no majority, and is promoted only while it works. A voter leaves only if more than the desired number
+ * remain, and only if it is unreachable or all desired hosts are working voters.
+ */
+function towardHosts(context: NodeContext, group: HostedGroup): MemberChange | null {
+  const { self, outbound, reports } = context;
+  const { members } = group.summary;
+  const hosts = hostsOf(context.routes.map, group.id);
+  const isReachable = (id: NodeId): boolean => id === self || outbound.isConnected(id);
+  const isWorking = (id: NodeId): boolean =>
+    isReachable(id) && reports.diskFailureOf(id) === "" && mayPromote(group, id);
+  const desired = members.filter(({ id }) => hosts.includes(id));
+  const extra = members.filter(({ id }) => !hosts.includes(id));
+
+  const ready = desired.find(({ id, voter }) => !voter && isWorking(id));
+  if (ready !== undefined) return { kind: "promote", id: ready.id };
+  const learner = extra.find(({ voter }) => !voter);
+  if (learner !== undefined && group.id !== 0) return { kind: "remove", id: learner.id };
+  const missing = context.members.find(
+    ({ id }) => hosts.includes(id) && !desired.some((member) => member.id === id),
+  );
+  if (missing !== undefined) return { kind: "add", id: missing.id, address: missing.address };
+
+  if (members.filter(({ voter }) => voter).length <= hosts.length) return null;
+  const leaving = extra.filter(({ voter }) => voter).map(({ id }) => id);
+  const isComplete =
+    desired.length === hosts.length && desired.every(({ id, voter }) => voter && isWorking(id));
+  // The leader leaves last, so that its successor is one of the desired hosts.
+  const id =
+    leaving.find((node) => !isReachable(node)) ??
+    (isComplete ? (leaving.find((node) => node !== self) ?? leaving[0]) : undefined);
+  return id === undefined ? null : { kind: group.id === 0 ? "demote" : "remove", id };
+}
+
 /** Returns the next change toward `wanted`: first add missing nodes, then promote learners, then remove extra nodes. */
-function nextChange(group: HostedGroup, wanted: readonly Member[]): MemberChange | null {
+function towardMembers(group: HostedGroup, wanted: readonly Member[]): MemberChange | null {
   const { members } = group.summary;
   const missing = wanted.find(({ id }) => !members.some((member) => member.id === id));
   if (missing !== undefined) return { kind: "add", id: missing.id, address: missing.address };

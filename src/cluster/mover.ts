@@ -12,6 +12,7 @@ import { destinationOf, foundedGroups, leftFor, openMoves } from "../machine/clu
 import { changeMapOperation } from "../machine/moves/map-operations.ts";
 import { moveOperation, REFUSED, TAKEN } from "../machine/moves/move-steps.ts";
 import type { Outgoing } from "../machine/moves/ownership.ts";
+import { nextFounding } from "./choose-hosts.ts";
 import { bytesMaxToRecord } from "./memory-limit.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
@@ -172,15 +173,11 @@ export class Mover {
 
   /** On group 0's leader, records the memory limit, creates new groups and marks slots that are already in place. */
   #maintainMap(): void {
-    const { groups, members, routes } = this.#context;
+    const { groups, routes } = this.#context;
     const { map } = routes;
     const bytes = bytesMaxToRecord(this.#context);
     if (bytes !== null) this.#changeMap({ kind: "memory", bytes });
-    if (map.openGroups > foundedGroups(map)) {
-      // Learners are added later by a membership change. With an empty log, a learner would never count as caught up.
-      const voters = members.filter(({ voter }) => voter);
-      this.#changeMap({ kind: "found", groups: map.openGroups, members: voters });
-    }
+    if (map.openGroups > foundedGroups(map)) this.#changeMap(nextFounding(this.#context));
     for (const move of openMoves(map)) {
       const arrived = groups
         .reduce(

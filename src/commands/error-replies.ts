@@ -534,6 +534,18 @@ export function notASession(text: string): ErrorReply {
 
 // --- PAXOS ------------------------------------------------------------------------------------------
 
+export const TOO_MANY_REPLICAS_ARGUMENTS = errorReply(
+  "ERR wrong number of arguments for 'paxos.replicas' command",
+);
+
+export const NOT_A_REPLICA_COUNT = errorReply(
+  "ERR the replica count must be 3 or 5; a group survives one failure with 3 replicas, and two with 5",
+);
+
+export const PLACEMENT_STAYS_ON = errorReply(
+  "ERR placement cannot be turned off; the replica count must be 3 or 5",
+);
+
 export const TOO_MANY_STATUS_ARGUMENTS = errorReply("ERR PAXOS.STATUS takes one node id or none");
 
 export function notANodeId(text: string): ErrorReply {

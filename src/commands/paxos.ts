@@ -1,10 +1,11 @@
 /**
- * PAXOS.STATUS, PAXOS.HEALTH, PAXOS.HANDOVER, PAXOS.ADDNODE and PAXOS.REMOVENODE.
+ * PAXOS.STATUS, PAXOS.HEALTH, PAXOS.HANDOVER, PAXOS.REPLICAS, PAXOS.ADDNODE and PAXOS.REMOVENODE.
  *
  * This file validates the arguments, and `cluster/admin.ts` executes the commands.
  */
 import { parseEndpoint } from "../base/address.ts";
 import { GROUPS_MAX, NODE_ID_MAX } from "../base/limits.ts";
+import { REPLICA_COUNTS } from "../base/replica-counts.ts";
 import { OK, type ErrorReply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { parseInteger } from "./arguments.ts";
@@ -30,6 +31,14 @@ function groupError(text: string, groups: number): ErrorReply | null {
 function addressError(text: string): ErrorReply | null {
   const parsed = parseEndpoint(text);
   return parsed.ok ? null : errors.notAnAddress(text, parsed.problem);
+}
+
+function replicasError([, text, ...rest]: readonly string[]): ErrorReply | null {
+  if (text === undefined) return null;
+  if (rest.length > 0) return errors.TOO_MANY_REPLICAS_ARGUMENTS;
+  const count = parseInteger(text);
+  if (count === 0 || text.toLowerCase() === "off") return errors.PLACEMENT_STAYS_ON;
+  return REPLICA_COUNTS.includes(Number(count)) ? null : errors.NOT_A_REPLICA_COUNT;
 }
 
 /** Replies with the error, if there is one. Otherwise passes the arguments on unparsed, as they are sent to peers. */
@@ -88,6 +97,17 @@ export const paxosSpecs: readonly CommandSpec[] = [
     arguments: [{ name: "group", type: "integer" }, NODE_ID],
     plan: (args, _session, server) =>
       planUnless(groupError(args[1] ?? "", server.groups) ?? nodeIdError(args[2] ?? ""), args),
+  },
+  {
+    ...shape,
+    name: "paxos.replicas",
+    arity: -1,
+    summary:
+      "Keeps each group on 3 or 5 nodes instead of on all nodes, and turns on balancing. This cannot be turned off again. Without an argument, returns the count, or 0 if every node hosts every group",
+    since: "0.3.0",
+    level: FEATURES.placement,
+    arguments: [{ name: "count", type: "integer", optional: true }],
+    plan: (args) => planUnless(replicasError(args), args),
   },
   {
     ...shape,

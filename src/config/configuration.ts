@@ -99,6 +99,9 @@ export interface Configuration extends RuntimeValues {
   readonly bootstrap: boolean;
   readonly bootstrapWaitMs: number;
   readonly ties: boolean;
+  /** 0 if the option is not set. */
+  readonly replicas: number;
+  readonly zone: string;
   /** The address to listen on for peers; the host `*` means all addresses. Null for a single node. */
   readonly peerBind: Endpoint | null;
   /** The certificate files for mutual TLS between nodes, or null for plaintext. */
@@ -187,6 +190,8 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     bootstrap: boolean(values, "bootstrap"),
     bootstrapWaitMs: number(values, "bootstrap-wait"),
     ties: boolean(values, "ties"),
+    replicas: number(values, "replicas"),
+    zone: text(values, "zone"),
     peerBind: peerBind(values, peers),
     peerTls: peerTls(values, workingDirectory),
     peerQueueBytesMax: number(values, "peer-queue-bytes"),

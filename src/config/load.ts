@@ -10,6 +10,7 @@ import { parseArgs } from "node:util";
 import { formatPeers } from "../base/address.ts";
 import { assert } from "../base/assert.ts";
 import type { PeerAddress } from "../base/ports.ts";
+import { REPLICA_COUNTS } from "../base/replica-counts.ts";
 import { closest } from "./closest.ts";
 import { parseConfigFile, utf8Bytes } from "./config-file.ts";
 import type { Configuration } from "./configuration.ts";
@@ -297,6 +298,7 @@ function checkCluster(
   assert(Array.isArray(peers), "option peers is a list");
   return (
     checkPeers(peers as readonly PeerAddress[], values, settings) ??
+    checkReplicas(peers as readonly PeerAddress[], values) ??
     checkTlsFiles(values) ??
     checkTimes(values)
   );
@@ -330,6 +332,24 @@ function checkPeers(
     );
   }
   return null;
+}
+
+function checkReplicas(
+  peers: readonly PeerAddress[],
+  values: ReadonlyMap<OptionName, OptionValue>,
+): Problem | null {
+  const replicas = Number(values.get("replicas"));
+  if (replicas === 0) return null;
+  if (!REPLICA_COUNTS.includes(replicas)) {
+    return new Problem(
+      `replicas must be 3 or 5, not ${replicas}; a group survives one failure with 3 replicas, and two with 5`,
+    );
+  }
+  // A joining node need not list every member.
+  if (peers.length >= replicas || values.get("join") === true) return null;
+  return new Problem(
+    `replicas is ${replicas}, but peers lists ${peers.length} nodes; list at least ${replicas} nodes, or remove replicas`,
+  );
 }
 
 function checkTlsFiles(values: ReadonlyMap<OptionName, OptionValue>): Problem | null {

@@ -583,6 +583,32 @@ export const OPTIONS = [
       "A node that has lost its data must join under a new ID, because it has forgotten its Paxos votes.",
   },
   {
+    name: "replicas",
+    section: "Cluster",
+    kind: "integer",
+    placeholder: "count",
+    default: 0,
+    min: 0,
+    max: 5,
+    meaning:
+      "Number of nodes that host each Paxos group: 3 or 5. Turns on placement and balancing, like PAXOS.REPLICAS, as soon as all nodes of the cluster are running with the same value. It never changes the count of a cluster that already has one.",
+    zero: "0: every node hosts every group, unless PAXOS.REPLICAS has set a count",
+    danger:
+      "Placement cannot be turned off. With 3 replicas, two failed nodes can stop a group, however large the cluster is.",
+  },
+  {
+    name: "zone",
+    section: "Cluster",
+    kind: "text",
+    placeholder: "name",
+    default: "",
+    lengthMax: 64,
+    meaning:
+      "The node's failure domain, such as a machine, a rack or an availability zone. With --replicas or PAXOS.REPLICAS, the replicas of a group are placed in different zones where possible.",
+    zero: "empty: the node shares a zone with no other node",
+    danger: "If one zone has most replicas of a group, a failure of that zone stops the group.",
+  },
+  {
     name: "bootstrap",
     section: "Cluster",
     ...YES_OR_NO,

@@ -11,7 +11,8 @@ import type { Member } from "../paxos/members.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { NodeContext } from "../router/node-context.ts";
 
-type CreateGroup = (id: GroupId, members: readonly Member[]) => void;
+/** `members` is null if placement has put the group on other nodes. This node may join it later [G2]. */
+type CreateGroup = (id: GroupId, members: readonly Member[] | null) => void;
 
 export class GroupFounder {
   readonly #context: NodeContext;
@@ -28,7 +29,7 @@ export class GroupFounder {
 
   /** Call this when the documents of a group may have changed, and when a checkpoint of it has become durable. */
   check(group: GroupId): void {
-    const { groups, routes, isStopping } = this.#context;
+    const { self, groups, routes, isStopping } = this.#context;
     if (group !== 0 || isStopping) return;
     const { map } = routes;
     if (foundedGroups(map) <= groups.length) return;
@@ -40,7 +41,9 @@ export class GroupFounder {
     }
     this.#pending = null;
     for (let id = groups.length; id < foundedGroups(pending.map); id += 1) {
-      this.#create(id, foundersOf(pending.map, id));
+      const members = foundersOf(pending.map, id);
+      const isHosted = pending.map.placement === undefined || members.some((member) => member.id === self);
+      this.#create(id, isHosted ? members : null);
     }
     this.check(0);
   }

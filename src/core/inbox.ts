@@ -12,11 +12,13 @@ import type { RemoteAccess } from "../router/remote/remote-access.ts";
 import type { SubscriptionQueries } from "../router/subscription-queries.ts";
 import { decodePeerBody } from "../wire/peer-codec.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
+import type { Hosting } from "./hosting.ts";
 
 export interface Recipients extends PeerContext {
   readonly replica: Replica;
   readonly groups: readonly GroupClient[];
   readonly remote: RemoteAccess;
+  readonly hosting: Hosting;
   readonly locks: LockService;
   readonly lostNodes: LostNodes;
   readonly admin: Admin;
@@ -43,6 +45,9 @@ export function receiveBody(node: Recipients, from: NodeId, body: Uint8Array): v
 function dispatch(node: Recipients, from: NodeId, message: PeerMessage): void {
   switch (message.kind) {
     case "paxos":
+      if (node.replica.find(message.group) !== undefined) node.replica.received(from, message);
+      else node.hosting.received(from, message.group, message.message);
+      return;
     case "forward":
     case "snapshot-request":
     case "snapshot-chunk":

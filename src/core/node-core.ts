@@ -25,6 +25,7 @@ import { LostNodes } from "../cluster/lost-nodes.ts";
 import { advanceMemberships } from "../cluster/membership-policy.ts";
 import { groupBytesMax } from "../cluster/memory-limit.ts";
 import { Mover } from "../cluster/mover.ts";
+import { PlacementPolicy } from "../cluster/placement-policy.ts";
 import { RedlockWatch } from "../cluster/redlock-watch.ts";
 import { nodeStatus } from "../cluster/status.ts";
 import type { NodeStatus } from "../commands/paxos-status.ts";
@@ -40,7 +41,8 @@ import { Subscriptions } from "../group/subscriptions.ts";
 import type { Timings } from "../group/timings.ts";
 import { DEFAULT_TIMINGS } from "../group/timings.ts";
 import type { Member } from "../paxos/members.ts";
-import type { Ended, RecoveredGroup, ReplicaHooks } from "../replica/options.ts";
+import type { AbsentGroup, Ended, RecoveredGroup, ReplicaHooks } from "../replica/options.ts";
+import { neverHosted } from "../replica/options.ts";
 import { Replica } from "../replica/replica.ts";
 import { Broadcast } from "../router/broadcast.ts";
 import { Departures } from "../router/departures.ts";
@@ -58,6 +60,8 @@ import { Scripts } from "../router/scripts.ts";
 import { SubscriptionQueries } from "../router/subscription-queries.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
 import { GroupFounder } from "./group-founder.ts";
+import type { HostingHooks } from "./hosting.ts";
+import { Hosting } from "./hosting.ts";
 import { receiveBody } from "./inbox.ts";
 import type { CoreOptions } from "./options.ts";
 
@@ -104,11 +108,13 @@ export class NodeCore implements NodeContext {
   readonly broadcast: Broadcast;
   readonly subscriptions: SubscriptionQueries;
   readonly remote: RemoteAccess;
+  readonly hosting: Hosting;
   readonly #forwardLoad = new InFlightLimit({
     operations: FORWARDED_NODE_OPERATIONS_MAX,
     bytes: FORWARDED_BYTES_MAX,
   });
   readonly #leadership: LeadershipPolicy;
+  readonly #placement: PlacementPolicy;
   readonly #mover: Mover;
   readonly #founder: GroupFounder;
   readonly #startedAtMs: number;
@@ -135,7 +141,8 @@ export class NodeCore implements NodeContext {
     this.remote = new RemoteAccess(this, this.#remoteHooks());
     this.scripts = new Scripts(this);
     this.#leadership = new LeadershipPolicy(this);
-    this.admin = new Admin(this, this.#leadership);
+    this.#placement = new PlacementPolicy(this);
+    this.admin = new Admin(this, this.#leadership, this.#placement);
     this.broadcast = new Broadcast(this, options.onPublished ?? (() => undefined));
     this.subscriptions = new SubscriptionQueries(
       this,
@@ -145,13 +152,12 @@ export class NodeCore implements NodeContext {
     this.everyGroup = new EveryGroup(this);
     this.router = new Router(this, this.everyGroup, departures);
     this.#mover = new Mover(this, departures);
+    this.hosting = new Hosting(this, this.replica, this.#hostingHooks());
     this.#founder = new GroupFounder(this, this.replica, (id, members) => {
-      const group = options.newGroup(id, members);
+      const group = members === null ? neverHosted(id) : options.newGroup({ id, members });
       if (group === null) this.addRemoteGroup(id);
-      else {
-        this.addGroup(group);
-        this.replica.startGroup(id);
-      }
+      else this.addGroup(group);
+      if (this.replica.find(id) !== undefined) this.replica.startGroup(id);
     });
     this.locks = new LockService(this);
     this.lostNodes = new LostNodes(this, this.locks.cleanups);
@@ -162,8 +168,13 @@ export class NodeCore implements NodeContext {
 
   // ── groups ────────────────────────────────────────────────────────────────────────────────────
 
-  /** Adds a group that this node hosts. Groups must be added in the order of their ids, starting with group 0. */
-  addGroup(recovered: RecoveredGroup): void {
+  /** Adds a group, with or without a replica. Groups must be added in the order of their ids, starting with group 0. */
+  addGroup(recovered: RecoveredGroup | AbsentGroup): void {
+    if ("mark" in recovered) {
+      this.addRemoteGroup(recovered.id);
+      this.hosting.addAbsent(recovered.mark);
+      return;
+    }
     const forwards = new ForwardQueue(recovered.id, this, this.#forwardLoad);
     this.#addClient(recovered.id, this.replica.addGroup(recovered, forwards), forwards);
   }
@@ -332,9 +343,10 @@ export class NodeCore implements NodeContext {
   }
 
   #report(): void {
-    const { stateBytesMax = NODE_STATE_BYTES_MAX } = this.options;
+    const { stateBytesMax = NODE_STATE_BYTES_MAX, zone = "", replicas = 0 } = this.options;
+    const boot = this.routes.map.placement === undefined ? 0 : this.boot;
     const tenantDemand = this.options.tenantDemand?.() ?? "";
-    const message = reportMessage({ diskFailure: this.diskFailure, stateBytesMax, tenantDemand });
+    const message = reportMessage({ diskFailure: this.diskFailure, stateBytesMax, tenantDemand, zone, replicas, boot });
     for (const { id } of this.members) {
       if (id !== this.self && this.outbound.isConnected(id)) this.outbound.add(id, message);
     }
@@ -354,6 +366,7 @@ export class NodeCore implements NodeContext {
     this.tick += 1;
     this.replica.tick();
     this.remote.tick();
+    if (!this.isStopping) this.hosting.tick();
     this.admin.tick();
     this.subscriptions.expire();
     this.router.tick();
@@ -389,6 +402,7 @@ export class NodeCore implements NodeContext {
       this.#leadership.giveUpForDisk();
       return;
     }
+    this.#placement.run();
     advanceMemberships(this, this.#leadership);
     this.#leadership.giveBack();
   }
@@ -397,6 +411,7 @@ export class NodeCore implements NodeContext {
     const redlock = new RedlockWatch();
     return {
       groupBytesMax: (id) => groupBytesMax(this, id),
+      placedLevel: () => (this.routes.map.placement === undefined ? 0 : this.group(0).summary.level),
       leaderElected: () => this.locks.askAgain(),
       writeApplied: (operation, origin, reply) => {
         if (redlock.sees(operation, origin, reply)) this.onEvent({ kind: "redlock" });
@@ -408,6 +423,19 @@ export class NodeCore implements NodeContext {
       snapshotInstalled: (id) => this.remote.snapshotInstalled(id),
       beforeSend: () => this.remote.flush(),
       hasRemoteRequests: () => this.remote.hasRequests,
+    };
+  }
+
+  #hostingHooks(): HostingHooks {
+    return {
+      attach: (seed) => {
+        const created = present(this.options.newGroup(seed), "a snapshot becomes a replica");
+        const replica = this.replica.addGroup(created, this.group(seed.id).forwards);
+        this.replica.startGroup(seed.id);
+        this.setReplica(seed.id, replica);
+      },
+      detach: (id) => this.setReplica(id, null),
+      announced: (id) => this.group(id).remote.summary,
     };
   }
 

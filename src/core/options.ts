@@ -1,11 +1,10 @@
 /** The options of a `NodeCore`. They include all of its I/O, so the simulator runs the same code as a real node. */
-import type { GroupId, NodeId } from "../base/ids.ts";
+import type { NodeId } from "../base/ids.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
 import type { NodeEvent } from "../group/node-event.ts";
 import type { Timings } from "../group/timings.ts";
-import type { Member } from "../paxos/members.ts";
-import type { RecoveredGroup, ReplicaOptions } from "../replica/options.ts";
+import type { GroupSeed, RecoveredGroup, ReplicaOptions } from "../replica/options.ts";
 import type { OnPublished } from "../router/broadcast.ts";
 import type { RouterOptions } from "../router/node-context.ts";
 
@@ -18,8 +17,8 @@ export interface CoreOptions extends ReplicaOptions, RouterOptions {
   readonly timings?: Partial<Timings>;
   /** The memory limit for all keys and values on this node. @default NODE_STATE_BYTES_MAX */
   readonly stateBytesMax?: number;
-  /** Called for a group that is added while this node is running. Returns its empty replica if this node hosts it. */
-  readonly newGroup: (group: GroupId, members: readonly Member[]) => RecoveredGroup | null;
+  /** Creates a replica while this node is running. For a new group, null leaves the group to the other nodes. */
+  readonly newGroup: (seed: GroupSeed) => RecoveredGroup | null;
   /** Reports the progress of requests that have a trace. @default false */
   readonly traces?: boolean;
   readonly onEvent?: (event: NodeEvent) => void;

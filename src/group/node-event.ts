@@ -6,6 +6,10 @@ export type NodeEvent =
   | { readonly kind: "leader"; readonly group: GroupId; readonly leader: NodeId }
   /** A membership change has taken effect. `members` has the form `1 2 3 (4 learns)`. */
   | { readonly kind: "members"; readonly group: GroupId; readonly members: string }
+  /** This node has deleted its replica of a group that now runs on other nodes. */
+  | { readonly kind: "dropped"; readonly group: GroupId }
+  /** The value of `--replicas` has no effect on the cluster. */
+  | { readonly kind: "replicas-ignored"; readonly replicas: number; readonly reason: string }
   /** A peer has sent a message that cannot be decoded. */
   | { readonly kind: "bad-body"; readonly from: NodeId; readonly reason: string }
   /** A Redlock client treats the nodes of this cluster as independent servers, so it can never get a majority. */

@@ -90,6 +90,12 @@ export class Outbound {
     delayed.splice(0, ready);
   }
 
+  /** Forgets the disk marks of a deleted replica, because those of the group's next replica start from 0 again. */
+  forget(group: GroupId): void {
+    this.#delayed.delete(group);
+    this.#stored.delete(group);
+  }
+
   /** Queues a message for the end of the turn. Drops it if the peer is not connected. */
   add(to: NodeId, message: PeerMessage): void {
     if (!this.isConnected(to)) {

@@ -22,6 +22,12 @@ export interface NodeReport {
   readonly stateBytesMax: number;
   /** The request rates of tenants, encoded by `server/tenant-rates.ts`. */
   readonly tenantDemand: string;
+  /** The node's `--zone`, or an empty string. */
+  readonly zone: string;
+  /** The node's `--replicas`, or 0. */
+  readonly replicas: number;
+  /** The node's boot counter. It is 0 while placement is off. */
+  readonly boot: number;
 }
 
 export class PeerReports {
@@ -39,6 +45,9 @@ export class PeerReports {
       diskFailure: fields.get("disk-failure") ?? "",
       stateBytesMax: stateBytesMax > 0 ? stateBytesMax : Infinity,
       tenantDemand: fields.get("tenant-demand") ?? "",
+      zone: fields.get("zone") ?? "",
+      replicas: Number(fields.get("replicas") ?? 0),
+      boot: Number(fields.get("boot") ?? 0),
       atMs: nowMs,
     });
     return true;
@@ -53,6 +62,11 @@ export class PeerReports {
     if (report !== undefined) {
       this.#reports.set(node, { ...report, diskFailure: "", tenantDemand: "" });
     }
+  }
+
+  /** Returns the node's latest report, or undefined if it has sent none since this node started. */
+  of(node: NodeId): NodeReport | undefined {
+    return this.#reports.get(node);
   }
 
   /** Checks whether all the other nodes have reported since this node started. */
@@ -106,8 +120,11 @@ export function disksBlockingQuorum(
 }
 
 export function reportMessage(report: NodeReport): AdminMessage {
-  const { diskFailure, stateBytesMax, tenantDemand } = report;
+  const { diskFailure, stateBytesMax, tenantDemand, zone, replicas, boot } = report;
   const args = [REPORT, "disk-failure", diskFailure, "state-bytes-max", String(stateBytesMax)];
   if (tenantDemand !== "") args.push("tenant-demand", tenantDemand);
+  if (zone !== "") args.push("zone", zone);
+  if (replicas !== 0) args.push("replicas", String(replicas));
+  if (boot !== 0) args.push("boot", String(boot));
   return { kind: "admin", id: NO_TASK, args };
 }

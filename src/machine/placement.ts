@@ -6,11 +6,9 @@
  */
 import type { GroupId, NodeId, WallMillis } from "../base/ids.ts";
 import { GROUPS_MAX, PLACEMENT_ACTIONS_KEPT_MAX } from "../base/limits.ts";
+import { REPLICA_COUNTS } from "../base/replica-counts.ts";
 import type { Action, ActionNote, ClusterMap, MoveRequest, Placement } from "./cluster-map.ts";
 import { foundedGroups, foundersOf } from "./cluster-map.ts";
-
-/** One replica tolerates no failure, and an even count tolerates no more failures than the odd count below it. */
-export const REPLICA_COUNTS: readonly number[] = [3, 5];
 
 export type PlacementEdit =
   /** Turns placement on, or changes the replica count. `hosts` has one list for every group. */

@@ -149,6 +149,12 @@ export function logEvent(log: Logger, event: NodeEvent): void {
       log.info({ group, members }, "the group's membership changed");
       return;
     }
+    case "dropped":
+      log.info({ group: event.group }, "deleted the local replica of a group that runs on other nodes");
+      return;
+    case "replicas-ignored":
+      log.warn(`--replicas ${event.replicas} has no effect, because ${event.reason}; PAXOS.REPLICAS sets the count`);
+      return;
     case "bad-body":
       log.warn(
         { from: event.from, reason: event.reason },

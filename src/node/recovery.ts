@@ -15,7 +15,8 @@ import { PaxosGroup } from "../paxos/group.ts";
 import type { Member } from "../paxos/members.ts";
 import { isMembersValue } from "../paxos/members.ts";
 import type { GroupOptions } from "../paxos/options.ts";
-import type { RecoveredGroup } from "../replica/options.ts";
+import type { AbsentGroup, GroupSeed, RecoveredGroup } from "../replica/options.ts";
+import { neverHosted } from "../replica/options.ts";
 import { featureLevelOf } from "../wire/entry-codec.ts";
 import { decodeGroupMeta, decodeStateRow } from "../wire/state-codec.ts";
 import { StartError } from "./start-error.ts";
@@ -68,8 +69,11 @@ export interface RecoveryOptions {
   readonly paxos?: Omit<Partial<GroupOptions>, "self" | "members" | "random">;
 }
 
+/** The options that are the same for all groups. */
+export type GroupParts = Omit<RecoveryOptions, "id" | "recovery" | "initialMembers">;
+
 /** All groups: those that the cluster was founded with, and those that the stored map of group 0 has founded since. */
-export function recoverGroups(options: Omit<RecoveryOptions, "id">): readonly Recovered[] {
+export function recoverGroups(options: Omit<RecoveryOptions, "id">): readonly (Recovered | AbsentGroup)[] {
   const first = recoverGroup({ ...options, id: 0 });
   const map = decodeMap(first.machine.inspect.document("cluster-map"), options.machine.groups);
   const count = foundedGroups(map);
@@ -83,19 +87,25 @@ export function recoverGroups(options: Omit<RecoveryOptions, "id">): readonly Re
     if (id === 0) return first;
     const initialMembers =
       id < options.machine.groups ? options.initialMembers : foundersOf(map, id);
-    return recoverGroup({ ...options, id, initialMembers });
+    const mark = options.recovery.dropped(id);
+    // The mark alone decides this, because the checkpointed map may be older than the drop [G1].
+    if (mark !== null && options.recovery.checkpoint(id) === null) return { id, mark };
+    const group = recoverGroup({ ...options, id, initialMembers });
+    const { nextSlot, promised, members } = group.paxos;
+    const isUsed = nextSlot > 1 || promised > 0 || members.some((member) => member.id === options.self);
+    return isUsed || map.placement === undefined ? group : neverHosted(id);
   });
 }
 
-/** A group that is founded while the node runs, with its `initialMembers`. */
-export function newGroup(options: Omit<RecoveryOptions, "recovery">): RecoveredGroup {
-  const { id, initialMembers } = options;
-  const paxos = newPaxos(options, initialMembers, { promised: 0, accepted: [], appliedSlot: 0 });
-  return { id, paxos, machine: newMachine(options.machine, id) };
+/** Creates a replica while the node is running: that of a new group, or one that starts from a snapshot. */
+export function newGroup(options: GroupParts, { id, members, snapshot }: GroupSeed): RecoveredGroup {
+  const { machine, promised } = snapshot ?? { machine: newMachine(options.machine, id), promised: 0 };
+  const stored = { promised, accepted: [], appliedSlot: machine.appliedSlot };
+  return { id, paxos: newPaxos({ ...options, id }, members, stored), machine };
 }
 
 function newPaxos(
-  { id, self, random, paxos }: Omit<RecoveryOptions, "recovery">,
+  { id, self, random, paxos }: GroupParts & { readonly id: GroupId },
   members: readonly Member[],
   stored: ConstructorParameters<typeof PaxosGroup>[1],
 ): PaxosGroup {
@@ -145,6 +155,8 @@ export function recoverGroup(options: RecoveryOptions): Recovered {
     id === 0 &&
     [...accepted.values()].some(({ value }) => CHANGES_USERS.test(latin1(value, 0, value.length)));
   const stored = { promised: recovery.promise(id), accepted: [...accepted.values()], appliedSlot };
+  // An earlier replica of the group may have promised more than it had written to the log [G1].
+  stored.promised = Math.max(stored.promised, recovery.dropped(id)?.promised ?? 0);
   const paxos = newPaxos(options, members, stored);
   return { id, paxos, machine, changesUsers };
 }

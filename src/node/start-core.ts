@@ -21,7 +21,7 @@ import { createTransport, foundingMembers, logEvent } from "./cluster.ts";
 import type { DataFolder } from "./data-folder.ts";
 import { loadLua } from "./load-lua.ts";
 import type { Logger } from "./log.ts";
-import type { MachineParts, RecoveryOptions } from "./recovery.ts";
+import type { GroupParts, MachineParts } from "./recovery.ts";
 import { newGroup, newMachine, recoverGroups } from "./recovery.ts";
 import { folderRefusesWrites } from "./start-error.ts";
 
@@ -94,7 +94,9 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
         sessionTimeoutMs: configuration.sessionTimeoutMs,
       },
       newMachine: (group) => newMachine(machine, group),
-      newGroup: (id, initialMembers) => newGroup({ ...groupParts, id, initialMembers }),
+      newGroup: (seed) => newGroup(groupParts, seed),
+      zone: configuration.zone,
+      replicas: configuration.replicas,
       ties: configuration.ties,
       rescuesDefaultUser: configuration.rescueDefaultUser,
       traces: configuration.otlpEndpoint !== "",
@@ -126,7 +128,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       initialMembers: members,
     });
     for (const group of recovered) core.addGroup(group);
-    const changesUsers = recovered.some((group) => group.changesUsers);
+    const changesUsers = recovered.some((group) => "changesUsers" in group && group.changesUsers);
     transport?.setPeers(configuration.peers);
     const startGroups = (): Promise<void> => startGroupsOf(core, configuration.directory);
     if (transport === null) await startGroups();
@@ -143,7 +145,7 @@ function groupOptions(
   configuration: Configuration,
   { meta, boot }: DataFolder,
   machine: MachineParts,
-): Omit<RecoveryOptions, "id" | "recovery" | "initialMembers"> {
+): GroupParts {
   return {
     self: meta.nodeId,
     machine,

@@ -213,6 +213,11 @@ export class PaxosGroup {
     return this.#state.kind === "leader" ? this.#state.leadership.lease.confirmedRound : 0;
   }
 
+  /** True if the log has a membership change after `slot`, whether chosen or not. */
+  changesMembersAfter(slot: Slot): boolean {
+    return this.#log.hasMembersAfter(slot);
+  }
+
   /** The commit index that `member` last reported to the leader; 0 if this node is not the leader. */
   chosenAt(member: NodeId): Slot {
     if (member === this.#settings.self) return this.#log.chosen;
@@ -392,7 +397,7 @@ export class PaxosGroup {
     const { self } = this.#settings;
     const members = changed(this.#membership.members, change);
     if (typeof members === "string") return members;
-    if (change.kind === "remove" && change.id === self) {
+    if ((change.kind === "remove" || change.kind === "demote") && change.id === self) {
       return `node ${self} leads the group; hand it over to another node first`;
     }
     const next = new Membership(members);

@@ -82,6 +82,10 @@ export class Log {
     return open;
   }
 
+  hasMembersAfter(slot: Slot): boolean {
+    return [...this.#entries.values()].some((entry) => entry.slot > slot && isMembersValue(entry.value));
+  }
+
   get(slot: Slot): LogEntry | undefined {
     return this.#entries.get(slot);
   }

@@ -19,6 +19,8 @@ export type { Member } from "./membership.ts";
 export type MemberChange =
   | { readonly kind: "add"; readonly id: NodeId; readonly address: string }
   | { readonly kind: "promote"; readonly id: NodeId }
+  /** Turns a voter into a learner. For quorums this is a removal, and the node keeps its promises [P13]. */
+  | { readonly kind: "demote"; readonly id: NodeId }
   | { readonly kind: "remove"; readonly id: NodeId };
 
 /** Begins every membership value, and no other value. */
@@ -84,12 +86,15 @@ export function changed(
       if (known === undefined) return unknown(change.id);
       if (known.voter) return `node ${change.id} is already a voter`;
       return members.map((member) => (member === known ? { ...known, voter: true } : member));
+    case "demote":
     case "remove":
       if (known === undefined) return unknown(change.id);
       if (known.voter && members.filter(({ voter }) => voter).length === 1) {
         return `node ${change.id} is the last voter; add another node first`;
       }
-      return members.filter((member) => member !== known);
+      if (change.kind === "remove") return members.filter((member) => member !== known);
+      if (!known.voter) return `node ${change.id} is already a learner`;
+      return members.map((member) => (member === known ? { ...known, voter: false } : member));
   }
 }
 

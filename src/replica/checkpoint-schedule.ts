@@ -48,6 +48,12 @@ export class CheckpointSchedule {
     this.#stopping = true;
   }
 
+  /** Cancels the checkpoints of a replica that is being deleted. None of them may be in flight. */
+  forget(group: GroupReplica): void {
+    this.#wanted.delete(group.id);
+    this.#changed.delete(group);
+  }
+
   block(group: GroupId): void {
     this.#blocked.add(group);
   }

@@ -10,7 +10,7 @@ import {
   LOG_SEGMENT_BYTES,
   UNHURRIED_LOG_BYTES_MAX,
 } from "../base/limits.ts";
-import type { Commit, StateWrite, Storage } from "../base/ports.ts";
+import type { Commit, DropMark, StateWrite, Storage } from "../base/ports.ts";
 import type { PeerContext } from "../group/context.ts";
 import type { PersistEffect } from "../paxos/effects.ts";
 import type { GroupReplica } from "./group-replica.ts";
@@ -53,6 +53,8 @@ export class DiskQueue {
   #commitFailure: Error | null = null;
   /** The error from the last attempt of the checkpoint in flight, or null. */
   #checkpointFailure: Error | null = null;
+  /** The error from the last attempt of each drop in flight that has failed. */
+  readonly #dropFailures = new Map<DropMark, Error>();
   #isClosed = false;
 
   constructor(context: PeerContext, storage: Storage, events: DiskEvents) {
@@ -75,7 +77,9 @@ export class DiskQueue {
 
   /** The error of a write that is being retried, or null. */
   get failure(): Error | null {
-    return this.#commitFailure ?? this.#checkpointFailure;
+    const failure = this.#commitFailure ?? this.#checkpointFailure;
+    if (failure !== null || this.#dropFailures.size === 0) return failure;
+    return [...this.#dropFailures.values()][0] ?? null;
   }
 
   /** True if the disk is failing or so slow that this node should not be a leader. */
@@ -146,6 +150,22 @@ export class DiskQueue {
   checkpoint(write: StateWrite): void {
     this.#checkpointing = true;
     this.#writeCheckpoint(write);
+  }
+
+  /** Deletes a group's data, and calls `done` once that is durable. No checkpoint of the group may be in flight. */
+  drop(mark: DropMark, done: () => void): void {
+    this.#storage.drop(mark, (failure) => {
+      const failedBefore = this.failure !== null;
+      if (failure === null) {
+        this.#dropFailures.delete(mark);
+        this.#reportRecovery(failedBefore);
+        done();
+        return;
+      }
+      this.#dropFailures.set(mark, failure);
+      this.#events.failed(failure, !failedBefore);
+      this.#retryLater(() => this.drop(mark, done));
+    });
   }
 
   /** Stops all further writes and retries, because the storage is about to be closed. */

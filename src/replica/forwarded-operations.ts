@@ -15,6 +15,7 @@ import { isNoOp } from "../group/no-op.ts";
 import type { OriginSink } from "../group/request.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { ForwardedMessage, ForwardMessage } from "../wire/peer-messages.ts";
+import type { Admission } from "./admission.ts";
 import type { GroupState } from "./group-state.ts";
 import type { LeaderReads } from "./leader-reads.ts";
 import type { Proposals } from "./proposals.ts";
@@ -58,14 +59,22 @@ class ForwardedSink implements OriginSink {
   }
 }
 
+interface Parts {
+  readonly proposals: Proposals;
+  readonly reads: LeaderReads;
+  readonly admission: Admission;
+}
+
 export class ForwardedOperations {
   readonly #group: GroupState;
   readonly #context: PeerContext;
   readonly #proposals: Proposals;
   readonly #reads: LeaderReads;
+  readonly #admission: Admission;
   readonly #origins = new Map<NodeId, Origin>();
 
-  constructor(group: GroupState, context: PeerContext, proposals: Proposals, reads: LeaderReads) {
+  constructor(group: GroupState, context: PeerContext, { proposals, reads, admission }: Parts) {
+    this.#admission = admission;
     this.#group = group;
     this.#context = context;
     this.#proposals = proposals;
@@ -74,7 +83,7 @@ export class ForwardedOperations {
 
   received(from: NodeId, message: ForwardMessage, isDiskUnhealthy: boolean): void {
     const { boot, sequence, attempt, floor, operation, read } = message;
-    const rejection = this.#rejection(read, isDiskUnhealthy);
+    const rejection = this.#rejection(from, message, isDiskUnhealthy);
     if (rejection !== null) {
       const header = { kind: "forwarded", group: this.#group.id, boot, sequence, attempt } as const;
       this.#context.outbound.add(from, { ...header, outcome: "refused", ...rejection });
@@ -127,12 +136,13 @@ export class ForwardedOperations {
   }
 
   /** Returns null if the operation is accepted. If `leader` is this node, the origin gives the error to its client. */
-  #rejection(read: boolean, isDiskUnhealthy: boolean): { reply: Reply; leader: NodeId } | null {
+  #rejection(from: NodeId, message: ForwardMessage, isDiskUnhealthy: boolean): { reply: Reply; leader: NodeId } | null {
     const { self, load, isStopping } = this.#context;
     const { isLeader, leader, diskRefusal } = this.#group;
     if (!isLeader) return { reply: errors.NOT_LEADING, leader };
+    if (!this.#admission.admits(from, message)) return { reply: errors.NOT_LEADING, leader: 0 };
     if (diskRefusal !== null && !isStopping) {
-      return read ? null : { reply: diskRefusal, leader: self };
+      return message.read ? null : { reply: diskRefusal, leader: self };
     }
     // This node is about to transfer the leadership.
     if (isStopping || isDiskUnhealthy) return { reply: errors.NOT_LEADING, leader: 0 };

@@ -27,6 +27,7 @@ import type { Effect } from "../paxos/effects.ts";
 import type { PaxosGroup } from "../paxos/group.ts";
 import type { Member, MemberChange } from "../paxos/members.ts";
 import { decodeEntry, entryFault } from "../wire/entry-codec.ts";
+import { Admission } from "./admission.ts";
 import { localQueries, LocalSummary } from "./applied-state.ts";
 import type { Batch } from "./batch.ts";
 import { EntryEvents } from "./entry-events.ts";
@@ -78,6 +79,8 @@ export class GroupReplica implements ReplicaPort, GroupState {
   diskRefusal: ErrorReply | null = null;
   /** True while the group is queued for the next turn. */
   listed = false;
+  /** True once the replica is being deleted. Its remaining effects must be ignored. */
+  isClosed = false;
   readonly #context: PeerContext;
   readonly #host: GroupHost;
   readonly #failover: Failover;
@@ -116,7 +119,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.proposals = proposals;
     this.proposer = new Proposer(this, context, proposals, host.hooks);
     this.reads = new LeaderReads(this, context, proposals);
-    this.peerRequests = new ForwardedOperations(this, context, proposals, this.reads);
+    this.peerRequests = new ForwardedOperations(this, context, { proposals, reads: this.reads, admission: new Admission(this, host.hooks) });
     this.checkpoints = new GroupCheckpoints(this, host.options);
     this.#failover = new Failover(this, context, {
       proposals,
@@ -246,6 +249,14 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.forwards.expire();
     this.#failover.retryLost();
     if (this.forwards.held) this.forwards.proposeNoOp();
+  }
+
+  /** Ends the requests that this replica proposed as leader, because it will never learn their outcome. */
+  close(): void {
+    assert(!this.#isLeader, "a leader is not deleted");
+    this.isClosed = true;
+    for (const open of this.proposals.takeThrough(Infinity)) open.forget(errors.UNDECIDED_IN_TIME);
+    this.#failover.retryLost();
   }
 
   // ── consensus ─────────────────────────────────────────────────────────────────────────────────

@@ -1,18 +1,38 @@
 /** The options of a {@link Replica}, and the callbacks through which it reaches the rest of the node. */
-import type { GroupId, NodeId } from "../base/ids.ts";
-import type { Storage, Transport } from "../base/ports.ts";
+import type { Ballot, GroupId, NodeId } from "../base/ids.ts";
+import type { DropMark, Storage, Transport } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Entry } from "../machine/entry.ts";
 import type { GroupEvent } from "../machine/events.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { PaxosGroup } from "../paxos/group.ts";
+import type { Member } from "../paxos/members.ts";
 
 /** A group as it was loaded from disk, or newly created. */
 export interface RecoveredGroup {
   readonly id: GroupId;
   readonly paxos: PaxosGroup;
   readonly machine: Machine;
+}
+
+/** A group that has no replica on this node. */
+export interface AbsentGroup {
+  readonly id: GroupId;
+  readonly mark: DropMark;
+}
+
+/** Describes a group for which this node has promised and accepted nothing. */
+export function neverHosted(id: GroupId): AbsentGroup {
+  return { id, mark: { group: id, promised: 0, through: 0 } };
+}
+
+/** What a replica starts from if it is created while the node is running. */
+export interface GroupSeed {
+  readonly id: GroupId;
+  readonly members: readonly Member[];
+  /** The installed snapshot and the promise of this node's earlier replica [G2]. Absent for a new group. */
+  readonly snapshot?: { readonly machine: Machine; readonly promised: Ballot };
 }
 
 export interface ReplicaOptions {
@@ -34,6 +54,8 @@ export interface ReplicaOptions {
 export interface ReplicaHooks {
   /** Returns the memory limit that the leader of a group puts in its next entry. */
   groupBytesMax(group: GroupId): number;
+  /** Returns the feature level of group 0 if placement is on, which all nodes support. Returns 0 otherwise. */
+  placedLevel(): number;
   /** Called when a group has elected a leader. Replies of the previous leader may have been lost. */
   leaderElected(): void;
   /** Called on the leader of a multi-node group for each applied write. `origin` is the node of the client. */

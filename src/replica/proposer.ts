@@ -99,10 +99,14 @@ export class Proposer {
   /** Returns the highest feature level that every member has announced since this node started. */
   #agreedLevel(): number {
     const { self, outbound } = this.#context;
-    let level = this.#group.machine.featureLevel;
-    for (const { id } of this.#group.members) {
+    const { machine, members } = this.#group;
+    // With placement, nodes outside the group forward to it and may become its hosts, so they count too [G3]. The floor
+    // lets a new group make progress while one of the nodes is down.
+    const floor = this.#hooks.placedLevel();
+    let level = machine.featureLevel;
+    for (const { id } of floor === 0 ? members : [...members, ...this.#context.members]) {
       if (id !== self) level = Math.min(level, outbound.featureLevelOf(id));
     }
-    return level;
+    return Math.max(level, floor);
   }
 }

@@ -69,6 +69,7 @@ export class ReplicaLoop {
    */
   stored(marks: Marks): void {
     for (const [group, mark] of marks) {
+      if (group.isClosed) continue;
       this.#context.outbound.stored(group.id, mark);
       group.paxos.stored(mark);
       this.#collect(group);
@@ -99,6 +100,7 @@ export class ReplicaLoop {
     this.#listed = [];
     for (const group of listed) {
       group.listed = false;
+      if (group.isClosed) continue;
       if (group.alone || !this.#parts.disk.isUnhealthy) group.proposer.propose();
       group.reads.serve();
       this.#collect(group);
@@ -159,6 +161,7 @@ export class ReplicaLoop {
     for (let index = 0; index < chosen.length; index += 1) {
       const decided = present(chosen[index], "within bounds");
       const { group } = decided;
+      if (group.isClosed) continue;
       group.apply(decided);
       if (group.isAwaited) this.#awaited.add(group);
       // The window now has room for waiting batches, or the entry has completed a leadership transfer.

@@ -10,8 +10,8 @@
  * drops the messages that would need a disk write.
  */
 import { assert, present, unreachable } from "../base/assert.ts";
-import type { GroupId, NodeId } from "../base/ids.ts";
-import type { PeerAddress, StateWrite } from "../base/ports.ts";
+import type { GroupId, NodeId, Slot } from "../base/ids.ts";
+import type { DropMark, PeerAddress, StateWrite } from "../base/ports.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { PeerContext } from "../group/context.ts";
@@ -19,7 +19,7 @@ import * as errors from "../group/error-replies.ts";
 import { disksBlockingQuorum } from "../group/peer-reports.ts";
 import type { ForwardPort } from "../group/ports.ts";
 import type { PaxosMessage } from "../paxos/messages.ts";
-import type { PeerMessage } from "../wire/peer-messages.ts";
+import type { PeerMessage, SnapshotRequestMessage } from "../wire/peer-messages.ts";
 import { localCatalog } from "./applied-state.ts";
 import { CheckpointSchedule } from "./checkpoint-schedule.ts";
 import { DiskQueue } from "./disk-queue.ts";
@@ -28,6 +28,7 @@ import type { GroupHost } from "./group-replica.ts";
 import { GroupReplica } from "./group-replica.ts";
 import type { Ended, RecoveredGroup, ReplicaHooks, ReplicaOptions } from "./options.ts";
 import { ReplicaLoop } from "./replica-loop.ts";
+import type { SnapshotTarget } from "./snapshot-receiver.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
 
@@ -54,7 +55,8 @@ export class Replica implements GroupHost {
   readonly options: ReplicaOptions;
   readonly hooks: ReplicaHooks;
   readonly #groups: GroupReplica[] = [];
-  /** Indexed by group id. */
+  readonly #byId: (GroupReplica | undefined)[] = [];
+  /** Ordered by id. With placement some ids are missing, so use {@link find} to look up a group. */
   readonly groups: readonly GroupReplica[] = this.#groups;
   readonly catalog: Catalog = localCatalog(() => this.group(0).machine);
   readonly disk: DiskQueue;
@@ -65,6 +67,8 @@ export class Replica implements GroupHost {
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
   readonly #loop: ReplicaLoop;
+  /** For each group, a snapshot request for a log index that the group has not reached yet. */
+  readonly #earlyRequests = new Map<GroupReplica, [NodeId, SnapshotRequestMessage]>();
   #proposals = 0;
   /** The sum of all applied log indexes at the last {@link housekeep}. */
   #appliedBefore = 0;
@@ -114,18 +118,49 @@ export class Replica implements GroupHost {
 
   /** The group must be hosted here. */
   group(id: GroupId): GroupReplica {
-    return present(this.#groups[id], "the group has a replica on this node");
+    return present(this.#byId[id], "the group has a replica on this node");
   }
 
-  /** Groups must be added in the order of their ids. One that is added after {@link start} needs {@link startGroup}. */
+  /** Returns undefined if the group is not hosted here. */
+  find(id: GroupId): GroupReplica | undefined {
+    return this.#byId[id];
+  }
+
+  /** A group that is added after {@link start} needs {@link startGroup}. */
   addGroup(recovered: RecoveredGroup, forwards: ForwardPort): GroupReplica {
-    assert(recovered.id === this.#groups.length, "groups are added in order of their ids");
+    assert(this.find(recovered.id) === undefined, "a node has one replica of a group");
     const group = new GroupReplica(recovered, forwards, this);
-    this.#groups.push(group);
+    this.#byId[group.id] = group;
+    this.#groups.splice(this.#groups.findLastIndex(({ id }) => id < group.id) + 1, 0, group);
     // Sending to a bare majority pays off only with one group. Different leaders would skip different followers, so
     // every node would fsync as often as before and would relay entries as well.
     if (group.id > 0) for (const { paxos } of this.#groups) paxos.spareNobody();
     return group;
+  }
+
+  /** False while the replica leads the group, or its state is being written to the disk. */
+  mayRemove({ id, isLeader, paxos }: GroupReplica): boolean {
+    if (isLeader || paxos.isLeader) return false;
+    return !this.#checkpoints.isWriting(id) && !this.#receiver.isBusy(id);
+  }
+
+  /** Deletes a replica that {@link mayRemove} has allowed and that is closed. Calls `done` once the mark is durable. */
+  removeGroup(mark: DropMark, done: () => void): void {
+    const group = this.group(mark.group);
+    assert(group.isClosed, "a replica is closed before it is deleted");
+    this.#byId[group.id] = undefined;
+    this.#groups.splice(this.#groups.indexOf(group), 1);
+    this.#checkpoints.forget(group);
+    this.#sender.forget(group.id);
+    this.#earlyRequests.delete(group);
+    this.context.outbound.forget(group.id);
+    this.#updatePeers();
+    this.disk.drop(mark, done);
+  }
+
+  /** Requests a snapshot that includes log index `slot`, for a group that is not hosted here. */
+  fetchSnapshot(from: NodeId, slot: Slot, target: SnapshotTarget): void {
+    if (!this.context.isStopping && !this.disk.isUnhealthy) this.#receiver.needed(target, from, slot);
   }
 
   startGroup(id: GroupId): void {
@@ -173,7 +208,7 @@ export class Replica implements GroupHost {
 
   /** Schedules a turn, which also processes `id` if that group is hosted here. */
   wake(id?: GroupId): void {
-    const group = id === undefined ? undefined : this.#groups[id];
+    const group = id === undefined ? undefined : this.#byId[id];
     if (group === undefined) this.#loop.schedule();
     else this.#loop.list(group);
   }
@@ -185,8 +220,12 @@ export class Replica implements GroupHost {
   }
 
   received(from: NodeId, message: ReplicaMessage): void {
-    const group = this.#groups[message.group];
-    // The group may be so new that this node has not created it yet. The sender will retry.
+    if (message.kind === "snapshot-chunk") {
+      this.#receiver.received(from, message);
+      return;
+    }
+    const group = this.#byId[message.group];
+    // The group is not hosted here, or is so new that this node has not created it yet. The sender will retry.
     if (group === undefined) return;
     switch (message.kind) {
       case "paxos":
@@ -196,11 +235,8 @@ export class Replica implements GroupHost {
         group.peerRequests.received(from, message, this.disk.isUnhealthy);
         break;
       case "snapshot-request":
-        if (!this.context.isStopping) this.#sender.requested(from, message);
+        this.#snapshotRequested(group, from, message);
         break;
-      case "snapshot-chunk":
-        this.#receiver.received(from, message);
-        return;
       case "snapshot-ack":
         this.#sender.acknowledged(from, message);
         return;
@@ -226,6 +262,7 @@ export class Replica implements GroupHost {
       this.#checkpoints.changed(group);
       if (needsTicks || !group.idle) this.#loop.list(group);
     }
+    for (const [group, request] of [...this.#earlyRequests]) this.#snapshotRequested(group, ...request);
     this.#receiver.expire();
     this.#sender.expire();
   }
@@ -261,6 +298,20 @@ export class Replica implements GroupHost {
     // members are gone, they would never find the new members and could not form a majority.
     this.#checkpoints.want(group);
     this.#updatePeers();
+  }
+
+  /**
+   * A node that rejoins a group needs a snapshot that covers every entry it once accepted [G2], including entries that
+   * were never chosen. An idle group would never get that far, so its leader logs one empty entry per tick until it has.
+   */
+  #snapshotRequested(group: GroupReplica, from: NodeId, request: SnapshotRequestMessage): void {
+    if (this.#earlyRequests.get(group)?.[0] === from) this.#earlyRequests.delete(group);
+    if (this.context.isStopping) return;
+    if (group.leads && request.slot > group.paxos.chosenSlot) {
+      this.#earlyRequests.set(group, [from, request]);
+      if (!this.disk.isUnhealthy) group.openEntry();
+      this.#loop.list(group);
+    } else this.#sender.requested(from, request);
   }
 
   #step(group: GroupReplica, from: NodeId, message: PaxosMessage): void {

@@ -18,8 +18,19 @@ import type { Member } from "../paxos/members.ts";
 import type { SnapshotChunkMessage } from "../wire/peer-messages.ts";
 import { decodeGroupMeta, decodeStateRow } from "../wire/state-codec.ts";
 import type { CheckpointSchedule } from "./checkpoint-schedule.ts";
-import type { GroupReplica } from "./group-replica.ts";
 import type { ReplicaOptions } from "./options.ts";
+
+/** The receiver of a snapshot: a replica, or the place of a replica that this node does not have yet. */
+export interface SnapshotTarget {
+  readonly id: GroupId;
+  /** The snapshot must be ahead of `appliedSlot`. */
+  readonly machine: Pick<Machine, "appliedSlot" | "featureLevel">;
+  /** If set, the snapshot must list this node as a member [G2]. */
+  readonly requiredMember?: NodeId;
+  pauseApplying(): void;
+  resumeApplying(): void;
+  install(machine: Machine, members: readonly Member[]): void;
+}
 
 /** The header from the first chunk, and the machine into which the rows are loaded. */
 interface Snapshot extends Pick<SnapshotChunkMessage, "transfer" | "appliedSlot" | "meta"> {
@@ -28,7 +39,7 @@ interface Snapshot extends Pick<SnapshotChunkMessage, "transfer" | "appliedSlot"
 }
 
 interface Download {
-  readonly group: GroupReplica;
+  readonly group: SnapshotTarget;
   readonly from: NodeId;
   progressTick: number;
   /** The chunks that have not been written yet, in order. The sender's window limits their number. */
@@ -59,9 +70,14 @@ export class SnapshotReceiver {
     this.#checkpoints = checkpoints;
   }
 
+  /** True while a download of the group is in progress, or its last disk write is. */
+  isBusy(group: GroupId): boolean {
+    return this.#downloads.has(group) || this.#aborting.has(group);
+  }
+
   /** Requests a snapshot that includes log index `slot` from node `from`. */
-  needed(group: GroupReplica, from: NodeId, slot: Slot): void {
-    if (this.#downloads.has(group.id) || this.#aborting.has(group.id)) return;
+  needed(group: SnapshotTarget, from: NodeId, slot: Slot): void {
+    if (this.isBusy(group.id)) return;
     if (this.#downloads.size >= SNAPSHOTS_RECEIVED_MAX) return;
     const download: Download = {
       group,
@@ -124,7 +140,7 @@ export class SnapshotReceiver {
   }
 
   /** Validates the first chunk. Returns the snapshot, or the reason why it cannot be used. */
-  #begin(group: GroupReplica, chunk: SnapshotChunkMessage): Snapshot | string {
+  #begin(group: SnapshotTarget, chunk: SnapshotChunkMessage): Snapshot | string {
     const { transfer, appliedSlot, meta } = chunk;
     const head = decodeGroupMeta(meta);
     if (head === null || head.members.length === 0) return "its header is incomplete";
@@ -132,6 +148,10 @@ export class SnapshotReceiver {
     const { featureLevel } = group.machine;
     if (level > featureLevel) return levelRefusal("the state", level, featureLevel);
     if (appliedSlot <= group.machine.appliedSlot) return NOT_NEEDED;
+    const { requiredMember } = group;
+    if (requiredMember !== undefined && !head.members.some(({ id }) => id === requiredMember)) {
+      return "it does not list this node as a member";
+    }
     const machine = this.#options.newMachine(group.id);
     machine.checkpoints.restoreMeta(head.machine);
     this.#checkpoints.block(group.id);

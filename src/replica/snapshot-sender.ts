@@ -87,6 +87,11 @@ export class SnapshotSender {
     }
   }
 
+  /** Aborts the transfers of a replica that is being deleted. */
+  forget(id: GroupId): void {
+    this.#drop(({ group }) => group === id);
+  }
+
   disconnected(peer: NodeId): void {
     this.#drop(({ to }) => to === peer);
   }

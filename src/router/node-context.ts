@@ -17,6 +17,10 @@ export interface RouterOptions {
   readonly newSessionId: () => string;
   /** Checks whether a script is valid Lua. An invalid script is never cached. */
   readonly compiles: (sha: string, body: string) => boolean;
+  /** The node's failure domain. @default "" */
+  readonly zone?: string;
+  /** Turns placement on with this replica count, once all nodes have the same value. @default 0, which does not */
+  readonly replicas?: number;
   /** PAXOS.STATUS reports this and the following options. */
   readonly cluster?: string;
   readonly version?: string;

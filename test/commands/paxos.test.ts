@@ -93,6 +93,8 @@ suite("commands/paxos", (test) => {
       "PAXOS.ADDNODE 4 node-4.example_net:1",
       "PAXOS.ADDNODE 4 [fd00::4]:65535",
       "PAXOS.REMOVENODE 2",
+      "PAXOS.REPLICAS",
+      "PAXOS.REPLICAS 5",
     ]) {
       const args = words.split(" ");
       assert.equal(plan(args), { kind: "paxos", args });
@@ -149,6 +151,16 @@ suite("commands/paxos", (test) => {
     ]) {
       assert.match(errorOf(`PAXOS.ADDNODE 4 ${address}`), /^ERR the address '.*' (has|is) /);
     }
+  });
+
+  test("a replica count is 3 or 5, and placement cannot be turned off", () => {
+    for (const count of ["1", "2", "4", "7", "-3", "3.0", "three", "99999999999999999"]) {
+      assert.match(errorOf(`PAXOS.REPLICAS ${count}`), "ERR the replica count must be 3 or 5");
+    }
+    for (const word of ["0", "off"]) {
+      assert.match(errorOf(`PAXOS.REPLICAS ${word}`), "ERR placement cannot be turned off");
+    }
+    assert.match(errorOf("PAXOS.REPLICAS 3 3"), "ERR wrong number of arguments");
   });
 
   test("too few and too many arguments are told as for every command", () => {

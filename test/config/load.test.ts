@@ -212,7 +212,7 @@ suite("config/load", (test) => {
       ],
       [
         { env: { PAXLOCK_NAME: "node1" } },
-        'unknown environment variable PAXLOCK_NAME (did you mean PAXLOCK_PORT?); see "paxlock help serve"',
+        'unknown environment variable PAXLOCK_NAME (did you mean PAXLOCK_ZONE?); see "paxlock help serve"',
       ],
       [
         { env: { PAXLOCK_ENV_PORT: "1" } },
@@ -396,6 +396,14 @@ suite("config/load", (test) => {
       [
         ["--peers", "1=a:99999"],
         '--peers: "1=a:99999" holds "1=a:99999", which has a port that is not from 1 to 65535',
+      ],
+      [
+        ["--replicas", "4"],
+        "replicas must be 3 or 5, not 4; a group survives one failure with 3 replicas, and two with 5",
+      ],
+      [
+        ["--replicas", "3", "--node-id", "1", "--peers", "1=a:1,2=b:2"],
+        "replicas is 3, but peers lists 2 nodes; list at least 3 nodes, or remove replicas",
       ],
       [["--join", "yes"], "join has no effect without peers; set peers, or remove join"],
       [

@@ -92,6 +92,7 @@ const TLS = ["--peer-tls-cert", "c", "--peer-tls-key", "k", "--peer-tls-ca", "a"
 const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
   ["peers", ["--node-id", "1"]],
   ["join", PEERS],
+  ["replicas", [...PEERS, "--join", "yes"]],
   ["peer-bind", PEERS],
   ["peer-tls-cert", [...PEERS, ...TLS]],
   ["peer-tls-key", [...PEERS, ...TLS]],
@@ -119,6 +120,7 @@ function configurationOf(argv: readonly string[]) {
 
 /** A valid value that is not the default. */
 function other(option: Option): string {
+  if (option.name === "replicas") return "3";
   switch (option.kind) {
     case "integer":
     case "duration":

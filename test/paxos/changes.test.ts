@@ -79,6 +79,26 @@ suite("paxos/changes: the value of a membership", (test) => {
     )
     .filter((list) => list.some(({ voter }) => voter));
 
+  test("[P13] a demoted voter stays a member, and its vote no longer counts", () => {
+    const node = leaderOf("1 2 3 4");
+    assert.match(node.changeMembers({ kind: "demote", id: 1 }) ?? "", "leads the group");
+    const slot = node.nextSlot;
+    assert.is(node.changeMembers({ kind: "demote", id: 4 }), null);
+    settle(node);
+    node.step(2, accepted(slot), AWAKE_MS);
+    assert.equal(node.members, members("1 2 3 4"), "the old voters decide the change");
+    node.step(4, accepted(slot), AWAKE_MS);
+    assert.equal(node.members, members("1 2 3 4?"));
+
+    const next = node.propose(value("a"));
+    settle(node);
+    node.step(4, accepted(next), AWAKE_MS);
+    assert.is(node.chosenSlot, slot);
+    node.step(3, accepted(next), AWAKE_MS);
+    assert.is(node.chosenSlot, next);
+    assert.match(node.changeMembers({ kind: "demote", id: 4 }) ?? "", "already a learner");
+  });
+
   test("reads back as written, whatever the order", () => {
     fc.assert(
       fc.property(lists, (list) => {

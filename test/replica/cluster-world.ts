@@ -140,6 +140,8 @@ export class TestDisk implements Storage {
   failing: string | null = null;
   /** Why every checkpoint fails while the log has room left, or null. */
   full: string | null = null;
+  /** The error with which every drop fails, or null. */
+  dropFailure: string | null = null;
   /** How long a write takes. */
   ms = DISK_MS;
   /** Whether writes take for ever. */
@@ -232,7 +234,7 @@ export class TestDisk implements Storage {
       group.rows = new Map();
       group.log = group.log.filter(({ slot }) => slot > mark.through);
     };
-    this.#later(done, write, this.full);
+    this.#later(done, write, this.dropFailure ?? this.full);
   }
 
   /** Writes go on that were stuck. */
@@ -289,6 +291,9 @@ function sorted(rows: ReadonlyMap<number, Uint8Array>): StoredRow[] {
 }
 
 export interface ClusterOptions {
+  /** The values of `--zone` and `--replicas`, by node. */
+  readonly zones?: Readonly<Record<NodeId, string>>;
+  readonly replicas?: Readonly<Record<NodeId, number>>;
   readonly ties?: boolean;
   readonly nodes?: number;
   readonly groups?: number;
@@ -364,7 +369,9 @@ export class TestNode {
       timings: options.timings ?? {},
       stateBytesMax: options.stateBytesMax?.[this.id] ?? NODE_STATE_BYTES_MAX,
       newMachine: (group) => newMachine(machine, group),
-      newGroup: (id, initialMembers) => newGroup({ ...parts, id, initialMembers }),
+      newGroup: (seed) => newGroup(parts, seed),
+      zone: options.zones?.[this.id] ?? "",
+      replicas: options.replicas?.[this.id] ?? 0,
       ties: options.ties ?? true,
       newSessionId: sessionIds(1 + this.id * 0x10000 + this.boot * 0x1000),
       onAnswered: () => undefined,
@@ -427,6 +434,10 @@ export class TestNode {
 
   group(id: GroupId): GroupReplica {
     return this.core.replica.group(id);
+  }
+
+  leads(id: GroupId): boolean {
+    return this.core.replica.find(id)?.leads === true;
   }
 
   write(group: GroupId, operation: Operation): Answer {
@@ -517,7 +528,7 @@ export class ClusterWorld {
 
   /** The node that serves a group. */
   leader(group: GroupId): TestNode {
-    const leaders = this.up.filter((node) => node.group(group).leads);
+    const leaders = this.up.filter((node) => node.leads(group));
     const newest = leaders.sort(
       (a, b) => b.group(group).paxos.ballot - a.group(group).paxos.ballot,
     )[0];
@@ -525,20 +536,20 @@ export class ClusterWorld {
   }
 
   ledByAnother(group: GroupId, than: TestNode): boolean {
-    return this.up.some((node) => node !== than && node.group(group).leads);
+    return this.up.some((node) => node !== than && node.leads(group));
   }
 
   /** A node that is up and does not lead the group. */
   follower(group: GroupId): TestNode {
     return present(
-      this.up.find((node) => !node.group(group).isLeader),
+      this.up.find((node) => node.core.replica.find(group)?.isLeader === false),
       `group ${group} has a follower`,
     );
   }
 
   allLed(): boolean {
     for (let group = 0; group < this.groupCount; group += 1) {
-      if (!this.up.some((node) => node.group(group).leads)) return false;
+      if (!this.up.some((node) => node.leads(group))) return false;
     }
     return true;
   }

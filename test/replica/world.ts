@@ -229,7 +229,7 @@ export class World {
       },
       compiles: (_, body) => !body.includes("no Lua"),
       newMachine,
-      newGroup: (id) => this.#group(id, 1),
+      newGroup: ({ id }) => this.#group(id, 1),
     });
     const { groups = 2 } = options;
     for (let id = 0; id < groups; id += 1) this.core.addGroup(this.#group(id, groups));

@@ -2,7 +2,7 @@
  * One machine: a disk that lasts, and one process after another that runs the production replica on
  * fake ports. The counterpart of `node/node.ts`.
  */
-import type { GroupId, NodeId } from "../../src/base/ids.ts";
+import type { NodeId } from "../../src/base/ids.ts";
 import type { Recovery, Scheduler } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
@@ -14,10 +14,9 @@ import { newGroup, newMachine, recoverGroup, recoverGroups } from "../../src/nod
 import type { ReplySink } from "../../src/group/request.ts";
 import type { NodeEvent } from "../../src/group/node-event.ts";
 import type { Timings } from "../../src/group/timings.ts";
-import type { RecoveredGroup } from "../../src/replica/options.ts";
+import type { GroupSeed, RecoveredGroup } from "../../src/replica/options.ts";
 import { NodeCore } from "../../src/core/node-core.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";
-import type { Member } from "../../src/paxos/members.ts";
 import { LockPlans } from "../../src/server/lock-plans.ts";
 import { BootstrapCheck, isEmptyDirectory } from "../../src/transport/bootstrap-check.ts";
 import type { NodeView } from "./checkers/checker.ts";
@@ -200,7 +199,7 @@ export class SimNode {
         keptSlots: cluster.swarm.keptSlots,
         newMachine: (group) =>
           observeMachine(group, newMachine(this.#machineParts(), group), this.#witness),
-        newGroup: (id, members) => this.#newGroup(id, members),
+        newGroup: (seed) => this.#newGroup(seed),
         newSessionId: () => sessionId(random),
         onAnswered: () => undefined,
         onStorage: () => undefined,
@@ -231,7 +230,7 @@ export class SimNode {
     const options = { ...this.#groupOptions(), recovery };
     const { swarm } = this.#world.cluster;
     if (swarm.remoteNodes === 0) {
-      for (const group of recoverGroups(options)) node.addGroup(this.#observed(group));
+      for (const group of recoverGroups(options)) node.addGroup("mark" in group ? group : this.#observed(group));
       return;
     }
     countRemoteUse(node, this.#world.tally);
@@ -247,11 +246,11 @@ export class SimNode {
     }
   }
 
-  #newGroup(id: GroupId, members: readonly Member[]): RecoveredGroup | null {
+  #newGroup(seed: GroupSeed): RecoveredGroup | null {
+    const { id, members } = seed;
     const { swarm } = this.#world.cluster;
     if (!hosts(swarm, this.id, id)) return null;
-    const initialMembers = placed(swarm, id, members);
-    return this.#observed(newGroup({ ...this.#groupOptions(), id, initialMembers }));
+    return this.#observed(newGroup(this.#groupOptions(), { ...seed, members: placed(swarm, id, members) }));
   }
 
   /** Kills the process and changes the disk. `emptied` is null for the node's own disk. */
