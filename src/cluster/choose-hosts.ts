@@ -32,7 +32,8 @@ export function chooseHosts(
   const isNew = ({ id }: Candidate): number => Number(!current.includes(id));
   const load = ({ id }: Candidate): number =>
     others.reduce(
-      (sum, hosts, group) => sum + Number(hosts.includes(id)) * (group === 0 ? FIRST_GROUP_WEIGHT : 1),
+      (sum, hosts, group) =>
+        sum + Number(hosts.includes(id)) * (group === 0 ? FIRST_GROUP_WEIGHT : 1),
       0,
     );
   const left = [...candidates];

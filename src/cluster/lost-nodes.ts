@@ -58,7 +58,9 @@ export class LostNodes {
   }
 
   #hasRestarted(group: GroupId, node: NodeId, sinceBoot: number): boolean {
-    return this.#leaderSinceTick.has(group) && (this.#context.reports.of(node)?.boot ?? 0) > sinceBoot;
+    return (
+      this.#leaderSinceTick.has(group) && (this.#context.reports.of(node)?.boot ?? 0) > sinceBoot
+    );
   }
 
   #isLost(group: GroupId, node: NodeId): boolean {

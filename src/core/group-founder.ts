@@ -42,7 +42,8 @@ export class GroupFounder {
     this.#pending = null;
     for (let id = groups.length; id < foundedGroups(pending.map); id += 1) {
       const members = foundersOf(pending.map, id);
-      const isHosted = pending.map.placement === undefined || members.some((member) => member.id === self);
+      const isHosted =
+        pending.map.placement === undefined || members.some((member) => member.id === self);
       this.#create(id, isHosted ? members : null);
     }
     this.check(0);

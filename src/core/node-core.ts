@@ -346,7 +346,14 @@ export class NodeCore implements NodeContext {
     const { stateBytesMax = NODE_STATE_BYTES_MAX, zone = "", replicas = 0 } = this.options;
     const boot = this.routes.map.placement === undefined ? 0 : this.boot;
     const tenantDemand = this.options.tenantDemand?.() ?? "";
-    const message = reportMessage({ diskFailure: this.diskFailure, stateBytesMax, tenantDemand, zone, replicas, boot });
+    const message = reportMessage({
+      diskFailure: this.diskFailure,
+      stateBytesMax,
+      tenantDemand,
+      zone,
+      replicas,
+      boot,
+    });
     for (const { id } of this.members) {
       if (id !== this.self && this.outbound.isConnected(id)) this.outbound.add(id, message);
     }
@@ -411,7 +418,8 @@ export class NodeCore implements NodeContext {
     const redlock = new RedlockWatch();
     return {
       groupBytesMax: (id) => groupBytesMax(this, id),
-      placedLevel: () => (this.routes.map.placement === undefined ? 0 : this.group(0).summary.level),
+      placedLevel: () =>
+        this.routes.map.placement === undefined ? 0 : this.group(0).summary.level,
       leaderElected: () => this.locks.askAgain(),
       writeApplied: (operation, origin, reply) => {
         if (redlock.sees(operation, origin, reply)) this.onEvent({ kind: "redlock" });

@@ -150,10 +150,15 @@ export function logEvent(log: Logger, event: NodeEvent): void {
       return;
     }
     case "dropped":
-      log.info({ group: event.group }, "deleted the local replica of a group that runs on other nodes");
+      log.info(
+        { group: event.group },
+        "deleted the local replica of a group that runs on other nodes",
+      );
       return;
     case "replicas-ignored":
-      log.warn(`--replicas ${event.replicas} has no effect, because ${event.reason}; PAXOS.REPLICAS sets the count`);
+      log.warn(
+        `--replicas ${event.replicas} has no effect, because ${event.reason}; PAXOS.REPLICAS sets the count`,
+      );
       return;
     case "bad-body":
       log.warn(

@@ -73,7 +73,9 @@ export interface RecoveryOptions {
 export type GroupParts = Omit<RecoveryOptions, "id" | "recovery" | "initialMembers">;
 
 /** All groups: those that the cluster was founded with, and those that the stored map of group 0 has founded since. */
-export function recoverGroups(options: Omit<RecoveryOptions, "id">): readonly (Recovered | AbsentGroup)[] {
+export function recoverGroups(
+  options: Omit<RecoveryOptions, "id">,
+): readonly (Recovered | AbsentGroup)[] {
   const first = recoverGroup({ ...options, id: 0 });
   const map = decodeMap(first.machine.inspect.document("cluster-map"), options.machine.groups);
   const count = foundedGroups(map);
@@ -92,14 +94,21 @@ export function recoverGroups(options: Omit<RecoveryOptions, "id">): readonly (R
     if (mark !== null && options.recovery.checkpoint(id) === null) return { id, mark };
     const group = recoverGroup({ ...options, id, initialMembers });
     const { nextSlot, promised, members } = group.paxos;
-    const isUsed = nextSlot > 1 || promised > 0 || members.some((member) => member.id === options.self);
+    const isUsed =
+      nextSlot > 1 || promised > 0 || members.some((member) => member.id === options.self);
     return isUsed || map.placement === undefined ? group : neverHosted(id);
   });
 }
 
 /** Creates a replica while the node is running: that of a new group, or one that starts from a snapshot. */
-export function newGroup(options: GroupParts, { id, members, snapshot }: GroupSeed): RecoveredGroup {
-  const { machine, promised } = snapshot ?? { machine: newMachine(options.machine, id), promised: 0 };
+export function newGroup(
+  options: GroupParts,
+  { id, members, snapshot }: GroupSeed,
+): RecoveredGroup {
+  const { machine, promised } = snapshot ?? {
+    machine: newMachine(options.machine, id),
+    promised: 0,
+  };
   const stored = { promised, accepted: [], appliedSlot: machine.appliedSlot };
   return { id, paxos: newPaxos({ ...options, id }, members, stored), machine };
 }

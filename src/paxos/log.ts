@@ -83,7 +83,9 @@ export class Log {
   }
 
   hasMembersAfter(slot: Slot): boolean {
-    return [...this.#entries.values()].some((entry) => entry.slot > slot && isMembersValue(entry.value));
+    return [...this.#entries.values()].some(
+      (entry) => entry.slot > slot && isMembersValue(entry.value),
+    );
   }
 
   get(slot: Slot): LogEntry | undefined {

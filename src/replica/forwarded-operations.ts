@@ -136,7 +136,11 @@ export class ForwardedOperations {
   }
 
   /** Returns null if the operation is accepted. If `leader` is this node, the origin gives the error to its client. */
-  #rejection(from: NodeId, message: ForwardMessage, isDiskUnhealthy: boolean): { reply: Reply; leader: NodeId } | null {
+  #rejection(
+    from: NodeId,
+    message: ForwardMessage,
+    isDiskUnhealthy: boolean,
+  ): { reply: Reply; leader: NodeId } | null {
     const { self, load, isStopping } = this.#context;
     const { isLeader, leader, diskRefusal } = this.#group;
     if (!isLeader) return { reply: errors.NOT_LEADING, leader };

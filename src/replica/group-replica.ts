@@ -119,7 +119,11 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.proposals = proposals;
     this.proposer = new Proposer(this, context, proposals, host.hooks);
     this.reads = new LeaderReads(this, context, proposals);
-    this.peerRequests = new ForwardedOperations(this, context, { proposals, reads: this.reads, admission: new Admission(this, host.hooks) });
+    this.peerRequests = new ForwardedOperations(this, context, {
+      proposals,
+      reads: this.reads,
+      admission: new Admission(this, host.hooks),
+    });
     this.checkpoints = new GroupCheckpoints(this, host.options);
     this.#failover = new Failover(this, context, {
       proposals,

@@ -160,7 +160,8 @@ export class Replica implements GroupHost {
 
   /** Requests a snapshot that includes log index `slot`, for a group that is not hosted here. */
   fetchSnapshot(from: NodeId, slot: Slot, target: SnapshotTarget): void {
-    if (!this.context.isStopping && !this.disk.isUnhealthy) this.#receiver.needed(target, from, slot);
+    if (!this.context.isStopping && !this.disk.isUnhealthy)
+      this.#receiver.needed(target, from, slot);
   }
 
   startGroup(id: GroupId): void {
@@ -262,7 +263,8 @@ export class Replica implements GroupHost {
       this.#checkpoints.changed(group);
       if (needsTicks || !group.idle) this.#loop.list(group);
     }
-    for (const [group, request] of [...this.#earlyRequests]) this.#snapshotRequested(group, ...request);
+    for (const [group, request] of [...this.#earlyRequests])
+      this.#snapshotRequested(group, ...request);
     this.#receiver.expire();
     this.#sender.expire();
   }

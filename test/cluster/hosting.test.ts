@@ -33,7 +33,11 @@ function deliver(to: TestNode, from: NodeId, message: PeerMessage): void {
 }
 
 /** Returns the node's replies to a Paxos message for group 1. */
-function repliesTo(world: ClusterWorld, node: TestNode, message: PaxosMessage): readonly PaxosMessage[] {
+function repliesTo(
+  world: ClusterWorld,
+  node: TestNode,
+  message: PaxosMessage,
+): readonly PaxosMessage[] {
   node.sent.length = 0;
   deliver(node, 3, { kind: "paxos", group: 1, message });
   world.pass(5);
@@ -50,7 +54,8 @@ function restart(node: TestNode): void {
 function assertIntact(world: ClusterWorld, hosts: readonly NodeId[]): void {
   assert.equal(replicasOf(world, 1), hosts);
   for (const node of world.up) assert.is(world.answered(node.read(1, get("lock"))), "owner");
-  const applied = (): Set<number> => new Set(hosts.map((id) => world.node(id).group(1).machine.appliedSlot));
+  const applied = (): Set<number> =>
+    new Set(hosts.map((id) => world.node(id).group(1).machine.appliedSlot));
   world.until("all hosts have applied the same entries", () => applied().size === 1);
   assert.is(new Set(hosts.map((id) => world.node(id).group(1).machine.digest())).size, 1);
 }
@@ -74,7 +79,10 @@ suite("cluster/hosting", (test) => {
     const ballot = promised + 1_024 + 3;
     assert.equal(repliesTo(world, node, { kind: "prepare", ballot, from: 1, released: 0 }), []);
     const value = Uint8Array.of(1);
-    assert.equal(repliesTo(world, node, { kind: "accept", ballot, slot: 99, value, chosen: 0 }), []);
+    assert.equal(
+      repliesTo(world, node, { kind: "accept", ballot, slot: 99, value, chosen: 0 }),
+      [],
+    );
   });
 
   test("[G1] a replica is kept while its removal cannot be committed", () => {
@@ -111,7 +119,12 @@ suite("cluster/hosting", (test) => {
     assert.ok(node.group(1).members.some(({ id }) => id === 4));
     assert.ok(node.group(1).paxos.promised >= mark.promised && mark.promised > 0);
     const ballot = mark.promised + 1_024;
-    const replies = repliesTo(world, node, { kind: "prepare", ballot, from: mark.through, released: 0 });
+    const replies = repliesTo(world, node, {
+      kind: "prepare",
+      ballot,
+      from: mark.through,
+      released: 0,
+    });
     assert.ok(replies.some((reply) => reply.kind === "nack" && reply.reason === "cut"));
     settle(world);
     restart(node);
@@ -139,7 +152,10 @@ suite("cluster/hosting", (test) => {
       const reply = world.answered(answer);
       assert.is(world.answered(old.read(1, get(`open${index}`))), isError(reply) ? null : "v");
     }
-    assert.ok(through > world.leader(1).group(1).paxos.chosenSlot + 1, "it had accepted more than was chosen");
+    assert.ok(
+      through > world.leader(1).group(1).paxos.chosenSlot + 1,
+      "it had accepted more than was chosen",
+    );
     moveTo(world, [4, 5, 6]);
     settle(world);
     assert.ok(old.group(1).paxos.cutSlot >= through);
@@ -167,7 +183,8 @@ suite("cluster/hosting", (test) => {
       const world = smallWorld();
       const writes = (): number => world.node(3).disk.writes + world.node(4).disk.writes;
       const isDone = (): boolean =>
-        world.node(4).disk.groups[1]?.checkpoint === null && votersAt(world.node(3), 1).length === 3;
+        world.node(4).disk.groups[1]?.checkpoint === null &&
+        votersAt(world.node(3), 1).length === 3;
       let crashes = 0;
       for (; ; crashes += 1) {
         const start = writes();
@@ -191,7 +208,10 @@ suite("cluster/hosting", (test) => {
     const increment: Operation = { kind: "append", db: 0, key: "n", value: "x" };
     const node = world.node(4);
     const answers = [];
-    for (const hosts of [[1, 2, 3], [1, 3, 4]]) {
+    for (const hosts of [
+      [1, 2, 3],
+      [1, 3, 4],
+    ]) {
       moveTo(world, hosts);
       for (let round = 0; round < 40; round += 1) {
         answers.push(node.write(1, increment));
@@ -237,16 +257,24 @@ suite("cluster/hosting", (test) => {
     const added = world.join(5);
     const answers = [added.write(1, setNx("new", "first")), added.write(1, setNx("new", "second"))];
     assert.is(world.answered(world.node(1).admin("paxos.addnode", "5", "host:5")), OK);
-    assert.equal(answers.map((answer) => world.answered(answer)), [OK, null]);
+    assert.equal(
+      answers.map((answer) => world.answered(answer)),
+      [OK, null],
+    );
     assert.is.not(fence(), fenceOfFour);
 
-    const forward = added.sent.flatMap(({ messages }) => messages).find(({ kind }) => kind === "forward");
+    const forward = added.sent
+      .flatMap(({ messages }) => messages)
+      .find(({ kind }) => kind === "forward");
     assert.ok(forward?.kind === "forward");
     const leader = world.leader(1);
     const stale = { asOf: leader.group(0).machine.appliedSlot, nodes: [1, 2, 3, 4, 5] };
     added.kill();
     assert.is(world.leader(0).group(0).changeMembers({ kind: "remove", id: 5 }), null);
-    world.until("group 1 has the new list", () => leader.group(1).summary.clusterNodes.length === 4);
+    world.until(
+      "group 1 has the new list",
+      () => leader.group(1).summary.clusterNodes.length === 4,
+    );
     assert.is(world.answered(leader.write(1, { kind: "cluster-nodes", ...stale })), 0);
     deliver(leader, 5, { ...forward, sequence: 9, operation: setNx("late", "v") });
     world.pass(100);

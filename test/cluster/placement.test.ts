@@ -21,7 +21,13 @@ suite("cluster/placement", (test) => {
     const world = placedWorld({ zones });
 
     assert.equal(votersAt(world.node(6), 0), [1, 3, 5]);
-    assert.equal([replicasOf(world, 0), replicasOf(world, 1)], [[1, 2, 3, 4, 5, 6], [2, 4, 6]]);
+    assert.equal(
+      [replicasOf(world, 0), replicasOf(world, 1)],
+      [
+        [1, 2, 3, 4, 5, 6],
+        [2, 4, 6],
+      ],
+    );
     assert.is(zoneOf(world.node(2).core.routes.map, 5), "c");
     for (const node of world.up) {
       assert.is(world.answered(node.write(1, setNx(`k${node.id}`, "v"))), OK);
@@ -64,7 +70,9 @@ suite("cluster/placement", (test) => {
       world.pass(2_000);
     };
     const warnings = (id: number): string[] =>
-      world.node(id).events.flatMap((event) => (event.kind === "replicas-ignored" ? event.reason : []));
+      world
+        .node(id)
+        .events.flatMap((event) => (event.kind === "replicas-ignored" ? event.reason : []));
     world.pass(2_000);
     assert.is(ask(world, 1, "paxos.replicas"), "0");
     assert.equal(warnings(1), ["node 5 was started without the same value"]);
@@ -83,7 +91,10 @@ suite("cluster/placement", (test) => {
     for (const count of [5, 3]) {
       assert.is(world.answered(world.node(4).admin("paxos.replicas", `${count}`)), OK);
       settle(world);
-      assert.equal([votersAt(world.node(1), 0).length, replicasOf(world, 1).length], [count, count]);
+      assert.equal(
+        [votersAt(world.node(1), 0).length, replicasOf(world, 1).length],
+        [count, count],
+      );
     }
     assert.is(world.answered(world.node(1).read(1, get("k"))), "v");
   });
@@ -121,7 +132,9 @@ suite("cluster/placement", (test) => {
     const world = placedWorld();
     world.node(3).kill();
     edit(world, { kind: "open", hosts: [1, 2, 3].map((id) => ({ id, address: `host:${id}` })) });
-    world.answered(world.node(1).write(0, changeMapOperation({ kind: "groups", count: 4, spread: null })));
+    world.answered(
+      world.node(1).write(0, changeMapOperation({ kind: "groups", count: 4, spread: null })),
+    );
     world.until("all groups exist", () => world.up.every(({ core }) => core.groups.length === 4));
     settle(world);
     world.node(3).start();
@@ -136,7 +149,8 @@ suite("cluster/placement", (test) => {
   test("an edit is rejected if it is stale or invalid, and then records no action", () => {
     const world = placedWorld({ nodes: 4 });
     const node = world.leader(0);
-    const write = (operation: Operation): string => textOf(world.answered(node.write(0, operation)));
+    const write = (operation: Operation): string =>
+      textOf(world.answered(node.write(0, operation)));
     const note = { action: "replace node 1", reason: "it is lost" };
     const tryEdit = (change: PlacementEdit): string => write(placementOperation(change, { note }));
     const expected = placementVersion(node.core.routes.map);
@@ -144,7 +158,10 @@ suite("cluster/placement", (test) => {
     assert.equal(hostsOf(node.core.routes.map, 1), [1, 2, 4]);
     edit(world, { kind: "drain", node: 3, draining: true });
 
-    assert.match(write(placementOperation({ kind: "note" }, { expected, note })), "at the same time");
+    assert.match(
+      write(placementOperation({ kind: "note" }, { expected, note })),
+      "at the same time",
+    );
     assert.match(tryEdit({ kind: "hosts", group: 1, hosts: [2, 3, 4] }), "node 3 is being drained");
     assert.match(tryEdit({ kind: "hosts", group: 1, hosts: [2, 2, 4] }), "3 different hosts");
     assert.match(tryEdit({ kind: "hosts", group: 2, hosts: [1, 2, 4] }), "no group 2");

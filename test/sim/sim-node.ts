@@ -230,7 +230,8 @@ export class SimNode {
     const options = { ...this.#groupOptions(), recovery };
     const { swarm } = this.#world.cluster;
     if (swarm.remoteNodes === 0) {
-      for (const group of recoverGroups(options)) node.addGroup("mark" in group ? group : this.#observed(group));
+      for (const group of recoverGroups(options))
+        node.addGroup("mark" in group ? group : this.#observed(group));
       return;
     }
     countRemoteUse(node, this.#world.tally);
@@ -250,7 +251,9 @@ export class SimNode {
     const { id, members } = seed;
     const { swarm } = this.#world.cluster;
     if (!hosts(swarm, this.id, id)) return null;
-    return this.#observed(newGroup(this.#groupOptions(), { ...seed, members: placed(swarm, id, members) }));
+    return this.#observed(
+      newGroup(this.#groupOptions(), { ...seed, members: placed(swarm, id, members) }),
+    );
   }
 
   /** Kills the process and changes the disk. `emptied` is null for the node's own disk. */

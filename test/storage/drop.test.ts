@@ -1,12 +1,15 @@
 /** Deleting a group's replica from a data directory [G1]. */
 import * as assert from "uvu/assert";
+import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import type { FolderStorage, OpenedStorage } from "../../src/storage/folder-storage.ts";
 import { DATA_FILE, META_ROW } from "../../src/storage/format.ts";
 import { StateFile } from "../../src/storage/state-file.ts";
 import { encodeStateRow } from "../../src/wire/state-codec.ts";
 import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import {
   accepted,
   checkpoint,
@@ -111,6 +114,26 @@ suite("storage/drop", (test) => {
         assert.is(storage.statistics().segments, 1);
       });
       await withStorage(directory, (opened) => assert.equal(contentsOf(opened, 1), DROPPED));
+    }));
+
+  test("the pinned directory of format 5 opens: group 1 is dropped, group 2 is not, and group 3 was hosted again", () =>
+    withTemporaryDirectory(async (parent) => {
+      const sample = fileURLToPath(new URL("../upgrade/folders/format-5.tar.gz", import.meta.url));
+      execFileSync("tar", ["-xzf", sample, "-C", parent]);
+      const rejoined = {
+        ...DROPPED,
+        mark: { ...MARK, group: 3 },
+        checkpoint: 9,
+        rows: [3],
+        log: [10],
+      };
+
+      await withStorage(join(parent, "format-5"), (opened) => {
+        assert.equal(
+          [1, 2, 3].map((group) => contentsOf(opened, group)),
+          [DROPPED, FILLED, rejoined],
+        );
+      });
     }));
 
   test("a group that is hosted again has only its new state, and keeps the mark", () =>
