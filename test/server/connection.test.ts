@@ -36,6 +36,8 @@ interface Stage {
   heldBytes: number;
   /** How often the client was disconnected since it does not read. */
   cutOff: number;
+  /** Replaces the real clock once it is set. */
+  nowMs?: number;
 }
 
 const NO_LIMITS: OutputLimits = { outputBytesMax: 0, outputSoftBytesMax: 0, outputSoftSeconds: 0 };
@@ -52,7 +54,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
   const host: ConnectionHost = {
     counters: new Counters(),
     slowLog,
-    nowMs: () => performance.now(),
+    nowMs: () => stage.nowMs ?? performance.now(),
     wallSeconds: () => 0,
     outputLimits: (subscribed) => (subscribed ? stage.limits : stage.clientLimits),
     needsPassword: () => stage.needsPassword,
@@ -392,11 +394,14 @@ suite(
       await withConnection(async (stage) => {
         const { client, connection } = stage;
         stage.limits = { ...NO_LIMITS, outputSoftBytesMax: 4 * MB, outputSoftSeconds: 0.2 };
+        stage.nowMs = 0;
         connection.session.channels = 1;
         client.pause();
         for (let pushed = 0; pushed < 12; pushed += 1) connection.push(message("x".repeat(MB)));
         assert.not.ok(connection.closeIfOverLimit());
-        await sleep(300);
+        stage.nowMs = 200;
+        assert.not.ok(connection.closeIfOverLimit());
+        stage.nowMs = 201;
         assert.ok(connection.closeIfOverLimit());
       });
     });
