@@ -123,7 +123,7 @@ suite(
         const { code, message } = await refusal(directory);
 
         assert.is(code, "newer-format");
-        assert.match(message, /has format 7, .* reads up to 4/);
+        assert.match(message, /has format 7, .* reads up to 5/);
       }));
 
     test("a folder of format 1 is refused with what to do", () =>
