@@ -1,0 +1,351 @@
+/** A node that serves a group without a replica of it: summaries, queries, the event feed and client tracking. */
+import * as assert from "uvu/assert";
+import { present } from "../../src/base/assert.ts";
+import type { NodeId } from "../../src/base/ids.ts";
+import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
+import { FEED_KEPT_MS } from "../../src/base/limits.ts";
+import type { Reply } from "../../src/base/reply.ts";
+import { OK } from "../../src/base/reply.ts";
+import type { EventFilter } from "../../src/group/subscriptions.ts";
+import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
+import type { Operation } from "../../src/machine/operation.ts";
+import type { Frame } from "../../src/server/pubsub.ts";
+import type { TrackingClient } from "../../src/server/tracker.ts";
+import { TRACKED_KINDS, Tracking } from "../../src/server/tracking.ts";
+import type { PeerMessage } from "../../src/wire/peer-messages.ts";
+import { edit, placedWorld, settle } from "../cluster/placed-world.ts";
+import { append, set } from "../machine/machine-fixture.ts";
+import type { TestNode } from "../replica/cluster-world.ts";
+import { ClusterWorld } from "../replica/cluster-world.ts";
+import { acquire } from "../replica/lock-world.ts";
+import { Answer, get } from "../replica/world.ts";
+import { suite } from "../support/suite.ts";
+
+/** Group 1 owns these keys. It runs on nodes 1, 2 and 4, so it is remote for node 3. */
+const [KEY, OTHER] = ["a", "d"];
+const REMOTE = 3;
+
+function sent<Kind extends PeerMessage["kind"]>(world: ClusterWorld, kind: Kind, to: NodeId) {
+  return world.nodes
+    .flatMap((node) => node.sent.flatMap((body) => (body.to === to ? body.messages : [])))
+    .filter((message): message is Extract<PeerMessage, { kind: Kind }> => message.kind === kind);
+}
+
+function forgetSent(world: ClusterWorld): void {
+  for (const node of world.nodes) node.sent.length = 0;
+}
+
+/** Returns the events that have crossed the network to the remote node. */
+function carriedEvents(world: ClusterWorld) {
+  return sent(world, "feed-batch", REMOTE)
+    .flatMap(({ result }) => (result.outcome === "events" ? result.entries : []))
+    .flatMap(({ events }) => events);
+}
+
+function feedHost(world: ClusterWorld): TestNode {
+  const isPoll = ({ kind }: PeerMessage): boolean => kind === "feed-poll";
+  const body = world.node(REMOTE).sent.findLast(({ messages }) => messages.some(isPoll));
+  return world.node(present(body, "the node has polled").to);
+}
+
+function write(world: ClusterWorld, operation: Operation): Reply {
+  return world.answered(world.leader(1).write(1, operation));
+}
+
+function prepare(world: ClusterWorld, kinds: EventFilter["kinds"]): void {
+  let isReady = false;
+  isReady = world.node(REMOTE).core.remote.prepare(kinds, () => (isReady = true));
+  world.until("the feed has started", () => isReady, 100);
+}
+
+/** Subscribes on the remote node. The list receives the log index of each change of a key, and "gap". */
+function follow(world: ClusterWorld, filter: Partial<EventFilter> = {}): (number | "gap")[] {
+  const seen: (number | "gap")[] = [];
+  const kinds = ["key-changed", "gap"] as const;
+  world.node(REMOTE).core.events.subscribe({ kinds, group: 1, ...filter }, (events) => {
+    for (const { kind, index } of events) seen.push(kind === "gap" ? kind : index);
+  });
+  return seen;
+}
+
+function followedWorld() {
+  const world = placedWorld({ nodes: 4 });
+  prepare(world, ["key-changed"]);
+  return world;
+}
+
+/** Changes a key, and returns the log index of the change. */
+function change(world: ClusterWorld, key = KEY): number {
+  assert.is(write(world, set(key, "v")), OK);
+  return world.leader(1).group(1).machine.appliedSlot;
+}
+
+function script(...args: string[]): Operation {
+  return { kind: "eval", db: 0, sha: "a".repeat(40), body: "x", keys: [], args, readOnly: false };
+}
+
+/** A connection of the remote node with CLIENT TRACKING ON. */
+function trackingClient(world: ClusterWorld, noLoop = false) {
+  prepare(world, TRACKED_KINDS);
+  const { core } = world.node(REMOTE);
+  const tracking = new Tracking(() => undefined);
+  tracking.connect(core.events);
+  const invalidated: Reply[] = [];
+  const client: TrackingClient = {
+    session: { id: 1, protocol: 3, db: 0, channels: 0, patterns: 0, shardChannels: 0, tracking: null },
+    push: (frame: Frame) => void invalidated.push(frame.reply.items[1] ?? null),
+  };
+  const options = { redirect: 0, broadcast: false, prefixes: [], optIn: false, optOut: false };
+  tracking.turnOn(client, { ...options, noLoop });
+  const send = (method: "read" | "write", operation: Operation, keys: string[] = []): Answer => {
+    const witness = present(client.session.tracking, "it tracks").command(tracking);
+    const answer = new Answer();
+    witness.waits();
+    witness.keysRead(keys);
+    const resolve = (reply: Reply): void => {
+      answer.resolve(reply);
+      witness.answered(reply);
+    };
+    core.group(1)[method](operation, { context: { witness }, resolve });
+    return answer;
+  };
+  return { invalidated, send };
+}
+
+suite("router/remote-groups", (test) => {
+  test("a cluster without placement sends no summaries and no polls", () => {
+    const world = ClusterWorld.ready({ groups: 2 });
+    follow(world);
+    change(world);
+    world.pass(1_500);
+
+    const kinds = ["summary", "feed-poll", "feed-demand"] as const;
+    assert.equal(kinds.flatMap((kind) => [1, 2, 3].flatMap((to) => sent(world, kind, to))), []);
+  });
+
+  test("[S1] summaries follow a new leader, and a group without a majority becomes leaderless", () => {
+    const world = placedWorld({ nodes: 4 });
+    const { summary } = world.node(REMOTE).core.group(1);
+    change(world);
+    world.pass(1_100);
+    assert.is(summary.counts(0).keys, 1);
+
+    world.leader(1).kill();
+    assert.is(world.answered(world.node(REMOTE).write(1, set(OTHER, "v"))), OK);
+    assert.equal([summary.leader, summary.leaderless], [world.leader(1).id, false]);
+    world.follower(1).kill();
+    world.until("the group is leaderless", () => summary.leaderless, 3_000);
+  });
+
+  test("[S1] slots are sent when they change, and on request to a node that has missed the change", () => {
+    const world = placedWorld({ nodes: 4 });
+    const node = world.node(REMOTE);
+    const { bounds } = KeySlots.of([keySlot(0, "b")]);
+    const wish = { subject: "b", slots: bounds, counted: bounds, to: { group: 1 } };
+    const withSlots = (): number =>
+      sent(world, "summary", REMOTE).filter(({ group, slots }) => group === 1 && slots !== null).length;
+    world.answered(node.write(0, changeMapOperation({ kind: "move", ...wish })));
+    world.until("the slot has moved", () => node.core.routes.groupOf(0, "b") === 1);
+    world.pass(1_000);
+    assert.is(withSlots(), 1);
+
+    node.kill();
+    node.start();
+    world.until("the route is known again", () => node.core.routes.groupOf(0, "b") === 1, 2_000);
+    assert.is(withSlots(), 2);
+  });
+
+  test("a query goes to another host if the leader is silent, and fails if no host replies", () => {
+    const world = placedWorld({ nodes: 4 });
+    const countKeys = (): number | undefined => {
+      const results: (number | undefined)[] = [];
+      const range = { first: 0, last: 16_383 };
+      const group = world.node(REMOTE).core.group(1);
+      group.query("countKeys", [0, range], (counts) => results.push(counts?.keys));
+      world.until("the query has ended", () => results.length > 0, 2_500);
+      return results[0];
+    };
+    change(world);
+    world.pass(200);
+
+    world.leader(1).freeze();
+    assert.is(countKeys(), 1);
+    for (const id of [1, 2, 4]) world.node(id).freeze();
+    assert.is(countKeys(), undefined);
+  });
+
+  test("[F3] a follower serves the feed, and sends only the subscribed keys", () => {
+    const world = followedWorld();
+    const seen = follow(world, { about: { db: 0, key: KEY } });
+    const hostedOnly = follow(world, { hostedOnly: true });
+    change(world, OTHER);
+    const index = change(world);
+    world.pass(200);
+
+    assert.equal([seen, hostedOnly], [[index], []]);
+    assert.equal(carriedEvents(world).map((event) => event.index), [index]);
+    assert.is.not(feedHost(world), world.leader(1));
+  });
+
+  test("[F2] hosts build a kind only while some node wants it", () => {
+    const world = followedWorld();
+    const demand = (): number[] => [1, 2, 4].map((id) => world.node(id).core.events.demand["key-changed"]);
+    assert.equal(demand(), [1, 1, 1]);
+
+    world.pass(3 * FEED_KEPT_MS + 1_000);
+    assert.equal(demand(), [0, 0, 0]);
+  });
+
+  test("[F4] a subscription misses no event that its host applies before the new filter arrives", () => {
+    const world = followedWorld();
+    follow(world, { about: { db: 0, key: OTHER } });
+    world.pass(50);
+    world.linkMs = 400;
+    const seen = follow(world, { about: { db: 0, key: KEY } });
+    world.pass(0);
+    world.linkMs = 1;
+    const index = change(world);
+    change(world, OTHER);
+    world.pass(1_000);
+
+    assert.equal(seen, [index]);
+  });
+
+  test("[F4] events continue while the filter changes in every turn", () => {
+    const world = followedWorld();
+    const seen = follow(world, { about: { db: 0, key: KEY } });
+    const index = change(world);
+    for (let turn = 0; turn < 300; turn += 1) {
+      follow(world, { about: { db: 0, key: `key ${turn}` } });
+      world.pass(1);
+    }
+
+    assert.equal(seen, [index]);
+  });
+
+  for (const fault of ["kill", "freeze"] as const) {
+    test(`[F4] the feed resumes at another host without a gap after a ${fault}`, () => {
+      const world = followedWorld();
+      const seen = follow(world);
+      const indexes = [change(world)];
+      world.pass(200);
+      feedHost(world)[fault]();
+      indexes.push(change(world), change(world));
+      world.pass(1_500);
+
+      assert.equal(seen, indexes);
+    });
+  }
+
+  test("[F4] a node that is cut off for longer than the buffers last receives a gap", () => {
+    const world = followedWorld();
+    const seen = follow(world);
+    world.cut(REMOTE);
+    change(world);
+    world.pass(FEED_KEPT_MS + 500);
+    world.heal();
+    world.pass(500);
+    const index = change(world);
+    world.pass(200);
+
+    assert.equal(seen, ["gap", index]);
+  });
+
+  test("[F4] a kind that hosts start to build late causes a gap for its subscribers only", () => {
+    const world = followedWorld();
+    const others = follow(world);
+    world.node(REMOTE).freeze();
+    const locks = follow(world, { kinds: ["acquired", "gap"] });
+    write(world, acquire(OTHER, "alice"));
+    world.pass(200);
+    others.length = 0;
+    world.node(REMOTE).thaw();
+    world.pass(200);
+
+    assert.equal(locks, ["gap"]);
+    assert.not.ok(others.includes("gap"));
+  });
+
+  test("a node keeps the order of its writes and events while its replica comes and goes", () => {
+    const world = followedWorld();
+    const seen = follow(world);
+    const answers: Answer[] = [];
+    let stop = (): void => undefined;
+    const writeNext = (): void => {
+      answers.push(world.node(REMOTE).write(1, append(KEY, "x")));
+      stop = world.scheduler.after(7, writeNext);
+    };
+    writeNext();
+    for (const hosts of [[1, 2, 3], [2, 3, 4], [1, 2, 4]]) {
+      edit(world, { kind: "hosts", group: 1, hosts });
+      settle(world);
+    }
+    stop();
+    world.pass(500);
+
+    assert.equal(
+      answers.map(({ replies }) => replies),
+      answers.map((_, index) => [index + 1]),
+    );
+    assert.is(seen.length, answers.length);
+    assert.equal(seen, seen.map(Number).sort((a, b) => a - b));
+  });
+
+  test("a tracked read is invalidated, and other keys do not cross the network", () => {
+    const world = placedWorld({ nodes: 4 });
+    const { invalidated, send } = trackingClient(world);
+    world.answered(send("read", get(KEY), [KEY]));
+    forgetSent(world);
+    change(world, OTHER);
+    change(world);
+    world.pass(200);
+
+    assert.equal(invalidated, [[KEY]]);
+    assert.is(carriedEvents(world).length, 1);
+  });
+
+  test("a key that a script has read is invalidated by a change in the same batch", () => {
+    const world = placedWorld({ nodes: 4 });
+    const { invalidated, send } = trackingClient(world);
+    world.pass(50);
+    const host = feedHost(world);
+    host.freeze();
+    world.answered(send("write", script("GET", KEY)));
+    change(world);
+    world.pass(150);
+    host.thaw();
+    world.pass(200);
+
+    assert.equal(invalidated, [[KEY]]);
+  });
+
+  test("NOLOOP suppresses a client's own change, and its witness is released", () => {
+    const world = placedWorld({ nodes: 4 });
+    const { invalidated, send } = trackingClient(world, true);
+    world.answered(send("read", get(KEY), [KEY]));
+    world.answered(send("write", set(KEY, "v")));
+    world.answered(send("write", set(OTHER, "v")));
+    world.pass(200);
+
+    assert.equal(invalidated, []);
+    const { sequence } = present(sent(world, "forward", world.leader(1).id).at(-1), "it was sent");
+    assert.is(world.node(REMOTE).core.group(1).forwards.witnessOf(sequence), null);
+  });
+
+  test("LOCK.WATCH trusts the history of a remote lock only from its first watch on", () => {
+    const world = placedWorld({ nodes: 4 });
+    const { core } = world.node(REMOTE);
+    const changes = core.locks.changesOf(1);
+    changes.watch({ db: 0, key: OTHER }, () => undefined);
+    world.pass(200);
+    const before = core.group(1).delivered.lockVersion;
+    write(world, acquire(KEY, "alice"));
+    world.pass(300);
+    assert.equal(carriedEvents(world), []);
+
+    changes.watch({ db: 0, key: KEY }, () => undefined);
+    assert.ok(changes.mayHaveChanged(0, KEY, before));
+    assert.not.ok(changes.mayHaveChanged(0, OTHER, before));
+    assert.not.ok(changes.mayHaveChanged(0, KEY, core.group(1).summary.lockVersion));
+  });
+});
