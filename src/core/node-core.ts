@@ -436,12 +436,14 @@ export class NodeCore implements NodeContext {
 
   #hostingHooks(): HostingHooks {
     return {
-      attach: (seed) => {
-        const created = present(this.options.newGroup(seed), "a snapshot becomes a replica");
-        const replica = this.replica.addGroup(created, this.group(seed.id).forwards);
-        this.replica.startGroup(seed.id);
-        this.setReplica(seed.id, replica);
-      },
+      attach: (seed) =>
+        this.remote.whenDelivered(seed.id, seed.snapshot?.machine.appliedSlot ?? 0, () => {
+          if (this.isStopping) return;
+          const created = present(this.options.newGroup(seed), "a snapshot becomes a replica");
+          const replica = this.replica.addGroup(created, this.group(seed.id).forwards);
+          this.replica.startGroup(seed.id);
+          this.setReplica(seed.id, replica);
+        }),
       detach: (id) => this.setReplica(id, null),
       announced: (id) => this.group(id).remote.summary,
     };

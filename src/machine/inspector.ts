@@ -30,6 +30,8 @@ export interface DatabaseCounts {
   readonly waiters: number;
 }
 
+const EMPTY_DATABASE = { size: 0, withDeadline: 0, deadlineSumMs: 0, bytes: 0 };
+
 export class Inspector {
   readonly #state: MachineState;
   readonly #keyspace: Keyspace;
@@ -69,7 +71,8 @@ export class Inspector {
   }
 
   counts(db: number): DatabaseCounts {
-    const { size, withDeadline, deadlineSumMs, bytes } = this.#keyspace.database(db);
+    const { size, withDeadline, deadlineSumMs, bytes } =
+      this.#keyspace.databaseIfInUse(db) ?? EMPTY_DATABASE;
     return {
       keys: size,
       withDeadline,

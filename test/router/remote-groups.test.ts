@@ -9,7 +9,9 @@ import { OK } from "../../src/base/reply.ts";
 import type { EventFilter } from "../../src/group/subscriptions.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import { EventMessages } from "../../src/server/event-messages.ts";
 import type { Frame } from "../../src/server/pubsub.ts";
+import { PubSub } from "../../src/server/pubsub.ts";
 import type { TrackingClient } from "../../src/server/tracker.ts";
 import { TRACKED_KINDS, Tracking } from "../../src/server/tracking.ts";
 import type { PeerMessage } from "../../src/wire/peer-messages.ts";
@@ -76,7 +78,7 @@ function followedWorld() {
 
 /** Changes a key, and returns the log index of the change. */
 function change(world: ClusterWorld, key = KEY): number {
-  assert.is(write(world, set(key, "v")), OK);
+  assert.is(write(world, set(key, `at ${world.clock.monotonicMs()}`)), OK);
   return world.leader(1).group(1).machine.appliedSlot;
 }
 
@@ -92,7 +94,15 @@ function trackingClient(world: ClusterWorld, noLoop = false) {
   tracking.connect(core.events);
   const invalidated: Reply[] = [];
   const client: TrackingClient = {
-    session: { id: 1, protocol: 3, db: 0, channels: 0, patterns: 0, shardChannels: 0, tracking: null },
+    session: {
+      id: 1,
+      protocol: 3,
+      db: 0,
+      channels: 0,
+      patterns: 0,
+      shardChannels: 0,
+      tracking: null,
+    },
     push: (frame: Frame) => void invalidated.push(frame.reply.items[1] ?? null),
   };
   const options = { redirect: 0, broadcast: false, prefixes: [], optIn: false, optOut: false };
@@ -120,7 +130,10 @@ suite("router/remote-groups", (test) => {
     world.pass(1_500);
 
     const kinds = ["summary", "feed-poll", "feed-demand"] as const;
-    assert.equal(kinds.flatMap((kind) => [1, 2, 3].flatMap((to) => sent(world, kind, to))), []);
+    assert.equal(
+      kinds.flatMap((kind) => [1, 2, 3].flatMap((to) => sent(world, kind, to))),
+      [],
+    );
   });
 
   test("[S1] summaries follow a new leader, and a group without a majority becomes leaderless", () => {
@@ -143,7 +156,8 @@ suite("router/remote-groups", (test) => {
     const { bounds } = KeySlots.of([keySlot(0, "b")]);
     const wish = { subject: "b", slots: bounds, counted: bounds, to: { group: 1 } };
     const withSlots = (): number =>
-      sent(world, "summary", REMOTE).filter(({ group, slots }) => group === 1 && slots !== null).length;
+      sent(world, "summary", REMOTE).filter(({ group, slots }) => group === 1 && slots !== null)
+        .length;
     world.answered(node.write(0, changeMapOperation({ kind: "move", ...wish })));
     world.until("the slot has moved", () => node.core.routes.groupOf(0, "b") === 1);
     world.pass(1_000);
@@ -183,13 +197,17 @@ suite("router/remote-groups", (test) => {
     world.pass(200);
 
     assert.equal([seen, hostedOnly], [[index], []]);
-    assert.equal(carriedEvents(world).map((event) => event.index), [index]);
+    assert.equal(
+      carriedEvents(world).map((event) => event.index),
+      [index],
+    );
     assert.is.not(feedHost(world), world.leader(1));
   });
 
   test("[F2] hosts build a kind only while some node wants it", () => {
     const world = followedWorld();
-    const demand = (): number[] => [1, 2, 4].map((id) => world.node(id).core.events.demand["key-changed"]);
+    const demand = (): number[] =>
+      [1, 2, 4].map((id) => world.node(id).core.events.demand["key-changed"]);
     assert.equal(demand(), [1, 1, 1]);
 
     world.pass(3 * FEED_KEPT_MS + 1_000);
@@ -276,7 +294,11 @@ suite("router/remote-groups", (test) => {
       stop = world.scheduler.after(7, writeNext);
     };
     writeNext();
-    for (const hosts of [[1, 2, 3], [2, 3, 4], [1, 2, 4]]) {
+    for (const hosts of [
+      [1, 2, 3],
+      [2, 3, 4],
+      [1, 2, 4],
+    ]) {
       edit(world, { kind: "hosts", group: 1, hosts });
       settle(world);
     }
@@ -288,7 +310,10 @@ suite("router/remote-groups", (test) => {
       answers.map((_, index) => [index + 1]),
     );
     assert.is(seen.length, answers.length);
-    assert.equal(seen, seen.map(Number).sort((a, b) => a - b));
+    assert.equal(
+      seen,
+      seen.map(Number).sort((a, b) => a - b),
+    );
   });
 
   test("a tracked read is invalidated, and other keys do not cross the network", () => {
@@ -308,12 +333,16 @@ suite("router/remote-groups", (test) => {
     const world = placedWorld({ nodes: 4 });
     const { invalidated, send } = trackingClient(world);
     world.pass(50);
-    const host = feedHost(world);
-    host.freeze();
-    world.answered(send("write", script("GET", KEY)));
+    // The open poll times out before the script runs, and the frozen node sends no other.
+    world.linkMs = 800;
+    send("write", script("GET", KEY));
+    world.pass(0);
+    world.linkMs = 1;
+    world.node(REMOTE).freeze();
+    world.pass(900);
     change(world);
     world.pass(150);
-    host.thaw();
+    world.node(REMOTE).thaw();
     world.pass(200);
 
     assert.equal(invalidated, [[KEY]]);
@@ -330,6 +359,25 @@ suite("router/remote-groups", (test) => {
     assert.equal(invalidated, []);
     const { sequence } = present(sent(world, "forward", world.leader(1).id).at(-1), "it was sent");
     assert.is(world.node(REMOTE).core.group(1).forwards.witnessOf(sequence), null);
+  });
+
+  test("keyspace notifications and script messages are sent only for channels with subscribers", () => {
+    const world = placedWorld({ nodes: 4 });
+    const channels = [`__keyspace@0__:${KEY}`];
+    const published: string[] = [];
+    const pubsub = Object.assign(new PubSub(), {
+      channels: () => channels,
+      deliver: (channel: string, message: string) => published.push(`${channel} ${message}`),
+    });
+    const messages = new EventMessages(world.node(REMOTE).core.events, pubsub, "K$");
+    prepare(world, []);
+    change(world, OTHER);
+    change(world);
+    messages.appeared("channel", "news");
+    write(world, script("PUBLISH", "news", "hello"));
+    world.pass(200);
+
+    assert.equal(published, [`${channels[0]} set`, "news hello"]);
   });
 
   test("LOCK.WATCH trusts the history of a remote lock only from its first watch on", () => {

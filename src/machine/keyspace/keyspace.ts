@@ -148,6 +148,11 @@ export class Keyspace implements KeyspacePort {
     return this.#databases.of(db);
   }
 
+  /** Returns null for a database that was never accessed. Each database in use adds to the cost of an entry. */
+  databaseIfInUse(db: number): Database | null {
+    return this.#databases.isInUse(db) ? this.#databases.of(db) : null;
+  }
+
   /** Sets the clocks for the operations that follow. */
   begin(clock: { readonly nowMs: Millis; readonly wallMs: WallMillis }, reading: boolean): void {
     this.nowMs = clock.nowMs;

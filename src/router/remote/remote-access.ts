@@ -7,8 +7,8 @@
  *     QueryServer ◀─── query ───────▶ QueryClient
  *     FeedServer ◀──── poll, batch ─▶ FeedClient ────▶ the subscription table
  */
-import { unreachable } from "../../base/assert.ts";
-import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
+import { present, unreachable } from "../../base/assert.ts";
+import type { GroupId, Millis, NodeId, Slot } from "../../base/ids.ts";
 import type { ReplicaPort } from "../../group/ports.ts";
 import type { Entry } from "../../machine/entry.ts";
 import type { EventKind, GroupEvent } from "../../machine/events.ts";
@@ -23,8 +23,8 @@ import { SummarySender } from "./summary-sender.ts";
 
 const DEMAND_INTERVAL_MS: Millis = 1_000;
 
-/** The longest time that a command waits for the feeds to start. It covers the replacement of one silent host. */
-const PREPARE_TIMEOUT_MS: Millis = 2_000;
+/** The longest time that a task waits for the feeds. It covers the replacement of one silent host. */
+const FEED_WAIT_MS: Millis = 2_000;
 
 export interface RemoteHooks {
   /** Called when the slot ownership or the leader of a group has changed without a local event. */
@@ -39,9 +39,9 @@ interface Context extends NodeContext {
   readonly groups: readonly GroupClient[];
 }
 
-/** A command that waits until the feeds have a filter version. */
+/** A task that waits for the feeds. */
 interface Waiter {
-  readonly version: number;
+  readonly isReady: () => boolean;
   readonly sinceTick: number;
   readonly done: () => void;
 }
@@ -118,9 +118,21 @@ export class RemoteAccess {
   prepare(kinds: readonly EventKind[], done: () => void): boolean {
     if (!this.#isEnabled) return true;
     const version = this.interest.prepare(kinds.filter((kind) => !ALWAYS_BUFFERED.includes(kind)));
-    if (this.#isConfirmed(version)) return true;
-    this.#waiters.push({ version, sinceTick: this.#context.tick, done });
+    const isReady = (): boolean => this.#isConfirmed(version);
+    if (isReady()) return true;
+    this.#waiters.push({ isReady, sinceTick: this.#context.tick, done });
     return false;
+  }
+
+  /**
+   * Calls `done` when the feed of a group has reached a log index, or after a timeout. A replica that starts from a
+   * snapshot at that index can then take over without a gap.
+   */
+  whenDelivered(group: GroupId, index: Slot, done: () => void): void {
+    const { feed } = present(this.#context.groups[group], "the group exists").remote;
+    const isReady = (): boolean => (feed.cursor ?? Infinity) >= index;
+    if (isReady()) done();
+    else this.#waiters.push({ isReady, sinceTick: this.#context.tick, done });
   }
 
   entryApplied(group: GroupId, events: readonly GroupEvent[], origins: Entry["origins"]): void {
@@ -230,8 +242,8 @@ export class RemoteAccess {
     const waiters = this.#waiters;
     this.#waiters = [];
     for (const waiter of waiters) {
-      const isLate = (tick - waiter.sinceTick) * timings.tickMs >= PREPARE_TIMEOUT_MS;
-      if (isLate || this.#isConfirmed(waiter.version)) waiter.done();
+      const isLate = (tick - waiter.sinceTick) * timings.tickMs >= FEED_WAIT_MS;
+      if (isLate || waiter.isReady()) waiter.done();
       else this.#waiters.push(waiter);
     }
   }
