@@ -268,7 +268,8 @@ export class Router {
     }
     if (slots.length < 2 || slots.some((slot) => routes.groupOfSlot(slot) === NO_GROUP))
       return false;
-    if (this.#ties === null) {
+    // A batch of renewals is split even without ties, because its client would otherwise lose all of its locks.
+    if (this.#ties === null && !(operation.kind === "eval" && isSplittable(operation))) {
       this.#takeFirst(lane).sink.resolve(request.reruns > 0 ? FOREIGN_KEY : CROSS_SLOT);
       return true;
     }
@@ -278,9 +279,10 @@ export class Router {
       return true;
     }
     this.#takeFirst(lane);
-    for (const part of split(operation, sink, (key) => routes.groupOf(operation.db, key))) {
+    for (const part of split(operation, sink, (db, key) => routes.groupOf(db, key))) {
       const child = new RoutedRequest(part.operation, request.method, part.sink, this.#onReply);
       child.number = request.number;
+      child.group = request.group;
       child.sinceTick = request.sinceTick;
       this.#park(child, 0);
       if (child.lane !== lane) this.#advance(child.lane);

@@ -1,40 +1,60 @@
-/** Splits a DEL, EXISTS, TOUCH or MGET whose keys are in several groups into one operation per group. */
+/**
+ * Splits an operation whose keys are in several groups into one operation per group. This applies to DEL, EXISTS, TOUCH
+ * and MGET, and to the scripts in `batch-scripts.ts`.
+ */
 import type { GroupId } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { firstError, mergeOk, mergeSum } from "../commands/plans.ts";
-import type { KeysOperation, Operation } from "../machine/operation.ts";
+import type { EvalOperation, KeysOperation, Operation } from "../machine/operation.ts";
 import { groupBy } from "../base/group-by.ts";
 import { wrapSink } from "../group/request.ts";
+import { batchItemsOf, batchOf } from "./batch-scripts.ts";
 import type { RoutedSink } from "./lane.ts";
 
-export function isSplittable(operation: Operation): operation is KeysOperation {
+type Splittable = KeysOperation | EvalOperation;
+
+export function isSplittable(operation: Operation): boolean {
   const { kind } = operation;
+  if (kind === "eval") return batchItemsOf(operation) !== null;
   return kind === "delete" || kind === "exists" || kind === "touch" || kind === "mget";
 }
 
-/** Returns the parts. `sink` receives the merged reply once every part has replied. */
+/** Returns the parts of an operation that {@link isSplittable}. `sink` receives the merged reply of all parts. */
 export function split(
-  operation: KeysOperation,
+  whole: Operation,
   sink: RoutedSink,
-  groupOf: (key: string) => GroupId,
-): readonly { readonly operation: KeysOperation; readonly sink: RoutedSink }[] {
-  const byGroup = groupBy(operation.keys.keys(), (index) => groupOf(operation.keys[index] ?? ""));
+  groupOf: (db: number, key: string) => GroupId,
+): readonly { readonly operation: Operation; readonly sink: RoutedSink }[] {
+  const operation = whole as Splittable;
+  const items =
+    operation.kind === "eval"
+      ? (batchItemsOf(operation) ?? [])
+      : operation.keys.map((key) => ({ keys: [key], args: [] }));
+  const byGroup = groupBy(items.entries(), ([, { keys }]) => groupOf(operation.db, keys[0] ?? ""));
   const replies: Reply[] = [];
-  const values = operation.keys.map((): Reply => null);
+  const values = items.map((): Reply => null);
   const merged = (): Reply => {
-    if (operation.kind === "mget") return firstError(replies) ?? values;
+    if (operation.kind === "mget" || operation.kind === "eval")
+      return firstError(replies) ?? values;
     return operation.kind === "delete" && replies.some(isError)
       ? mergeOk(replies)
       : mergeSum(replies);
   };
-  return [...byGroup.values()].map((indexes) => ({
-    operation: { ...operation, keys: indexes.map((index) => operation.keys[index] ?? "") },
-    sink: wrapSink(sink, (reply) => {
-      if (Array.isArray(reply)) {
-        for (const [at, index] of indexes.entries()) values[index] = (reply[at] ?? null) as Reply;
-      }
-      if (replies.push(reply) === byGroup.size) sink.resolve(merged());
-    }),
-  }));
+  return [...byGroup.values()].map((entries) => {
+    const own = entries.map(([, item]) => item);
+    return {
+      operation:
+        operation.kind === "eval"
+          ? batchOf(operation, own)
+          : { ...operation, keys: own.flatMap(({ keys }) => keys) },
+      sink: wrapSink(sink, (reply) => {
+        if (Array.isArray(reply)) {
+          for (const [at, [index]] of entries.entries())
+            values[index] = (reply[at] ?? null) as Reply;
+        }
+        if (replies.push(reply) === byGroup.size) sink.resolve(merged());
+      }),
+    };
+  });
 }

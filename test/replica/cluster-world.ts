@@ -3,6 +3,7 @@
  * that take a millisecond, can fail, and survive their node.
  */
 import { present } from "../../src/base/assert.ts";
+import type { ScriptEngine } from "../../src/machine/script/port.ts";
 import type { GroupId, NodeId, Slot } from "../../src/base/ids.ts";
 import type {
   AcceptedRecord,
@@ -295,6 +296,8 @@ export interface ClusterOptions {
   readonly zones?: Readonly<Record<NodeId, string>>;
   readonly replicas?: Readonly<Record<NodeId, number>>;
   readonly ties?: boolean;
+  /** @default echoEngine */
+  readonly scripts?: ScriptEngine;
   readonly nodes?: number;
   readonly groups?: number;
   readonly timings?: Partial<Timings>;
@@ -352,7 +355,7 @@ export class TestNode {
     const random = new Prng(`${this.id}/${this.boot}`);
     const machine = {
       groups: this.#world.groupCount,
-      scripts: echoEngine,
+      scripts: options.scripts ?? echoEngine,
       commands: machineCommands,
       featureLevel: options.featureLevels?.[this.id] ?? FEATURE_LEVEL,
     };

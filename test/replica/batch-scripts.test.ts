@@ -1,0 +1,82 @@
+/** Scripts that renew a batch of locks run separately in each group, and move no slots. */
+import * as assert from "uvu/assert";
+import type { ScriptEngine } from "../../src/machine/script/port.ts";
+import { evalOperation } from "../../src/machine/operation.ts";
+import { dispatch } from "../sim/dispatch.ts";
+import { suite } from "../support/suite.ts";
+import { ClusterWorld, textOf } from "./cluster-world.ts";
+import { Answer } from "./world.ts";
+
+const LOCK = "6a3d31570dc6f4b0bd32bcdc8e75667747c6f635";
+const OLD_READ_LOCK = "1affef780a01e1406cb1968c62918f618d10d6a3";
+const READ_LOCK = "38d2b478dfbe264ab67c221b7e4be62245f00ba0";
+
+/** Replies for each lock with its name and all arguments of the call. Names are the keys without a hash tag. */
+const scripts: ScriptEngine = {
+  compile: () => null,
+  run: ({ keys, args }) => ({
+    kind: "done",
+    reply: keys.filter((key) => !key.includes("{")).map((key) => `${key}: ${args.join(" ")}`),
+  }),
+};
+
+/** With three groups, "b" and "f" are in group 0, "c" in 1 and "a" in 2. */
+function run(
+  world: ClusterWorld,
+  sha: string,
+  keys: string,
+  args: string,
+  body: string | null = "",
+) {
+  const call = { db: 0, sha, body, keys: keys.split(" "), args: args.split(" ") };
+  const operation = evalOperation({ ...call, readOnly: false, access: undefined });
+  const answer = new Answer();
+  dispatch(world.node(1).replica, { kind: "operation", operation }, answer, true);
+  return world.answered(answer);
+}
+
+const hasMoved = (world: ClusterWorld) => world.node(1).replica.routing.routes.hasMoved;
+
+suite("replica/batch-scripts", (test) => {
+  test("each group renews its own locks and the replies keep their order, with or without ties", () => {
+    for (const ties of [true, false]) {
+      const world = ClusterWorld.ready({ scripts, ties });
+
+      const reply = run(world, LOCK, "b a f c", "500 B A F C");
+
+      assert.equal(reply, ["b: 500 B F", "a: 500 A", "f: 500 B F", "c: 500 C"]);
+      assert.not.ok(hasMoved(world));
+    }
+  });
+
+  test("a read lock stays together with its key prefix and all of its holders", () => {
+    const world = ClusterWorld.ready({ scripts });
+
+    assert.equal(run(world, OLD_READ_LOCK, "a {a} b {b}", "500 A B"), ["a: 500 A", "b: 500 B"]);
+    assert.equal(run(world, READ_LOCK, "a {a} b {b}", "500 2 A1 A2 1 B"), [
+      "a: 500 2 A1 A2",
+      "b: 500 1 B",
+    ]);
+    assert.not.ok(hasMoved(world));
+  });
+
+  test("a batch whose script no group has is rejected with NOSCRIPT", () => {
+    const world = ClusterWorld.ready({ scripts });
+
+    assert.match(textOf(run(world, LOCK, "a b", "500 A B", null)), /^NOSCRIPT/);
+  });
+
+  test("another script, or a call that does not fit its layout, runs whole after a tie", () => {
+    for (const [sha, keys, args] of [
+      ["0".repeat(40), "a b", "500 A B"],
+      [LOCK, "a b", "500 A"],
+      [READ_LOCK, "a {a} b {b}", "500 3 A 1 B"],
+      [OLD_READ_LOCK, "a {b} b {a}", "500 A B"],
+    ] as const) {
+      const world = ClusterWorld.ready({ scripts });
+
+      assert.equal(run(world, sha, keys, args), [`a: ${args}`, `b: ${args}`]);
+      assert.ok(hasMoved(world));
+    }
+  });
+});
