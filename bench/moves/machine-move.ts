@@ -55,7 +55,7 @@ export function measureMachineMove(held: number, packets: number): MachineMoveFi
   const figures: MachineMoveFigures = { rows: [], leaveMs: [], enterMs: [] };
   const leave = moveOperation({
     step: "leave",
-    slots: KeySlots.ALL.bounds,
+    slots: KeySlots.ALL.text,
     to: 1,
     move: 1,
     groups: 2,

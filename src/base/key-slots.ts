@@ -7,12 +7,13 @@
  * Each tenant has its own range, so moving one tenant's slots never moves another tenant's keys.
  */
 import { HASH_SLOTS, hashSlot } from "./hash-slot.ts";
+import { formatRange, HashSlotSet, parseRange } from "./hash-slot-set.ts";
 import type { HashSlot } from "./ids.ts";
 import { FIRST_TENANT_DATABASE, TENANTS_MAX, USERS_DATABASE } from "./limits.ts";
 
 export type KeySlot = number;
 
-/** One for each tenant, and one for everybody else. */
+/** Each tenant has a namespace, and all clients without a tenant share namespace 0. */
 export const NAMESPACES = 1 + TENANTS_MAX;
 
 export function namespaceOf(db: number): number {
@@ -21,7 +22,7 @@ export function namespaceOf(db: number): number {
 
 const SHARED_DATABASES = Array.from({ length: USERS_DATABASE }, (_, db) => db);
 
-/** The databases whose keys are in a namespace. Records of users and tenants are in none: they never move. */
+/** Returns the databases of a namespace. User and tenant records belong to no namespace, because they never move. */
 export function databasesOf(namespace: number): readonly number[] {
   return namespace === 0 ? SHARED_DATABASES : [FIRST_TENANT_DATABASE + namespace - 1];
 }
@@ -30,20 +31,29 @@ export function keySlot(db: number, key: string): KeySlot {
   return namespaceOf(db) * HASH_SLOTS + hashSlot(key);
 }
 
-/** Ascending numbers, in pairs: the first slot of a range, and the one behind its last. */
+/** Ascending key slots in pairs: the first slot of a range, and the slot after its last. */
 export type SlotBounds = readonly number[];
 
-/** A set of key slots. It never changes, and JSON has it as its {@link SlotBounds}. */
+/** A set of key slots as stored or sent: either {@link KeySlots.bounds} or {@link KeySlots.text}. */
+export type EncodedSlots = SlotBounds | string;
+
+/**
+ * An immutable set of key slots. Adjacent namespaces with the same hash slots share one bitmap, so a range that covers
+ * all tenants costs no more than a range in one namespace.
+ */
 export class KeySlots {
   static readonly NONE = new KeySlots([]);
   static readonly ALL = new KeySlots([0, NAMESPACES * HASH_SLOTS]);
 
-  readonly bounds: SlotBounds;
+  /** The hash slots of each namespace. */
+  readonly namespaces: readonly HashSlotSet[];
   readonly size: number;
+  #bounds: SlotBounds | null = null;
 
-  constructor(bounds: SlotBounds) {
-    this.bounds = bounds;
-    this.size = bounds.reduce((size, bound, at) => size + (at % 2 === 0 ? -bound : bound), 0);
+  constructor(from: EncodedSlots | { readonly namespaces: readonly HashSlotSet[] }) {
+    if (typeof from === "string") this.namespaces = parseText(from);
+    else this.namespaces = "namespaces" in from ? from.namespaces : splitBounds(from);
+    this.size = this.namespaces.reduce((sum, { size }) => sum + size, 0);
   }
 
   static of(slots: Iterable<KeySlot>): KeySlots {
@@ -52,70 +62,139 @@ export class KeySlots {
     return new KeySlots(bounds);
   }
 
-  /** The hash slots from `first` through `last`, in each namespace. */
+  /** Returns the hash slots from `first` through `last` in every namespace. */
   static ofHashSlots(first: HashSlot, last: HashSlot): KeySlots {
-    const bounds: number[] = [];
-    for (let base = 0; base < NAMESPACES * HASH_SLOTS; base += HASH_SLOTS) {
-      append(bounds, base + first, base + last + 1);
-    }
-    return new KeySlots(bounds);
+    return new KeySlots({ namespaces: everyNamespace(HashSlotSet.ofBounds([first, last + 1])) });
   }
 
   static ofNamespace(namespace: number): KeySlots {
-    return new KeySlots([namespace * HASH_SLOTS, (namespace + 1) * HASH_SLOTS]);
+    return KeySlots.ALL.inNamespace(namespace);
+  }
+
+  /** The set as ranges. This repeats each range for every namespace that has it, so prefer {@link text}. */
+  get bounds(): SlotBounds {
+    if (this.#bounds !== null) return this.#bounds;
+    const bounds: number[] = [];
+    let own: readonly number[] = [];
+    for (const [namespace, set] of this.namespaces.entries()) {
+      if (set !== this.namespaces[namespace - 1]) own = set.bounds();
+      const base = namespace * HASH_SLOTS;
+      for (let at = 0; at < own.length; at += 2) {
+        append(bounds, base + (own[at] as number), base + (own[at + 1] as number));
+      }
+    }
+    this.#bounds = bounds;
+    return bounds;
+  }
+
+  /**
+   * The compact form, as in `0:0-99,512 1-200:0-99`: each run of namespaces, followed by its hash slots. Equal sets have
+   * equal texts, which replicas rely on. This is a stored format.
+   */
+  get text(): string {
+    const runs: string[] = [];
+    let first = 0;
+    for (const [namespace, { size, text }] of this.namespaces.entries()) {
+      if (this.namespaces[namespace + 1]?.text === text) continue;
+      if (size > 0) runs.push(`${formatRange(first, namespace + 1)}:${text}`);
+      first = namespace + 1;
+    }
+    return runs.join(" ");
+  }
+
+  /** The lowest slot, or undefined if the set is empty. */
+  get first(): KeySlot | undefined {
+    const namespace = this.namespaces.findIndex(({ size }) => size > 0);
+    const slot = this.namespaces[namespace]?.bounds(1)[0];
+    return slot === undefined ? undefined : namespace * HASH_SLOTS + slot;
   }
 
   has(slot: KeySlot): boolean {
-    let low = 0;
-    let high = this.bounds.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if ((this.bounds[middle] as number) <= slot) low = middle + 1;
-      else high = middle;
-    }
-    return low % 2 === 1;
+    return this.namespaces[Math.floor(slot / HASH_SLOTS)]?.has(slot % HASH_SLOTS) ?? false;
   }
 
-  /** Each range as its first slot and the one behind its last. */
+  /** Counts the slots in one namespace. */
+  sizeIn(namespace: number): number {
+    return this.namespaces[namespace]?.size ?? 0;
+  }
+
+  /** Yields the first slot of each range, and the slot after its last. */
   *ranges(): Generator<readonly [KeySlot, KeySlot]> {
-    for (let at = 0; at < this.bounds.length; at += 2) {
-      yield [this.bounds[at] as number, this.bounds[at + 1] as number];
+    const { bounds } = this;
+    for (let at = 0; at < bounds.length; at += 2) {
+      yield [bounds[at] as number, bounds[at + 1] as number];
     }
   }
 
   union(other: KeySlots): KeySlots {
-    return this.#combine(other, (mine, theirs) => mine || theirs);
+    return this.#combine(other, "union");
   }
 
   intersection(other: KeySlots): KeySlots {
-    return this.#combine(other, (mine, theirs) => mine && theirs);
+    return this.#combine(other, "intersection");
   }
 
   without(other: KeySlots): KeySlots {
-    return this.#combine(other, (mine, theirs) => mine && !theirs);
+    return this.#combine(other, "without");
   }
 
   inNamespace(namespace: number): KeySlots {
-    return this.intersection(KeySlots.ofNamespace(namespace));
+    return new KeySlots({
+      namespaces: this.namespaces.map((set, at) => (at === namespace ? set : HashSlotSet.EMPTY)),
+    });
   }
 
-  toJSON(): SlotBounds {
-    return this.bounds;
+  #combine(other: KeySlots, operation: "union" | "intersection" | "without"): KeySlots {
+    let result = HashSlotSet.EMPTY;
+    let lastMine: HashSlotSet | null = null;
+    let lastTheirs: HashSlotSet | null = null;
+    const namespaces = this.namespaces.map((mine, at) => {
+      const theirs = other.namespaces[at] as HashSlotSet;
+      if (mine !== lastMine || theirs !== lastTheirs) result = mine[operation](theirs);
+      lastMine = mine;
+      lastTheirs = theirs;
+      return result;
+    });
+    return new KeySlots({ namespaces });
   }
+}
 
-  #combine(other: KeySlots, keeps: (mine: boolean, theirs: boolean) => boolean): KeySlots {
-    const bounds: number[] = [];
-    let mine = 0;
-    let theirs = 0;
-    while (mine < this.bounds.length || theirs < other.bounds.length) {
-      const next = Math.min(this.bounds[mine] ?? Infinity, other.bounds[theirs] ?? Infinity);
-      if (this.bounds[mine] === next) mine += 1;
-      if (other.bounds[theirs] === next) theirs += 1;
-      const isInside = bounds.length % 2 === 1;
-      if (keeps(mine % 2 === 1, theirs % 2 === 1) !== isInside) bounds.push(next);
+/** True if `text` is the {@link KeySlots.text} of some set. */
+export function isSlotsText(text: string): boolean {
+  return new KeySlots(text).text === text;
+}
+
+function everyNamespace(set: HashSlotSet): HashSlotSet[] {
+  return new Array<HashSlotSet>(NAMESPACES).fill(set);
+}
+
+function parseText(text: string): HashSlotSet[] {
+  const namespaces = everyNamespace(HashSlotSet.EMPTY);
+  for (const run of text === "" ? [] : text.split(" ")) {
+    const [range = "", slots = ""] = run.split(":");
+    namespaces.fill(HashSlotSet.parse(slots), ...parseRange(range));
+  }
+  return namespaces;
+}
+
+function splitBounds(bounds: SlotBounds): HashSlotSet[] {
+  const namespaces = everyNamespace(HashSlotSet.EMPTY);
+  let at = 0;
+  for (let namespace = 0; namespace < NAMESPACES && at < bounds.length; namespace += 1) {
+    const base = namespace * HASH_SLOTS;
+    const own: number[] = [];
+    while (at < bounds.length && (bounds[at] as number) < base + HASH_SLOTS) {
+      const end = (bounds[at + 1] as number) - base;
+      own.push(Math.max((bounds[at] as number) - base, 0), Math.min(end, HASH_SLOTS));
+      // The range continues in the next namespace.
+      if (end > HASH_SLOTS) break;
+      at += 2;
     }
-    return new KeySlots(bounds);
+    const set = HashSlotSet.ofBounds(own);
+    const previous = namespaces[namespace - 1];
+    namespaces[namespace] = previous === set || previous?.equals(set) === true ? previous : set;
   }
+  return namespaces;
 }
 
 function append(bounds: number[], from: KeySlot, to: KeySlot): void {

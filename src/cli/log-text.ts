@@ -222,11 +222,11 @@ function bodyText(operation: Operation): string {
   if (operation.kind !== "move-step") {
     return `${operation.kind}${fieldsText(operation, definitionOf(operation).fields)}`;
   }
-  const { step, slots, ...rest } = operation.step as { step: string; slots?: readonly number[] };
+  const { step, slots, ...rest } = operation.step as { step: string; slots?: string };
   const { length } = operation.packet;
-  const bounds = slots === undefined ? "" : `, key slot ranges ${shown(slots)}`;
+  const moved = slots === undefined ? "" : `, key slots ${shown(slots)}`;
   const size = length === 0 ? "" : `, packet of ${length} bytes`;
-  return `slots-${step}${fieldsText(rest)}${bounds}${size}`;
+  return `slots-${step}${fieldsText(rest)}${moved}${size}`;
 }
 
 /** Formats each field as ` name value`. Strings are quoted unless `fields` declares them as words. */

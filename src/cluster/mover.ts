@@ -3,6 +3,10 @@
  *
  * The state of a move is stored in the groups' logs and every step is idempotent, so a new leader resumes the move
  * where its predecessor stopped.
+ *
+ * A group sends packets back to back for a short burst, and then pauses. Client requests run between the steps of every
+ * packet, but a tie needs a packet of its own and can only start during a pause. While ties are frequent, the group
+ * therefore pauses after each packet.
  */
 import { HASH_SLOTS } from "../base/hash-slot.ts";
 import type { GroupId } from "../base/ids.ts";
@@ -24,33 +28,48 @@ const ROWS_INDEXED_PER_TICK = 20_000;
 /** How long a group backs off after it failed to send slots. Also the longest pause between two packets. */
 const BACKOFF_MS = 2_000;
 
+/** The length of a burst, and so about the longest time that a move delays a tie. */
+const BURST_MS = 200;
+
+/** How long a group sends no bursts after a tie. */
+const RECENT_TIE_MS = 1_000;
+
+interface Burst {
+  readonly startTick: number;
+  /** The tick at which the latest packet was requested. */
+  readonly packetTick: number;
+}
+
 export class Mover {
   readonly #context: NodeContext;
   readonly #departures: Departures;
   /** For each source group, the first tick at which its packet may be delivered. Infinity during a delivery. */
   readonly #nextDeliveryTick = new Map<GroupId, number>();
   readonly #pausedUntilTick = new Map<GroupId, number>();
-  /** The tick at which each group's current packet was requested. Removed when the pause after that packet starts. */
-  readonly #packetStartTick = new Map<GroupId, number>();
+  readonly #bursts = new Map<GroupId, Burst>();
+  readonly #lastTieTick = new Map<GroupId, number>();
   /** For each group, the slots that did not fit in a packet. They are skipped until the group's next backoff. */
   readonly #tooLarge = new Map<GroupId, KeySlots>();
+  readonly #pendingFences = new Set<GroupId>();
   #pendingMapChanges = 0;
+  /** False while the hash slot index is incomplete. A packet would have to finish it in one blocking step. */
+  #isIndexed = false;
 
   constructor(context: NodeContext, departures: Departures) {
     this.#context = context;
     this.#departures = departures;
   }
 
-  /** Starts at most one packet per group, which leaves the time between ticks to clients and their ties. */
   tick(): void {
     const { groups, hosted } = this.#context;
     if (groups[0]?.hosted?.leads === true && this.#pendingMapChanges === 0) this.#maintainMap();
     if (groups.length === 1) return;
     let budget = ROWS_INDEXED_PER_TICK;
+    for (const group of hosted) budget -= group.indexSlots(budget);
+    this.#isIndexed = budget > 0;
     for (const group of hosted) {
-      budget -= group.indexSlots(budget);
       this.deliver(group);
-      if (budget > 0 && group.leads) this.#sendNext(group);
+      this.#sendNext(group);
     }
   }
 
@@ -64,10 +83,13 @@ export class Mover {
     const { number, to } = outgoing;
     const { clock } = this.#context;
     const startMs = clock.monotonicMs();
+    const isTie = outgoing.move === 0 && from < this.#context.routes.map.openGroups;
+    if (isTie) this.#lastTieTick.set(from, this.#context.tick);
+    const fence = outgoing.move !== 0 && this.#departures.canFence ? outgoing.move : undefined;
     const isCancelled = this.#moveOf(outgoing)?.state === "cancelled";
     const operation = isCancelled
       ? moveOperation({ step: "refuse", from, number })
-      : moveOperation({ step: "enter", from, number }, group.outgoingPacket());
+      : moveOperation({ step: "enter", from, number, fence }, group.outgoingPacket());
     this.#context.group(to).write(operation, {
       resolve: (decision) => {
         if (decision !== TAKEN && decision !== REFUSED) {
@@ -80,10 +102,10 @@ export class Mover {
         const step = decision === TAKEN ? "forget" : "return";
         this.#context.group(from).write(moveOperation({ step, number }), {
           resolve: (reply) => {
-            this.#nextDeliveryTick.set(
-              from,
-              typeof reply === "number" ? 0 : this.#context.tick + 1,
-            );
+            const hasEnded = typeof reply === "number";
+            this.#nextDeliveryTick.set(from, hasEnded ? 0 : this.#context.tick + 1);
+            // Outside its pauses a move goes first, because a steady stream of ties would otherwise starve it.
+            if (hasEnded && !this.#context.isStopping) this.#sendNext(group);
           },
         });
       },
@@ -99,7 +121,7 @@ export class Mover {
     const move = this.#moveOf(outgoing);
     if (move === undefined) return;
     if (pauseMs > move.longestPauseMs) this.#changeMap({ kind: "paused", id: move.id, pauseMs });
-    this.#changeMap({ kind: "arrived", id: move.id, slots: outgoing.slots });
+    this.#changeMap({ kind: "arrived", id: move.id, slots: new KeySlots(outgoing.slots).text });
   }
 
   #recordTargetFull(from: GroupId, outgoing: Outgoing): void {
@@ -110,38 +132,45 @@ export class Mover {
     this.#changeMap({
       kind: "stuck",
       id: move.id,
-      slots: leftFor(move, outgoing.to).bounds,
+      slots: leftFor(move, outgoing.to).text,
       reason,
     });
   }
 
-  #sendNext({ id: from, summary }: HostedGroup): void {
+  #sendNext({ id: from, summary, leads }: HostedGroup): void {
     const { tick } = this.#context;
+    if (!leads || !this.#isIndexed || summary.ownership.outgoing !== null) return;
+    this.#endBurstIfDue(from);
     if ((this.#pausedUntilTick.get(from) ?? 0) > tick) return;
-    const startTick = this.#packetStartTick.get(from);
-    if (startTick !== undefined) {
-      if (summary.ownership.outgoing !== null) return;
-      this.#packetStartTick.delete(from);
-      // A packet blocks every replica. Pausing for as long as it took limits a move to half of the time.
-      if (tick - startTick > 1) {
-        this.#pausedUntilTick.set(from, tick + Math.min(tick - startTick, this.#backoffTicks));
-        return;
-      }
-    }
     const transfer = this.#nextTransfer(from);
     if (transfer === null) {
+      this.#bursts.delete(from);
       if (this.#tooLarge.has(from)) this.#backOff(from);
       return;
     }
+    const startTick = this.#bursts.get(from)?.startTick ?? tick;
     this.#departures.ask(transfer, ({ number, tooLarge }) => {
-      if (number !== 0) this.#packetStartTick.set(from, tick);
+      if (number !== 0) this.#bursts.set(from, { startTick, packetTick: tick });
       if (tooLarge.size === 0) return;
       this.#tooLarge.set(from, tooLarge.union(this.#tooLarge.get(from) ?? KeySlots.NONE));
       if (transfer.move === 0) return;
-      const slot = (tooLarge.bounds[0] ?? 0) % HASH_SLOTS;
+      const slot = (tooLarge.first ?? 0) % HASH_SLOTS;
       const reason = `hash slot ${slot} has more keys, holders and waiters than a packet takes, and stays in group ${from}`;
-      this.#changeMap({ kind: "stuck", id: transfer.move, slots: tooLarge.bounds, reason });
+      this.#changeMap({ kind: "stuck", id: transfer.move, slots: tooLarge.text, reason });
     });
+  }
+
+  #endBurstIfDue(from: GroupId): void {
+    const burst = this.#bursts.get(from);
+    if (burst === undefined) return;
+    const { tick } = this.#context;
+    const hasTies = tick - (this.#lastTieTick.get(from) ?? -Infinity) < this.#ticks(RECENT_TIE_MS);
+    if (!hasTies && tick - burst.startTick < this.#ticks(BURST_MS)) return;
+    this.#bursts.delete(from);
+    // Two ticks guarantee one whole tick of pause. On an overloaded node, the pause is as long as the last packet took.
+    const pauseTicks = Math.max(hasTies ? 1 : 2, tick - burst.packetTick);
+    const untilTick = tick + Math.min(pauseTicks, this.#ticks(BACKOFF_MS));
+    this.#pausedUntilTick.set(from, Math.max(untilTick, this.#pausedUntilTick.get(from) ?? 0));
   }
 
   /** Selects the group's next slots to send: those of the oldest open move, or else all slots if the group is closed. */
@@ -153,7 +182,7 @@ export class Mover {
     const owned = routes.ownedBy(from).without(this.#tooLarge.get(from) ?? KeySlots.NONE);
     for (const move of moves) {
       const misplaced = owned.intersection(new KeySlots(move.left)).without(leftFor(move, from));
-      const [first] = misplaced.bounds;
+      const { first } = misplaced;
       if (first === undefined) continue;
       const to = destinationOf(move, first);
       return { from, to, slots: misplaced.intersection(leftFor(move, to)), move: move.id };
@@ -164,30 +193,49 @@ export class Mover {
 
   #backOff(group: GroupId): void {
     this.#tooLarge.delete(group);
-    this.#pausedUntilTick.set(group, this.#context.tick + this.#backoffTicks);
+    this.#pausedUntilTick.set(group, this.#context.tick + this.#ticks(BACKOFF_MS));
   }
 
-  get #backoffTicks(): number {
-    return Math.ceil(BACKOFF_MS / this.#context.timings.tickMs);
+  #ticks(ms: number): number {
+    return Math.ceil(ms / this.#context.timings.tickMs);
   }
 
   /** On group 0's leader, records the memory limit, creates new groups and marks slots that are already in place. */
   #maintainMap(): void {
-    const { groups, routes } = this.#context;
+    const { routes } = this.#context;
     const { map } = routes;
     const bytes = bytesMaxToRecord(this.#context);
     if (bytes !== null) this.#changeMap({ kind: "memory", bytes });
     if (map.openGroups > foundedGroups(map)) this.#changeMap(nextFounding(this.#context));
-    for (const move of openMoves(map)) {
-      const arrived = groups
-        .reduce(
-          (all, { id }) => all.union(leftFor(move, id).intersection(routes.ownedBy(id))),
-          KeySlots.NONE,
-        )
-        .without(routes.contested);
-      if (arrived.size > 0)
-        this.#changeMap({ kind: "arrived", id: move.id, slots: arrived.bounds });
+    for (const move of openMoves(map)) this.#recordSlotsInPlace(move);
+  }
+
+  /** Records the slots that reached their destination by a tie, or were there from the start. */
+  #recordSlotsInPlace(move: Move): void {
+    const { groups, routes } = this.#context;
+    let arrived = KeySlots.NONE;
+    for (const { id, summary } of groups) {
+      const inPlace = leftFor(move, id).intersection(summary.slots);
+      if (inPlace.size === 0) continue;
+      // Until the group has logged the fence, a node that does not know of the move can still take these slots away.
+      if (this.#departures.canFence && (summary.ownership.fence ?? 0) < move.id) {
+        this.#fence(id, move.id);
+      } else {
+        arrived = arrived.union(inPlace);
+      }
     }
+    arrived = arrived.without(routes.contested);
+    if (arrived.size > 0) this.#changeMap({ kind: "arrived", id: move.id, slots: arrived.text });
+  }
+
+  #fence(group: GroupId, move: number): void {
+    if (this.#pendingFences.has(group)) return;
+    this.#pendingFences.add(group);
+    this.#context.group(group).write(moveOperation({ step: "fence", move }), {
+      resolve: () => {
+        this.#pendingFences.delete(group);
+      },
+    });
   }
 
   #changeMap(change: MapChange): void {

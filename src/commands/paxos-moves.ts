@@ -69,8 +69,8 @@ function planGroups(args: readonly string[], server: ServerPort): Plan {
   if (!isWord(option, "spread") || rest.length > 0) return answer(errors.SYNTAX_ERROR);
   const spread: MoveRequest = {
     subject: "all slots",
-    slots: KeySlots.ALL.bounds,
-    counted: inUse(server).bounds,
+    slots: KeySlots.ALL.text,
+    counted: inUse(server).text,
     to: { spread: count },
   };
   return change({ kind: "groups", count, spread }, (id) => id);
@@ -82,9 +82,7 @@ function groupsReply(map: ClusterMap, server: ServerPort): Reply {
   return Array.from({ length }, (_, group): MapReply => {
     const owned = server.slots.ownedBy(group);
     const shared = owned.inNamespace(0);
-    const ofTenants = tenants.map(
-      ([name, db]) => [name, owned.inNamespace(namespaceOf(db)).size] as const,
-    );
+    const ofTenants = tenants.map(([name, db]) => [name, owned.sizeIn(namespaceOf(db))] as const);
     const opened = group < server.groups ? "serving" : "founding";
     const closed = owned.size > 0 ? "emptying" : "closed";
     return {
@@ -166,9 +164,9 @@ function planMove(args: readonly string[], server: ServerPort): Plan {
   const shown = subjects.slice(0, SUBJECTS_SHOWN);
   if (subjects.length > SUBJECTS_SHOWN) shown.push(`${subjects.length - SUBJECTS_SHOWN} more`);
   if (tenant !== null) shown.push(`tenant ${tenant}`);
-  const counted = slots.intersection(inUse(server)).bounds;
+  const counted = slots.intersection(inUse(server)).text;
   const moveTo = (group: GroupId): Plan => {
-    const request = { subject: shown.join(", "), slots: slots.bounds, counted, to: { group } };
+    const request = { subject: shown.join(", "), slots: slots.text, counted, to: { group } };
     return { kind: "steps", first: change({ kind: "move", ...request }, (id) => id), next: answer };
   };
   if (parsed.to !== null) return moveTo(parsed.to);

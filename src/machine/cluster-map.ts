@@ -9,9 +9,10 @@
  */
 import { groupOfHashSlot, HASH_SLOTS, slotsOfGroup } from "../base/hash-slot.ts";
 import type { GroupId, Millis, NodeId, WallMillis } from "../base/ids.ts";
-import type { KeySlot, SlotBounds } from "../base/key-slots.ts";
+import type { EncodedSlots, KeySlot } from "../base/key-slots.ts";
 import { KeySlots } from "../base/key-slots.ts";
 import { MOVES_KEPT_MAX, MOVES_OPEN_MAX } from "../base/limits.ts";
+import { storedSlots } from "./moves/stored-slots.ts";
 
 export interface FoundingMember {
   readonly id: NodeId;
@@ -28,20 +29,21 @@ export interface Founding {
 /** The destination of a move: one group, or an even spread over `spread` groups, as in a new cluster of that size. */
 export type Destination = { readonly group: GroupId } | { readonly spread: number };
 
-export interface MoveRequest {
+/** `Slots` is `KeySlots.text` in an operation. The stored map may also use the older form. */
+export interface MoveRequest<Slots = string> {
   /** A description for operators, such as `slots 0-8191`. */
   readonly subject: string;
-  readonly slots: SlotBounds;
+  readonly slots: Slots;
   /** The slots that count towards the reported progress. It omits the namespaces that no tenant uses. */
-  readonly counted: SlotBounds;
+  readonly counted: Slots;
   readonly to: Destination;
 }
 
-export interface Move extends MoveRequest {
+export interface Move extends MoveRequest<EncodedSlots> {
   readonly id: number;
   readonly state: "moving" | "done" | "cancelled" | "failed";
   /** The slots that have not arrived yet and can still move. */
-  readonly left: SlotBounds;
+  readonly left: EncodedSlots;
   /** The number of `counted` slots that have arrived. */
   readonly arrived: number;
   /** The reason why some slots cannot move, or an empty string. */
@@ -103,15 +105,21 @@ export type MapChange =
   | ({ readonly kind: "move" } & MoveRequest)
   | { readonly kind: "memory"; readonly bytes: number }
   | { readonly kind: "cancel"; readonly id: number }
-  | { readonly kind: "arrived"; readonly id: number; readonly slots: SlotBounds }
+  | { readonly kind: "arrived"; readonly id: number; readonly slots: string }
   | { readonly kind: "paused"; readonly id: number; readonly pauseMs: Millis }
   /** These slots cannot move. The rest of the move continues. */
   | {
       readonly kind: "stuck";
       readonly id: number;
-      readonly slots: SlotBounds;
+      readonly slots: string;
       readonly reason: string;
     };
+
+/** The wall time and feature level of the log entry that changes the map. */
+interface ChangeContext {
+  readonly wallMs: WallMillis;
+  readonly level: number;
+}
 
 /** `text` is empty if the cluster's map has never been changed. */
 export function decodeMap(text: string, foundingGroups: number): ClusterMap {
@@ -134,7 +142,7 @@ export function openMoves({ moves }: ClusterMap): readonly Move[] {
   return moves.filter(({ state }) => state === "moving");
 }
 
-export function destinationOf({ to }: MoveRequest, slot: KeySlot): GroupId {
+export function destinationOf({ to }: Move, slot: KeySlot): GroupId {
   return "group" in to ? to.group : groupOfHashSlot(slot % HASH_SLOTS, to.spread);
 }
 
@@ -149,9 +157,9 @@ export function leftFor({ to, left }: Move, group: GroupId): KeySlots {
 export function changedMap(
   map: ClusterMap,
   change: MapChange,
-  wallMs: WallMillis,
+  entry: ChangeContext,
 ): ClusterMap | string {
-  const next = applied(map, change, wallMs);
+  const next = applied(map, change, entry);
   if (typeof next === "string") return next;
   const ended = next.moves.filter(({ state }) => state !== "moving");
   const dropped = new Set(ended.sort((a, b) => b.id - a.id).slice(MOVES_KEPT_MAX));
@@ -159,17 +167,17 @@ export function changedMap(
   return { ...next, version: map.version + 1, moves };
 }
 
-function applied(map: ClusterMap, change: MapChange, wallMs: WallMillis): ClusterMap | string {
+function applied(map: ClusterMap, change: MapChange, entry: ChangeContext): ClusterMap | string {
   switch (change.kind) {
     case "groups":
-      return withGroups(map, change, wallMs);
+      return withGroups(map, change, entry);
     case "found": {
       const { groups, members } = change;
       if (groups <= foundedGroups(map)) return map;
       return { ...map, foundings: [...map.foundings, { groups, members }] };
     }
     case "move":
-      return withMove(map, change, wallMs);
+      return withMove(map, change, entry);
     case "memory":
       return { ...map, stateBytesMax: change.bytes };
     case "cancel":
@@ -178,7 +186,7 @@ function applied(map: ClusterMap, change: MapChange, wallMs: WallMillis): Cluste
     case "stuck": {
       const move = map.moves.find(({ id }) => id === change.id);
       if (move === undefined) return `there is no move ${change.id}; PAXOS.MOVES lists them`;
-      const next = changedMove(move, change, wallMs);
+      const next = changedMove(move, change, entry);
       if (typeof next === "string") return next;
       return { ...map, moves: map.moves.map((one) => (one === move ? next : one)) };
     }
@@ -188,18 +196,22 @@ function applied(map: ClusterMap, change: MapChange, wallMs: WallMillis): Cluste
 function withGroups(
   map: ClusterMap,
   { count, spread }: Extract<MapChange, { kind: "groups" }>,
-  wallMs: WallMillis,
+  entry: ChangeContext,
 ): ClusterMap | string {
   const conflicting = openMoves(map).find(({ to }) => highestGroup(to) >= count);
   if (conflicting !== undefined) {
     return `move ${conflicting.id} brings slots to group ${highestGroup(conflicting.to)}; wait for it, or end it with PAXOS.CANCEL`;
   }
   const next = { ...map, openGroups: count };
-  return spread === null ? next : withMove(next, spread, wallMs);
+  return spread === null ? next : withMove(next, spread, entry);
 }
 
-function withMove(map: ClusterMap, request: MoveRequest, wallMs: WallMillis): ClusterMap | string {
-  const { subject, slots, counted, to } = request;
+function withMove(
+  map: ClusterMap,
+  request: MoveRequest,
+  entry: ChangeContext,
+): ClusterMap | string {
+  const { subject, to } = request;
   const group = highestGroup(to);
   if (group >= map.openGroups) {
     const state = group < foundedGroups(map) ? "is closed, or being emptied" : "does not exist";
@@ -207,15 +219,17 @@ function withMove(map: ClusterMap, request: MoveRequest, wallMs: WallMillis): Cl
   }
   const open = openMoves(map);
   if (open.length >= MOVES_OPEN_MAX) return `${MOVES_OPEN_MAX} moves are open; wait for one to end`;
-  const wanted = new KeySlots(slots);
+  const wanted = new KeySlots(request.slots);
   const other = open.find(({ left }) => new KeySlots(left).intersection(wanted).size > 0);
   if (other !== undefined) {
     return `move ${other.id} (${other.subject}) has some of these slots; wait for it, or end it with PAXOS.CANCEL`;
   }
   const id = map.lastMove + 1;
+  const slots = storedSlots(wanted, entry.level);
+  const counted = storedSlots(new KeySlots(request.counted), entry.level);
   const move: Move = {
     ...{ id, subject, slots, counted, to, state: "moving", left: slots, arrived: 0 },
-    ...{ reason: "", beganMs: wallMs, endedMs: 0, longestPauseMs: 0 },
+    ...{ reason: "", beganMs: entry.wallMs, endedMs: 0, longestPauseMs: 0 },
   };
   return { ...map, lastMove: id, moves: [...map.moves, move] };
 }
@@ -223,7 +237,7 @@ function withMove(map: ClusterMap, request: MoveRequest, wallMs: WallMillis): Cl
 function changedMove(
   move: Move,
   change: Extract<MapChange, { id: number }>,
-  wallMs: WallMillis,
+  entry: ChangeContext,
 ): Move | string {
   if (change.kind === "paused") {
     return { ...move, longestPauseMs: Math.max(move.longestPauseMs, change.pauseMs) };
@@ -232,10 +246,12 @@ function changedMove(
     if (change.kind !== "cancel" || move.state === "cancelled") return move;
     return `move ${move.id} has ended (${move.state}); to take it back, move its slots again`;
   }
-  if (change.kind === "cancel") return { ...move, state: "cancelled", left: [], endedMs: wallMs };
+  if (change.kind === "cancel")
+    return { ...move, state: "cancelled", left: [], endedMs: entry.wallMs };
   const before = new KeySlots(move.left);
   const slots = before.intersection(new KeySlots(change.slots));
-  const left = before.without(slots).bounds;
+  const rest = before.without(slots);
+  const left = storedSlots(rest, entry.level);
   const next =
     change.kind === "stuck"
       ? { ...move, left, reason: slots.size === 0 ? move.reason : change.reason }
@@ -244,8 +260,8 @@ function changedMove(
           left,
           arrived: move.arrived + slots.intersection(new KeySlots(move.counted)).size,
         };
-  if (left.length > 0) return next;
-  return { ...next, state: next.reason === "" ? "done" : "failed", endedMs: wallMs };
+  if (rest.size > 0) return next;
+  return { ...next, state: next.reason === "" ? "done" : "failed", endedMs: entry.wallMs };
 }
 
 function highestGroup(to: Destination): GroupId {

@@ -17,6 +17,11 @@ export interface Document {
   readonly name: DocumentName;
   version: number;
   text: string;
+}
+
+interface KeptDocument extends Omit<Document, "text"> {
+  /** The text, or a function that produces it on first use. */
+  content: string | (() => string);
   storedMark: number;
 }
 
@@ -32,8 +37,8 @@ type DocumentRow = ReturnType<typeof DOCUMENT_ROW>;
 
 export class Documents {
   readonly #rows: RowLedger;
-  readonly #byName = new Map<DocumentName, Document>();
-  readonly #dirty = new Set<Document>();
+  readonly #byName = new Map<DocumentName, KeptDocument>();
+  readonly #dirty = new Set<KeptDocument>();
   readonly #onChange: (name: DocumentName) => void;
 
   constructor(rows: RowLedger, onChange: (name: DocumentName) => void) {
@@ -47,18 +52,22 @@ export class Documents {
 
   /** Returns the empty string for a document that was never written. */
   get(name: DocumentName): string {
-    return this.#byName.get(name)?.text ?? "";
+    const document = this.#byName.get(name);
+    return document === undefined ? "" : textOf(document);
   }
 
-  /** Scripts must not call this, because the change cannot be rolled back. */
-  set(name: DocumentName, text: string): void {
+  /**
+   * A rollback does not undo this, so scripts must not call it. Pass a function to serialise a document only when a
+   * checkpoint or digest needs it. The function must return the same text whenever it is called.
+   */
+  set(name: DocumentName, content: KeptDocument["content"]): void {
     let document = this.#byName.get(name);
     if (document === undefined) {
-      document = { row: this.#rows.take(), name, version: 0, text, storedMark: NOT_STORED };
+      document = { row: this.#rows.take(), name, version: 0, content, storedMark: NOT_STORED };
       this.#byName.set(name, document);
     }
     document.version += 1;
-    document.text = text;
+    document.content = content;
     this.#dirty.add(document);
     this.#onChange(name);
   }
@@ -68,7 +77,7 @@ export class Documents {
       const mark = markOfDocument(document);
       this.#rows.store(document.storedMark, mark);
       document.storedMark = mark;
-      return DOCUMENT_ROW(COPY, document);
+      return DOCUMENT_ROW(COPY, { ...document, text: textOf(document) });
     });
     this.#dirty.clear();
     return changed;
@@ -79,18 +88,23 @@ export class Documents {
     const storedMark = markOfDocument({ row, version });
     this.#rows.store(NOT_STORED, storedMark);
     if (this.#byName.has(name)) return false;
-    this.#byName.set(name, { row, name, version, text, storedMark });
+    this.#byName.set(name, { row, name, version, content: text, storedMark });
     return true;
   }
 
   digest(digest: Digest): void {
-    for (const { row, name, version, text } of this.#byName.values()) {
-      digest.addNumber(row);
-      digest.addString(name);
-      digest.addNumber(version);
-      digest.addString(text);
+    for (const document of this.#byName.values()) {
+      digest.addNumber(document.row);
+      digest.addString(document.name);
+      digest.addNumber(document.version);
+      digest.addString(textOf(document));
     }
   }
+}
+
+function textOf(document: KeptDocument): string {
+  if (typeof document.content !== "string") document.content = document.content();
+  return document.content;
 }
 
 function markOfDocument({ row, version }: Pick<Document, "row" | "version">): number {

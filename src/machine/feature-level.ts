@@ -104,6 +104,10 @@ export const FEATURES = {
   placement: 6,
   /** Internal operations, such as the steps of a move, have a binary encoding instead of being JSON commands. */
   binaryInternalOperations: 6,
+  /** Slot ownership, packets and the cluster map store sets of slots as compact text instead of lists of bounds. */
+  compactSlots: 6,
+  /** A group records the newest move into it, and keeps its slots if a node with an older view asks for them. */
+  moveFence: 6,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -6,6 +6,7 @@ import type { KeySlots } from "../base/key-slots.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Departure } from "../machine/moves/move-steps.ts";
 import { departureOf, moveOperation } from "../machine/moves/move-steps.ts";
+import type { Operation } from "../machine/operation.ts";
 import type { NodeContext } from "./node-context.ts";
 import { NO_OP } from "../group/no-op.ts";
 
@@ -17,6 +18,8 @@ export interface SlotTransfer {
   readonly move: number;
   /** For a tie, the database of the request that needs it. */
   readonly tiedFor?: number | undefined;
+  /** For a tie, slots of the target group that its requests also need. */
+  readonly partners?: KeySlots;
 }
 
 export class Departures {
@@ -31,10 +34,8 @@ export class Departures {
   }
 
   /** Does nothing unless both groups are ready. The caller must retry on the next tick or route change. */
-  ask(
-    { from, to, slots, move, tiedFor }: SlotTransfer,
-    done: (departure: Departure) => void,
-  ): void {
+  ask(transfer: SlotTransfer, done: (departure: Departure) => void): void {
+    const { from, to } = transfer;
     const source = this.#context.groups[from];
     const target = this.#context.groups[to];
     // Slots are unavailable in transit, so they must not leave for a group without a leader.
@@ -42,18 +43,23 @@ export class Departures {
     if (target.summary.leaderless || source.summary.ownership.outgoing !== null) return;
     if (this.#inFlight.has(from) || this.#failedTick.get(from) === this.#context.tick) return;
     const behind = [source, target].find(({ summary }) => summary.level < FEATURES.moves);
-    const groups = this.#context.routes.map.openGroups;
-    const leave = moveOperation({ step: "leave", slots: slots.bounds, to, move, groups, tiedFor });
     this.#inFlight.add(from);
     // If a group is below the feature level for moves, any entry raises it, provided that all members support it.
-    this.#context.group(behind?.id ?? from).write(behind === undefined ? leave : NO_OP, {
-      resolve: (reply) => {
-        this.#inFlight.delete(from);
-        const departure = behind === undefined ? departureOf(reply) : null;
-        if ((departure?.number ?? 0) === 0) this.#failedTick.set(from, this.#context.tick);
-        if (departure !== null) done(departure);
-      },
-    });
+    this.#context
+      .group(behind?.id ?? from)
+      .write(behind === undefined ? this.#leave(transfer) : NO_OP, {
+        resolve: (reply) => {
+          this.#inFlight.delete(from);
+          const departure = behind === undefined ? departureOf(reply) : null;
+          if ((departure?.number ?? 0) === 0) this.#failedTick.set(from, this.#context.tick);
+          if (departure !== null) done(departure);
+        },
+      });
+  }
+
+  /** True if every node understands move fences. Group 0 is on all nodes, so its feature level proves that. */
+  get canFence(): boolean {
+    return this.#context.group(0).summary.level >= FEATURES.moveFence;
   }
 
   /** True if a connected member runs a release that does not support moves. */
@@ -63,5 +69,11 @@ export class Departures {
       ({ id }) =>
         id !== self && outbound.isConnected(id) && outbound.featureLevelOf(id) < FEATURES.moves,
     );
+  }
+
+  #leave({ to, slots, move, tiedFor, partners }: SlotTransfer): Operation {
+    const { openGroups: groups, lastMove } = this.#context.routes.map;
+    const view = this.canFence ? { lastMove, partners: partners?.text ?? "" } : undefined;
+    return moveOperation({ step: "leave", slots: slots.text, to, move, groups, tiedFor, view });
   }
 }

@@ -16,12 +16,15 @@ import type { Operation } from "../machine/operation.ts";
 /** Returned instead of a group if the keys belong to several groups or are being moved. */
 export const NO_GROUP = -1;
 
+/** Marks a slot whose owner has not been looked up since the routes changed. */
+const UNRESOLVED = -2;
+
 export class Routes {
   readonly #groups: readonly Group[];
   readonly #catalog: Catalog;
   #foundingGroups = 1;
   #version = 0;
-  /** The owner of each hash slot, by namespace. Built on demand. */
+  /** Caches the owner of each hash slot, by namespace. */
   readonly #owners = new Map<number, Int16Array>();
   #claims: { readonly owned: KeySlots; readonly contested: KeySlots } | null = null;
   #map: { readonly text: string; readonly map: ClusterMap } | null = null;
@@ -86,8 +89,8 @@ export class Routes {
   groupOfSlot(slot: KeySlot): GroupId {
     if (!this.hasMoved) return groupOfHashSlot(slot % HASH_SLOTS, this.#foundingGroups);
     const namespace = Math.floor(slot / HASH_SLOTS);
-    const owners = this.#owners.get(namespace) ?? this.#findOwners(namespace);
-    return owners[slot % HASH_SLOTS] ?? NO_GROUP;
+    const owner = this.#owners.get(namespace)?.[slot % HASH_SLOTS] ?? UNRESOLVED;
+    return owner === UNRESOLVED ? this.#resolve(namespace, slot) : owner;
   }
 
   groupOfKeys(db: number, keys: readonly string[]): GroupId {
@@ -115,10 +118,7 @@ export class Routes {
 
   /** Checks whether the group owns every hash slot of the database. */
   ownsDatabase(group: GroupId, db: number): boolean {
-    const slots = this.ownedBy(group);
-    return (
-      slots.size === KeySlots.ALL.size || slots.inNamespace(namespaceOf(db)).size === HASH_SLOTS
-    );
+    return this.ownedBy(group).sizeIn(namespaceOf(db)) === HASH_SLOTS;
   }
 
   #claimed(): { readonly owned: KeySlots; readonly contested: KeySlots } {
@@ -133,17 +133,12 @@ export class Routes {
     return this.#claims;
   }
 
-  #findOwners(namespace: number): Int16Array {
-    const owners = new Int16Array(HASH_SLOTS).fill(NO_GROUP);
-    const base = namespace * HASH_SLOTS;
-    const fill = (slots: KeySlots, group: GroupId): void => {
-      for (const [from, to] of slots.inNamespace(namespace).ranges()) {
-        owners.fill(group, from - base, to - base);
-      }
-    };
-    for (const { id } of this.#groups) fill(this.ownedBy(id), id);
-    fill(this.contested, NO_GROUP);
+  #resolve(namespace: number, slot: KeySlot): GroupId {
+    const [first, second] = this.#groups.filter(({ summary }) => summary.slots.has(slot));
+    const owner = first === undefined || second !== undefined ? NO_GROUP : first.id;
+    const owners = this.#owners.get(namespace) ?? new Int16Array(HASH_SLOTS).fill(UNRESOLVED);
     this.#owners.set(namespace, owners);
-    return owners;
+    owners[slot % HASH_SLOTS] = owner;
+    return owner;
   }
 }

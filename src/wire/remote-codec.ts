@@ -1,10 +1,10 @@
 /** The encoding of the messages in `remote-messages.ts`. Each is its code, followed by its fields in this order. */
-import type { SlotBounds } from "../base/key-slots.ts";
-import { KeySlots } from "../base/key-slots.ts";
+import type { EncodedSlots } from "../base/key-slots.ts";
+import { isSlotsText, KeySlots } from "../base/key-slots.ts";
 import { FEED_BUCKETS } from "../base/limits.ts";
 import type { OwnershipFacts, Verdict } from "../machine/moves/ownership.ts";
 import type { Field, Fields, ValuesOf } from "../machine/operations/fields.ts";
-import { flag, listOf, nullable, number } from "../machine/operations/fields.ts";
+import { flag, listOf, nullable, number, optional, text } from "../machine/operations/fields.ts";
 import { recordOf, unionOf } from "../machine/operations/record.ts";
 import { event, eventKind } from "./event-codec.ts";
 import { checked, converted, group, tupleOf, varint } from "./message-fields.ts";
@@ -12,11 +12,13 @@ import { queryAnswer, queryCall } from "./query-codec.ts";
 import type { FeedBatchMessage, RemoteMessage } from "./remote-messages.ts";
 import { databaseCounts, SUMMARY_FIELDS } from "./summary-fields.ts";
 
-const slots: Field<SlotBounds> = checked(
-  listOf(varint),
-  (bounds) =>
-    bounds.length % 2 === 0 &&
-    bounds.every((bound, at) => bound > (bounds[at - 1] ?? -1) && bound <= KeySlots.ALL.size),
+const slots = checked(text, isSlotsText);
+
+/** A packet that left before an upgrade still has its slots as bounds. */
+const packetSlots = converted(
+  slots,
+  (stored: EncodedSlots) => new KeySlots(stored).text,
+  (sent): EncodedSlots => sent,
 );
 
 const verdicts = converted(
@@ -33,8 +35,9 @@ const ownership = recordOf({
   pausedUntilMs: number,
   sent: varint,
   returned: varint,
-  outgoing: nullable(recordOf({ number: varint, to: group, slots, move: varint })),
+  outgoing: nullable(recordOf({ number: varint, to: group, slots: packetSlots, move: varint })),
   verdicts,
+  fence: optional(varint),
 });
 
 const EXCHANGE = { group, boot: varint, id: varint };

@@ -1,6 +1,5 @@
 /** The peer messages that let a node serve a group without a replica of it. Only clusters with placement send them. */
 import type { GroupId, Slot } from "../base/ids.ts";
-import type { SlotBounds } from "../base/key-slots.ts";
 import type { EventKind, GroupEvent } from "../machine/events.ts";
 import type { OwnershipFacts } from "../machine/moves/ownership.ts";
 import type { QueryAnswer, QueryCall } from "./query-codec.ts";
@@ -11,9 +10,9 @@ export interface SummaryMessage {
   readonly kind: "summary";
   readonly group: GroupId;
   readonly figures: SummaryFigures;
-  readonly ownership: Omit<OwnershipFacts, "slots">;
-  /** Null if the receiver should already have the slots of `ownership.version`. */
-  readonly slots: SlotBounds | null;
+  readonly ownership: OwnershipFacts;
+  /** See `KeySlots.text`. Null if the receiver should already have the slots of `ownership.version`. */
+  readonly slots: string | null;
   /** The databases that are not empty. Null if they were sent less than a second ago. */
   readonly counts: readonly DatabaseCounts[] | null;
 }
@@ -76,7 +75,10 @@ export interface FeedOrigin {
 }
 
 /** The slot ownership of a group, as far as event listeners need it. */
-export type FeedOwnership = Pick<OwnershipFacts, "version" | "versionBase" | "slots">;
+export interface FeedOwnership extends Pick<OwnershipFacts, "version" | "versionBase"> {
+  /** See `KeySlots.text`. */
+  readonly slots: string;
+}
 
 /** The matching events of one log entry. */
 export interface FeedEntry {

@@ -42,6 +42,43 @@ suite("base/key-slots", (test) => {
     fc.assert(property, { seed: 1 });
   });
 
+  test("set operations, bounds and text agree across word and namespace boundaries", () => {
+    const points = [0, 1, 2, NAMESPACES - 1].flatMap((namespace) =>
+      [0, 1, 31, 32, 33, 95, HASH_SLOTS - 1].map((slot) => namespace * HASH_SLOTS + slot),
+    );
+    const anyBounds = fc
+      .subarray([...points, KeySlots.ALL.size])
+      .map((list) => list.slice(list.length % 2));
+    const isIn = (bounds: readonly number[], slot: number) =>
+      bounds.filter((bound) => bound <= slot).length % 2 === 1;
+    const property = fc.property(anyBounds, anyBounds, (left, right) => {
+      const [one, other] = [new KeySlots(left), new KeySlots(right)];
+      const results = [one.union(other), one.intersection(other), one.without(other)];
+
+      assert.equal([one.bounds, new KeySlots(one.text).bounds, one.first], [left, left, left[0]]);
+      for (const slot of points) {
+        const [a, b] = [isIn(left, slot), isIn(right, slot)];
+        assert.equal(
+          results.map((result) => result.has(slot)),
+          [a || b, a && b, a && !b],
+        );
+      }
+      for (const result of results) assert.is(result.text, new KeySlots(result.bounds).text);
+    });
+    fc.assert(property, { seed: 1 });
+  });
+
+  test("the stored text lists up to 256 ranges per run of namespaces, and is a bitmap beyond that", () => {
+    const some = KeySlots.ofHashSlots(0, 99).union(KeySlots.of([512]));
+    const everyOther = (length: number) => KeySlots.of(Array.from({ length }, (_, at) => 2 * at));
+    const bitmap = `0:#${"55555555".repeat(16)}00000001${"00000000".repeat(495)}`;
+
+    assert.equal([KeySlots.NONE.text, some.text], ["", "0:0-99,512 1-200:0-99"]);
+    assert.match(everyOther(256).text, /^0:0,2,4,.*,510$/);
+    assert.is(everyOther(257).text, bitmap);
+    assert.equal(new KeySlots(bitmap).bounds, everyOther(257).bounds);
+  });
+
   test("each database with keys is in one namespace, and a range of hash slots in all", () => {
     const databases = Array.from({ length: NAMESPACES }, (_, one) => databasesOf(one));
     const slot = hashSlot("key");

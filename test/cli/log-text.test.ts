@@ -109,7 +109,7 @@ suite("cli/log-text", (test) => {
 
   test("steps of a move and guarded operations are told in words, a packet by its size", () => {
     const operations = [
-      moveOperation({ step: "leave", slots: [0, 8192], to: 2, move: 3, groups: 4 }),
+      moveOperation({ step: "leave", slots: "0:0-8191", to: 2, move: 3, groups: 4 }),
       moveOperation({ step: "enter", from: 0, number: 7 }, "x".repeat(2_000_000)),
       guarded({ kind: "get", db: 0, key: "\x1b[2J" }, { slot: 12 }),
     ];
@@ -119,7 +119,7 @@ suite("cli/log-text", (test) => {
     dump({ ...RECOVERY, log }, { group: 1, from: 1 }, (line) => found.push(lineText(line)));
 
     assert.equal(found.join("").split("\n").slice(2, -1), [
-      "    slots-leave to 2, move 3, groups 4, key slot ranges [0 8192]",
+      '    slots-leave to 2, move 3, groups 4, key slots "0:0-8191"',
       "    slots-enter from 0, number 7, packet of 2000000 bytes",
       '    if the group has slot 12: get db 0, key "\\u001b[2J"',
     ]);

@@ -39,7 +39,7 @@ function restartWithoutNode3(world: ClusterWorld): void {
 
 /** Moves all slots to group 1, and returns the state in which the move ends. */
 function moveAll(world: ClusterWorld): string {
-  const { bounds: slots } = KeySlots.ALL;
+  const { text: slots } = KeySlots.ALL;
   const wish = { subject: "all", slots, counted: slots, to: { group: 1 } };
   world.answered(world.node(1).write(0, changeMapOperation({ kind: "move", ...wish })));
   const state = (): string => world.node(1).core.routes.map.moves[0]?.state ?? "moving";

@@ -1,6 +1,7 @@
 /** Slots that move between the groups of several replicas, and the requests that follow them. */
 import * as assert from "uvu/assert";
 import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
+import { PACKET_ROWS } from "../../src/base/limits.ts";
 import { OK } from "../../src/base/reply.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
@@ -47,8 +48,8 @@ function changeMap(world: ClusterWorld, change: MapChange) {
 }
 
 function beginMove(world: ClusterWorld, slots: KeySlots, group: number) {
-  const { bounds } = slots;
-  const wish = { subject: "some", slots: bounds, counted: bounds, to: { group } };
+  const { text } = slots;
+  const wish = { subject: "some", slots: text, counted: text, to: { group } };
   return changeMap(world, { kind: "move", ...wish });
 }
 
@@ -65,6 +66,14 @@ function move(world: ClusterWorld, slots: KeySlots, group: number) {
 }
 
 const groupOf = (node: TestNode, key: string) => node.core.routes.groupOf(0, key);
+
+/** Writes enough keys to group 0 for this many packets. */
+function fill(world: ClusterWorld, packets: number): void {
+  for (let packet = 0; packet < packets; packet += 1) {
+    const pairs = Array.from({ length: PACKET_ROWS }, (_, at) => [`${packet}:${at}`, ""] as const);
+    world.answered(send(world.leader(0), mset(Object.fromEntries(pairs))));
+  }
+}
 
 const hasPacket = (node: TestNode, group: number) =>
   node.group(group).machine.inspect.ownership.facts.outgoing !== null;
@@ -103,7 +112,7 @@ suite("router/moves", (test) => {
     const leader = world.leader(2);
     const lane = new Lane();
     world.answered(send(leader, set("a", "")));
-    const slots = slotsOf("a").bounds;
+    const slots = slotsOf("a").text;
 
     leader.write(2, moveOperation({ step: "leave", slots, to: 0, move: 0, groups: 3 }));
     const first = send(leader, append("a", "1"), lane);
@@ -234,7 +243,7 @@ suite("router/moves", (test) => {
     move(world, slotsOf("c"), 0);
     world.answered(send(node, set("a", "v")));
     const counted = new Answer();
-    const leave = { step: "leave", slots: slotsOf("a").bounds, to: 0, move: 0, groups: 3 } as const;
+    const leave = { step: "leave", slots: slotsOf("a").text, to: 0, move: 0, groups: 3 } as const;
 
     node.core.group(2).write(moveOperation(leave), {
       resolve: () => {
@@ -257,6 +266,47 @@ suite("router/moves", (test) => {
     world.pass(200);
 
     move(world, slotsOf("a"), 2);
+  });
+
+  test("a namespace moves to a higher group and stays there, while every node ties random pairs of its keys", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    fill(world, 3);
+    changeMap(world, { kind: "groups", count: 2, spread: null });
+    const replies: Reply[] = [];
+    let sent = 0;
+    for (const node of world.nodes) {
+      const { router, routes } = node.core;
+      const next = (): void => {
+        sent += 1;
+        const operation = mset({ [`account:${sent}`]: "", [`stock:${sent}`]: "" });
+        const resolve = (reply: Reply): void => {
+          replies.push(reply);
+          next();
+        };
+        router.send(routes.groupOfOperation(operation), operation, "write", { resolve });
+      };
+      next();
+    }
+
+    move(world, KeySlots.ofNamespace(0), 1);
+    world.pass(100);
+
+    assert.is(world.node(1).core.routes.ownedBy(1).text, "0:0-16383");
+    assert.equal([...new Set(replies.map(textOf))], [textOf(OK)]);
+  });
+
+  test("a move sends several packets per tick", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    fill(world, 6);
+    changeMap(world, { kind: "groups", count: 2, spread: null });
+    const id = beginMove(world, KeySlots.ALL, 1);
+    const leader = world.leader(0);
+    world.until("the first packet has left", () => hasPacket(leader, 0));
+    const { tick } = leader.core;
+
+    assert.is(ended(world, id)?.state, "done");
+
+    assert.ok(leader.core.tick - tick <= 3, `${leader.core.tick - tick} ticks`);
   });
 
   test("a ticket of a group that a node does not know is looked for, and not found", () => {

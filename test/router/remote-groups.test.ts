@@ -153,8 +153,8 @@ suite("router/remote-groups", (test) => {
   test("[S1] slots are sent when they change, and on request to a node that has missed the change", () => {
     const world = placedWorld({ nodes: 4 });
     const node = world.node(REMOTE);
-    const { bounds } = KeySlots.of([keySlot(0, "b")]);
-    const wish = { subject: "b", slots: bounds, counted: bounds, to: { group: 1 } };
+    const { text } = KeySlots.of([keySlot(0, "b")]);
+    const wish = { subject: "b", slots: text, counted: text, to: { group: 1 } };
     const withSlots = (): number =>
       sent(world, "summary", REMOTE).filter(({ group, slots }) => group === 1 && slots !== null)
         .length;

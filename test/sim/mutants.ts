@@ -674,6 +674,23 @@ export const MUTANTS: readonly Mutant[] = [
     flags: [...MOVES, "--faults=none"],
   },
   {
+    title: "a tie ignores open moves and goes to the lowest group",
+    file: "router/ties.ts",
+    find: "if (involved.has(group)) preferred.add(group);",
+    replace: "",
+    flags: [...MOVES, "--faults=none"],
+  },
+  {
+    title: "a group lets a node with a stale view take moved slots away",
+    file: "machine/moves/move-steps.ts",
+    find: "if (isStale(ownership, step.view)) return null;",
+    replace: "",
+    scenario: {
+      file: "machine/moves/steps.test.ts",
+      title: "a destination keeps its slots if the node that asks for them has missed a move",
+    },
+  },
+  {
     title: "a packet enters after it was refused",
     file: "machine/moves/move-steps.ts",
     find: "if (last?.number === number) return last.isTaken ? TAKEN : REFUSED;",

@@ -22,8 +22,8 @@ type Deed = readonly [MapChange, Count];
 
 const wishFor = (slots: KeySlots, to: MoveRequest["to"]): MoveRequest => ({
   subject: "slots",
-  slots: slots.bounds,
-  counted: slots.inNamespace(0).bounds,
+  slots: slots.text,
+  counted: slots.inNamespace(0).text,
   to,
 });
 
@@ -129,10 +129,12 @@ export class Operator {
               keySlot(0, random.pick(this.#keys())),
             ),
           )
-        : drawn < 90
+        : drawn < 80
           ? range.inNamespace(0)
-          : range;
-    const owner = routes.groupOfSlot(slots.bounds[0] ?? 0);
+          : drawn < 90
+            ? KeySlots.ofNamespace(0)
+            : range;
+    const owner = routes.groupOfSlot(slots.first ?? 0);
     const from = owner === NO_GROUP ? 0 : owner;
     const group = (from + random.between(1, map.openGroups - 1)) % map.openGroups;
     this.#last = { slots, from };

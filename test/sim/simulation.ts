@@ -40,6 +40,7 @@ import { LockRefused } from "./checkers/lock-refused.ts";
 import { LockTold } from "./checkers/lock-told.ts";
 import { LockWatch } from "./checkers/lock-watch.ts";
 import { MovedLeases } from "./checkers/moved-leases.ts";
+import { MovesStick } from "./checkers/moves-stick.ts";
 import { OneLease } from "./checkers/one-lease.ts";
 import { SameEvents } from "./checkers/same-events.ts";
 import { SameState } from "./checkers/same-state.ts";
@@ -138,6 +139,7 @@ export class Simulation implements World, FaultyWorld {
   readonly #acknowledged: Acknowledged;
   readonly #agreement: Agreement;
   readonly #owners: SlotOwners;
+  readonly #movesStick: MovesStick;
   readonly #sameState: SameState;
   readonly #sameEvents = new SameEvents();
   readonly #linearizable: Linearizable;
@@ -181,6 +183,7 @@ export class Simulation implements World, FaultyWorld {
     const committed = (group: GroupId, slot: Slot): number | null =>
       this.#agreement.committed(group, slot);
     this.#owners = new SlotOwners({ groups: swarm.groups, groupsMax }, tally);
+    this.#movesStick = new MovesStick(tally, (group) => this.#owners.ownedBy(group));
     this.#sameState = new SameState(groupsMax);
     this.#acknowledged = new Acknowledged(groupsMax);
     this.#bounds = new Bounds(WINDOW_SLOTS);
@@ -224,6 +227,7 @@ export class Simulation implements World, FaultyWorld {
       }),
       new TokensRise(groupsMax),
       new MovedLeases(),
+      this.#movesStick,
       this.#acknowledged,
       new Exclusion(swarm.driftPpm, isLock),
       new AtomicPuts(),
@@ -540,6 +544,7 @@ export class Simulation implements World, FaultyWorld {
     if (text === this.#mapText) return;
     this.#mapText = text;
     const map = decodeMap(text, this.swarm.groups);
+    this.#movesStick.noteMap(map, first.level);
     for (; this.#groups < foundedGroups(map); this.#groups += 1) {
       const voters = foundersOf(map, this.#groups).filter(({ voter }) => voter);
       this.#founded(

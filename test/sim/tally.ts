@@ -46,6 +46,7 @@ const KINDS = [
   "walks through all locks",
   "moves",
   "moves back",
+  "namespaces moved",
   "moves cancelled",
   "spreads",
   "openings",

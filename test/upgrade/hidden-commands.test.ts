@@ -207,6 +207,7 @@ function pinsEverything(test: Test, encoding: "json" | "binary"): void {
       forget: 1,
       return: 1,
       pause: 1,
+      fence: 1,
     };
     const rows: Record<PacketRow["kind"], 1> = {
       ...{ string: 1, content: 1, lock: 1, holder: 1, waiter: 1, session: 1, ticket: 1 },

@@ -64,9 +64,7 @@ function command(write: boolean, ...args: readonly string[]): Operation {
 
 /** Moves hash slots from group 0 to group 1. */
 function move(log: Recorder, slots: KeySlots, tiedFor?: number): void {
-  log.run(
-    moveOperation({ step: "leave", slots: slots.bounds, to: 1, move: 7, groups: 2, tiedFor }),
-  );
+  log.run(moveOperation({ step: "leave", slots: slots.text, to: 1, move: 7, groups: 2, tiedFor }));
   const from = present(log.groups[0], "there is group 0");
   const number = from.inspect.ownership.facts.sent;
   log.run(moveOperation({ step: "enter", from: 0, number }, from.inspect.document("packet")), 1);
@@ -216,7 +214,7 @@ function fillForMove(log: Recorder): void {
 
 function moves(log: Recorder): void {
   fillForMove(log);
-  const { bounds: slots } = KeySlots.ALL;
+  const { text: slots } = KeySlots.ALL;
   log.run(moveOperation({ step: "leave", slots, to: 1, move: 0, groups: 2, tiedFor: 0 }));
   log.run(moveOperation({ step: "refuse", from: 0, number: 1 }), 1);
   log.run(moveOperation({ step: "return", number: 1 }));
@@ -241,14 +239,14 @@ function ties(log: Recorder): void {
   log.command("set lock owner px 9000", db);
   move(log, slotOf("lock", db), db);
   log.command("set other owner px 9000", db);
-  const { bounds: slots } = slotOf("other", db);
+  const { text: slots } = slotOf("other", db);
   log.run(moveOperation({ step: "leave", slots, to: 1, move: 0, groups: 2, tiedFor: db }));
   const packet = present(log.groups[0], "there is group 0").inspect.document("packet");
   log.run(moveOperation({ step: "enter", from: 0, number: 2 }, packet), 1);
 }
 
 function mapChanges(log: Recorder): void {
-  const wish = { subject: "slots 0-99", slots: [0, 100], counted: [0, 50] };
+  const wish = { subject: "slots 0-99", slots: "0:0-99", counted: "0:0-49" };
   const members = [
     { id: 1, address: "10.0.0.1:16379", voter: true },
     { id: 2, address: "10.0.0.2:16379", voter: false },
@@ -258,12 +256,12 @@ function mapChanges(log: Recorder): void {
   log.run(changeMapOperation({ kind: "found", groups: 2, members }));
   log.run(changeMapOperation({ kind: "move", ...wish, to: { group: 1 } }));
   log.run(changeMapOperation({ kind: "paused", id: 1, pauseMs: 12 }));
-  log.run(changeMapOperation({ kind: "stuck", id: 1, slots: [0, 1], reason: "too large" }));
-  log.run(changeMapOperation({ kind: "arrived", id: 1, slots: [1, 100] }));
+  log.run(changeMapOperation({ kind: "stuck", id: 1, slots: "0:0", reason: "too large" }));
+  log.run(changeMapOperation({ kind: "arrived", id: 1, slots: "0:1-99" }));
   log.run(changeMapOperation({ kind: "groups", count: 3, spread: { ...wish, to: { spread: 3 } } }));
   log.run(changeMapOperation({ kind: "cancel", id: 2 }));
   log.run(changeMapOperation({ kind: "move", ...wish, to: { group: 2 } }));
-  log.run(changeMapOperation({ kind: "arrived", id: 3, slots: [0, 100] }));
+  log.run(changeMapOperation({ kind: "arrived", id: 3, slots: "0:0-99" }));
   log.run(READ_MAP);
 }
 
@@ -302,10 +300,19 @@ function memoryLimit(log: Recorder): void {
 function movedVotes(log: Recorder): void {
   log.run({ ...lock("vote", "holder", 10_000), db: DATABASES });
   move(log, slotOf("vote"));
-  const slots = slotOf("vote").bounds;
+  const slots = slotOf("vote").text;
   log.run(moveOperation({ step: "leave", slots, to: 0, move: 8, groups: 2 }), 1);
   const packet = present(log.groups[1], "there is group 1").inspect.document("packet");
   log.run(moveOperation({ step: "enter", from: 1, number: 1 }, packet));
+}
+
+/** A new group can receive fences before it has reached their feature level, so they have a JSON form too. */
+function fences(log: Recorder): void {
+  const leave = { step: "leave", slots: slotOf("a").text, to: 1, move: 0, groups: 2 } as const;
+  log.run(moveOperation({ step: "fence", move: 2 }));
+  log.run(moveOperation({ ...leave, view: { lastMove: 1, partners: "" } }));
+  log.run(moveOperation({ ...leave, view: { lastMove: 2, partners: slotOf("b").text } }));
+  log.run(moveOperation({ ...leave, view: { lastMove: 2, partners: "" } }));
 }
 
 const JSON_SCENARIOS: readonly Scenario[] = [
@@ -323,6 +330,7 @@ const JSON_SCENARIOS: readonly Scenario[] = [
   { name: "lock-session-clear", level: 5, run: lostSessions },
   { name: "cluster-map-memory", level: 5, run: memoryLimit },
   { name: "slots-move-votes", level: 5, run: movedVotes },
+  { name: "slots-move-fence", level: 5, run: fences },
 ];
 
 /** These scenarios use no operation or variant that the others lack. */

@@ -15,8 +15,8 @@ const putBack = {
   key: "k",
   args: ["lpush", "k", "\u00ff"],
 } as const;
-const leave = { step: "leave", slots: [0, 8192], to: 2, move: 3, groups: 4 } as const;
-const move = { subject: "slots 0-99", slots: [0, 100], counted: [0, 50] };
+const leave = { step: "leave", slots: "0:0-8191", to: 2, move: 3, groups: 4 } as const;
+const move = { subject: "slots 0-99", slots: "0:0-99", counted: "0:0-49" };
 const scan = { kind: "scan", db: 0, cursor: 5, count: 10, match: null, type: null } as const;
 
 const changes: readonly MapChange[] = [
@@ -26,9 +26,9 @@ const changes: readonly MapChange[] = [
   { kind: "move", ...move, to: { group: 1 } },
   { kind: "memory", bytes: 50_000_000 },
   { kind: "cancel", id: 1 },
-  { kind: "arrived", id: 2, slots: [1, 100] },
+  { kind: "arrived", id: 2, slots: "0:1-99" },
   { kind: "paused", id: 3, pauseMs: 12.5 },
-  { kind: "stuck", id: 4, slots: [0, 1], reason: "too large" },
+  { kind: "stuck", id: 4, slots: "0:0", reason: "too large" },
 ];
 
 export const internalEntry: Entry = {
@@ -60,6 +60,9 @@ export const internalEntry: Entry = {
     moveOperation({ step: "forget", number: 4 }),
     moveOperation({ step: "return", number: 5 }),
     moveOperation({ step: "pause" }),
+    moveOperation({ ...leave, view: { lastMove: 5, partners: "0:9000" } }),
+    moveOperation({ step: "enter", from: 1, number: 6, fence: 5 }, "packet"),
+    moveOperation({ step: "fence", move: 6 }),
     ...changes.map(changeMapOperation),
     { kind: "map-read" },
     guarded({ kind: "lock-withdraw", ...request }, { slot: 12 }),

@@ -284,8 +284,8 @@ suite("wire/peer-codec", (test) => {
       return { kind: "feed-batch", ...exchange, group, filterVersion: 1, result };
     };
     const invalid: PeerMessage[] = [
-      { ...sampleSummary, slots: [5, 4] },
-      { ...sampleSummary, slots: [5] },
+      { ...sampleSummary, slots: "0:5,4" },
+      { ...sampleSummary, slots: "0:5-99999999999" },
       { kind: "query", ...exchange, call: { name: "countKeys", args: [0, { first: 2, last: 1 }] } },
       batch(4, 499, 500),
       batch(3, 500, 500),

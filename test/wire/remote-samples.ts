@@ -78,7 +78,7 @@ const calls = queries.map(([name, { args }]) => ({ name, args }) as QueryCall);
 const answers = queries.map(([name, { result }]) => ({ name, result }) as QueryAnswer);
 
 const exchange = { group: 3, boot: 7, id: 300 };
-const feedOwnership = { version: 2, versionBase: 40, slots: [0, 100] };
+const feedOwnership = { version: 2, versionBase: 40, slots: "0:0-99" };
 
 const results: readonly FeedResult[] = [
   { outcome: "rejected" },
@@ -106,10 +106,11 @@ export const sampleSummary: SummaryMessage = {
   },
   ownership: {
     ...{ version: 2, groups: 4, versionBase: 40, pausedUntilMs: 0, sent: 1, returned: 0 },
-    outgoing: { number: 1, to: 2, slots: [100, 101], move: 6 },
+    outgoing: { number: 1, to: 2, slots: "0:100", move: 6 },
+    fence: 5,
     verdicts: { 1: { number: 3, isTaken: true } },
   },
-  slots: [0, 100],
+  slots: "0:0-99",
   counts: [{ db: 0, keys: 9, withDeadline: 1, averageTtlMs: 20, bytes: 900, waiters: 2 }],
 };
 
@@ -143,7 +144,7 @@ export const remoteFields = {
     group,
     figures: fc.constant(sampleSummary.figures),
     ownership: fc.constant(sampleSummary.ownership),
-    slots: fc.constantFrom(null, [], sampleSummary.slots),
+    slots: fc.constantFrom(null, "", sampleSummary.slots),
     counts: fc.constantFrom(null, [], sampleSummary.counts),
   },
   "summary-ack": { group, needsSlots: fc.boolean() },

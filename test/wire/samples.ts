@@ -1,5 +1,6 @@
 /** Values to encode: one generator for each kind of operation and state row, and fixed samples. */
 import fc from "fast-check";
+import { KeySlots } from "../../src/base/key-slots.ts";
 import type { Entry, OperationOrigin, Proposal, ProposalName } from "../../src/machine/entry.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
@@ -48,7 +49,9 @@ function recordOf(parts: Readonly<Record<string, fc.Arbitrary<unknown>>>): fc.Ar
 }
 
 const tag = fc.constant<string>;
-const slots = fc.array(row, { maxLength: 4 });
+const slots = fc
+  .array(fc.nat(KeySlots.ALL.size - 1), { maxLength: 4 })
+  .map((list) => KeySlots.of(list).text);
 const leaveFields = { step: tag("leave"), slots, to: row, move: row, groups: row };
 const moveFields = {
   ...{ subject: text, slots, counted: slots },
@@ -194,6 +197,9 @@ const fields: {
       recordOf({ step: fc.constantFrom("enter", "refuse"), from: row, number: row }),
       recordOf({ step: fc.constantFrom("forget", "return"), number: row }),
       recordOf({ step: tag("pause") }),
+      recordOf({ ...leaveFields, view: recordOf({ lastMove: row, partners: slots }) }),
+      recordOf({ step: tag("enter"), from: row, number: row, fence: row }),
+      recordOf({ step: tag("fence"), move: row }),
     ),
     packet: text,
   },

@@ -9,7 +9,8 @@
  * Old logs contain these names, property names and array positions, so none of them may change.
  */
 import type { Millis, NodeId } from "../../base/ids.ts";
-import type { KeySlot } from "../../base/key-slots.ts";
+import type { EncodedSlots, KeySlot } from "../../base/key-slots.ts";
+import { KeySlots } from "../../base/key-slots.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { CommandOperation, Operation, OperationOf } from "../operation.ts";
 import { isWrite, levelOf } from "../operations/table.ts";
@@ -60,15 +61,21 @@ export function downgrade(operation: Operation, level: number): Operation {
     case "script-exists":
       return command(["script.known", ...operation.shas]);
     case "move-step":
-      return command(["slots.move", json(operation.step), operation.packet]);
+      return command(["slots.move", json(operation.step, slotsAs("bounds")), operation.packet]);
     case "map-change":
-      return command(["cluster.map", json(operation.change)]);
+      return command(["cluster.map", json(operation.change, slotsAs("bounds"))]);
     case "map-read":
       return command(["cluster.map"]);
     default:
       // Any other operation of this level has no older form, and its sender waits for the level.
       return operation;
   }
+}
+
+/** Returns a JSON replacer or reviver. Operations hold sets of slots as text, and their JSON forms as lists of bounds. */
+function slotsAs(form: "bounds" | "text"): (name: string, value: unknown) => unknown {
+  return (name, value) =>
+    name === "slots" || name === "counted" ? new KeySlots(value as EncodedSlots)[form] : value;
 }
 
 /**
@@ -96,8 +103,11 @@ type Pop = OperationOf<"element-pop">;
 type PutBack = OperationOf<"element-put-back">;
 type Guard = OperationOf<"guard">;
 
-function payload<Value>({ args }: CommandOperation): Value {
-  return JSON.parse(args[1] ?? "") as Value;
+function payload<Value>(
+  { args }: CommandOperation,
+  reviver?: Parameters<typeof JSON.parse>[1],
+): Value {
+  return JSON.parse(args[1] ?? "", reviver) as Value;
 }
 
 const FORMS: ReadonlyMap<string, Form> = new Map(
@@ -165,7 +175,7 @@ const FORMS: ReadonlyMap<string, Form> = new Map(
       since: FEATURES.moves,
       parse: (command) => ({
         kind: "move-step",
-        step: payload(command),
+        step: payload(command, slotsAs("text")),
         packet: command.args[2] ?? "",
       }),
     },
@@ -174,7 +184,7 @@ const FORMS: ReadonlyMap<string, Form> = new Map(
       parse: (command) =>
         command.args.length === 1
           ? { kind: "map-read" }
-          : { kind: "map-change", change: payload(command) },
+          : { kind: "map-change", change: payload(command, slotsAs("text")) },
     },
   }),
 );

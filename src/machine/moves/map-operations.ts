@@ -36,7 +36,7 @@ export function readMap(keyspace: Keyspace): Reply {
 }
 
 export function changeMap(keyspace: Keyspace, change: MapChange): Reply {
-  const next = changedMap(storedMap(keyspace), change, keyspace.wallMs);
+  const next = changedMap(storedMap(keyspace), change, keyspace);
   if (typeof next === "string") return mapRefusal(next);
   keyspace.documents.set("cluster-map", JSON.stringify(next));
   return next.lastMove;
@@ -45,7 +45,7 @@ export function changeMap(keyspace: Keyspace, change: MapChange): Reply {
 export function changePlacement(keyspace: Keyspace, change: PlacementChange): Reply {
   const { edit } = change;
   const stored = storedMap(keyspace);
-  const map = edit.kind === "move" ? changedMap(stored, edit, keyspace.wallMs) : stored;
+  const map = edit.kind === "move" ? changedMap(stored, edit, keyspace) : stored;
   const next = typeof map === "string" ? map : changedPlacement(map, change, keyspace.wallMs);
   if (typeof next === "string") return mapRefusal(next);
   keyspace.documents.set("cluster-map", JSON.stringify(next));

@@ -9,9 +9,11 @@
  *
  * [M1] A slot has at most one owner. `enter` carries the packet that `leave` created. Whichever of `enter` and
  * `refuse` is applied first is final, and `return` only follows a refusal. A group has at most one outgoing packet.
+ *
+ * [B1] A node with a stale view cannot undo a move. The destination logs the move's id as a *fence* before any slot
+ * counts as arrived, and from then on checks the view of each node that asks it to send slots away.
  */
 import type { GroupId } from "../../base/ids.ts";
-import type { SlotBounds } from "../../base/key-slots.ts";
 import { KeySlots } from "../../base/key-slots.ts";
 import { MOVES_PAUSE_MS } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
@@ -20,14 +22,17 @@ import type { Keyspace } from "../keyspace/keyspace.ts";
 import { fenceForPacket } from "../keyspace/redlock-votes.ts";
 import type { Operation, OperationOf } from "../operation.ts";
 import { findTenant, tenantNames } from "../tenants.ts";
+import type { Ownership } from "./ownership.ts";
 import type { Packet } from "./packet.ts";
 import { decodePacket, encodePacket } from "./packet.ts";
 import { importPacket } from "./put-in.ts";
+import { storedSlots } from "./stored-slots.ts";
 import { exportSlots } from "./take-out.ts";
 
 interface Leave {
   readonly step: "leave";
-  readonly slots: SlotBounds;
+  /** See `KeySlots.text`. */
+  readonly slots: string;
   readonly to: GroupId;
   /** The id of the move in the cluster map, see `Outgoing`. */
   readonly move: number;
@@ -35,12 +40,30 @@ interface Leave {
   readonly groups: number;
   /** Set only for a tie: the database of the client that needs it. All the slots are in that database's namespace. */
   readonly tiedFor?: number | undefined;
+  /** Absent until every node supports fences. */
+  readonly view?: View | undefined;
+}
+
+/** What a node assumed when it asked for slots to leave. */
+interface View {
+  /** The id of the newest move in the node's copy of the cluster map. */
+  readonly lastMove: number;
+  /** For a tie, the slots that the leaving slots are meant to join. */
+  readonly partners: string;
 }
 
 interface Decision {
   readonly step: "enter" | "refuse";
   readonly from: GroupId;
   readonly number: number;
+  /** The id of the packet's move. Absent for other packets, and until every node supports fences. */
+  readonly fence?: number | undefined;
+}
+
+/** Logs a fence without a packet, for slots that are in their destination already. */
+interface Fence {
+  readonly step: "fence";
+  readonly move: number;
 }
 
 interface End {
@@ -49,7 +72,7 @@ interface End {
 }
 
 /** `pause` briefly stops slots from leaving, so that a command can run in all groups. */
-export type MoveStep = Leave | Decision | End | { readonly step: "pause" };
+export type MoveStep = Leave | Decision | End | Fence | { readonly step: "pause" };
 
 /** The replies to `enter` and `refuse`. A repeated step gets nil instead if a later packet has been decided since. */
 export const TAKEN = "taken";
@@ -85,21 +108,41 @@ export function executeMoveStep(keyspace: Keyspace, step: MoveStep, packet: stri
     case "return":
       return end(keyspace, step);
     case "pause":
-      keyspace.ownership.change({ pausedUntilMs: keyspace.nowMs + MOVES_PAUSE_MS });
+      keyspace.ownership.change(keyspace.level, { pausedUntilMs: keyspace.nowMs + MOVES_PAUSE_MS });
+      return OK;
+    case "fence":
+      raiseFence(keyspace, step.move);
       return OK;
   }
 }
 
-function leave(keyspace: Keyspace, { slots: requested, to, move, groups, tiedFor }: Leave): Reply {
-  const { ownership, nowMs } = keyspace;
+/**
+ * Nodes send fences only when all of them support fences, so no feature level is checked here. A new group may still be
+ * at a lower level, because it cannot raise its level while a member is down.
+ */
+function raiseFence({ ownership, level }: Keyspace, move: number): void {
+  if (move > (ownership.facts.fence ?? 0)) ownership.change(level, { fence: move });
+}
+
+/** True if the node has missed a move into this group, or wants a tie with slots that have arrived here since. */
+function isStale({ facts: { fence }, slots }: Ownership, view: View | undefined): boolean {
+  if (fence === undefined) return false;
+  if (view === undefined || view.lastMove < fence) return true;
+  return slots.intersection(new KeySlots(view.partners)).size > 0;
+}
+
+function leave(keyspace: Keyspace, step: Leave): Reply {
+  const { slots: requested, to, move, groups, tiedFor } = step;
+  const { ownership, nowMs, level } = keyspace;
   const { version, sent, outgoing, pausedUntilMs } = ownership.facts;
   if (outgoing !== null || nowMs < pausedUntilMs || to === ownership.group) return null;
+  if (isStale(ownership, step.view)) return null;
   const bytesBefore = keyspace.stateBytes;
   const wanted = ownership.slots.intersection(new KeySlots(requested));
   const { slots, tooLarge, rows } = exportSlots(keyspace, wanted);
   if (slots.size === 0) return [0, ...tooLarge.bounds];
   const head = {
-    slots: slots.bounds,
+    slots: storedSlots(slots, level),
     bytes: bytesBefore - keyspace.stateBytes,
     nowMs,
     nextRow: keyspace.locks.ledger.nextRowId(),
@@ -115,25 +158,28 @@ function leave(keyspace: Keyspace, { slots: requested, to, move, groups, tiedFor
   };
   keyspace.documents.set("packet", encodePacket(head, rows));
   const number = sent + 1;
-  ownership.change({
+  const facts = {
     version: version + 1,
-    slots: ownership.slots.without(slots).bounds,
     groups,
     sent: number,
-    outgoing: { number, to, slots: slots.bounds, move },
-  });
+    outgoing: { number, to, slots: head.slots, move },
+  };
+  ownership.change(level, facts, ownership.slots.without(slots));
   return [number, ...tooLarge.bounds];
 }
 
-function decide(keyspace: Keyspace, { step, from, number }: Decision, text: string): Reply {
-  const { ownership } = keyspace;
+function decide(keyspace: Keyspace, { step, from, number, fence }: Decision, text: string): Reply {
+  const { ownership, level } = keyspace;
+  if (fence !== undefined) raiseFence(keyspace, fence);
   const last = ownership.facts.verdicts[from];
   if (last !== undefined && number < last.number) return null;
   if (last?.number === number) return last.isTaken ? TAKEN : REFUSED;
   const packet = step === "enter" ? decodePacket(text) : null;
   const isTaken = packet !== null && hasRoom(keyspace, packet);
   if (isTaken) importPacket(keyspace, packet);
-  ownership.change({ verdicts: { ...ownership.facts.verdicts, [from]: { number, isTaken } } });
+  ownership.change(level, {
+    verdicts: { ...ownership.facts.verdicts, [from]: { number, isTaken } },
+  });
   return isTaken ? TAKEN : REFUSED;
 }
 
@@ -151,10 +197,13 @@ function hasRoom(keyspace: Keyspace, { bytes, rows, tiedFor: db }: Packet): bool
  * Completes a move in the source group. A returning packet ignores the memory limit, because it has nowhere else to go.
  */
 function end(keyspace: Keyspace, { step, number }: End): Reply {
-  const { ownership, documents } = keyspace;
+  const { ownership, documents, level } = keyspace;
   if (ownership.facts.outgoing?.number !== number) return 0;
   if (step === "return") importPacket(keyspace, decodePacket(documents.get("packet")));
   documents.set("packet", "");
-  ownership.change(step === "return" ? { outgoing: null, returned: number } : { outgoing: null });
+  ownership.change(
+    level,
+    step === "return" ? { outgoing: null, returned: number } : { outgoing: null },
+  );
   return 1;
 }

@@ -4,16 +4,17 @@
  */
 import { HASH_SLOTS, slotsOfGroup } from "../../base/hash-slot.ts";
 import type { GroupId, Millis } from "../../base/ids.ts";
-import type { SlotBounds } from "../../base/key-slots.ts";
+import type { EncodedSlots } from "../../base/key-slots.ts";
 import { keySlot, KeySlots, namespaceOf } from "../../base/key-slots.ts";
 import type { Documents } from "../documents.ts";
+import { storedSlots } from "./stored-slots.ts";
 
 /** A packet that has left the group, and has been neither forgotten nor returned yet. */
 export interface Outgoing {
   /** The group's packets are numbered from 1. */
   readonly number: number;
   readonly to: GroupId;
-  readonly slots: SlotBounds;
+  readonly slots: EncodedSlots;
   /** The id of the move in the cluster map. It is 0 for a tie, and when a closed group is being emptied. */
   readonly move: number;
 }
@@ -27,7 +28,6 @@ export interface Verdict {
 export interface OwnershipFacts {
   /** Increases whenever slots leave or enter. It is 0 while the group has its initial slots. */
   readonly version: number;
-  readonly slots: SlotBounds;
   /** The number of open groups when slots last left or entered. */
   readonly groups: number;
   /** Added to the log index to form the versions of LOCK.WATCH, which must keep increasing across a move [M4]. */
@@ -40,18 +40,26 @@ export interface OwnershipFacts {
   readonly outgoing: Outgoing | null;
   /** By source group. */
   readonly verdicts: Readonly<Record<GroupId, Verdict>>;
+  /** The id of the newest move that is known to have this group as its destination [B1]. Absent if there is none. */
+  readonly fence?: number;
 }
 
+type StoredOwnership = OwnershipFacts & { readonly slots: EncodedSlots };
+
 /** Returns the ownership with which a group starts. A group that is added later starts without slots. */
-export function foundingOwnership(group: GroupId, foundingGroups: number): OwnershipFacts {
+export function foundingOwnership(
+  group: GroupId,
+  foundingGroups: number,
+): { readonly facts: OwnershipFacts; readonly slots: KeySlots } {
   const slots =
     group < foundingGroups
       ? KeySlots.ofHashSlots(...slotsOfGroup(group, foundingGroups))
       : KeySlots.NONE;
-  return {
-    ...{ version: 0, slots: slots.bounds, groups: foundingGroups, versionBase: 0 },
+  const facts = {
+    ...{ version: 0, groups: foundingGroups, versionBase: 0 },
     ...{ pausedUntilMs: 0, sent: 0, returned: 0, outgoing: null, verdicts: {} },
   };
+  return { facts, slots };
 }
 
 export class Ownership {
@@ -66,8 +74,9 @@ export class Ownership {
     this.#documents = documents;
     this.group = group;
     this.foundingGroups = foundingGroups;
-    this.#facts = foundingOwnership(group, foundingGroups);
-    this.#slots = new KeySlots(this.#facts.slots);
+    const { facts, slots } = foundingOwnership(group, foundingGroups);
+    this.#facts = facts;
+    this.#slots = slots;
   }
 
   get facts(): OwnershipFacts {
@@ -93,22 +102,26 @@ export class Ownership {
 
   /** Returns the fraction of a database's hash slots that the group owns, from 0 to 1. */
   partOf(db: number): number {
-    return this.ownsEverything ? 1 : this.#slots.inNamespace(namespaceOf(db)).size / HASH_SLOTS;
+    return this.#slots.sizeIn(namespaceOf(db)) / HASH_SLOTS;
   }
 
-  change(changes: Partial<OwnershipFacts>): void {
-    this.#take({ ...this.#facts, ...changes });
-    this.#documents.set("ownership", JSON.stringify(this.#facts));
+  /** `level` is the feature level of the entry that makes the change. */
+  change(level: number, changes: Partial<OwnershipFacts>, slots = this.#slots): void {
+    this.#facts = { ...this.#facts, ...changes };
+    this.#slots = slots;
+    const { version, ...rest } = this.#facts;
+    // The order of the properties is part of the digest.
+    this.#documents.set("ownership", () =>
+      JSON.stringify({ version, slots: storedSlots(slots, level), ...rest }),
+    );
   }
 
   /** Call this when all rows of a checkpoint have been restored. */
   restored(): void {
     const text = this.#documents.get("ownership");
-    if (text !== "") this.#take(JSON.parse(text) as OwnershipFacts);
-  }
-
-  #take(facts: OwnershipFacts): void {
-    if (facts.slots !== this.#slots.bounds) this.#slots = new KeySlots(facts.slots);
+    if (text === "") return;
+    const { slots, ...facts } = JSON.parse(text) as StoredOwnership;
     this.#facts = facts;
+    this.#slots = new KeySlots(slots);
   }
 }

@@ -3,7 +3,7 @@
  * source's state and the destination's log, so every later release must be able to read it.
  */
 import type { Millis } from "../../base/ids.ts";
-import type { SlotBounds } from "../../base/key-slots.ts";
+import type { EncodedSlots } from "../../base/key-slots.ts";
 import type { RowFields, RowFormat } from "../row-fields.ts";
 import type { StateRow } from "../state.ts";
 import { ROW_FORMATS } from "../state.ts";
@@ -24,7 +24,7 @@ export type PacketRow = Exclude<
 
 /** The state of the source group when the packet left. The destination raises its counters above these values [M4]. */
 export interface PacketHead {
-  readonly slots: SlotBounds;
+  readonly slots: EncodedSlots;
   /** The memory that the rows count against the group's limit. */
   readonly bytes: number;
   readonly nowMs: Millis;
@@ -51,17 +51,19 @@ const FORMATS = ROW_FORMATS as unknown as Readonly<
   Record<PacketRow["kind"], RowFormat<never, PacketRow>>
 >;
 
+/** The values of the row that is being encoded. Sharing {@link COLLECT} saves several allocations per row. */
+let collected: unknown[] = [];
+
+const COLLECT = fieldsOf((value) => {
+  collected.push(value);
+  return value;
+});
+
 /** Encodes a row as a JSON array: its kind, followed by its fields in the order of its format. */
 export function encodePacketRow(row: PacketRow): string {
-  const values: unknown[] = [row.kind];
-  FORMATS[row.kind](
-    fieldsOf((value) => {
-      values.push(value);
-      return value;
-    }),
-    row,
-  );
-  return JSON.stringify(values);
+  collected = [row.kind];
+  FORMATS[row.kind](COLLECT, row);
+  return JSON.stringify(collected);
 }
 
 /** `rows` are results of {@link encodePacketRow}, in any order. */

@@ -42,12 +42,12 @@ export function importPacket(keyspace: Keyspace, packet: Packet): void {
   bindAllToLongest(keyspace, sessions);
   fenceMovedVotes(keyspace, packet.voteFence, firstVoteRow);
   const { version, versionBase } = ownership.facts;
-  ownership.change({
+  const facts = {
     version: version + 1,
-    slots: ownership.slots.union(new KeySlots(packet.slots)).bounds,
     groups: packet.groups,
     versionBase: Math.max(versionBase, packet.lockVersion + 1 - keyspace.events.index),
-  });
+  };
+  ownership.change(keyspace.level, facts, ownership.slots.union(new KeySlots(packet.slots)));
 }
 
 function isVote(row: PacketRow): boolean {

@@ -131,7 +131,8 @@ export const SCRIPT_EXISTS = defineOperation({
   apply: (_, { shas }, host) => shas.map((sha) => Number(host.hasScript(sha))),
 });
 
-const slots = listOf(varint);
+/** A set of key slots, see `KeySlots.text`. */
+const slots = text;
 
 /** One step of a slot move, see `moves/move-steps.ts`. */
 export const MOVE_STEP = defineOperation({
@@ -139,12 +140,20 @@ export const MOVE_STEP = defineOperation({
   code: 64,
   fields: {
     step: unionOf("step", {
-      leave: { slots, to: varint, move: varint, groups: varint, tiedFor: optional(db) },
-      enter: { from: varint, number: varint },
+      leave: {
+        slots,
+        to: varint,
+        move: varint,
+        groups: varint,
+        tiedFor: optional(db),
+        view: optional(recordOf({ lastMove: varint, partners: slots })),
+      },
+      enter: { from: varint, number: varint, fence: optional(varint) },
       refuse: { from: varint, number: varint },
       forget: { number: varint },
       return: { number: varint },
       pause: {},
+      fence: { move: varint },
     }),
     /** Empty except in `enter`. */
     packet: { ...text, size: (packet: string) => packet.length },

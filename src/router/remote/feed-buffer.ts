@@ -32,9 +32,9 @@ export interface FeedReader {
   readonly filter: FeedFilter;
 }
 
-export function feedOwnershipOf({ ownership }: GroupSummary): FeedOwnership {
-  const { version, versionBase, slots } = ownership;
-  return { version, versionBase, slots };
+export function feedOwnershipOf({ ownership, slots }: GroupSummary): FeedOwnership {
+  const { version, versionBase } = ownership;
+  return { version, versionBase, slots: slots.text };
 }
 
 export class FeedBuffer {
@@ -79,7 +79,7 @@ export class FeedBuffer {
     if (events.length + origins.length === 0 && !hasMoved) return;
     this.#ownershipVersion = summary.ownership.version;
     const ownership = hasMoved ? feedOwnershipOf(summary) : null;
-    let bytes = EVENT_BYTES + SMALL_BYTES * (origins.length + (ownership?.slots.length ?? 0));
+    let bytes = EVENT_BYTES + SMALL_BYTES * origins.length + (ownership?.slots.length ?? 0);
     for (const event of events) bytes += EVENT_BYTES + (eventField.size?.(event) ?? 0);
     const index = summary.appliedSlot;
     this.#entries.push({ index, atMs, events, origins, ownership, bytes, buckets: null });

@@ -23,6 +23,7 @@ import type {
 import type { ForwardQueue } from "../forwarding.ts";
 import type { FeedInterest } from "./feed-interest.ts";
 import { hostsOf, isReachable } from "./peers.ts";
+import { feedOwnershipOf } from "./feed-buffer.ts";
 
 /** A filter with more buckets is sent at most once per tick. */
 const SMALL_FILTER_BUCKETS = 64;
@@ -49,7 +50,7 @@ export class FeedClient {
   readonly #context: PeerContext;
   readonly #parts: FeedParts;
   #delivered: DeliveredState;
-  #ownership: FeedOwnership;
+  #ownership: Omit<FeedOwnership, "slots">;
   #host: NodeId = 0;
   #hostSinceTick = 0;
   /** The hosts that could not continue at the cursor. */
@@ -79,8 +80,9 @@ export class FeedClient {
   }
 
   /** Continues after the last entry of a local replica that is being dropped. */
-  resumeAfter({ appliedSlot, ownership }: GroupSummary): void {
-    if (appliedSlot >= (this.cursor ?? 0)) this.#advance(appliedSlot, ownership);
+  resumeAfter(summary: GroupSummary): void {
+    const { appliedSlot } = summary;
+    if (appliedSlot >= (this.cursor ?? 0)) this.#advance(appliedSlot, feedOwnershipOf(summary));
     this.#limits.clear();
     this.#useHost(0);
   }

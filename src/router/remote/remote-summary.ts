@@ -52,10 +52,10 @@ export class RemoteSummary {
   constructor(context: PeerContext, id: GroupId, { foundingGroups, leaseMs }: ClusterFacts) {
     this.#context = context;
     this.#heardTick = context.tick;
-    const ownership = foundingOwnership(id, foundingGroups);
+    const { facts: ownership, slots } = foundingOwnership(id, foundingGroups);
     this.#summary = {
       ...blankFigures(leaseMs),
-      ...{ leader: 0, leaderless: false, ownership, slots: new KeySlots(ownership.slots) },
+      ...{ leader: 0, leaderless: false, ownership, slots },
       counts: (db) => this.#counts.find((counts) => counts.db === db) ?? NO_COUNTS,
     };
   }
@@ -81,9 +81,9 @@ export class RemoteSummary {
     const isNewer = figures.appliedSlot >= summary.appliedSlot;
     if (ownership.version > summary.ownership.version && slots !== null) {
       summary.slots = new KeySlots(slots);
-      summary.ownership = { ...ownership, slots };
+      summary.ownership = ownership;
     } else if (isSameOwnership && isNewer && !hasSameFacts(summary.ownership, ownership)) {
-      summary.ownership = { ...ownership, slots: summary.slots.bounds };
+      summary.ownership = ownership;
     }
     if (!isNewer) return;
     this.#setFigures(figures);

@@ -89,13 +89,13 @@ function messageOf(
   { id, summary }: HostedGroup,
   include: { readonly slots: boolean; readonly counts: boolean },
 ): SummaryMessage {
-  const { slots, ...ownership } = summary.ownership;
+  const { slots, ownership } = summary;
   return {
     kind: "summary",
     group: id,
     figures: figuresOf(summary),
     ownership,
-    slots: include.slots ? slots : null,
+    slots: include.slots ? slots.text : null,
     counts: include.counts ? countsOf(summary) : null,
   };
 }

@@ -12,7 +12,7 @@ export class Group extends LockRig {
   readonly options: Partial<MachineOptions>;
 
   /** Group 0 has all slots at first. Each has a time of its own. */
-  constructor(id: number, options: Partial<MachineOptions> = {}) {
+  constructor(id: number, options: Partial<MachineOptions> & { readonly level?: number } = {}) {
     const all = { group: id, groups: 1, commands: machineCommands, ...options };
     super(all);
     this.id = id;
@@ -26,7 +26,7 @@ export class Group extends LockRig {
   }
 
   leave(to: Group, slots = KeySlots.ALL): Departure | null {
-    const step = { step: "leave", slots: slots.bounds, to: to.id, move: 0, groups: 2 } as const;
+    const step = { step: "leave", slots: slots.text, to: to.id, move: 0, groups: 2 } as const;
     return departureOf(this.apply(moveOperation(step)));
   }
 

@@ -282,7 +282,7 @@ suite("machine/moves", (test) => {
       from.apply(
         moveOperation({
           step: "leave",
-          slots: slots(key).bounds,
+          slots: slots(key).text,
           to: 1,
           move: 0,
           groups: 2,
@@ -309,8 +309,47 @@ suite("machine/moves", (test) => {
     assert.is(to.read(pttl("list")), 500);
   });
 
-  test("packets and the rows of moves are read for ever", () => {
+  test("a destination keeps its slots if the node that asks for them has missed a move or an arrival", () => {
     const [from, to] = pair();
+    const tie = (lastMove: number | null, partner: string) => {
+      const view = lastMove === null ? undefined : { lastMove, partners: slotsOf(partner).text };
+      const slots = slotsOf("a").text;
+      return to.apply(moveOperation({ step: "leave", slots, to: 0, move: 0, groups: 2, view }));
+    };
+    from.leave(to, slotsOf("a", "b"));
+    const enter = { step: "enter", from: 0, number: 1, fence: 4 } as const;
+    to.apply(moveOperation(enter, from.machine.inspect.document("packet")));
+
+    assert.equal([tie(null, "c"), tie(3, "c"), tie(4, "b")], [null, null, null]);
+    to.apply(moveOperation({ step: "fence", move: 5 }));
+    to.apply(moveOperation({ step: "fence", move: 2 }));
+    assert.equal([tie(4, "c"), tie(5, "c")], [null, [1]]);
+  });
+
+  test("fragmented ownership is stored compactly from its feature level on, and is restored at either level", () => {
+    const scattered = KeySlots.of(Array.from({ length: 540 }, (_, at) => 7 * at));
+    const everywhere = new KeySlots(scattered.text.replace("0:", "0-200:"));
+    const sizes = [FEATURES.compactSlots - 1, FEATURES.compactSlots].map((level) => {
+      const [from, to] = [new Group(0, { level }), new Group(1, { level })];
+      from.move(to, everywhere);
+      const disk = new Disk();
+      disk.write(to.machine);
+      const restored = disk.restore(to.options);
+
+      assert.is(restored.inspect.ownership.slots.text, everywhere.text);
+      assert.is(restored.digest(), to.machine.digest());
+      return to.machine.inspect.document("ownership").length;
+    });
+
+    assert.equal(
+      sizes.map((size) => size < 5_000),
+      [false, true],
+    );
+  });
+
+  test("packets and the rows of moves are read for ever", () => {
+    const level = FEATURES.compactSlots - 1;
+    const [from, to] = [new Group(0, { level }), new Group(1, { level })];
     from.apply(lock("plain", "me", 500), command("hset hash field value", ["hash"]));
     from.acquire("a", "reader", { ...SHARED, bind: true, request: 1 });
     from.acquire("a", "writer", { ...WAIT, async: true, request: 2 });

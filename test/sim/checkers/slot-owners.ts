@@ -34,7 +34,7 @@ interface GroupFacts {
   readonly id: GroupId;
   owned: KeySlots;
   slot: Slot;
-  /** The ranges of the machine that were last found equal to `owned`. */
+  /** The slots of the machine that were last found equal to `owned`. */
   compared: unknown;
   /** Forwarded operations that were answered, by node, start and sequence: true for "moved". */
   readonly answered: Map<string, boolean>;
@@ -68,6 +68,10 @@ export class SlotOwners {
     }));
   }
 
+  ownedBy(group: GroupId): KeySlots {
+    return this.#groups[group]?.owned ?? KeySlots.NONE;
+  }
+
   /** Judges an entry; answers the slots that have left or entered with it, by the index of the operation. */
   follow(group: GroupId, slot: Slot, applied: Applied): ReadonlyMap<number, Transfer> {
     const facts = this.#groups[group];
@@ -89,12 +93,12 @@ export class SlotOwners {
         this.#fail(facts, `[M2] runs ${operation.kind} on a key that is not its own`);
       }
     }
-    const { bounds } = machine.inspect.ownership.slots;
-    if (bounds === facts.compared && transfers.size === 0) return transfers;
-    if (bounds.join() !== facts.owned.bounds.join()) {
+    const { slots } = machine.inspect.ownership;
+    if (slots === facts.compared && transfers.size === 0) return transfers;
+    if (slots.text !== facts.owned.text) {
       this.#fail(facts, "[M1] owns other slots than its log has given it");
     }
-    facts.compared = bounds;
+    facts.compared = slots;
     return transfers;
   }
 
@@ -121,6 +125,7 @@ export class SlotOwners {
       case "return":
         return reply === 1 ? this.#end(facts, `${facts.id}.${step.number}`, step.step) : null;
       case "pause":
+      case "fence":
         return null;
     }
   }

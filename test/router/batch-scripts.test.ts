@@ -4,8 +4,8 @@ import type { ScriptEngine } from "../../src/machine/script/port.ts";
 import { evalOperation } from "../../src/machine/operation.ts";
 import { dispatch } from "../sim/dispatch.ts";
 import { suite } from "../support/suite.ts";
-import { ClusterWorld, textOf } from "./cluster-world.ts";
-import { Answer } from "./world.ts";
+import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
+import { Answer } from "../replica/world.ts";
 
 const LOCK = "6a3d31570dc6f4b0bd32bcdc8e75667747c6f635";
 const OLD_READ_LOCK = "1affef780a01e1406cb1968c62918f618d10d6a3";
@@ -31,13 +31,13 @@ function run(
   const call = { db: 0, sha, body, keys: keys.split(" "), args: args.split(" ") };
   const operation = evalOperation({ ...call, readOnly: false, access: undefined });
   const answer = new Answer();
-  dispatch(world.node(1).replica, { kind: "operation", operation }, answer, true);
+  dispatch(world.node(1).core, { kind: "operation", operation }, answer, true);
   return world.answered(answer);
 }
 
-const hasMoved = (world: ClusterWorld) => world.node(1).replica.routing.routes.hasMoved;
+const hasMoved = (world: ClusterWorld) => world.node(1).core.routes.hasMoved;
 
-suite("replica/batch-scripts", (test) => {
+suite("router/batch-scripts", (test) => {
   test("each group renews its own locks and the replies keep their order, with or without ties", () => {
     for (const ties of [true, false]) {
       const world = ClusterWorld.ready({ scripts, ties });
