@@ -11,9 +11,10 @@ const seedWanted = process.env["SEED"];
 const nodesWanted = process.env["NODES"];
 const kindWanted = process.env["KIND"];
 
-type Kind = "fixed" | "changing" | "growing";
+type Kind = "fixed" | "changing" | "growing" | "demoting";
 
-function kindOf({ changing, growing }: Setting): Kind {
+function kindOf({ changing, growing, demoting }: Setting): Kind {
+  if (demoting === true) return "demoting";
   if (growing === true) return "growing";
   return changing === true ? "changing" : "fixed";
 }
@@ -22,6 +23,7 @@ const SETTINGS: readonly (Setting & { readonly seeds: number })[] = [
   { nodes: 3, seeds: 1_200 },
   { nodes: 5, seeds: 400 },
   { nodes: 5, changing: true, seeds: 700 },
+  { nodes: 5, changing: true, demoting: true, seeds: 200 },
   { nodes: 3, growing: true, seeds: 300 },
 ];
 

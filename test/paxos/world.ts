@@ -153,6 +153,8 @@ export const emptyTally = (): Tally => ({
 
 /** How many nodes there are, and whether all of them are members all the time. */
 export interface Setting {
+  /** With `changing`, most voters that leave stay as learners. */
+  readonly demoting?: boolean;
   readonly nodes: number;
   readonly changing?: boolean;
   /**
@@ -177,6 +179,7 @@ export class World {
   readonly #tamper: Tamper;
   readonly #changing: boolean;
   readonly #growing: boolean;
+  readonly #demoting: boolean;
   /** Whom the group begins with. */
   readonly #initial: readonly Member[];
   readonly #nodes: WorldNode[];
@@ -217,6 +220,7 @@ export class World {
       downMs: swarm.pick([10, 100, 800]),
     };
     this.#changing = changing;
+    this.#demoting = setting.demoting ?? false;
     this.#growing = growing;
     const first = growing ? 1 : changing ? root.split("members").pick([1, 1, 2, 3]) : nodes;
     this.#initial = voters(Array.from({ length: first }, (_, index) => index + 1));
@@ -674,6 +678,7 @@ export class World {
     if (learner !== undefined && workload.chance(2, 3)) return { kind: "promote", id: learner.id };
     const { id } = workload.pick(this.#nodes);
     if (!group.members.some((member) => member.id === id)) return { kind: "add", id, address: "" };
+    if (this.#demoting && workload.chance(2, 3)) return { kind: "demote", id };
     return { kind: this.#growing || workload.chance(1, 6) ? "promote" : "remove", id };
   }
 
