@@ -54,6 +54,8 @@ export class LeadershipPolicy {
   readonly #context: NodeContext;
   /** The tick at which each peer connected. */
   readonly #connectedSince = new Map<NodeId, number>();
+  /** For each group and learner, the tick at which the learner was first seen to be caught up. */
+  readonly #caughtUpSince = new Map<string, number>();
   readonly #handbacks = new Map<GroupId, Handback>();
   /** For each group that this node leads, the tick at which this policy first saw it as the leader. */
   readonly #leaderSince = new Map<GroupId, number>();
@@ -84,6 +86,19 @@ export class LeadershipPolicy {
     if (since === undefined) return false;
     // The node's waiting period starts with its first tick, which may come one tick after it has connected.
     return this.#msSince(since) < summary.leaseMs + 2 * this.#context.timings.tickMs;
+  }
+
+  /**
+   * A replica that was just created from a snapshot also waits for one lease before it promises. Call this repeatedly
+   * for a learner that has caught up. It returns true once that wait is certainly over.
+   */
+  hasOutwaitedLease(node: NodeId, { id, summary }: HostedGroup): boolean {
+    const name = `${id} ${node}`;
+    const since = this.#caughtUpSince.get(name) ?? this.#context.tick;
+    const isOver = this.#msSince(since) >= summary.leaseMs;
+    if (isOver) this.#caughtUpSince.delete(name);
+    else this.#caughtUpSince.set(name, since);
+    return isOver;
   }
 
   /**

@@ -15,7 +15,7 @@ import type { NodeContext } from "../router/node-context.ts";
 /** Starts the next membership change in each group that this node leads. */
 export function advanceMemberships(context: NodeContext, leadership: LeadershipPolicy): void {
   for (const group of context.hosted) {
-    const change = group.leads ? nextChange(context, group) : null;
+    const change = group.leads ? nextChange(context, group, leadership) : null;
     if (change === null) continue;
     // A leader cannot remove or demote itself, so it transfers leadership and leaves that to its successor.
     if (change.id === context.self) leadership.giveUp(group);
@@ -23,12 +23,16 @@ export function advanceMemberships(context: NodeContext, leadership: LeadershipP
   }
 }
 
-function nextChange(context: NodeContext, group: HostedGroup): MemberChange | null {
+function nextChange(
+  context: NodeContext,
+  group: HostedGroup,
+  leadership: LeadershipPolicy,
+): MemberChange | null {
   const isPlaced = context.routes.map.placement !== undefined;
   // Until the group has logged the node list, a removal would close the node's reply window [G3]. If it has a list but
   // the map has no placement, this node's replica of group 0 is behind.
   if (isPlaced !== group.summary.clusterNodes.length > 0) return null;
-  return isPlaced ? towardHosts(context, group) : towardMembers(group, context.members);
+  return isPlaced ? towardHosts(context, group, leadership) : towardMembers(group, context.members);
 }
 
 /**
@@ -36,9 +40,13 @@ function nextChange(context: NodeContext, group: HostedGroup): MemberChange | nu
  * counts for no majority, and is promoted only while it works. A voter leaves only if more than the desired number
  * remain, and only if it is unreachable or all desired hosts are working voters.
  */
-function towardHosts(context: NodeContext, group: HostedGroup): MemberChange | null {
+function towardHosts(
+  context: NodeContext,
+  group: HostedGroup,
+  leadership: LeadershipPolicy,
+): MemberChange | null {
   const { self, outbound, reports } = context;
-  const { members } = group.summary;
+  const { members, clusterNodes } = group.summary;
   const hosts = hostsOf(context.routes.map, group.id);
   const isReachable = (id: NodeId): boolean => id === self || outbound.isConnected(id);
   const isWorking = (id: NodeId): boolean =>
@@ -46,14 +54,19 @@ function towardHosts(context: NodeContext, group: HostedGroup): MemberChange | n
   const desired = members.filter(({ id }) => hosts.includes(id));
   const extra = members.filter(({ id }) => !hosts.includes(id));
 
-  const ready = desired.find(({ id, voter }) => !voter && isWorking(id));
+  const ready = desired.find(
+    ({ id, voter }) => !voter && isWorking(id) && leadership.hasOutwaitedLease(id, group),
+  );
   if (ready !== undefined) return { kind: "promote", id: ready.id };
   const learner = extra.find(({ voter }) => !voter);
   if (learner !== undefined && group.id !== 0) return { kind: "remove", id: learner.id };
   const missing = context.members.find(
     ({ id }) => hosts.includes(id) && !desired.some((member) => member.id === id),
   );
-  if (missing !== undefined) return { kind: "add", id: missing.id, address: missing.address };
+  // A member may become the leader, whose own writes bypass admission. So the vote fence must come first [G3].
+  if (missing !== undefined && clusterNodes.includes(missing.id)) {
+    return { kind: "add", id: missing.id, address: missing.address };
+  }
 
   if (members.filter(({ voter }) => voter).length <= hosts.length) return null;
   const leaving = extra.filter(({ voter }) => voter).map(({ id }) => id);

@@ -344,7 +344,7 @@ export class NodeCore implements NodeContext {
 
   #report(): void {
     const { stateBytesMax = NODE_STATE_BYTES_MAX, zone = "", replicas = 0 } = this.options;
-    const boot = this.routes.map.placement === undefined ? 0 : this.boot;
+    const boot = this.remote.isEnabled ? this.boot : 0;
     const tenantDemand = this.options.tenantDemand?.() ?? "";
     const message = reportMessage({
       diskFailure: this.diskFailure,

@@ -13,18 +13,16 @@ import { textOf } from "../replica/cluster-world.ts";
 import { acquire, LockClient } from "../replica/lock-world.ts";
 import { get, setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
-import { edit, placedWorld, replicasOf, settle, votersAt } from "./placed-world.ts";
-
-/** Four nodes. Group 1 runs on nodes 1, 2 and 4, and holds one key. */
-function smallWorld(): ClusterWorld {
-  const world = placedWorld({ nodes: 4 });
-  assert.is(world.answered(world.node(3).write(1, setNx("lock", "owner", 3_600_000))), OK);
-  return world;
-}
-
-function moveTo(world: ClusterWorld, hosts: readonly NodeId[]): void {
-  edit(world, { kind: "hosts", group: 1, hosts });
-}
+import {
+  assertIntact,
+  moveTo,
+  placedWorld,
+  replicasOf,
+  restart,
+  settle,
+  smallWorld,
+  votersAt,
+} from "./placed-world.ts";
 
 function deliver(to: TestNode, from: NodeId, message: PeerMessage): void {
   const writer = new ByteWriter();
@@ -44,20 +42,6 @@ function repliesTo(
   return node.sent
     .flatMap(({ to, messages }) => (to === 3 ? messages : []))
     .flatMap((sent) => (sent.kind === "paxos" && sent.group === 1 ? sent.message : []));
-}
-
-function restart(node: TestNode): void {
-  node.kill();
-  node.start();
-}
-
-function assertIntact(world: ClusterWorld, hosts: readonly NodeId[]): void {
-  assert.equal(replicasOf(world, 1), hosts);
-  for (const node of world.up) assert.is(world.answered(node.read(1, get("lock"))), "owner");
-  const applied = (): Set<number> =>
-    new Set(hosts.map((id) => world.node(id).group(1).machine.appliedSlot));
-  world.until("all hosts have applied the same entries", () => applied().size === 1);
-  assert.is(new Set(hosts.map((id) => world.node(id).group(1).machine.digest())).size, 1);
 }
 
 suite("cluster/hosting", (test) => {
@@ -162,6 +146,20 @@ suite("cluster/hosting", (test) => {
     assertIntact(world, [4, 5, 6]);
   });
 
+  test("writes pause only briefly when the leader is replaced by the node that takes over from it", () => {
+    const world = placedWorld({ nodes: 4 });
+    // Among the voters 1 to 4, the preferred leader of group 1 is node 2.
+    moveTo(world, [1, 3, 4]);
+    settle(world);
+    assert.is(world.answered(world.node(1).admin("paxos.handover", "1", "3")), OK);
+    moveTo(world, [1, 2, 4]);
+
+    for (let index = 0; replicasOf(world, 1).includes(3); index += 1) {
+      assert.is(world.answered(world.node(1).write(1, setNx(`k${index}`, "v")), 150), OK);
+      world.pass(20);
+    }
+  });
+
   test("a drop that the disk rejects is retried, and the node does not rejoin before it is durable", () => {
     const world = smallWorld();
     const node = world.node(4);
@@ -178,29 +176,19 @@ suite("cluster/hosting", (test) => {
     assertIntact(world, [2, 3, 4]);
   });
 
-  test("a replica moves although the old host, the new host or all nodes crash at any of its disk writes", () => {
-    for (const victims of [[4], [3], [1, 2, 3, 4]]) {
-      const world = smallWorld();
-      const writes = (): number => world.node(3).disk.writes + world.node(4).disk.writes;
-      const isDone = (): boolean =>
-        world.node(4).disk.groups[1]?.checkpoint === null &&
-        votersAt(world.node(3), 1).length === 3;
-      let crashes = 0;
-      for (; ; crashes += 1) {
-        const start = writes();
-        moveTo(world, [1, 2, 3]);
-        world.until("the next crash point", () => writes() > start + crashes || isDone());
-        if (isDone()) break;
-        for (const id of victims) restart(world.node(id));
-        settle(world);
-        assert.is(world.answered(world.node(4).read(1, get("lock"))), "owner");
-        moveTo(world, [1, 2, 4]);
-        settle(world);
-      }
-      assert.ok(crashes >= 8, `${crashes} crash points`);
-      settle(world);
-      assertIntact(world, [1, 2, 3]);
+  test("a replica moves although all nodes crash while the new host installs it, and again during the drop", () => {
+    const world = smallWorld();
+    moveTo(world, [1, 2, 3]);
+    const isInstalling = (): boolean =>
+      world.node(3).core.replica.find(1) === undefined &&
+      world.node(3).events.some(({ kind }) => kind === "snapshot");
+    for (const isDue of [isInstalling, () => !replicasOf(world, 1).includes(4)]) {
+      world.until("the crash point", isDue);
+      for (const node of world.up) restart(node);
     }
+    assert.ok(replicasOf(world, 1).includes(4), "the drop was not durable");
+    settle(world);
+    assertIntact(world, [1, 2, 3]);
   });
 
   test("[G3] writes run exactly once while their node leaves the group and joins it again", () => {

@@ -7,6 +7,7 @@ import type { PlacementEdit } from "../../src/machine/placement.ts";
 import { hostsOf } from "../../src/machine/placement.ts";
 import type { ClusterOptions, TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
+import { get, setNx } from "../replica/world.ts";
 
 /** By default, nodes 1 to 3 vote in group 0, and nodes 4 to 6 host group 1. */
 export function placedWorld(options: ClusterOptions = {}): ClusterWorld {
@@ -46,4 +47,29 @@ export function settle(world: ClusterWorld): void {
   world.pass(150);
   world.until("every group runs on its hosts", () => world.up.every(isSettled), 60_000);
   world.pass(10);
+}
+
+/** Four nodes. Group 1 runs on nodes 1, 2 and 4, and holds one key. */
+export function smallWorld(): ClusterWorld {
+  const world = placedWorld({ nodes: 4 });
+  assert.is(world.answered(world.node(3).write(1, setNx("lock", "owner", 3_600_000))), OK);
+  return world;
+}
+
+export function moveTo(world: ClusterWorld, hosts: readonly NodeId[]): void {
+  edit(world, { kind: "hosts", group: 1, hosts });
+}
+
+export function restart(node: TestNode): void {
+  node.kill();
+  node.start();
+}
+
+export function assertIntact(world: ClusterWorld, hosts: readonly NodeId[]): void {
+  assert.equal(replicasOf(world, 1), hosts);
+  for (const node of world.up) assert.is(world.answered(node.read(1, get("lock"))), "owner");
+  const applied = (): Set<number> =>
+    new Set(hosts.map((id) => world.node(id).group(1).machine.appliedSlot));
+  world.until("all hosts have applied the same entries", () => applied().size === 1);
+  assert.is(new Set(hosts.map((id) => world.node(id).group(1).machine.digest())).size, 1);
 }
