@@ -127,6 +127,9 @@ export const MOVE_PARTS_MAX = 64;
 /** Finished moves that PAXOS.MOVES still lists. */
 export const MOVES_KEPT_MAX = 32;
 
+/** The requests per second that a node should serve. It leaves room for bursts on a small server. */
+export const DEFAULT_NODE_CAPACITY = 20_000;
+
 /** Recent placement and balancing actions that the cluster map keeps, with their reasons. */
 export const PLACEMENT_ACTIONS_KEPT_MAX = 16;
 

@@ -1,4 +1,4 @@
-/** Parses the replies to PAXOS.GROUPS and PAXOS.MOVES: the hash slots of each group, and the moves in progress. */
+/** Parses the replies to PAXOS.GROUPS and PAXOS.MOVES: the hash slots of each group and the moves in progress, and that to PAXOS.BALANCE. */
 import type { ClientReply } from "../resp/reply-parser.ts";
 import type { NodeClient } from "./node-client.ts";
 import { NodeUnreachable } from "./node-client.ts";
@@ -31,10 +31,26 @@ export interface MoveProgress {
   readonly reason: string;
 }
 
+export interface Balance {
+  /** `off`, `working` or `balanced`. */
+  readonly state: string;
+  readonly detail: string;
+  readonly warnings: readonly string[];
+  readonly desiredNodes: number | null;
+  /** Oldest first. */
+  readonly actions: readonly {
+    readonly ageMs: number;
+    readonly action: string;
+    readonly reason: string;
+  }[];
+}
+
 export interface Layout {
   /** By their number. */
   readonly groups: readonly GroupSlots[];
   readonly moves: readonly MoveProgress[];
+  /** Absent without placement. */
+  readonly balance?: Balance;
 }
 
 /** Null where the node does not tell: it is of an older release, the user lacks the right, or no answer comes. */
@@ -42,11 +58,34 @@ export async function askLayout(client: NodeClient): Promise<Layout | null> {
   try {
     const groups = await client.call("PAXOS.GROUPS");
     if (!Array.isArray(groups)) return null;
-    return { groups: readGroups(groups), moves: readMoves(await client.call("PAXOS.MOVES")) };
+    const layout = {
+      groups: readGroups(groups),
+      moves: readMoves(await client.call("PAXOS.MOVES")),
+    };
+    const balance = await client.call("PAXOS.BALANCE");
+    return Array.isArray(balance) ? { ...layout, balance: readBalance(balance) } : layout;
   } catch (thrown) {
     if (thrown instanceof NodeUnreachable) return null;
     throw thrown;
   }
+}
+
+function readBalance(reply: ClientReply): Balance {
+  const fields = fieldsOf(reply);
+  const desiredNodes = fields.get("desired-nodes");
+  return {
+    state: textOf(fields.get("state")),
+    detail: textOf(fields.get("detail")),
+    warnings: listOf(fields.get("warnings")).map(textOf),
+    desiredNodes: typeof desiredNodes === "number" ? desiredNodes : null,
+    actions: listOf(fields.get("actions"))
+      .map(fieldsOf)
+      .map((action) => ({
+        ageMs: Number(action.get("age-ms")),
+        action: textOf(action.get("action")),
+        reason: textOf(action.get("reason")),
+      })),
+  };
 }
 
 function readGroups(reply: ClientReply): readonly GroupSlots[] {

@@ -19,6 +19,8 @@ export interface LocalCluster {
   readonly nodes: number;
   /** Client port of node 1; the others' follow. */
   readonly port: number;
+  /** The default of `--replicas` for this cluster, if it is not 0. */
+  readonly replicas?: number;
 }
 
 const FILE = "local.json";
@@ -44,8 +46,9 @@ export function readLocalCluster(directory: string): LocalCluster | null {
     throw new LocalFolderError(`${path} cannot be read: ${messageOf(thrown)}`);
   }
   try {
-    const { nodes, port } = JSON.parse(text) as Partial<LocalCluster>;
-    if (Number.isInteger(nodes) && Number.isInteger(port)) return { nodes, port } as LocalCluster;
+    const cluster = JSON.parse(text) as LocalCluster;
+    if ([cluster.nodes, cluster.port, cluster.replicas ?? 0].every(Number.isInteger))
+      return cluster;
   } catch {
     // Told below.
   }

@@ -20,6 +20,7 @@ import {
   LocalFolderError,
   nodePaths,
   openLocalFolder,
+  readLocalCluster,
   refuseCluster,
   refuseLoneNode,
 } from "./local-folder.ts";
@@ -114,7 +115,11 @@ async function runCluster({ configuration, nodes: count, serve }: ClusterOptions
     complain(taken, EXIT.failed);
     return;
   }
-  openLocalFolder(directory, { nodes: count, port });
+  const hasReplicas = configuration.given.has("replicas");
+  const placed = count === LOCAL_NODES.placed && !hasReplicas ? { replicas: 3 } : {};
+  openLocalFolder(directory, { nodes: count, port, ...placed });
+  // An existing cluster keeps the setting with which it was created.
+  const replicas = hasReplicas ? undefined : readLocalCluster(directory)?.replicas;
   const peers = ids.map((id) => `${id}=127.0.0.1:${port + id - 1 + PEER_PORT_DISTANCE}`).join(",");
   const host = reachable(bind[0] ?? "");
   // All nodes are created here and now, so there is no existing cluster to wait for.
@@ -128,6 +133,7 @@ async function runCluster({ configuration, nodes: count, serve }: ClusterOptions
         const first = configuration[`${name}Port`];
         if (first > 0) own.push(`--${name}-port`, String(first + id - 1));
       }
+      if (replicas !== undefined) own.push("--replicas", String(replicas));
       const args = ["serve", ...serve, ...own, ...wait, "--peers", peers, "--log-format", "json"];
       const command = [
         process.execPath,

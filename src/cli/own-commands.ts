@@ -27,8 +27,8 @@ export interface OwnCommand {
   readonly takesCommand?: boolean;
 }
 
-/** The number of nodes that `paxlock local` starts. */
-export const LOCAL_NODES = { default: 3, max: 9 } as const;
+/** The number of nodes that `paxlock local` starts, and the number for which a new cluster has placement by default. */
+export const LOCAL_NODES = { default: 3, max: 9, placed: 6 } as const;
 
 export const LOCAL_COMMAND = {
   name: "local",
@@ -36,7 +36,7 @@ export const LOCAL_COMMAND = {
     {
       name: "nodes",
       placeholder: "number",
-      meaning: `Number of nodes, 1 to ${LOCAL_NODES.max}. With 1, the command is the same as paxlock serve, and the data is stored directly in --dir.`,
+      meaning: `Number of nodes, 1 to ${LOCAL_NODES.max}. With 1, the command is the same as paxlock serve, and the data is stored directly in --dir. A new cluster of ${LOCAL_NODES.placed} nodes defaults to --replicas 3, so that each node stores half of the keys.`,
       default: String(LOCAL_NODES.default),
     },
   ],

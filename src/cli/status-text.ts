@@ -1,5 +1,6 @@
 /** The output of `paxlock status`: the state of the cluster as tables, or as JSON. */
 import type { ClusterView, ViewGroup, ViewMember, ViewNode } from "../commands/cluster-view.ts";
+import { balanceLines } from "./balance-text.ts";
 import type { GroupSlots, Layout } from "./layout.ts";
 import { count, moveText } from "./move-text.ts";
 
@@ -12,7 +13,8 @@ export function statusText(view: ClusterView, layout: Layout | null = null): str
     ...(layout === null ? [] : slotCells(layout.groups[group.group])),
   ]);
   const changes = [...view.changes, ...(layout === null ? [] : layoutChanges(layout))];
-  const findings = [...view.warnings.map((text) => `warning: ${text}`), ...view.problems];
+  const warnings = [...view.warnings, ...(layout?.balance?.warnings ?? [])];
+  const findings = [...warnings.map((text) => `warning: ${text}`), ...view.problems];
   return [
     `cluster ${view.cluster}, as seen from node ${view.asked}`,
     "",
@@ -24,6 +26,7 @@ export function statusText(view: ClusterView, layout: Layout | null = null): str
     ...(view.featureLevel === null ? [] : [`  feature level in use: ${view.featureLevel}`, ""]),
     ...table(layout === null ? head : [...head, "state", "hash slots"], groups),
     "",
+    ...(layout?.balance === undefined ? [] : balanceLines(layout.balance)),
     ...(view.mixed ? [mixedText(view.nodes)] : []),
     ...changes.map((text) => `~ under way: ${text}`),
     ...(findings.length === 0 ? ["All is well."] : findings.map((text) => `! ${text}`)),
@@ -56,7 +59,7 @@ function slotCells(group: GroupSlots | undefined): string[] {
   ];
 }
 
-function layoutChanges({ groups, moves }: Layout): string[] {
+function layoutChanges({ groups, moves, balance }: Layout): string[] {
   const being = (state: string, done: string): string[] => {
     const those = groups.filter((group) => group.state === state).map(({ group }) => group);
     if (those.length === 0) return [];
@@ -67,6 +70,7 @@ function layoutChanges({ groups, moves }: Layout): string[] {
     ...being("founding", "created"),
     ...being("emptying", "emptied"),
     ...moves.filter(({ state }) => state === "moving").map(moveText),
+    ...(balance?.state === "working" ? [`balancer: ${balance.detail}`] : []),
   ];
 }
 

@@ -1,21 +1,27 @@
 /**
- * Runs PAXOS.STATUS, PAXOS.HANDOVER, PAXOS.REPLICAS, PAXOS.ADDNODE and PAXOS.REMOVENODE. Any node accepts these commands.
+ * Runs PAXOS.STATUS, PAXOS.HANDOVER, PAXOS.REPLICAS, PAXOS.BALANCE, PAXOS.ADDNODE and PAXOS.REMOVENODE.
+ * Any node accepts these commands.
  *
  * A command that changes a group is forwarded to the group's leader, which replies once the change has taken effect.
  * If the leader fails before it replies, the command is sent to the next leader, which may find the change already
  * made.
  */
-import { causeOf, errorReply, OK } from "../base/reply.ts";
+import { causeOf, errorReply, isError, OK } from "../base/reply.ts";
 import type { Reply } from "../base/reply.ts";
 import type { NodeId } from "../base/ids.ts";
 import { ADMIN_REQUESTS_MAX } from "../base/limits.ts";
+import { balanceReply } from "../commands/paxos-balance.ts";
 import { statusReply } from "../commands/paxos-status.ts";
 import { FEATURES } from "../machine/feature-level.ts";
+import { placementOperation } from "../machine/moves/map-operations.ts";
+import { isDraining } from "../machine/placement.ts";
 import type { AdminMessage, AdminReplyMessage } from "../wire/peer-messages.ts";
 import type { ReplySink } from "../group/request.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { Group } from "../group/group.ts";
+import type { Balancer } from "./balance/balancer.ts";
+import type { Drains } from "./drains.ts";
 import type { LeadershipPolicy } from "./leadership-policy.ts";
 import type { PlacementPolicy } from "./placement-policy.ts";
 
@@ -37,8 +43,17 @@ interface Task {
   forwardedTo: NodeId;
   /** True if a node disconnected after the command was forwarded to it, so the command may have run there. */
   mayHaveRun: boolean;
+  /** For PAXOS.REMOVENODE, true once this node has seen the drain in the cluster map. */
+  hasSeenDrain: boolean;
   /** True if another node forwarded the command to this one. A command is never forwarded twice. */
   readonly isFromPeer: boolean;
+}
+
+interface AdminParts {
+  readonly leadership: LeadershipPolicy;
+  readonly placement: PlacementPolicy;
+  readonly balancer: Balancer;
+  readonly drains: Drains;
 }
 
 function reject(text: string): Step {
@@ -49,13 +64,17 @@ export class Admin {
   readonly #context: NodeContext;
   readonly #leadership: LeadershipPolicy;
   readonly #placement: PlacementPolicy;
+  readonly #balancer: Balancer;
+  readonly #drains: Drains;
   readonly #tasks = new Map<number, Task>();
   #nextId = 1;
 
-  constructor(context: NodeContext, leadership: LeadershipPolicy, placement: PlacementPolicy) {
+  constructor(context: NodeContext, { leadership, placement, balancer, drains }: AdminParts) {
     this.#placement = placement;
     this.#context = context;
     this.#leadership = leadership;
+    this.#balancer = balancer;
+    this.#drains = drains;
   }
 
   /** Runs a command. `args[0]` is the command name. */
@@ -73,6 +92,7 @@ export class Admin {
       isStarted: false,
       forwardedTo: 0,
       mayHaveRun: false,
+      hasSeenDrain: false,
       isFromPeer,
     };
     this.#nextId += 1;
@@ -117,10 +137,20 @@ export class Admin {
   tick(): void {
     const { tick, timings } = this.#context;
     for (const task of [...this.#tasks.values()]) {
+      this.#noteDrain(task);
       if (task.forwardedTo === 0) this.#step(task);
-      if ((tick - task.sinceTick) * timings.tickMs < timings.adminTimeoutMs) continue;
+      const timeoutMs = task.hasSeenDrain ? timings.drainTimeoutMs : timings.adminTimeoutMs;
+      if ((tick - task.sinceTick) * timings.tickMs < timeoutMs) continue;
       if (this.#tasks.has(task.id)) this.#finish(task, timeoutReply(task));
     }
+  }
+
+  #noteDrain(task: Task): void {
+    const { name, args } = task;
+    if (name !== "paxos.removenode" || !isDraining(this.#context.routes.map, Number(args[1])))
+      return;
+    task.hasSeenDrain = true;
+    task.mayHaveRun = true;
   }
 
   #finish(task: Task, reply: Reply): void {
@@ -143,10 +173,14 @@ export class Admin {
         return this.#handOver(task, Number(first), Number(second));
       case "paxos.replicas":
         return this.#replicas(task, first === "" ? null : Number(first));
+      case "paxos.balance":
+        return this.#balance(task, first.toLowerCase());
       case "paxos.addnode":
         return this.#addNode(task, Number(first), second);
       case "paxos.removenode":
-        return this.#removeNode(task, Number(first));
+        return this.#context.routes.map.placement === undefined
+          ? this.#removeNode(task, Number(first))
+          : this.#drainNode(task, Number(first));
       default:
         return reject(`this version knows no command '${name}'`);
     }
@@ -203,6 +237,28 @@ export class Admin {
     return WAIT;
   }
 
+  /** `word` is `on`, `off`, or empty for the status. */
+  #balance(task: Task, word: string): Step {
+    const group = this.#context.group(0);
+    if (!this.#isMember(this.#context.self)) return errors.NO_MEMBER;
+    if (task.isStarted) return WAIT;
+    if (group.summary.level < FEATURES.placement) return errors.NO_PLACEMENT;
+    if (group.hosted?.isLeader !== true) return this.#forwardToLeader(task, group);
+    if (!group.hosted.leads) return WAIT;
+    if (this.#context.routes.map.placement === undefined) return errors.NO_PLACEMENT;
+    if (word === "") {
+      const status = this.#balancer.status();
+      return status === null ? WAIT : balanceReply(status);
+    }
+    task.isStarted = true;
+    group.write(placementOperation({ kind: "balancing", on: word === "on" }), {
+      resolve: (reply) => {
+        if (this.#tasks.has(task.id)) this.#finish(task, isError(reply) ? reply : OK);
+      },
+    });
+    return WAIT;
+  }
+
   #addNode(task: Task, node: NodeId, address: string): Step {
     const group = this.#context.group(0);
     const { hosted } = group;
@@ -210,6 +266,13 @@ export class Admin {
     if (task.isStarted) return this.#isMember(node) ? okWhenDurable([group]) : WAIT;
     if (hosted?.isLeader !== true) return this.#forwardToLeader(task, group);
     if (!hosted.leads) return WAIT;
+    if (isDraining(this.#context.routes.map, node)) {
+      const member = group.summary.members.find(({ id }) => id === node);
+      if (member !== undefined && member.address !== address)
+        return reject(`node ${node} is being removed`);
+      this.#drains.cancel(node);
+      return WAIT;
+    }
     // Adding a node is idempotent, because the client may have missed the first reply.
     const known = group.summary.members.find(({ id }) => id === node);
     if (known !== undefined && known.address === address) return this.#markStarted(task, group);
@@ -241,6 +304,34 @@ export class Admin {
     }
     const reason = hosted.changeMembers({ kind: "remove", id: node });
     return reason === null ? this.#markStarted(task, group) : reject(reason);
+  }
+
+  /** PAXOS.REMOVENODE with placement. The leadership may change during a drain, so each attempt starts from the map. */
+  #drainNode(task: Task, node: NodeId): Step {
+    const { self, groups, routes } = this.#context;
+    const group = this.#context.group(0);
+    const { hosted } = group;
+    this.#noteDrain(task);
+    // A removed leader leaves the reply to the node that has the client.
+    if (task.isFromPeer && hosted?.isLeader !== true) return errors.ASK_ANOTHER;
+    if (!this.#isMember(self)) return node === self && task.hasSeenDrain ? OK : errors.NO_MEMBER;
+    if (hosted?.isLeader !== true) return this.#forwardToLeader(task, group);
+    if (!hosted.leads) return WAIT;
+    if (!this.#isMember(node)) {
+      // Until a group has logged the new node list, it still runs the node's requests [G3].
+      const isListed = groups.some(
+        ({ summary }) => !summary.leaderless && summary.clusterNodes.includes(node),
+      );
+      if (isListed) task.mayHaveRun = true;
+      if (!task.mayHaveRun) return errors.notAMember(node);
+      return isListed ? WAIT : okWhenDurable([group]);
+    }
+    if (isDraining(routes.map, node)) return WAIT;
+    if (task.hasSeenDrain) return reject(`PAXOS.ADDNODE has cancelled the removal of node ${node}`);
+    const error = this.#drains.start(node);
+    if (error !== null) return reject(error);
+    task.isStarted = true;
+    return WAIT;
   }
 
   /**
@@ -319,7 +410,16 @@ function isRepeatedRemoval({ name, mayHaveRun }: Task, reply: Reply): boolean {
   return causeOf(reply)?.type === "not-a-member";
 }
 
-function timeoutReply({ name, isStarted, forwardedTo, mayHaveRun }: Task): Reply {
+function timeoutReply({
+  name,
+  args,
+  isStarted,
+  forwardedTo,
+  mayHaveRun,
+  hasSeenDrain,
+}: Task): Reply {
+  if (hasSeenDrain) return errors.stillDraining(args[1] ?? "");
   if (!isStarted && forwardedTo === 0 && !mayHaveRun) return errors.NO_LEADER_FOR_CHANGE;
-  return name === "paxos.status" ? errors.noAnswerInTime(forwardedTo) : errors.CHANGE_UNFINISHED;
+  const isQuery = name === "paxos.status" || (name === "paxos.balance" && args.length === 1);
+  return isQuery ? errors.noAnswerInTime(forwardedTo) : errors.CHANGE_UNFINISHED;
 }

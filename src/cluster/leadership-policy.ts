@@ -12,6 +12,7 @@
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
+import { spreadLeaders } from "./spread-leaders.ts";
 
 /**
  * A follower counts as caught up if it lags by at most this many log entries. The leader learns a follower's progress
@@ -141,13 +142,26 @@ export class LeadershipPolicy {
     this.#proofIndexes.clear();
     this.#trackLeadership();
     if (this.#msSince(this.#lastHandbackTick) < handbackIntervalMs) return;
+    const spread = this.#spreadLeaders();
     for (const group of this.#context.hosted) {
-      if (!group.leads || group.alone || !this.#isHandbackDue(group)) continue;
-      if (!group.handOver(preferredLeader(group))) continue;
+      if (!group.leads || group.alone) continue;
+      const preferred = spread?.get(group.id) ?? preferredLeader(group);
+      if (!this.#isHandbackDue(group, preferred) || !group.handOver(preferred)) continue;
       this.#recordHandback(group.id);
       this.#context.wake(group.id);
       return;
     }
+  }
+
+  /** With placement, rotating by the group id would give some nodes several busy groups and others none. */
+  #spreadLeaders(): ReadonlyMap<GroupId, NodeId> | null {
+    const { routes, groups } = this.#context;
+    if (routes.map.placement === undefined || this.#leaderSince.size === 0) return null;
+    const busy = groups.filter(({ summary }) => summary.slots.size > 0);
+    return spreadLeaders(
+      routes.map,
+      busy.map(({ id }) => id),
+    );
   }
 
   #trackLeadership(): void {
@@ -157,8 +171,7 @@ export class LeadershipPolicy {
     }
   }
 
-  #isHandbackDue(group: HostedGroup): boolean {
-    const preferred = preferredLeader(group);
+  #isHandbackDue(group: HostedGroup, preferred: NodeId): boolean {
     if (preferred === 0 || preferred === this.#context.self) return false;
     const { steadyMs } = this.#context.timings;
     const leaderSince = this.#leaderSince.get(group.id);

@@ -121,7 +121,8 @@ export const paxosSpecs: readonly CommandSpec[] = [
     ...shape,
     name: "paxos.removenode",
     arity: 2,
-    summary: "Removes a node. A replacement node needs a new ID",
+    summary:
+      "Removes a node. With placement, first moves its replicas to other nodes. A replacement node needs a new ID",
     arguments: [NODE_ID],
     plan: (args) => planUnless(nodeIdError(args[1] ?? ""), args),
   },

@@ -52,6 +52,8 @@ export interface ServerPort {
   /** Closes a connection after its pending replies have been written. */
   kill(id: number): void;
   statistics(): ServerStatistics;
+  /** The node count that the load needs. Null unless this node runs the balancer and has measured the load. */
+  desiredNodes(): number | null;
   groupStatistics(): readonly GroupStatistics[];
   resetStatistics(): void;
   /** Memory usage in bytes. `state` is the size of all keys and values, and `stateMax` is its limit. */

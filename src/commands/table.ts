@@ -66,6 +66,7 @@ import { objectSpec } from "./object.ts";
 import { requestError, script } from "../machine/operations/fields.ts";
 import { limitError } from "../machine/operations/table.ts";
 import { paxosSpecs } from "./paxos.ts";
+import { balanceSpec } from "./paxos-balance.ts";
 import { moveSpecs } from "./paxos-moves.ts";
 import { answer } from "./plans.ts";
 import { isRestricted, pubsubSpecs, WHILE_SUBSCRIBED } from "./pubsub.ts";
@@ -150,6 +151,7 @@ export const ALL: readonly CommandSpec[] = [
   tenantSpec,
   ...serverStateSpecs,
   ...moveSpecs,
+  balanceSpec,
   ...paxosSpecs,
   ...clusterSpecs,
   sentinelSpec,

@@ -111,6 +111,9 @@ export interface Configuration extends RuntimeValues {
   /** 0: a session ends with its connection. */
   readonly sessionGraceMs: number;
   readonly sessionTimeoutMs: number;
+  readonly balanceMs: number;
+  readonly replaceAfterMs: number;
+  readonly nodeCapacity: number;
   /** The tick interval of all groups: half the heartbeat interval, so that a delay of one tick is harmless. */
   readonly tickMs: number;
   readonly heartbeatTicks: number;
@@ -198,6 +201,9 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     requestTimeoutMs: number(values, "request-timeout"),
     sessionGraceMs: number(values, "session-grace"),
     sessionTimeoutMs: number(values, "session-timeout"),
+    balanceMs: number(values, "balance-interval"),
+    replaceAfterMs: number(values, "replace-after"),
+    nodeCapacity: number(values, "node-capacity"),
     ...ticks(values),
     leaderLeaseMs: number(values, "leader-lease"),
     password,

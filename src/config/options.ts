@@ -14,6 +14,7 @@
 
 import {
   CLUSTER_NODES_MAX,
+  DEFAULT_NODE_CAPACITY,
   GROUPS_MAX,
   NODE_ID_MAX,
   OPERATION_BYTES_MAX,
@@ -705,6 +706,42 @@ export const OPTIONS = [
       "How long a node may be unreachable before its clients lose their sessions, BIND locks and queue positions.",
     danger:
       "Use the same value on all nodes. Choose a timeout longer than a failover or process pause. A longer timeout delays the release of BIND locks after a node dies.",
+  },
+  {
+    name: "balance-interval",
+    section: "Cluster",
+    ...MILLISECONDS,
+    default: 10_000,
+    min: 200,
+    max: 600_000,
+    meaning:
+      "How long the balancer waits after nodes have changed, and measures the load before it moves hash slots. An imbalance must show in the average of 3 intervals, and a moved slot stays for 60 intervals.",
+    danger:
+      "Use the same value on all nodes. With a short interval, brief bursts of load cause moves.",
+  },
+  {
+    name: "replace-after",
+    section: "Cluster",
+    ...MILLISECONDS,
+    default: 600_000,
+    min: 1_000,
+    max: 86_400_000,
+    meaning:
+      "How long a node may be unreachable, or unable to write to its disk, before the balancer moves its replicas to other nodes.",
+    danger:
+      "Use the same value on all nodes. If it is shorter than a restart, each restart copies the node's data to other nodes.",
+  },
+  {
+    name: "node-capacity",
+    section: "Cluster",
+    kind: "integer",
+    placeholder: "requests",
+    default: DEFAULT_NODE_CAPACITY,
+    min: 1,
+    max: 10_000_000,
+    meaning:
+      "Requests per second that the groups hosted by one node should serve. The metric paxlock_desired_nodes is computed from it. Below 5% of this rate, the balancer spreads stored data instead of requests.",
+    danger: "Use the same value on all nodes. It does not limit requests.",
   },
   {
     name: "heartbeat-interval",

@@ -19,7 +19,9 @@ import type { Clock, Scheduler } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
 import { startTicker } from "../base/ticker.ts";
 import { Admin } from "../cluster/admin.ts";
+import { Balancer } from "../cluster/balance/balancer.ts";
 import { Deadlocks } from "../cluster/deadlocks.ts";
+import { Drains } from "../cluster/drains.ts";
 import { LeadershipPolicy } from "../cluster/leadership-policy.ts";
 import { LostNodes } from "../cluster/lost-nodes.ts";
 import { advanceMemberships } from "../cluster/membership-policy.ts";
@@ -57,6 +59,7 @@ import { RemoteGroup } from "../router/remote/remote-group.ts";
 import { Router } from "../router/router.ts";
 import { Routes } from "../router/routes.ts";
 import { Scripts } from "../router/scripts.ts";
+import { isSplittable } from "../router/split.ts";
 import { SubscriptionQueries } from "../router/subscription-queries.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
 import { GroupFounder } from "./group-founder.ts";
@@ -103,6 +106,7 @@ export class NodeCore implements NodeContext {
   readonly locks: LockService;
   readonly scripts: Scripts;
   readonly admin: Admin;
+  readonly balancer = new Balancer(this);
   readonly deadlocks: Deadlocks;
   readonly lostNodes: LostNodes;
   readonly broadcast: Broadcast;
@@ -115,6 +119,7 @@ export class NodeCore implements NodeContext {
   });
   readonly #leadership: LeadershipPolicy;
   readonly #placement: PlacementPolicy;
+  readonly #drains = new Drains(this, this.balancer);
   readonly #mover: Mover;
   readonly #founder: GroupFounder;
   readonly #startedAtMs: number;
@@ -142,7 +147,12 @@ export class NodeCore implements NodeContext {
     this.scripts = new Scripts(this);
     this.#leadership = new LeadershipPolicy(this);
     this.#placement = new PlacementPolicy(this);
-    this.admin = new Admin(this, this.#leadership, this.#placement);
+    this.admin = new Admin(this, {
+      leadership: this.#leadership,
+      placement: this.#placement,
+      balancer: this.balancer,
+      drains: this.#drains,
+    });
     this.broadcast = new Broadcast(this, options.onPublished ?? (() => undefined));
     this.subscriptions = new SubscriptionQueries(
       this,
@@ -410,6 +420,8 @@ export class NodeCore implements NodeContext {
       return;
     }
     this.#placement.run();
+    this.balancer.run();
+    this.#drains.run();
     advanceMemberships(this, this.#leadership);
     this.#leadership.giveBack();
   }
@@ -425,6 +437,7 @@ export class NodeCore implements NodeContext {
         if (redlock.sees(operation, origin, reply)) this.onEvent({ kind: "redlock" });
       },
       checkpointed: (id) => this.#founder.check(id),
+      isSplittable,
       diskFailed: () => this.#runPolicies(),
       diskRecovered: () => this.#report(),
       entryApplied: (id, events, origins) => this.remote.entryApplied(id, events, origins),

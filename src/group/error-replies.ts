@@ -179,6 +179,16 @@ export const NO_LEADER_FOR_CHANGE = errorReply(
   "CLUSTERDOWN the group that decides this change has no leader; nothing was changed, retry",
 );
 
+export const NO_PLACEMENT = errorReply(
+  "ERR balancing needs placement; turn it on with PAXOS.REPLICAS 3",
+);
+
+export function stillDraining(node: string): ErrorReply {
+  return errorReply(
+    `UNKNOWN node ${node} is still being drained and will be removed afterwards; keep it running, and repeat the command to wait or see PAXOS.BALANCE`,
+  );
+}
+
 export function notAMember(node: NodeId): ErrorReply {
   return errorReply(`ERR node ${node} is no member; PAXOS.STATUS names them`, {
     type: "not-a-member",

@@ -10,6 +10,8 @@ export type NodeEvent =
   | { readonly kind: "dropped"; readonly group: GroupId }
   /** The value of `--replicas` has no effect on the cluster. */
   | { readonly kind: "replicas-ignored"; readonly replicas: number; readonly reason: string }
+  /** The balancer on this node has changed the cluster map. */
+  | { readonly kind: "balance"; readonly action: string; readonly reason: string }
   /** A peer has sent a message that cannot be decoded. */
   | { readonly kind: "bad-body"; readonly from: NodeId; readonly reason: string }
   /** A Redlock client treats the nodes of this cluster as independent servers, so it can never get a majority. */

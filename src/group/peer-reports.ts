@@ -86,6 +86,11 @@ export class PeerReports {
     return { text: report?.tenantDemand ?? "", ageMs: nowMs - (report?.atMs ?? nowMs) };
   }
 
+  /** Returns the age of a node's latest report, or Infinity. */
+  ageMs(node: NodeId, nowMs: Millis): Millis {
+    return nowMs - (this.#reports.get(node)?.atMs ?? -Infinity);
+  }
+
   /** Returns the disk failure that a node last reported, or an empty string. */
   diskFailureOf(node: NodeId): string {
     return this.#reports.get(node)?.diskFailure ?? "";

@@ -9,6 +9,7 @@ import type { NodeId } from "../base/ids.ts";
 import type { KeySlot } from "../base/key-slots.ts";
 import type { Reply } from "../base/reply.ts";
 import type { SessionView } from "../machine/locks/lock-views.ts";
+import type { LoadReport } from "./load-report.ts";
 import type { FrontCounts, Suspects } from "./wait-suspects.ts";
 
 export interface GroupQueries {
@@ -31,6 +32,8 @@ export interface GroupQueries {
   countKeys(db: number, range: SlotRange): { readonly keys: number; readonly withDeadline: number };
   /** Picks a key in the range by a 32-bit random number. Returns null if the range is empty. */
   randomKey(db: number, range: SlotRange, random: number): string | null;
+  /** Returns the load of the last `windowMs`, and starts measuring it. Only the leader can: others return null. */
+  load(windowMs: number): LoadReport | null;
 }
 
 export type QueryName = keyof GroupQueries;

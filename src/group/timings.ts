@@ -31,6 +31,18 @@ export const DEFAULT_TIMINGS = {
   sessionTimeoutMs: 5_000,
   /** How long a PAXOS.* command waits for other nodes. */
   adminTimeoutMs: 5_000,
+  /** How long PAXOS.REMOVENODE waits for a node to be drained. The drain continues afterwards. */
+  drainTimeoutMs: 60_000,
+  /** The balancing interval: how long the nodes must be unchanged, and the load measured, before the balancer acts. */
+  balanceMs: 10_000,
+  /** The replicas of a node are replaced once it has failed for this long. */
+  replaceAfterMs: 600_000,
 } as const;
+
+/** The load is averaged over this many balancing intervals. */
+export const WINDOW_INTERVALS = 3;
+
+/** For this many balancing intervals, a moved slot stays where it is, and slots used together are remembered. */
+export const COOLDOWN_INTERVALS = 60;
 
 export type Timings = { readonly [Name in keyof typeof DEFAULT_TIMINGS]: Millis };

@@ -63,6 +63,14 @@ const ROWS: readonly Row[] = [
     read: (server) => [[server.nodes()]],
   },
   {
+    name: "paxlock_desired_nodes",
+    help: "Nodes needed to stay within --node-capacity and below 70% of the memory limit, as a multiple of the replica count; only the leader of group 0 reports it, and only with placement",
+    read: (server) => {
+      const nodes = server.desiredNodes();
+      return nodes === null ? [] : [[nodes]];
+    },
+  },
+  {
     name: "paxlock_group_leaderless",
     help: "1 if this node has not heard from a leader of the group for longer than a normal failover",
     read: groups(({ leaderless }) => Number(leaderless)),

@@ -87,6 +87,13 @@ export class Inspector {
     return this.#keyspace.database(db);
   }
 
+  /** Returns up to `limit` keys of a database, evenly spaced in the order of their creation. */
+  sampleKeys(db: number, limit: number): string[] {
+    const { rows } = this.#keyspace.database(db);
+    const length = Math.min(limit, rows.size);
+    return Array.from({ length }, (_, at) => rows.at(Math.floor((at * rows.size) / length)).key);
+  }
+
   /** Adds up to `limit` rows to the hash slot index, ahead of a move. Returns the number of rows added. */
   indexSlots(limit: number): number {
     return this.#keyspace.indexSlots(limit);

@@ -160,6 +160,9 @@ export function logEvent(log: Logger, event: NodeEvent): void {
         `--replicas ${event.replicas} has no effect, because ${event.reason}; PAXOS.REPLICAS sets the count`,
       );
       return;
+    case "balance":
+      log.info({ reason: event.reason }, `balancer: ${event.action}`);
+      return;
     case "bad-body":
       log.warn(
         { from: event.from, reason: event.reason },

@@ -9,6 +9,7 @@ import type { Machine } from "../machine/machine.ts";
 import type { OwnershipFacts } from "../machine/moves/ownership.ts";
 import type { Member } from "../paxos/members.ts";
 import type { GroupState } from "./group-state.ts";
+import { sampleStored } from "./load-meter.ts";
 
 export class LocalSummary implements GroupSummary {
   readonly #group: GroupState;
@@ -130,6 +131,11 @@ export function localQueries(group: GroupState): GroupQueries {
     rowsAfter: (db, cursor, count) => group.machine.inspect.rowsAfter(db, cursor, count),
     countKeys: (db, range) => group.machine.inspect.keysBySlot(db).countsIn(range),
     randomKey: (db, range, random) => group.machine.inspect.keysBySlot(db).keyIn(range, random),
+    load: (windowMs) => {
+      if (!group.leads) return null;
+      const stored = sampleStored(group.machine.inspect);
+      return { ...group.meter.report(group.paxos.ballot, windowMs), stored };
+    },
   };
 }
 

@@ -37,6 +37,7 @@ import { GroupCheckpoints } from "./group-checkpoints.ts";
 import type { GroupState } from "./group-state.ts";
 import { GroupTime } from "./group-time.ts";
 import { LeaderReads } from "./leader-reads.ts";
+import { LoadMeter } from "./load-meter.ts";
 import type { RecoveredGroup, ReplicaHooks, ReplicaOptions } from "./options.ts";
 import type { InFlight } from "./proposals.ts";
 import { Proposals } from "./proposals.ts";
@@ -68,6 +69,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   readonly id: GroupId;
   readonly paxos: PaxosGroup;
   readonly time: GroupTime;
+  readonly meter: LoadMeter;
   readonly summary: GroupSummary = new LocalSummary(this);
   readonly queries: GroupQueries = localQueries(this);
   readonly forwards: ForwardPort;
@@ -115,6 +117,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.#members = paxos.members;
     this.#alone = this.#isAlone();
     this.time = new GroupTime(context.clock);
+    this.meter = new LoadMeter(context, (operation) => !host.hooks.isSplittable(operation));
     const proposals = new Proposals(context, () => host.nextProposal());
     this.proposals = proposals;
     this.proposer = new Proposer(this, context, proposals, host.hooks);
@@ -378,6 +381,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   #reply(batch: Batch, replies: readonly Reply[]): void {
     if (!batch.claimReplies()) return;
     const { operations, sinks, origins, abandoned } = batch;
+    this.meter.countAll(operations);
     let nextOrigin = 0;
     for (let index = 0; index < sinks.length; index += 1) {
       const sink = present(sinks[index], "each operation has a sink");

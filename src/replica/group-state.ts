@@ -6,6 +6,7 @@ import type { Machine } from "../machine/machine.ts";
 import type { PaxosGroup } from "../paxos/group.ts";
 import type { Member } from "../paxos/members.ts";
 import type { GroupTime } from "./group-time.ts";
+import type { LoadMeter } from "./load-meter.ts";
 
 export interface GroupState extends Pick<HostedGroup, "isLeader" | "leads" | "alone"> {
   readonly id: GroupId;
@@ -13,6 +14,7 @@ export interface GroupState extends Pick<HostedGroup, "isLeader" | "leads" | "al
   /** Do not keep a reference: installing a snapshot replaces the machine. */
   readonly machine: Machine;
   readonly time: GroupTime;
+  readonly meter: LoadMeter;
   /** The members as of the last applied entry. */
   readonly members: readonly Member[];
   readonly leader: NodeId;

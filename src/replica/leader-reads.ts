@@ -45,6 +45,7 @@ export class LeaderReads {
 
   tryRead(operation: Operation): Reply | undefined {
     if (!this.#group.leads) return undefined;
+    this.#group.meter.count(operation);
     const reply = this.#readState(operation);
     return this.hasLease() && !this.#sawExpiredKey ? reply : undefined;
   }

@@ -64,6 +64,8 @@ export interface ReplicaHooks {
   entryApplied(group: GroupId, events: readonly GroupEvent[], origins: Entry["origins"]): void;
   /** Called when a snapshot has replaced the state of the group. */
   snapshotInstalled(group: GroupId): void;
+  /** True if the router can divide the operation among groups, so that its keys need not stay together. */
+  isSplittable(operation: Operation): boolean;
   /** Called when a checkpoint of the group has become durable. */
   checkpointed(group: GroupId): void;
   /** Called when the disk of a running node starts to fail. */

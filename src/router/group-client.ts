@@ -131,7 +131,9 @@ export class GroupClient implements Group {
     args: QueryArguments<Name>,
     done: (result: QueryResult<Name> | undefined) => void,
   ): void {
-    if (this.hosted !== null) done(runQuery(this.hosted.queries, name, args));
+    // A follower does not know the load. The remote path asks the leader first.
+    const local = name === "load" && this.hosted?.isLeader !== true ? null : this.hosted;
+    if (local !== null) done(runQuery(local.queries, name, args));
     else this.remote.queries.send(name, args, done as (result: unknown) => void);
   }
 

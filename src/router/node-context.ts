@@ -13,6 +13,8 @@ import type { Routes } from "./routes.ts";
 export interface RouterOptions {
   /** If false, a request with keys in several groups is rejected instead of moving them into one. @default true */
   readonly ties?: boolean;
+  /** The requests per second that one node should serve, for the balancer. @default DEFAULT_NODE_CAPACITY */
+  readonly nodeCapacity?: number;
   /** Returns 128 random bits as 32 hexadecimal digits. */
   readonly newSessionId: () => string;
   /** Checks whether a script is valid Lua. An invalid script is never cached. */

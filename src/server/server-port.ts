@@ -108,6 +108,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     kill: fatalOnFailure((id) => {
       server.connection(id)?.kill();
     }),
+    desiredNodes: () => node.balancer.desiredNodes,
     statistics: () => {
       const storage = options.storage.statistics();
       const counters = server.counters;

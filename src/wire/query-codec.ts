@@ -1,11 +1,22 @@
 /** The encoding of queries and their results. Queries are encoded by position, so add new ones at the end. */
 import { HASH_SLOTS } from "../base/hash-slot.ts";
+import { NAMESPACES } from "../base/key-slots.ts";
 import type { Field } from "../machine/operations/fields.ts";
 import { db, flag, listOf, node, nullable, number, u32 } from "../machine/operations/fields.ts";
 import { recordOf, unionOf } from "../machine/operations/record.ts";
 import { checked, mapOf, reply, text, tupleOf, varint } from "./message-fields.ts";
 
 const fronts = mapOf(db, mapOf(text, varint));
+
+const keySlot = checked(varint, (slot) => slot < NAMESPACES * HASH_SLOTS);
+
+const loadReport = recordOf({
+  measuredMs: varint,
+  requests: mapOf(keySlot, varint),
+  stored: mapOf(keySlot, varint),
+  links: listOf(tupleOf(keySlot, keySlot)),
+  tangled: listOf(checked(varint, (namespace) => namespace < NAMESPACES)),
+});
 
 const range = checked(
   recordOf({ first: varint, last: varint }),
@@ -28,6 +39,7 @@ const QUERIES = {
   rowsAfter: [tupleOf(db, number, number), listOf(varint)],
   countKeys: [tupleOf(db, range), recordOf({ keys: varint, withDeadline: varint })],
   randomKey: [tupleOf(db, range, u32), nullable(text)],
+  load: [tupleOf(varint), nullable(loadReport)],
 } as const;
 
 type Queries = typeof QUERIES;

@@ -79,6 +79,7 @@ export function fakeServer(
     sentinelAuth: true,
     rememberMasterName: () => undefined,
     nodes: () => 3,
+    desiredNodes: () => null,
     runId: "ab".repeat(20),
     groups,
     featureLevel: () => FEATURE_LEVEL,

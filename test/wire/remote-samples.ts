@@ -71,6 +71,13 @@ const QUERIES: {
   rowsAfter: { args: [0, 17, 10], result: [18, 400] },
   countKeys: { args: [0, range], result: { keys: 5, withDeadline: 1 } },
   randomKey: { args: [0, range, 2 ** 32 - 1], result: "k" },
+  load: {
+    args: [30_000],
+    result: {
+      ...{ measuredMs: 12_000, requests: new Map([[7, 300]]), stored: new Map([[16_390, 4_096]]) },
+      ...{ links: [[7, 900]], tangled: [1] },
+    },
+  },
 };
 
 const queries = Object.entries(QUERIES);

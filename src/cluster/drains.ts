@@ -1,0 +1,107 @@
+/**
+ * Removes nodes from a cluster with placement. Runs on the leader of group 0.
+ *
+ *     PAXOS.REMOVENODE ─▶ draining ─▶ in no list of hosts ─▶ in no other group, and no voter ─▶ removed
+ *                         the map     the balancer           the leaders of the groups         this file
+ *
+ * The mark in the map is the only state, so the removal finishes even if the client or the leader goes away.
+ */
+import type { NodeId } from "../base/ids.ts";
+import type { ActionNote } from "../machine/cluster-map.ts";
+import { foundedGroups } from "../machine/cluster-map.ts";
+import { placementOperation } from "../machine/moves/map-operations.ts";
+import { hostsOf, isDraining, placementVersion } from "../machine/placement.ts";
+import type { NodeContext } from "../router/node-context.ts";
+import type { Balancer } from "./balance/balancer.ts";
+import type { ClusterState } from "./balance/cluster-state.ts";
+import { nodesText, replicaCount, sum } from "./balance/cluster-state.ts";
+import { groupsAt, substitute } from "./balance/repairs.ts";
+
+export class Drains {
+  readonly #context: NodeContext;
+  readonly #balancer: Balancer;
+  #isWriting = false;
+  /** The node whose removal this leader has proposed, or 0. */
+  #removing: NodeId = 0;
+
+  constructor(context: NodeContext, balancer: Balancer) {
+    this.#context = context;
+    this.#balancer = balancer;
+  }
+
+  /** Tries to mark a node as draining. Returns the reason why it cannot be removed, or null. Call it until the mark is set. */
+  start(node: NodeId): string | null {
+    const cluster = this.#balancer.clusterState();
+    if (cluster === null) return null;
+    const error = removalError(cluster, node);
+    if (error !== null) return error;
+    this.#mark(node, true, { action: `drain node ${node}`, reason: "PAXOS.REMOVENODE" });
+    return null;
+  }
+
+  /** Tries to clear the mark, unless it is too late. Call it until the mark is gone. */
+  cancel(node: NodeId): void {
+    if (node === this.#removing) return;
+    this.#mark(node, false, { action: `stop draining node ${node}`, reason: "PAXOS.ADDNODE" });
+  }
+
+  /** Removes a node that has been drained. Call this periodically. */
+  run(): void {
+    const { routes, members } = this.#context;
+    const { hosted } = this.#context.group(0);
+    if (hosted?.leads !== true || !members.some(({ id }) => id === this.#removing))
+      this.#removing = 0;
+    if (hosted?.leads !== true || this.#isWriting) return;
+    const node = members.find(({ id }) => isDraining(routes.map, id) && this.#isDrained(id))?.id;
+    if (node === undefined || hosted.changeMembers({ kind: "remove", id: node }) !== null) return;
+    this.#removing = node;
+    this.#context.wake(0);
+  }
+
+  #isDrained(node: NodeId): boolean {
+    const { groups, routes } = this.#context;
+    if (groups.length < foundedGroups(routes.map)) return false;
+    return groups.every(({ id, leaderSummary, summary }) => {
+      if (hostsOf(routes.map, id).includes(node)) return false;
+      if (id === 0) return !summary.members.some((member) => member.id === node && member.voter);
+      // A summary that does not show the desired hosts yet may be older than the node's membership.
+      const ids = leaderSummary.members.map((member) => member.id);
+      const isCurrent =
+        !summary.leaderless && hostsOf(routes.map, id).every((host) => ids.includes(host));
+      return isCurrent && !ids.includes(node);
+    });
+  }
+
+  /** The compare-and-set fails if another operator was faster. The caller then checks its conditions again. */
+  #mark(node: NodeId, draining: boolean, note: ActionNote): void {
+    if (this.#isWriting) return;
+    this.#isWriting = true;
+    const expected = placementVersion(this.#context.routes.map);
+    const operation = placementOperation({ kind: "drain", node, draining }, { expected, note });
+    this.#context.group(0).write(operation, {
+      resolve: () => {
+        this.#isWriting = false;
+      },
+    });
+  }
+}
+
+/** Returns the reason why a drain could not finish, or null. */
+export function removalError(cluster: ClusterState, node: NodeId): string | null {
+  const { map, nodes, groups, bytesMax } = cluster;
+  const replicas = replicaCount(cluster);
+  const draining = nodes.map(({ id }) => id).filter((id) => isDraining(map, id));
+  const remaining = nodes.length - draining.length - 1;
+  if (remaining < replicas) {
+    const others = draining.length === 0 ? "" : ` and ${nodesText(draining)} (being removed)`;
+    return `each group needs ${replicas} replicas, but only ${remaining} nodes would remain without node ${node}${others}; add a node first`;
+  }
+  if (replicas * sum(groups.map(({ bytes }) => bytes)) > remaining * bytesMax) {
+    return `the keys do not fit in the memory of the remaining ${remaining} nodes; add a node first`;
+  }
+  for (const group of groupsAt(cluster, node)) {
+    const found = substitute(cluster, group, node);
+    if (typeof found === "string") return `node ${node} cannot leave group ${group.id}: ${found}`;
+  }
+  return null;
+}
