@@ -38,7 +38,10 @@ export interface ErrorReply {
   readonly cause?: ErrorCause;
 }
 
-/** Why an operation failed. A cause that can reach a peer needs a row in `machine/result-encoding.ts`. */
+/**
+ * Why an operation failed. A cause that is sent between nodes must also be listed in
+ * `machine/result-encoding.ts`.
+ */
 export type ErrorCause =
   /** The operation had no effect, and a retry may succeed. */
   | { readonly type: "transient" }
@@ -135,8 +138,9 @@ export function causeOf(reply: Reply): ErrorCause | undefined {
 const LIMIT_ERRORS = new WeakSet<ErrorReply>();
 
 /**
- * Creates an error for a limit that Redis does not have. Redis clients do not expect such an error, so it rolls back
- * the script or transaction. That affects log replay, so an error can become a limit error only with a feature level.
+ * Creates an error for a limit that Redis does not have. Such an error rolls back the script or transaction,
+ * because Redis clients do not expect it. Turning an existing error into a limit error changes log replay, so it
+ * needs a new feature level.
  */
 export function limitReply(text: string): ErrorReply {
   const reply = errorReply(text);

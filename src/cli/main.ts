@@ -78,7 +78,10 @@ function unknownCommand(name: string): string {
   return `unknown command ${quote(name)}${guess === null ? "" : ` (did you mean ${guess}?)`}; see "paxlock --help"`;
 }
 
-/** Arguments after `--` belong to the command that `paxlock exec` runs. */
+/**
+ * Checks for a help flag. Arguments after `--` are ignored, because they belong to the command that `paxlock
+ * exec` runs.
+ */
 function asksForHelp(argv: readonly string[]): boolean {
   const dashes = argv.indexOf("--");
   const own = dashes < 0 ? argv : argv.slice(0, dashes);

@@ -32,7 +32,7 @@ export async function tenants(argv: readonly string[]): Promise<void> {
   }
 }
 
-/** Returns no fields for a tenant that was deleted between the two replies. */
+/** Returns a tenant's usage fields, or none if the tenant was deleted between TENANT LIST and TENANT USAGE. */
 function useOf(limits: Fields, uses: readonly Fields[]): Fields {
   return uses.find((use) => use.get("name") === limits.get("name")) ?? new Map();
 }

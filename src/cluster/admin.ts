@@ -399,7 +399,10 @@ export class Admin {
   }
 }
 
-/** A membership change is acknowledged only after a checkpoint, because this node may be the last one that knows it. */
+/**
+ * Replies OK once the membership change is checkpointed, because this node may be the only one that knows of the
+ * change.
+ */
 function okWhenDurable(groups: readonly Group[]): Step {
   return groups.every(({ hosted }) => hosted?.membersAreDurable ?? true) ? OK : WAIT;
 }

@@ -48,13 +48,13 @@ import { findCycles, ownersOf } from "./wait-graph.ts";
 /** The interval of periodic searches. It allows four searches in the second within which a deadlock must be found. */
 export const DEADLOCK_SEARCH_MS: Millis = 250;
 
-/** The rate at which the time budget for early searches refills. */
+/** The rate at which the CPU budget refills for deadlock searches that start before the next periodic one. */
 const CREDIT_PER_MS = DEADLOCK_EARLY_CREDIT_MS / 500;
 
 /** How many cycles one search breaks. The next search finds the rest. */
 const CYCLES_MAX = 100;
 
-/** A search in its fence and confirm steps. */
+/** A deadlock search that has found cycles and is waiting for the group leaders to confirm them. */
 interface Confirmation {
   readonly number: number;
   readonly startMs: Millis;
@@ -79,7 +79,7 @@ export class Deadlocks {
   #victims = 0;
   /** True if a request that may close a cycle was queued after the latest search started. */
   #needsEarlySearch = false;
-  /** The remaining time budget for early searches. One expensive search can make it negative, which delays the next. */
+  /** The remaining CPU budget for searches between the periodic ones. An expensive search can make it negative. */
   #creditMs: Millis = DEADLOCK_EARLY_CREDIT_MS;
 
   constructor(context: NodeContext) {
@@ -119,7 +119,7 @@ export class Deadlocks {
     } else this.#confirmation = null;
   }
 
-  /** Starts a search. `onScanned` is called when the filter and the scan are over. */
+  /** Starts a deadlock search. `onScanned` is called once the wait-for edges have been collected. */
   #search(onScanned?: () => void): void {
     const { tick, timings } = this.#context;
     // If the previous confirmation has timed out, the cluster may just be slow, so the next one gets more time.
@@ -178,7 +178,10 @@ export class Deadlocks {
     }
   }
 
-  /** Prefers cycles that involve no silent group, so that an unavailable group does not delay them. */
+  /**
+   * Finds cycles, preferring those whose groups all responded last time, so that an unavailable group causes no
+   * delay.
+   */
   #findCycles(edges: readonly GroupEdge[]): readonly WaitCycle[] {
     if (edges.length < 2) return [];
     if (this.#silent.size > 0) {
@@ -212,8 +215,9 @@ export class Deadlocks {
   }
 
   /**
-   * Returns a search number above all that this node knows of. Like a ballot, each number belongs to one node. If a
-   * stale summary makes the number too low, the fence is rejected and a later search tries again.
+   * Returns a search number higher than any that this node has seen. Like Paxos ballots, the numbers of different
+   * nodes never collide. If the number is still too low, the groups reject the search and a later one tries
+   * again.
    */
   #nextNumber(): number {
     const known = this.#context.groups.map(({ summary }) => summary.deadlockLook);

@@ -29,8 +29,9 @@ function nextChange(
   leadership: LeadershipPolicy,
 ): MemberChange | null {
   const isPlaced = context.routes.map.placement !== undefined;
-  // Until the group has logged the node list, a removal would close the node's reply window [G3]. If it has a list but
-  // the map has no placement, this node's replica of group 0 is behind.
+  // Do not remove a member before the group has logged the cluster's node list, or the removed node could no
+  // longer forward writes [G3]. If the group has the list but the map has no placement, this node's copy of the
+  // map is stale.
   if (isPlaced !== group.summary.clusterNodes.length > 0) return null;
   return isPlaced ? towardHosts(context, group, leadership) : towardMembers(group, context.members);
 }

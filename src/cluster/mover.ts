@@ -25,13 +25,16 @@ import type { Departures, SlotTransfer } from "../router/departures.ts";
 /** How many rows a node adds to its hash slot index per tick. This takes about 10 ms. */
 const ROWS_INDEXED_PER_TICK = 20_000;
 
-/** How long a group backs off after it failed to send slots. Also the longest pause between two packets. */
+/** How long a group waits after it failed to send slots. Also the longest pause between two batches of a move. */
 const BACKOFF_MS = 2_000;
 
-/** The length of a burst, and so about the longest time that a move delays a tie. */
+/**
+ * How long a move sends batches of slots without a pause. Multi-key commands that need a slot moved can wait this
+ * long.
+ */
 const BURST_MS = 200;
 
-/** How long a group sends no bursts after a tie. */
+/** After a multi-key command has needed a slot moved, the group pauses between all batches for this long. */
 const RECENT_TIE_MS = 1_000;
 
 interface Burst {
@@ -52,7 +55,10 @@ export class Mover {
   readonly #tooLarge = new Map<GroupId, KeySlots>();
   readonly #pendingFences = new Set<GroupId>();
   #pendingMapChanges = 0;
-  /** False while the hash slot index is incomplete. A packet would have to finish it in one blocking step. */
+  /**
+   * False while the hash slot index is incomplete. Moving slots now would block the node until the index is
+   * built.
+   */
   #isIndexed = false;
 
   constructor(context: NodeContext, departures: Departures) {
@@ -73,7 +79,10 @@ export class Mover {
     }
   }
 
-  /** If this node leads the group, sends the group's outgoing packet to the target and logs the target's decision. */
+  /**
+   * On the source group's leader: sends the outgoing slots to the target group, and logs whether the target
+   * accepted them.
+   */
   deliver(group: HostedGroup): void {
     const { id: from, leads } = group;
     const { outgoing } = group.summary.ownership;
@@ -104,7 +113,8 @@ export class Mover {
           resolve: (reply) => {
             const hasEnded = typeof reply === "number";
             this.#nextDeliveryTick.set(from, hasEnded ? 0 : this.#context.tick + 1);
-            // Outside its pauses a move goes first, because a steady stream of ties would otherwise starve it.
+            // Except during its pauses, a requested move has priority over the automatic moves for multi-key
+            // commands, which could otherwise starve it.
             if (hasEnded && !this.#context.isStopping) this.#sendNext(group);
           },
         });
@@ -116,7 +126,10 @@ export class Mover {
     return this.#context.routes.map.moves.find(({ id }) => id === move);
   }
 
-  /** Records delivered slots in the map at once, because a tie may move them back before group 0's leader sees them. */
+  /**
+   * Marks delivered slots as arrived in the cluster map immediately, before a multi-key command can move them
+   * again.
+   */
   #recordArrival(outgoing: Outgoing, pauseMs: number): void {
     const move = this.#moveOf(outgoing);
     if (move === undefined) return;
@@ -210,7 +223,7 @@ export class Mover {
     for (const move of openMoves(map)) this.#recordSlotsInPlace(move);
   }
 
-  /** Records the slots that reached their destination by a tie, or were there from the start. */
+  /** Marks slots as arrived if they are already in the move's target group. */
   #recordSlotsInPlace(move: Move): void {
     const { groups, routes } = this.#context;
     let arrived = KeySlots.NONE;

@@ -164,7 +164,7 @@ function planSetUser(args: readonly string[], server: ServerPort, commands: Comm
   return inTurn(askGroup(["acl", "setuser", name, ...first, ...hashed], true, finish));
 }
 
-/** Adds a pipeline barrier, so that commands sent to this node after the reply are checked against the new rules. */
+/** Delays later pipelined commands until this one completes, so that they are checked against the new ACL rules. */
 function inTurn(plan: GroupPlan): Plan {
   return { kind: "alone", plan: () => ({ ...plan, changesAccess: true }) };
 }

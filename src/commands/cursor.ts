@@ -64,8 +64,8 @@ export function planPage(
     kind: "every-group",
     operation: { ...operation, cursor },
     prepare: (send) => {
-      // The leaders may have more rows than the queried replicas. A group that reaches `count` before `through` moves
-      // the cursor back, which repeats the other groups' keys, so leave some room.
+      // A leader may have more rows than the replica that was queried. Allow for some, because a group that fills
+      // its page early moves the cursor back and makes other groups repeat keys.
       const count = operation.count * (operation.kind === "scan" ? 2 : 1);
       server.slots.pageEnd(operation.db, cursor, operation.count, (through) => {
         send({ ...operation, cursor, count, through });

@@ -82,7 +82,10 @@ function planQueue(args: readonly string[], session: Session, server: ServerPort
   };
 }
 
-/** A script does not know its group's id, so tickets are omitted. A script could not use them anyway. */
+/**
+ * LOCK.QUEUE in a script. Ticket IDs are omitted, because they include the group's ID, which a script does not
+ * know.
+ */
 function queueInScript(args: readonly string[], db: number): ScriptCommand {
   const operation = parseQueue(args, db);
   if (operation.kind === "error") return { kind: "reply", reply: operation };

@@ -135,7 +135,8 @@ export const lockTicketSpec = {
 } as const satisfies CommandSpec;
 
 /**
- * Checks the permission for a ticket's key. `no_auth` skips the check of the command itself, which has already passed.
+ * A pseudo-command for checking the permission for a ticket's key. `no_auth` skips the command check, which
+ * already passed.
  */
 const WITH_KEY: CommandSpec = {
   ...lockTicketSpec,

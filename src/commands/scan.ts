@@ -99,7 +99,10 @@ function planDatabaseSize(db: number): Plan {
   return { kind: "every-group", operation: { kind: "dbsize", db, pick: 0 }, merge: mergeSum };
 }
 
-/** A transaction cannot query the index by hash slot, so it lists the keys instead. */
+/**
+ * Plans the command for a range of hash slots. In a transaction, it scans the keys because the slot index is
+ * unavailable.
+ */
 function planInRange(
   keys: EveryGroupPlan,
   read: (done: (reply: Reply) => void) => void,

@@ -168,7 +168,7 @@ function runsInMachine(spec: CommandSpec | null): boolean {
 function partOf(plan: Plan, db: number, server: ServerPort): Part {
   if (plan.kind === "local-read") return partOf(plan.inTransaction, db, server);
   if (plan.kind === "script") {
-    // Nothing adds a missing body to an operation inside a transaction later, so it is looked up now.
+    // Look up the script's source now, because it cannot be added to a transaction later.
     return { operation: scriptOperation(plan, db, plan.body ?? server.script(plan.sha)) };
   }
   if (plan.kind === "publish") {

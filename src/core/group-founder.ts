@@ -27,7 +27,10 @@ export class GroupFounder {
     this.#create = create;
   }
 
-  /** Call this when the documents of a group may have changed, and when a checkpoint of it has become durable. */
+  /**
+   * Creates any groups that the cluster map has added. Call it when group 0's map changes or its checkpoint
+   * becomes durable.
+   */
   check(group: GroupId): void {
     const { self, groups, routes, isStopping } = this.#context;
     if (group !== 0 || isStopping) return;

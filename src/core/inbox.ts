@@ -33,7 +33,8 @@ export function receiveBody(node: Recipients, from: NodeId, body: Uint8Array): v
     node.onEvent({ kind: "bad-body", from, reason: messages });
     return;
   }
-  // A peer sends a report as soon as it connects, so a report does not show that its group messages are current.
+  // Status reports do not count as a sign of life: a peer sends one on connecting, before its delayed group
+  // messages.
   if (messages.some(({ kind }) => kind !== "admin")) {
     node.locks.heard(from);
     node.lostNodes.heard(from);

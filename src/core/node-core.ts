@@ -94,7 +94,10 @@ export class NodeCore implements NodeContext {
   });
   tick = 0;
   isStopping = false;
-  /** For startup and tests. All other code uses {@link groups} and {@link hosted}. */
+  /**
+   * The local replicas. Only startup code and tests may use this; other code uses {@link groups} and {@link
+   * hosted}.
+   */
   readonly replica: Replica;
   readonly #groups: GroupClient[] = [];
   readonly groups: readonly GroupClient[] = this.#groups;
@@ -473,7 +476,7 @@ export class NodeCore implements NodeContext {
     };
   }
 
-  /** Follows changes of slot ownership, packets and the cluster map. */
+  /** Subscribes to changes of slot ownership, slot transfers and the cluster map. */
   #followDocuments(): void {
     const filter = { kinds: ["document", "gap"], hostedOnly: true } as const;
     // Routes must be current before any reply is sent, because its client may send the next command at once.

@@ -40,6 +40,6 @@ export interface PeerContext {
   /** True if tracing is enabled. */
   readonly traces: boolean;
   readonly onEvent: (event: NodeEvent) => void;
-  /** Schedules a turn, which sends queued peer messages. If `group` is given, the turn also processes that group. */
+  /** Schedules the next round of work, which sends queued peer messages and also processes `group` if it is given. */
   wake(group?: GroupId): void;
 }

@@ -10,7 +10,7 @@ export const TOO_MANY_IN_FLIGHT = errorReply(
   "TRYAGAIN too many commands are waiting for the disk or for other nodes; retry in a moment",
 );
 
-/** Sent between nodes. The origin retries with the next leader, so clients rarely see this error. */
+/** Tells a forwarding node that this node is not the leader. That node retries, so clients rarely see this error. */
 export const NOT_LEADING = errorReply(
   "CLUSTERDOWN this node does not lead the group of this key; retry in a moment",
 );
@@ -83,13 +83,19 @@ export const POP_UNKNOWN = errorReply(
     `reaches the group within ${ELEMENT_ANSWER_KEPT_MS / 1000} seconds of the pop, and a moved one stays in its destination`,
 );
 
-/** A blocking pop ended in entries that this node skipped by installing a snapshot. */
+/**
+ * Returned when a blocking pop's result is unknown, because this node skipped its log entry by installing a
+ * snapshot.
+ */
 export const ELEMENT_LOST = errorReply(
   "UNKNOWN the wait ended while this node was catching up with the cluster; an element may " +
     "have been popped and lost",
 );
 
-/** A lock wait ended without a grant in entries that this node skipped by installing a snapshot. */
+/**
+ * Returned when a lock wait ended without a grant, in a log entry that this node skipped by installing a
+ * snapshot.
+ */
 export const WAIT_LOST = errorReply(
   "TRYAGAIN the wait ended while this node was catching up with the cluster; nothing was " +
     "acquired, retry",
@@ -150,7 +156,10 @@ export function diskUnknown(reason: string): ErrorReply {
 
 // --- PUBSUB -----------------------------------------------------------------------------------------
 
-/** A newly added node may have subscribers before the querying node knows about it. */
+/**
+ * Fails a PUBSUB query when the nodes disagree about the membership, because a new node's subscribers could be
+ * missed.
+ */
 export const MEMBERS_DIFFER = errorReply(
   "TRYAGAIN the cluster's membership is changing, so subscribers cannot be counted on all nodes; retry",
 );
@@ -164,7 +173,7 @@ export function subscribersUnknown(node: NodeId, self: NodeId): ErrorReply {
 
 // --- PAXOS.* ----------------------------------------------------------------------------------------
 
-/** Sent between nodes. The receiver retries the command with the new leader. */
+/** Tells the node that forwarded an administrative command to retry it with the new leader. */
 export const ASK_ANOTHER = errorReply(
   "CLUSTERDOWN another node leads that group by now; nothing was changed, retry",
   { type: "leader-changed" },

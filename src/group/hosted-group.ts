@@ -29,7 +29,7 @@ export interface HostedGroup {
   changeMembers(change: MemberChange): string | null;
   /** Proposes an empty entry unless one is in flight, even if this node's disk has failed. */
   openEntry(): void;
-  /** Returns the encoded packet of the slots that are leaving the group: see `OwnershipFacts.outgoing`. */
+  /** Returns the encoded data of the slots that are being moved out of the group; see `OwnershipFacts.outgoing`. */
   outgoingPacket(): string;
   /** Adds up to `limit` rows to the index by hash slot that moves need. Returns the number of rows added. */
   indexSlots(limit: number): number;

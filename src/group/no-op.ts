@@ -1,7 +1,7 @@
 /** An operation that goes through the log without changing anything. */
 import type { Operation } from "../machine/operation.ts";
 
-/** Its reply is 0. */
+/** An operation that changes nothing and returns 0. */
 export const NO_OP: Operation = { kind: "delete", db: 0, keys: [] };
 
 /** Also recognises a copy that was decoded from a peer message. */

@@ -46,7 +46,7 @@ export class Outbound {
    */
   #writer = new ByteWriter(BODIES_BYTES);
   readonly #outboxes = new Map<NodeId, Outbox>();
-  /** By group, the Paxos messages that wait for the disk, ordered by their `after` mark. */
+  /** The Paxos messages of each group that may be sent only after a pending disk write, in write order. */
   readonly #delayed = new Map<GroupId, Delayed[]>();
   readonly #stored = new Map<GroupId, number>();
 
@@ -64,7 +64,7 @@ export class Outbound {
     return this.#transport !== null && this.#transport.isConnected(to);
   }
 
-  /** Queues a Paxos message, which is sent once the group's records up to the mark `after` are durable. */
+  /** Queues a Paxos message, to be sent once the group's disk write number `after` is durable. */
   consensus(group: GroupId, send: Delayed): void {
     if (!this.isConnected(send.to)) return;
     if (send.after <= (this.#stored.get(group) ?? 0)) {
@@ -76,7 +76,7 @@ export class Outbound {
     else delayed.push(send);
   }
 
-  /** Releases the messages that were waiting for the group's records up to `mark`. */
+  /** Sends the messages that were waiting for the group's disk writes up to number `mark`. */
   stored(group: GroupId, mark: number): void {
     this.#stored.set(group, mark);
     const delayed = this.#delayed.get(group);
@@ -90,7 +90,7 @@ export class Outbound {
     delayed.splice(0, ready);
   }
 
-  /** Forgets the disk marks of a deleted replica, because those of the group's next replica start from 0 again. */
+  /** Resets a deleted replica's disk write counter, because a new replica of the group starts counting from 0. */
   forget(group: GroupId): void {
     this.#delayed.delete(group);
     this.#stored.delete(group);

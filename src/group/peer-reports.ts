@@ -12,7 +12,7 @@ import type { AdminMessage } from "../wire/peer-messages.ts";
 
 const REPORT = "PAXOS.REPORT";
 
-/** `Admin` never uses this request id, so it ignores any reply to a report. */
+/** The request ID of status reports. No administrative command uses it, so replies to reports are ignored. */
 const NO_TASK = 0;
 
 export interface NodeReport {

@@ -11,7 +11,10 @@ import type { HostedGroup } from "./hosted-group.ts";
 import type { KeyWitness } from "./key-witness.ts";
 import type { OriginSink, ReplySink } from "./request.ts";
 
-/** The request methods are those of `Group`. Call all but `tryRead` only while `isLeader` is true. */
+/**
+ * The router's view of a local replica. Except for `tryRead`, its request methods may be called only while
+ * `isLeader`.
+ */
 export interface ReplicaPort extends HostedGroup {
   /** The error with which the leader rejects writes because too many disks have failed, or null. */
   readonly diskRefusal: ErrorReply | null;
@@ -37,14 +40,17 @@ export interface SentRequest extends ForwardRequest, OriginSink {
 
 /** Receives the contents of a forward queue in their original order. */
 export interface ForwardVisitor {
-  /** `floor` is the lowest sequence number that has no reply yet. */
+  /** Receives a request that was already sent. `floor` is the lowest sequence number that has no reply yet. */
   sent(request: SentRequest, floor: number): void;
   unsent(request: ForwardRequest): void;
 }
 
 export interface ForwardPort {
   readonly size: number;
-  /** Blocks new requests while this node's proposals from its time as leader are undecided, to keep them in order. */
+  /**
+   * True while a former leader waits to learn the outcome of its proposals. New requests are held back to keep
+   * their order.
+   */
   held: boolean;
   /** Resends all unanswered requests to a new leader. Pass 0 if there is none. */
   setLeader(leader: NodeId): void;
@@ -61,6 +67,9 @@ export interface ForwardPort {
   flush(): void;
   /** Handles timeouts and retries. Called once per tick. */
   expire(): void;
-  /** Returns the key witness of a forwarded write that is being applied. Call it in sequence order. */
+  /**
+   * Returns the client-tracking listener of a forwarded write that is being applied. Call it in sequence number
+   * order.
+   */
   witnessOf(sequence: number): KeyWitness | null;
 }

@@ -19,9 +19,15 @@ export interface GroupQueries {
   scriptShas(): readonly string[];
   /** Lists the sessions of a node that hold or wait for a lock. For node 0, lists each session once per node it has used. */
   sessions(node: NodeId): readonly SessionView[];
-  /** The first round of the deadlock filter: see `wait-suspects.ts`. */
+  /**
+   * Counts the contended locks that each owner holds or is next in line for. This is step 1 of
+   * `wait-suspects.ts`.
+   */
   lockFronts(): FrontCounts;
-  /** The second round of the deadlock filter. `fronts` is the merged result of the first round. */
+  /**
+   * Lists the owners that may be in a deadlock, given the merged `lockFronts` of all groups; see
+   * `wait-suspects.ts`.
+   */
   deadlockSuspects(fronts: FrontCounts): Suspects;
   /** Returns the wait-for edges, encoded like the reply to `lock-edges`. */
   waitEdges(count: number): Reply;

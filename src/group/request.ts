@@ -29,8 +29,8 @@ export interface ReplySink<Context extends RequestContext = RequestContext> {
 }
 
 /**
- * The sink of a forwarded operation. The origin node resends the operation until it has a reply, so a leader may also
- * refuse the operation or lose track of it.
+ * Receives the result of an operation that another node forwarded. That node resends the operation until it gets
+ * a reply, so the leader may also reject the operation or report that its outcome is unknown.
  */
 export interface OriginSink extends ReplySink {
   /** This node has not proposed the operation and never will. */

@@ -86,7 +86,10 @@ class StageTable {
   readonly subscribers = new Map<EventListener, Subscriber>();
   readonly withoutSubject = new Set<Subscription>();
   readonly bySubject = new Map<string, Set<Subscription>>();
-  /** The kinds that `bySubject` wants. Other events skip the cost of naming their subjects. */
+  /**
+   * The event kinds that `bySubject` subscribes to. For other kinds, the lookup by key, session or ticket is
+   * skipped.
+   */
   readonly subjectDemand = demandFor([]);
 }
 
@@ -135,7 +138,7 @@ export class Subscriptions {
     };
   }
 
-  /** Reports that the `names` of a subscription now include `name`, or with null that it needs all events. */
+  /** Reports that a subscription now also needs the key or channel `name`, or all events if `name` is null. */
   want(filter: EventFilter, name: string | null): void {
     this.onWanted?.({ ...filter, names: () => (name === null ? null : [name]) });
   }
@@ -233,7 +236,7 @@ function subjectName(subject: Subject): string {
   return "session" in subject ? `session ${subject.session}` : `ticket ${subject.ticket}`;
 }
 
-/** Returns the names of the subjects that an event concerns. An event without a subject concerns all known ones. */
+/** Returns the keys, sessions and tickets that an event is about. An event that names none matches all of them. */
 function subjectsOf(event: GroupEvent, known: ReadonlyMap<string, unknown>): Iterable<string> {
   if (event.kind === "wait-ended") {
     const { group, ticket, session } = event;

@@ -21,14 +21,17 @@ export interface WaitParties {
   visitWaiting(visit: WaiterVisitor): void;
 }
 
-/** By database and owner, the number of contended locks at whose front the owner is. */
+/** For each database and owner, the number of contended locks that the owner holds or is next in line for. */
 export type FrontCounts = ReadonlyMap<number, ReadonlyMap<string, number>>;
 
-/** The suspects of one group. The list ends as soon as it shows that a deadlock is possible. */
+/**
+ * The owners in one group that may be deadlocked. The list is cut short once it shows that a deadlock is
+ * possible.
+ */
 export interface Suspects {
   /** Distinct owners, each prefixed with its database. */
   readonly owners: readonly string[];
-  /** True if a suspect waits for a lock that it also holds. */
+  /** True if one of these owners waits for a lock that it also holds. */
   readonly waitsForOwnLock: boolean;
 }
 
@@ -56,7 +59,7 @@ export function mergeFronts(groups: readonly FrontCounts[]): FrontCounts {
   return merged;
 }
 
-/** `fronts` must cover all groups. */
+/** Lists the owners that may be deadlocked. `fronts` must include the counts of all groups. */
 export function findSuspects(group: WaitParties, fronts: FrontCounts): Suspects {
   const owners = new Set<string>();
   let waitsForOwnLock = false;
@@ -69,7 +72,7 @@ export function findSuspects(group: WaitParties, fronts: FrontCounts): Suspects 
   return { owners: [...owners], waitsForOwnLock };
 }
 
-/** Returns false only if the groups contain no stalled cycle. */
+/** A cheap pre-check for deadlocks. It may return true wrongly, but returns false only if there is no deadlock. */
 export function mayBeDeadlocked(groups: readonly Suspects[]): boolean {
   if (groups.some(({ waitsForOwnLock }) => waitsForOwnLock)) return true;
   return new Set(groups.flatMap(({ owners }) => owners)).size >= CYCLE_OWNERS_MIN;

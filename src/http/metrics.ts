@@ -25,7 +25,7 @@ export interface MetricsSource {
 /** Receives the command name as the client sent it, and the time from the command's arrival to its reply. */
 export type CommandListener = (name: string, seconds: number) => void;
 
-/** The labels of the metrics in {@link ROWS}. */
+/** The label names of the metrics in {@link ROWS}. */
 const LABELS = ["version", "node", "cluster", "group", "db", "tenant", "resource"] as const;
 type Labels = Readonly<Partial<Record<(typeof LABELS)[number], string | number>>>;
 type Sample = readonly [value: number, labels?: Labels];

@@ -20,7 +20,7 @@ export interface FoundingMember {
   readonly voter: boolean;
 }
 
-/** Groups that were created together: those with an id below `groups` that no earlier founding includes. */
+/** Groups that were created together: all groups with an ID below `groups` that earlier records do not cover. */
 export interface Founding {
   readonly groups: number;
   readonly members: readonly FoundingMember[];
@@ -29,7 +29,10 @@ export interface Founding {
 /** The destination of a move: one group, or an even spread over `spread` groups, as in a new cluster of that size. */
 export type Destination = { readonly group: GroupId } | { readonly spread: number };
 
-/** `Slots` is `KeySlots.text` in an operation. The stored map may also use the older form. */
+/**
+ * A request to move slots. Operations encode `Slots` as `KeySlots.text`; the stored map may also use a list of
+ * bounds.
+ */
 export interface MoveRequest<Slots = string> {
   /** A description for operators, such as `slots 0-8191`. */
   readonly subject: string;
@@ -51,7 +54,7 @@ export interface Move extends MoveRequest<EncodedSlots> {
   readonly beganMs: WallMillis;
   /** It is 0 while the move is in progress. */
   readonly endedMs: WallMillis;
-  /** The longest time that one of the move's packets was in transit. */
+  /** The longest time for which a batch of the move's slots was unavailable. */
   readonly longestPauseMs: Millis;
 }
 
@@ -87,7 +90,10 @@ export interface ClusterMap {
   readonly version: number;
   /** Groups with a lower id are open. The others are closed or being emptied. */
   readonly openGroups: number;
-  /** The first founding is the creation of the cluster. Its members are stored in each data directory instead. */
+  /**
+   * The batches of groups that have been created, oldest first. The first batch is the cluster's bootstrap, whose
+   * members are stored in the data directories instead.
+   */
   readonly foundings: readonly Founding[];
   readonly lastMove: number;
   /** Oldest first. */

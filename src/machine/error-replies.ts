@@ -192,7 +192,7 @@ export const MOVED = errorReply(
   { type: "moved", neededSlot: null },
 );
 
-/** `reason` comes from `changedMap`. */
+/** The error for a rejected change to the cluster map. `reason` comes from `changedMap`. */
 export function mapRefusal(reason: string): ErrorReply {
   return errorReply(`ERR ${reason}`);
 }
@@ -230,8 +230,8 @@ export const TOO_FAR_AHEAD = errorReply(
 export const NO_SCRIPT = errorReply("NOSCRIPT No matching script. Please use EVAL.");
 
 /**
- * The reply to an EVAL that omits the body of a script which the group lacks. Below `keptNoScript`, the machine
- * recognises this object and does not store it in the reply window.
+ * The reply to an EVAL without source if the group has not cached the script. Below the feature level
+ * `keptNoScript`, this reply is not stored for deduplication.
  */
 export const SCRIPT_BODY_NEEDED = errorReply(NO_SCRIPT.text);
 
@@ -245,7 +245,7 @@ export const VOTE_FENCED = errorReply(
   "TRYAGAIN the key is held at the Redlock ports of other nodes, which may include a removed node; it was not set",
 );
 
-/** The reply to SET NX GET for a reserved key, because nil would mean that the key was set. */
+/** The reply to SET NX GET for a free key that is reserved for queued waiters. Nil would wrongly mean success. */
 export const KEPT_FOR_OTHERS = errorReply(
   "TRYAGAIN the key is free, but kept for those who wait for it, or by the DELAY of its lock; it was " +
     "not set",
@@ -257,7 +257,7 @@ const MODE_NAMES = {
   permits: "PERMITS",
 } as const;
 
-/** A request with PERMITS meets a lock without permits, or the reverse. */
+/** The error for a semaphore request on an ordinary lock, or an ordinary request on a semaphore. */
 export function modeDiffers(present: LockMode, asked: LockMode): ErrorReply {
   return errorReply(
     `WRONGTYPE the lock is held or waited for with ${MODE_NAMES[present]}, which ${MODE_NAMES[asked]} ` +
@@ -322,7 +322,7 @@ export const HOLDER_AWAY = errorReply(
     "again when the session has ended",
 );
 
-/** An additional hold would be bound differently from the owner's existing holds. */
+/** The error for a reentrant request whose BIND setting differs from that of the owner's existing holds. */
 export const HOLDS_AT_ODDS = errorReply(
   "ERR the owner's holds would end apart; take all of them with BIND over one connection, or all " +
     "without BIND",

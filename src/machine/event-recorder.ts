@@ -19,7 +19,7 @@ export class EventRecorder {
   list: GroupEvent[] = [];
   /** The log index of the current entry. */
   index: Slot = 0;
-  /** The last position that was used. */
+  /** The position of the most recent event within the current log entry. */
   position = 0;
   /** The origin of the running operation. */
   sender = NO_SENDER;
@@ -60,7 +60,7 @@ export class EventRecorder {
     this.position = this.#undoPosition;
   }
 
-  /** Takes the position of a lock event [E1]. Returns true if the caller must build the event. */
+  /** Assigns the next position in the log entry to a lock event [E1]. Returns true if the event has a subscriber. */
   next(kind: LockEventKind): boolean {
     this.position += 1;
     return this.demand.anyLock > 0 && this.demand[kind] > 0;
@@ -76,7 +76,7 @@ export class EventRecorder {
     this.list.push({ kind: "key-changed", group, index, position, operation, db, key });
   }
 
-  /** True if {@link keysRead} must be called. A read outside an entry has no events. */
+  /** True if a subscriber wants {@link keysRead} to be called. Always false for reads that bypass the log. */
   get wantsReads(): boolean {
     return this.demand["keys-read"] > 0 && this.#operation !== NO_OPERATION;
   }

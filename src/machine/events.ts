@@ -13,7 +13,7 @@ import type { GroupId, Millis, NodeId, Slot, WallMillis } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { LockMode } from "./locks/lock-operation.ts";
 
-/** The number of an event. */
+/** The fields that identify an event and order it within its group. */
 interface Numbered {
   readonly group: GroupId;
   /** The log index of the entry. */
@@ -41,7 +41,10 @@ export type LockEventKind = (typeof LOCK_KINDS)[number] | DenialKind;
 /** A change of one hold, or of one request for a lock. Strings and numbers that do not apply are empty or 0. */
 export interface LockEvent<Kind extends LockEventKind = LockEventKind> extends Numbered {
   readonly kind: Kind;
-  /** The lock version of the entry. Unlike the log index, it keeps increasing when the key moves to another group. */
+  /**
+   * The version that LOCK.WATCH reports. Unlike the log index, it keeps increasing when the key moves to another
+   * group.
+   */
   readonly version: number;
   /** The leader's wall clock when it proposed the entry. Do not order events by it. */
   readonly wallMs: WallMillis;
@@ -54,7 +57,7 @@ export interface LockEvent<Kind extends LockEventKind = LockEventKind> extends N
   readonly mode: LockMode;
   /** The remaining lease of a hold, or the lease that a request asked for. Null for a lease that never expires. */
   readonly leaseMs: Millis | null;
-  /** The session of the holder or requester. Only `LOCK.*` commands record it, like the next three fields. */
+  /** The session of the holder or requester. This field and the next three are set only by `LOCK.*` commands. */
   readonly session: string;
   /** The node that the holder or requester is connected to. */
   readonly node: NodeId;
@@ -111,7 +114,10 @@ export const NO_OPERATION = -1;
 
 /** An access to keys, for client-side caching. */
 interface KeyAccess extends Numbered {
-  /** The index of the causing operation in its entry. Reads placed in the entry are numbered after its operations. */
+  /**
+   * The index, within the log entry, of the operation that caused the event. Pipelined reads are numbered after
+   * the writes.
+   */
   readonly operation: number;
 }
 
@@ -170,7 +176,10 @@ export interface MessageEvent extends Numbered {
   readonly sharded: boolean;
 }
 
-/** Metadata has changed: a `document` (such as slot ownership or the cluster map) or a `record` (a user or tenant). */
+/**
+ * Cluster metadata has changed: a `document` (slot ownership or the cluster map) or a `record` (a user or
+ * tenant).
+ */
 export interface MetadataEvent<
   Kind extends "document" | "record" = "document" | "record",
 > extends Numbered {

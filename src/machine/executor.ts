@@ -74,7 +74,8 @@ export class Executor implements OperationHost {
     if (!ownership.hasMoved) return this.#executeMetered(operation);
     if (isMisrouted(ownership, operation)) return MOVED;
     const reply = this.#executeMetered(operation);
-    // The session is attached here, but its node must still check whether a packet carries some of its holds.
+    // The session is now attached here, but some of its locks may be in transit between groups, so its node must
+    // check again.
     if (operation.kind === "lock-session-attach") return MOVED;
     const isTicket = operation.kind === "lock-acquire" && operation.async;
     return isTicket && typeof reply === "number" ? this.keyspace.shownTicket(reply) : reply;
@@ -143,7 +144,10 @@ export class Executor implements OperationHost {
     else this.#newScripts.set(sha, { db, body });
   }
 
-  /** With `mayRetry`, a script that touches another group's key is aborted, and its node retries it after a tie. */
+  /**
+   * Runs a script. With `mayRetry`, a script that accesses another group's key is aborted, so that the client's
+   * node can move the keys into one group and retry.
+   */
   #runScript(operation: EvalOperation, mayRetry: boolean): Reply {
     const { sha, keys, args, readOnly } = operation;
     const { keyspace } = this;
@@ -197,8 +201,8 @@ export class Executor implements OperationHost {
 }
 
 /**
- * Aborts a script that touched another group's slot. Any other reply is escaped, because a script that returned a
- * "moved" error itself would be executed a second time [M3].
+ * Aborts a script that accessed another group's slot. Other replies are escaped, so that a script cannot imitate
+ * the "moved" error and get itself executed twice [M3].
  */
 function withoutForeignKeys(outcome: ScriptOutcome, foreignSlot: KeySlot | null): ScriptOutcome {
   if (foreignSlot !== null) return { kind: "aborted", reply: scriptNeeds(foreignSlot) };

@@ -21,8 +21,8 @@ export const FEATURES = {
   /** Entries and checkpoints record their feature level. Clients see no change. */
   featureLevel: 1,
   /**
-   * A bound lock ends with the last session that was granted it, and a session ends with its last connection. A shared
-   * request from another connection does not downgrade an exclusive hold.
+   * A session-bound lock lasts until all of its sessions end, and a session lasts until all of its connections
+   * close. A shared request from another connection does not downgrade an exclusive lock.
    */
   sharedSessions: 1,
   /** An entry may set the group's memory limit. Otherwise the limit is that of the largest supported node. */
@@ -35,7 +35,7 @@ export const FEATURES = {
   // Level 2.
   /** BLPOP and the other blocking pops exist. */
   elementWaits: 2,
-  /** CLIENT UNBLOCK also ends the owner's other requests at the same queue position. */
+  /** CLIENT UNBLOCK also cancels duplicates of the request that the same owner sent on other connections. */
   givenUpTogether: 2,
   /** Each node's Redlock port has a database. */
   redlockDatabases: 2,
@@ -72,7 +72,10 @@ export const FEATURES = {
   leaderKnowsScripts: 3,
 
   // Level 4.
-  /** A multi-key request whose owner got shared holds while it was disconnected is granted when its session resumes. */
+  /**
+   * When a session resumes, its queued multi-key request is granted if the owner has obtained the shared locks
+   * meanwhile.
+   */
   sharedWhileAway: 4,
 
   // Level 5.
@@ -106,7 +109,10 @@ export const FEATURES = {
   binaryInternalOperations: 6,
   /** Slot ownership, packets and the cluster map store sets of slots as compact text instead of lists of bounds. */
   compactSlots: 6,
-  /** A group records the newest move into it, and keeps its slots if a node with an older view asks for them. */
+  /**
+   * A group records the newest move into it, and rejects requests for those slots from nodes that do not know of
+   * that move.
+   */
   moveFence: 6,
 } as const;
 

@@ -160,7 +160,10 @@ export class Inspector {
     return this.#keyspace.locks.sessions.rows.size;
   }
 
-  /** Lists those sessions. A session is listed again for each provisional hold that it left at another node. */
+  /**
+   * Lists the sessions that hold or wait for a lock. In old logs, a session can appear once more per unconfirmed
+   * grant.
+   */
   sessionViews(): SessionView[] {
     const views: SessionView[] = [];
     this.#keyspace.locks.sessions.rows.visitAfter(0, (session) => {
@@ -177,7 +180,7 @@ export class Inspector {
     return this.#keyspace.locks.deadlockLook;
   }
 
-  /** Visits the owners that others may be waiting for, see `wait-parties.ts`. */
+  /** Visits the holders and the next waiter of every contended lock; see `wait-parties.ts`. */
   visitFronts(visit: OwnerVisitor): void {
     visitFronts(this.#keyspace.locks, visit);
   }

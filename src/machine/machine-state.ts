@@ -40,7 +40,7 @@ export class MachineState {
   /** The group time of the last executed entry. */
   nowMs: Millis = 0;
   appliedSlot: Slot = 0;
-  /** The proposal of the last executed entry that named one. */
+  /** The proposal ID of the last executed entry that had one. */
   lastProposal: ProposalName | null = null;
 
   constructor(options: StateOptions) {
@@ -54,8 +54,8 @@ export class MachineState {
       group,
       groups,
     });
-    // A group that was created after bootstrap must accept slots even while a node is down and cannot report its level.
-    // All nodes supported moves when the group was created.
+    // A group created after bootstrap starts at the feature level for slot moves, which all nodes supported when
+    // it was created. It can then accept slots even while a node is down.
     if (group >= groups) this.keyspace.level = FEATURES.moves;
     this.tenantWork = new TenantWork(this.keyspace);
     this.replyWindows = new ReplyWindows(this.rows, limits.replyWindow);

@@ -99,7 +99,7 @@ export class Machine {
     this.#keyspace.events.demand = demand;
   }
 
-  /** Returns true if the entry would be void if it were applied next. */
+  /** Returns true if the entry would be skipped because its predecessor was not executed; see `entry.ts`. */
   isVoid({ proposal }: Entry): boolean {
     if (proposal === null || proposal.after === 0) return false;
     const last = this.#state.lastProposal;
@@ -108,8 +108,9 @@ export class Machine {
   }
 
   /**
-   * Applies the entry at log index `slot`. Returns one reply per operation, or none for a void entry. Log indexes must
-   * increase but may have gaps. `reads` must be sorted by position, and must be empty for a void entry.
+   * Applies the entry at log index `slot`. Returns one reply per operation, or none if the entry is skipped (see
+   * {@link isVoid}). Log indexes must increase but may have gaps. `reads` must be sorted by position, and empty
+   * for a skipped entry.
    */
   apply(entry: Entry, slot: Slot, reads: readonly PlacedRead[] = NO_READS): Reply[] {
     assert(!this.checkpoints.isRestoring, "a restore must be finished first");
@@ -150,9 +151,9 @@ export class Machine {
   }
 
   /**
-   * Applies a membership change. Call it right after the log entry that made the change. Operations that a removed
-   * node has forwarded are no longer executed, and its stored replies are dropped. Once the group has logged the
-   * cluster's node list, that list has these effects instead [G3].
+   * Applies a membership change; call it right after the entry that made the change. A removed node's forwarded
+   * operations are rejected from then on, and its stored replies are dropped. With placement, the cluster's node
+   * list decides this instead [G3].
    */
   changeMembers(before: readonly NodeId[], now: readonly NodeId[]): void {
     if (this.inspect.clusterNodes.nodes.length > 0) return;

@@ -64,7 +64,7 @@ export interface TransactionOperation {
   readonly operations: readonly Operation[];
 }
 
-/** What a guard assumes: the group owns this slot, or its ownership still has this version. */
+/** The condition for a guarded operation: the group owns this slot, or its slot ownership still has this version. */
 export type Expectation = { readonly slot: KeySlot } | { readonly version: number };
 
 /** Runs the operation only if the expectation holds, see `moves/guard.ts`. This type is recursive, too. */

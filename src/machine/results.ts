@@ -11,7 +11,10 @@ import { MOVED } from "./error-replies.ts";
 /** The request joined a wait queue. Its final reply follows when the wait ends. */
 export const QUEUED: StatusReply = { kind: "status", text: "QUEUED", isQueued: true };
 
-/** Call this only for the reply to a lock request or blocking pop: a script's `+QUEUED` has the same encoding. */
+/**
+ * True if the request was queued. Use this only for lock requests and blocking pops, because a script can also
+ * return `+QUEUED`.
+ */
 export function isQueued(reply: Reply): boolean {
   return typeof reply === "object" && reply !== null && "isQueued" in reply;
 }
@@ -21,10 +24,13 @@ export function isMoved(reply: Reply): boolean {
   return causeOf(reply)?.type === "moved";
 }
 
-/** A pseudo slot for {@link scriptNeeds}: a confined script ran a command over all keys. */
+/** A special value for {@link scriptNeeds}: the script ran a command over all keys, so it needs every slot. */
 export const EVERY_SLOT: KeySlot = 2 ** 31 - 1;
 
-/** The result of a script that was rolled back because it accessed a slot of another group or outside its confinement. */
+/**
+ * The result of a script that was rolled back because it accessed a slot of another group, or one that it had not
+ * declared.
+ */
 export function scriptNeeds(slot: KeySlot): ErrorReply {
   return errorReply(`${MOVED.text} #${slot}`, { type: "moved", neededSlot: slot });
 }

@@ -60,7 +60,7 @@ export const TENANT_SCRIPT_ROW = rowFormat((fields, from: Script) => ({
 
 export type TenantScriptRow = ReturnType<typeof TENANT_SCRIPT_ROW>;
 
-/** One owner's loaded scripts, or its evaluated scripts. */
+/** The scripts that one tenant has cached with SCRIPT LOAD, or those that it has cached with EVAL. */
 class Pool {
   /** In order of row id, so the first is the oldest. */
   readonly scripts = new Map<string, Script>();

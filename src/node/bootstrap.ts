@@ -100,7 +100,7 @@ export async function startPeers(
   },
 ): Promise<void> {
   const { transport, core, startGroups } = parts;
-  // A sole initial member is a majority without any peer connection, so its groups must also wait for the check.
+  // A node that bootstraps alone is already a majority, so its groups must wait for the bootstrap check too.
   const holdsReplica = isEmpty && core.alone;
   if (!holdsReplica) await startGroups();
   transport.start(core);

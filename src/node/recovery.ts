@@ -90,7 +90,7 @@ export function recoverGroups(
     const initialMembers =
       id < options.machine.groups ? options.initialMembers : foundersOf(map, id);
     const mark = options.recovery.dropped(id);
-    // The mark alone decides this, because the checkpointed map may be older than the drop [G1].
+    // Rely only on the stored "dropped" marker, because the checkpointed cluster map may predate the drop [G1].
     if (mark !== null && options.recovery.checkpoint(id) === null) return { id, mark };
     const group = recoverGroup({ ...options, id, initialMembers });
     const { nextSlot, promised, members } = group.paxos;

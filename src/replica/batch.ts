@@ -57,7 +57,10 @@ export class Batch {
     this.readSinks.push(sink);
   }
 
-  /** True if a local client may be waiting for this batch. Unlike an origin node, it will not resend its request. */
+  /**
+   * True if a client of this node may be waiting for the batch. Only forwarded requests are resent after a
+   * failure.
+   */
   get hasLocal(): boolean {
     return (
       !this.#abandoned &&
@@ -70,7 +73,10 @@ export class Batch {
     return this.#isClaimed || this.#abandoned;
   }
 
-  /** True if local clients have received an error. Origin nodes are still waiting. */
+  /**
+   * True if this node's own clients have already received an error. Nodes that forwarded requests are still
+   * waiting.
+   */
   get abandoned(): boolean {
     return this.#abandoned;
   }
@@ -93,7 +99,10 @@ export class Batch {
     }
   }
 
-  /** Fails the requests of local clients. The batch may still be applied, and origin nodes then get their replies. */
+  /**
+   * Fails the requests of this node's own clients. The batch may still be applied, and forwarded requests then
+   * get replies.
+   */
   abandon(reply: Reply): void {
     if (this.#isClaimed || this.#abandoned) return;
     this.#abandoned = true;

@@ -40,10 +40,7 @@ export class CheckpointSchedule {
     this.#changed.add(group);
   }
 
-  /**
-   * From now on, checkpoints only groups with newly applied entries. Rows left over from a flush can wait for the next
-   * start.
-   */
+  /** Enters shutdown mode, in which only groups with newly applied entries are checkpointed. */
   stopping(): void {
     this.#stopping = true;
   }

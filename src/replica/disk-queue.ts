@@ -15,7 +15,10 @@ import type { PeerContext } from "../group/context.ts";
 import type { PersistEffect } from "../paxos/effects.ts";
 import type { GroupReplica } from "./group-replica.ts";
 
-/** For each group, the mark of its last records in a commit. Paxos uses marks to learn which records are durable. */
+/**
+ * For each group, the number of its latest disk write in a commit. Paxos uses it to learn which records are
+ * durable.
+ */
 export type Marks = ReadonlyMap<GroupReplica, number>;
 
 export interface DiskEvents {
@@ -88,9 +91,8 @@ export class DiskQueue {
   }
 
   /**
-   * Checks whether the group must stop accepting records. That is so if commits fail or hang, or if checkpoints fail
-   * and the log has outgrown one segment. On a full disk, checkpoints fail first. The preallocated segment then still
-   * has room for many elections.
+   * True if the group must stop accepting records: commits are failing or hanging, or checkpoints are failing and
+   * the log has outgrown one segment. The rest of the segment is then kept for elections.
    */
   isBlocked(group: GroupReplica): boolean {
     if (this.#commitFailure !== null || this.#slow) return true;
@@ -173,7 +175,10 @@ export class DiskQueue {
     this.#isClosed = true;
   }
 
-  /** No timer is needed for delayed records, because every tick runs a turn. */
+  /**
+   * True if the pending records should be written now. Delayed records need no timer, because this is checked on
+   * every tick.
+   */
   #isDue(): boolean {
     const { marks, bytes, isHurried } = this.#gathering;
     if (isHurried) return true;

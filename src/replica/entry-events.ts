@@ -12,7 +12,7 @@ import { FEATURES } from "../machine/feature-level.ts";
 import type { Batch } from "./batch.ts";
 import type { GroupState } from "./group-state.ts";
 
-/** Every node acts on these events: it has Pub/Sub clients, checks permissions and routes requests. */
+/** Followers must receive these events promptly, because they affect Pub/Sub clients, permissions and routing. */
 const URGENT_KINDS = new Set([...PUBLISHED_KINDS, "record", "document"]);
 
 function isPublished({ kind }: GroupEvent): boolean {
@@ -45,7 +45,7 @@ export class EntryEvents {
   /** As in Redis, invalidations and messages precede the replies. `batch` is null unless this node proposed the entry. */
   beforeReplies(entry: Entry, batch: Batch | null, replyCount: number): void {
     const table = this.#context.events;
-    // A void entry has no replies. Its operations will be resent, and must keep their witnesses until then.
+    // A skipped entry has no replies. Its operations will be resent, so keep their client-tracking state.
     const hasRun = replyCount + (batch?.reads.length ?? 0) > 0;
     const witnesses =
       hasRun && table.demand["key-changed"] > 0 ? this.#witnesses(entry, batch) : NO_WITNESSES;

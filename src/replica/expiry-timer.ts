@@ -40,8 +40,8 @@ export class ExpiryTimer {
   }
 
   /**
-   * Calls {@link advanceTime} periodically. After a restart, group time continues from the last stamp, so any time that
-   * was not stamped would extend every lease.
+   * Calls {@link advanceTime} periodically. After a restart, group time resumes from the last logged timestamp,
+   * so unlogged time would extend every lease.
    */
   advanceTimeIfDue(): void {
     if (this.#context.clock.monotonicMs() - this.#advancedAtMs >= TIME_CARRIED_INTERVAL_MS)

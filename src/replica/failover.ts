@@ -60,7 +60,10 @@ export class Failover {
     forwards.setLeader(leader === this.#context.self ? 0 : leader);
   }
 
-  /** Retries the batches whose log indexes went to other entries, once the outcome of every other batch is known. */
+  /**
+   * Retries the batches that were not committed at their log index, once the outcome of all other batches is
+   * known.
+   */
   retryLost(): void {
     const { proposals, forwards } = this.#queues;
     const { isLeader } = this.#group;

@@ -92,7 +92,10 @@ export class GroupReplica implements ReplicaPort, GroupState {
   #alone: boolean;
   #isLeader = false;
   #leader: NodeId = 0;
-  /** A new leader must apply the log up to this index before it stamps new entries with the group time. */
+  /**
+   * A new leader must apply the log up to this index before it proposes entries, so that it knows the current
+   * group time.
+   */
   #recoveredThrough: Slot = 0;
   /** The log index of the last installed snapshot. */
   #installedSlot: Slot = 0;
@@ -100,7 +103,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   #membersSlot: Slot = 0;
   /** The last tick in which this node heard from a leader or had a lease of its own. */
   #ledTick: number;
-  /** The forwarded operations that the last entry has run. A void entry runs none. */
+  /** The forwarded operations that the last entry executed. Empty if that entry was skipped. */
   #lastOrigins = NO_ORIGINS;
   /** The entries that were committed while a snapshot is being installed. Null at all other times. */
   #deferred: Decided[] | null = null;

@@ -98,10 +98,7 @@ export class LeaderReads {
     }
   }
 
-  /**
-   * Repeats the lookup of a lock request just before replying, because the client counts its lease from the reply.
-   * Unlike other reads, a lookup has no position in a pipeline to preserve.
-   */
+  /** Repeats a lock request lookup just before replying, so that the remaining lease in the reply is current. */
   #refreshed(operation: Operation, reply: Reply): Reply {
     return this.#group.leads && upgrade(operation, FEATURE_LEVEL).kind === "lock-requests"
       ? this.#readState(operation)

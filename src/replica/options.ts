@@ -54,7 +54,7 @@ export interface ReplicaOptions {
 export interface ReplicaHooks {
   /** Returns the memory limit that the leader of a group puts in its next entry. */
   groupBytesMax(group: GroupId): number;
-  /** Returns the feature level of group 0 if placement is on, which all nodes support. Returns 0 otherwise. */
+  /** Returns the feature level of group 0 if placement is on, and 0 otherwise. All nodes support that level. */
   placedLevel(): number;
   /** Called when a group has elected a leader. Replies of the previous leader may have been lost. */
   leaderElected(): void;
@@ -71,7 +71,7 @@ export interface ReplicaHooks {
   /** Called when the disk of a running node starts to fail. */
   diskFailed(): void;
   diskRecovered(): void;
-  /** Called in each turn before the queued peer messages are sent. */
+  /** Called just before the queued peer messages are sent. */
   beforeSend(): void;
   /** Checks for requests to groups without a local replica. A stopping node waits for them too. */
   hasRemoteRequests(): boolean;

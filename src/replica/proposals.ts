@@ -49,7 +49,7 @@ export interface InFlight {
 /** A batch closes after a fifth of the request timeout, because all its requests time out with the oldest one. */
 const BATCH_AGE_PARTS = 5;
 
-/** Added to the lowest commit latency after each entry, so that an old minimum is gradually forgotten. */
+/** Added to the lowest observed commit latency after each entry, so that the estimate can rise again. */
 const LATENCY_DECAY_MS = 0.005;
 
 /** Copies the fields one by one, because a spread costs a microsecond. */
@@ -203,7 +203,7 @@ export class Proposals {
     return flight;
   }
 
-  /** Marks a batch as lost, together with all later batches that depend on it. */
+  /** Marks a batch as not committed at its log index, together with the later batches that depend on it. */
   lose(flight: InFlight): void {
     this.#lost.push(flight.batch);
     let lost = flight.entry.proposal?.number ?? 0;

@@ -73,7 +73,8 @@ export class Proposer {
   handOver(to: NodeId): boolean {
     const { paxos } = this.#group;
     if (!paxos.mayHandOver(to)) return false;
-    // The next leader continues from the last stamp, so any time that is not in the log would extend all leases.
+    // Log the current group time first. The next leader resumes from the last logged time, so unlogged time
+    // extends all leases.
     if (this.msUntilDue() !== null) {
       this.advanceTime();
       this.propose();
@@ -100,8 +101,8 @@ export class Proposer {
   #agreedLevel(): number {
     const { self, outbound } = this.#context;
     const { machine, members } = this.#group;
-    // With placement, nodes outside the group forward to it and may become its hosts, so they count too [G3]. The floor
-    // lets a new group make progress while one of the nodes is down.
+    // With placement, also require the nodes outside the group, which forward to it and may host it later [G3].
+    // `placedLevel` is a lower bound, so that a new group can work while a node is down.
     const floor = this.#hooks.placedLevel();
     let level = machine.featureLevel;
     for (const { id } of floor === 0 ? members : [...members, ...this.#context.members]) {

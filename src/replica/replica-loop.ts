@@ -33,11 +33,11 @@ export interface TurnParts {
 export class ReplicaLoop {
   readonly #context: PeerContext;
   readonly #parts: TurnParts;
-  /** The groups to process in the next turn. */
+  /** The groups to process in the next round of the loop. */
   #listed: GroupReplica[] = [];
   /** Committed entries that have not been applied yet, in log order within each group. */
   readonly #chosen: Chosen[] = [];
-  /** The groups whose followers need the commit index at the end of this turn. */
+  /** The groups whose followers must be sent the commit index at the end of this round. */
   readonly #awaited = new Set<GroupReplica>();
   /** The groups with entries that were sent to only a majority. A timer relays them to the remaining followers. */
   readonly #relaying = new Set<GroupReplica>();
@@ -64,8 +64,8 @@ export class ReplicaLoop {
   }
 
   /**
-   * Handles a durable commit. The next turn is deferred until the event loop has read all pending input. Running it
-   * immediately produced smaller batches and cost a seventh of the throughput, with 10 and with 500 clients.
+   * Handles a durable commit. The next round waits until the event loop has read all pending input, because
+   * starting immediately gives smaller batches and about 14% less throughput.
    */
   stored(marks: Marks): void {
     for (const [group, mark] of marks) {

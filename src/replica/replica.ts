@@ -144,7 +144,7 @@ export class Replica implements GroupHost {
     return !this.#checkpoints.isWriting(id) && !this.#receiver.isBusy(id);
   }
 
-  /** Deletes a replica that {@link mayRemove} has allowed and that is closed. Calls `done` once the mark is durable. */
+  /** Deletes a closed replica for which {@link mayRemove} is true. Calls `done` once the deletion is durable. */
   removeGroup(mark: DropMark, done: () => void): void {
     const group = this.group(mark.group);
     assert(group.isClosed, "a replica is closed before it is deleted");
@@ -334,7 +334,10 @@ export class Replica implements GroupHost {
     return isIdle;
   }
 
-  /** Runs at the end of a turn, so that the checkpoint is encoded while the disk writes the turn's commit. */
+  /**
+   * Starts a checkpoint if one is due. This runs last, so that the checkpoint is encoded while the disk writes
+   * the log.
+   */
   #checkpointIfDue(): void {
     if (this.disk.checkpointing || this.disk.isClosed) return;
     const isDrained =

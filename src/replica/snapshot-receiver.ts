@@ -20,7 +20,7 @@ import { decodeGroupMeta, decodeStateRow } from "../wire/state-codec.ts";
 import type { CheckpointSchedule } from "./checkpoint-schedule.ts";
 import type { ReplicaOptions } from "./options.ts";
 
-/** The receiver of a snapshot: a replica, or the place of a replica that this node does not have yet. */
+/** The destination of a snapshot: an existing replica, or one that will be created from the snapshot. */
 export interface SnapshotTarget {
   readonly id: GroupId;
   /** The snapshot must be ahead of `appliedSlot`. */
@@ -232,7 +232,8 @@ export class SnapshotReceiver {
 
   #abort(download: Download, reason: string): void {
     const { group, writing } = download;
-    // A swap in progress cannot be cancelled. A write of rows is cleaned up when it completes.
+    // The final switch to the snapshot cannot be cancelled. Rows that are being written are deleted once the
+    // write completes.
     if (writing === "swap") return;
     this.#downloads.delete(group.id);
     if (writing === "rows") this.#aborting.add(group.id);

@@ -10,19 +10,19 @@ export abstract class BlockedRequest {
     this.#sink = sink;
   }
 
-  /** The deadline has passed. */
+  /** Called when the request's deadline has passed. */
   abstract expire(): void;
 
   /** Handles CLIENT UNBLOCK. `error` is null for the TIMEOUT form. */
   abstract interrupt(error: ErrorReply | null): void;
 
-  /** The client has disconnected. */
+  /** Called when the client has disconnected. */
   abstract gone(): void;
 
-  /** The node is shutting down. It can still write to the log for a short time. */
+  /** Called when the node starts to shut down. The node can still write to the log for a short time. */
   abstract stop(): void;
 
-  /** The user has lost the permission to run the command. */
+  /** Called when the user has lost the permission to run the command. */
   deny(error: ErrorReply): void {
     this.interrupt(error);
   }

@@ -23,7 +23,7 @@ export interface Wait extends BlockedRequest, HeapItem {
   readonly deadlineTick: number;
 }
 
-/** The functions that release what a poll holds. */
+/** The cleanup functions of a blocked LOCK.WATCH or LOCK.TICKET. */
 interface PollResources {
   readonly unsubscribe: (() => void) | null;
   cancelTimer: (() => void) | null;
@@ -41,7 +41,10 @@ export class BlockedTable<W extends Wait = Wait> {
     this.#scheduler = scheduler;
   }
 
-  /** The waits by number, in the order in which they were added or last moved to the end. */
+  /**
+   * The blocked lock requests and pops, by request number, in the order in which they were added or last
+   * requeued.
+   */
   get waits(): ReadonlyMap<number, W> {
     return this.#waits;
   }
@@ -58,7 +61,7 @@ export class BlockedTable<W extends Wait = Wait> {
     return this.#polls.size < LOCK_WATCHERS_MAX;
   }
 
-  /** A wait that has a deadline must remove itself from the table when it expires. */
+  /** Adds a lock request or pop. If it has a deadline, its `expire` method must remove it from the table. */
   addWait(wait: W, hasDeadline: boolean): void {
     this.#waits.set(wait.number, wait);
     if (hasDeadline) this.#deadlines.push(wait);
@@ -73,12 +76,12 @@ export class BlockedTable<W extends Wait = Wait> {
     if (wait.heapIndex !== NOT_IN_HEAP) this.#deadlines.remove(wait);
   }
 
-  /** `unsubscribe` is called when the poll is removed. */
+  /** Adds a blocked LOCK.WATCH or LOCK.TICKET. `unsubscribe` is called when it is removed. */
   addPoll(poll: BlockedRequest, unsubscribe: (() => void) | null): void {
     this.#polls.set(poll, { unsubscribe, cancelTimer: null });
   }
 
-  /** Replaces the deadline of a poll. With null, the poll has no deadline. */
+  /** Sets the deadline of a LOCK.WATCH or LOCK.TICKET, or removes the deadline if it is null. */
   setDeadline(poll: BlockedRequest, afterMs: Millis | null): void {
     const resources = this.#polls.get(poll);
     if (resources === undefined) return;
@@ -87,7 +90,7 @@ export class BlockedTable<W extends Wait = Wait> {
       afterMs === null ? null : this.#scheduler.after(afterMs, () => poll.expire());
   }
 
-  /** Removes a poll and replies to its client. Does nothing the second time. */
+  /** Removes a LOCK.WATCH or LOCK.TICKET and replies to its client. Calling this again has no effect. */
   endPoll(poll: BlockedRequest, reply: Reply): void {
     this.setDeadline(poll, null);
     this.#polls.get(poll)?.unsubscribe?.();

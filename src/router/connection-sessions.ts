@@ -92,13 +92,14 @@ export class LockSessions {
         replies[group] = reply;
         missing -= 1;
         if (missing === 0) {
-          // Part of the session may be in transit between groups, and would arrive with its grace period still running.
+          // Some of the session's locks may be in transit between groups, so the resume must be repeated once
+          // they have arrived.
           if (replies.some(isMoved)) everyGroup.send(attach, { resolve: finish });
           else finish(replies);
         }
         session.replied(group);
       };
-      // The session's next end must follow this attachment, and this attachment must follow the previous end.
+      // Keep the order in the log: the session's previous end, then this resume, then its next end.
       session.asked(group);
       this.#cleanups.cancel(group, isEnd, () =>
         this.#context.group(group).write(attach, { resolve }),

@@ -16,9 +16,9 @@ export interface SlotTransfer {
   readonly slots: KeySlots;
   /** The id of the move in the cluster map, or 0 if the transfer is not part of one. */
   readonly move: number;
-  /** For a tie, the database of the request that needs it. */
+  /** If a multi-key command needs the transfer: that command's database. */
   readonly tiedFor?: number | undefined;
-  /** For a tie, slots of the target group that its requests also need. */
+  /** If a multi-key command needs the transfer: the command's other slots, which are already in the target group. */
   readonly partners?: KeySlots;
 }
 
@@ -33,7 +33,10 @@ export class Departures {
     this.#context = context;
   }
 
-  /** Does nothing unless both groups are ready. The caller must retry on the next tick or route change. */
+  /**
+   * Asks the source group to send slots to the target. Does nothing unless both groups are ready, so the caller
+   * must retry on the next tick or route change.
+   */
   ask(transfer: SlotTransfer, done: (departure: Departure) => void): void {
     const { from, to } = transfer;
     const source = this.#context.groups[from];
@@ -57,7 +60,10 @@ export class Departures {
       });
   }
 
-  /** True if every node understands move fences. Group 0 is on all nodes, so its feature level proves that. */
+  /**
+   * True if all nodes support the feature `moveFence`. Every node replicates group 0, so its feature level shows
+   * this.
+   */
   get canFence(): boolean {
     return this.#context.group(0).summary.level >= FEATURES.moveFence;
   }

@@ -33,7 +33,10 @@ import type { KeyWitness } from "../group/key-witness.ts";
 import { NO_OP } from "../group/no-op.ts";
 import type { ForwardPort, ForwardRequest, ForwardVisitor, SentRequest } from "../group/ports.ts";
 
-/** A request in the queue. It is also the sink of its operation if this node becomes the leader. */
+/**
+ * A request in the forward queue. If this node becomes the leader, the object also receives the reply from the
+ * local replica.
+ */
 class PendingForward implements SentRequest {
   readonly #operation: Operation;
   #isCancelled = false;
@@ -105,7 +108,7 @@ class PendingForward implements SentRequest {
     this.#sink.resolve(isLost ? errors.GIVEN_UP : reply);
   }
 
-  /** The sink to use if an unsent request goes into this node's own log. */
+  /** Returns the reply receiver for a request that was never sent and now goes into this node's own log. */
   get sink(): ReplySink {
     if (!this.#isCancelled) return this.#sink;
     return {
@@ -124,10 +127,16 @@ export class ForwardQueue implements ForwardPort {
   /** The lowest sequence number without a reply, or the next number if all have one. */
   #floor = 1;
   #unsent: PendingForward[] = [];
-  /** The key witnesses of writes that have a reply but have not been applied locally, by sequence number. */
+  /**
+   * The client-tracking listeners of writes that were answered but are not yet applied on this node, by sequence
+   * number.
+   */
   readonly #witnesses = new Map<number, KeyWitness>();
   #nextSequence = 1;
-  /** The highest sequence numbers of a finished write, and of a write that may have run before the last resend. */
+  /**
+   * The highest sequence number of a completed write, and the highest of a write that may have run before the
+   * last resend.
+   */
   #settledWrite = 0;
   #doubtfulWrite = 0;
   /** 0 if no leader is known or if this node is the leader. */
@@ -236,7 +245,7 @@ export class ForwardQueue implements ForwardPort {
   witnessOf(sequence: number): KeyWitness | null {
     const witness =
       this.#sent.get(sequence)?.context?.witness ?? this.#witnesses.get(sequence) ?? null;
-    // Writes are applied in sequence order, so earlier witnesses are no longer needed.
+    // Writes are applied in sequence order, so the tracking listeners of earlier writes are no longer needed.
     for (const earlier of this.#witnesses.keys()) {
       if (earlier <= sequence) this.#witnesses.delete(earlier);
     }
@@ -268,7 +277,7 @@ export class ForwardQueue implements ForwardPort {
     this.#markDoubtful(this.#settledWrite);
     const floor = this.#floor;
     for (const item of this.#sentInOrder()) {
-      // The local log counts as one more copy.
+      // Proposing the request locally counts as one more copy that may be executed.
       item.exposures += 1;
       item.attempts += 1;
       visitor.sent(item, floor);

@@ -7,7 +7,10 @@ import { slotsOf } from "../machine/operations/table.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink, RequestContext } from "../group/request.ts";
 
-/** Identifies the lock that an operation without keys is about: by `ticket` (a `ticketId`), or by key if `ticket` is 0. */
+/**
+ * Routes an operation that has no keys to the group of a lock: by `ticket` (a `ticketId`), or by `key` if
+ * `ticket` is 0.
+ */
 export interface Anchor {
   readonly db: number;
   readonly key: string;
@@ -16,14 +19,14 @@ export interface Anchor {
 
 /** The context of a request as the router sees it. */
 export interface ClientContext extends RequestContext {
-  /** Keeps the request in order with the others of its connection. Without a lane it may be reordered freely. */
+  /** The connection's pipeline, which keeps its requests in order. Requests without one may be reordered. */
   readonly lane?: Lane | undefined;
 }
 
 /** A sink with the routing details of one operation. */
 export interface RoutedSink extends ReplySink<ClientContext> {
   readonly anchor?: Anchor | undefined;
-  /** Called each time the operation is sent, so again after it has bounced. */
+  /** Called each time the operation is sent, including after a group has replied "moved". */
   sentTo?(group: GroupId): void;
 }
 
@@ -53,23 +56,26 @@ const ANY_SLOT = -1;
 const NO_SLOTS: readonly KeySlot[] = [];
 
 export class Lane {
-  /** Requests that have not been sent yet or have bounced, oldest first. */
+  /** The requests that are waiting to be sent, or to be resent after a "moved" reply, oldest first. */
   parked: RoutedRequest[] = [];
-  /** The version of the routes by which the requests in flight were sent, or -1 once one of them has bounced. */
+  /** The route version with which the requests in flight were sent, or -1 once one of them got a "moved" reply. */
   version = 0;
   lastNumber = 0;
-  /** The slots of the multi-slot requests in flight. Later requests on these slots are parked. */
+  /** The slots of the multi-slot requests in flight. Later requests for these slots must wait. */
   reservedSlots: Set<KeySlot> | null = null;
   /** True while the request in flight must be the only one. */
   isExclusive = false;
-  /** The tick in which an exclusive request last completed. It restarts the timeout of the parked requests. */
+  /**
+   * The last tick in which a request that had to run alone completed. This restarts the timeout of the waiting
+   * requests.
+   */
   progressTick = 0;
   isAdvancing = false;
   /** The number of sends and of replies, and the highest `sendIndex` that has a reply. */
   #sent = 0;
   #replied = 0;
   #lastReplied = -1;
-  /** The number of confined scripts in flight. */
+  /** The number of scripts in flight that will be rolled back if they access an undeclared slot. */
   #confined = 0;
   /** The number of reads in flight. */
   #reads = 0;
@@ -85,12 +91,18 @@ export class Lane {
     return this.#sent - this.#replied;
   }
 
-  /** True while a command that bypasses the lane could overtake a parked request, or a script that has to be rerun. */
+  /**
+   * True if a command that bypasses this pipeline could overtake a waiting request or a script that must be
+   * rerun.
+   */
   get mayBeOvertaken(): boolean {
     return this.parked.length > 0 || this.#confined > 0 || this.isExclusive;
   }
 
-  /** Computes the slots of a request only if it is a write that follows a read, because hashing keys is slow. */
+  /**
+   * Records that a request was sent. Its slots are computed only for a write that follows a read, because hashing
+   * is slow.
+   */
   recordSent(request: RoutedRequest): void {
     request.sendIndex = this.#sent;
     this.#sent += 1;
@@ -125,7 +137,7 @@ export class Lane {
       for (const slot of request.slots) (this.reservedSlots ??= new Set()).add(slot);
   }
 
-  /** `mayHaveRun` is false if the request has bounced and will be sent again. */
+  /** Records a reply. `mayHaveRun` is false if the reply was "moved" and the request will be sent again. */
   recordReply(request: RoutedRequest, mayHaveRun: boolean): void {
     const { sendIndex, number } = request;
     const areEarlierReplied = sendIndex === this.#replied && sendIndex > this.#lastReplied;
@@ -165,7 +177,10 @@ export class Lane {
     return [ANY_SLOT, ...slots].some((slot) => (this.#ranEarly?.get(slot) ?? 0) > number);
   }
 
-  /** Returns the body of a script whose EVAL is parked, so that a later EVALSHA of the pipeline can use it. */
+  /**
+   * Returns the source of a script whose EVAL is still waiting to be sent, for a later EVALSHA in the same
+   * pipeline.
+   */
   scriptBody(sha: string): string | null {
     for (const { operation } of this.parked) {
       if (operation.kind !== "eval" || operation.body === null) continue;
@@ -175,13 +190,16 @@ export class Lane {
   }
 }
 
-/** A request inside the router. It is the sink that the group replies to, and `sink` is the caller's. */
+/**
+ * A request that the router is handling. It receives the group's reply and passes the final result to the
+ * caller's `sink`.
+ */
 export class RoutedRequest implements ReplySink {
   readonly operation: Operation;
   readonly method: SendMethod;
   readonly sink: RoutedSink;
   readonly lane: Lane;
-  /** The position of the request in its lane. */
+  /** The position of the request in its connection's pipeline. */
   number = 0;
   /** The tick in which the client began to wait. */
   sinceTick = 0;
@@ -189,17 +207,17 @@ export class RoutedRequest implements ReplySink {
   group: GroupId = 0;
   /** The version of the routes at the last send. */
   version = 0;
-  /** The tick in which the request last bounced, or -1. */
+  /** The tick in which the request last got a "moved" reply, or -1. */
   bouncedTick = -1;
-  /** The position of the request's last send among all sends of the lane. */
+  /** The position of the request's latest send among all sends of its connection. */
   sendIndex = 0;
-  /** Updated before each send. */
+  /** The hash slots that the request may access; see {@link Reach}. Updated before each send. */
   reach: Reach = "declared";
   /** The number of times that the script has needed a slot of another group. */
   reruns = 0;
   /** The slots that the script has needed in addition to those of its declared keys. */
   extraSlots: readonly KeySlot[] = NO_SLOTS;
-  /** True if the script needs too many slots to be confined to them. */
+  /** True if the script uses too many slots to list them all, so it is sent without a slot restriction. */
   isUnconfinable = false;
   /** True if the slots of the request are in {@link Lane.reservedSlots}. */
   reservesSlots = false;

@@ -51,7 +51,8 @@ export class LockChanges {
     this.#source = source;
     this.#group = group;
     const names = (): string[] => [...this.#followed.values()].map(({ key }) => key);
-    // The early stage keeps the history current for a client that watches again as soon as it has its reply.
+    // Record changes before replies are sent, because a client may send its next LOCK.WATCH as soon as it has a
+    // reply.
     this.#filter = { kinds: KINDS, group: group.id, stage: "invalidate", names };
   }
 

@@ -14,7 +14,10 @@ import type { Anchor, RoutedSink } from "./lane.ts";
 export interface CleanupOptions {
   /** Receives the group's final reply. */
   readonly done?: ((reply: Reply) => void) | undefined;
-  /** Waits for the replies to this session's operations in the group, so that the cleanup cannot overtake them. */
+  /**
+   * Delays the cleanup until this session's operations in the group have been answered, so that it cannot
+   * overtake them.
+   */
   readonly behind?: LockSession;
   /** Delays the first attempt. The cleanup counts as pending during the delay. */
   readonly delayTicks?: number;
@@ -38,7 +41,7 @@ interface Cleanup extends RoutedSink {
 export class LockCleanups {
   readonly #context: NodeContext;
   readonly #onIdle: () => void;
-  /** A cleanup without a name is its own key. */
+  /** The pending cleanups by name. A cleanup without a name uses itself as the key. */
   readonly #pending = new Map<string | Cleanup, Cleanup>();
   /** Scheduled attempts, by the tick in which they are due. */
   readonly #due = new Map<number, (() => void)[]>();

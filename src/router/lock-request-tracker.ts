@@ -39,14 +39,17 @@ import { NO_GROUP } from "./routes.ts";
 interface Delay {
   /** The earliest boot time at which a delayed message can have been sent. */
   readonly sinceMs: Millis;
-  /** The number of the last request before the delay was noticed. Replies to later requests are not affected. */
+  /**
+   * The number of the last request sent before the delay was noticed. Later requests are not affected by the
+   * delay.
+   */
   readonly lastNumber: number;
   readonly noticedTick: number;
 }
 
 export class LockRequestTracker implements RequestHost {
   readonly context: NodeContext;
-  /** The tracker keeps the waits in the order of their last lookup, oldest first. */
+  /** The table of blocked requests. This class keeps them ordered by the time of their last status check. */
   readonly table: BlockedTable<LockRequest>;
   readonly cleanups: LockCleanups;
   readonly sessions: LockSessions;
@@ -133,7 +136,10 @@ export class LockRequestTracker implements RequestHost {
     else request.confirmGrant(isFromLeader && sinceMs !== null ? { reply, sinceMs } : null);
   }
 
-  /** Below the level `leaderAnswers` there are no notifications: each node finds the end of a wait in its own log. */
+  /**
+   * Handles the end of a wait that this node found in its own log, as it must below the feature level
+   * `leaderAnswers`.
+   */
   foundInLog(group: GroupId, end: WaitEndedEvent): void {
     const request = end.node === this.context.self ? this.#find(group, end) : null;
     if (request === null) return;
@@ -142,7 +148,10 @@ export class LockRequestTracker implements RequestHost {
     else request.ended(end);
   }
 
-  /** This node has installed a snapshot of the group. If it reads its own log, it has skipped the ends of some waits. */
+  /**
+   * Called after a snapshot was installed. Below the feature level `leaderAnswers`, the ends of some waits were
+   * then skipped.
+   */
   skippedLog(group: GroupId): void {
     if (!this.#readsOwnLog(group)) return;
     for (const request of [...this.table.waits.values()]) {
@@ -150,7 +159,7 @@ export class LockRequestTracker implements RequestHost {
     }
   }
 
-  /** Returns the wait that a group reports on, and records that this group had its keys last. */
+  /** Returns the blocked request that a group's message refers to, and records that the group owns its keys. */
   #find(group: GroupId, end: WaitEndedEvent | WaitAnswerMessage): LockRequest | null {
     // Request numbers start again with each boot.
     if (end.boot !== this.context.boot) return null;
@@ -159,7 +168,10 @@ export class LockRequestTracker implements RequestHost {
     return request;
   }
 
-  /** Messages from the group's leader may have been delayed since `sinceMs`. The next successful lookup ends the doubt. */
+  /**
+   * Records that the leader's messages since `sinceMs` may be delayed. The next successful status check clears
+   * this.
+   */
   noteDelay(group: GroupId, sinceMs: Millis): void {
     // All waits count, because any of them may have moved to this group.
     const numbers = [...this.table.waits.keys()];
@@ -182,16 +194,19 @@ export class LockRequestTracker implements RequestHost {
 
   // ── lookups ─────────────────────────────────────────────────────────────────────────────────────
 
-  /** Notifications may have been lost. All waits are looked up in batches, starting in the next tick. */
+  /**
+   * Checks the status of all blocked requests, starting in the next tick. Call it if notifications may have been
+   * lost.
+   */
   lookUpAll(): void {
     this.#lostTick = this.context.tick;
   }
 
-  /** Starts the lookups that are due. */
+  /** Starts the status checks that are due. */
   tick(): void {
     const { tick, timings, requestTicks } = this.context;
     for (const [group, { noticedTick }] of this.#delays) {
-      // No lookup can end a delay in such a group.
+      // Below the feature level `leaderAnswers`, status checks never clear a delay, so it must time out.
       if (this.#readsOwnLog(group) && noticedTick + requestTicks <= tick)
         this.#delays.delete(group);
     }
@@ -229,7 +244,8 @@ export class LockRequestTracker implements RequestHost {
       resolve: (reply) => {
         const delay = this.#delays.get(group);
         const mayBeLate = delay !== undefined && delay !== delayBefore;
-        // A node that reads its own log ignores the result, which may be ahead of that log.
+        // Below the feature level `leaderAnswers`, ignore the result, because it may be ahead of this node's own
+        // log.
         if (isError(reply) || mayBeLate || this.#readsOwnLog(group)) {
           for (const request of requests) request.lookupFailed();
           return;
@@ -255,7 +271,7 @@ export class LockRequestTracker implements RequestHost {
       const request = requests[index];
       // If another group has reported on the request in the meantime, that report is newer.
       if (request?.group !== group || request.isFinished) continue;
-      // The lookup may have run before the command, whose reply then overtook it.
+      // The status check may have run before the command itself, even though the command's reply arrived first.
       const isOutdated = state === "unknown" && request.isQueued && wereQueued[index] === false;
       if (isOutdated) this.lookUpAll();
       else if (state !== "moved") request.lookedUp(state);
@@ -274,7 +290,10 @@ export class LockRequestTracker implements RequestHost {
     return isKnown;
   }
 
-  /** The result of a pop stays in the group that served it, and its key may have moved through that group unnoticed. */
+  /**
+   * Asks all groups for a pop's result. The result stays in the group that produced it, even if the key has moved
+   * since.
+   */
   lookUpInAllGroups(request: LockRequest): void {
     const { self: node, boot, everyGroup } = this.context;
     const name = { session: request.session.id, request: request.number };
@@ -295,7 +314,7 @@ export class LockRequestTracker implements RequestHost {
     });
   }
 
-  /** True if the group's level is too old for notifications: see {@link foundInLog}. */
+  /** True if the group's feature level is too low for the leader to send notifications; see {@link foundInLog}. */
   #readsOwnLog(group: GroupId): boolean {
     return this.context.group(group).summary.level < FEATURES.leaderAnswers;
   }

@@ -46,21 +46,21 @@ interface HeldBackGrant {
 type Waiting =
   /** The command was sent. The group is not known to have queued it. */
   | { readonly kind: "sent" }
-  /** As `sent`, and a lookup did not find the request: it has not arrived yet, or has already ended. */
+  /** Like `sent`, but a status check did not find the request: it has not arrived yet, or has already ended. */
   | { readonly kind: "missed" }
-  /** The command failed with UNKNOWN. The client receives `error` unless a lookup finds the request. */
+  /** The command failed with UNKNOWN. The client receives `error` unless a status check finds the request. */
   | { readonly kind: "uncertain"; readonly error: Reply }
   /**
-   * The group has queued the request. `grant` is a grant that arrived late and awaits confirmation by a lookup.
-   * `error` is carried over from `uncertain` until a lookup has found the request.
+   * The group has queued the request. `grant` holds a late grant until a status check confirms it. `error` holds
+   * the command's UNKNOWN error until a status check has found the request.
    */
   | { readonly kind: "queued"; readonly grant: HeldBackGrant | null; readonly error: Reply };
 
 type State =
   | Waiting
   /**
-   * A withdrawal is in flight, and the client receives `error` or nil when it completes. It receives `grant` instead
-   * if the withdrawal finds nothing to release. `progress` continues to track the request in its group.
+   * The request is being cancelled. The client then receives `error` or nil, or `grant` if the cancellation could
+   * not release the lock. `progress` is the request's last known state in its group.
    */
   | {
       readonly kind: "cancelling";
@@ -68,11 +68,17 @@ type State =
       readonly grant: HeldBackGrant | null;
       readonly progress: Waiting;
     }
-  /** A withdrawn pop whose client no longer waits. It stays in the table until it is known whether it got an element. */
+  /**
+   * A cancelled BLPOP or similar command. It stays in the table until this node knows whether it popped an
+   * element.
+   */
   | { readonly kind: "reclaiming"; readonly progress: Waiting }
-  /** The request has left the table. If the command's reply still brings an element, the element is put back. */
+  /** The request is finished. If a late reply still contains a popped element, the element is pushed back. */
   | { readonly kind: "answered" }
-  /** As `answered`, and the element was delivered or put back. Further reports of that element are ignored. */
+  /**
+   * Like `answered`, but a popped element was already delivered or pushed back, so further reports of it are
+   * ignored.
+   */
   | { readonly kind: "settled" };
 
 const SENT: Waiting = { kind: "sent" };
@@ -92,16 +98,19 @@ export interface RequestHost {
   lateSinceMs(request: LockRequest): Millis | null;
 }
 
-/** The request is also the sink, the context and the anchor of its own command, which saves three allocations. */
+/**
+ * A blocked lock request or pop. To save allocations, the object is also its command's reply receiver and
+ * context.
+ */
 export class LockRequest extends BlockedRequest implements Wait, RoutedSink, ClientContext, Anchor {
   heapIndex = NOT_IN_HEAP;
   readonly number: number;
   readonly session: LockSession;
-  /** The group under which the session counts the command as in flight. */
+  /** The group to which the command was first sent. The session counts the command as in flight there. */
   readonly firstGroup: GroupId;
   /** The group that was last known to own the keys. */
   group: GroupId;
-  /** The tick of the last lookup, or of the command before the first lookup. */
+  /** The tick of the last status check, or the tick in which the command was sent. */
   lookupTick: number;
   readonly db: number = 0;
   /** The first key of the request. */
@@ -114,7 +123,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
   readonly #keyCount: number = 1;
   /** True for BIND: the grant ends with the session. */
   readonly #isBound: boolean = false;
-  /** Null unless the request is a pop. */
+  /** The blocking pop command, such as BLPOP, or null for a lock request. */
   readonly #pop: ElementRequest | null = null;
   readonly #host: RequestHost;
   #state: State = SENT;
@@ -196,19 +205,28 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     this.#cancel(error, { isGivenUp: true });
   }
 
-  /** An element that was popped in the meantime is put back. One that BLMOVE has moved cannot be, and is delivered. */
+  /**
+   * Ends the wait because the user lost its permission. An element popped meanwhile is pushed back, except that
+   * one moved by BLMOVE is still delivered.
+   */
   override deny(error: ErrorReply): void {
     if (this.#isAnswered || this.#pop === null || !canPutBack(this.#pop)) this.#cancel(error);
     else this.withdraw(error);
   }
 
-  /** The client may resume its session and keep its queue position, so only a pop is withdrawn now. */
+  /**
+   * Called when the client disconnects. A lock request stays queued, because the client may resume its session. A
+   * blocking pop such as BLPOP is cancelled.
+   */
   gone(): void {
     if (this.#pop !== null) this.abandon();
     this.dropClient();
   }
 
-  /** The client cannot come back to this request. A claim is left alone: see {@link #withdrawAfterGrace}. */
+  /**
+   * Cancels the request because its client cannot return. A ticket claim is handled by {@link
+   * #withdrawAfterGrace} instead.
+   */
   abandon(): void {
     this.dropClient();
     if (!this.#isAnswered && this.ticket === 0) this.withdraw(null);
@@ -242,13 +260,14 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
       this.#answer(reply);
     } else {
       const sinceMs = this.waits && this.#pop === null ? this.#host.lateSinceMs(this) : null;
-      // A lookup could not confirm this grant if the owner already held the lock through another request.
+      // Deliver this grant directly: a status check cannot confirm it if the owner already held the lock through
+      // another request.
       if (sinceMs !== null) this.#grantUnconfirmed({ reply, sinceMs }, errors.WAIT_UNKNOWN);
       else this.#grant(reply, false);
     }
   }
 
-  /** The command may or may not have run. If the group has a leader, it can tell whether the request is there. */
+  /** Handles a command whose outcome is unknown, by asking the group's leader whether it has queued the request. */
   #commandFailed(error: Reply): void {
     if (this.isQueued) return;
     if (this.waits && this.#host.context.group(this.group).summary.leader !== 0) {
@@ -262,7 +281,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     }
   }
 
-  /** The wait has ended, according to a source that is up to date. */
+  /** Handles a reliable report that the wait has ended. */
   ended({ reply, elsewhere, endsMs }: WaitEnd): void {
     if (this.#isAnswered) {
       this.#finish(null);
@@ -276,14 +295,17 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     else this.#answer(reply);
   }
 
-  /** A grant was reported that may be out of date. `grant` is null if the age of the report is unknown. */
+  /**
+   * Handles a possibly stale report of a grant by confirming it with the group. `grant` is null if the report's
+   * age is unknown.
+   */
   confirmGrant(grant: HeldBackGrant | null): void {
     this.#markQueued();
     if (grant !== null) this.#holdBack(grant);
     this.#host.lookUp([this]);
   }
 
-  /** A lookup has returned the state of the request in its group. */
+  /** Handles the result of a status check. */
   lookedUp(found: Exclude<RequestState, "moved">): void {
     if (found === "unknown") {
       this.#notFound();
@@ -292,25 +314,26 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     const progress = this.#progress;
     this.#setProgress(progress?.kind === "queued" ? { ...progress, error: null } : QUEUED);
     if (found === "waiting") return;
-    // The lookup omits locks that the owner held through other requests, so the reply would be incomplete.
+    // The status check omits locks that the owner already held through other requests, so the reply would be
+    // incomplete.
     const isPartial = found.keys < this.#keyCount && this.isGrant(found.reply);
     if (isPartial) this.withdraw(errors.WAIT_UNKNOWN);
     else this.ended(found);
   }
 
-  /** A lookup gave no usable result. If the command failed as well, the client receives the command's error. */
+  /** Handles a failed status check. If the command failed too, the client receives the command's error. */
   lookupFailed(): void {
     const progress = this.#progress;
     if (this.#isAnswered || progress === null || !("error" in progress)) return;
     if (progress.error !== null) this.withdraw(progress.error);
   }
 
-  /** The end of the wait can no longer be found out. */
+  /** Fails the request because its outcome can no longer be determined. */
   lost(): void {
     this.#cancel(errors.WAIT_LOST);
   }
 
-  /** No group knows what became of this pop. */
+  /** Fails a blocking pop because no group knows its result. */
   elementLost(): void {
     this.#finish(errors.ELEMENT_LOST);
   }
@@ -327,7 +350,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     } else if (this.deadlineTick - requestTicks <= tick) {
       this.#answer(null);
     } else if (this.#state.kind === "queued") {
-      // A grant that was held back has ended since.
+      // The late grant that was awaiting confirmation has ended in the meantime.
       this.#state = QUEUED;
       this.lost();
     }
@@ -335,7 +358,10 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
 
   // ── grants ──────────────────────────────────────────────────────────────────────────────────────
 
-  /** `isElsewhere` is true if the session was also attached to another node at the time of the grant. */
+  /**
+   * Delivers a grant. `isElsewhere` is true if the session was also attached to another node when the lock was
+   * granted.
+   */
   #grant(reply: Reply, isElsewhere: boolean): void {
     const { context, sessions } = this.#host;
     if (this.#state.kind === "cancelling") {
@@ -350,7 +376,10 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     if (this.ticket !== 0 || !isKept) this.#withdrawAfterGrace();
   }
 
-  /** Delivers a late grant with the part of its lease that is certain to be left. Withdraws it if nothing may be left. */
+  /**
+   * Delivers an unconfirmed late grant, with its lease shortened by the delay. Releases the lock if the lease may
+   * be over.
+   */
   #grantUnconfirmed(grant: HeldBackGrant, error: ErrorReply): void {
     const reply = this.#remainderOf(grant);
     if (reply === null) this.withdraw(error);
@@ -373,7 +402,10 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
 
   // ── withdrawals ─────────────────────────────────────────────────────────────────────────────────
 
-  /** Replies at once, and then withdraws the request. The request must not have been answered yet. */
+  /**
+   * Replies to the client immediately, and then cancels the request in its group. The client must not have a
+   * reply yet.
+   */
   withdraw(reply: Reply): void {
     const progress = this.#progress ?? SENT;
     this.#answer(reply);
@@ -387,7 +419,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     });
   }
 
-  /** Withdraws the request, and replies only afterwards. `isGivenUp` means that the client asked for this. */
+  /** Cancels the request in its group, and replies once that is done. `isGivenUp` is true for CLIENT UNBLOCK. */
   #cancel(error: ErrorReply | null, { isGivenUp } = { isGivenUp: false }): void {
     const progress = this.#progress;
     if (progress === null || progress !== this.#state) return;
@@ -401,7 +433,10 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     });
   }
 
-  /** `wasTooLate` is true if the withdrawal found neither a queued request nor a grant to release. */
+  /**
+   * Handles the result of a cancellation. `wasTooLate` is true if it found neither a queued request nor a lock to
+   * release.
+   */
   #cancelled(wasTooLate: boolean): void {
     if (wasTooLate && this.#pop !== null) {
       this.#findElement();
@@ -414,7 +449,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     else this.#finish(kept);
   }
 
-  /** The wait of a pop ended before its withdrawal arrived. A lookup tells whether it got an element. */
+  /** Checks whether a pop got an element, after its cancellation arrived too late. */
   #findElement(): void {
     if (this.isFinished) return;
     this.#markQueued();
@@ -437,7 +472,10 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     cleanups.send(group, operation, { anchor: this, atMostOnce: true });
   }
 
-  /** Gives the client time to reconnect and ask for its grant again, in which case the withdrawal has no effect. */
+  /**
+   * Releases the grant after the session's grace period, unless the client has reconnected and requested the lock
+   * again.
+   */
   #withdrawAfterGrace(): void {
     const { sessionGraceMs, tickMs } = this.#host.context.timings;
     const delayTicks = Math.max(1, Math.ceil(sessionGraceMs / tickMs));
@@ -445,7 +483,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     this.#host.cleanups.send(this.firstGroup, this.#withdrawal(), options);
   }
 
-  /** Sends the operation after the request's own command, to the group that owns the keys by then. */
+  /** Sends the cancellation once the original command has completed, to the group that owns the keys by then. */
   #sendWithdrawal(operation: Operation, done: (found: Reply) => void): void {
     const options = { done, behind: this.session, anchor: this };
     this.#host.cleanups.send(this.firstGroup, operation, options);

@@ -63,7 +63,10 @@ export class LockService {
     };
   }
 
-  /** Call this when a group has a new leader or the link to its leader is new, because notifications may have been lost. */
+  /**
+   * Rechecks all blocked requests. Call it after a leader change or reconnect, because notifications may have
+   * been lost.
+   */
   askAgain(): void {
     this.requests.lookUpAll();
   }
@@ -102,7 +105,7 @@ export class LockService {
     const { tick, timings } = this.context;
     this.blocked.stop();
     this.sessions.endAll();
-    // Set last, because the cleanups may run empty between two sessions, which would end the shutdown early.
+    // Set this last. Otherwise the shutdown could finish early, when no cleanup is pending between two sessions.
     this.#stopping = { done, endsTick: tick + Math.ceil(STOP_MS / timings.tickMs) };
     if (this.cleanups.size === 0) this.#stopped();
   }

@@ -3,9 +3,9 @@ import type { GroupId } from "../base/ids.ts";
 
 /** A request of the session that has not been answered yet. */
 interface SessionRequest {
-  /** The connection has closed for good: the request is withdrawn, along with any grant. */
+  /** Called when the client cannot return. Cancels the request and releases any lock that it was granted. */
   abandon(): void;
-  /** The connection has closed, but the client may resume the session. */
+  /** Called when the connection has closed but the client may still resume the session. */
   gone(): void;
 }
 
@@ -35,7 +35,10 @@ export class LockSession {
     this.#inFlight = other === null ? new Map() : other.#inFlight;
   }
 
-  /** Makes the session resumable. From now on, operations that are already in flight may leave state behind as well. */
+  /**
+   * Makes the session resumable. Groups with operations in flight must then also be notified when the session
+   * ends.
+   */
   keep(): void {
     this.resumable = true;
     for (const group of this.#inFlight.keys()) this.touched.add(group);

@@ -7,7 +7,7 @@ import type { Group } from "../group/group.ts";
 import { NO_OP } from "../group/no-op.ts";
 import type { Operation } from "../machine/operation.ts";
 
-/** Reads only the lock version. Every group accepts it, because the database of users is never moved. */
+/** An operation that returns only the lock version. It targets the users database, so every group accepts it. */
 export const READ_VERSION: Operation = { kind: "lock-state", db: USERS_DATABASE, key: "" };
 
 /** Calls `done` with a lock version that includes every write committed before this call, or with null on failure. */

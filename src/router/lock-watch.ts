@@ -31,9 +31,12 @@ export type WatchPlan = Extract<LockPlan, { kind: "lock-watch" }>;
 
 type State =
   | { readonly kind: "watching" }
-  /** The deadline has passed. A read finds out which version this node must apply before it may return nil. */
+  /**
+   * The timeout has passed. Before returning nil, the watch reads the leader's version to check that it missed no
+   * change.
+   */
   | { readonly kind: "expiring" }
-  /** `current` is the result of that read. It becomes the reply if this node does not catch up in time. */
+  /** Waiting for this node to apply the leader's version. If that takes too long, the client receives `current`. */
   | { readonly kind: "catching-up"; readonly current: Reply; readonly checksLeft: number }
   /** The lock may have changed. The result of the read in flight is the reply. */
   | { readonly kind: "reading" };
@@ -124,7 +127,7 @@ export class LockWatch extends BlockedRequest {
         this.#end(current);
         return;
       }
-      // Version 0 means "no version" to a client, so a group with an empty log gets an entry first.
+      // Clients treat version 0 as "no version", so first write an entry to a group whose log is empty.
       this.#host.context.group(this.#group).write(NO_OP, {
         resolve: (reply) => {
           if (isError(reply)) this.#end(reply);

@@ -40,7 +40,7 @@ import { ScriptReach } from "./script-reach.ts";
 import { isSplittable, split } from "./split.ts";
 import { Ties } from "./ties.ts";
 
-/** Ties are requested for this many parked requests of a lane at a time. */
+/** How many waiting requests of one connection have their slots brought together at the same time. */
 const TIED_AHEAD = 256;
 
 export class Router {
@@ -48,9 +48,9 @@ export class Router {
   readonly #everyGroup: EveryGroup;
   readonly #departures: Departures;
   readonly #reach: ScriptReach;
-  /** Null if ties are disabled. */
+  /** Moves the slots of a multi-key request into one group. Null with `--ties no`. */
   readonly #ties: Ties | null;
-  /** The lanes that have parked requests. */
+  /** The connections that have requests waiting to be sent. */
   readonly #stalled = new Set<Lane>();
   readonly #load = new InFlightLimit({
     operations: FORWARDED_NODE_OPERATIONS_MAX,
@@ -69,8 +69,8 @@ export class Router {
   }
 
   /**
-   * `group` is the operation's current route, which may be {@link NO_GROUP}. An operation without keys is routed by the
-   * anchor of its sink. In that case `group` is used only as long as no slot has ever moved.
+   * Routes and sends an operation. `group` is its current route, or {@link NO_GROUP}. Once slots have moved, an
+   * operation without keys is routed by `sink.anchor` instead.
    */
   send(group: GroupId, operation: Operation, method: SendMethod, sink: RoutedSink): void {
     const request = new RoutedRequest(operation, method, sink, this.#onReply);
@@ -93,7 +93,10 @@ export class Router {
     }
   }
 
-  /** Retries the parked requests. Call it when the routes have changed or a group can start another slot transfer. */
+  /**
+   * Retries the waiting requests. Call it when the routes have changed or a group can start another slot
+   * transfer.
+   */
   retry(): void {
     this.#everyGroup.retry();
     this.#advanceAll();
@@ -108,7 +111,7 @@ export class Router {
     this.#advanceAll();
   }
 
-  /** Rejects all parked requests, so that their clients retry on another node. */
+  /** Rejects all waiting requests, so that their clients retry on another node. */
   stop(): void {
     this.#everyGroup.stop();
     this.#reject(() => true, errors.STOPPING);
@@ -121,14 +124,15 @@ export class Router {
     this.#ties?.ask();
   }
 
-  /** True if the requests in flight on the lane allow this one to be sent. Also updates `request.reach`. */
+  /** True if this request can be sent without overtaking others of its connection. Also updates `request.reach`. */
   #canSend(request: RoutedRequest): boolean {
     const { inFlight, version, reservedSlots, isExclusive } = request.lane;
     request.reach = this.#reach.of(request);
     if (inFlight === 0) return true;
     if (isExclusive || this.#mustRunAlone(request)) return false;
     if (version !== this.#context.routes.version) return false;
-    // A request with several slots bounces if any of them has moved, so a later request on any of them must wait.
+    // A multi-slot request must be resent if any of its slots has moved, so later requests for any of those slots
+    // must wait.
     return reservedSlots === null || !request.slots.some((slot) => reservedSlots.has(slot));
   }
 
@@ -226,7 +230,10 @@ export class Router {
     return request;
   }
 
-  /** Sends as many parked requests of the lane as possible, and records the ties that the others need. */
+  /**
+   * Sends as many of a connection's waiting requests as possible, and requests the slot moves that the others
+   * need.
+   */
   #advance(lane: Lane): void {
     if (lane.isAdvancing) return;
     lane.isAdvancing = true;
@@ -241,7 +248,10 @@ export class Router {
     }
   }
 
-  /** Sends, splits or rejects the first parked request of a lane. Returns false if the request must stay parked. */
+  /**
+   * Sends, splits or rejects a connection's first waiting request. Returns false if the request must keep
+   * waiting.
+   */
   #step(request: RoutedRequest): boolean {
     const { lane, operation, sink } = request;
     const { routes } = this.#context;
@@ -249,7 +259,7 @@ export class Router {
       this.#takeFirst(lane).sink.resolve(errors.GIVEN_UP);
       return true;
     }
-    // The request has just bounced, and this node has not yet learned of the move that caused it.
+    // The request just got a "moved" reply, and this node's routes do not show that move yet.
     if (request.bouncedTick === this.#context.tick && request.version === routes.version) {
       return false;
     }
@@ -268,7 +278,8 @@ export class Router {
     }
     if (slots.length < 2 || slots.some((slot) => routes.groupOfSlot(slot) === NO_GROUP))
       return false;
-    // A batch of renewals is split even without ties, because its client would otherwise lose all of its locks.
+    // Split a batch of lock renewals even with `--ties no`, because its client would otherwise lose all of its
+    // locks.
     if (this.#ties === null && !(operation.kind === "eval" && isSplittable(operation))) {
       this.#takeFirst(lane).sink.resolve(request.reruns > 0 ? FOREIGN_KEY : CROSS_SLOT);
       return true;

@@ -93,7 +93,10 @@ export class Scripts {
     });
   }
 
-  /** A script that was loaded after a flush is kept here until every group has applied the flush. */
+  /**
+   * Forgets a loaded script once all groups have applied the preceding SCRIPT FLUSH, so that their caches are
+   * reliable again.
+   */
   #forgetIfApplied(sha: string): void {
     if (this.#flushes === 0 && this.#loading.get(sha)?.writes === 0) this.#loading.delete(sha);
   }

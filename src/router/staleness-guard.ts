@@ -23,14 +23,15 @@ export class StalenessGuard {
     this.#ranMs = context.clock.boottimeMs();
   }
 
-  /** Call this for each body from a peer, before processing its messages. */
+  /** Records that a peer was heard from. Call it before processing the peer's messages. */
   heard(node: NodeId): void {
     this.tick();
     const beforeMs = this.#heardMs.get(node) ?? this.#ranMs;
     this.#heardMs.set(node, this.#ranMs);
     if (this.#ranMs - beforeMs <= this.#silenceMs) return;
     for (const { id, summary } of this.#context.groups) {
-      // After such a silence the node may also have been the leader of a group that now has none.
+      // After such a long silence, also check groups without a leader, because that node may have been their
+      // leader.
       if (summary.leader === node || summary.leader === 0) this.#onDelay(id, beforeMs);
     }
   }

@@ -82,7 +82,7 @@ export class TicketWait extends BlockedRequest {
     this.#giveUp(null);
   }
 
-  /** A claim in flight is awaited, because the client would otherwise lose its grant. */
+  /** At shutdown, waits for a claim in flight, because the client would otherwise lose its lock. */
   stop(): void {
     if (this.#state.kind === "idle") this.#end(errors.WAIT_STOPPED);
     else this.#wake("stop");
@@ -140,7 +140,10 @@ export class TicketWait extends BlockedRequest {
     return state.kind === "idle" ? "wait" : state.ifPending;
   }
 
-  /** The client will not learn the result of a claim in flight, so its grant is released after the grace period. */
+  /**
+   * Ends the wait. If a claim in flight succeeds, the client will not learn of it, so the lock is released after
+   * the grace period.
+   */
   #giveUp(reply: Reply): void {
     this.#lastClaim?.gone();
     this.#end(reply);

@@ -43,7 +43,7 @@ export class Ties {
   /** The open moves of this version of the map, newest first. */
   #openMoves: { readonly map: ClusterMap; readonly moves: readonly OpenMove[] } | null = null;
 
-  /** `onRefused` is called with slots that cannot be tied. */
+  /** `onRefused` is called with slots that cannot be moved into one group. */
   constructor(
     context: NodeContext,
     departures: Departures,
@@ -70,7 +70,10 @@ export class Ties {
     }
   }
 
-  /** Requests the recorded ties. Those whose source group is busy are dropped, and the router records them again. */
+  /**
+   * Requests the recorded slot moves. Moves from a busy source group are dropped, and the router requests them
+   * again later.
+   */
   ask(): void {
     const wanted = [...this.#wanted];
     this.#wanted.clear();
@@ -84,7 +87,7 @@ export class Ties {
     }
   }
 
-  /** Reports the packets that were returned because their destination had no room. */
+  /** Reports the slot transfers that failed because the target group had no memory for them. */
   findRefused(): void {
     for (const [from, { number, slots }] of this.#packets) {
       const facts = this.#context.groups[from]?.summary.ownership;
@@ -94,7 +97,10 @@ export class Ties {
     }
   }
 
-  /** Applies [B1]. `groups` holds the current owner of each slot. */
+  /**
+   * Chooses the group in which to gather the slots, following [B1]. `groups` holds the current owner of each
+   * slot.
+   */
   #destination(slots: readonly KeySlot[], groups: readonly GroupId[]): GroupId {
     const moves = this.#currentMoves();
     const involved = new Set(groups);

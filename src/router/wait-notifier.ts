@@ -18,7 +18,7 @@ export function notifyEndedWaits(context: NodeContext, requests: LockRequestTrac
     const ageMs = hosted?.ageMs ?? null;
     for (const event of events) {
       if (event.kind === "gap") requests.skippedLog(id);
-      // A ticket has no client node: every `TicketWait` subscribes for itself.
+      // Tickets need no notification, because each `TicketWait` subscribes to the events itself.
       else if (event.ticket !== 0) continue;
       else if (delivered.level < FEATURES.leaderAnswers) requests.foundInLog(id, event);
       else if (hosted?.isLeader === true) {

@@ -68,7 +68,7 @@ export class EventMessages implements Audience {
     this.#source.want(this.#filter, name);
   }
 
-  /** The filter of other nodes shrinks by itself. */
+  /** Nothing to do: the event filters on other nodes are pruned periodically. */
   vanished(): void {}
 
   #names(): string[] | null {

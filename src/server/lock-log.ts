@@ -139,7 +139,7 @@ export class LockLog {
     }
     return (reply) => {
       this.#waits.delete(client);
-      // After a long wait the request may have been dropped before its event, so the reply starts the hold too.
+      // Also record the hold here, because the request may have been evicted from `#requests` during a long wait.
       const isGranted = reply !== null && !isError(reply);
       if (isGranted) for (const name of names) this.#startHold(name, client);
       return finish === undefined ? reply : finish(reply);

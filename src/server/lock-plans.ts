@@ -117,7 +117,8 @@ export class LockPlans {
     if (waitMs === 0 && check === undefined) {
       const sink = connection.defer(args, undefined, true);
       const { ticket } = operation;
-      // An overloaded node still lets the client claim its grant. Such a claim has no session, so it is never withdrawn.
+      // An overloaded node still lets the client claim its lock, but without a session, so the claim cannot be
+      // undone.
       if (refusal !== null)
         this.#core.router.send(
           group,

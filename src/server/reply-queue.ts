@@ -69,7 +69,7 @@ export class PendingReply implements RoutedSink, ClientContext {
     this.#finish = command.finish;
   }
 
-  /** The reply is its own context, which saves an allocation per command. */
+  /** The object serves as its own request context, which saves an allocation per command. */
   get context(): ClientContext {
     return this;
   }
@@ -155,8 +155,8 @@ export class ReplyQueue {
     if (head === null || !head.done) return null;
     this.#head = head.next;
     if (this.#head === null) this.#tail = null;
-    // A dead entry in the garbage collector's old generation would keep its successor alive, and through it every
-    // later reply of the connection, until the next full collection.
+    // Unlink the entry. Otherwise, once it is in the old generation, it would keep all later replies alive until
+    // the next full garbage collection.
     head.next = null;
     this.#length -= 1;
     this.#requestBytes -= head.requestBytes;

@@ -43,7 +43,7 @@ export class Tracker implements SessionTracking {
   readonly keys = new Set<string>();
   /** The commands whose replies have not been written yet. */
   readonly open = new Set<TrackedCommand>();
-  /** In broadcast mode, the latest open command that reads each key, oldest first. */
+  /** In broadcast mode: for each key, the latest unanswered command that reads it. */
   readonly readers = new Map<string, TrackedCommand>();
   /** Changed keys that the client is notified of once the current entry is applied. */
   readonly changes = new Set<string>();

@@ -114,7 +114,8 @@ export class Tracking implements TrackingTable {
     const { tracker } = command;
     if (!command.remembers || !this.#trackers.has(tracker)) return;
     if (tracker.broadcast) {
-      // In broadcast mode a read does not affect which keys are invalidated, only when.
+      // In broadcast mode, a read only delays a key's invalidation; it does not select which keys are
+      // invalidated.
       if (command.isAnswered) return;
       for (const key of keys) {
         tracker.readers.delete(key);
@@ -139,7 +140,8 @@ export class Tracking implements TrackingTable {
       tracker.changes.clear();
       if (by?.tracker === tracker && !by.isAnswered) by.invalidateAfterReply(ALL_KEYS);
       else this.invalidate(tracker, ALL_KEYS);
-      // Replies are written in order, so one invalidation after the last open read covers all of them.
+      // Replies are written in order, so one invalidation after the last unanswered read covers all earlier
+      // reads.
       let last: TrackedCommand | null = null;
       for (const command of tracker.open) if (command.hasRead) last = command;
       last?.invalidateAfterReply(ALL_KEYS);

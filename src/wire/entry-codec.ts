@@ -171,7 +171,7 @@ function writeOrigins(
 
 function readOrigins(reader: ByteReader, operations: number): OperationOrigin[] {
   const count = reader.count(ORIGIN_BYTES_MIN);
-  // An entry without origins clears HAS_ORIGINS instead, so that each entry has only one encoding.
+  // An entry without forwarded operations must clear HAS_ORIGINS, so that each entry has exactly one encoding.
   if (count === 0) reader.fail();
   const origins: OperationOrigin[] = [];
   let next = 0;

@@ -129,7 +129,7 @@ export function copy(keyspace: Keyspace, operation: CopyOperation): Reply {
   return 1;
 }
 
-/** Writes the target of RENAME or COPY. It counts as a new grant, whatever the target held before. */
+/** Writes the destination key of RENAME or COPY, which always gets a new fencing token. */
 function writeTarget(
   keyspace: Keyspace,
   to: {

@@ -64,9 +64,12 @@ export class Keyspace implements KeyspacePort {
   readonly work = new WorkCounter();
   /** True while a script runs as part of a log entry. */
   inScript = false;
-  /** Set when a read finds a key that is due. The read must then wait for the log entry that expires the key. */
+  /**
+   * Set when a read finds an expired key that is not deleted yet. The read must wait for the log entry that
+   * deletes it.
+   */
   sawDue = false;
-  /** The lock state that does not fit in an item: shared holders, queues, sessions and options. */
+  /** The lock state that is not stored in the keys themselves: shared holders, queues, sessions and options. */
   readonly locks: LockTable;
   readonly documents: Documents;
   readonly ownership: Ownership;
@@ -177,7 +180,7 @@ export class Keyspace implements KeyspacePort {
     return this.#writeRandom.below(bound);
   }
 
-  /** Returns a key's item, or null. During a write, a key that is due is expired first [K1] [K2]. */
+  /** Returns a key's item, or null. During a write, a key whose TTL has run out is deleted first [K1] [K2]. */
   lookup(db: number, key: string): Item | null {
     const item = this.database(db).get(key);
     if (item === undefined) return null;
@@ -272,7 +275,7 @@ export class Keyspace implements KeyspacePort {
       };
       this.#journal.records.push(changeOf(item), { kind: "other", undo: undoChange });
     }
-    // Checkpoints tell versions of a row apart by their tokens; see `markOf`.
+    // Assign a new token, because checkpoints use the token to detect that a row has changed; see `markOf`.
     this.#issueFencingToken(item);
     item.writtenMs = this.nowMs;
     database.touch(item);
@@ -309,7 +312,8 @@ export class Keyspace implements KeyspacePort {
   extend(item: Item, deadlineMs: Millis): void {
     this.#assertMayWrite(deadlineMs);
     if (this.#journal !== null) this.#journal.records.push(changeOf(item));
-    // Otherwise a client that sets the same deadline after every invalidation would loop forever.
+    // Report no change for an equal deadline, or a client that sets it after every invalidation would loop
+    // forever.
     if (item.deadlineMs !== deadlineMs) this.events.keyChanged(item.db, item.key);
     item.writtenMs = this.nowMs;
     const database = this.database(item.db);
@@ -371,7 +375,7 @@ export class Keyspace implements KeyspacePort {
     if (item.storedMark !== NOT_STORED) this.#rows.remove(item.row, item.storedMark);
     if (this.#journal !== null) {
       this.#journal.records.push({ kind: "removed", item });
-      // The size is capped so that one long list cannot use up a script's whole allowance for replaced data.
+      // Cap the size, so that deleting one long list cannot exhaust the script's limit on data kept for rollback.
       this.#journal.bytes +=
         item.content instanceof List ? Math.min(sizeOf(item), VALUE_BYTES_MAX) : sizeOf(item);
     }
@@ -399,7 +403,10 @@ export class Keyspace implements KeyspacePort {
     if (this.#journal !== null) this.#journal.records.push(record);
   }
 
-  /** Expires a key that is due. Returns false if the key remains; see `LockTable.endItem`. */
+  /**
+   * Deletes a key whose TTL has run out. Returns false if the key survives as a shared lock; see
+   * `LockTable.endItem`.
+   */
   expire(item: Item): boolean {
     const isGone = this.locks.endItem(item, "expired");
     if (isGone) this.expired += 1;

@@ -31,7 +31,7 @@ export function set(keyspace: Keyspace, operation: SetOperation): Reply {
   const readsValue = answer === "old" || operation.when === "ifeq" || operation.when === "ifne";
   if (readsValue && isNonString(item)) return WRONG_TYPE;
   const isFenced = item === null && isVoteFenced(keyspace, db, key, value);
-  // Waiters, a lock delay [L2] or votes on other Redlock ports make NX fail as if the key existed.
+  // NX also fails for a free key that has queued waiters, a lock delay [L2] or conflicting Redlock votes.
   const isReserved =
     item === null && operation.when === "nx" && (isFenced || keyspace.locks.isReserved(db, key));
   if (isReserved || !holds(operation.when, old, operation.compare)) {

@@ -12,15 +12,15 @@ import { reentryError } from "../locks/reentry.ts";
 /** The state of a request at one of its keys. */
 interface KeyState {
   readonly grant: Grant;
-  /** The request's provisional hold, or its pending reacquire. */
+  /** The request's unconfirmed grant, or its unconfirmed request for a lock that the owner already holds. */
   readonly holder: Holder;
-  /** True if the reacquire conflicts with a hold that the owner has obtained since. */
+  /** True if the unconfirmed request conflicts with a hold that the owner has obtained since. */
   readonly conflicts: boolean;
 }
 
 /**
- * Returns `[remaining-ms]` of the shortest lease, or 0 if the request has lost a key. Returns 2 if the owner held a key
- * before the request: such reacquires take effect only in a second round, in which `last` is set.
+ * Confirms a multi-key grant. Returns `[remaining-ms]` of the shortest lease, or 0 if the request has lost a key.
+ * Returns 2 if the owner already held one of the keys; the caller must then confirm again with `last` set.
  */
 export function confirm(keyspace: Keyspace, operation: LockConfirmOperation): Reply {
   const { locks } = keyspace;

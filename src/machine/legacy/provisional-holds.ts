@@ -21,17 +21,20 @@ interface Tables {
 
 type Hold = Pick<Holder, "lock" | "owner">;
 
-/** The successor of an exclusive hold has no token of its own, because the item keeps it. */
+/** A placeholder token: an exclusive hold's real token is stored in the key's item. */
 const TOKEN_IN_ITEM = { tokenEpoch: 0, tokenCounter: 0, sinceMs: 0 } as const;
 
-/** Returns the pending reacquire that replaces a hold when the hold ends without a release, or null. */
+/** Returns the owner's unconfirmed repeat request, which takes over if the hold expires, or null if there is none. */
 export function successorOf({ holders, ledger }: Tables, hold: Hold): Holder | null {
   if (hold.lock.auxiliaryHolders === null) return null;
   const isLive = (one: Holder): boolean => !one.isBinding && !ledger.isPast(holders.endOf(one));
   return holders.auxiliariesOf(hold).find(isLive) ?? null;
 }
 
-/** Turns a pending reacquire into a provisional hold, which inherits the token of the ended shared hold, if any. */
+/**
+ * Turns an unconfirmed repeat request into an unconfirmed grant. It inherits the token of an ended shared hold,
+ * if any.
+ */
 export function promoteSuccessor(
   { holders, ledger }: Tables,
   successor: Holder,
@@ -53,7 +56,7 @@ export function promoteSuccessor(
   });
 }
 
-/** Records that the owner made a newer request, so that its half-confirmed reacquires do not take the hold over. */
+/** Marks the owner's unconfirmed repeat requests as obsolete, so that they cannot override its newer request. */
 export function supersedeReacquires({ holders }: Tables, hold: Hold): void {
   for (const reacquire of holders.auxiliariesOf(hold)) {
     if (reacquire.provisional || reacquire.superseded || reacquire.isBinding) continue;
@@ -79,8 +82,8 @@ export function adoptProvisionalHold(
 }
 
 /**
- * Returns the unconfirmed holds of a session that were requested through a node which the session has since left. They
- * end when that node is lost, because no other node will confirm them.
+ * Returns a session's unconfirmed grants that were requested through a node it no longer uses. Only that node
+ * could confirm them, so they are released if it fails.
  */
 export function strandedHolds(session: Session): Holder[] {
   const stranded: Holder[] = [];

@@ -199,7 +199,7 @@ function repeatBytes({ key, owner, async }: LockAcquireOperation, needsHolder: b
 /** Builds the reply for an owner that already holds the lock. */
 function replyToHolder(keyspace: Keyspace, operation: LockAcquireOperation, grant: Grant): Reply {
   if (!operation.async) return grantReply(keyspace, grant);
-  // The owner already has the lock, so the ticket starts out as claimed.
+  // The owner already holds the lock, so the ticket needs no claim.
   const ticket = keyspace.locks.ledger.nextRowId();
   keyspace.locks.tickets.addEnded({ ...ticketFields(operation, grant, ticket), state: "claimed" });
   return ticket;
@@ -234,7 +234,8 @@ function grantOrEnqueue(
   const isFree = keys.every((key) => {
     const item = keyspace.lookup(db, key);
     const lock = locks.find(db, key);
-    // A key that the owner already holds in this mode counts as available, because its waiters wait for this owner.
+    // A key that the owner already holds in this mode counts as available, because other waiters are waiting for
+    // this owner.
     if (grantOf(item, lock, owner) !== null && (lock?.mode ?? "exclusive") === mode) return true;
     if (!fits(item, lock, operation)) return false;
     if (lock === null) return true;
@@ -245,7 +246,8 @@ function grantOrEnqueue(
   if (isFree) {
     const error = checkGrantLimits(keyspace, terms, keys);
     if (error !== null) return error;
-    // Ending a wait cannot be rolled back. In a script or transaction the duplicates stay queued, and are served later.
+    // Removing a waiter cannot be rolled back, so a script or transaction leaves the owner's duplicate requests
+    // queued.
     if (keyspace.undoRecords === null) {
       for (const one of old) endWaitUngranted(keyspace, one, null, "cancelled");
     }
@@ -292,9 +294,8 @@ function queuedDuplicates(
 }
 
 /**
- * True if an earlier request may stay queued at the same position as a new one. Both connections appear to be open, and
- * the server cannot know which of them the client still uses, so both receive the same grant. Otherwise the new request
- * replaces the earlier one.
+ * True if a repeated request may wait alongside the owner's earlier one instead of replacing it. When both
+ * connections are open, the server cannot know which one the client still uses, so both receive the same grant.
  */
 function canSharePosition(
   { level, nowMs }: Keyspace,

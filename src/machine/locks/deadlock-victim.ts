@@ -13,8 +13,8 @@ export function beginDeadlockSearch({ locks }: Keyspace, { look }: LockLookOpera
 }
 
 /**
- * Rejects the victim if it is still waiting and no newer search has started. The owner's duplicates at the same queue
- * position are rejected too, because any of them would keep the cycle alive.
+ * Rejects the deadlock victim, unless it has stopped waiting or a newer search has started. Duplicates of its
+ * request are rejected too, because they would keep the deadlock alive.
  */
 export function rejectVictim(keyspace: Keyspace, operation: LockVictimOperation): Reply {
   const { locks, nowMs } = keyspace;

@@ -25,7 +25,7 @@ export class ElementAnswer extends LockRecord {
   readonly request: number;
   /** The group time at which the element's key expires, or 0 for never. */
   readonly endsMs: Millis;
-  /** Contains exactly one reply. It is a list so that it can use the row format of reply windows. */
+  /** The stored reply, as a one-element list so that it can share the encoding of forwarded replies. */
   readonly replies: readonly StoredReply[];
 
   constructor(row: number, from: RequestId & Pick<ElementAnswer, "endsMs" | "replies">) {
@@ -68,7 +68,8 @@ export class ElementAnswers {
   }
 
   /**
-   * Drops the oldest replies until the rest use no more memory than remains free. `freeBytes` is the free memory now.
+   * Drops the oldest stored replies until they use no more memory than is free. `freeBytes` is the currently free
+   * memory.
    */
   leaveRoom(freeBytes: number): void {
     this.#dropAbove((this.#bytes + freeBytes) / 2);

@@ -77,7 +77,7 @@ export class ElementQueues {
     return null;
   }
 
-  /** Call this after a restore, which must not cause any queue to be served. */
+  /** Call this after restoring a checkpoint. It discards the scheduled work, so that the restore serves no queue. */
   restored(): void {
     for (const queue of this.#touched) queue.touched = false;
     this.#touched = [];

@@ -29,7 +29,7 @@ export interface ElementRequest extends PopCommand {
   readonly waitMs: Millis;
 }
 
-/** `asker` is null in a script or transaction. */
+/** Builds the operation for a blocking pop. `asker` identifies the client, and is null in a script or transaction. */
 export function elementOperation(request: ElementRequest, asker: Asker | null): Operation {
   const { db, keys, waitMs, type, before, after } = request;
   return { kind: "element-pop", db, keys, pop: { type, before, after }, waitMs, asker };
@@ -162,7 +162,7 @@ function enqueue(
   return QUEUED;
 }
 
-/** Blocking pops reuse the waiter records of locks, with these constant terms. */
+/** The constant lock-related fields of a blocked pop, which reuses the waiter record of locks. */
 export const POP_TERMS = {
   mode: "exclusive",
   permits: 1,

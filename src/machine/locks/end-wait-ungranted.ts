@@ -6,7 +6,8 @@ import type { TicketState, Waiter } from "./lock-records.ts";
 import { ElementQueue } from "./lock-records.ts";
 
 /**
- * True if the waiter is an upgrade and its owner still has the shared hold. Without that hold it is an ordinary waiter.
+ * True if the waiter wants to upgrade a shared lock to an exclusive one, and its owner still holds the shared
+ * lock.
  */
 export function isUpgrade({ locks }: Keyspace, { upgrade, lock, owner }: Waiter): boolean {
   if (!upgrade || lock.mode !== "shared") return false;

@@ -27,7 +27,10 @@ export interface WaitEnd {
   readonly endsMs: Millis;
 }
 
-/** `unknown`: the request has not arrived yet, or has ended without a trace. `moved`: another group may have it. */
+/**
+ * The state of a blocked request in a group. `unknown` means that it has not arrived yet or has already ended,
+ * and `moved` that another group may have it.
+ */
 export type RequestState = "unknown" | "waiting" | "moved" | (WaitEnd & { readonly keys: number });
 
 export function lookUpOperation(

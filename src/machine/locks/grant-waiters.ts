@@ -71,9 +71,7 @@ function grantNextWaiters(keyspace: Keyspace, lock: Lock): void {
   }
 }
 
-/**
- * Defers the queued multi-key requests of the lock's new holders, because this lock may have been all that they lacked.
- */
+/** Schedules a recheck of the multi-key requests queued by the lock's new holders, which may now be grantable. */
 function deferHoldersRequests(keyspace: Keyspace, lock: Lock): void {
   const { queue, joined } = lock;
   lock.joined = null;
@@ -90,7 +88,7 @@ function defer({ locks }: Keyspace, waiter: Waiter): void {
   if (locks.deferred.indexOf(waiter) < 0) locks.deferred.insert(waiter);
 }
 
-/** Grants the first deferred waiter that is grantable. Returns false if there is none. */
+/** Grants the first waiter scheduled for a recheck that can be granted. Returns false if there is none. */
 function grantFirstDeferred(keyspace: Keyspace): boolean {
   const { locks } = keyspace;
   const { deferred } = locks;
@@ -173,7 +171,7 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
     const { db, key } = waiter.lock;
     const fields = { ticket: waiter.ticket, db, key, owner, ...tokenPartsOf(first) };
     if (previousToken === tokenOf(first)) {
-      // The owner already had the lock, so the ticket starts out as claimed.
+      // The owner already held the lock, so the ticket needs no claim.
       locks.tickets.addEnded({ ...fields, state: "claimed" });
     } else {
       const { holder } = first;

@@ -21,7 +21,7 @@ const NO_EXPIRY = -1;
 export interface Grant {
   readonly key: string;
   readonly item: Item;
-  /** Null for a lock that was acquired with SET, which has only the item. */
+  /** The holder record. Null for a lock that was acquired with SET, which is just a key and a value. */
   readonly holder: Holder | null;
 }
 
@@ -60,7 +60,8 @@ export function findGrant(
 }
 
 /**
- * Returns the holder if it has its own token and lease, as shared holders do. For an exclusive lock, the item has them.
+ * Returns the holder record of a shared hold, or null for an exclusive hold, whose token and lease are in the
+ * key's item.
  */
 function sharedHolderOf({ holder }: Grant): Holder | null {
   return holder !== null && holder.tokenCounter !== 0 ? holder : null;
@@ -133,7 +134,7 @@ export function fits(
   return mode === "shared" || lock.used - (own?.permits ?? 0) + permits <= limitOf(lock);
 }
 
-/** Returns the deadline of a new grant. A provisional grant has none until it is confirmed. */
+/** Returns the lease deadline of a new grant. In old logs, an unconfirmed grant has no deadline. */
 function initialDeadline(keyspace: Keyspace, lock: Lock | null, terms: Terms): Millis {
   return terms.provisional === true ? 0 : keyspace.locks.leaseEnd(lock, terms.ttlMs);
 }
@@ -198,7 +199,7 @@ export function grantLock(keyspace: Keyspace, db: number, key: string, terms: Te
     locks.tickets.end(suspendedSharedHold.ticket, "lost");
     locks.holders.detach(suspendedSharedHold);
   }
-  // The auxiliary holders belong to the shared hold.
+  // Drop the shared hold's extra records, such as its additional session bindings.
   locks.holders.dropAuxiliaries(suspendedSharedHold);
   locks.change(lock);
   lock.mode = "exclusive";
@@ -268,7 +269,7 @@ export function grantAgain(keyspace: Keyspace, held: Grant, terms: Terms): Grant
     return held;
   }
   const lock = locks.find(db, key);
-  // A script has no session, so its request supersedes nothing.
+  // A script has no session, so its request does not make the owner's earlier requests obsolete.
   if (lock !== null && lock.auxiliaryHolders !== null && terms.session !== "") {
     supersedeReacquires(locks, { lock, owner: lock.mode === "exclusive" ? "" : terms.owner });
   }
@@ -331,7 +332,7 @@ function takeOver(
   const { locks } = keyspace;
   const { session, bind } = terms;
   const boundTo = grant.holder?.bind === true ? grant.holder.session : null;
-  // A script has no session, so it takes nothing over.
+  // A script has no session, so the hold stays with its current connection.
   if (session === "" || boundTo === session) return grant;
   if (boundTo === null && !bind) {
     const known = grant.holder?.session ?? "";
@@ -381,7 +382,7 @@ export function downgrade(keyspace: Keyspace, grant: Grant, terms: Terms): Grant
     locks.holders.detach(old);
   }
   if (lock.suspendedSharedHold !== null) locks.holders.detach(lock.suspendedSharedHold);
-  // The auxiliary holders belong to the exclusive hold.
+  // Drop the exclusive hold's extra records, such as its additional session bindings.
   locks.holders.dropAuxiliaries({ lock, owner: "" });
   locks.change(lock);
   lock.mode = "shared";

@@ -49,7 +49,7 @@ export class HolderTable {
     return LOCK_HOLDER_OVERHEAD_BYTES + strings + (mode === "exclusive" ? 0 : owner.length);
   }
 
-  /** Returns the maximum memory that a grant needs apart from its item: a holder, a lock record and a session. */
+  /** Returns the maximum memory that a grant needs besides the key itself: a holder, a lock record and a session. */
   grantBytes(terms: Terms): number {
     return (
       this.holderBytes(terms.mode, terms) +
@@ -59,7 +59,7 @@ export class HolderTable {
     );
   }
 
-  /** Creates a holder record. The lock's item must already exist. */
+  /** Creates a holder record. The lock's key must already exist. */
   attach(lock: Lock, terms: Terms, auxiliary = false): Holder {
     const owner = lock.mode === "exclusive" ? "" : terms.owner;
     const holder = new Holder(this.#ledger.nextRowId(), lock, owner, terms);
@@ -88,7 +88,7 @@ export class HolderTable {
     });
   }
 
-  /** Stores the holder in the field of its lock that matches its role. */
+  /** Stores the holder in its lock, as an exclusive, shared or auxiliary holder. */
   link(holder: Holder): void {
     const { lock } = holder;
     if (holder.auxiliary) lock.auxiliaryHolders = [...(lock.auxiliaryHolders ?? []), holder];
@@ -159,13 +159,13 @@ export class HolderTable {
     });
   }
 
-  /** Returns the auxiliary holders of a hold, ordered by row id. */
+  /** Returns a hold's extra records (see `Lock.auxiliaryHolders`), ordered by row ID. */
   auxiliariesOf({ lock, owner }: Pick<Holder, "lock" | "owner">): readonly Holder[] {
     if (lock.auxiliaryHolders === null) return NONE;
     return lock.auxiliaryHolders.filter((one) => one.owner === owner).sort((a, b) => a.row - b.row);
   }
 
-  /** Removes the auxiliary holders of a hold that is released or changes its mode. */
+  /** Removes a hold's extra records (see `Lock.auxiliaryHolders`) when it is released or changes mode. */
   dropAuxiliaries(holder: Pick<Holder, "lock" | "owner">): void {
     for (const auxiliary of this.auxiliariesOf(holder)) this.detach(auxiliary);
   }
@@ -189,10 +189,7 @@ export class HolderTable {
     );
   }
 
-  /**
-   * Binds a bound hold to one more session, so that it lasts until all its sessions have ended. The holder record shows
-   * the newest session, and the previous one becomes an auxiliary holder.
-   */
+  /** Binds a session-bound hold to one more session. The hold then lasts until all of its sessions have ended. */
   addBinding(holder: Holder, to: Asker): void {
     const { lock, session, node, boot, address, permits } = holder;
     const known = this.bindingsOf(holder).find((one) => one.session === to.session);
@@ -206,8 +203,8 @@ export class HolderTable {
   }
 
   /**
-   * Makes the longest-lived session of a hold its primary one. Takes the holder or any of its bindings. Returns true if
-   * the primary session changed.
+   * For a hold with several sessions, makes the one that will end last the primary session. `holder` may be any
+   * of the hold's records. Returns true if the primary session changed.
    */
   bindToLongest(one: Holder): boolean {
     const { lock, owner } = one;
@@ -263,7 +260,8 @@ export class HolderTable {
   }
 
   #setLease(holder: Holder, deadlineMs: Millis): void {
-    // A suspended hold is not in the deadline heap. Its lease is checked when it is used.
+    // A shared hold that is suspended by an upgrade is not in the deadline heap. Its lease is checked when it
+    // resumes.
     if (holder.lock.suspendedSharedHold === holder) holder.deadlineMs = deadlineMs;
     else this.#ledger.setDeadline(holder, deadlineMs);
   }
@@ -309,7 +307,10 @@ export class HolderTable {
     });
   }
 
-  /** Links a hold to the request that claimed its ticket, so that withdrawing that request releases it. */
+  /**
+   * Links a hold to the LOCK.TICKET request that claimed it, so that the hold is released if that request is
+   * cancelled.
+   */
   claimedBy(holder: Holder, { session, node, boot, request, address }: Asker): void {
     this.clearRequest(holder);
     // A hold that is bound to another session ends with that session, so it cannot leak.

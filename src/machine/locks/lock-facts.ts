@@ -26,12 +26,12 @@ export function locksOf({ lock, others }: Waiter): readonly Lock[] {
   return others === null ? [lock] : [lock, ...others];
 }
 
-/** Returns the holders ordered by row id. The order of the Map can differ between replicas after a rollback. */
+/** Returns the holders ordered by row ID, because the order of the underlying Map can differ between replicas. */
 export function inOrder(sharedHolders: ReadonlyMap<string, Holder>): Holder[] {
   return [...sharedHolders.values()].sort((a, b) => a.row - b.row);
 }
 
-/** True if the lock has state that its holder's row does not store, and therefore needs its own row. */
+/** True if the lock needs its own checkpoint row, because it has state that the rows of its holders do not store. */
 export function needsRow(lock: Lock): boolean {
   return (
     lock.queue !== null ||

@@ -37,7 +37,7 @@ export class LockLedger {
     return this.#dirty.length;
   }
 
-  /** Allocates a row id. Ticket numbers come from the same sequence. */
+  /** Allocates a row ID. Ticket numbers are drawn from the same counter. */
   nextRowId(): number {
     return this.#rows.take();
   }

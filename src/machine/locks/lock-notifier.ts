@@ -25,7 +25,7 @@ interface Key {
   readonly key: string;
 }
 
-/** The fields that differ between a hold and a request. */
+/** The fields that differ between an event about a holder and an event about a request. */
 interface Details {
   readonly owner: string;
   readonly token: string;
@@ -59,7 +59,10 @@ export class LockNotifier {
     if (demand["cycle-possible"] > 0) list.push({ kind: "cycle-possible", group, index, position });
   }
 
-  /** Reports on the exclusive hold that a string key represents. `holder` is null for a plain key. */
+  /**
+   * Records an event about the exclusive lock on a string key. `holder` is null if the key was set with a Redis
+   * command.
+   */
   notifyOfItem(kind: LockEventKind, item: Item, holder: Holder | null, reason = ""): void {
     this.changed(item.db, item.key);
     if (item.content === null && this.#events.next(kind)) this.#addHold(kind, item, holder, reason);
@@ -78,7 +81,8 @@ export class LockNotifier {
   /** Reports the first `limit` string keys of a database as released, before a flush drops them. */
   flushed(db: number, limit: number): void {
     const events = this.#events;
-    // The keys are not counted unless somebody subscribes, so the flush reserves all positions [E1].
+    // Reserve the maximum number of event positions, so that later positions do not depend on who subscribes
+    // [E1].
     const end = events.position + limit;
     if (events.demand.released > 0) {
       this.#host.database(db).rows.visitAfter(0, (item) => {
@@ -153,7 +157,10 @@ export class LockNotifier {
     return Math.max(0, this.#host.nowMs - arrivedMs);
   }
 
-  /** `hold` stores owner, token and lease: it is the item of an exclusive hold, and the holder of any other. */
+  /**
+   * Records an event about a hold. `hold` supplies the owner, token and lease: the key's item if exclusive, else
+   * the holder.
+   */
   #addHold(kind: LockEventKind, hold: Item | Holder, holder: Holder | null, reason: string): void {
     const isItem = "value" in hold;
     const { granting } = this;

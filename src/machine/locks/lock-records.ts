@@ -77,8 +77,8 @@ export function endsBefore(a: LockRecord, b: LockRecord): boolean {
 }
 
 /**
- * The lock state of a key. It exists only while the key has state that its item cannot store, such as waiters or holder
- * details. `needsRow` decides whether it also has its own row.
+ * The lock state of a key that the key itself cannot store, such as waiters and holder details. A key without
+ * such state has no `Lock`.
  */
 export class Lock extends LockRecord implements ItemLock {
   readonly db: number;
@@ -95,8 +95,8 @@ export class Lock extends LockRecord implements ItemLock {
    */
   suspendedSharedHold: Holder | null = null;
   /**
-   * Holder records that accompany a hold without being one: its additional session bindings ({@link Holder.isBinding})
-   * and, in old logs, pending reacquires (`legacy/provisional-holds.ts`).
+   * Extra records of existing holds: one per additional bound session ({@link Holder.isBinding}) and, in old
+   * logs, one per unconfirmed repeat request (`legacy/provisional-holds.ts`).
    */
   auxiliaryHolders: readonly Holder[] | null = null;
   /** The number of permits in use. */
@@ -115,7 +115,7 @@ export class Lock extends LockRecord implements ItemLock {
   joined: string[] | null = null;
   /** The memory that the lock's row counts against the group's limit. */
   bytes = 0;
-  /** Memory reserved for the next holder's item, while the lock is free and has waiters. */
+  /** Memory reserved for creating the key when a waiter is granted the lock. */
   reserved = 0;
   /** True if the lock is scheduled to be checked when the operation ends. */
   touched = false;
@@ -135,7 +135,8 @@ export class Lock extends LockRecord implements ItemLock {
 export class ElementQueue extends Lock {}
 
 /**
- * One owner's hold. For an exclusive hold the item stores the owner, lease and token, and those fields are empty here.
+ * One owner's hold on a lock. For an exclusive hold, the owner, lease and token are in the key's item and are
+ * empty here.
  */
 export class Holder extends LockRecord {
   readonly lock: Lock;
@@ -154,7 +155,7 @@ export class Holder extends LockRecord {
   provisional = false;
   /** True if this record is one of {@link Lock.auxiliaryHolders}. */
   auxiliary = false;
-  /** Old logs only: true for a pending reacquire whose owner has since made a newer request. */
+  /** Old logs only: true for an unconfirmed repeat request that a newer request of the owner has made obsolete. */
   superseded = false;
   /** True if the hold was acquired with LOCK.ACQUIREALL. */
   all = false;
@@ -202,7 +203,7 @@ export class Holder extends LockRecord {
     return this === this.lock.suspendedSharedHold ? "shared" : this.lock.mode;
   }
 
-  /** True if this record binds a hold to an additional session. Unlike a pending reacquire, it has no request. */
+  /** True if this record only binds an existing hold to an additional session. */
   get isBinding(): boolean {
     return this.auxiliary && this.request === 0;
   }
@@ -213,7 +214,7 @@ export class Holder extends LockRecord {
   }
 }
 
-/** The fields of a request that a grant needs. A LOCK.ACQUIRE operation has this type, so it need not be copied. */
+/** The fields of a lock request that are needed to grant it. A LOCK.ACQUIRE operation can be used directly. */
 export type Terms = Omit<Acquisition, "db" | "waitMs" | "limit" | "priority"> & {
   /** Old logs only, see `legacy/provisional-holds.ts`. The default is false. */
   readonly provisional?: boolean;
@@ -221,7 +222,10 @@ export type Terms = Omit<Acquisition, "db" | "waitMs" | "limit" | "priority"> & 
   readonly all?: boolean;
 };
 
-/** The terms that are usually equal for all waiters of one application. Waiters share them to save memory. */
+/**
+ * The request fields that are usually identical for all waiters of one application. Waiters share them to save
+ * memory.
+ */
 export type WaitTerms = Required<
   Pick<
     Terms,
@@ -254,7 +258,7 @@ export type WaiterFields = Pick<
 /** A queued request. Its row id is also its ticket number. Keep it small, because there may be a million waiters. */
 export class Waiter extends LockRecord {
   terms: SharedWaitTerms;
-  /** The sort key for arrival order: the waiter's row id, or that of the earlier duplicate whose position it took. */
+  /** The sort key for arrival order: the waiter's row ID, or that of the earlier request that it repeats. */
   readonly place: number;
   readonly arrivedMs: Millis;
   readonly lock: Lock;
@@ -385,7 +389,7 @@ export interface NodeBoot {
 
 /** The nodes that a session is attached to. Most sessions have only one, and share this object to save memory. */
 export interface SessionNodes extends NodeBoot {
-  /** One placeholder record for each additional node, so that the node is stored as a row. */
+  /** One placeholder session record per additional node, through which that node is stored in checkpoints. */
   readonly others: readonly Session[];
 }
 
@@ -452,8 +456,8 @@ export type TicketFields = Pick<
 >;
 
 /**
- * An asynchronous request that is no longer a {@link Waiter}. If it is granted, it must be claimed by its deadline. In
- * any other state it is kept until its deadline, so that the client can read the outcome.
+ * The outcome of an ASYNC request that has left the queue. A granted ticket must be claimed before its deadline.
+ * Other tickets are kept until their deadline, so that the client can read the outcome.
  */
 export class Ticket extends LockRecord {
   /** The ticket number that the client uses. */

@@ -26,7 +26,7 @@ export class LockRestore {
   readonly #elementWaiters: Waiter[] = [];
   readonly #tickets: Ticket[] = [];
 
-  /** Pass null as `rows` for a packet. Its rows are not stored yet, and its sessions must already have been merged. */
+  /** Pass null as `rows` when importing moved slots. The caller must then have merged their sessions first. */
   constructor(keyspace: Keyspace, rows: RowLedger | null) {
     this.#keyspace = keyspace;
     this.#rows = rows;

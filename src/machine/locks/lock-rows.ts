@@ -56,8 +56,8 @@ const NOTICE = (fields: RowFields, from: LockNotice): LockNotice => ({
 });
 
 /**
- * A holder. For an exclusive hold, the item's row has the owner, times and token, which are empty or 0 here. If a key
- * has both a shared and an exclusive holder row, the shared one is the suspended hold from before an upgrade.
+ * The checkpoint row of a holder. For an exclusive hold, the owner, times and token are in the key's row instead.
+ * If a key has both a shared and an exclusive holder row, the shared one was suspended by an upgrade.
  */
 export const HOLDER_ROW = rowFormat((fields, from: Holder) => ({
   kind: "holder" as const,
@@ -200,8 +200,8 @@ export type LockStateRow =
     >;
 
 /**
- * Returns a value that distinguishes the versions of a record's row. Waiters have no version counter, because they
- * change only once, when an upgrade becomes an ordinary request.
+ * Returns a value that changes whenever a record's row changes. Waiters need no version counter, because they
+ * change at most once, when an upgrade becomes an ordinary request.
  */
 export function markOfRecord(record: {
   readonly row: number;

@@ -42,13 +42,13 @@ export class LockTable {
   readonly holders: HolderTable;
   readonly waiters: WaiterTable;
   readonly elements: ElementQueues;
-  /** By database, the locks whose keys have no item. */
+  /** For each database, the locks whose keys do not currently exist, such as free locks with waiters. */
   readonly absent = new PerDatabase(() => new KeyMap<Lock>());
-  /** By database, the locks that have a row. */
+  /** For each database, the locks that have their own checkpoint row. */
   readonly records = new PerDatabase(() => new KeyedRows<Lock>());
   /** The locks to check when the operation ends. */
   #touched: Lock[] = [];
-  /** The waiters to check after the touched locks, in queue order. It is empty between operations. */
+  /** The waiters to recheck when the current operation ends, in queue order. */
   readonly deferred = new SortedList<Waiter>((a, b) => a.place < b.place);
   #deadlocks: DeadlockRecord[] = [];
   /** The number of the latest deadlock search that reached this group, see `LockLookOperation`. */
@@ -80,7 +80,7 @@ export class LockTable {
     return item === undefined ? this.findAbsent(db, key) : lockOf(item);
   }
 
-  /** Returns the lock record of a key that has no item. */
+  /** Returns the lock record of a key that does not currently exist, or null. */
   findAbsent(db: number, key: string): Lock | null {
     const locks = this.absent.of(db);
     return locks.size === 0 ? null : (locks.get(key) ?? null);
@@ -108,7 +108,8 @@ export class LockTable {
   }
 
   /**
-   * Returns the touched lock at `index` and clears its flag, so that it can be touched again. Returns null at the end.
+   * Returns the lock at `index` in the list of locks to check, or null at the end. The lock can then be scheduled
+   * again.
    */
   takeTouched(index: number): Lock | null {
     const lock = this.#touched[index];
@@ -122,7 +123,7 @@ export class LockTable {
     return this.#touched.length === 0 && this.sessions.isSettled;
   }
 
-  /** Finishes an operation: updates the rows of the touched locks, and drops the records that are no longer needed. */
+  /** Finishes an operation: updates the rows of the locks that it changed, and drops unused lock records. */
   settle(): void {
     for (const lock of this.#touched) this.#settle(lock);
     this.#touched = [];
@@ -184,7 +185,7 @@ export class LockTable {
     );
   }
 
-  /** Ends the overdue holds of a lock, oldest deadline first. This may delete its item. */
+  /** Ends the expired holds of a lock, oldest deadline first. This may delete the key. */
   refresh(lock: Lock): void {
     if (!this.ledger.hasOverdue) return;
     const { exclusiveHolder, sharedHolders, item } = lock;
@@ -211,7 +212,10 @@ export class LockTable {
     return endsMs !== 0 && endsMs <= item.deadlineMs;
   }
 
-  /** Call this when a key gets an item. It ends any delay, because an unconditional write ignores delays. */
+  /**
+   * Call this when a lock's key is created. It ends any DELAY period, because an unconditional SET overrides the
+   * delay.
+   */
   created(item: Item): void {
     const lock = this.findAbsent(item.db, item.key);
     if (lock === null) return;
@@ -232,8 +236,8 @@ export class LockTable {
   }
 
   /**
-   * Call this when the owner renews a lock with a plain Redis command. The owner now relies on the lock, so neither an
-   * unclaimed ticket nor a withdrawn request may release it. A provisional hold is left unchanged.
+   * Call this when the owner renews a lock with a Redis command such as PEXPIRE. The owner evidently uses the
+   * lock, so it must no longer be released by a ticket timeout or a cancelled request.
    */
   renewed({ exclusiveHolder }: Lock): void {
     if (exclusiveHolder === null || exclusiveHolder.provisional) return;
@@ -260,7 +264,8 @@ export class LockTable {
   }
 
   /**
-   * Resets the state that belonged to the previous holders: the revoke notice, and a permit limit that no waiter uses.
+   * Clears the previous holders' state when a lock becomes free: the LOCK.REVOKE notice, and the permit limit if
+   * nobody waits.
    */
   #freed(lock: Lock): void {
     const isCounted = lock.queue?.first()?.mode === "permits";
@@ -434,7 +439,10 @@ export class LockTable {
     }
   }
 
-  /** Deletes the items that other lock records refer to. The caller then drops the rest of the database at once. */
+  /**
+   * Before a database is flushed, deletes the keys that have lock records. The caller then drops all other keys
+   * at once.
+   */
   flush(db: number): void {
     this.notifier.changed(db, null);
     const items: Item[] = [];
@@ -545,7 +553,8 @@ export class LockTable {
   }
 
   /**
-   * Removes a lock that moves to another group. The caller removes its holders and waiters before, and its item after.
+   * Removes a lock that moves to another group. The caller must first remove its holders and waiters, and
+   * afterwards its key.
    */
   evict(lock: Lock): void {
     if (lock.item !== null) lock.item.lock = null;
@@ -590,7 +599,7 @@ export class LockTable {
     }
     if (!needsRow(lock) && lock.exclusiveHolder === null) return false;
     if (lock.row === 0) return !needsRow(lock);
-    // The row may be unnecessary: a lock whose bindings were dropped keeps its row until it is next touched.
+    // Do not require `needsRow` here: a lock can keep a row that it no longer needs until its next change.
     lock.bytes = recordBytes(lock);
     this.ledger.addBytes(lock.bytes);
     const { delayUntilMs, lastBreak } = lock;
@@ -599,7 +608,7 @@ export class LockTable {
     return true;
   }
 
-  /** Call this after a restore, which must not cause any lock to be checked. */
+  /** Call this after restoring a checkpoint. It discards the scheduled checks, so that the restore grants no lock. */
   restored(): void {
     for (const lock of this.#touched) lock.touched = false;
     this.#touched = [];

@@ -2,8 +2,8 @@
 import type { Lock, Waiter } from "./lock-records.ts";
 
 /**
- * True if a multi-key waiter's owner already holds this lock as requested. The waiter then blocks nobody here, but
- * keeps its queue position in case the hold ends.
+ * True if the owner of a multi-key request already holds this lock. The request then blocks no other waiter for
+ * the lock, but keeps its queue position in case the hold ends.
  */
 export function alreadyHolds({ item, mode, sharedHolders }: Lock, waiter: Waiter): boolean {
   if (waiter.others === null || item === null || mode !== waiter.mode) return false;

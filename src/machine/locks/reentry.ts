@@ -43,11 +43,13 @@ export function reentryError(
   }
   if (reentrant && holds >= LOCK_HOLDS_MAX) return tooManyHolds(LOCK_HOLDS_MAX);
   if (holder?.provisional === true) {
-    // No client knows of a provisional hold, but the owner may rely on the shared hold from before it.
+    // Old logs only: the client does not know of an unconfirmed grant, but may still rely on its earlier shared
+    // hold.
     const shares = lock !== null && locks.holders.suspendedSharedHoldOf(lock) !== null;
     return reentrant && shares ? SHARES_ALREADY : null;
   }
-  // A single hold can move to the requesting connection. A script has no session, and moves nothing.
+  // A non-reentrant request may take over a single hold. A script's request is allowed too, because it takes
+  // nothing over.
   if (!reentrant && (holds === 1 || terms.session === "")) return null;
   if (hasSameBinding(locks, holder, terms)) return null;
   return (holder?.boundTo?.deadlineMs ?? 0) === 0 ? HOLDS_AT_ODDS : HOLDER_AWAY;

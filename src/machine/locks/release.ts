@@ -82,7 +82,8 @@ export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply 
   else {
     keyspace.locks.claimTicket(holder);
     confirmIfProvisional(keyspace, grant, ttlMs);
-    // A renewal without a token may refer to the shared hold, so the upgrade can still be withdrawn.
+    // A renewal without a token may be meant for the shared hold, so it does not prove that the client knows of
+    // the upgrade.
     if (suspendedSharedHold === null || operation.token !== "")
       keyspace.locks.holders.clearRequest(holder);
     keyspace.locks.notifier.notifyOfHolder("renewed", holder);
@@ -180,8 +181,8 @@ export function giveUpOperation(withdrawal: LockWithdrawOperation): Operation {
 }
 
 /**
- * Withdraws a request that CLIENT UNBLOCK ended, together with the owner's duplicates at the same queue position. The
- * client may have sent those through a node that stopped responding, and would never receive their grant.
+ * Cancels a request for CLIENT UNBLOCK, together with the owner's duplicates of it. The client may have sent
+ * those through a node that has stopped responding, and would never receive their grant.
  */
 export function giveUp(keyspace: Keyspace, operation: OperationOf<"lock-give-up">): Reply {
   const waiter = keyspace.locks.sessions.waiterOf(operation);

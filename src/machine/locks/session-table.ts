@@ -23,7 +23,7 @@ export class SessionTable {
   readonly rows = new RowList<Session>();
   readonly lost: LostSessions;
   readonly #byId = new KeyMap<Session>();
-  /** Recently used node objects, which new sessions share. */
+  /** Recently used node descriptions, which new sessions share to save memory. */
   readonly #cachedNodes: SessionNodes[] = [];
   readonly #waiters = new RequestIndex<Waiter>();
   /** Sessions that may have lost their last holder or waiter. They are checked when the operation ends. */

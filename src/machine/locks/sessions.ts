@@ -53,8 +53,8 @@ export function attachSession(keyspace: Keyspace, operation: LockSessionAttachOp
 }
 
 /**
- * Attaches the session to the node that sent a request in its name. The group may not know of that attachment: it may
- * have had no record of the session when the client resumed, or the node may have been declared lost since.
+ * Attaches a session to the node that sent one of its requests. This repairs the group's record if the session
+ * resumed before the group knew it, or if its node was wrongly declared failed.
  */
 export function keepAlive(
   keyspace: Keyspace,
@@ -79,7 +79,8 @@ function resume(keyspace: Keyspace, session: Session, { node, boot }: NodeBoot):
   for (let waiter = session.waiters; waiter !== null; waiter = waiter.next) {
     for (const lock of locksOf(waiter)) {
       (lock instanceof ElementQueue ? keyspace.locks.elements : keyspace.locks).touch(lock);
-      // A waiter that already holds all its locks is not next in line at any of them, so it needs an explicit recheck.
+      // Recheck each waiter explicitly, because one whose owner already holds all its locks is not next in line
+      // for any.
       if (lock.sharedHolders !== null && keyspace.level >= FEATURES.sharedWhileAway) {
         (lock.joined ??= []).push(waiter.owner);
       }
@@ -88,9 +89,9 @@ function resume(keyspace: Keyspace, session: Session, { node, boot }: NodeBoot):
 }
 
 /**
- * Merges one node of a session that arrives with moved slots. `endsMs` is 0 if the session is connected. If this group
- * also knows the session, either side may be out of date, so the longer lifetime wins. If that is too long, the
- * session's node ends it again.
+ * Merges a session that arrives with moved slots, for one of its nodes. `endsMs` is 0 if the session is
+ * connected. If this group already has the session, the longer lifetime wins, because either record may be stale.
+ * The session's node corrects a lifetime that is too long.
  */
 export function mergeSession(
   keyspace: Keyspace,
@@ -110,7 +111,10 @@ export function mergeSession(
   }
 }
 
-/** Call this for merged sessions once their holders have been restored. */
+/**
+ * Updates the primary session of each hold of the merged sessions. Call it after their holders have been
+ * imported.
+ */
 export function bindAllToLongest(keyspace: Keyspace, ids: readonly string[]): void {
   for (const id of ids) {
     bindToLongest(keyspace, present(keyspace.locks.sessions.find(id), "a merged session exists"));
@@ -125,7 +129,8 @@ export function nodeLost(keyspace: Keyspace, operation: LockNodeLostOperation): 
   for (const session of sessions) keyspace.locks.sessions.removeNodes(session, isLost);
   const stranded = sessions.filter((one) => !isLost(one)).flatMap((one) => strandedHolds(one));
   const lostHolds = stranded.filter(isLost);
-  // End pending reacquires first, so that they cannot replace a hold that ends with its session.
+  // Old logs only: end unconfirmed repeat requests first, so that they cannot take over a hold that is about to
+  // end.
   releaseAll(
     keyspace,
     lostHolds.filter(({ auxiliary }) => auxiliary),
@@ -175,7 +180,7 @@ export function endSession(keyspace: Keyspace, session: Session): void {
   }
   const holders = [];
   for (let holder = session.holders; holder !== null; holder = holder.next) holders.push(holder);
-  // A tombstone is needed only if another group may keep the session alive.
+  // Record the loss only if there are several groups, because another group may keep the session alive.
   const mayLiveElsewhere = !keyspace.ownership.ownsEverything;
   if (holders.length > 0 && mayLiveElsewhere && keyspace.level >= FEATURES.lostSessions) {
     locks.sessions.lost.record(session.session, keyspace.nowMs, keyspace.limits.entryBytesMax);
@@ -185,7 +190,7 @@ export function endSession(keyspace: Keyspace, session: Session): void {
 
 /** Ends the holds as lost, in order of row id. */
 function releaseAll({ locks }: Keyspace, holders: Holder[]): void {
-  // End auxiliary holders first, so that a pending reacquire cannot replace a hold of the same lost session.
+  // End the extra holder records first, so that none of them can take over a hold of the same lost session.
   const rank = ({ auxiliary }: Holder): number => (auxiliary ? 0 : 1);
   for (const holder of holders.sort((a, b) => rank(a) - rank(b) || a.row - b.row)) {
     // Ending one hold may already have ended others.

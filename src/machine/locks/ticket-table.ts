@@ -16,7 +16,7 @@ import { endsBefore, Ticket } from "./lock-records.ts";
 export class TicketTable {
   readonly #ledger: LockLedger;
   readonly #host: KeyspacePort;
-  /** The iteration order can differ between replicas. */
+  /** The tickets by number. Do not rely on the iteration order, which can differ between replicas. */
   readonly byNumber = new Map<number, Ticket>();
   readonly bySlot = new BucketIndex(
     () => this.byNumber.values(),

@@ -32,7 +32,7 @@ export function ticket(keyspace: Keyspace, operation: LockTicketOperation): Repl
     locks.tickets.forget(found);
     return null;
   } else if (found.state === "claimed" && operation.kind === "lock-ticket") {
-    // The client that receives this reply may rely on the grant, so no withdrawal may release it any more.
+    // The client may rely on the grant after this reply, so cancelling a request must no longer release it.
     const holder = grantOfTicket(keyspace, found)?.holder ?? null;
     if (holder !== null) locks.holders.clearRequest(holder);
   }
@@ -84,13 +84,16 @@ function settleGrant(
   }
 }
 
-/** Links the hold to the request that claims it, if any, so that the claim can be withdrawn. */
+/**
+ * Links the hold to the LOCK.TICKET request that claims it, so that the lock is released if the reply is never
+ * delivered.
+ */
 function claimFor(keyspace: Keyspace, holder: Holder, claimer: Asker | undefined): void {
   const { locks } = keyspace;
   const currentBytes = holder.session.length + holder.address.length;
   const growth =
     claimer === undefined ? 0 : claimer.session.length + claimer.address.length - currentBytes;
-  // A claim succeeds even when memory is full, but then it cannot be withdrawn.
+  // A claim succeeds even when memory is full. It is then not recorded, so it cannot be undone.
   const isFull = growth > 0 && keyspace.limits.checkGrowth(growth) !== null;
   if (claimer === undefined || isFull) locks.holders.clearRequest(holder);
   else locks.holders.claimedBy(holder, claimer);

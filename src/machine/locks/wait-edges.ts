@@ -90,9 +90,8 @@ export class BlockerSearch {
   }
 
   /**
-   * Returns the snapshot of a lock. On first use it also computes the blockers from the front of the queue, so that
-   * each waiter can reuse earlier results. Multi-key waiters and those that depend on them are left to {@link
-   * #explore}.
+   * Returns the cached holders and waiters of a lock. The first call also computes the blockers of each waiter in
+   * queue order, so that later waiters can reuse the results. {@link #explore} handles multi-key waiters.
    */
   #snapshotOf(lock: Lock): LockSnapshot {
     const found = this.#snapshots.get(lock);

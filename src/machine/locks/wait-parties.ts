@@ -9,9 +9,9 @@ import { alreadyHolds, nextInLine } from "./next-in-line.ts";
 export type OwnerVisitor = (db: number, owner: string) => void;
 
 /**
- * Receives the owner of a waiter, and returns false to stop the iteration. `isFront` is true for a single-key request
- * at the front of its queue. `holdsOne` is true if the owner holds a requested lock in a way that does not satisfy the
- * request, so that the waiters ahead of it may be waiting for this owner.
+ * Receives a waiter's owner, and returns false to stop the iteration. `isFront` is true for a single-key request
+ * at the front of its queue. `holdsOne` is true if the owner already holds a requested lock in another mode, as
+ * in an upgrade.
  */
 export type WaiterVisitor = (
   db: number,
@@ -48,7 +48,10 @@ export function visitWaiting({ waiters }: LockTable, visit: WaiterVisitor): void
   });
 }
 
-/** This runs for every waiter, and one lock can have 100,000, so it must be fast. */
+/**
+ * True if the waiter's owner holds one of the requested locks. This must be fast, because a lock can have 100,000
+ * waiters.
+ */
 function holdsOne(waiter: Waiter): boolean {
   const { lock, others } = waiter;
   return holds(lock, waiter) || others?.some((other) => holds(other, waiter)) === true;

@@ -35,7 +35,7 @@ export class WaiterTable {
   readonly #sessions: SessionTable;
   readonly #touch: (lock: Lock) => void;
   readonly rows = new RowList<Waiter>();
-  /** Used only for blocked pops. A slot move finds lock waiters through their locks. */
+  /** Indexes blocked pops by hash slot, for slot moves. Lock waiters are found through their locks instead. */
   readonly bySlot = new BucketIndex(() => this.#all(), keysOfElementWait);
   /** The waiters that were moved from other groups, by ticket. */
   readonly #moved = new Map<number, Waiter>();
@@ -100,8 +100,8 @@ export class WaiterTable {
   }
 
   /**
-   * Returns the memory that a waiter is charged. It covers the holder records for all its keys, so that its grant never
-   * fails for lack of memory. {@link Lock.reserved} covers the items.
+   * Returns the memory charged for a waiter. It includes the future holder records, so that the grant cannot run
+   * out of memory.
    */
   waiterBytes(keys: readonly { readonly length: number }[], terms: QueuedTerms): number {
     const { owner, session, address, data } = terms;
@@ -225,7 +225,7 @@ export class WaiterTable {
     return found;
   }
 
-  /** Reserves memory for the item of a free lock that has waiters, so that the grant cannot fail for lack of memory. */
+  /** Reserves memory for the key of a free lock that has waiters, so that granting it cannot run out of memory. */
   reserve(lock: Lock): void {
     const bytes = lock.queue !== null && lock.item === null ? bytesOf(lock.key.length, 0) : 0;
     this.#ledger.addBytes(bytes - lock.reserved);

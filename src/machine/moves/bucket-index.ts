@@ -42,7 +42,7 @@ export class BucketIndex<T extends { readonly db: number }> {
     return (this.#counts[namespace] ?? 0) > 0;
   }
 
-  /** The order can differ between replicas. */
+  /** Returns the records in a bucket. Do not rely on their order, which can differ between replicas. */
   in(bucket: number): Iterable<T> {
     this.#build();
     return this.#buckets?.get(bucket) ?? [];

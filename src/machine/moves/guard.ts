@@ -19,7 +19,7 @@ export function isAsExpected({ slots, facts }: Ownership, expected: Expectation)
   return "slot" in expected ? slots.has(expected.slot) : facts.version === expected.version;
 }
 
-/** True if an operation without a guard must be rejected by a group whose slots have moved. */
+/** True if the group must reject an operation because its slots have moved away. */
 export function isMisrouted({ slots }: Ownership, operation: Operation): boolean {
   return needsGuard(operation) || !slotsOf(operation).every((slot) => slots.has(slot));
 }

@@ -38,9 +38,9 @@ interface Leave {
   readonly move: number;
   /** The number of open groups. */
   readonly groups: number;
-  /** Set only for a tie: the database of the client that needs it. All the slots are in that database's namespace. */
+  /** Set only if a multi-key command caused the transfer: the database of that command. */
   readonly tiedFor?: number | undefined;
-  /** Absent until every node supports fences. */
+  /** The requesting node's view of the cluster map. Absent until all nodes support the feature `moveFence`. */
   readonly view?: View | undefined;
 }
 
@@ -48,7 +48,7 @@ interface Leave {
 interface View {
   /** The id of the newest move in the node's copy of the cluster map. */
   readonly lastMove: number;
-  /** For a tie, the slots that the leaving slots are meant to join. */
+  /** If a multi-key command caused the transfer: the slots in the target group that the command also needs. */
   readonly partners: string;
 }
 
@@ -56,11 +56,17 @@ interface Decision {
   readonly step: "enter" | "refuse";
   readonly from: GroupId;
   readonly number: number;
-  /** The id of the packet's move. Absent for other packets, and until every node supports fences. */
+  /**
+   * The ID of the move that these slots belong to. Absent for automatic transfers and before the feature
+   * `moveFence`.
+   */
   readonly fence?: number | undefined;
 }
 
-/** Logs a fence without a packet, for slots that are in their destination already. */
+/**
+ * Records a move in its target group when the slots are already there, so that stale requests cannot take them
+ * away.
+ */
 interface Fence {
   readonly step: "fence";
   readonly move: number;
@@ -78,7 +84,7 @@ export type MoveStep = Leave | Decision | End | Fence | { readonly step: "pause"
 export const TAKEN = "taken";
 export const REFUSED = "refused";
 
-/** Only `enter` has a packet. */
+/** Builds the operation for one step of a move. Only the `enter` step carries the slots' data in `packet`. */
 export function moveOperation(step: MoveStep, packet = ""): Operation {
   return { kind: "move-step", step: step as OperationOf<"move-step">["step"], packet };
 }
@@ -124,7 +130,10 @@ function raiseFence({ ownership, level }: Keyspace, move: number): void {
   if (move > (ownership.facts.fence ?? 0)) ownership.change(level, { fence: move });
 }
 
-/** True if the node has missed a move into this group, or wants a tie with slots that have arrived here since. */
+/**
+ * True if a request for slots is based on an outdated view: the sender does not know of a move into this group,
+ * or wants to join slots that have since arrived here.
+ */
 function isStale({ facts: { fence }, slots }: Ownership, view: View | undefined): boolean {
   if (fence === undefined) return false;
   if (view === undefined || view.lastMove < fence) return true;
@@ -183,7 +192,10 @@ function decide(keyspace: Keyspace, { step, from, number, fence }: Decision, tex
   return isTaken ? TAKEN : REFUSED;
 }
 
-/** A tenant's tie counts against its limits in this group. Otherwise ties would let it exceed them without bound. */
+/**
+ * Checks whether the arriving slots fit. Slots moved for a tenant's multi-key command also count against that
+ * tenant's limits, which the tenant could otherwise bypass.
+ */
 function hasRoom(keyspace: Keyspace, { bytes, rows, tiedFor: db }: Packet): boolean {
   if (keyspace.limits.checkGrowth(bytes) !== null) return false;
   if (db === undefined) return true;
@@ -193,9 +205,7 @@ function hasRoom(keyspace: Keyspace, { bytes, rows, tiedFor: db }: Packet): bool
   return keyspace.limits.checkTenant(db, { keys, bytes }) === null;
 }
 
-/**
- * Completes a move in the source group. A returning packet ignores the memory limit, because it has nowhere else to go.
- */
+/** Completes a transfer in the source group. Rejected slots are taken back even above the memory limit. */
 function end(keyspace: Keyspace, { step, number }: End): Reply {
   const { ownership, documents, level } = keyspace;
   if (ownership.facts.outgoing?.number !== number) return 0;

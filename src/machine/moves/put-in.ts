@@ -56,7 +56,8 @@ function isVote(row: PacketRow): boolean {
 }
 
 /**
- * Tenant changes are sent only to groups that own slots, so a group without slots takes the tenants from the packet.
+ * Copies the tenant records from the moved data. A group without slots receives no tenant updates, so its own are
+ * stale.
  */
 function replaceTenants(keyspace: Keyspace, { tenants }: Packet): void {
   for (const name of tenantNames(keyspace)) removeTenant(keyspace, name);

@@ -16,16 +16,16 @@ import type { Contents } from "./slot-contents.ts";
 import { holdersOf, SlotContents } from "./slot-contents.ts";
 
 export interface ExportedSlots {
-  /** The requested slots that fit into one packet, and the slots linked to them. */
+  /** The slots that were exported: the requested slots that fit in one batch, plus any that must move with them. */
   readonly slots: KeySlots;
-  /** Slots that stay in the group because they exceed the maximum packet size. */
+  /** Slots that stay in the group because they hold too much data to move. */
   readonly tooLarge: KeySlots;
   readonly rows: readonly string[];
 }
 
 type MovedRecord = Item | Lock | Holder | Waiter | Ticket | Session;
 
-/** Exports as many of the `wanted` slots as fit into one packet, lowest first. The group must own all of them. */
+/** Exports as many of the `wanted` slots as fit in one batch, lowest first. The group must own all of them. */
 export function exportSlots(keyspace: Keyspace, wanted: KeySlots): ExportedSlots {
   const builder = new PacketBuilder(keyspace);
   const found = new SlotContents(keyspace);
@@ -64,7 +64,7 @@ class PacketBuilder {
     return this.rows.length >= PACKET_ROWS || this.#bytes >= PACKET_BYTES;
   }
 
-  /** Contents that exceed the normal packet size get a packet of their own, up to the maximum size. */
+  /** Adds the records of some slots to the batch. An unusually large set must be the batch's only content. */
   add(contents: Contents): "added" | "full" | "too large" {
     const isFirst = this.rows.length === 0;
     const rowsMax = isFirst ? PACKET_ROWS_MAX : PACKET_ROWS;

@@ -51,7 +51,10 @@ interface Implementation<Shape> {
   readonly level?: Rule<Shape, number>;
   /** True if the operation reads or changes all keys of a database. Implies {@link needsGuard}. */
   readonly isOverAllKeys?: boolean;
-  /** True if the operation affects keys that it does not name, see `moves/guard.ts`. */
+  /**
+   * True if the operation affects keys that it does not name, so it needs an explicit ownership check
+   * (`moves/guard.ts`).
+   */
   readonly needsGuard?: Rule<Shape, boolean>;
   /** True if the work can far exceed the size of the operation, see `tenant-work.ts`. */
   readonly isCostly?: Rule<Shape, boolean>;
@@ -65,7 +68,7 @@ interface Implementation<Shape> {
   readonly extraKey?: (operation: Shape) => string | null;
   /** Replaces the derived encoding, for a released format that is not a plain sequence of fields. */
   readonly codec?: Codec<Shape>;
-  /** A second encoding with its own code, for a field that was added after the first was released. */
+  /** A second encoding with its own code, used when a field was added after the operation's first release. */
   readonly variant?: {
     readonly code: number;
     readonly isUsed: (operation: Shape) => boolean;
@@ -103,8 +106,8 @@ interface Layout<Kind, Set> {
 }
 
 /**
- * The implementation is passed in a second call so that its functions can name the type that is derived
- * from the layout. Within a single call, TypeScript would reject that as a circular type.
+ * Defines an operation. The behaviour is supplied in a separate `implement` call, because TypeScript would
+ * otherwise report a circular type.
  */
 export function defineOperation<Kind extends string, Set extends Fields>(
   layout: Layout<Kind, Set>,

@@ -36,7 +36,7 @@ import { oneOfProperties, recordOf, unionOf } from "./record.ts";
 
 const level = FEATURES.binaryInternalOperations;
 
-/** BLPOP and the other blocking pops. Returns the reply of the pop command, nil, or `QUEUED`. */
+/** BLPOP and the other blocking pops. Returns the popped element, nil, or `QUEUED` if the request must wait. */
 export const ELEMENT_POP = defineOperation({
   kind: "element-pop",
   code: 57,
@@ -79,7 +79,10 @@ export const ELEMENT_PUT_BACK = defineOperation({
   apply: (keyspace, operation, host) => putBack(keyspace, operation, host.commands),
 });
 
-/** CLIENT UNBLOCK: like `lock-withdraw`, but also ends the owner's other requests at the same queue position. */
+/**
+ * CLIENT UNBLOCK: like `lock-withdraw`, but also cancels duplicates of the request that its owner sent on other
+ * connections.
+ */
 export const LOCK_GIVE_UP = defineOperation({
   kind: "lock-give-up",
   code: 59,
@@ -109,7 +112,10 @@ export const LOCK_TICKET_SLOT = defineOperation({
   apply: (keyspace, { id }) => slotOfTicket(keyspace, id),
 });
 
-/** Removes a session's tombstone. The row id keeps a delayed copy from removing a newer tombstone. Returns 1 or 0. */
+/**
+ * Deletes the record that a session lost its locks. The row ID prevents a delayed duplicate from deleting a newer
+ * record. Returns 1 or 0.
+ */
 export const LOCK_SESSION_CLEAR = defineOperation({
   kind: "lock-session-clear",
   code: 62,

@@ -135,7 +135,7 @@ export const SCAN = defineOperation({
     cursor: varint,
     /** The number of keys to examine. */
     count: varint,
-    /** The last row id to examine. It is transmitted only inside a guard, see `moves/guard.ts`. */
+    /** The last row ID to examine. It is encoded only when the operation is wrapped in a guard (`moves/guard.ts`). */
     through: unencoded<number>(),
     match: nullable(pattern),
     /** A type name in lower case. Null matches all types. */

@@ -65,7 +65,7 @@ export const LOCK_LIST = defineOperation({
     cursor: varint,
     /** The number of locks to examine. Each additional holder of a lock counts as one more. */
     count: varint,
-    /** The last row id to examine. It is transmitted only inside a guard, see `moves/guard.ts`. */
+    /** The last row ID to examine. It is encoded only when the operation is wrapped in a guard (`moves/guard.ts`). */
     through: unencoded<number>(),
     match: nullable(pattern),
     /** Lists only locks that this owner holds or waits for, depending on `which`. Null matches any owner. */

@@ -83,8 +83,8 @@ export const LOCK_ACQUIRE_ALL = defineOperation({
     /** The keys contain no duplicates. */
     keys,
     /**
-     * Only old releases set this, for a request that spans groups. The grant has no lease until
-     * {@link LOCK_CONFIRM}, and it ends with the session or with the requesting node.
+     * Set only by old releases, for a request that spans groups. The grant is tentative until {@link
+     * LOCK_CONFIRM}, and is released if the session or the requesting node fails first.
      */
     provisional: flag,
   },
@@ -119,7 +119,10 @@ export const LOCK_CONFIRM = defineOperation({
   apply: confirm,
 });
 
-/** An owner that is only compared. A lock that was taken with SET can have any value as its owner. */
+/**
+ * An owner name that is only compared, not stored. It may be as long as a value, because SET accepts any value as
+ * an owner.
+ */
 const comparedOwner = value;
 
 /** LOCK.RELEASE. Returns 1 or 0. */
@@ -179,8 +182,8 @@ const TICKET = {
   /** The id of the ticket's waiter. */
   ticket: varint,
   /**
-   * The request that claims the ticket. Until another request claims it, {@link LOCK_WITHDRAW} for this
-   * request releases the grant. If absent, the claim cannot be withdrawn.
+   * The client request that claims the ticket. Withdrawing that request releases the lock, unless another request
+   * has claimed it since.
    */
   claimer: optional(recordOf(ASKER)),
 };
@@ -242,8 +245,8 @@ export const LOCK_SESSION_ATTACH = defineOperation({
 }).implement({ isWrite: true, apply: attachSession });
 
 /**
- * Ends the sessions of a node that has failed or restarted, up to and including `boot`. If a session has
- * resumed elsewhere, only its provisional grants end. Returns the number of sessions that end.
+ * Ends the sessions of a failed or restarted node, up to and including boot number `boot`. Sessions that have
+ * resumed on another node survive. Returns the number of sessions ended.
  */
 export const LOCK_NODE_LOST = defineOperation({
   kind: "lock-node-lost",

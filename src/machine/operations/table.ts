@@ -87,7 +87,8 @@ const GUARD: Definition<GuardOperation> = defineOperation({
   code: GUARD_CODE,
   fields: {
     expected: oneOfProperties({ slot: varint, version: varint }),
-    // Followed by `through`, which the encodings of `scan` and `lock-list` omit.
+    // The operation is followed by its `through` field, which the ordinary encodings of `scan` and `lock-list`
+    // omit.
     operation: {
       ...nested,
       write(writer, operation: Operation) {
@@ -196,7 +197,10 @@ export function isOverAllKeys(operation: Operation): boolean {
   return definitionOf(operation).isOverAllKeys;
 }
 
-/** True if the operation affects keys that it does not name, see `moves/guard.ts`. */
+/**
+ * True if the operation affects keys that it does not name, so it needs an explicit ownership check
+ * (`moves/guard.ts`).
+ */
 export function needsGuard(operation: Operation): boolean {
   return definitionOf(operation).needsGuard(operation);
 }
