@@ -8,7 +8,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is not responding"
-          action: "The cluster keeps working while a majority of nodes is up. Restart the node. If its disk is lost, replace the node."
+          action: "The cluster keeps working while a majority of each group's hosts is up. Restart the node. If its disk is lost, replace the node."
 
       - alert: PaxlockGroupWithoutLeader
         expr: paxlock_group_leaderless == 1
@@ -16,7 +16,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Clients of {{ $labels.instance }} cannot acquire locks in group {{ $labels.group }} (CLUSTERDOWN)"
-          action: "If all running nodes report this, a majority is down: start the missing nodes. If only one reports it, check the network of that node."
+          action: "If all running nodes report this, a majority of the group's hosts is down: start the missing nodes. If only one reports it, check the network of that node."
 
       - alert: PaxlockWritesRefused
         expr: paxlock_group_refuses_writes == 1
@@ -40,7 +40,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Keys and locks use {{ $value | humanizePercentage }} of the memory limit on {{ $labels.instance }}; at the limit, writes fail with OOM"
-          action: "Look for keys without a TTL. Otherwise, give the nodes more memory, one node at a time."
+          action: "Look for keys without a TTL. Otherwise, give the nodes more memory, one node at a time. With placement, adding nodes also helps."
 
       - alert: PaxlockSlowDisk
         expr: >

@@ -6,8 +6,14 @@ import { count, moveText } from "./move-text.ts";
 
 /** Tables for a person; changes under way and problems stand at the end, one line each. */
 export function statusText(view: ClusterView, layout: Layout | null = null): string {
-  const nodes = view.nodes.map((node) => nodeRow(node, view.asked));
+  const hosts = view.groups[0]?.hosts;
+  const nodes = view.nodes.map((node) => nodeRow(node, view.asked, hosts));
   const head = ["group", "leader", "ballot", "chosen", "applied", "lease", "behind"];
+  const nodeHead = ["node", "peer address", "state", "votes", "leads", "version", "feature level"];
+  if (hosts !== undefined) {
+    head.push("hosts");
+    nodeHead.push("zone");
+  }
   const groups = view.groups.map((group) => [
     ...groupRow(group),
     ...(layout === null ? [] : slotCells(layout.groups[group.group])),
@@ -18,10 +24,7 @@ export function statusText(view: ClusterView, layout: Layout | null = null): str
   return [
     `cluster ${view.cluster}, as seen from node ${view.asked}`,
     "",
-    ...table(
-      ["node", "peer address", "state", "votes", "leads", "version", "feature level"],
-      nodes,
-    ),
+    ...table(nodeHead, nodes),
     "",
     ...(view.featureLevel === null ? [] : [`  feature level in use: ${view.featureLevel}`, ""]),
     ...table(layout === null ? head : [...head, "state", "hash slots"], groups),
@@ -74,18 +77,21 @@ function layoutChanges({ groups, moves, balance }: Layout): string[] {
   ];
 }
 
+/** `voters` lists the nodes that should vote in group 0. Without placement, all nodes should. */
 function nodeRow(
-  { node, address, state, voter, leads, version, featureLevel }: ViewNode,
+  { node, address, state, voter, leads, version, featureLevel, zone }: ViewNode,
   asked: number,
+  voters: readonly number[] | undefined,
 ): string[] {
   return [
     String(node),
     address === "" ? "-" : address,
     node === asked ? `${state}, asked` : state,
-    voter ? "yes" : "not yet",
+    voter ? "yes" : voters?.includes(node) === false ? "no" : "not yet",
     leads.length === 0 ? "-" : ranges(leads),
     version ?? "-",
     String(featureLevel ?? "-"),
+    ...(zone === undefined ? [] : [zone || "-"]),
   ];
 }
 
@@ -105,7 +111,7 @@ function mixedText(nodes: readonly ViewNode[]): string {
 }
 
 function groupRow(group: ViewGroup): string[] {
-  const { leader, ballot, chosenSlot, appliedSlot, leaseMs, members } = group;
+  const { leader, ballot, chosenSlot, appliedSlot, leaseMs, members, hosts } = group;
   return [
     String(group.group),
     leader === 0 ? "none" : String(leader),
@@ -115,8 +121,9 @@ function groupRow(group: ViewGroup): string[] {
     leaseText(group, leaseMs),
     members
       .filter(({ node }) => node !== leader)
-      .map((member) => memberText(member, chosenSlot))
+      .map((member) => memberText(member, group))
       .join(", ") || "-",
+    ...(hosts === undefined ? [] : [ranges(hosts)]),
   ];
 }
 
@@ -126,9 +133,12 @@ function leaseText({ members }: ViewGroup, leaseMs: number | null): string {
   return `${leaseMs} ms`;
 }
 
-/** `n3 0` for a voter, or the progress of a learner: `n4 catching up, 1200 of 4800 (25 %)`. */
-function memberText({ node, voter, chosenSlot, behind }: ViewMember, leaderSlot: number): string {
-  if (voter) return `n${node} ${behind ?? "?"}`;
+/** `n3 0` normally, or the progress of a future voter: `n4 catching up, 1200 of 4800 (25 %)`. */
+function memberText(
+  { node, voter, chosenSlot, behind }: ViewMember,
+  { chosenSlot: leaderSlot, hosts }: ViewGroup,
+): string {
+  if (voter || hosts?.includes(node) === false) return `n${node} ${behind ?? "?"}`;
   if (chosenSlot === null) return `n${node} catching up, no progress reported yet`;
   const percent =
     leaderSlot === 0 ? 100 : Math.floor((Math.min(chosenSlot, leaderSlot) / leaderSlot) * 100);

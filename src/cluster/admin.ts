@@ -14,7 +14,7 @@ import { balanceReply } from "../commands/paxos-balance.ts";
 import { statusReply } from "../commands/paxos-status.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { placementOperation } from "../machine/moves/map-operations.ts";
-import { isDraining } from "../machine/placement.ts";
+import { hostsOf, isDraining } from "../machine/placement.ts";
 import type { AdminMessage, AdminReplyMessage } from "../wire/peer-messages.ts";
 import type { ReplySink } from "../group/request.ts";
 import type { NodeContext } from "../router/node-context.ts";
@@ -199,12 +199,17 @@ export class Admin {
     const { summary, hosted } = group;
     const member = summary.members.find(({ id }) => id === node);
     if (member === undefined) return reject(`node ${node} is not a member of group ${groupId}`);
+    const { map } = this.#context.routes;
+    if (!member.voter && map.placement !== undefined && !hostsOf(map, groupId).includes(node)) {
+      return reject(`node ${node} does not vote in group ${groupId}, so it cannot lead it`);
+    }
     if (!member.voter) {
       return reject(
         `node ${node} is still catching up in group ${groupId}; it can lead once it is a voter`,
       );
     }
-    if (summary.leader === node) return OK;
+    // Without a replica, this node may not know yet that the leader has changed.
+    if (summary.leader === node && (hosted !== null || task.isStarted)) return OK;
     if (task.isStarted) return WAIT;
     if (hosted?.isLeader !== true) return this.#forwardToLeader(task, group);
     if (this.#leadership.mayHaveJustStarted(node, hosted)) return WAIT;

@@ -1,12 +1,14 @@
 /** Builds the reply to PAXOS.STATUS from this node's view of the cluster. */
 import type { NodeId } from "../base/ids.ts";
 import type { GroupStatus, MemberNode, NodeStatus } from "../commands/paxos-status.ts";
+import { hostsOf, zoneOf } from "../machine/placement.ts";
 import { describeBallot } from "../paxos/ballot.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { Group } from "../group/group.ts";
 
 export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatus {
   const { self, members, groups, outbound, clock, options } = context;
+  const { map } = context.routes;
   const { cluster = "", version = "", clients = { host: "", ports: new Map() } } = options;
   const nodes = members.map(({ id, address, voter }): MemberNode => ({
     node: id,
@@ -14,6 +16,7 @@ export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatu
     connected: id === self || outbound.isConnected(id),
     voter,
     featureLevel: supportedLevel(context, id),
+    ...(map.placement === undefined ? {} : { zone: zoneOf(map, id) }),
   }));
   return {
     node: self,
@@ -25,6 +28,7 @@ export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatu
     rescuesDefaultUser: options.rescuesDefaultUser ?? false,
     nodes,
     groups: groups.map((group) => groupStatus(context, group)),
+    ...(map.placement === undefined ? {} : { replicas: map.placement.replicas }),
   };
 }
 
@@ -34,7 +38,7 @@ function supportedLevel({ self, catalog, outbound }: NodeContext, node: NodeId):
   return outbound.isConnected(node) ? outbound.featureLevelOf(node) : 0;
 }
 
-function groupStatus({ self, clock }: NodeContext, group: Group): GroupStatus {
+function groupStatus({ self, clock, routes: { map } }: NodeContext, group: Group): GroupStatus {
   const { summary, hosted } = group;
   const role = hosted?.progress.role ?? "follower";
   const leaseMs = (hosted?.progress.leaseValidUntil ?? -Infinity) - clock.monotonicMs();
@@ -56,5 +60,8 @@ function groupStatus({ self, clock }: NodeContext, group: Group): GroupStatus {
       chosenSlot:
         hosted !== null && (id === self || role === "leader") ? hosted.progress.chosenAt(id) : -1,
     })),
+    ...(map.placement === undefined
+      ? {}
+      : { hosts: hostsOf(map, group.id), hosted: hosted !== null }),
   };
 }

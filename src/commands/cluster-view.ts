@@ -20,6 +20,8 @@ export interface ViewNode {
   /** Why its disk takes no writes; empty while it does, null where it did not answer. */
   readonly diskFailure: string | null;
   readonly leads: readonly GroupId[];
+  /** Absent while placement is off. */
+  readonly zone?: string;
 }
 
 export interface ViewMember {
@@ -43,6 +45,8 @@ export interface ViewGroup {
   /** True when writes are refused, because too few disks take them. */
   readonly refusesWrites: boolean;
   readonly members: readonly ViewMember[];
+  /** The nodes that should vote in the group. Absent while placement is off. */
+  readonly hosts?: readonly NodeId[];
 }
 
 /** Under load a group decides some hundred slots between two reports of a node that is well. */
@@ -72,8 +76,11 @@ export interface ClusterView {
  */
 export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): ClusterView {
   const statuses = [asked, ...others.filter(({ node }) => node !== asked.node)];
-  const groups = asked.groups.map(({ group }) => viewGroup(group, statuses));
-  const nodes = asked.nodes.map(({ node, address, voter }): ViewNode => {
+  const groups = asked.groups.map(({ group, hosts }) => ({
+    ...viewGroup(group, statuses),
+    ...(hosts === undefined ? {} : { hosts }),
+  }));
+  const nodes = asked.nodes.map(({ node, address, voter, zone }): ViewNode => {
     const status = statuses.find((each) => each.node === node);
     return {
       node,
@@ -86,6 +93,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       ),
       diskFailure: status?.diskFailure ?? null,
       leads: groups.filter(({ leader }) => leader === node).map(({ group }) => group),
+      ...(zone === undefined ? {} : { zone }),
     };
   });
   return {
@@ -162,7 +170,9 @@ function viewGroup(group: GroupId, statuses: readonly NodeStatus[]): ViewGroup {
     leaseMs: leads(newest) ? status.leaseMs : null,
     refusesWrites: status.refusesWrites,
     members: status.members.map(({ node, voter, chosenSlot }) => {
-      const own = said.find((each) => each.node === node)?.status.chosenSlot ?? -1;
+      const own =
+        said.find((each) => each.node === node && each.status.hosted !== false)?.status
+          .chosenSlot ?? -1;
       const reached = Math.max(own, chosenSlot);
       return {
         node,
@@ -260,29 +270,39 @@ function memberChanges(nodes: NodeStatus["nodes"], groups: readonly ViewGroup[])
     .sort((one, other) => one - other)
     .flatMap((id) => {
       const stays = nodes.some(({ node }) => node === id);
-      const where = (isSo: (member: ViewMember | undefined) => boolean): GroupId[] =>
-        groups
-          .filter(({ members }) => isSo(members.find(({ node }) => node === id)))
-          .map(({ group }) => group);
-      return stays
-        ? [
-            ...change(
-              id,
-              "is waiting to join",
-              where((member) => member === undefined),
-            ),
-            ...change(
-              id,
-              "is catching up in",
-              where((member) => member?.voter === false),
-            ),
-          ]
-        : change(
-            id,
-            "is leaving",
-            where((member) => member !== undefined),
-          );
+      return CHANGES.flatMap((does) => {
+        const affected = groups.filter((group) => changeOf(id, group, stays) === does);
+        return change(
+          id,
+          does,
+          affected.map(({ group }) => group),
+        );
+      });
     });
+}
+
+const CHANGES = [
+  "is waiting to join",
+  "is catching up in",
+  "is leaving",
+  "is giving up its vote in",
+] as const;
+
+/** Compares a node's role in a group with the role that it should have. `stays` is true for a member of the cluster. */
+function changeOf(
+  id: NodeId,
+  { group, members, hosts }: ViewGroup,
+  stays: boolean,
+): (typeof CHANGES)[number] | null {
+  const member = members.find(({ node }) => node === id);
+  if (stays && (hosts?.includes(id) ?? true)) {
+    if (member === undefined) return "is waiting to join";
+    return member.voter ? null : "is catching up in";
+  }
+  if (member === undefined) return null;
+  // Every node keeps a replica of group 0.
+  if (stays && group === 0) return member.voter ? "is giving up its vote in" : null;
+  return "is leaving";
 }
 
 function change(node: NodeId, does: string, groups: readonly GroupId[]): string[] {

@@ -11,6 +11,7 @@ import type { ServerPort } from "./server-port.ts";
 import { isCutOff } from "./server-state.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
+import { totalKeys } from "./statistics.ts";
 
 type Field = readonly [name: string, value: string | number];
 
@@ -229,12 +230,15 @@ function paxlockFields(server: ServerPort): readonly Field[] {
   const averageCommit =
     statistics.commits === 0 ? 0 : Math.round(statistics.commitMicroseconds / statistics.commits);
   const groups = server.groupStatistics();
+  const hosted = groups.filter(({ isHosted }) => isHosted);
   const locks = server.locks.statistics();
   const fields: Field[] = [
     ["paxlock_version", server.version],
     ["node_id", server.nodeId],
     ["nodes", server.nodes()],
     ["groups", server.groups],
+    ["hosted_groups", hosted.length],
+    ["hosted_keys", totalKeys(hosted)],
     ["groups_led", groups.filter(({ leader }) => leader === server.nodeId).length],
     ["groups_without_leader", groups.filter(({ leader }) => leader === 0).length],
     ["groups_refusing_writes", groups.filter(({ refusesWrites }) => refusesWrites).length],
@@ -249,8 +253,7 @@ function paxlockFields(server: ServerPort): readonly Field[] {
     ["disk_commit_usec_avg", averageCommit],
   ];
   for (const group of groups) {
-    let keys = 0;
-    for (const [count] of group.keyspace.values()) keys += count;
+    const keys = totalKeys([group]);
     fields.push([
       `group${group.group}`,
       `leader=${group.leader},ballot=${group.ballot},applied_slot=${group.appliedSlot},chosen_slot=${group.chosenSlot},log_bytes=${group.logBytes},keys=${keys}`,

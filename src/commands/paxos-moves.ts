@@ -13,6 +13,7 @@ import { foundedGroups, leftFor } from "../machine/cluster-map.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { changeMapOperation, mapOfReply, READ_MAP } from "../machine/moves/map-operations.ts";
 import type { Operation } from "../machine/operation.ts";
+import { hostsOf } from "../machine/placement.ts";
 import { isWord, parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { GroupPlan, Plan } from "./plan.ts";
@@ -93,6 +94,7 @@ function groupsReply(map: ClusterMap, server: ServerPort): Reply {
         ["slots", shared.size],
         ["ranges", [...shared.ranges()].map(([first, end]) => [first, end - 1])],
         ["tenant-slots", { kind: "map", entries: ofTenants.filter(([, slots]) => slots > 0) }],
+        ...(map.placement === undefined ? [] : [["hosts", hostsOf(map, group)] as const]),
       ],
     };
   });
@@ -249,7 +251,7 @@ export const moveSpecs: readonly CommandSpec[] = [
     name: "paxos.groups",
     arity: -1,
     summary:
-      "Lists the groups and their hash slots. With a count, changes the number of groups and moves all keys out of removed groups. SPREAD distributes the hash slots evenly across the groups",
+      "Lists the groups, their hash slots and, with placement, their hosts. With a count, changes the number of groups and moves all keys out of removed groups. SPREAD distributes the hash slots evenly across the groups",
     arguments: [
       { name: "count", type: "integer", optional: true },
       { ...token("SPREAD"), optional: true },

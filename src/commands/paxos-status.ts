@@ -25,6 +25,8 @@ export interface NodeStatus {
   readonly nodes: readonly MemberNode[];
   /** By ascending group id. */
   readonly groups: readonly GroupStatus[];
+  /** The replica count. Absent while placement is off, like `zone`, `hosts` and `hosted`. */
+  readonly replicas?: number;
 }
 
 /** The ports of a node for clients, by kind. */
@@ -41,8 +43,9 @@ export interface MemberNode {
   readonly address: string;
   /** True when the node that says so has a link to it; true of itself. */
   readonly connected: boolean;
-  /** False while it still learns in group 0. */
+  /** True if it votes in group 0. With placement, most nodes are permanent learners there. */
   readonly voter: boolean;
+  readonly zone?: string;
   /** The highest feature level that the member supports; 0 without a link, and in replies of version 0.1.0. */
   readonly featureLevel: number;
 }
@@ -67,6 +70,10 @@ export interface GroupStatus {
   readonly featureLevel: number;
   /** By ascending node id. */
   readonly members: readonly GroupMember[];
+  /** The nodes that should vote in the group, according to the cluster map. */
+  readonly hosts?: readonly NodeId[];
+  /** False if the node has no replica. It then reports the role `follower` and the log indexes of the leader. */
+  readonly hosted?: boolean;
 }
 
 /** A member of one group. */
@@ -93,16 +100,18 @@ export function statusReply(status: NodeStatus): Reply {
     ["nodes", status.nodes.map(nodeReply)],
     ["groups", status.groups.map(groupReply)],
     ["rescue-default-user", status.rescuesDefaultUser ? 1 : 0],
+    ...optional("replicas", status.replicas),
   ]);
 }
 
-function nodeReply({ node, address, connected, voter, featureLevel }: MemberNode): Reply {
+function nodeReply({ node, address, connected, voter, featureLevel, zone }: MemberNode): Reply {
   return map([
     ["node", node],
     ["address", address],
     ["connected", connected ? 1 : 0],
     ["voter", voter ? 1 : 0],
     ["feature-level", featureLevel],
+    ...optional("zone", zone),
   ]);
 }
 
@@ -128,7 +137,13 @@ function groupReply(group: GroupStatus): Reply {
       ),
     ],
     ["feature-level", group.featureLevel],
+    ...optional("hosts", group.hosts),
+    ...optional("hosted", group.hosted === undefined ? undefined : Number(group.hosted)),
   ]);
+}
+
+function optional(name: string, value: Reply | undefined): (readonly [string, Reply])[] {
+  return value === undefined ? [] : [[name, value]];
 }
 
 function map(entries: readonly (readonly [string, Reply])[]): MapReply {
@@ -156,6 +171,7 @@ export function readStatus(reply: unknown): NodeStatus | null {
     rescuesDefaultUser: fields.get("rescue-default-user") === 1,
     nodes,
     groups,
+    ...(fields.has("replicas") ? { replicas: count(fields.get("replicas")) } : {}),
   };
 }
 
@@ -179,6 +195,7 @@ function readNode(reply: unknown): MemberNode | null {
     connected: fields.get("connected") === 1,
     voter: fields.get("voter") === 1,
     featureLevel: count(fields.get("feature-level")),
+    ...(fields.has("zone") ? { zone: text(fields.get("zone")) } : {}),
   };
 }
 
@@ -190,6 +207,7 @@ function readGroup(reply: unknown): GroupStatus | null {
   const group = fields.get("group");
   const role = ROLES.find((known) => known === fields.get("role"));
   const members = itemsOf(fields.get("members"), readMember);
+  const hosts = itemsOf(fields.get("hosts"), (host) => (isCount(host) ? host : null));
   if (!isCount(group) || role === undefined || members === null) return null;
   return {
     group,
@@ -203,6 +221,7 @@ function readGroup(reply: unknown): GroupStatus | null {
     refusesWrites: fields.get("refuses-writes") === 1,
     featureLevel: count(fields.get("feature-level")),
     members,
+    ...(hosts === null ? {} : { hosts, hosted: fields.get("hosted") === 1 }),
   };
 }
 

@@ -12,6 +12,7 @@ import { parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
+import { requiredGroups } from "./server-state.ts";
 import type { CommandSpec } from "./spec.ts";
 
 /** Returns an error if the text is not a valid node id, or null. */
@@ -77,12 +78,12 @@ export const paxosSpecs: readonly CommandSpec[] = [
     arity: 1,
     flags: ["noscript", "loading", "stale", "fast", "no_auth"],
     summary:
-      "Returns OK if this node knows a leader of every group and accepts writes. Fails with CLUSTERDOWN or MISCONF. Needs no login",
+      "Returns OK if this node knows a leader of every group and accepts writes. Fails with CLUSTERDOWN or MISCONF. With placement, ignores a group that has failed for all nodes. Needs no login",
     complexity: "O(N) in the number of groups",
     since: "0.2.0",
     level: FEATURES.healthCommand,
     plan: (_args, _session, server) => {
-      const groups = server.groupStatistics();
+      const groups = requiredGroups(server);
       // Checked first, because failing disks also prevent an election.
       if (groups.some(({ refusesWrites }) => refusesWrites)) return answer(errors.TOO_FEW_DISKS);
       return answer(groups.some(({ leader }) => leader === 0) ? errors.NO_LEADER_HEARD : OK);

@@ -7,6 +7,7 @@ import { answer } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { CommandSpec } from "./spec.ts";
 import { oneOf, token } from "./spec.ts";
+import type { GroupStatistics } from "./statistics.ts";
 
 function planTime(server: ServerPort): Plan {
   const microseconds = server.wallMicroseconds();
@@ -59,12 +60,19 @@ function planShutdown(args: readonly string[]): Plan {
   return abort ? answer(errors.NO_SHUTDOWN) : { kind: "shutdown" };
 }
 
-/** True if this node has not reached the leader of some group for longer than a failover takes. */
-export function isCutOff(server: ServerPort): boolean {
-  return server.groupStatistics().some(({ leaderless }) => leaderless);
+/** Returns the groups that this node must be able to serve in order to be ready for clients. */
+export function requiredGroups(
+  server: Pick<ServerPort, "groupStatistics">,
+): readonly GroupStatistics[] {
+  return server.groupStatistics().filter(({ isDownEverywhere }) => !isDownEverywhere);
 }
 
-/** A node reports itself as a master while it can reach all leaders, because it then accepts every command. */
+/** True if this node has not reached the leader of a required group for longer than a failover takes. */
+export function isCutOff(server: ServerPort): boolean {
+  return requiredGroups(server).some(({ leaderless }) => leaderless);
+}
+
+/** A node reports itself as a master unless it is cut off, because it then serves as much as any other node. */
 function planRole(server: ServerPort): Plan {
   return answer(isCutOff(server) ? ["slave", "", 0, "connect", -1] : ["master", 0, []]);
 }

@@ -31,6 +31,10 @@ export interface GroupStatistics {
   readonly leaderless: boolean;
   /** True if the group rejects writes because too few of its members have a working disk. */
   readonly refusesWrites: boolean;
+  /** True if the group has failed for all nodes while other groups work. It then does not affect readiness. */
+  readonly isDownEverywhere: boolean;
+  /** True if this node has a replica of the group. */
+  readonly isHosted: boolean;
   readonly logBytes: number;
   /** For each database: `[keys, keys with an expiry, average TTL in ms]`. */
   readonly keyspace: ReadonlyMap<number, readonly [number, number, number]>;
@@ -79,4 +83,11 @@ export interface SlowEntry {
   readonly args: readonly string[];
   readonly address: string;
   readonly clientName: string;
+}
+
+/** Counts the keys in all databases of the groups. */
+export function totalKeys(groups: readonly GroupStatistics[]): number {
+  return groups
+    .flatMap(({ keyspace }) => [...keyspace.values()])
+    .reduce((sum, [keys]) => sum + keys, 0);
 }

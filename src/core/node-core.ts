@@ -27,6 +27,7 @@ import { LostNodes } from "../cluster/lost-nodes.ts";
 import { advanceMemberships } from "../cluster/membership-policy.ts";
 import { groupBytesMax } from "../cluster/memory-limit.ts";
 import { Mover } from "../cluster/mover.ts";
+import { Outages } from "../cluster/outages.ts";
 import { PlacementPolicy } from "../cluster/placement-policy.ts";
 import { RedlockWatch } from "../cluster/redlock-watch.ts";
 import { nodeStatus } from "../cluster/status.ts";
@@ -112,6 +113,7 @@ export class NodeCore implements NodeContext {
   readonly balancer = new Balancer(this);
   readonly deadlocks: Deadlocks;
   readonly lostNodes: LostNodes;
+  readonly outages = new Outages(this);
   readonly broadcast: Broadcast;
   readonly subscriptions: SubscriptionQueries;
   readonly remote: RemoteAccess;
@@ -245,9 +247,9 @@ export class NodeCore implements NodeContext {
     return this.#groups.every(({ hosted }) => hosted?.alone === true);
   }
 
-  /** The size of all keys and values in all groups, which {@link stateBytesMax} limits. */
+  /** The size of all keys and values in the local replicas, which {@link stateBytesMax} limits. */
   get stateBytes(): number {
-    return this.#groups.reduce((bytes, { summary }) => bytes + summary.stateBytes, 0);
+    return this.hosted.reduce((bytes, { summary }) => bytes + summary.stateBytes, 0);
   }
 
   get stateBytesMax(): number {
@@ -366,6 +368,7 @@ export class NodeCore implements NodeContext {
       zone,
       replicas,
       boot,
+      reachableGroups: this.outages.reachableGroups,
     });
     for (const { id } of this.members) {
       if (id !== this.self && this.outbound.isConnected(id)) this.outbound.add(id, message);
@@ -415,6 +418,7 @@ export class NodeCore implements NodeContext {
   #runPolicies(): void {
     const { disk } = this.replica;
     this.replica.checkDisks();
+    this.outages.run();
     // Reports are repeated because any one of them may be lost.
     if (disk.isUnhealthy || this.tick % (POLICY_RUNS_PER_REPORT * this.#policyTicks) === 0)
       this.#report();

@@ -11,6 +11,8 @@ export interface Catalog {
   tenantNames(): readonly string[];
   /** The encoded cluster map. `Routes.map` caches the decoded form. */
   readonly clusterMap: string;
+  /** Its identity changes when SCRIPT FLUSH is applied, or may have been applied. */
+  readonly scriptGeneration: object;
   /** The number of groups with which the cluster was bootstrapped. */
   readonly foundingGroups: number;
   /** The highest feature level that this node supports. */

@@ -5,7 +5,7 @@
  * A report is an admin command with name/value pairs, and its reply is ignored. A node skips names that it does not
  * know. An older release rejects the whole command, which is harmless.
  */
-import type { Millis, NodeId } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import type { Member } from "../paxos/members.ts";
 import { Membership } from "../paxos/membership.ts";
 import type { AdminMessage } from "../wire/peer-messages.ts";
@@ -28,6 +28,8 @@ export interface NodeReport {
   readonly replicas: number;
   /** The node's boot counter. It is 0 while placement is off. */
   readonly boot: number;
+  /** The groups whose leader the node can reach. Empty while placement is off. */
+  readonly reachableGroups: readonly GroupId[];
 }
 
 export class PeerReports {
@@ -48,19 +50,25 @@ export class PeerReports {
       zone: fields.get("zone") ?? "",
       replicas: Number(fields.get("replicas") ?? 0),
       boot: Number(fields.get("boot") ?? 0),
+      reachableGroups: fields.get("reachable-groups")?.split(",").map(Number) ?? [],
       atMs: nowMs,
     });
     return true;
   }
 
   /**
-   * Forgets the node's disk failure and request rates. Its memory limit is kept, because the node is expected to
-   * return.
+   * Forgets the node's disk failure, request rates and reachable groups. Its memory limit is kept, because the node is
+   * expected to return.
    */
   disconnected(node: NodeId): void {
     const report = this.#reports.get(node);
     if (report !== undefined) {
-      this.#reports.set(node, { ...report, diskFailure: "", tenantDemand: "" });
+      this.#reports.set(node, {
+        ...report,
+        diskFailure: "",
+        tenantDemand: "",
+        reachableGroups: [],
+      });
     }
   }
 
@@ -89,6 +97,12 @@ export class PeerReports {
   /** Returns the age of a node's latest report, or Infinity. */
   ageMs(node: NodeId, nowMs: Millis): Millis {
     return nowMs - (this.#reports.get(node)?.atMs ?? -Infinity);
+  }
+
+  /** Checks whether the node's latest report arrived after `sinceMs` and says that it reaches the group's leader. */
+  reachesLeader(node: NodeId, group: GroupId, sinceMs: Millis): boolean {
+    const report = this.#reports.get(node);
+    return report !== undefined && report.atMs > sinceMs && report.reachableGroups.includes(group);
   }
 
   /** Returns the disk failure that a node last reported, or an empty string. */
@@ -125,11 +139,13 @@ export function disksBlockingQuorum(
 }
 
 export function reportMessage(report: NodeReport): AdminMessage {
-  const { diskFailure, stateBytesMax, tenantDemand, zone, replicas, boot } = report;
+  const { diskFailure, stateBytesMax, tenantDemand, zone, replicas, boot, reachableGroups } =
+    report;
   const args = [REPORT, "disk-failure", diskFailure, "state-bytes-max", String(stateBytesMax)];
   if (tenantDemand !== "") args.push("tenant-demand", tenantDemand);
   if (zone !== "") args.push("zone", zone);
   if (replicas !== 0) args.push("replicas", String(replicas));
   if (boot !== 0) args.push("boot", String(boot));
+  if (reachableGroups.length > 0) args.push("reachable-groups", reachableGroups.join());
   return { kind: "admin", id: NO_TASK, args };
 }

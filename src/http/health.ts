@@ -1,5 +1,6 @@
 /** Readiness: a node that cannot serve all groups says why, and gets no clients. */
 import type { ServerPort } from "../commands/server-port.ts";
+import { requiredGroups } from "../commands/server-state.ts";
 
 export type Phase = "starting" | "serving" | "stopping";
 
@@ -11,7 +12,7 @@ export interface Readiness {
 
 /**
  * `node` is null until it serves. A node that `wasReady` stays ready during a failover. Any other node must
- * know a leader of every group first.
+ * know a leader of every required group first.
  */
 export function readiness(
   phase: Phase,
@@ -21,9 +22,9 @@ export function readiness(
   if (phase !== "serving" || node === null) {
     return { isReady: false, text: phase === "stopping" ? "stopping" : "starting" };
   }
-  const lost = node
-    .groupStatistics()
-    .filter(({ leader, leaderless }) => leaderless || (leader === 0 && !wasReady));
+  const lost = requiredGroups(node).filter(
+    ({ leader, leaderless }) => leaderless || (leader === 0 && !wasReady),
+  );
   if (lost.length === 0) return { isReady: true, text: "ready" };
   const names = lost.map(({ group }) => group).join(", ");
   const what = lost.length === 1 ? `group ${names} has` : `groups ${names} have`;

@@ -6,7 +6,10 @@
  * keeps cardinality low.
  */
 import { collectDefaultMetrics, Counter, Gauge, Registry } from "prom-client";
+import type { GroupId } from "../base/ids.ts";
 import type { ServerPort } from "../commands/server-port.ts";
+import type { GroupStatistics } from "../commands/statistics.ts";
+import { totalKeys } from "../commands/statistics.ts";
 import { ALL } from "../commands/table.ts";
 import { usageByLimit } from "../commands/tenant.ts";
 import type { EventSource } from "../group/subscriptions.ts";
@@ -93,13 +96,18 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_group_applied_entries_total",
-    help: "Log entries of the group that this node has applied",
-    read: groups(({ appliedSlot }) => appliedSlot),
+    help: "Log entries of the group that this node has applied; absent if the node does not host the group",
+    read: groups(({ isHosted, appliedSlot }) => (isHosted ? appliedSlot : null)),
   },
   {
     name: "paxlock_group_log_bytes",
     help: "Size of the group's log on this node's disk, in bytes",
     read: groups(({ logBytes }) => logBytes),
+  },
+  {
+    name: "paxlock_group_hosted",
+    help: "1 if this node has a replica of the group",
+    read: groups(({ isHosted }) => Number(isHosted)),
   },
   {
     name: "paxlock_disk_works",
@@ -118,7 +126,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_state_bytes",
-    help: "Memory used by keys, values, locks and waiters, in bytes",
+    help: "Memory used by keys, values, locks and waiters on this node, in bytes",
     read: (server) => [[server.memory().state]],
   },
   {
@@ -128,8 +136,13 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_keys",
-    help: "Number of keys per database, including held locks",
+    help: "Number of keys per database in the whole cluster, including held locks",
     read: keys,
+  },
+  {
+    name: "paxlock_hosted_keys",
+    help: "Number of keys in the groups that this node hosts",
+    read: (server) => [[totalKeys(server.groupStatistics().filter(({ isHosted }) => isHosted))]],
   },
   {
     name: "paxlock_expired_keys_total",
@@ -188,6 +201,7 @@ export const METRIC_NAMES: readonly string[] = [
   ...ROWS.map(({ name }) => name),
   "paxlock_command_seconds",
   "paxlock_lock_events_total",
+  "paxlock_group_lock_events_total",
   "paxlock_lock_wait_seconds",
   "paxlock_lock_hold_seconds",
 ];
@@ -203,7 +217,7 @@ export class Metrics {
   });
   /** The latency series by command name as sent, which saves converting the case for every command. */
   readonly #timesBySpelling = new Map<string, Times>();
-  readonly #events = new Map<LockEventKind, { count: number }>();
+  readonly #events = new Map<GroupId, Map<LockEventKind, { count: number }>>();
   readonly #timer: LockTimer;
   #unsubscribes: (() => void)[] | null = null;
 
@@ -216,24 +230,38 @@ export class Metrics {
       };
     };
     const events = this.#events;
-    new Counter({
-      name: "paxlock_lock_events_total",
-      help: "Lock events in the whole cluster; every node counts all events, so do not sum over nodes",
-      labelNames: ["event"],
-      registers: [this.#registry],
-      collect() {
-        this.reset();
-        for (const [event, { count }] of events) this.inc({ event }, count);
-      },
-    });
+    const countEvents = (name: string, help: string, { byGroup }: { byGroup: boolean }): Counter =>
+      new Counter({
+        name,
+        help,
+        labelNames: ["event", "group"],
+        registers: [this.#registry],
+        collect() {
+          this.reset();
+          for (const [group, counts] of events) {
+            for (const [event, { count }] of counts)
+              this.inc(byGroup ? { event, group } : { event }, count);
+          }
+        },
+      });
+    countEvents(
+      "paxlock_lock_events_total",
+      "Lock events in the groups that this node hosts; several nodes count each event, so do not sum over nodes",
+      { byGroup: false },
+    );
+    countEvents(
+      "paxlock_group_lock_events_total",
+      "Lock events per hosted group; for the cluster total, take the maximum per group and sum over groups",
+      { byGroup: true },
+    );
     this.#timer = new LockTimer({
       waited: histogram(
         "paxlock_lock_wait_seconds",
-        "Time that granted requests spent in the queue",
+        "Time that granted requests spent in the queue, in hosted groups",
       ),
       held: histogram(
         "paxlock_lock_hold_seconds",
-        "Time from the grant of a lock to the end of the hold",
+        "Time from the grant of a lock to the end of the hold, in hosted groups",
       ),
     });
     collectDefaultMetrics({ register: this.#registry });
@@ -250,11 +278,15 @@ export class Metrics {
         const times = this.#timesBySpelling.get(name) ?? this.#timesOf(name);
         times.add(seconds);
       }),
-      this.#source.events.subscribe({ kinds: LOCK_KINDS }, (events) => {
+      this.#source.events.subscribe({ kinds: LOCK_KINDS, hostedOnly: true }, (events) => {
         const nowMs = this.#source.server.monotonicMs();
+        // The events of one call belong to one log entry.
+        const [{ group }] = events;
+        const counts = this.#events.get(group) ?? new Map<LockEventKind, { count: number }>();
+        this.#events.set(group, counts);
         for (const event of events) {
-          const known = this.#events.get(event.kind);
-          if (known === undefined) this.#events.set(event.kind, { count: 1 });
+          const known = counts.get(event.kind);
+          if (known === undefined) counts.set(event.kind, { count: 1 });
           else known.count += 1;
           this.#timer.record(event, nowMs);
         }
@@ -299,11 +331,13 @@ export class Metrics {
   }
 }
 
-function groups(
-  measure: (group: ReturnType<ServerPort["groupStatistics"]>[number]) => number,
-): Row["read"] {
+/** Produces one sample per group. A null result omits the sample. */
+function groups(measure: (group: GroupStatistics) => number | null): Row["read"] {
   return (server) =>
-    server.groupStatistics().map((group): Sample => [measure(group), { group: group.group }]);
+    server.groupStatistics().flatMap((group): Sample[] => {
+      const value = measure(group);
+      return value === null ? [] : [[value, { group: group.group }]];
+    });
 }
 
 /** Produces one sample per tenant and resource. `limit` is null if unset, and a null result omits the sample. */

@@ -2,6 +2,7 @@
 import type { FastifyInstance } from "fastify";
 import { viewCluster } from "../commands/cluster-view.ts";
 import { readStatus, type NodeStatus } from "../commands/paxos-status.ts";
+import { totalKeys } from "../commands/statistics.ts";
 import { isErrorReply } from "../resp/reply-parser.ts";
 import * as answers from "./answers.ts";
 import { STARTING, type ServingNode } from "./command-client.ts";
@@ -54,18 +55,13 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
       if (node === null) return sendProblem(reply, STARTING);
       const { server } = node;
       const { commandsProcessed, errorReplies } = server.statistics();
-      let keys = 0;
-      let applied = 0;
-      for (const { keyspace, appliedSlot } of server.groupStatistics()) {
-        applied += appliedSlot;
-        for (const [count] of keyspace.values()) keys += count;
-      }
+      const groups = server.groupStatistics();
       return {
         node: server.nodeId,
         commands: commandsProcessed,
         errors: errorReplies,
-        entries: applied,
-        keys,
+        entries: groups.reduce((sum, { appliedSlot }) => sum + appliedSlot, 0),
+        keys: totalKeys(groups),
         waiters: server.locks.statistics().waiters,
         connections: [...server.sessions()].length,
       };

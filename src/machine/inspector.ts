@@ -219,6 +219,10 @@ export class Inspector {
     return this.#state.scripts.body(sha);
   }
 
+  get scriptGeneration(): object {
+    return this.#state.scripts.generation;
+  }
+
   scriptShas(): Iterable<string> {
     return this.#state.scripts.shas();
   }

@@ -99,6 +99,8 @@ export class ScriptCache {
   /** By row id. */
   readonly #dirty = new Map<number, Script>();
   #flushedBelow = 0;
+  /** Replaced by each flush, so that copies of scripts can be discarded. It is not replicated state. */
+  generation: object = {};
 
   constructor(rows: RowLedger) {
     this.#rows = rows;
@@ -148,6 +150,7 @@ export class ScriptCache {
   flush(): void {
     for (const script of this.#all()) this.#remove(script);
     this.#flushedBelow = this.#rows.next;
+    this.generation = {};
   }
 
   /** Returns the rows that changed since the last checkpoint. */

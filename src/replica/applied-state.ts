@@ -149,6 +149,9 @@ export function localCatalog(first: () => Machine): Catalog {
     get clusterMap() {
       return first().inspect.document("cluster-map");
     },
+    get scriptGeneration() {
+      return first().inspect.scriptGeneration;
+    },
     get foundingGroups() {
       return first().inspect.ownership.foundingGroups;
     },

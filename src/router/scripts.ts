@@ -1,5 +1,5 @@
 /**
- * Looks up script bodies in the local replicas and in requests that are still in flight.
+ * Looks up script bodies in the local replicas, in copies from other nodes, and in requests that are still in flight.
  *
  * A client may pipeline SCRIPT FLUSH, SCRIPT LOAD and EVALSHA. The lookup for EVALSHA must reflect the two earlier
  * commands, although neither has been applied yet.
@@ -7,9 +7,11 @@
 import type { GroupId } from "../base/ids.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Operation } from "../machine/operation.ts";
+import { queryAll } from "../group/group.ts";
 import type { ReplySink } from "../group/request.ts";
 import { wrapSink } from "../group/request.ts";
 import type { NodeContext } from "./node-context.ts";
+import { ScriptCopies } from "./script-copies.ts";
 
 /** A script that a write in flight will cache. */
 interface LoadingScript {
@@ -24,9 +26,11 @@ export class Scripts {
   readonly #loading = new Map<string, LoadingScript>();
   /** The number of flushes in flight. Until they are applied, the caches of the replicas must be ignored. */
   #flushes = 0;
+  readonly #copies: ScriptCopies;
 
   constructor(context: NodeContext) {
     this.#context = context;
+    this.#copies = new ScriptCopies(context.catalog);
   }
 
   /** The number of distinct scripts in the local replicas. */
@@ -65,7 +69,24 @@ export class Scripts {
       const body = queries.scriptBody(sha);
       if (body !== null) return body;
     }
-    return null;
+    return this.#copies.body(sha);
+  }
+
+  /** True if a script that {@link body} does not find may exist in a group without a local replica. */
+  get mayBeRemote(): boolean {
+    return this.#context.hosted.length < this.#context.groups.length;
+  }
+
+  /** Searches the groups without a local replica for a script. {@link body} then finds it too. */
+  fetch(sha: string, done: (body: string | null) => void): void {
+    const { groups, catalog } = this.#context;
+    const generation = catalog.scriptGeneration;
+    const remote = groups.filter(({ hosted }) => hosted === null);
+    queryAll(remote, "scriptBody", [sha], (bodies) => {
+      const body = bodies.find((found) => found !== null) ?? null;
+      if (body !== null && this.#flushes === 0) this.#copies.add(sha, body, generation);
+      done(body);
+    });
   }
 
   /** Tracks an operation that changes the script cache until its reply arrives. Returns the sink to send it with. */
@@ -73,6 +94,7 @@ export class Scripts {
     if (operation.kind === "script-flush") {
       this.#flushes += 1;
       this.#loading.clear();
+      this.#copies.clear();
       return wrapSink(sink, (reply) => {
         this.#flushes -= 1;
         for (const sha of this.#loading.keys()) this.#forgetIfApplied(sha);
@@ -81,7 +103,7 @@ export class Scripts {
     }
     if (operation.kind !== "script-load" && operation.kind !== "eval") return sink;
     const { sha, body } = operation;
-    if (body === null || this.groupHas(group, sha)) return sink;
+    if (body === null || this.groupHas(group, sha) || this.#copies.body(sha) !== null) return sink;
     if (!this.#context.options.compiles(sha, body)) return sink;
     const loading = this.#loading.get(sha) ?? { body, writes: 0 };
     loading.writes += 1;

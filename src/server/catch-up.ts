@@ -50,7 +50,9 @@ export class CatchUp {
     const { clock, timings, options } = this.#node;
     const endsMs = clock.monotonicMs() + timings.requestTimeoutMs;
     const check = (version: number, intervalMs: Millis): void => {
-      if (this.#node.group(group).summary.lockVersion >= version) done(null);
+      // A group without a local replica is queried at its leader, which has just answered the read.
+      const { hosted } = this.#node.group(group);
+      if (hosted === null || hosted.summary.lockVersion >= version) done(null);
       else if (clock.monotonicMs() >= endsMs) done(errors.NODE_BEHIND);
       else {
         options.scheduler.after(intervalMs, () => {

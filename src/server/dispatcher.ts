@@ -16,7 +16,7 @@ import { publish } from "../commands/pubsub.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { planCommand } from "../commands/table.ts";
 import type { NodeCore } from "../core/node-core.ts";
-import { queryAll } from "../group/group.ts";
+
 import { isWrite, keyNames, needsGuard } from "../machine/operations/table.ts";
 import { namesIn } from "../machine/namespace.ts";
 import type { Operation } from "../machine/operation.ts";
@@ -44,6 +44,11 @@ const CLIENT_LEFT: Plan = { kind: "reply", reply: errors.CLIENT_LEFT };
 
 /** The minimum time between warnings that clients can trigger, so that they cannot flood the log. */
 const WARNING_INTERVAL_MS = 60_000;
+
+const SHA1_LENGTH = 40;
+
+/** Limits the queries that one SCRIPT EXISTS in a transaction can cause. */
+const SCRIPTS_FETCHED_MAX = 64;
 
 export class Dispatcher {
   readonly #node: NodeCore;
@@ -92,10 +97,33 @@ export class Dispatcher {
 
   dispatch(args: readonly string[], connection: Connection): void {
     const { remote } = this.#node;
+    if (connection.session.transaction !== null && this.#fetchQueuedScripts(args, connection))
+      return;
     const kinds = remote.isEnabled ? kindsToPrepare(args) : null;
     if (kinds === null || remote.prepare(kinds, () => connection.release()))
       this.#run(args, connection);
     else connection.holdBack(() => this.#run(args, connection));
+  }
+
+  /**
+   * EXEC looks scripts up synchronously, so a command that names a script is queued only after the script has been
+   * fetched from the groups without a local replica. Returns true if the command is delayed for that.
+   */
+  #fetchQueuedScripts(args: readonly string[], connection: Connection): boolean {
+    const { scripts, scheduler } = this.#node;
+    if (!scripts.mayBeRemote) return false;
+    const missing = scriptsNamed(args).filter((sha) => scripts.body(sha) === null);
+    let pending = missing.length;
+    if (pending === 0) return false;
+    connection.holdBack(() => this.#run(args, connection));
+    for (const sha of missing) {
+      scripts.fetch(sha, () => {
+        pending -= 1;
+        // A query can fail synchronously, while the connection is still dispatching this command.
+        if (pending === 0) scheduler.after(0, () => connection.release());
+      });
+    }
+    return true;
   }
 
   #run(args: readonly string[], connection: Connection): void {
@@ -323,7 +351,7 @@ export class Dispatcher {
 
   #submitScript(plan: ScriptPlan, args: readonly string[], connection: Connection): void {
     const { session } = connection;
-    const { scripts, groups, hosted } = this.#node;
+    const { scripts } = this.#node;
     const group = this.#routes.groupOfKeys(session.db, plan.keys);
     const isKnown = group !== NO_GROUP;
     const body = plan.body ?? scripts.body(plan.sha) ?? connection.lane.scriptBody(plan.sha);
@@ -334,7 +362,7 @@ export class Dispatcher {
             noteScriptDenial(reply, (args[0] ?? "").toLowerCase(), session, this.#port);
             return reply;
           };
-    if (body === null && hosted.length < groups.length) {
+    if (body === null && scripts.mayBeRemote) {
       this.#runAlone(connection, () => {
         this.#fetchAndRunScript(plan, connection, connection.defer(args, finish, true));
       });
@@ -364,17 +392,20 @@ export class Dispatcher {
 
   /** EVAL caches a script in one group only, so EVALSHA must also search the groups that have no replica here. */
   #fetchAndRunScript(plan: ScriptPlan, { session }: Connection, sink: RoutedSink): void {
-    const remote = this.#node.groups.filter(({ hosted }) => hosted === null);
-    queryAll(remote, "scriptBody", [plan.sha], (bodies) => {
-      const operation = scriptOperation(
-        plan,
-        session.db,
-        bodies.find((body) => body !== null) ?? null,
-      );
+    this.#node.scripts.fetch(plan.sha, (body) => {
+      const operation = scriptOperation(plan, session.db, body);
       this.#lockLog?.noteRequest(session, operation);
       this.#router.send(this.#routes.groupOfKeys(session.db, plan.keys), operation, "write", sink);
     });
   }
+}
+
+/** Returns the hashes of the scripts that a command looks up. */
+function scriptsNamed([name = "", ...rest]: readonly string[]): readonly string[] {
+  const [first = "", ...others] = /^(evalsha|evalsha_ro|script)$/i.test(name) ? rest : [];
+  const isExists = /^script$/i.test(name) && /^exists$/i.test(first);
+  const shas = isExists ? others.slice(0, SCRIPTS_FETCHED_MAX) : [first];
+  return shas.filter(({ length }) => length === SHA1_LENGTH).map((sha) => sha.toLowerCase());
 }
 
 /** Returns the host of a `host:port` address, without the brackets around an IPv6 address. */

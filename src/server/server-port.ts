@@ -9,6 +9,7 @@ import type { Settings } from "../config/settings.ts";
 import { VERSION } from "../config/version.ts";
 import { describeBallot } from "../paxos/ballot.ts";
 import type { NodeCore } from "../core/node-core.ts";
+import { KeyCounters } from "./key-counters.ts";
 import type { LockPlans } from "./lock-plans.ts";
 import { lockPort } from "./lock-plans.ts";
 import { fatalOnFailure } from "./planning-failure.ts";
@@ -35,17 +36,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
   // The wall clock has millisecond resolution, so the microseconds come from the monotonic clock.
   const wallMicroseconds = (): bigint =>
     BigInt(clock.wallMs()) * 1000n + BigInt(Math.floor((clock.monotonicMs() % 1) * 1000));
-  // The groups' counters cannot be reset, so CONFIG RESETSTAT records a baseline to subtract.
-  let baseline = { expiredKeys: 0, keyspaceHits: 0, keyspaceMisses: 0 };
-  const groupTotals = (): typeof baseline => {
-    const totals = { expiredKeys: 0, keyspaceHits: 0, keyspaceMisses: 0 };
-    for (const { summary } of node.groups) {
-      totals.expiredKeys += summary.expiredKeys;
-      totals.keyspaceHits += summary.keyspaceHits;
-      totals.keyspaceMisses += summary.keyspaceMisses;
-    }
-    return totals;
-  };
+  const keyCounters = new KeyCounters(node.hosted);
   const locks = lockPort(node, {
     connection: (id) => server.connection(id),
     plans: options.locks,
@@ -112,7 +103,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     statistics: () => {
       const storage = options.storage.statistics();
       const counters = server.counters;
-      const totals = groupTotals();
+
       return {
         connectionsReceived: counters.connectionsReceived,
         connectionsRejected: counters.connectionsRejected,
@@ -120,17 +111,16 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
         inputBytes: counters.inputBytes,
         outputBytes: counters.outputBytes,
         errorReplies: counters.errorReplies,
-        expiredKeys: totals.expiredKeys - baseline.expiredKeys,
-        keyspaceHits: totals.keyspaceHits - baseline.keyspaceHits,
-        keyspaceMisses: totals.keyspaceMisses - baseline.keyspaceMisses,
+        ...keyCounters.read(),
         scriptsCached: node.scripts.count,
         commits: storage.commits,
         commitMicroseconds: Math.floor(storage.totalCommitUs),
         diskWorks: node.diskFailure === "",
       };
     },
-    groupStatistics: () =>
-      node.groups.map(({ id, summary, hosted }): GroupStatistics => {
+    groupStatistics: () => {
+      const failed = node.outages.failedGroups();
+      return node.groups.map(({ id, summary, hosted }): GroupStatistics => {
         const keyspace = new Map<number, readonly [number, number, number]>();
         for (let db = 0; db < DATABASES; db += 1) {
           const { keys, withDeadline, averageTtlMs } = summary.counts(db);
@@ -144,13 +134,16 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
           leader: summary.leaderless ? 0 : summary.leader,
           leaderless: summary.leaderless,
           refusesWrites: summary.refusesWrites,
+          isDownEverywhere: failed.has(id),
+          isHosted: hosted !== null,
           logBytes: hosted?.logBytes ?? 0,
           keyspace,
         };
-      }),
+      });
+    },
     resetStatistics: () => {
       server.counters.reset();
-      baseline = groupTotals();
+      keyCounters.reset();
     },
     memory: () => {
       const usage = process.memoryUsage();

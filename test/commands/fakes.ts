@@ -162,6 +162,8 @@ export function fakeServer(
         leader: 1,
         leaderless: false,
         refusesWrites: false,
+        isDownEverywhere: false,
+        isHosted: true,
         logBytes: 99,
         keyspace: new Map([
           [3, [1, 0, 0]],
@@ -176,6 +178,8 @@ export function fakeServer(
         leader: 2,
         leaderless: false,
         refusesWrites: false,
+        isDownEverywhere: false,
+        isHosted: true,
         logBytes: 0,
         keyspace: new Map([[0, [4, 3, 3000]]]),
       },

@@ -40,6 +40,10 @@ interface ClusterNode {
 interface ClusterView {
   readonly cluster: string;
   readonly nodes: readonly ClusterNode[];
+  readonly groups: readonly {
+    readonly group: number;
+    readonly members: readonly { readonly node: number }[];
+  }[];
   readonly problems: readonly string[];
 }
 
@@ -276,7 +280,11 @@ function chooseTenant(): void {
 // --- the cluster ----------------------------------------------------------------------------------
 
 async function showCluster(): Promise<void> {
-  const { cluster, nodes, problems } = await ask<ClusterView>("v1/cluster");
+  const { cluster, nodes, groups, problems } = await ask<ClusterView>("v1/cluster");
+  const hostedBy = (id: number): number[] =>
+    groups
+      .filter(({ members }) => members.some(({ node }) => node === id))
+      .map(({ group }) => group);
   find("#cluster").textContent = cluster;
   health.textContent = problems.length === 0 ? "Healthy" : "Needs attention";
   health.className = problems.length === 0 ? "good" : "bad";
@@ -289,6 +297,7 @@ async function showCluster(): Promise<void> {
         element("td", state, state === "up" ? "good" : "bad"),
         element("td", leads.length === 0 ? "-" : leads.join(", ")),
         element("td", version ?? "-"),
+        element("td", hostedBy(node).join(", ") || "-"),
       ]),
     ),
   );
