@@ -1,5 +1,8 @@
 /**
- * A group's replicated copy of the cluster's node list [G3].
+ * A group's replicated copy of the cluster's node list.
+ *
+ * [G3] Reply windows, the Redlock vote fence, feature levels and failure detection follow the nodes of the cluster, not
+ * the members of the group.
  *
  * Without placement, a group's members are the nodes of the cluster, so its membership changes open and close reply
  * windows and fence Redlock votes. With placement, nodes write through groups that they do not host. Each leader then

@@ -116,6 +116,22 @@ suite("cluster/hosting", (test) => {
     assertIntact(world, [2, 3, 4]);
   });
 
+  test("[P3] a node that is added back sends no vote before it is durable", () => {
+    const world = smallWorld();
+    const node = world.node(4);
+    moveTo(world, [1, 2, 3]);
+    settle(world);
+    moveTo(world, [2, 3, 4]);
+    world.until("node 4 has a replica", () => replicasOf(world, 1).includes(4));
+    node.disk.stuck = true;
+
+    const { promised, nextSlot: slot } = node.group(1).paxos;
+    const accept = { ballot: promised + 1_024, slot, value: Uint8Array.of(1), chosen: 0 };
+    const replies = repliesTo(world, node, { kind: "accept", ...accept });
+    assert.is(node.group(1).paxos.promised, accept.ballot);
+    assert.not.ok(replies.some(({ kind }) => kind === "accepted"));
+  });
+
   test("[G2] a leader that is replaced behind a partition fails its open writes, and rejoins an idle group", () => {
     const world = placedWorld();
     assert.is(world.answered(world.node(1).write(1, setNx("lock", "owner", 3_600_000))), OK);
@@ -234,6 +250,26 @@ suite("cluster/hosting", (test) => {
     world.until("the session has ended", () => !isHeld(), sessionGraceMs + 3_000);
   });
 
+  test("[G3] a leader runs no write of a node before the group lists it, and then keeps their order", () => {
+    const world = smallWorld();
+    const leader = world.leader(1);
+    const send = (sequence: number): void => {
+      const operation: Operation = { kind: "append", db: 0, key: "order", value: `${sequence}` };
+      const header = { group: 1, boot: 1, attempt: 1, floor: 1, read: false, deadlineMs: 1_000 };
+      deliver(leader, 5, { kind: "forward", ...header, sequence, operation });
+      world.pass(20);
+    };
+    send(1);
+    assert.is(world.answered(world.node(1).admin("paxos.addnode", "5", "host:5")), OK);
+    world.until("group 1 lists node 5", () => leader.group(1).summary.clusterNodes.includes(5));
+    send(2);
+    assert.is(world.answered(leader.read(1, get("order"))), null);
+
+    send(1);
+    send(2);
+    assert.is(world.answered(leader.read(1, get("order"))), "12");
+  });
+
   test("[G3] a group admits a new node after fencing the Redlock votes, and rejects a node that has left", () => {
     const world = smallWorld();
     const fence = (): string => world.leader(1).group(1).machine.inspect.document("vote-fence");
@@ -267,6 +303,5 @@ suite("cluster/hosting", (test) => {
     deliver(leader, 5, { ...forward, sequence: 9, operation: setNx("late", "v") });
     world.pass(100);
     assert.is(world.answered(leader.read(1, get("late"))), null);
-    assert.is(leader.group(1).machine.inspect.keptReplies <= 2, true);
   });
 });

@@ -103,6 +103,11 @@ function kindsWhere(has: (operation: Operation) => boolean): Operation["kind"][]
 
 const INTERNAL = kindsWhere((operation) => levelOf(operation) === BINARY_LEVEL);
 
+/** Nodes send these only once all of them support the binary encoding. */
+const BINARY_ONLY: readonly Operation["kind"][] = ["placement-change", "cluster-nodes"];
+
+const WITH_JSON_FORM = INTERNAL.filter((kind) => !BINARY_ONLY.includes(kind));
+
 suite("upgrade/hidden-commands", (test) => {
   for (const scenario of SCENARIOS) {
     test(`${fileOf(scenario)}: entries and state rows are written as in the golden file`, () => {
@@ -145,7 +150,7 @@ suite("upgrade/hidden-commands", (test) => {
 
   test("the JSON form of an operation converts back to the same operation, also in a transaction", () => {
     fc.assert(
-      fc.property(fc.oneof(...INTERNAL.map(anyOperationOf)), (operation) => {
+      fc.property(fc.oneof(...WITH_JSON_FORM.map(anyOperationOf)), (operation) => {
         const transaction = { kind: "transaction", watched: [], operations: [operation] } as const;
         for (const original of [operation, transaction]) {
           const old = downgrade(original, BINARY_LEVEL - 1);
@@ -180,7 +185,7 @@ function pinsEverything(test: Test, encoding: "json" | "binary"): void {
 
     assert.ok(INTERNAL.includes("guard") && INTERNAL.includes("element-put-back"));
     assert.equal(
-      INTERNAL.filter((kind) => !found.includes(kind)),
+      (encoding === "json" ? WITH_JSON_FORM : INTERNAL).filter((kind) => !found.includes(kind)),
       [],
       ADVICE,
     );

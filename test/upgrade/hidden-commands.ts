@@ -18,7 +18,11 @@ import { attachmentOf, clearLossOperation } from "../../src/machine/locks/lost-s
 import { giveUpOperation } from "../../src/machine/locks/release.ts";
 import { findTicketOperation } from "../../src/machine/locks/tickets.ts";
 import { guarded } from "../../src/machine/moves/guard.ts";
-import { changeMapOperation, READ_MAP } from "../../src/machine/moves/map-operations.ts";
+import {
+  changeMapOperation,
+  placementOperation,
+  READ_MAP,
+} from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { plan } from "../commands/fakes.ts";
@@ -315,6 +319,33 @@ function fences(log: Recorder): void {
   log.run(moveOperation({ ...leave, view: { lastMove: 2, partners: "" } }));
 }
 
+function placement(log: Recorder): void {
+  const note = { action: "replace node 3", reason: "it is unreachable" };
+  const { text: slots } = slotOf("a");
+  const hosts = [6, 4, 5].map((id) => ({ id, address: `10.0.0.${id}:16379` }));
+  log.run(placementOperation({ kind: "balancing", on: false }));
+  log.run(placementOperation({ kind: "replicas", count: 3, hosts: [[3, 2, 1]] }, { expected: 0 }));
+  log.run(placementOperation({ kind: "zone", node: 4, zone: "eu-west-1a" }));
+  log.run(placementOperation({ kind: "open", hosts }));
+  log.run(placementOperation({ kind: "drain", node: 3, draining: true }));
+  for (const expected of [3, 4]) {
+    log.run(placementOperation({ kind: "hosts", group: 1, hosts: [1, 2, 4] }, { expected, note }));
+  }
+  const request = { subject: "one slot", slots, counted: slots, to: { group: 1 } };
+  log.run(placementOperation({ kind: "move", ...request }, { note }));
+  log.run(placementOperation({ kind: "balancing", on: false }));
+  log.run(placementOperation({ kind: "note" }, { note }));
+  log.run(READ_MAP);
+}
+
+/** The first list, a list without node 2, an outdated list, and a list that has node 2 again. */
+function clusterNodes(log: Recorder): void {
+  log.run({ kind: "cluster-nodes", asOf: 10, nodes: [1, 2, 3, 4] });
+  log.run({ kind: "cluster-nodes", asOf: 20, nodes: [1, 3, 4] });
+  log.run({ kind: "cluster-nodes", asOf: 15, nodes: [1, 2, 3, 4] });
+  log.run({ kind: "cluster-nodes", asOf: 30, nodes: [1, 2, 3, 4, 5] });
+}
+
 const JSON_SCENARIOS: readonly Scenario[] = [
   { name: "lock-element", level: 4, run: elementWaits },
   { name: "lock-element-back", level: 4, run: elementsPutBack },
@@ -342,4 +373,6 @@ export const SCENARIOS: readonly Scenario[] = [
     ...scenario,
     level: 6,
   })),
+  { name: "placement", level: 6, run: placement },
+  { name: "cluster-nodes", level: 6, run: clusterNodes },
 ];
