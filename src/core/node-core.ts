@@ -20,6 +20,7 @@ import type { Reply } from "../base/reply.ts";
 import { startTicker } from "../base/ticker.ts";
 import { Admin } from "../cluster/admin.ts";
 import { Balancer } from "../cluster/balance/balancer.ts";
+import { BareMajority } from "../cluster/bare-majority.ts";
 import { Deadlocks } from "../cluster/deadlocks.ts";
 import { Drains } from "../cluster/drains.ts";
 import { LeadershipPolicy } from "../cluster/leadership-policy.ts";
@@ -123,6 +124,7 @@ export class NodeCore implements NodeContext {
     bytes: FORWARDED_BYTES_MAX,
   });
   readonly #leadership: LeadershipPolicy;
+  readonly #bareMajority = new BareMajority(this);
   readonly #placement: PlacementPolicy;
   readonly #drains = new Drains(this, this.balancer);
   readonly #mover: Mover;
@@ -429,6 +431,7 @@ export class NodeCore implements NodeContext {
     this.#placement.run();
     this.balancer.run();
     this.#drains.run();
+    this.#bareMajority.run();
     advanceMemberships(this, this.#leadership);
     this.#leadership.giveBack();
   }

@@ -53,6 +53,7 @@ import { Probe } from "./roles.ts";
 /** Not re-entrant. After each call, the owner must run the effects from {@link takeEffects}. */
 export class PaxosGroup {
   readonly #settings: GroupSettings;
+  readonly #isConfiguredThrifty: boolean;
   /** The membership that applies to entries after the last chosen one. */
   #membership: Membership;
   readonly #random: Prng;
@@ -87,6 +88,7 @@ export class PaxosGroup {
   /** Restores the group from its durable records. */
   constructor(options: GroupOptions, recovered: Recovered) {
     this.#settings = settle(options);
+    this.#isConfiguredThrifty = this.#settings.thrifty;
     this.#membership = new Membership(options.members);
     this.#random = this.#settings.random.split("election");
     this.#outbox = new Outbox(options.self);
@@ -250,10 +252,15 @@ export class PaxosGroup {
     return this.#state.kind === "leader" && this.#state.leadership.spares(member);
   }
 
-  /** Permanently disables the `thrifty` option. */
+  /** Suspends the `thrifty` option until {@link spareAgain} is called. */
   spareNobody(): void {
     this.#settings.thrifty = false;
     if (this.#state.kind === "leader") this.#state.leadership.spareNobody();
+  }
+
+  /** Restores the configured value of the `thrifty` option. */
+  spareAgain(): void {
+    this.#settings.thrifty = this.#isConfiguredThrifty;
   }
 
   /** One line for logs and scripts: `n1 leader 2.1 of n1 chosen 5 applied 5 next 6 promised 2.1`. */

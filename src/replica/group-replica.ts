@@ -226,6 +226,11 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.reads.readBehindWrites(operation, sink);
   }
 
+  useBareMajority(isOn: boolean): void {
+    if (isOn) this.paxos.spareAgain();
+    else this.paxos.spareNobody();
+  }
+
   handOver(to: NodeId): boolean {
     return this.proposer.handOver(to);
   }
