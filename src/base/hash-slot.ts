@@ -77,6 +77,12 @@ export interface SlotRange {
   readonly last: HashSlot;
 }
 
+/** True when a key or channel hashes to a slot in one of the ranges. */
+export function isInRanges(name: string, ranges: readonly SlotRange[]): boolean {
+  const slot = hashSlot(name);
+  return ranges.some(({ first, last }) => slot >= first && slot <= last);
+}
+
 /** True when a key or channel hashes to a slot of `range`. */
 export function isInRange(name: string, { first, last }: SlotRange): boolean {
   const slot = hashSlot(name);

@@ -56,7 +56,8 @@ export async function acquire(tools: Tools, request: AcquireRequest): Promise<Gr
   signal?.throwIfAborted();
   if (waitMs === 0 && !bind) return askOnce(tools, request);
   const startMs = tools.clock.nowMs();
-  const found = tools.lines.free() ?? (await lineOrGrant(tools, request, startMs));
+  const found =
+    tools.lines.free(request.keys[0] ?? "") ?? (await lineOrGrant(tools, request, startMs));
   return "tokens" in found ? found : new Wait(tools, request, found, startMs).run();
 }
 
@@ -74,6 +75,7 @@ async function lineOrGrant(
 ): Promise<WaitLine | Granted> {
   const { clock, lines } = tools;
   const { keys, settings } = request;
+  const [key = ""] = keys;
   const endMs = startMs + settings.waitMs;
   const stop = new LinkedAbort(settings.signal, tools.closing);
   let turn: Promise<WaitLine> | null = null;
@@ -82,13 +84,14 @@ async function lineOrGrant(
       // A bound lock belongs to the session of its line.
       const granted = settings.bind ? null : await askInLine(tools, request, endMs);
       if (granted !== null) return granted;
-      if ([...tools.holdings].some(({ owner }) => owner === settings.owner)) return lines.extra();
+      if ([...tools.holdings].some(({ owner }) => owner === settings.owner))
+        return lines.extra(key);
       const leftMs = endMs - clock.nowMs();
       if (leftMs <= 0) {
         if (settings.bind) throw new TooManyWaitsError(lines.used);
         throw new NotAcquiredError(keys, clock.nowMs() - startMs);
       }
-      turn ??= lines.take(stop.signal);
+      turn ??= lines.take(key, stop.signal);
       const restMs = Math.max(IN_LINE_MS.alone, IN_LINE_MS.together * lines.waiting);
       const rest = pause(Math.min(restMs, leftMs), stop.signal).then(() => null);
       const line = await Promise.race([turn, rest]);

@@ -4,6 +4,7 @@ import type { Endpoint } from "../base/address.ts";
 import type { Clock } from "./clock.ts";
 import { Connection } from "./connection.ts";
 import type { ClientSettings } from "./options.ts";
+import { RouteTable } from "./route-table.ts";
 
 /** How long a node that did not answer is left out while there are others. */
 const AVOIDED_MS = 2_000;
@@ -17,6 +18,7 @@ export class Dialer {
   readonly clock: Clock;
   /** A ring that begins with the preferred node. */
   readonly #nodes: { readonly endpoint: Endpoint; avoidedUntilMs: number }[];
+  readonly routes = new RouteTable();
   readonly #end = new AbortController();
   readonly closed: AbortSignal = this.#end.signal;
 
@@ -28,8 +30,13 @@ export class Dialer {
     setMaxListeners(0, this.closed);
   }
 
-  /** The node to ask now. With all of them in doubt, the one that has been so for longest. */
-  choose(): Endpoint {
+  /**
+   * Returns the node to ask now: a host of `key` if one is known, otherwise the current node. If all nodes have failed
+   * recently, returns the one that failed first.
+   */
+  choose(key?: string): Endpoint {
+    const host = key === undefined ? null : this.routes.hostOf(key);
+    if (host !== null) return host;
     const nowMs = this.clock.nowMs();
     const usable = this.#nodes.find((node) => node.avoidedUntilMs <= nowMs);
     if (usable === undefined) {
@@ -41,6 +48,7 @@ export class Dialer {
 
   /** The node did not answer, or could not do what any node can. */
   failed(endpoint: Endpoint): void {
+    this.routes.exclude(endpoint, this.clock.nowMs());
     const node = this.#nodes.find((each) => each.endpoint === endpoint);
     if (node !== undefined) node.avoidedUntilMs = this.clock.nowMs() + AVOIDED_MS;
     if (node === this.#nodes[0]) this.#rotate(1);

@@ -11,6 +11,9 @@ export interface ClientOptions {
    * `host:port` of one or more nodes of one cluster, an IPv6 host in brackets. The first that answers
    * is used, the others when it does not. All nodes are equal: any of them does. A URL such as
    * `redis://user:password@host:6379` gives user and password, too, where the options below do not.
+   *
+   * If the cluster uses placement, list every node: a busy client then sends each request to a listed
+   * node that hosts its key, which saves a hop. The client never connects to any other address.
    */
   readonly addresses: readonly string[];
   /** @default none is sent */

@@ -228,6 +228,37 @@ export function readMessage(text: string): LockMessage | null {
   };
 }
 
+/** The reply to LOCK.ROUTES. */
+export interface Routes {
+  readonly cluster: string;
+  /** The id of the node that replied. */
+  readonly node: number;
+  readonly routes: readonly {
+    readonly hosts: readonly number[];
+    /** The first and last hash slot of each range. */
+    readonly ranges: readonly (readonly [number, number])[];
+  }[];
+}
+
+export function readRoutes(reply: RawReply): Routes {
+  const command = "LOCK.ROUTES";
+  const numbers = (items: RawReply | undefined): number[] =>
+    (list(items) ?? []).map((item) => readNumber(command, item));
+  const fields = map(command, reply);
+  return {
+    cluster: text(fields.get("cluster")),
+    node: readNumber(command, fields.get("node")),
+    routes: (list(fields.get("routes")) ?? []).map((item) => {
+      const route = map(command, item);
+      const ranges = (list(route.get("ranges")) ?? []).map(numbers);
+      return {
+        hosts: numbers(route.get("hosts")),
+        ranges: ranges.map(([first = 0, last = -1]) => [first, last] as const),
+      };
+    }),
+  };
+}
+
 /** A number where there must be one. */
 export function readNumber(command: string, reply: RawReply | undefined): number {
   if (typeof reply === "number") return reply;

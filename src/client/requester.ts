@@ -11,6 +11,7 @@ import { pause, whenAborted, within } from "./clock.ts";
 import { NoAnswer, type Connection, type Late, type RawReply } from "./connection.ts";
 import { ClientClosedError, quoted, UnavailableError } from "./errors.ts";
 import { canPass, mayHaveHappened, refusal } from "./refusals.ts";
+import { RouteRefresher } from "./route-refresher.ts";
 import { readInfo, type LockInfo } from "./replies.ts";
 
 /** A reply, and what is known about when the request took effect. */
@@ -45,9 +46,11 @@ export class Requester {
   readonly #connections = new Map<Endpoint, Promise<Connection>>();
   /** Since when a connection has answered nothing, of those that have missed an answer. */
   readonly #silentSinceMs = new Map<Connection, number>();
+  readonly #refresher: RouteRefresher;
 
   constructor(dialer: Dialer) {
     this.#dialer = dialer;
+    this.#refresher = new RouteRefresher(dialer, async (endpoint) => this.#open(endpoint));
   }
 
   /**
@@ -64,6 +67,7 @@ export class Requester {
       late,
     } = options;
     const endMs = clock.nowMs() + (options.timeoutMs ?? settings.requestTimeoutMs);
+    this.#refresher.countRequest();
     let doubt = false;
     let said = "no node was tried";
     for (let attempt = 0; ; attempt += 1) {
@@ -75,7 +79,7 @@ export class Requester {
         if (found !== null) return { ...found, doubt };
       }
       signal?.throwIfAborted();
-      const endpoint = this.#dialer.choose();
+      const endpoint = this.#dialer.choose(keys[0]);
       try {
         return { ...(await this.#ask(endpoint, args, Math.min(attemptMs, leftMs), late)), doubt };
       } catch (thrown) {

@@ -24,6 +24,8 @@ export class WaitLine {
   #clientId = "";
   #isConnecting = false;
   readonly #end = new AbortController();
+  /** The key that the line is used for. A new connection goes to one of its hosts. */
+  key = "";
 
   constructor(dialer: Dialer) {
     this.#dialer = dialer;
@@ -52,7 +54,7 @@ export class WaitLine {
   async connect(): Promise<"same" | "resumed" | "new"> {
     if (this.#hasEnded()) throw new ClientClosedError();
     if (this.#connection?.isOpen === true) return "same";
-    const endpoint = this.#dialer.choose();
+    const endpoint = this.#dialer.choose(this.key);
     let connection: Connection | null = null;
     this.#isConnecting = true;
     try {
@@ -136,6 +138,7 @@ export class WaitLine {
 }
 
 interface Waiting {
+  readonly key: string;
   readonly resolve: (line: WaitLine) => void;
   readonly reject: (reason: Error) => void;
 }
@@ -153,16 +156,17 @@ export class WaitLines {
   }
 
   /** A line of one's own; null when as many are in use as there may be. */
-  free(): WaitLine | null {
-    return this.#used.size < this.#dialer.settings.maxWaitConnections ? this.extra() : null;
+  free(key: string): WaitLine | null {
+    return this.#used.size < this.#dialer.settings.maxWaitConnections ? this.extra(key) : null;
   }
 
   /** A line of one's own, however many are in use. */
-  extra(): WaitLine {
+  extra(key: string): WaitLine {
     if (this.#isClosed) throw new ClientClosedError();
-    const idle = this.#idle.pop();
+    const idle = this.#takeIdle(key);
     // One that has lost its connection would come back with a session that nobody needs.
     const line = idle?.endpoint ? idle : new WaitLine(this.#dialer);
+    line.key = key;
     this.#used.add(line);
     return line;
   }
@@ -171,15 +175,15 @@ export class WaitLines {
    * A line of one's own, as soon as there is one. Rejects with `TooManyWaitsError`,
    * `ClientClosedError`, or the reason of `signal`.
    */
-  async take(signal: AbortSignal | undefined): Promise<WaitLine> {
+  async take(key: string, signal: AbortSignal | undefined): Promise<WaitLine> {
     signal?.throwIfAborted();
-    const line = this.free();
+    const line = this.free(key);
     if (line !== null) return line;
     if (this.waiting >= this.#dialer.settings.maxQueuedWaits)
       throw new TooManyWaitsError(this.waiting);
     let unlisten: (() => void) | undefined;
     return new Promise<WaitLine>((resolve, reject) => {
-      const waiting: Waiting = { resolve, reject };
+      const waiting: Waiting = { key, resolve, reject };
       this.#waiting.add(waiting);
       unlisten = whenAborted(signal, () => {
         this.#waiting.delete(waiting);
@@ -208,7 +212,7 @@ export class WaitLines {
     else line.close();
     if (next === undefined || this.#isClosed) return;
     this.#waiting.delete(next);
-    next.resolve(this.extra());
+    next.resolve(this.extra(next.key));
   }
 
   close(): void {
@@ -216,5 +220,21 @@ export class WaitLines {
     for (const line of [...this.#idle.splice(0), ...this.#used]) line.close();
     for (const { reject } of this.#waiting) reject(new ClientClosedError());
     this.#waiting.clear();
+  }
+
+  /**
+   * Prefers an idle line to a host of the key. If there is none, a new line is worth its cost only while the pool has
+   * room to keep it.
+   */
+  #takeIdle(key: string): WaitLine | undefined {
+    const { routes, settings } = this.#dialer;
+    const hosts = routes.hostsOf(key);
+    if (hosts.length === 0) return this.#idle.pop();
+    const index = this.#idle.findLastIndex(
+      ({ endpoint }) => endpoint === null || hosts.includes(endpoint),
+    );
+    if (index >= 0) return this.#idle.splice(index, 1)[0];
+    const room = Math.min(IDLE_MAX, settings.maxWaitConnections - this.#used.size);
+    return this.#idle.length < room ? undefined : this.#idle.pop();
   }
 }

@@ -31,7 +31,7 @@ export async function* watch(
   { signal, after = "0" }: WatchOptions,
 ): AsyncGenerator<LockState, never> {
   const { clock, dialer, lines, nodes, settings } = tools;
-  const line = await lines.take(manyMayListen(signal));
+  const line = await lines.take(key, manyMayListen(signal));
   const doing = `watching ${JSON.stringify(key)}`;
   /** One answer, from whatever node gives it. */
   const ask = async (version: string): Promise<RawReply> => {

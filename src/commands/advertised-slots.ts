@@ -6,44 +6,33 @@
  * times. Scripts still see all keys, because a script must return the same result on every replica.
  */
 import type { SlotRange } from "../base/hash-slot.ts";
-import { HASH_SLOTS, isInRange } from "../base/hash-slot.ts";
-import type { NodeId } from "../base/ids.ts";
+import { isInRanges } from "../base/hash-slot.ts";
 import type { Reply } from "../base/reply.ts";
-import type { ClientNode, Plan } from "./plan.ts";
+import type { Plan } from "./plan.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
 
-/** The nodes that have a Cluster port, each with an equal share of the hash slots. */
-export function shareSlots(nodes: readonly ClientNode[]): (SlotRange & { node: ClientNode })[] {
-  const open = nodes.filter(({ ports }) => ports.has("cluster"));
-  const startOf = (index: number): number => Math.floor((index * HASH_SLOTS) / open.length);
-  return open.map((node, index) => ({ node, first: startOf(index), last: startOf(index + 1) - 1 }));
-}
-
-/** The share of node `self`; null if it has all slots, or no Cluster port. */
-export function shareOf(self: NodeId, nodes: readonly ClientNode[]): SlotRange | null {
-  const shares = shareSlots(nodes);
-  return shares.length === 1 ? null : (shares.find(({ node }) => node.node === self) ?? null);
-}
-
 /** The slots that replies to a session are limited to; null for no limit. */
-export function reportedSlots({ listener }: Session, server: ServerPort): SlotRange | null {
-  return listener === "cluster" ? server.advertisedSlots() : null;
+export function reportedSlots(
+  { listener, db }: Session,
+  server: ServerPort,
+): readonly SlotRange[] | null {
+  return listener === "cluster" ? server.routes.ownSlots(db) : null;
 }
 
-/** Keeps the keys or channels of a list that are in `range`. Any other reply is returned as it is. */
-export function namesInRange(reply: Reply, range: SlotRange | null): Reply {
-  if (range === null || !Array.isArray(reply)) return reply;
-  return (reply as readonly string[]).filter((name) => isInRange(name, range));
+/** Keeps the keys or channels of a list that are in `ranges`. Any other reply is returned as it is. */
+export function namesInRange(reply: Reply, ranges: readonly SlotRange[] | null): Reply {
+  if (ranges === null || !Array.isArray(reply)) return reply;
+  return (reply as readonly string[]).filter((name) => isInRanges(name, ranges));
 }
 
-/** Limits the pages of a SCAN plan to `range`. The cursor is unchanged, so a page may be empty, as with MATCH. */
-export function pagesInRange(plan: Plan, range: SlotRange | null): Plan {
-  if (range === null) return plan;
+/** Limits the pages of a SCAN plan to `ranges`. The cursor is unchanged, so a page may be empty, as with MATCH. */
+export function pagesInRange(plan: Plan, ranges: readonly SlotRange[] | null): Plan {
+  if (ranges === null) return plan;
   const filter = (page: Reply): Reply => {
     if (!Array.isArray(page)) return page;
     const [cursor = null, keys = null] = page as readonly Reply[];
-    return [cursor, namesInRange(keys, range)];
+    return [cursor, namesInRange(keys, ranges)];
   };
   if (plan.kind === "every-group")
     return { ...plan, merge: (pages: readonly Reply[]) => filter(plan.merge(pages)) };

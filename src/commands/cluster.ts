@@ -1,19 +1,19 @@
 /**
  * CLUSTER, READONLY, READWRITE and ASKING.
  *
- * On the Cluster port, the nodes divide the hash slots among themselves to spread clients, although any node
+ * On the Cluster port, each hash slot is advertised at one of the nodes that host it, although any node
  * serves any key. On other ports, these commands fail as they do on a standalone Redis. Some clients look for
  * the word "cluster" in that error to detect a standalone server.
  */
 import type { Reply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";
+import type { SlotRange } from "../base/hash-slot.ts";
 import { HASH_SLOTS, hashSlot } from "../base/hash-slot.ts";
-import { shareSlots } from "./advertised-slots.ts";
 import { isWord } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { ClientNode, Plan } from "./plan.ts";
 import { answer, help } from "./plans.ts";
-import type { ServerPort } from "./server-port.ts";
+import type { NodeRange, ServerPort } from "./server-port.ts";
 import { isCutOff } from "./server-state.ts";
 import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
@@ -21,30 +21,38 @@ import type { CommandSpec } from "./spec.ts";
 const DISABLED = answer(errors.CLUSTER_DISABLED);
 const DONE = answer(OK);
 
-/** A node and the hash slots that it advertises. */
+/** A node and the hash slots that it advertises, which may be none. */
 interface Master {
   readonly node: ClientNode;
   readonly id: string;
   readonly port: number;
-  readonly first: number;
-  readonly last: number;
+  readonly ranges: readonly SlotRange[];
 }
 
-function mastersOf(nodes: readonly ClientNode[], idOf: (node: number) => string): Master[] {
-  return shareSlots(nodes).map(({ node, first, last }) => ({
-    node,
-    id: idOf(node.node),
-    port: node.ports.get("cluster") ?? 0,
-    first,
-    last,
-  }));
+function mastersOf(
+  nodes: readonly ClientNode[],
+  table: readonly NodeRange[],
+  idOf: (node: number) => string,
+): Master[] {
+  return nodes
+    .filter(({ ports }) => ports.has("cluster"))
+    .map((node) => ({
+      node,
+      id: idOf(node.node),
+      port: node.ports.get("cluster") ?? 0,
+      ranges: table.filter((range) => range.node.node === node.node),
+    }));
 }
 
 const slots = (masters: readonly Master[]): Reply =>
-  masters.map(({ first, last, node, port, id }) => [first, last, [node.host, port, id, []]]);
+  masters
+    .flatMap(({ ranges, node, port, id }) =>
+      ranges.map(({ first, last }) => [first, last, [node.host, port, id, []]] as const),
+    )
+    .sort(([a], [b]) => a - b);
 
 const shards = (masters: readonly Master[]): Reply =>
-  masters.map(({ first, last, node, port, id }) => {
+  masters.map(({ ranges, node, port, id }) => {
     const itself: Reply = {
       kind: "map",
       entries: [
@@ -60,7 +68,7 @@ const shards = (masters: readonly Master[]): Reply =>
     return {
       kind: "map",
       entries: [
-        ["slots", [first, last]],
+        ["slots", ranges.flatMap(({ first, last }) => [first, last])],
         ["nodes", [itself]],
       ],
     };
@@ -69,10 +77,11 @@ const shards = (masters: readonly Master[]): Reply =>
 /** Formats CLUSTER NODES, one line per node. Paxlock has no cluster bus, so the bus port is Redis's default. */
 const lines = (masters: readonly Master[], self: number): Reply =>
   masters
-    .map(({ first, last, node, port, id }) => {
+    .map(({ ranges, node, port, id }) => {
       const flags = node.node === self ? "myself,master" : "master";
       const address = `${node.host}:${port}@${port + 10_000}`;
-      return `${id} ${address} ${flags} - 0 0 ${node.node} connected ${first}-${last}\n`;
+      const owned = ranges.map(({ first, last }) => ` ${first}-${last}`).join("");
+      return `${id} ${address} ${flags} - 0 0 ${node.node} connected${owned}\n`;
     })
     .join("");
 
@@ -85,7 +94,7 @@ const facts = (masters: readonly Master[], _self: number, state = "ok"): Reply =
     "cluster_slots_pfail:0",
     "cluster_slots_fail:0",
     `cluster_known_nodes:${masters.length}`,
-    `cluster_size:${masters.length}`,
+    `cluster_size:${masters.filter(({ ranges }) => ranges.length > 0).length}`,
     "cluster_current_epoch:1",
     "cluster_my_epoch:1",
     "",
@@ -113,7 +122,7 @@ const HELP = [
   "    Return the hash slots and their nodes.",
 ];
 
-function planCluster(args: readonly string[], { listener }: Session, server: ServerPort): Plan {
+function planCluster(args: readonly string[], { listener, db }: Session, server: ServerPort): Plan {
   if (listener !== "cluster") return DISABLED;
   const [, sub = "", key, surplus] = args;
   const idOf = (node: number): string => server.sha1(`node ${node} of ${server.cluster}`);
@@ -131,7 +140,7 @@ function planCluster(args: readonly string[], { listener }: Session, server: Ser
   return {
     kind: "nodes",
     merge: (nodes) => {
-      const masters = mastersOf(nodes, idOf);
+      const masters = mastersOf(nodes, server.routes.table(db), idOf);
       if (!isCutOff(server)) return tell(masters, server.nodeId);
       // The error makes clients ask another node. A slot map from this node would send them back here.
       return tell === facts ? facts(masters, server.nodeId, "fail") : errors.NO_LEADER_HEARD;

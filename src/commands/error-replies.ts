@@ -377,6 +377,9 @@ export const NO_CONFIG_REWRITE = errorReply(
 );
 export const SLOWLOG_COUNT_TOO_LOW = errorReply("ERR count should be greater than or equal to -1");
 export const CLUSTER_DISABLED = errorReply("ERR This instance has cluster support disabled");
+export function moved(slot: number, host: string, port: number): ErrorReply {
+  return errorReply(`MOVED ${slot} ${host}:${port}`);
+}
 export const NO_LEADER_HEARD = errorReply("CLUSTERDOWN this node hears no leader: ask another one");
 export const TOO_FEW_DISKS = errorReply("MISCONF too few disks are writable");
 export const NO_SUCH_MASTER = errorReply("ERR No such master with that name");

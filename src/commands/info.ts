@@ -188,13 +188,13 @@ type KeyspaceCounts = readonly [db: number, keys: number, leased: number, averag
 
 /** One line for each database that has keys. On the Cluster port, only `avg_ttl` covers the slots of other nodes. */
 function keyspaceFields(server: ServerPort, session: Session): readonly Field[] {
-  const range = reportedSlots(session, server);
+  const ranges = reportedSlots(session, server);
   return keyspaceCounts(server, session).flatMap(
     ([db, allKeys, allLeased, averageLeftMs]): Field[] => {
       const { keys, withDeadline } =
-        range === null
+        ranges === null
           ? { keys: allKeys, withDeadline: allLeased }
-          : server.slots.countHostedKeys(db, range);
+          : server.slots.countHostedKeys(db, ranges);
       const counts = `keys=${keys},expires=${withDeadline},avg_ttl=${withDeadline === 0 ? 0 : averageLeftMs}`;
       return keys === 0 ? [] : [[`db${shownDatabase(db)}`, counts]];
     },

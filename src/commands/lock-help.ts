@@ -34,6 +34,8 @@ export const HELP_LINES: readonly string[] = [
   "    Set a new lease. Return the token and remaining lease, or nil if the owner does not hold the lock.",
   "LOCK.REVOKE <key> [REASON <reason>]",
   "    Ask the holders to release a lock. Return the number of holders.",
+  "LOCK.ROUTES",
+  "    Return the nodes that host each hash slot.",
   "LOCK.SESSION [RESUME <session-id>]",
   "    Return the session ID of this connection, or resume an earlier session.",
   "LOCK.SETOPTIONS <key> [LIMIT <limit>] [POLICY FIFO|PRIORITY] [MAXTTL <maxttl-ms>] [DELAY <delay-ms>] [MAXWAITERS <maxwaiters>]",

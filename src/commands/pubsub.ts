@@ -7,7 +7,7 @@
  * Shard channels have a separate namespace. Unlike in Redis Cluster, their messages reach subscribers on
  * every node.
  */
-import { isInRange } from "../base/hash-slot.ts";
+import { isInRanges } from "../base/hash-slot.ts";
 import {
   CHANNEL_BYTES_MAX,
   CONNECTION_SUBSCRIPTIONS_MAX,
@@ -145,12 +145,12 @@ function planChannels(
 }
 
 function planNumPat(session: Session, server: ServerPort): Plan {
-  const range = reportedSlots(session, server);
+  const ranges = reportedSlots(session, server);
   return {
     kind: "subscriptions",
     question: [asked("patterns", session)],
     merge: (answers) =>
-      union(answers).filter((pattern) => range === null || isInRange(String(pattern), range))
+      union(answers).filter((pattern) => ranges === null || isInRanges(String(pattern), ranges))
         .length,
   };
 }
@@ -171,8 +171,8 @@ function planNumSub(
   if (bytes > OPERATION_BYTES_MAX) {
     return answer(errors.overLimit("a list of channels", bytes, OPERATION_BYTES_MAX));
   }
-  const range = reportedSlots(session, server);
-  const isReported = (channel: string): boolean => range === null || isInRange(channel, range);
+  const ranges = reportedSlots(session, server);
+  const isReported = (channel: string): boolean => ranges === null || isInRanges(channel, ranges);
   const merge = (answers: readonly Reply[]): Reply =>
     channels.flatMap((channel, index) => [
       channel,

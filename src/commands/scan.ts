@@ -58,7 +58,11 @@ function planScan(args: readonly string[], db: number, server: ServerPort | null
   return planPage({ kind: "scan", db, cursor: 0, ...filters }, place, server);
 }
 
-function planKeys(pattern: string, db: number, range: SlotRange | null): EveryGroupPlan {
+function planKeys(
+  pattern: string,
+  db: number,
+  ranges: readonly SlotRange[] | null,
+): EveryGroupPlan {
   return {
     kind: "every-group",
     operation: {
@@ -69,7 +73,7 @@ function planKeys(pattern: string, db: number, range: SlotRange | null): EveryGr
       match: pattern === "*" ? null : pattern,
       type: null,
     },
-    merge: (replies) => namesInRange(mergeKeys(replies), range),
+    merge: (replies) => namesInRange(mergeKeys(replies), ranges),
   };
 }
 
@@ -117,22 +121,22 @@ function planInRange(
 
 function planReportedRandomKey(session: Session, server: ServerPort): Plan {
   const { db } = session;
-  const range = reportedSlots(session, server);
-  if (range === null) return planRandomKey(db, server.random(), server.random());
+  const ranges = reportedSlots(session, server);
+  if (ranges === null) return planRandomKey(db, server.random(), server.random());
   return planInRange(
-    planKeys("*", db, range),
-    (done) => server.slots.randomKey(db, range, done),
+    planKeys("*", db, ranges),
+    (done) => server.slots.randomKey(db, ranges, done),
     (keys) => keys[server.random() % Math.max(keys.length, 1)] ?? null,
   );
 }
 
 function planReportedSize(session: Session, server: ServerPort): Plan {
   const { db } = session;
-  const range = reportedSlots(session, server);
-  if (range === null) return planDatabaseSize(db);
+  const ranges = reportedSlots(session, server);
+  if (ranges === null) return planDatabaseSize(db);
   return planInRange(
-    planKeys("*", db, range),
-    (done) => server.slots.countKeys(db, range, done),
+    planKeys("*", db, ranges),
+    (done) => server.slots.countKeys(db, ranges, done),
     (keys) => keys.length,
   );
 }

@@ -6,6 +6,7 @@ import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { KeyCounts } from "../machine/keyspace/slot-counts.ts";
 import type { TenantRecord } from "../machine/tenants.ts";
 import type { UserRecord } from "../machine/users.ts";
+import type { ClientNode } from "./plan.ts";
 import type { Denial, Session, TrackingOptions } from "./session.ts";
 import type {
   GroupStatistics,
@@ -40,8 +41,7 @@ export interface ServerPort {
   /** Returns a random integer below 2^32. */
   random(): number;
   readonly slots: SlotsPort;
-  /** The hash slots that this node advertises on the Cluster port; null if it advertises all, or has no such port. */
-  advertisedSlots(): SlotRange | null;
+  readonly routes: ClientRoutesPort;
   sessions(): Iterable<Session>;
   readonly pubsub: PubSubPort;
   readonly locks: LockPort;
@@ -106,12 +106,20 @@ export interface SlotsPort {
   tenantDatabases(): ReadonlyMap<string, number>;
   /** Finds the row id at which a page of about `count` keys and locks after `cursor` ends, over all groups. */
   pageEnd(db: number, cursor: number, count: number, done: (row: number) => void): void;
-  /** Counts the keys in a range of hash slots, but only in the groups that have a replica on this node. */
-  countHostedKeys(db: number, range: SlotRange): KeyCounts;
-  /** Counts the keys in a range of hash slots in all groups. */
-  countKeys(db: number, range: SlotRange, done: (count: number | ErrorReply) => void): void;
-  /** Picks a random key in a range of hash slots. The result is null if the range is empty. */
-  randomKey(db: number, range: SlotRange, done: (key: string | null | ErrorReply) => void): void;
+  /** Counts the keys in some ranges of hash slots, but only in the groups that have a replica on this node. */
+  countHostedKeys(db: number, ranges: readonly SlotRange[]): KeyCounts;
+  /** Counts the keys in some ranges of hash slots in all groups. */
+  countKeys(
+    db: number,
+    ranges: readonly SlotRange[],
+    done: (count: number | ErrorReply) => void,
+  ): void;
+  /** Picks a random key in some ranges of hash slots. The result is null if they hold no key. */
+  randomKey(
+    db: number,
+    ranges: readonly SlotRange[],
+    done: (key: string | null | ErrorReply) => void,
+  ): void;
 }
 
 /** This node's Pub/Sub subscriptions, for PUBSUB. */
@@ -199,4 +207,22 @@ export interface AclLogPort {
   clear(): void;
   /** Returns up to `count` entries, newest first. */
   show(count: number, server: ServerPort): Reply;
+}
+
+export interface NodeRange extends SlotRange {
+  readonly node: ClientNode;
+}
+
+/** Where clients should send their requests. Each tenant has its own routes. */
+export interface ClientRoutesPort {
+  /** Returns the hash slots and hosts of each group. The hosts are empty while placement is off. */
+  groups(
+    db: number,
+  ): readonly { readonly ranges: readonly SlotRange[]; readonly hosts: readonly number[] }[];
+  /** Returns the slot table of the Cluster port, in ascending order. */
+  table(db: number): readonly NodeRange[];
+  /** Returns the hash slots that this node advertises; null if it has no Cluster port, or is the only node with one. */
+  ownSlots(db: number): readonly SlotRange[] | null;
+  /** Returns the node that a MOVED reply should name, or null if this node should serve the slot. */
+  redirectTarget(db: number, slot: number): ClientNode | null;
 }

@@ -55,6 +55,7 @@ import { lockListSpec } from "./lock-list.ts";
 import { lockReadSpecs } from "./lock-look.ts";
 import { lockOptionsSpecs } from "./lock-options.ts";
 import { lockReleaseSpecs } from "./lock-release.ts";
+import { lockRoutesSpec } from "./lock-routes.ts";
 import { lockSessionSpec } from "./lock-session.ts";
 import { lockCancelSpec, lockTicketSpec } from "./lock-ticket.ts";
 import { lockWatchSpec } from "./lock-watch.ts";
@@ -70,6 +71,7 @@ import { balanceSpec } from "./paxos-balance.ts";
 import { moveSpecs } from "./paxos-moves.ts";
 import { answer } from "./plans.ts";
 import { isRestricted, pubsubSpecs, WHILE_SUBSCRIBED } from "./pubsub.ts";
+import { redirection } from "./redirect.ts";
 import { scanSpecs } from "./scan.ts";
 import { scriptSpec } from "./script.ts";
 import { serverStateSpecs } from "./server-state.ts";
@@ -126,6 +128,7 @@ export const ALL: readonly CommandSpec[] = [
   lockListSpec,
   ...lockReleaseSpecs,
   ...lockBreakSpecs,
+  lockRoutesSpec,
   lockSessionSpec,
   ...lockOptionsSpecs,
   lockTicketSpec,
@@ -268,6 +271,10 @@ export function planCommand(
     (isTenantDatabase(session.db) ? tenantError(command, { session, server, byExec }) : null) ??
     denialOf(command, args, { session, server, byExec });
   if (error !== null) return answer(refuse(session, command.spec.name, error));
+  if (session.listener === "cluster" && !byExec) {
+    const moved = redirection(command.spec, args, session, server);
+    if (moved !== null) return answer(moved);
+  }
   if (isRateLimited && !byExec) server.tenants.charge(db, argumentsCost(args));
   const { transaction } = session;
   const { spec } = command;

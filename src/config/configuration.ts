@@ -58,6 +58,7 @@ export interface Configuration extends RuntimeValues {
   readonly sentinelMaster: string;
   /** False: address discovery on the Sentinel port needs no login. */
   readonly sentinelAuth: boolean;
+  readonly clusterRedirect: boolean;
   readonly clusterPort: number;
   readonly httpPort: number;
   readonly httpsPort: number;
@@ -161,6 +162,7 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     sentinelPort: number(values, "sentinel-port"),
     sentinelMaster: text(values, "sentinel-master"),
     sentinelAuth: boolean(values, "sentinel-auth"),
+    clusterRedirect: boolean(values, "cluster-redirect"),
     clusterPort: number(values, "cluster-port"),
     httpPort: number(values, "http-port"),
     httpsPort: number(values, "https-port"),

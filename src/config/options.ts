@@ -283,6 +283,16 @@ export const OPTIONS = [
       "This port serves only database 0. On this port, DBSIZE, KEYS, SCAN, PUBSUB and keyspace notifications cover only this node's hash slots.",
   },
   {
+    name: "cluster-redirect",
+    section: "Network",
+    ...YES_OR_NO,
+    default: false,
+    meaning:
+      "If set to yes, cluster-port replies MOVED when this node has no replica of a key's group, so that clients refresh their routes. Otherwise the node forwards the request. This has no effect without placement.",
+    danger:
+      "Every client of cluster-port must follow MOVED and be able to reach every advertised address.",
+  },
+  {
     name: "tls-port",
     section: "Network",
     ...PORT,

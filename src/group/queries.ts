@@ -35,9 +35,12 @@ export interface GroupQueries {
   slotOfTicket(ticket: number): KeySlot | null;
   /** Returns the row numbers of the next `count` keys and the next `count` locks, from which SCAN picks a page end. */
   rowsAfter(db: number, cursor: number, count: number): readonly number[];
-  countKeys(db: number, range: SlotRange): { readonly keys: number; readonly withDeadline: number };
-  /** Picks a key in the range by a 32-bit random number. Returns null if the range is empty. */
-  randomKey(db: number, range: SlotRange, random: number): string | null;
+  countKeys(
+    db: number,
+    ranges: readonly SlotRange[],
+  ): { readonly keys: number; readonly withDeadline: number };
+  /** Picks a key in the ranges by a 32-bit random number. Returns null if they hold no key. */
+  randomKey(db: number, ranges: readonly SlotRange[], random: number): string | null;
   /** Returns the load of the last `windowMs`, and starts measuring it. Only the leader can: others return null. */
   load(windowMs: number): LoadReport | null;
 }

@@ -3,13 +3,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { present } from "../base/assert.ts";
 import { raiseRedlockLevel } from "../cluster/redlock-level.ts";
 import { DEFAULT_USER } from "../commands/acl-user.ts";
-import { shareOf } from "../commands/advertised-slots.ts";
 import type { ListenerKind } from "../commands/session.ts";
 import type { Settings } from "../config/settings.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import type { HttpServer } from "../http/http-server.ts";
 import { readLatestVersion } from "../router/lock-version.ts";
 import { ClientNodes } from "../server/client-nodes.ts";
+import { ClientRoutes } from "../server/client-routes.ts";
 import { Dispatcher } from "../server/dispatcher.ts";
 import { EventMessages } from "../server/event-messages.ts";
 import { LocalClient } from "../server/local-client.ts";
@@ -55,6 +55,7 @@ export async function serveClients(parts: ServingParts): Promise<void> {
   settings.onChange(({ keyEvents }) => {
     eventMessages.configure(keyEvents);
   });
+  const routes = new ClientRoutes(core, { redirects: configuration.clusterRedirect });
   const serverPort = createServerPort({
     clock: systemClock,
     settings,
@@ -62,6 +63,7 @@ export async function serveClients(parts: ServingParts): Promise<void> {
     node: core,
     storage,
     locks,
+    routes,
     tenantRates: parts.tenantRates,
     port,
   });
@@ -75,8 +77,9 @@ export async function serveClients(parts: ServingParts): Promise<void> {
     });
   }
   if (ports.has("cluster")) {
+    server.pubsub.advertisedSlots = (db) => routes.ownSlots(db);
     nodes.watchNodes((all) => {
-      server.pubsub.advertisedSlots = shareOf(core.self, all);
+      routes.setNodes(all);
     });
   }
   const dispatcher = new Dispatcher({

@@ -129,8 +129,19 @@ export function localQueries(group: GroupState): GroupQueries {
     },
     slotOfTicket: (ticket) => group.machine.inspect.slotOfTicket(ticket),
     rowsAfter: (db, cursor, count) => group.machine.inspect.rowsAfter(db, cursor, count),
-    countKeys: (db, range) => group.machine.inspect.keysBySlot(db).countsIn(range),
-    randomKey: (db, range, random) => group.machine.inspect.keysBySlot(db).keyIn(range, random),
+    countKeys: (db, ranges) => {
+      const counts = ranges.map((range) => group.machine.inspect.keysBySlot(db).countsIn(range));
+      return {
+        keys: counts.reduce((sum, { keys }) => sum + keys, 0),
+        withDeadline: counts.reduce((sum, { withDeadline }) => sum + withDeadline, 0),
+      };
+    },
+    randomKey: (db, ranges, random) => {
+      const keys = group.machine.inspect.keysBySlot(db);
+      const used = ranges.filter((range) => keys.countsIn(range).keys > 0);
+      const range = used[random % used.length];
+      return range === undefined ? null : keys.keyIn(range, Math.floor(random / used.length));
+    },
     load: (windowMs) => {
       if (!group.leads) return null;
       const stored = sampleStored(group.machine.inspect);

@@ -6,7 +6,7 @@
  * and pattern, regardless of the number of subscribers.
  */
 import type { SlotRange } from "../base/hash-slot.ts";
-import { isInRange } from "../base/hash-slot.ts";
+import { isInRanges } from "../base/hash-slot.ts";
 import { isWithinShare } from "../base/fair-share.ts";
 import {
   PATTERNS_MAX,
@@ -99,7 +99,7 @@ export class PubSub implements Subscriptions {
     this.#sentinel.#bytesMax = SENTINEL_SUBSCRIPTIONS_BYTES_MAX;
   }
   /** Subscribers on the Cluster port get keyspace notifications for these slots only; null for all slots. */
-  advertisedSlots: SlotRange | null = null;
+  advertisedSlots: ((db: number) => readonly SlotRange[] | null) | null = null;
 
   /** Registers `audience`. Must be called before any client subscribes. */
   watch(audience: Audience): void {
@@ -222,13 +222,13 @@ export class PubSub implements Subscriptions {
     if (subscribers !== undefined) {
       message = make(subject);
       const frame = new Frame(["message", shown, message]);
-      receivers += send(this.#recipients(subscribers, shown, message), frame);
+      receivers += send(this.#recipients(subscribers, channel, message), frame);
     }
     for (const [pattern, listeners] of this.#patterns) {
       if (ownerOf(pattern) !== owner || !matchesChannel(bareName(pattern), shown)) continue;
       message ??= make(subject);
       const frame = new Frame(["pmessage", bareName(pattern), shown, message]);
-      receivers += send(this.#recipients(listeners, shown, message), frame);
+      receivers += send(this.#recipients(listeners, channel, message), frame);
     }
     return receivers;
   }
@@ -240,8 +240,10 @@ export class PubSub implements Subscriptions {
     message: string,
   ): ReadonlySet<Subscriber> {
     if (this.advertisedSlots === null) return all;
-    const key = notifiedKey(channel, message);
-    if (key === null || isInRange(key, this.advertisedSlots)) return all;
+    const key = notifiedKey(bareName(channel), message);
+    if (key === null) return all;
+    const ranges = this.advertisedSlots(ownerOf(channel));
+    if (ranges === null || isInRanges(key, ranges)) return all;
     return new Set([...all].filter(({ session }) => session.listener !== "cluster"));
   }
 

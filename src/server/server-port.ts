@@ -25,6 +25,7 @@ export interface ServerPortOptions {
   readonly node: NodeCore;
   readonly storage: { statistics(): { readonly commits: number; readonly totalCommitUs: number } };
   readonly locks: LockPlans;
+  readonly routes: ServerPort["routes"];
   readonly tenantRates: TenantRates;
   /** The actual client port, which differs from the option with `--port 0`. */
   readonly port: number;
@@ -61,7 +62,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     wallMicroseconds,
     random: () => randomInt(0x1_0000_0000),
     slots: slotsPort(node),
-    advertisedSlots: () => server.pubsub.advertisedSlots,
+    routes: options.routes,
     *sessions() {
       for (const connection of server.connections()) yield connection.session;
     },

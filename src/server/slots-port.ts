@@ -22,24 +22,24 @@ export function slotsPort({ groups, hosted, catalog, routes }: NodeCore): SlotsP
       ];
       return new Map(catalog.tenantNames().map(entry));
     },
-    countHostedKeys: (db, range) => {
+    countHostedKeys: (db, ranges) => {
       const total = { keys: 0, withDeadline: 0 };
       for (const { queries } of hosted) {
-        const { keys, withDeadline } = queries.countKeys(db, range);
+        const { keys, withDeadline } = queries.countKeys(db, ranges);
         total.keys += keys;
         total.withDeadline += withDeadline;
       }
       return total;
     },
-    countKeys: (db, range, done) => {
-      queryAll(groups, "countKeys", [db, range], (counts, isComplete) => {
+    countKeys: (db, ranges, done) => {
+      queryAll(groups, "countKeys", [db, ranges], (counts, isComplete) => {
         done(
           isComplete ? counts.reduce((sum, { keys }) => sum + keys, 0) : errors.GROUP_UNREACHABLE,
         );
       });
     },
-    randomKey: (db, range, done) => {
-      queryAll(groups, "randomKey", [db, range, randomInt(2 ** 32)], (results, isComplete) => {
+    randomKey: (db, ranges, done) => {
+      queryAll(groups, "randomKey", [db, ranges, randomInt(2 ** 32)], (results, isComplete) => {
         const keys = results.filter((key) => key !== null);
         if (keys.length > 0) done(keys[randomInt(keys.length)] ?? null);
         else done(isComplete ? null : errors.GROUP_UNREACHABLE);

@@ -37,8 +37,8 @@ const QUERIES = {
   waitEdges: [tupleOf(varint), reply],
   slotOfTicket: [tupleOf(varint), nullable(varint)],
   rowsAfter: [tupleOf(db, number, number), listOf(varint)],
-  countKeys: [tupleOf(db, range), recordOf({ keys: varint, withDeadline: varint })],
-  randomKey: [tupleOf(db, range, u32), nullable(text)],
+  countKeys: [tupleOf(db, listOf(range)), recordOf({ keys: varint, withDeadline: varint })],
+  randomKey: [tupleOf(db, listOf(range), u32), nullable(text)],
   load: [tupleOf(varint), nullable(loadReport)],
 } as const;
 

@@ -84,6 +84,8 @@ export class FakeCluster {
   fate: (seen: Seen) => Fate = () => "answered";
   /** What LOCK.GETOPTIONS says; a test refuses what is longer by its {@link fate}. */
   maxTtlMs = 0;
+  /** The reply of a node to LOCK.ROUTES. */
+  routes = (node: number): Reply => ["cluster", "fake", "node", node + 1, "routes", []];
   readonly #servers: Server[] = [];
   readonly #links = new Set<Link>();
   readonly #held = new Map<string, Grant>();
@@ -288,6 +290,9 @@ export class FakeCluster {
         return;
       case "LOCK.GETOPTIONS":
         answer(["maxttl", this.maxTtlMs]);
+        return;
+      case "LOCK.ROUTES":
+        answer(this.routes(link.node));
         return;
       case "LOCK.SESSION":
         if (key === "RESUME") link.session = owner;

@@ -98,7 +98,7 @@ export function fakeServer(
       countKeys: (_db, _range, done) => done(0),
       randomKey: (_db, _range, done) => done(null),
     },
-    advertisedSlots: () => null,
+    routes: { groups: () => [], table: () => [], ownSlots: () => null, redirectTarget: () => null },
     sessions: () => sessions,
     pubsub: {
       channelCount: () => 0,

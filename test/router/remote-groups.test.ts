@@ -175,7 +175,7 @@ suite("router/remote-groups", (test) => {
       const results: (number | undefined)[] = [];
       const range = { first: 0, last: 16_383 };
       const group = world.node(REMOTE).core.group(1);
-      group.query("countKeys", [0, range], (counts) => results.push(counts?.keys));
+      group.query("countKeys", [0, [range]], (counts) => results.push(counts?.keys));
       world.until("the query has ended", () => results.length > 0, 2_500);
       return results[0];
     };

@@ -92,8 +92,8 @@ suite("server/remote-queries", (test) => {
     const state = { countKeys: () => ({ keys: 2, withDeadline: 0 }), randomKey: () => null };
     const replies: Reply[] = [];
     for (const { slots, deliver } of [remoteNode([state, state]), remoteNode([state, null])]) {
-      slots.countKeys(0, RANGE, (reply) => replies.push(reply));
-      slots.randomKey(0, RANGE, (reply) => replies.push(reply));
+      slots.countKeys(0, [RANGE], (reply) => replies.push(reply));
+      slots.randomKey(0, [RANGE], (reply) => replies.push(reply));
       deliver();
     }
     assert.equal(replies, [4, null, GROUP_UNREACHABLE, GROUP_UNREACHABLE]);

@@ -286,7 +286,11 @@ suite("wire/peer-codec", (test) => {
     const invalid: PeerMessage[] = [
       { ...sampleSummary, slots: "0:5,4" },
       { ...sampleSummary, slots: "0:5-99999999999" },
-      { kind: "query", ...exchange, call: { name: "countKeys", args: [0, { first: 2, last: 1 }] } },
+      {
+        kind: "query",
+        ...exchange,
+        call: { name: "countKeys", args: [0, [{ first: 2, last: 1 }]] },
+      },
       batch(4, 499, 500),
       batch(3, 500, 500),
       batch(3, 499, 501),

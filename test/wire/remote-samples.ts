@@ -69,8 +69,8 @@ const QUERIES: {
   waitEdges: { args: [100], result: [["a", "b"]] },
   slotOfTicket: { args: [2 ** 44], result: null },
   rowsAfter: { args: [0, 17, 10], result: [18, 400] },
-  countKeys: { args: [0, range], result: { keys: 5, withDeadline: 1 } },
-  randomKey: { args: [0, range, 2 ** 32 - 1], result: "k" },
+  countKeys: { args: [0, [range]], result: { keys: 5, withDeadline: 1 } },
+  randomKey: { args: [0, [range], 2 ** 32 - 1], result: "k" },
   load: {
     args: [30_000],
     result: {
