@@ -1,5 +1,6 @@
 /** Commands about the node and the keys of all groups. */
 import * as assert from "uvu/assert";
+import { OPERATION_BYTES_MAX, VALUE_BYTES_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { CROSS_SLOT } from "../../src/commands/error-replies.ts";
 import type { Plan } from "../../src/commands/plan.ts";
@@ -155,6 +156,17 @@ suite("commands/server", (test) => {
     ];
     assert.equal(merge([first, second]), [1, 0, 1]);
     assert.is(merge([first, CROSS_SLOT]), CROSS_SLOT);
+  });
+
+  test("SCRIPT EXISTS rejects arguments that are too large to forward", () => {
+    const largest = "a".repeat(VALUE_BYTES_MAX);
+    const tooMany = Array<string>(OPERATION_BYTES_MAX / VALUE_BYTES_MAX + 1).fill(largest);
+    const errorFor = (shas: readonly string[]): string =>
+      String(textOf(replyOf(["script", "exists", ...shas])));
+
+    assert.match(errorFor([`${largest}a`]), /^LIMIT a value of/);
+    assert.match(errorFor(tooMany), /^LIMIT a request of/);
+    assert.is(plan(["script", "exists", largest]).kind, "every-group");
   });
 
   test("SCRIPT EXISTS is answered by the node in a transaction, and beside older nodes", () => {

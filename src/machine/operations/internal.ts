@@ -134,6 +134,7 @@ export const SCRIPT_EXISTS = defineOperation({
 }).implement({
   level,
   isWrite: false,
+  limitError: ({ shas }) => requestError(NO_TEXTS, shas),
   apply: (_, { shas }, host) => shas.map((sha) => Number(host.hasScript(sha))),
 });
 
