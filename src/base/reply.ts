@@ -51,8 +51,6 @@ export type ErrorCause =
   | { readonly type: "moved"; readonly neededSlot: number | null }
   /** The command does not exist, or not at the group's feature level. */
   | { readonly type: "unknown-command" }
-  /** CLIENT UNBLOCK ended the wait. */
-  | { readonly type: "unblocked" }
   /** An administrative request reached a former leader, or named a node outside the cluster. */
   | { readonly type: "leader-changed" | "not-a-member" }
   /** ACL SETUSER rejected this rule. */
@@ -118,7 +116,6 @@ const CAUSE_BY_CODE = new Map<string, ErrorCause>([
   ["CLUSTERDOWN", { type: "transient" }],
   ["MISCONF", { type: "transient" }],
   ["UNKNOWN", { type: "unknown-outcome" }],
-  ["UNBLOCKED", { type: "unblocked" }],
 ]);
 
 /** Creates an error. `message` starts with the error code. CR and LF become spaces, as in Redis. */
