@@ -45,7 +45,7 @@ export async function locks(argv: readonly string[]): Promise<void> {
     else {
       const snapshot = await fetchLocks(client, query);
       process.stdout.write(text(snapshot, query));
-      // The table has its own line for this; JSON output does not.
+      // A table says in its last line that the list was truncated. JSON output cannot, so print a warning.
       if (snapshot.more && query.json) warn(moreText(limit));
     }
   });

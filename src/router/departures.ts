@@ -1,5 +1,6 @@
 /**
- * Starts slot transfers, for ties and for moves. The leader of the source group completes them: see `cluster/mover.ts`.
+ * Starts the transfer of hash slots to another group, either for PAXOS.MOVE or to bring the keys of one command into
+ * one group (a *tie*). The leader of the source group completes the transfer: see `cluster/mover.ts`.
  */
 import type { GroupId } from "../base/ids.ts";
 import type { KeySlots } from "../base/key-slots.ts";

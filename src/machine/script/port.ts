@@ -71,7 +71,7 @@ export interface ScriptEngine {
 
 /** The state machine's view of the command table. It is injected because `machine` may not import `commands`. */
 export interface MachineCommands {
-  /** Runs a command of the log, or a read, on the state. */
+  /** Parses and runs a client command that an operation carries verbatim. The command may be a read or a write. */
   execute(keyspace: Keyspace, command: CommandOperation): Reply;
   /**
    * Parses a command that a script calls into an operation or an immediate reply. `access` holds the user's ACL
