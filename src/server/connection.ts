@@ -201,6 +201,11 @@ export class Connection implements ReplyOwner, Subscriber {
     });
   }
 
+  /** True if the client has authenticated, or does not need to. */
+  get isLoggedIn(): boolean {
+    return this.session.authenticated || !this.#host.needsPassword();
+  }
+
   /** Commands read whose replies have not been written yet. */
   get pendingReplies(): number {
     return this.#queue.length;
@@ -550,7 +555,7 @@ export class Connection implements ReplyOwner, Subscriber {
     const decoder = this.#decoder;
     while (!this.#ending && !this.#held && !this.#mustPause()) {
       // AUTH, RESET and CONFIG SET, also of others, change what the next command may be.
-      decoder.authenticated = this.session.authenticated || !this.#host.needsPassword();
+      decoder.authenticated = this.isLoggedIn;
       const buffered = decoder.bufferedBytes;
       const args = decoder.next();
       if (args === null) {

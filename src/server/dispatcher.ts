@@ -100,9 +100,11 @@ export class Dispatcher {
     if (connection.session.transaction !== null && this.#fetchQueuedScripts(args, connection))
       return;
     const kinds = remote.isEnabled ? kindsToPrepare(args) : null;
-    if (kinds === null || remote.prepare(kinds, () => connection.release()))
-      this.#run(args, connection);
-    else connection.holdBack(() => this.#run(args, connection));
+    // An anonymous client must not make the whole cluster build events.
+    const mustPrepare = kinds !== null && connection.isLoggedIn;
+    if (mustPrepare && !remote.prepare(kinds, () => connection.release())) {
+      connection.holdBack(() => this.#run(args, connection));
+    } else this.#run(args, connection);
   }
 
   /**

@@ -10,7 +10,7 @@ import type { Millis } from "../base/ids.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
-import type { EventSource } from "../group/subscriptions.ts";
+import type { EventFilter, EventSource } from "../group/subscriptions.ts";
 import type { LockEvent } from "../machine/events.ts";
 import { HOLD_END_KINDS } from "../machine/events.ts";
 import type { Operation } from "../machine/operation.ts";
@@ -70,12 +70,17 @@ export class LockLog {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #write: (line: LockLogLine) => void;
   /** The client of the latest request, by lock and owner. */
-  readonly #requests = new Map<string, LockLogClient>();
+  readonly #requests = new Map<string, { client: LockLogClient; key: string }>();
   /** Waits and holds are ordered oldest first, so a check can stop at the first one below the threshold. */
   readonly #waits = new Map<LockLogClient, Timed>();
   readonly #holds = new Map<string, Timed>();
   /** The holds that were already logged. Their end is logged too. */
   readonly #longHolds = new Map<string, Timed>();
+  readonly #events: EventSource;
+  readonly #filter: EventFilter<LockEvent["kind"]> = {
+    kinds: ["acquired", ...HOLD_END_KINDS],
+    names: () => this.#keysInUse(),
+  };
   /** Stops the periodic check. */
   close: () => void = () => undefined;
 
@@ -92,8 +97,9 @@ export class LockLog {
     this.#holdMs = options.holdMs;
     this.#clock = options.clock;
     this.#write = options.write;
+    this.#events = options.events;
     if (this.#holdMs > 0) {
-      options.events.subscribe({ kinds: ["acquired", ...HOLD_END_KINDS] }, (events) => {
+      options.events.subscribe(this.#filter, (events) => {
         for (const event of events) this.#onEvent(event);
       });
     }
@@ -116,7 +122,8 @@ export class LockLog {
     for (const name of requestedLocks(operation)) {
       const text = textOf(name);
       this.#requests.delete(text);
-      this.#requests.set(text, client);
+      this.#requests.set(text, { client, key: name.key });
+      this.#events.want(this.#filter, name.key);
     }
     while (this.#requests.size > REQUESTS_MAX) {
       const [oldest = ""] = this.#requests.keys();
@@ -146,10 +153,16 @@ export class LockLog {
     };
   }
 
+  *#keysInUse(): Generator<string> {
+    for (const table of [this.#requests, this.#waits, this.#holds, this.#longHolds]) {
+      for (const { key } of table.values()) yield key;
+    }
+  }
+
   #onEvent(event: LockEvent): void {
     const name = textOf(event);
     if (event.kind === "acquired") {
-      const client = this.#requests.get(name);
+      const client = this.#requests.get(name)?.client;
       this.#requests.delete(name);
       if (client !== undefined) this.#startHold(event, client);
       return;
@@ -166,6 +179,7 @@ export class LockLog {
     const name = textOf({ db, key, owner });
     if (this.#holds.has(name) || this.#longHolds.has(name)) return;
     if (this.#holds.size + this.#longHolds.size >= HOLDS_MAX) return;
+    this.#events.want(this.#filter, key);
     this.#holds.set(name, { db, key, owner, client, sinceMs: this.#clock.monotonicMs() });
   }
 

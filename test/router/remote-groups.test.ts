@@ -10,6 +10,7 @@ import type { EventFilter } from "../../src/group/subscriptions.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { EventMessages } from "../../src/server/event-messages.ts";
+import { LockLog } from "../../src/server/lock-log.ts";
 import type { Frame } from "../../src/server/pubsub.ts";
 import { PubSub } from "../../src/server/pubsub.ts";
 import type { TrackingClient } from "../../src/server/tracker.ts";
@@ -19,7 +20,7 @@ import { edit, placedWorld, settle } from "../cluster/placed-world.ts";
 import { append, set } from "../machine/machine-fixture.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
-import { acquire } from "../replica/lock-world.ts";
+import { acquire, release } from "../replica/lock-world.ts";
 import { Answer, get } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
 
@@ -378,6 +379,27 @@ suite("router/remote-groups", (test) => {
     world.pass(200);
 
     assert.equal(published, [`${channels[0]} set`, "news hello"]);
+  });
+
+  test("the lock log follows the locks of this node's clients, and no others", () => {
+    const world = placedWorld({ nodes: 4 });
+    const { clock, scheduler, events } = world.node(REMOTE).core;
+    const lines: string[] = [];
+    const options = { waitMs: 0, holdMs: 100, clock, scheduler, events };
+    const log = new LockLog({
+      ...options,
+      write: ({ event, key }) => lines.push(`${event} ${key}`),
+    });
+    prepare(world, []);
+    log.noteRequest({ address: "", name: "", blocked: false }, acquire(KEY, "alice"));
+    write(world, acquire(KEY, "alice"));
+    write(world, acquire(OTHER, "bob"));
+    world.pass(1_100);
+    write(world, release(KEY, "alice"));
+    world.pass(200);
+
+    assert.equal(lines, [`holds ${KEY}`, `ended ${KEY}`]);
+    assert.is(carriedEvents(world).length, 2);
   });
 
   test("LOCK.WATCH trusts the history of a remote lock only from its first watch on", () => {
