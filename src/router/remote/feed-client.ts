@@ -1,5 +1,7 @@
 /**
- * Reads the events of one group from one of its hosts, and delivers each once and in order, or reports a gap [F4].
+ * Reads the events of one group from one of its hosts.
+ *
+ * [F4] A subscriber receives each event once and in order, or an explicit gap.
  *
  *     poll(after cursor, filter) ──▶ host
  *     deliver, advance cursor   ◀── batch(after, through, entries)

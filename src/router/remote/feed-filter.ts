@@ -1,5 +1,7 @@
 /**
- * Decides at a host which events a subscribing node receives [F3].
+ * Decides at a host which events a subscribing node receives.
+ *
+ * [F3] The sender filters events by kind and by name, so that a subscription does not become a cluster-wide broadcast.
  *
  * A filter lists hashes (_buckets_) instead of keys, channels, sessions and tickets, so its size is limited. A collision
  * only costs a needless event, which the node's subscription table discards.

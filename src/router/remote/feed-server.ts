@@ -1,6 +1,9 @@
 /**
  * Serves the events of the local replicas to other nodes. A node has one poll open at a time, which limits the data in
  * flight. The poll is answered as soon as an event matches, and otherwise after a delay, to report the log position.
+ *
+ * [F2] A frequent kind of event is built only while some node wants it. All hosts then buffer it, within a time limit
+ *      and a size limit, so a subscriber can resume at any host.
  */
 import type { GroupId, Millis, NodeId, Slot } from "../../base/ids.ts";
 import { FEED_KEPT_MS } from "../../base/limits.ts";
