@@ -114,6 +114,11 @@ language({
     contention("Redisson", true),
     contention("Redisson", true, "Sentinel"),
     contention("Redisson", true, "cluster"),
+    {
+      ...contention("Redisson", false),
+      what: "contention, while the cluster scales from 3 to 6 to 3 nodes",
+      scales: true,
+    },
     contention("Spring Integration", false),
     contention("Spring Integration", true),
     contention("ShedLock", true),

@@ -7,6 +7,7 @@ import { mkdir } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
+import { scaleOutAndIn, STABLE_NODE, type Load } from "../cluster/scaling.ts";
 import { ManagedProcess, type SpawnOptions } from "../support/managed-process.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import type { Program } from "../support/programs.ts";
@@ -34,6 +35,8 @@ export interface LibraryRun {
   readonly what: string;
   /** A leader is killed every few seconds, and started again. */
   readonly leadersDie?: boolean;
+  /** The program runs repeatedly while the cluster grows to six nodes and shrinks again. Only for `one address`. */
+  readonly scales?: boolean;
   /** 0 for a program that starts its own. @default 3 */
   readonly nodes?: 0 | 3 | 5;
   /** So many of the last nodes are dead before the program starts, and stay so. */
@@ -123,6 +126,7 @@ async function runLibrary(run: LibraryRun, cache: string): Promise<number> {
       passedOf(run, new ManagedProcess(run.command({ cache, ports: [], scratch }))),
     );
   }
+  if (run.scales === true) return runWhileScaling(run, cache);
   const door = DOORS[run.mode];
   const options = { nodes, doors: door === null ? [] : [door], args: run.args ?? [] };
   return withPaxlockCluster(options, async (cluster, scratch) => {
@@ -142,6 +146,30 @@ async function runLibrary(run: LibraryRun, cache: string): Promise<number> {
     if (killed !== null) assert.ok(killed > 0, "it ended before a leader was killed");
     return passed;
   });
+}
+
+async function runWhileScaling(run: LibraryRun, cache: string): Promise<number> {
+  let passed = 0;
+  await scaleOutAndIn((cluster, scratch) => {
+    const place = { cache, ports: [cluster.clientPort(STABLE_NODE)], scratch };
+    const end = new AbortController();
+    let failure: string | null = null;
+    const running = (async () => {
+      while (!end.signal.aborted)
+        passed += await passedOf(run, new ManagedProcess(run.command(place)));
+    })().catch((thrown: unknown) => (failure = String(thrown)));
+    const load: Load = {
+      // The program reports its turns only when it ends.
+      progress: async () => until(() => passed > 0 || failure !== null, LIMIT_MS),
+      stop: async () => {
+        end.abort();
+        await running;
+        return failure === null ? [] : [failure];
+      },
+    };
+    return [load];
+  });
+  return passed;
 }
 
 async function passedOf(run: LibraryRun, program: ManagedProcess): Promise<number> {
