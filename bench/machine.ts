@@ -86,3 +86,9 @@ export function waitedMs(pid: number): number {
   const [, waitedNanos] = readFileSync(`/proc/${pid}/task/${pid}/schedstat`, "utf8").split(" ");
   return Number(waitedNanos) / 1e6;
 }
+
+/** Returns the CPU time that the main thread of a process has used since its start, in µs. */
+export function mainThreadMicros(pid: number): number {
+  const [usedNanos] = readFileSync(`/proc/${pid}/task/${pid}/schedstat`, "utf8").split(" ");
+  return Number(usedNanos) / 1e3;
+}

@@ -35,6 +35,7 @@ import {
   type FigureRow,
   type LoadRow,
 } from "./report.ts";
+import { measureScale, scaleTable, type ScaleRow } from "./scale.ts";
 import { measureTenants } from "./tenants/tenants.ts";
 
 const EXIT_FAILED = 1;
@@ -57,6 +58,7 @@ interface Report {
   builds: readonly LoadRow[] | null;
   figures: readonly LoadRow[] | null;
   moves: readonly LoadRow[] | null;
+  scale: readonly ScaleRow[] | null;
   tenants: readonly LoadRow[] | null;
   peers: PeersReport | null;
   readonly micro: MicroResult[];
@@ -88,6 +90,8 @@ async function run(options: BenchOptions): Promise<void> {
   const missing = missingPrograms(programsFor(sections));
   if (missing.length > 0) throw new Error(missing.join("\n"));
   if (sections.some((section) => section !== "micro")) buildPaxlock();
+  // Without this, the test helpers would start nodes from the TypeScript sources, which run more slowly.
+  process.env["PAXLOCK_TEST_BUILT"] = "1";
 
   const parent = options.directory ?? temporary;
   mkdirSync(parent, { recursive: true });
@@ -116,6 +120,7 @@ async function run(options: BenchOptions): Promise<void> {
     builds: null,
     figures: null,
     moves: null,
+    scale: null,
     tenants: null,
     peers: null,
     micro: [],
@@ -164,6 +169,10 @@ async function runSection(
     case "moves":
       report.moves = await measureMoves({ directory, rounds, short, progress });
       console.log(`## Slots that move\n\n${loadTable(report.moves)}\n`);
+      break;
+    case "scale":
+      report.scale = await measureScale({ directory, rounds, short, progress });
+      console.log(`## Scale-out\n\n${scaleTable(report.scale)}\n`);
       break;
     case "tenants":
       report.tenants = await measureTenants({ directory, short, progress });

@@ -3,7 +3,7 @@ import { parseArgs } from "node:util";
 
 export const SECTIONS = ["redis", "memory", "locks", "micro"] as const;
 /** Sections that run only when they are named. */
-const NAMED_SECTIONS = ["builds", "figures", "moves", "tenants", "peers", "profile"] as const;
+const NAMED_SECTIONS = ["builds", "figures", "moves", "scale", "tenants", "peers", "profile"] as const;
 export type Section = (typeof SECTIONS)[number] | (typeof NAMED_SECTIONS)[number];
 
 export interface BenchOptions {
@@ -25,7 +25,7 @@ export interface BenchOptions {
 const ROUNDS_MIN = 3;
 const ROUNDS_MAX = 99;
 
-export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|moves|tenants|peers|profile] [options]
+export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|moves|scale|tenants|peers|profile] [options]
 
   redis          Paxlock beside redis-server --appendonly yes --appendfsync always
   memory         memory for each held lock, time of a restart with all of them
@@ -34,6 +34,7 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|
   builds         three nodes as a tenant's, and beside those of other commits
   figures        what it costs that /metrics are read
   moves          what 2,000 workers notice while half of all hash slots move, and back
+  scale          CPU time per lock/unlock pair at the busiest of three and of six nodes
   tenants        one tenant's latency while another one misbehaves in several ways
   peers          Paxlock beside etcd, ZooKeeper, redlock over five Redis, and one Redis;
                  some 20 minutes

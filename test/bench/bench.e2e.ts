@@ -187,6 +187,20 @@ suite(
       });
     });
 
+    test("three and six nodes are compared, and each of six nodes stores half of the keys", async () => {
+      await withTemporaryDirectory(async (directory) => {
+        const found = rows(await output(["scale", "--short", "--dir", directory])).slice(1);
+
+        assert.equal(
+          found.map(([name]) => name),
+          ["3 nodes", "6 nodes, routing clients", "6 nodes, non-routing clients"],
+        );
+        for (const [name, micros = ""] of found) assert.match(micros, /^\d+\.\d \(/, name);
+        assert.match(found[1]?.at(-1) ?? "", /^((4[5-9]|5[0-5]) ?){6}$/);
+        assert.equal(readdirSync(directory), []);
+      });
+    });
+
     test("slots move there and back under workers, of whose requests none fails", async () => {
       await withTemporaryDirectory(async (directory) => {
         const found = rows(await output(["moves", "--short", "--dir", directory])).slice(1);
