@@ -3,7 +3,15 @@ import { parseArgs } from "node:util";
 
 export const SECTIONS = ["redis", "memory", "locks", "micro"] as const;
 /** Sections that run only when they are named. */
-const NAMED_SECTIONS = ["builds", "figures", "moves", "scale", "tenants", "peers", "profile"] as const;
+const NAMED_SECTIONS = [
+  "builds",
+  "figures",
+  "moves",
+  "scale",
+  "tenants",
+  "peers",
+  "profile",
+] as const;
 export type Section = (typeof SECTIONS)[number] | (typeof NAMED_SECTIONS)[number];
 
 export interface BenchOptions {

@@ -174,7 +174,11 @@ async function measureSetups(run: ScaleRun, setups: readonly Setup[]): Promise<S
   for (const setup of setups) await sendWaves(setup, warmUpMs);
   const samples = setups.map((): Sample[] => []);
   for (let round = 1; round <= run.rounds; round += 1) {
-    const totals = setups.map(({ nodes }) => ({ micros: nodes.map(() => 0), pairs: 0, entries: 0 }));
+    const totals = setups.map(({ nodes }) => ({
+      micros: nodes.map(() => 0),
+      pairs: 0,
+      entries: 0,
+    }));
     for (let turn = 0; turn < turns; turn += 1) {
       for (const [index, total] of totals.entries()) {
         await addTurn(setups[index] as Setup, turnMs, total);
@@ -265,7 +269,8 @@ async function appliedEntries({ observers }: Setup): Promise<number> {
   let entries = 0;
   for (const { client } of observers) {
     const info = textOf(await client.call("INFO", "paxlock"));
-    for (const [, index] of info.matchAll(/^group\d+:.*?applied_slot=(\d+)/gm)) entries += Number(index);
+    for (const [, index] of info.matchAll(/^group\d+:.*?applied_slot=(\d+)/gm))
+      entries += Number(index);
   }
   return entries;
 }

@@ -230,6 +230,7 @@ export function readMessage(text: string): LockMessage | null {
 
 /** The reply to LOCK.ROUTES. */
 export interface Routes {
+  /** A fingerprint that is the same on all nodes of a cluster. It changes when the members change. */
   readonly cluster: string;
   /** The id of the node that replied. */
   readonly node: number;

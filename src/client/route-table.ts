@@ -57,7 +57,8 @@ export class RouteTable {
 
   /** True if the address should be asked which node it leads to. */
   needsIdentity(endpoint: Endpoint, nowMs: number): boolean {
-    const isKnown = this.#nodes.get(endpoint)?.connection.isOpen === true;
+    const known = this.#nodes.get(endpoint);
+    const isKnown = known?.connection.isOpen === true && known.cluster === this.#cluster;
     return !isKnown && !this.#isExcluded(endpoint, nowMs);
   }
 

@@ -7,7 +7,10 @@ import type { ServerPort } from "./server-port.ts";
 import { isCutOff } from "./server-state.ts";
 import type { CommandSpec } from "./spec.ts";
 
-/** Names nodes by id, not by address: only the client knows how it reaches them through proxies and NAT. */
+/**
+ * Names nodes by id, not by address: only the client knows how it reaches them through proxies and NAT. The fingerprint
+ * reveals a configured address that leads to another cluster. The name alone would not, because it has a default.
+ */
 function routesReply(db: number, server: ServerPort): Reply {
   if (isCutOff(server)) return errors.NO_LEADER_HEARD;
   const routes = server.routes
@@ -23,7 +26,7 @@ function routesReply(db: number, server: ServerPort): Reply {
   return {
     kind: "map",
     entries: [
-      ["cluster", server.cluster],
+      ["cluster", server.sha1(`${server.cluster} ${server.routes.peerAddresses().join(" ")}`)],
       ["node", server.nodeId],
       ["routes", routes],
     ],
@@ -37,7 +40,7 @@ export const lockRoutesSpec: CommandSpec = {
   tips: ["nondeterministic_output"],
   group: "lock",
   summary:
-    "Returns the ids of this cluster and node, and the ids of the nodes that host each hash slot. The list of routes is empty while placement is off",
+    "Returns a fingerprint of the cluster and its members, the id of this node, and the ids of the nodes that host each hash slot. The list of routes is empty while placement is off",
   since: "0.3.0",
   level: FEATURES.placement,
   complexity: "O(N) in the number of slot ranges",

@@ -219,6 +219,8 @@ export interface ClientRoutesPort {
   groups(
     db: number,
   ): readonly { readonly ranges: readonly SlotRange[]; readonly hosts: readonly number[] }[];
+  /** Returns the peer addresses of all members, sorted by node id. */
+  peerAddresses(): readonly string[];
   /** Returns the slot table of the Cluster port, in ascending order. */
   table(db: number): readonly NodeRange[];
   /** Returns the hash slots that this node advertises; null if it has no Cluster port, or is the only node with one. */

@@ -65,6 +65,10 @@ export class ClientRoutes implements ClientRoutesPort {
     }));
   }
 
+  peerAddresses(): readonly string[] {
+    return [...this.#context.members].sort((a, b) => a.id - b.id).map(({ address }) => address);
+  }
+
   table(db: number): readonly NodeRange[] {
     return this.#table(db).ranges;
   }

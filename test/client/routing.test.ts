@@ -98,6 +98,10 @@ suite("client/routing", (test) => {
       await refresh();
       assert.equal([await nodesFor(LOW), await nodesFor(HIGH)], [[1], [0]]);
       assert.not.ok(cluster.seen.some(({ node }) => node === 3));
+
+      place(cluster, [2], [3, 4]);
+      await refresh(5_000);
+      assert.equal(await nodesFor(HIGH), [2], "a node with another fingerprint is asked again");
     });
   });
 

@@ -98,7 +98,13 @@ export function fakeServer(
       countKeys: (_db, _range, done) => done(0),
       randomKey: (_db, _range, done) => done(null),
     },
-    routes: { groups: () => [], table: () => [], ownSlots: () => null, redirectTarget: () => null },
+    routes: {
+      groups: () => [],
+      peerAddresses: () => [],
+      table: () => [],
+      ownSlots: () => null,
+      redirectTarget: () => null,
+    },
     sessions: () => sessions,
     pubsub: {
       channelCount: () => 0,

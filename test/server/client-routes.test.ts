@@ -4,6 +4,7 @@ import { HASH_SLOTS } from "../../src/base/hash-slot.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { KeySlots, namespaceOf } from "../../src/base/key-slots.ts";
 import { FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
+import type { MapReply, Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import type { Session } from "../../src/commands/session.ts";
 import { planCommand } from "../../src/commands/table.ts";
@@ -108,6 +109,33 @@ suite("server/client-routes", (test) => {
     plain.table(0);
     world.pass(5_000);
     assert.is(plain.redirectTarget(0, 16_383), null);
+  });
+
+  test("LOCK.ROUTES lists the groups that have hosts and slots, and tells clusters of one name apart", () => {
+    const base = fakeServer();
+    const groups = [
+      group([1, 2, 3], 0),
+      group([4, 5, 6], 0, [0, 9], [20, 29]),
+      group([], 0, [10, 19]),
+    ];
+    const fields = (peer: string): ReadonlyMap<Reply, Reply> => {
+      const routes = { ...base.routes, groups: () => groups, peerAddresses: () => [peer] };
+      const server = { ...base, routes, sha1: (text: string) => text };
+      const plan = planCommand(words("lock.routes"), fakeSession(), server);
+      return new Map(plan.kind === "reply" ? (plan.reply as MapReply).entries : []);
+    };
+    const entries = [
+      ["hosts", [4, 5, 6]],
+      [
+        "ranges",
+        [
+          [0, 9],
+          [20, 29],
+        ],
+      ],
+    ];
+    assert.equal(fields("a:1").get("routes"), [{ kind: "map", entries }]);
+    assert.is.not(fields("a:1").get("cluster"), fields("b:1").get("cluster"));
   });
 
   test("MOVED is sent only on the Cluster port, for one slot, and outside transactions", () => {
