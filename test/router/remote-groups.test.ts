@@ -402,6 +402,25 @@ suite("router/remote-groups", (test) => {
     assert.is(carriedEvents(world).length, 2);
   });
 
+  test("LOCK.WATCH takes a gap in the feed for a change of its lock", () => {
+    const world = placedWorld({ nodes: 4 });
+    const { core } = world.node(REMOTE);
+    const changes = core.locks.changesOf(1);
+    let calls = 0;
+    changes.watch({ db: 0, key: KEY }, () => (calls += 1));
+    world.pass(200);
+    calls = 0;
+    const before = core.group(1).delivered.lockVersion;
+    world.cut(REMOTE);
+    write(world, acquire(KEY, "alice"));
+    world.pass(FEED_KEPT_MS + 500);
+    world.heal();
+    world.pass(500);
+
+    assert.ok(calls > 0);
+    assert.ok(changes.mayHaveChanged(0, KEY, before));
+  });
+
   test("LOCK.WATCH trusts the history of a remote lock only from its first watch on", () => {
     const world = placedWorld({ nodes: 4 });
     const { core } = world.node(REMOTE);

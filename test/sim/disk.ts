@@ -236,6 +236,8 @@ export class SimDisk {
         this.#logCache.flush();
         this.#sequence += 1;
         if (commit.log.length > 0) this.#index.add(this.#sequence, commit.log);
+        // As in the real log index, records that arrive after their group's drop are not kept.
+        for (const { group, through } of this.#dropped.values()) this.#cut(group, through);
       },
       fail: () => {
         write();
@@ -265,7 +267,7 @@ export class SimDisk {
           place: group,
           apply: () => this.#setState(head, rows()),
           flushed: () => {
-            for (const turn of this.#index.cut(group, cutThrough)) this.#turns.delete(turn);
+            this.#cut(group, cutThrough);
             this.#witness.checkpointed(group, appliedSlot);
           },
         });
@@ -293,7 +295,7 @@ export class SimDisk {
       };
     };
     const flushed = (): void => {
-      for (const turn of this.#index.cut(group, through)) this.#turns.delete(turn);
+      this.#cut(group, through);
       this.#witness.dropped?.(mark);
     };
     return {
@@ -301,6 +303,10 @@ export class SimDisk {
       flush: () => this.#stateCache.flush(),
       fail: nothing,
     };
+  }
+
+  #cut(group: GroupId, through: Slot): void {
+    for (const turn of this.#index.cut(group, through)) this.#turns.delete(turn);
   }
 
   #append({ log, promises }: Commit): () => void {

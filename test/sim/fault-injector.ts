@@ -35,6 +35,8 @@ export interface FaultyWorld {
 interface Errand {
   readonly args: readonly string[];
   done: boolean;
+  /** Called once it is done. */
+  readonly finished: () => void;
 }
 
 /** Checkers keep sets of nodes as bits. */
@@ -47,6 +49,10 @@ export class FaultInjector {
   readonly #undo = new Set<() => void>();
   /** Changes of membership that are not done yet, one after the other. */
   readonly #errands: Errand[] = [];
+  /** The nodes whose removal has been requested. */
+  readonly #leaving = new Set<NodeId>();
+  /** The true time before which a node is not restarted. */
+  readonly #downUntilMs = new Map<NodeId, number>();
   #runningErrands = false;
   #healed = false;
   #nextId: NodeId;
@@ -158,7 +164,7 @@ export class FaultInjector {
         break;
       case "replace":
       case "wipe":
-        if (this.#spares(victim)) this.replace(victim);
+        this.replaceIfSpared(victim);
         break;
     }
   }
@@ -179,10 +185,22 @@ export class FaultInjector {
   /** A process has died: somebody starts it again after a while. */
   crashed(node: SimNode): void {
     if (node.retired) return;
-    const delayMs = this.#healed ? 10 : this.#random.pick([5, 50, 300, 1_200]);
+    const heldMs = Math.ceil((this.#downUntilMs.get(node.id) ?? 0) - this.#world.events.nowMs);
+    const delaysMs = [5, 50, 300, this.#world.swarm.placement === "off" ? 1_200 : 100];
+    const delayMs = this.#healed ? 10 : Math.max(heldMs, this.#random.pick(delaysMs));
     this.#world.events.in(delayMs * 1000, () => {
       this.#world.boot(node);
     });
+  }
+
+  /** Cuts a node's power, and starts it again after `forMs` at the earliest. */
+  keepDown(node: SimNode, forMs: number): void {
+    this.#downUntilMs.set(node.id, this.#world.events.nowMs + forMs);
+    node.losePower();
+  }
+
+  replaceIfSpared(node: SimNode): void {
+    if (this.#spares(node)) this.replace(node);
   }
 
   /** The disk of a node is lost: a new node takes its place. */
@@ -194,7 +212,27 @@ export class FaultInjector {
     node.retired = true;
     node.kill();
     this.grow();
-    this.#errands.push({ args: ["PAXOS.REMOVENODE", String(node.id)], done: false });
+    this.shrink(node);
+  }
+
+  /** Removes a node from the cluster, and stops it for good once that is done. */
+  shrink(node: SimNode): void {
+    this.#leaving.add(node.id);
+    this.runCommand(["PAXOS.REMOVENODE", String(node.id)], () => {
+      if (node.retired) return;
+      this.#world.tally.add("nodes drained");
+      node.retired = true;
+      this.#world.events.in(0, () => node.kill());
+    });
+  }
+
+  isLeaving(node: NodeId): boolean {
+    return this.#leaving.has(node);
+  }
+
+  /** Repeats an admin command until it succeeds, after all earlier ones have. */
+  runCommand(args: readonly string[], finished: () => void = () => undefined): void {
+    this.#errands.push({ args, done: false, finished });
     this.#runErrands();
   }
 
@@ -227,7 +265,7 @@ export class FaultInjector {
     if (fault.leaderOf !== null) {
       const { leaderOf } = fault;
       const leader = living.find(
-        ({ core }) => core?.replica.groups[leaderOf]?.paxos.isLeader === true,
+        ({ core }) => core?.replica.find(leaderOf)?.paxos.isLeader === true,
       );
       if (leader !== undefined) return leader;
     }
@@ -247,6 +285,8 @@ export class FaultInjector {
     const living = this.#world.nodes.filter(({ retired }) => !retired);
     if (living.length < 3) return false;
     if (living.some((node) => node !== victim && (!node.up || node.disk.rotten > 0))) return false;
+    // With placement, a completed removal promises that no group depends on the removed node any more.
+    if (living.some(({ core }) => core?.routes.map.placement !== undefined)) return true;
     // A group that is being founded has yet to find its majority.
     const wanted = living.map(({ core }) => core?.routes.map.openGroups ?? 0);
     const groups = Math.max(
@@ -254,8 +294,8 @@ export class FaultInjector {
       ...living.map(({ core }) => core?.replica.groups.length ?? 0),
     );
     for (let group = 0; group < groups; group += 1) {
-      const leader = living.find(({ core }) => core?.replica.groups[group]?.isLeader === true);
-      const members = leader?.core?.replica.groups[group]?.paxos.members ?? [];
+      const leader = living.find(({ core }) => core?.replica.find(group)?.isLeader === true);
+      const members = leader?.core?.replica.find(group)?.paxos.members ?? [];
       const voters = members.filter(({ voter }) => voter).map(({ id }) => id);
       if (voters.length !== living.length) return false;
       if (living.some(({ id }) => !voters.includes(id))) return false;
@@ -335,8 +375,7 @@ export class FaultInjector {
     this.#nextId += 1;
     const node = this.#world.addNode(id);
     this.#world.boot(node);
-    this.#errands.push({ args: ["PAXOS.ADDNODE", String(id), addressOf(id)], done: false });
-    this.#runErrands();
+    this.runCommand(["PAXOS.ADDNODE", String(id), addressOf(id)]);
   }
 
   /** Asks some node to do the next errand, again and again until one says that it is done. */
@@ -362,7 +401,9 @@ export class FaultInjector {
     this.#world.line("admin", asked.id, NONE, Number(errand.args[1]), NONE);
     asked.admin(errand.args, {
       resolve: (reply) => {
-        if (!isError(reply) || isDone(reply.text)) errand.done = true;
+        if (errand.done || (isError(reply) && !isDone(reply.text))) return;
+        errand.done = true;
+        errand.finished();
       },
     });
     this.#world.events.in(300_000, askAgain);

@@ -81,6 +81,11 @@ const NAMES: { readonly [Kind in FaultKind]: readonly FaultName[] } = {
 const LASTING: ReadonlySet<FaultName> = new Set<FaultName>(["rot", "wipe", "replace", "grow"]);
 const LASTING_MAX = 3;
 
+const DURATIONS_MS = [20, 100, 400, 900, 1_600];
+
+/** Runs with placement are short, and replicas move only between faults. */
+const PLACED_DURATIONS_MS = [20, 100, 200, 400, 700];
+
 /** Draws the faults of a run. */
 export function planFaults(random: Prng, swarm: Swarm): readonly Fault[] {
   const faults: Fault[] = [];
@@ -108,7 +113,9 @@ function drawFault(random: Prng, swarm: Swarm, when: Pick<Fault, "id" | "atMs">)
     name,
     leaderOf,
     place: random.below(swarm.nodes),
-    forMs: random.pick([20, 100, 400, 900, 1_600]) + random.below(100),
+    forMs:
+      random.pick(swarm.placement === "off" ? DURATIONS_MS : PLACED_DURATIONS_MS) +
+      random.below(100),
     count: random.between(1, random.pick([3, 12, 60])),
     variant: random.next(),
   };

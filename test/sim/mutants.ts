@@ -40,14 +40,18 @@ const EMPTY_DISKS = ["--empty-disks", "--clients=2", "--groups=1"] as const;
 /** The same, with pipelines of scripts that use undeclared keys. */
 const SCRIPTS = [...MOVES, "--scripts", "--faults=none", "--clients=1", "--element-clients=0"];
 
-/** Small runs with a node that has a replica of group 0 only. */
+/** Small runs in which some nodes have no replica of a group. */
 const REMOTE = [
-  "--remote-nodes=2",
+  "--placement=bootstrap",
+  "--nodes=5",
   "--groups=2",
   "--clients=1",
   "--lock-clients=8",
   "--ticks=2000",
 ];
+
+/** Small runs in which replicas move between four nodes. */
+const PLACED = ["--placement=bootstrap", "--nodes=4", "--groups=2", "--ticks=1500"] as const;
 
 /** Small runs in which Redlock clients vote while members change. */
 const REDLOCK = ["--redlock", "--clients=1", "--groups=1", "--nodes=3", "--faults=none"] as const;
@@ -583,9 +587,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "router/lock-changes.ts",
     find: 'const KINDS = ["lock-changed", "document", "gap"] as const;',
     replace: 'const KINDS = ["lock-changed", "document"] as const;',
-    flags: [...REMOTE, "--faults=network"],
-    known: "mutant-26",
-    runs: 200,
+    scenario: { file: "router/remote-groups.test.ts", title: "takes a gap in the feed" },
   },
   {
     // With a local replica the two are the same object, so only a remote node can show this bug.
@@ -594,7 +596,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "? local : feed.delivered;",
     replace: "? local : this.summary;",
     flags: [...REMOTE, "--faults=none"],
-    known: "mutant-2",
+    known: "mutant-4",
   },
   {
     title: "the sessions of a node that starts anew live on",
@@ -786,5 +788,63 @@ export const MUTANTS: readonly Mutant[] = [
     runs: 400,
     flags: [...MOVES, "--faults=none", "--clients=1", "--element-clients=0"],
     known: "mutant-64",
+  },
+  {
+    title: "a dropped group is bootstrapped again after a restart",
+    file: "node/recovery.ts",
+    find: "if (mark !== null && options.recovery.checkpoint(id) === null) return { id, mark };",
+    replace: "",
+    flags: [...PLACED, "--faults=crash"],
+  },
+  {
+    title: "a joining replica answers prepares before it has a snapshot",
+    file: "core/hosting.ts",
+    find: "    if (!isCalled) return;\n",
+    replace: `    if (!isCalled) return;
+    const { members: announced } = this.#hooks.announced(group);
+    if (mark.through === 0 && this.#isAmong(announced)) {
+      this.#absent.delete(group);
+      this.#hooks.attach({ id: group, members: announced });
+      return;
+    }
+`,
+    flags: [...PLACED, "--faults=none"],
+  },
+  {
+    title: "a replica is deleted as soon as the map no longer lists its node",
+    file: "core/hosting.ts",
+    find: "const isNeeded = !this.#isRemoved(group) && !this.#isUnused(group);",
+    replace:
+      "const isNeeded = hostsOf(this.#context.routes.map, group.id).includes(this.#context.self);",
+    flags: [...PLACED, "--faults=none"],
+  },
+  {
+    title: "a dropped replica forgets its promise",
+    file: "core/hosting.ts",
+    find: "promised: paxos.promised, through",
+    replace: "promised: 0, through",
+    flags: [...PLACED, "--faults=none"],
+  },
+  {
+    title: "a node's reply window is closed when its replica is removed",
+    file: "machine/machine.ts",
+    find: "    if (this.inspect.clusterNodes.nodes.length > 0) return;\n",
+    replace: "",
+    flags: [...PLACED, "--faults=none"],
+  },
+  {
+    title: "a quiet node without a replica is declared lost",
+    file: "router/remote/remote-access.ts",
+    find: 'this.#context.outbound.add(from, { kind: "summary-ack", group: message.group, needsSlots });',
+    replace:
+      'if (needsSlots) this.#context.outbound.add(from, { kind: "summary-ack", group: message.group, needsSlots });',
+    flags: ["--placement=bootstrap", "--nodes=6", "--groups=2", "--ticks=500", "--faults=none"],
+  },
+  {
+    title: "an event is skipped when a feed resumes at another host",
+    file: "router/remote/feed-client.ts",
+    find: "    this.#host = host;\n",
+    replace: "    this.#host = host;\n    if (this.cursor !== null) this.cursor += 1;\n",
+    flags: [...PLACED, "--faults=none"],
   },
 ];

@@ -37,6 +37,8 @@ export interface Applied {
 export interface GroupWitness {
   proposed(group: GroupId, slot: Slot, value: Uint8Array): void;
   effect(group: GroupId, effect: Effect): void;
+  /** True if a checker needs every event of this entry. */
+  needsAllEvents(group: GroupId, slot: Slot): boolean;
   /** A void entry is told without its operations: it did nothing. */
   applied(group: GroupId, slot: Slot, applied: Applied): void;
 }
@@ -104,7 +106,8 @@ export function observeMachine(group: GroupId, machine: Machine, witness: GroupW
   const apply = machine.apply.bind(machine);
   const selectEvents = buildMoreEvents(machine);
   machine.apply = (entry, slot, reads) => {
-    const demand = selectEvents(slot, reads !== undefined || slot % 2 === 0);
+    const all = reads !== undefined || slot % 2 === 0 || witness.needsAllEvents(group, slot);
+    const demand = selectEvents(slot, all);
     const isVoid = machine.isVoid(entry);
     const replies = apply(entry, slot, reads);
     const done = isVoid

@@ -14,7 +14,7 @@ import type { Routes } from "../../src/router/routes.ts";
 import { NO_GROUP } from "../../src/router/routes.ts";
 import type { FaultyWorld } from "./fault-injector.ts";
 import type { SimNode } from "./sim-node.ts";
-import { groupsMaxOf, tickMsOf } from "./swarm.ts";
+import { operatorGroupsMaxOf, tickMsOf } from "./swarm.ts";
 import type { Count } from "./tally.ts";
 
 /** A wish, and what it counts as when the map takes it. */
@@ -142,7 +142,10 @@ export class Operator {
   }
 
   #changeGroups({ openGroups }: ClusterMap): Deed {
-    const count = this.#random.between(openGroups === 1 ? 2 : 1, groupsMaxOf(this.#world.swarm));
+    const count = this.#random.between(
+      openGroups === 1 ? 2 : 1,
+      operatorGroupsMaxOf(this.#world.swarm),
+    );
     if (count < openGroups) return [{ kind: "groups", count, spread: null }, "closings"];
     if (count > openGroups && this.#random.chance(1, 3)) {
       return [{ kind: "groups", count, spread: null }, "openings"];

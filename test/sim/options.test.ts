@@ -23,14 +23,14 @@ suite("sim/options", (test) => {
 
   test("remote nodes need a host, and exclude the options that remove nodes", () => {
     const problemOf = (...args: string[]): string => JSON.stringify(readFlags(args));
-    assert.match(problemOf("--remote-nodes=3", "--nodes=3"), /less than --nodes/);
-    assert.match(problemOf("--remote-nodes=1", "--redlock"), /cannot be combined/);
+    assert.match(problemOf("--placement=later", "--nodes=2"), /at least 3 nodes/);
+    assert.match(problemOf("--placement=bootstrap", "--empty-disks"), /cannot be combined/);
   });
 
   test("what makes no sense is refused with the reason", () => {
     for (const [flag, reason] of [
       ["--nodes=0", /from 1 to 9/],
-      ["--remote-nodes=5", /from 0 to 4/],
+      ["--placement=on", /bootstrap or later or off/],
       ["--runs=many", /whole number/],
       ["--faults=fire", /not 'fire'/],
       ["--drift=little", /--drift is beyond/],

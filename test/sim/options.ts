@@ -40,8 +40,8 @@ export const USAGE = `npm run sim -- [flags]
   --no-empty-disks   none does
   --redlock          Redlock clients vote while members change, as in a sixth of all runs
   --no-redlock       none does
-  --remote-nodes=N   nodes that have a replica of group 0 only, 0 to 4. An eighth of all runs
-                     has one or two
+  --placement=WHEN   bootstrap, later or off: groups have 3 or 5 replicas, which move between up to
+                     nine nodes, as in an eighth of all runs
   --scripts          pipelines have scripts that use undeclared keys
   --tenant           a tenant runs into its limits, as in an eighth of all runs
   --short            a second under faults, with few clients
@@ -66,7 +66,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         runs: { type: "string" },
         minutes: { type: "string" },
         nodes: { type: "string" },
-        "remote-nodes": { type: "string" },
+        placement: { type: "string" },
         groups: { type: "string" },
         ticks: { type: "string" },
         clients: { type: "string" },
@@ -98,6 +98,8 @@ export function readFlags(args: readonly string[]): Flags | string {
   return new Reader(values).read();
 }
 
+type Given = { -readonly [Name in keyof Swarm]?: Swarm[Name] };
+
 class Reader {
   readonly #values: Readonly<Record<string, string | boolean | undefined>>;
   #problem: string | null = null;
@@ -108,10 +110,9 @@ class Reader {
   }
 
   read(): Flags | string {
-    const given: { -readonly [Name in keyof Swarm]?: Swarm[Name] } = {};
+    const given: Given = {};
     const numbers = {
       nodes: this.#number("nodes", 1, 9, true),
-      remoteNodes: this.#number("remote-nodes", 0, 4, true),
       groups: this.#number("groups", 1, 16, true),
       ticks: this.#number("ticks", 100, 100_000_000, true),
       clients: this.#number("clients", 1, 1_000, true),
@@ -120,7 +121,6 @@ class Reader {
     };
     for (const name of [
       "nodes",
-      "remoteNodes",
       "groups",
       "ticks",
       "clients",
@@ -147,11 +147,7 @@ class Reader {
         this.#overrides.push(`--${flag}`);
       }
     }
-    const { remoteNodes = 0, nodes = Infinity } = given;
-    if (remoteNodes >= nodes) this.#problem ??= "--remote-nodes must be less than --nodes";
-    if (remoteNodes > 0 && (given.emptyDisks === true || given.redlock === true)) {
-      this.#problem ??= "--remote-nodes cannot be combined with --empty-disks or --redlock";
-    }
+    this.#readPlacement(given);
     const faults = this.#faults();
     if (faults !== null) given.faults = faults;
     if (this.#choice("drift", ["beyond"], true) === "beyond") {
@@ -170,6 +166,16 @@ class Reader {
       overrides: this.#overrides,
     };
     return this.#problem ?? flags;
+  }
+
+  #readPlacement(given: Given): void {
+    const placement = this.#choice("placement", ["bootstrap", "later", "off"], true);
+    if (placement === null) return;
+    given.placement = placement as Swarm["placement"];
+    if (placement === "off") return;
+    if ((given.nodes ?? 3) < 3) this.#problem ??= "--placement needs at least 3 nodes";
+    if (given.emptyDisks === true)
+      this.#problem ??= "--placement cannot be combined with --empty-disks";
   }
 
   #text(name: string): string | null {

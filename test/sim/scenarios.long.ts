@@ -6,7 +6,7 @@
 import * as assert from "uvu/assert";
 import { runOnce } from "./outcome.ts";
 import type { Swarm } from "./swarm.ts";
-import type { Tally } from "./tally.ts";
+import { RARE_WITH_PLACEMENT, Tally } from "./tally.ts";
 import { suite } from "../support/suite.ts";
 
 function passed(seed: string, given: Partial<Swarm>): Tally {
@@ -23,11 +23,27 @@ function passed(seed: string, given: Partial<Swarm>): Tally {
   throw new Error(`seed ${seed}: ${outcome.reason}`);
 }
 
-/** A small run in which clients deadlock, and node 1 has a replica of group 0 only. */
-const REMOTE: Partial<Swarm> = {
-  ...{ remoteNodes: 1, groups: 3, short: true, leaseMs: 240, thinkMs: 30 },
-  ...{ lockClients: 6, cycles: true, watchers: 0, clients: 0, scripts: false, tenant: false },
+/** A small run in which replicas move while nodes crash. */
+const PLACED: Partial<Swarm> = {
+  ...({ placement: "bootstrap", faults: ["crash"] } as const),
+  ...{ nodes: 5, zones: 3, groups: 3, ticks: 2_000, placeEveryMs: 50, faultEveryMs: 600 },
+  ...{ lockClients: 6, clients: 1, thinkMs: 30, scripts: true, tenant: false, cycles: false },
 };
+
+/** A small run in which clients deadlock in groups that the leader of group 0 does not host. */
+const DEADLOCKED: Partial<Swarm> = {
+  ...{ ...PLACED, faults: [], nodes: 6, zones: 0, ticks: 1_200, placeEveryMs: 10_000 },
+  ...{
+    lockClients: 8,
+    cycles: true,
+    watchers: 0,
+    clients: 0,
+    scripts: false,
+    lockWaitMsMost: 1_500,
+  },
+};
+
+const PLACED_RUNS_MAX = 40;
 
 suite(
   "sim/scenarios",
@@ -116,14 +132,15 @@ suite(
       assert.ok(tally.of("groups founded") > 0, "no group was founded");
     });
 
-    test("a node without replicas of the other groups breaks deadlocks across them", () => {
-      const tally = passed("far", { ...REMOTE, ticks: 1_500, faults: [] });
-      assert.ok(tally.of("remote deadlock victims") > 0, "the remote node broke no deadlock");
-    });
-
-    test("a restarted node ends its earlier sessions in groups that it does not host", () => {
-      const tally = passed("far", { ...REMOTE, remoteNodes: 2, ticks: 1_500, faults: ["crash"] });
-      assert.ok(tally.of("remote boots cleaned up") > 0, "no earlier session was found");
+    test("the rare events of a cluster with placement all occur, and pass every check", () => {
+      const total = new Tally();
+      const missing = (): string =>
+        RARE_WITH_PLACEMENT.filter((kind) => total.of(kind) === 0).join();
+      for (let run = 1; run <= PLACED_RUNS_MAX && missing() !== ""; run += 1) {
+        const needsDeadlock = total.of("remote deadlock victims") === 0 && run % 2 === 1;
+        total.merge(passed(`rare-${run}`, needsDeadlock ? DEADLOCKED : PLACED));
+      }
+      assert.is(missing(), "");
     });
 
     // The first step of a walk came before an entry of the same moment, and the walk had missed its lock.

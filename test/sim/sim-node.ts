@@ -6,11 +6,10 @@ import type { NodeId } from "../../src/base/ids.ts";
 import type { Recovery, Scheduler } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
-import { foundedGroups, foundersOf } from "../../src/machine/cluster-map.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
 import type { MachineParts, RecoveryOptions } from "../../src/node/recovery.ts";
-import { newGroup, newMachine, recoverGroup, recoverGroups } from "../../src/node/recovery.ts";
+import { newGroup, newMachine, recoverGroups } from "../../src/node/recovery.ts";
 import type { ReplySink } from "../../src/group/request.ts";
 import type { NodeEvent } from "../../src/group/node-event.ts";
 import type { Timings } from "../../src/group/timings.ts";
@@ -31,11 +30,9 @@ import { NodeClock } from "./node-clock.ts";
 import type { GroupWitness } from "./observe.ts";
 import { observeMachine, observePaxos } from "./observe.ts";
 import { SimProcess } from "./process.ts";
-import { hosts, placed } from "./remote/placement.ts";
-import { countRemoteUse } from "./remote/remote-requests.ts";
 import { nativeScripts } from "./script-engine.ts";
 import type { Swarm } from "./swarm.ts";
-import { ELECTION_TICKS, tickMsOf } from "./swarm.ts";
+import { ELECTION_TICKS, tickMsOf, zoneOfNode } from "./swarm.ts";
 import type { Tally } from "./tally.ts";
 
 /** What the cluster's nodes agree on, as options would say it. */
@@ -46,6 +43,8 @@ export interface ClusterOptions {
 }
 
 export interface NodeWitness extends GroupWitness {
+  /** Called before any group is added to the core. */
+  created(core: NodeCore): void;
   restored(group: RecoveredGroup): void;
   killed(inFlight: { readonly kept: number; readonly lost: number }): void;
   /** `lost` writes went with the power. */
@@ -105,6 +104,8 @@ export class SimNode {
   #featureLevel: number;
   /** The next read that this node answers as a leader is held up in its middle for so long; 0 is none. */
   stallReadMs = 0;
+  /** True once its process has replayed its log. */
+  isReady = false;
   /** It left the cluster for good: its disk is lost, rotten, or the node was removed. */
   retired = false;
 
@@ -200,6 +201,8 @@ export class SimNode {
         newMachine: (group) =>
           observeMachine(group, newMachine(this.#machineParts(), group), this.#witness),
         newGroup: (seed) => this.#newGroup(seed),
+        zone: zoneOfNode(cluster.swarm, this.id),
+        replicas: cluster.swarm.placement === "bootstrap" ? cluster.swarm.replicas : 0,
         newSessionId: () => sessionId(random),
         onAnswered: () => undefined,
         onStorage: () => undefined,
@@ -209,12 +212,17 @@ export class SimNode {
         compiles: (sha, body) => nativeScripts.compile(sha, body, FEATURE_LEVEL) === null,
       });
       const plans = new LockPlans({ core });
-      this.#addGroups(core, recovery);
+      this.#witness.created(core);
+      for (const group of recoverGroups({ ...this.#groupOptions(), recovery })) {
+        core.addGroup("mark" in group ? group : this.#observed(group));
+      }
       transport.listen(core);
       const start = (): void => {
         this.#core = core;
         this.#plans = plans;
-        core.start(() => undefined);
+        core.start(() => {
+          this.isReady = true;
+        });
       };
       if (bootstrap !== null) {
         transport.setPeers(bootstrap.peers.map((id) => ({ id, address: addressOf(id) })));
@@ -226,34 +234,14 @@ export class SimNode {
     });
   }
 
-  #addGroups(node: NodeCore, recovery: Recovery): void {
-    const options = { ...this.#groupOptions(), recovery };
-    const { swarm } = this.#world.cluster;
-    if (swarm.remoteNodes === 0) {
-      for (const group of recoverGroups(options))
-        node.addGroup("mark" in group ? group : this.#observed(group));
-      return;
-    }
-    countRemoteUse(node, this.#world.tally);
-    node.addGroup(this.#observed(recoverGroup({ ...options, id: 0 })));
-    node.remote.enable();
-    const { map } = node.routes;
-    for (let id = 1; id < foundedGroups(map); id += 1) {
-      const members = id < swarm.groups ? options.initialMembers : foundersOf(map, id);
-      const initialMembers = placed(swarm, id, members);
-      if (hosts(swarm, this.id, id)) {
-        node.addGroup(this.#observed(recoverGroup({ ...options, id, initialMembers })));
-      } else node.addRemoteGroup(id);
-    }
-  }
-
-  #newGroup(seed: GroupSeed): RecoveredGroup | null {
-    const { id, members } = seed;
-    const { swarm } = this.#world.cluster;
-    if (!hosts(swarm, this.id, id)) return null;
-    return this.#observed(
-      newGroup(this.#groupOptions(), { ...seed, members: placed(swarm, id, members) }),
-    );
+  #newGroup(seed: GroupSeed): RecoveredGroup {
+    const group = newGroup(this.#groupOptions(), seed);
+    // The machine of a snapshot comes from `newMachine`, so it is observed already.
+    if (seed.snapshot === undefined) return this.#observed(group);
+    this.#world.tally.add("replicas joined");
+    observePaxos(group.id, group.paxos, this.#witness);
+    this.#witness.restored(group);
+    return group;
   }
 
   /** Kills the process and changes the disk. `emptied` is null for the node's own disk. */
@@ -364,7 +352,7 @@ export class SimNode {
   #armStall(process: SimProcess, core: NodeCore, ask: Ask): void {
     if (this.stallReadMs === 0 || !process.running) return;
     if (ask.kind !== "operation" || isWrite(ask.operation)) return;
-    if (!core.replica.groups[core.routes.groupOfOperation(ask.operation)]?.leads) return;
+    if (!core.replica.find(core.routes.groupOfOperation(ask.operation))?.leads) return;
     process.stallAfter(2, this.stallReadMs * 1000);
     this.stallReadMs = 0;
   }
@@ -421,6 +409,9 @@ export class SimNode {
       stopHandoverMs: 500,
       snapshotPatienceMs: 4 * swarm.leaseMs,
       adminTimeoutMs: swarm.requestTimeoutMs,
+      drainTimeoutMs: swarm.requestTimeoutMs,
+      balanceMs: 2 * swarm.leaseMs,
+      replaceAfterMs: 3 * swarm.leaseMs,
       sessionGraceMs: swarm.sessionGraceMs,
       sessionTimeoutMs: swarm.sessionTimeoutMs,
     };
@@ -440,6 +431,7 @@ export class SimNode {
     this.#process = null;
     this.#core = null;
     this.#plans = null;
+    this.isReady = false;
     const connections = [...this.#connections];
     this.#connections.clear();
     for (const connection of connections) connection.lost();

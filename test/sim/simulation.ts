@@ -15,6 +15,7 @@ import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { groupOfKey } from "../../src/base/hash-slot.ts";
 import { decodeMap, foundedGroups, foundersOf } from "../../src/machine/cluster-map.ts";
 import type { Machine } from "../../src/machine/machine.ts";
+import type { Operation } from "../../src/machine/operation.ts";
 import { decodeEntry } from "../../src/wire/entry-codec.ts";
 import { decodeGroupMeta } from "../../src/wire/state-codec.ts";
 import { Acknowledged } from "./checkers/acknowledged.ts";
@@ -60,8 +61,9 @@ import { LOCK_KEYS, LockClients } from "./lock-clients.ts";
 import { claimOf } from "./lock-history.ts";
 import { Network } from "./network.ts";
 import { Operator } from "./operator.ts";
+import { PlacementRun } from "./placement/placement-run.ts";
+import { holdQuietly } from "./placement/quiet-clients.ts";
 import { REDLOCK_KEYS, RedlockClients } from "./redlock-clients.ts";
-import { hosts } from "./remote/placement.ts";
 import type { NodeWitness, World } from "./sim-node.ts";
 import { SimNode } from "./sim-node.ts";
 import { SOLE_KEYS, SoleClient } from "./sole-client.ts";
@@ -101,6 +103,8 @@ const CALM_TERMS: DeadlockTerms = { patienceMs: 1_000, skewMs: 50 };
 /** After faults everything takes its time, and group time has stood still now and then. */
 const ROUGH_TERMS: DeadlockTerms = { patienceMs: 3_000, skewMs: 3_000 };
 
+const MAP_OPERATIONS: readonly Operation["kind"][] = ["map-change", "placement-change"];
+
 /** The cluster did not come to rest in time after everything was healed. */
 export class NotAlive extends Error {
   override readonly name = "NotAlive";
@@ -123,6 +127,8 @@ export class Simulation implements World, FaultyWorld {
   readonly #tenantClient: TenantClient;
   readonly #redlock: RedlockClients;
   readonly #operator: Operator;
+  /** Null in a run without placement. */
+  readonly #placement: PlacementRun | null;
   readonly #aim: Prng;
   readonly #aimHoles: Prng;
   #holes = 0;
@@ -135,7 +141,7 @@ export class Simulation implements World, FaultyWorld {
   readonly #lockAnswers: LockAnswers;
   readonly #injector: FaultInjector;
   readonly #emptyDisks: EmptyDisks;
-  readonly #checkers: readonly Checker[];
+  readonly #checkers: Checker[];
   readonly #acknowledged: Acknowledged;
   readonly #agreement: Agreement;
   readonly #owners: SlotOwners;
@@ -179,7 +185,6 @@ export class Simulation implements World, FaultyWorld {
     const founders = Array.from({ length: swarm.nodes }, (_, index) => index + 1);
     this.cluster = { swarm, founders };
     this.#agreement = new Agreement(groupsMax, founders);
-    for (let group = 1; group < swarm.groups; group += 1) this.#founded(group, founders);
     const committed = (group: GroupId, slot: Slot): number | null =>
       this.#agreement.committed(group, slot);
     this.#owners = new SlotOwners({ groups: swarm.groups, groupsMax }, tally);
@@ -280,6 +285,11 @@ export class Simulation implements World, FaultyWorld {
       const waitedFor = twins().flatMap(({ state }) => state.waiters.flatMap(({ keys }) => keys));
       return [...inUse, ...Array.from({ length: 30 }, () => waitedFor).flat()];
     });
+    this.#placement =
+      swarm.placement === "off"
+        ? null
+        : new PlacementRun(this, this.#root.split("placement"), this.#injector, inUse);
+    this.#checkers.push(...(this.#placement?.checkers ?? []));
     this.#aim = this.#root.split("aim");
     this.#aimHoles = this.#root.split("holes");
   }
@@ -290,7 +300,7 @@ export class Simulation implements World, FaultyWorld {
 
   /** Whether nothing ever breaks. */
   get #isCalm(): boolean {
-    return this.swarm.faults.length === 0 && !this.swarm.redlock;
+    return this.swarm.faults.length === 0 && !this.swarm.redlock && this.swarm.placement === "off";
   }
 
   /** A machine with an empty disk. */
@@ -319,6 +329,11 @@ export class Simulation implements World, FaultyWorld {
       checkpointed: (group, slot) => {
         this.tally.add("checkpoints");
         this.line("checkpoint", id, group, slot, NONE);
+      },
+      dropped: (mark) => {
+        this.tally.add("replicas dropped");
+        this.line("drop-replica", id, mark.group, mark.through, mark.promised);
+        this.step({ kind: "dropped", node: id, mark });
       },
     };
     return new SimDisk({
@@ -364,6 +379,7 @@ export class Simulation implements World, FaultyWorld {
     if (this.swarm.moves || this.swarm.scripts) this.#soleClient.start();
     if (this.swarm.redlock) this.#redlock.start();
     if (this.swarm.moves) this.#operator.start();
+    this.#placement?.start();
     this.events.runUntil(this.swarm.ticks * 1000);
     this.#heal();
     this.events.runUntil(this.events.nowUs + this.swarm.aftermathMs * 1000);
@@ -374,10 +390,12 @@ export class Simulation implements World, FaultyWorld {
     this.#tenantClient.stopped = true;
     this.#redlock.stopped = true;
     this.#operator.stop();
+    this.#placement?.stop();
     this.#awaitRest();
     this.clients.readEverything();
     this.#awaitRest();
     this.#endSessions();
+    if (this.#placement !== null) holdQuietly(this);
     this.#judge();
     return this.tally;
   }
@@ -437,7 +455,9 @@ export class Simulation implements World, FaultyWorld {
         lines.push(`    group ${group.id}  ${group.paxos.describe()}`);
       }
     }
-    return lines;
+    const maps = this.#nodes.flatMap(({ core }) => core?.routes.map.placement ?? []);
+    const [newest] = maps.sort((one, other) => other.version - one.version);
+    return newest === undefined ? lines : [...lines, `  placement ${JSON.stringify(newest)}`];
   }
 
   // ── witnesses ───────────────────────────────────────────────────────────────────────────────
@@ -445,6 +465,8 @@ export class Simulation implements World, FaultyWorld {
   #nodeWitness(id: NodeId): NodeWitness {
     const node = (): SimNode => this.node(id);
     return {
+      created: (core) => this.#placement?.observe(node(), core),
+      needsAllEvents: (group, slot) => this.#placement?.feeds.isNew(group, slot) === true,
       proposed: (group, slot, value) => {
         this.line("propose", id, group, slot, value.length);
         this.#running = node();
@@ -463,7 +485,8 @@ export class Simulation implements World, FaultyWorld {
             this.line("member", id, group, slot, voters.length);
           }
           const { life } = node();
-          this.step({ kind: "committed", node: id, life, group, slot, value, voters });
+          const change = { voters, members: members?.map((member) => member.id) ?? null };
+          this.step({ kind: "committed", node: id, life, group, slot, value, ...change });
         } else if (effect.kind === "role") {
           this.line("role", id, group, effect.leader ?? NONE, effect.ballot);
           if (effect.role === "leader") this.tally.add("leader changes");
@@ -478,12 +501,12 @@ export class Simulation implements World, FaultyWorld {
         const nowMs = this.events.nowMs;
         const transfers = this.#owners.follow(group, slot, applied);
         this.step({ kind: "applied", node: id, group, slot, ...applied, transfers, nowMs });
-        if (!this.swarm.moves) return;
+        if (!this.swarm.moves && this.#placement === null) return;
         for (const { way, packet } of transfers.values()) {
           if (way === "out") this.#soleClient.packetLeft(packet);
           this.#aimAt(group);
         }
-        if (group === 0 && operations.some(({ kind }) => kind === "map-change")) {
+        if (group === 0 && operations.some(({ kind }) => MAP_OPERATIONS.includes(kind))) {
           this.#noteFoundings(applied.machine);
         }
       },
@@ -505,7 +528,9 @@ export class Simulation implements World, FaultyWorld {
       event: (event) => {
         if (event.kind !== "snapshot" || event.state !== "installed") return;
         this.tally.add("snapshots installed");
-        const group = present(node().core?.replica.groups[event.group], "the group exists");
+        const group = node().core?.replica.find(event.group);
+        // A node that joins the group may create its replica later, and reports it then.
+        if (group === undefined) return;
         this.line("install", id, group.id, group.machine.appliedSlot, NONE);
         this.#restored(node(), group);
       },
@@ -546,21 +571,16 @@ export class Simulation implements World, FaultyWorld {
     const map = decodeMap(text, this.swarm.groups);
     this.#movesStick.noteMap(map, first.level);
     for (; this.#groups < foundedGroups(map); this.#groups += 1) {
-      const voters = foundersOf(map, this.#groups).filter(({ voter }) => voter);
-      this.#founded(
+      const members = foundersOf(map, this.#groups);
+      const voters = members.filter(({ voter }) => voter).map(({ id }) => id);
+      this.#agreement.founded(this.#groups, voters);
+      this.#placement?.hosting.founded(
         this.#groups,
-        voters.map(({ id }) => id),
+        members.map(({ id }) => id),
       );
       this.tally.add("groups founded");
       this.#aimAt(0);
     }
-  }
-
-  #founded(group: GroupId, voters: readonly NodeId[]): void {
-    this.#agreement.founded(
-      group,
-      voters.filter((id) => hosts(this.swarm, id, group)),
-    );
   }
 
   #restored(node: SimNode, { id, machine, paxos }: RecoveredGroup): void {
@@ -574,16 +594,15 @@ export class Simulation implements World, FaultyWorld {
       group: id,
       appliedSlot,
       promised,
+      loggedSlot: paxos.nextSlot - 1,
+      members: paxos.members.map((member) => member.id),
       machine,
       isEmptied: node.isEmptied,
     });
   }
 
-  /** The nodes that clients choose from. Remote nodes are listed three times, so that they serve most clients. */
   #serverIds(): readonly NodeId[] {
-    const ids = this.#nodes.filter(({ retired }) => !retired).map(({ id }) => id);
-    const remote = ids.filter((id) => !hosts(this.swarm, id, 1));
-    return [...ids, ...remote, ...remote];
+    return this.#nodes.filter(({ retired }) => !retired).map(({ id }) => id);
   }
 
   #lockServers(): ConstructorParameters<typeof LockClients>[2]["servers"] {
@@ -719,6 +738,7 @@ export class Simulation implements World, FaultyWorld {
     this.network.heal();
     this.#redlock.healed = true;
     this.#emptyDisks.heal();
+    this.#placement?.heal();
     this.#injector.heal();
   }
 
@@ -754,20 +774,19 @@ export class Simulation implements World, FaultyWorld {
       let leaders = 0;
       for (const node of this.#nodes) {
         if (node.retired) continue;
-        if (!hosts(this.swarm, node.id, group)) {
-          slots.add(node.core?.groups[group]?.summary.appliedSlot ?? -1);
-          continue;
-        }
-        const replica = node.core?.replica.groups[group];
-        if (replica === undefined) return `node ${node.id} is down, or lacks group ${group}`;
-        slots.add(replica.machine.appliedSlot);
-        if (replica.paxos.canRead(node.clock.peekMs(), node.clock.peekAwakeSinceMs)) leaders += 1;
+        const replica = node.core?.replica.find(group);
+        const summary = node.core?.groups[group]?.summary;
+        if (summary === undefined) return `node ${node.id} is down, or lacks group ${group}`;
+        slots.add(summary.appliedSlot);
+        const { clock } = node;
+        if (replica?.paxos.canRead(clock.peekMs(), clock.peekAwakeSinceMs) === true) leaders += 1;
       }
       if (leaders !== 1) return `group ${group} has ${leaders} leaders with a lease`;
       if (slots.size > 1) return `group ${group} is applied up to ${[...slots].join(", ")}`;
     }
     const living = this.#nodes.filter(({ retired }) => !retired);
-    return living.map((node) => Operator.unrest(node)).find((why) => why !== null) ?? null;
+    const moving = living.map((node) => Operator.unrest(node)).find((why) => why !== null);
+    return moving ?? this.#placement?.unrest() ?? null;
   }
 
   #lookForForgotten(): void {
@@ -791,10 +810,9 @@ export class Simulation implements World, FaultyWorld {
     return this.#led.slice(0, this.#groups).map((before, group) => {
       const leader = this.#nodes.find(
         ({ core, clock }) =>
-          core?.replica.groups[group]?.paxos.canRead(clock.peekMs(), clock.peekAwakeSinceMs) ===
-          true,
+          core?.replica.find(group)?.paxos.canRead(clock.peekMs(), clock.peekAwakeSinceMs) === true,
       );
-      const ballot = leader?.core?.replica.groups[group]?.paxos.ballot ?? 0;
+      const ballot = leader?.core?.replica.find(group)?.paxos.ballot ?? 0;
       const led = ballot === before.ballot ? before : { ballot, sinceMs: nowMs };
       this.#led[group] = led;
       return ballot === 0 ? 0 : nowMs - led.sinceMs;

@@ -130,8 +130,8 @@ suite(
       assert.ok(tally.of("Redlock lists changed") > 0);
     });
 
-    test("a node that has a replica of group 0 only serves its clients under faults", () => {
-      const cluster = { remoteNodes: 1, groups: 3, short: true, ticks: 1_000 };
+    test("nodes serve groups that they do not host, while replicas move under faults", () => {
+      const cluster = { placement: "bootstrap", nodes: 5, groups: 3, ticks: 1_500 } as const;
       const clients = { clients: 1, lockClients: 4, cycles: false, scripts: false, thinkMs: 30 };
       const { tally } = passed("remote", {
         ...cluster,

@@ -21,8 +21,14 @@ export interface Swarm {
   readonly nodes: number;
   /** Nodes that are added right after the start. */
   readonly addedNodes: number;
-  /** How many of the initial members have a replica of group 0 only: see `remote/placement.ts`. */
-  readonly remoteNodes: number;
+  /** When placement is turned on: by `--replicas` on all nodes, or by PAXOS.REPLICAS during the run. */
+  readonly placement: "off" | "bootstrap" | "later";
+  /** The replica count with which placement starts. */
+  readonly replicas: number;
+  /** The number of zones; 0 if the nodes have none. */
+  readonly zones: number;
+  /** Milliseconds between two changes of the placement, on average: see `placement/placer.ts`. */
+  readonly placeEveryMs: number;
   /** Nodes restart with an empty disk, see `empty-disks.ts`. */
   readonly emptyDisks: boolean;
   /** Redlock clients vote while members change, see `redlock-clients.ts`. */
@@ -96,8 +102,11 @@ export const DRIFT_BEYOND = 40;
 
 const LATE_ODDS_OF_CIRCLES = 10;
 
-/** The number of nodes that host all groups in a cluster with remote nodes. */
-const HOSTS = 3;
+/** A cluster with placement does not grow beyond this, except to replace a node. */
+export const PLACED_NODES_MAX = 9;
+
+/** The balancer may create this many groups in addition to the operator's. */
+const BALANCER_GROUPS_MAX = 4;
 
 /** A leader lease lasts about so many ticks, and nobody seeks to lead before. */
 export const ELECTION_TICKS = 12;
@@ -106,43 +115,63 @@ export function tickMsOf({ leaseMs }: Pick<Swarm, "leaseMs">): number {
   return leaseMs / ELECTION_TICKS;
 }
 
+type Shape = Pick<Swarm, "groups" | "moves" | "placement">;
+
 /** The operator founds two groups at most. */
-export function groupsMaxOf({ groups, moves }: Pick<Swarm, "groups" | "moves">): number {
-  return moves ? groups + 2 : groups;
+export function operatorGroupsMaxOf({ groups, moves, placement }: Shape): number {
+  return moves || placement !== "off" ? groups + 2 : groups;
+}
+
+export function groupsMaxOf(swarm: Shape): number {
+  return operatorGroupsMaxOf(swarm) + (swarm.placement === "off" ? 0 : BALANCER_GROUPS_MAX);
+}
+
+export function zoneOfNode({ zones }: Pick<Swarm, "zones">, node: number): string {
+  return zones === 0 ? "" : `zone-${node % zones}`;
 }
 
 export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
-  const remote = random.split("remote");
+  const placing = random.split("remote");
   // Named seeds and planted bugs specify `moves`, so this draw does not change them.
   const isFree = [given.moves, given.nodes, given.groups, given.emptyDisks, given.redlock].every(
     (option) => option === undefined,
   );
-  const isRemote = remote.chance(1, 8) && isFree;
-  const remoteNodes = given.remoteNodes ?? (isRemote ? 1 : 0);
-  return drawOptions(random, remoteNodes === 0 ? given : withRemoteNodes(remote, given));
+  const isDrawn = placing.chance(1, 8) && isFree;
+  const isPlaced = given.placement === undefined ? isDrawn : given.placement !== "off";
+  return drawOptions(random, isPlaced ? withPlacement(placing, given) : given);
 }
 
-/**
- * Adds remote nodes to a cluster in which three nodes host every group. Redlock clients and emptied disks are off,
- * because they remove nodes, and PAXOS.REMOVENODE waits until all groups have the same voters.
- */
-function withRemoteNodes(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
+/** Many nodes and groups make a run expensive, so it is short and has few clients, and its events are close together. */
+function withPlacement(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
   const drawn = {
-    remoteNodes: random.pick([1, 1, 2]),
-    groups: random.pick([2, 3, 4]),
-    moves: random.chance(1, 2),
-    scripts: random.chance(1, 2),
+    placement: random.pick(["bootstrap", "bootstrap", "later"] as const),
+    nodes: random.pick([3, 4, 4, 4, 5, 5, 6, 6, 7, 9]),
+    zones: random.pick([0, 2, 3, 3]),
+    groups: random.pick([1, 2, 2, 2, 2, 3, 3]),
+    placeEveryMs: random.pick([50, 100, 200]),
+    moves: random.chance(1, 3),
+    moveEveryMs: random.pick([80, 300]),
+    scripts: random.chance(1, 3),
     tenant: random.chance(1, 8),
-    cycles: random.chance(1, 3),
-    lockClients: random.pick([0, 4, 8, 8]),
-    clients: random.pick([2, 4]),
-    ...(given.short === true ? {} : { ticks: 2_500, aftermathMs: 700 }),
+    redlock: random.chance(1, 8),
+    cycles: random.chance(1, 4),
+    lockClients: random.pick([0, 4, 4, 8]),
+    clients: 2,
+    thinkMs: random.pick([20, 60, 60]),
+    ticks: 2_500,
+    aftermathMs: 300,
+    faultEveryMs: random.pick([200, 400, 600]),
+    leaseMs: 120,
+    diskUsMost: random.pick([200, 1_000, 4_000]),
+    delayUsMost: random.pick([300, 1_000, 4_000]),
+    sessionGraceMs: random.pick([20, 200]),
+    sessionTimeoutMs: 400,
+    requestTimeoutMs: 800,
   };
-  const { remoteNodes, lockClients, ...options } = { ...drawn, ...given };
-  const nodes = given.nodes ?? HOSTS + remoteNodes;
+  const { nodes, lockClients, ...options } = { ...drawn, ...given };
+  const replicas = random.chance(1, 6) && nodes >= 5 ? 5 : 3;
   const watchers = lockClients === 0 ? 0 : 3;
-  const fixed = { emptyDisks: false, redlock: false };
-  return { watchers, ...options, remoteNodes, lockClients, nodes, ...fixed };
+  return { watchers, replicas, ...options, nodes, lockClients, emptyDisks: false };
 }
 
 function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
@@ -167,7 +196,10 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
   const drawn: Swarm = {
     nodes: random.pick([3, 3, 3, 5]),
     addedNodes: 0,
-    remoteNodes: 0,
+    placement: "off",
+    replicas: 0,
+    zones: 0,
+    placeEveryMs: 0,
     emptyDisks: false,
     redlock: random.split("redlock").chance(1, 4) && noisy.includes("members"),
     groups: random.pick([1, 2, 4, 4]),

@@ -67,6 +67,19 @@ const KINDS = [
   "Redlock lists changed",
   "rolled back",
   "over rate",
+  "replica moves",
+  "replica moves back",
+  "replica counts changed",
+  "replicas dropped",
+  "replicas joined",
+  "drops interrupted",
+  "joins interrupted",
+  "balancing switched",
+  "nodes drained",
+  "long outages",
+  "zone outages",
+  "quiet locks kept",
+  "feed events checked",
   "remote writes",
   "remote reads",
   "remote pipelined reads",
@@ -119,12 +132,24 @@ const KINDS = [
 
 export type Count = (typeof KINDS)[number];
 
-/** The counts that may stay zero. The remote ones are too rare for a random series, so `scenarios.long.ts` checks them. */
-const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
-  "keys left unjudged",
+/** These are too rare for the few runs with placement in a random series, so `scenarios.long.ts` checks them. */
+export const RARE_WITH_PLACEMENT: readonly Count[] = [
+  "replica counts changed",
+  "drops interrupted",
+  "joins interrupted",
+  "nodes drained",
+  "long outages",
+  "zone outages",
+  "remote tickets",
+  "remote scripts",
+  "remote ties",
+  "remote queries lost",
   "remote deadlock victims",
   "remote boots cleaned up",
-]);
+];
+
+/** The counts that may stay zero. */
+const OPTIONAL: ReadonlySet<Count> = new Set<Count>(["keys left unjudged", ...RARE_WITH_PLACEMENT]);
 
 export class Tally {
   readonly #counts = new Map<Count, number>(KINDS.map((kind) => [kind, 0]));

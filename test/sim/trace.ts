@@ -54,6 +54,7 @@ export const TRACE_KINDS = [
   "heal",
   "power-loss", // a writes lost
   "empty-disk",
+  "drop-replica", // a last log index, b promise
 ] as const;
 
 export type TraceKind = (typeof TRACE_KINDS)[number];

@@ -5,7 +5,7 @@
  */
 import type { Ballot, GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
 import type { KeySlots } from "../../../src/base/key-slots.ts";
-import type { Commit } from "../../../src/base/ports.ts";
+import type { Commit, DropMark } from "../../../src/base/ports.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import type { Entry } from "../../../src/machine/entry.ts";
 import type { EventDemand, GroupEvent } from "../../../src/machine/events.ts";
@@ -51,7 +51,7 @@ export interface NodeView {
   readonly clockMs: number;
   /** Since when that has not stood still. */
   readonly awakeSinceMs: number;
-  /** By group; empty while the node is down. */
+  /** The replicas on this node; empty while the node is down. */
   readonly groups: readonly {
     readonly id: GroupId;
     readonly paxos: ConsensusView;
@@ -96,6 +96,8 @@ export type Step =
       readonly value: Uint8Array;
       /** The voters from the next slot on when this one changes them, else null. */
       readonly voters: readonly NodeId[] | null;
+      /** The same for all members, including learners. */
+      readonly members?: readonly NodeId[] | null;
     }
   /** A node applied an entry. */
   | {
@@ -125,7 +127,28 @@ export type Step =
       readonly group: GroupId;
       readonly appliedSlot: Slot;
       readonly promised: Ballot;
+      readonly members?: readonly NodeId[];
+      /** The last log index that the replica has an entry for. */
+      readonly loggedSlot?: Slot;
       readonly machine: MachineView;
+    }
+  /** The deletion of a replica has become durable. */
+  | { readonly kind: "dropped"; readonly node: NodeId; readonly mark: DropMark }
+  /** A node has sent a Paxos message for a group of which it has no replica. */
+  | {
+      readonly kind: "sent-without-replica";
+      readonly node: NodeId;
+      readonly group: GroupId;
+      readonly message: string;
+    }
+  /** A write that a node has forwarded has its reply. Reported only in runs with placement. */
+  | {
+      readonly kind: "forward-settled";
+      readonly node: NodeId;
+      readonly boot: number;
+      readonly group: GroupId;
+      readonly sequence: number;
+      readonly reply: Reply;
     }
   | { readonly kind: "invoked"; readonly call: Call; readonly nowMs: number }
   /** A client has its answer, or has given up (`outcome` is then `unknown`). */

@@ -20,7 +20,6 @@ const FEATURES: { readonly [Kind in Operation["kind"]]?: Count } = {
   "lock-state": "remote watches",
   "lock-ticket": "remote tickets",
   "lock-session-attach": "remote sessions resumed",
-  "lock-node-lost": "remote boots cleaned up",
   "lock-victim": "remote deadlock victims",
 };
 

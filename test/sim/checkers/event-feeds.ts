@@ -1,0 +1,153 @@
+/**
+ * A subscriber on any node receives the events that the group's replicas have built: each once and in order, or a gap
+ * [F4]. That holds while its node has a replica, while it has none, and when that changes.
+ *
+ * A subscription is owed every entry that no node had applied when it was made. The exception is an entry that was
+ * on its node's disk at startup, because the node may have announced that entry before it restarted.
+ */
+import { isDeepStrictEqual } from "node:util";
+import type { GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
+import type { EventKind, GroupEvent } from "../../../src/machine/events.ts";
+import type { Checker, Step } from "./checker.ts";
+import { Violation } from "./checker.ts";
+
+export interface Subscriber {
+  readonly node: NodeId;
+  readonly kinds: readonly EventKind[];
+  /** The key in database 0 to which it is limited, or null. */
+  readonly key: string | null;
+}
+
+/** The progress of one subscriber in one group. */
+interface Cursor {
+  /** Entries up to this log index were applied before the subscription, so they may be missing or incomplete. */
+  readonly optional: Slot;
+  /** The log index of the last entry or gap that was delivered. */
+  through: Slot;
+  /** The last log index with events that were skipped, or 0. A gap must follow in the same turn. */
+  skipped: Slot;
+}
+
+export class EventFeeds implements Checker {
+  readonly name = "each event arrives once and in order, or a gap does [F4]";
+  /** All events, by group and log index. */
+  readonly #logs = new Map<GroupId, (readonly GroupEvent[] | undefined)[]>();
+  readonly #cursors = new Map<Subscriber, Map<GroupId, Cursor>>();
+
+  /** By node and group, the last log index that was on the disk when the current process started. */
+  readonly #replayed = new Map<string, { readonly life: number; readonly slot: Slot }>();
+
+  /** True if no node has applied this log index yet. The first node to do so must build every kind of event. */
+  isNew(group: GroupId, slot: Slot): boolean {
+    return slot >= this.#logOf(group).length;
+  }
+
+  onStep(step: Step): void {
+    if (step.kind === "restored") this.#restored(step);
+    if (step.kind !== "applied" || !this.isNew(step.group, step.slot)) return;
+    this.#logOf(step.group)[step.slot] = step.events?.list.slice();
+  }
+
+  subscribed(subscriber: Subscriber): void {
+    const cursors = new Map<GroupId, Cursor>();
+    for (const [group, { length }] of this.#logs) {
+      const replayed = this.#replayed.get(`${subscriber.node} ${group}`)?.slot ?? 0;
+      cursors.set(group, { optional: Math.max(length - 1, replayed), through: -1, skipped: 0 });
+    }
+    this.#cursors.set(subscriber, cursors);
+  }
+
+  unsubscribed(subscriber: Subscriber): void {
+    this.#cursors.delete(subscriber);
+  }
+
+  /** Checks one call of the subscriber's listener. */
+  delivered(subscriber: Subscriber, events: readonly [GroupEvent, ...GroupEvent[]]): void {
+    const [{ kind, group, index }] = events;
+    const cursor = this.#cursorOf(subscriber, group);
+    if (kind === "gap") {
+      cursor.through = Math.max(cursor.through, index);
+      if (cursor.skipped <= index) cursor.skipped = 0;
+      return;
+    }
+    if (index <= cursor.through) {
+      this.#fail(subscriber, group, `receives log index ${index} after ${cursor.through}`);
+    }
+    const expected = this.#matching(subscriber, group, index);
+    let next = 0;
+    for (const event of events) {
+      next = 1 + expected.findIndex((other, at) => at >= next && isDeepStrictEqual(event, other));
+      if (next > 0) continue;
+      const what = `${JSON.stringify(event)}, but the entry has ${JSON.stringify(expected)}`;
+      this.#fail(subscriber, group, `receives ${what}`);
+    }
+    const isIncomplete = events.length < expected.length && index > cursor.optional;
+    const skipped = isIncomplete ? index : this.#lastOwed(subscriber, group, index - 1);
+    cursor.skipped = Math.max(cursor.skipped, skipped);
+    cursor.through = index;
+  }
+
+  /** Call this between the turns of the subscriber's node. */
+  checkSkips(subscriber: Subscriber): void {
+    for (const [group, { skipped }] of this.#cursors.get(subscriber) ?? []) {
+      if (skipped === 0) continue;
+      this.#fail(subscriber, group, `has missed events of log index ${skipped} without a gap`);
+    }
+  }
+
+  /** Describes events that the subscriber has not received yet. Returns null if there are none. */
+  backlogOf(subscriber: Subscriber): string | null {
+    for (const [group, { length }] of this.#logs) {
+      const owed = this.#lastOwed(subscriber, group, length - 1);
+      if (owed > 0) return `${describe(subscriber)} lacks log index ${owed} of group ${group}`;
+    }
+    return null;
+  }
+
+  #restored({ node, life, group, loggedSlot = 0 }: Extract<Step, { kind: "restored" }>): void {
+    this.#logOf(group);
+    if (this.#replayed.get(`${node} ${group}`)?.life === life) return;
+    this.#replayed.set(`${node} ${group}`, { life, slot: loggedSlot });
+  }
+
+  /** Returns the last log index up to `limit` with events that the subscriber is still owed, or 0. */
+  #lastOwed(subscriber: Subscriber, group: GroupId, limit: Slot): Slot {
+    const { optional, through } = this.#cursorOf(subscriber, group);
+    for (let index = limit; index > Math.max(optional, through); index -= 1) {
+      if (this.#matching(subscriber, group, index).length > 0) return index;
+    }
+    return 0;
+  }
+
+  #matching({ kinds, key }: Subscriber, group: GroupId, index: Slot): readonly GroupEvent[] {
+    return (this.#logOf(group)[index] ?? []).filter(
+      (event) => kinds.includes(event.kind) && (key === null || concerns(event, key)),
+    );
+  }
+
+  #cursorOf(subscriber: Subscriber, group: GroupId): Cursor {
+    const cursors = this.#cursors.get(subscriber);
+    const cursor = cursors?.get(group) ?? { optional: 0, through: -1, skipped: 0 };
+    cursors?.set(group, cursor);
+    return cursor;
+  }
+
+  #logOf(group: GroupId): (readonly GroupEvent[] | undefined)[] {
+    const log = this.#logs.get(group) ?? [];
+    this.#logs.set(group, log);
+    return log;
+  }
+
+  #fail(subscriber: Subscriber, group: GroupId, what: string): never {
+    throw new Violation(this.name, `in group ${group}, ${describe(subscriber)} ${what}`);
+  }
+}
+
+function concerns(event: GroupEvent, key: string): boolean {
+  if (!("db" in event)) return true;
+  return event.db === 0 && (!("key" in event) || event.key === null || event.key === key);
+}
+
+function describe({ node, kinds, key }: Subscriber): string {
+  return `a subscriber to ${kinds.join()}${key === null ? "" : ` of ${key}`} on node ${node}`;
+}

@@ -1,0 +1,137 @@
+/**
+ * Checks how replicas are deleted and created.
+ *
+ * - [G1] A replica is deleted only after its removal is committed. Its mark covers everything that it has promised or
+ *   accepted, and the node never bootstraps the group again.
+ * - [G2] A node joins a group from a snapshot that lists it. Without a replica it sends no Paxos message.
+ */
+import type { Ballot, GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
+import type { DropMark } from "../../../src/base/ports.ts";
+import type { Checker, Step } from "./checker.ts";
+import { Violation } from "./checker.ts";
+
+interface Membership {
+  /** The log index of the change; 0 for the initial members. */
+  readonly index: Slot;
+  readonly ids: readonly NodeId[];
+}
+
+/** What is known about one group on one node. */
+interface ReplicaFacts {
+  /** The highest ballot and log index on the node's disk. */
+  ballot: Ballot;
+  accepted: Slot;
+  /** The log index that the node's current process has reached. */
+  reached: Slot;
+  /** The latest durable mark, or null. */
+  mark: DropMark | null;
+  /** True from a durable drop until the next replica is created. */
+  isAbsent: boolean;
+}
+
+export class Hosting implements Checker {
+  readonly name = "replicas are dropped and joined safely [G1 G2]";
+  readonly #founders: readonly NodeId[];
+  readonly #memberships = new Map<GroupId, Membership[]>();
+  readonly #replicas = new Map<string, ReplicaFacts>();
+
+  constructor(founders: readonly NodeId[]) {
+    this.#founders = founders;
+  }
+
+  /** Sets the initial members of a group that was created after the cluster. */
+  founded(group: GroupId, ids: readonly NodeId[]): void {
+    this.#historyOf(group)[0] = { index: 0, ids };
+  }
+
+  onStep(step: Step): void {
+    if (step.kind === "committed") this.#committed(step);
+    else if (step.kind === "durable") this.#durable(step);
+    else if (step.kind === "restored") this.#restored(step);
+    else if (step.kind === "dropped") this.#dropped(step.node, step.mark);
+    else if (step.kind === "sent-without-replica") {
+      this.#fail(step.node, step.group, `[G2] sends ${step.message} without a replica`);
+    }
+  }
+
+  #committed({ node, group, slot, members = null }: Extract<Step, { kind: "committed" }>): void {
+    const facts = this.#factsOf(node, group);
+    facts.reached = Math.max(facts.reached, slot);
+    const history = this.#historyOf(group);
+    if (members !== null && history.every(({ index }) => index < slot)) {
+      history.push({ index: slot, ids: members });
+    }
+  }
+
+  #durable({ node, commit }: Extract<Step, { kind: "durable" }>): void {
+    const promises = commit.promises.map((promise) => ({ ...promise, slot: 0 }));
+    for (const { group, slot, ballot } of [...commit.log, ...promises]) {
+      const facts = this.#factsOf(node, group);
+      facts.ballot = Math.max(facts.ballot, ballot);
+      facts.accepted = Math.max(facts.accepted, slot);
+      // A write that began before the drop may end after it.
+      if (facts.isAbsent) this.#checkMark(node, facts);
+    }
+  }
+
+  #dropped(node: NodeId, mark: DropMark): void {
+    const facts = this.#factsOf(node, mark.group);
+    facts.mark = mark;
+    facts.isAbsent = true;
+    this.#checkMark(node, facts);
+    if (this.#since(mark.group, facts.reached).every(({ ids }) => ids.includes(node))) {
+      this.#fail(node, mark.group, "[G1] deletes its replica before its removal is committed");
+    }
+  }
+
+  #checkMark(node: NodeId, { mark, ballot, accepted }: ReplicaFacts): void {
+    if (mark === null || (mark.promised >= ballot && mark.through >= accepted)) return;
+    const kept = `ballot ${mark.promised} and log index ${mark.through}`;
+    this.#fail(node, mark.group, `[G1] keeps ${kept}, but had ${ballot} and ${accepted}`);
+  }
+
+  #restored(step: Extract<Step, { kind: "restored" }>): void {
+    const { node, group, appliedSlot, promised, members = [] } = step;
+    const facts = this.#factsOf(node, group);
+    const { mark, isAbsent } = facts;
+    facts.reached = appliedSlot;
+    facts.isAbsent = false;
+    if (mark !== null && appliedSlot < Math.max(1, mark.through)) {
+      const dropped = `which it had dropped at ${mark.through}`;
+      this.#fail(node, group, `[G1] starts a replica at log index ${appliedSlot}, ${dropped}`);
+    }
+    if (mark !== null && promised < mark.promised) {
+      this.#fail(node, group, `[G1] has forgotten its promise of ballot ${mark.promised}`);
+    }
+    const isListed = this.#since(group, appliedSlot)[0]?.ids.includes(node) === true;
+    if (!isListed && (isAbsent || (appliedSlot === 0 && members.includes(node)))) {
+      this.#fail(node, group, `[G2] joins at log index ${appliedSlot}, where it is not a member`);
+    }
+  }
+
+  /** Returns the membership that is in force after `slot`, followed by all later ones. */
+  #since(group: GroupId, slot: Slot): readonly Membership[] {
+    const history = this.#historyOf(group);
+    return history.slice(history.findLastIndex(({ index }) => index <= slot));
+  }
+
+  #historyOf(group: GroupId): Membership[] {
+    const history = this.#memberships.get(group) ?? [{ index: 0, ids: this.#founders }];
+    this.#memberships.set(group, history);
+    return history;
+  }
+
+  #factsOf(node: NodeId, group: GroupId): ReplicaFacts {
+    const name = `${node} ${group}`;
+    let facts = this.#replicas.get(name);
+    if (facts === undefined) {
+      facts = { ballot: 0, accepted: 0, reached: 0, mark: null, isAbsent: false };
+      this.#replicas.set(name, facts);
+    }
+    return facts;
+  }
+
+  #fail(node: NodeId, group: GroupId, what: string): never {
+    throw new Violation(this.name, `in group ${group}, node ${node} ${what}`);
+  }
+}
