@@ -18,7 +18,7 @@ const COMMAND_LIMIT_MS = 60_000;
 const STOP_LIMIT_MS = 60_000;
 /** The ports of the documents: for clients, and 10000 above for the other nodes. */
 const DEFAULT_PORT = 6379;
-const PORTS = 4;
+const PORTS = 6;
 /** Mapped to the last client port, so a page that uses it runs a single node. */
 const HTTP_PORT = /\b8080\b/g;
 const PEER_DISTANCE = 10_000;
