@@ -111,6 +111,12 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     advice: "Retry if the command is still needed.",
   },
   {
+    code: "MOVED",
+    meaning: "With --cluster-redirect, another node hosts the key.",
+    retry: "after-change",
+    advice: "Resend the command to the named node.",
+  },
+  {
     code: "CROSSSLOT",
     meaning:
       "The command's keys belong to different Paxos groups, and Paxlock cannot move them into one group.",

@@ -288,9 +288,8 @@ export const OPTIONS = [
     ...YES_OR_NO,
     default: false,
     meaning:
-      "If set to yes, cluster-port replies MOVED when this node has no replica of a key's group, so that clients refresh their routes. Otherwise the node forwards the request. This has no effect without placement.",
-    danger:
-      "Every client of cluster-port must follow MOVED and be able to reach every advertised address.",
+      "With placement, makes the Cluster port reply MOVED for keys that this node does not host.",
+    danger: "Clients must follow MOVED and reach every node.",
   },
   {
     name: "tls-port",
@@ -602,8 +601,8 @@ export const OPTIONS = [
     min: 0,
     max: 5,
     meaning:
-      "Number of nodes that host each Paxos group: 3 or 5. Turns on placement and balancing, like PAXOS.REPLICAS, as soon as all nodes of the cluster are running with the same value. It never changes the count of a cluster that already has one.",
-    zero: "0: every node hosts every group, unless PAXOS.REPLICAS has set a count",
+      "Number of nodes that host each Paxos group: 3 or 5. Turns on placement once all nodes have the same value. Only PAXOS.REPLICAS can change the count later.",
+    zero: "does not turn on placement",
     danger:
       "Placement cannot be turned off. With 3 replicas, two failed nodes can stop a group, however large the cluster is.",
   },
@@ -615,9 +614,9 @@ export const OPTIONS = [
     default: "",
     lengthMax: 64,
     meaning:
-      "The node's failure domain, such as a machine, a rack or an availability zone. With --replicas or PAXOS.REPLICAS, the replicas of a group are placed in different zones where possible.",
+      "The node's failure domain, such as a rack. Placement spreads each group's replicas across zones.",
     zero: "empty: the node shares a zone with no other node",
-    danger: "If one zone has most replicas of a group, a failure of that zone stops the group.",
+    danger: "Use at least three zones.",
   },
   {
     name: "bootstrap",
@@ -725,7 +724,7 @@ export const OPTIONS = [
     min: 200,
     max: 600_000,
     meaning:
-      "How long the balancer waits after nodes have changed, and measures the load before it moves hash slots. An imbalance must show in the average of 3 intervals, and a moved slot stays for 60 intervals.",
+      "The balancer's measurement period. Load is averaged over 3 periods, and a moved slot stays in place for 60 periods.",
     danger:
       "Use the same value on all nodes. With a short interval, brief bursts of load cause moves.",
   },
@@ -738,8 +737,7 @@ export const OPTIONS = [
     max: 86_400_000,
     meaning:
       "How long a node may be unreachable, or unable to write to its disk, before the balancer moves its replicas to other nodes.",
-    danger:
-      "Use the same value on all nodes. If it is shorter than a restart, each restart copies the node's data to other nodes.",
+    danger: "Use the same value on all nodes. Allow enough time for a restart.",
   },
   {
     name: "node-capacity",
@@ -750,7 +748,7 @@ export const OPTIONS = [
     min: 1,
     max: 10_000_000,
     meaning:
-      "Requests per second that the groups hosted by one node should serve. The metric paxlock_desired_nodes is computed from it. Below 5% of this rate, the balancer spreads stored data instead of requests.",
+      "Requests per second that one node can serve, used to compute paxlock_desired_nodes. Below 5% of this rate, the balancer spreads stored data instead of requests.",
     danger: "Use the same value on all nodes. It does not limit requests.",
   },
   {
