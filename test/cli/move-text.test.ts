@@ -32,6 +32,17 @@ function slotsOf(group: number, state: string, more: Partial<GroupSlots> = {}): 
 }
 
 suite("cli/move-text", (test) => {
+  test("the status shows the balancer's work, its reasons and its warnings", () => {
+    const actions = [{ ageMs: 180_000, action: "open group 2", reason: "node 4 is idle" }];
+    const balance = { state: "working", detail: "draining node 3", desiredNodes: 6, actions };
+    const layout = { groups: [], moves: [], balance: { ...balance, warnings: ["use hash tags"] } };
+    const text = statusText(viewOf(1), layout);
+
+    assert.match(text, "balancer: working; the load needs 6 nodes");
+    assert.match(text, "3 min ago: open group 2 (node 4 is idle)");
+    assert.match(text, "~ under way: balancer: draining node 3\n! warning: use hash tags");
+  });
+
   test("a move is one line in each of its states", () => {
     const cases: readonly (readonly [Partial<MoveProgress>, string])[] = [
       [{}, "moving 8,192 slots from group 1 to 2: 37 %, 6 s left, longest pause 22 ms"],

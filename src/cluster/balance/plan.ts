@@ -10,10 +10,10 @@
  * 6. Move slots from overloaded nodes, or to underused nodes.
  */
 import { KeySlots } from "../../base/key-slots.ts";
-import { CLUSTER_NODES_MAX } from "../../base/limits.ts";
 import type { BalanceState } from "../../commands/paxos-balance.ts";
 import { foundedGroups, openMoves } from "../../machine/cluster-map.ts";
 import { hostsOf, isBalancing } from "../../machine/placement.ts";
+import { MEMBERS_MAX } from "../../paxos/membership.ts";
 import type { ClusterState, GroupState, Step, Warnings } from "./cluster-state.ts";
 import { nodesText, rateOf, replicaCount, sum, usableNodes } from "./cluster-state.ts";
 import { fillLayout, planLayout, sharesOf } from "./layout.ts";
@@ -30,7 +30,7 @@ export interface Plan {
 
 export function planNext(state: ClusterState): Plan {
   const warnings: Warnings = new Set(standingWarnings(state));
-  const next = nextStep(state, warnings);
+  const next = nextStep(state, warnings) ?? awaitedNode(state);
   const plan = { step: null, detail: "", warnings: [...warnings] };
   if (next === null) return { ...plan, state: isBalancing(state.map) ? "balanced" : "off" };
   if (typeof next === "string") return { ...plan, state: "working", detail: next };
@@ -50,7 +50,7 @@ export function desiredNodes(state: ClusterState): number | null {
   const byMemory = sum(groups.map(({ bytes }) => bytes)) / (MEMORY_HIGH * bytesMax);
   const replicas = replicaCount(state);
   const sets = Math.ceil(Math.max(1, byRequests, byMemory));
-  return replicas * Math.min(sets, Math.floor(CLUSTER_NODES_MAX / replicas));
+  return replicas * Math.min(sets, Math.floor(MEMBERS_MAX / replicas));
 }
 
 /** Returns a step, the reason for waiting, or null if there is nothing to do. */
@@ -82,6 +82,12 @@ function nextStep(state: ClusterState, warnings: Warnings): Step | string | null
   return moveSlots(state, shares, warnings);
 }
 
+/** The cluster does not count as balanced while a node may still return, or start, and take its share. */
+function awaitedNode({ map, nodes, timings }: ClusterState): string | null {
+  const node = nodes.find(({ fault, faultMs }) => fault !== "" && faultMs < timings.replaceAfterMs);
+  return node === undefined || !isBalancing(map) ? null : `node ${node.id} ${node.fault}`;
+}
+
 /** Returns the reason why the groups cannot be rearranged now, or null. */
 function obstacleOf(state: ClusterState): string | null {
   const { map, groups, nodes } = state;
@@ -93,7 +99,7 @@ function obstacleOf(state: ClusterState): string | null {
     const isEmpty = group.slots.size === 0;
     // An empty group on failed nodes may never recover, and the cluster does not need it.
     if (isEmpty && !hosts.every((node) => usable.includes(node))) continue;
-    if (!group.hasLeader) return `group ${group.id} has no leader`;
+    if (!group.hasLeader) return `waiting for a leader of group ${group.id}`;
     if (isEmpty) continue;
     const faulty = nodes.find(({ id, fault }) => fault !== "" && hosts.includes(id));
     if (faulty !== undefined) return `node ${faulty.id} ${faulty.fault}`;

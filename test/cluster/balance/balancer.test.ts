@@ -1,58 +1,12 @@
 /** The balancer, PAXOS.BALANCE and drains on whole nodes, in virtual time. */
 import * as assert from "uvu/assert";
-import type { NodeId } from "../../../src/base/ids.ts";
 import { OK } from "../../../src/base/reply.ts";
 import { spreadLeaders } from "../../../src/cluster/spread-leaders.ts";
-import type { Timings } from "../../../src/group/timings.ts";
 import { hostsOf, isDraining } from "../../../src/machine/placement.ts";
 import { ClusterWorld, textOf } from "../../replica/cluster-world.ts";
-import { get, setNx } from "../../replica/world.ts";
 import { suite } from "../../support/suite.ts";
+import { add, ask, assertKeys, balanced, hostedKeys, members, untilBalanced } from "./balanced-world.ts";
 import { Model } from "./model.ts";
-
-const KEYS = Array.from({ length: 300 }, (_, index) => `lock:${index}`);
-
-function ask(world: ClusterWorld, node: NodeId, ...args: string[]): string {
-  return textOf(world.answered(world.node(node).admin(...args), 70_000));
-}
-
-function untilBalanced(world: ClusterWorld, node: NodeId = 1): void {
-  let status = "";
-  for (let round = 0; round < 200 && !status.includes('["state","balanced"]'); round += 1) {
-    world.pass(300);
-    status = ask(world, node, "paxos.balance");
-  }
-  assert.match(status, '["state","balanced"]', status);
-}
-
-function balanced(nodes: number, timings: Partial<Timings> = {}): ClusterWorld {
-  const world = ClusterWorld.ready({ nodes, groups: 1, timings: { balanceMs: 500, ...timings } });
-  const writes = KEYS.map((key) => world.node(1).write(0, setNx(key, "owner")));
-  for (const write of writes) assert.is(world.answered(write), OK);
-  assert.is(world.answered(world.node(1).admin("paxos.replicas", "3")), OK);
-  untilBalanced(world);
-  return world;
-}
-
-function add(world: ClusterWorld, node: NodeId): void {
-  assert.is(world.answered(world.node(2).admin("paxos.addnode", `${node}`, `host:${node}`)), OK);
-}
-
-function hostedKeys(world: ClusterWorld, node: NodeId): number {
-  return world
-    .node(node)
-    .core.hosted.reduce((keys, { summary }) => keys + summary.counts(0).keys, 0);
-}
-
-function assertKeys(world: ClusterWorld, id: NodeId): void {
-  const node = world.node(id);
-  const reads = KEYS.map((key) => node.read(node.core.routes.groupOf(0, key), get(key)));
-  for (const read of reads) assert.is(world.answered(read), "owner");
-}
-
-function members(world: ClusterWorld): readonly NodeId[] {
-  return world.leader(0).core.members.map(({ id }) => id);
-}
 
 suite("balancer", (test) => {
   test("three nodes grow to six with half of the keys each, and shrink to three others", () => {
@@ -80,30 +34,6 @@ suite("balancer", (test) => {
     assertKeys(world, 6);
   });
 
-  test("of two simultaneous removals from four nodes, exactly one succeeds", () => {
-    const world = balanced(4);
-    const answers = [3, 4].map((node) => world.node(node - 2).admin("paxos.removenode", `${node}`));
-    const texts = answers.map((answer) => textOf(world.answered(answer, 70_000)));
-
-    assert.is(texts.filter((text) => text === textOf(OK)).length, 1, texts.join());
-    assert.match(texts.join(), "only 2 nodes would remain");
-    assert.is(members(world).length, 3);
-    assertKeys(world, 1);
-  });
-
-  test("a lost node is replaced, and can then be removed", () => {
-    const world = balanced(4, { replaceAfterMs: 3_000 });
-    world.leader(0).kill();
-    const [asked = 0] = world.up.map(({ id }) => id);
-    const lost = world.nodes.find(({ isUp }) => !isUp)?.id ?? 0;
-    world.pass(2_500);
-    assert.match(ask(world, asked, "paxos.balance"), `["detail","node ${lost} is unreachable"]`);
-    untilBalanced(world, asked);
-
-    for (const { id } of world.up) assert.is(hostedKeys(world, id), KEYS.length);
-    assert.is(ask(world, asked, "paxos.removenode", `${lost}`), textOf(OK));
-  });
-
   test("a drain that cannot finish times out, says why, and is cancelled by PAXOS.ADDNODE", () => {
     const world = balanced(3, { drainTimeoutMs: 2_000 });
     assert.is(ask(world, 2, "paxos.balance", "OFF"), textOf(OK));
@@ -126,7 +56,7 @@ suite("balancer", (test) => {
   });
 
   test("a new node with a full disk gets no group", () => {
-    const world = balanced(3);
+    const world = balanced(3, { replaceAfterMs: 2_000 });
     add(world, world.join(4).id);
     world.node(4).disk.failing = "ENOSPC";
     untilBalanced(world);

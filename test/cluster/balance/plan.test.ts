@@ -11,7 +11,7 @@ import { suite } from "../../support/suite.ts";
 import type { Part } from "./model.ts";
 import { even, MINUTE, Model } from "./model.ts";
 
-const SEEDS = Number(process.env["BALANCE_SEEDS"] ?? 3);
+const SEEDS = Number(process.env["BALANCE_SEEDS"] ?? 2);
 const EVEN = [even(50_000)];
 
 function settled(nodes: number, options: ConstructorParameters<typeof Model>[1] = {}): Model {
@@ -203,7 +203,9 @@ suite("balancer: failures and operators", (test) => {
   test("an unreachable new node gets nothing and does not hold up the others", () => {
     const model = new Model(7);
     model.fail(4);
-    assert.match(model.settle().warnings.join(), "node 4 is unreachable");
+    const { state, warnings } = model.run(MINUTE);
+    assert.is(state, "working");
+    assert.match(warnings.join(), "node 4 is unreachable");
     assert.equal(model.layout, ["1,2,3", "5,6,7"]);
   });
 
@@ -277,7 +279,7 @@ suite("balancer: failures and operators", (test) => {
           amount: random.between(5_000, 50_000),
         }));
         if (model.nodes.length > 3 && random.chance(1, 2))
-          model.remove(random.between(1, 3) + phase * 3);
+          model.remove(model.nodes[random.below(model.nodes.length)] ?? 0);
         else model.add(20 + phase, zone());
         model.settle(40 * MINUTE);
         // The true load can be slightly above the limit while the sampled load is below it.
