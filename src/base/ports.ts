@@ -233,6 +233,8 @@ export interface Transport {
    * no longer named are closed, those to new ones are opened, a changed address is dialled anew.
    */
   setPeers(peers: readonly PeerAddress[]): void;
+  /** True once a peer has rejected this node as removed. Its links may close before the log tells it so. */
+  readonly isRemoved?: boolean;
 }
 
 /** Callbacks of a {@link Transport}; never called from within one of its own methods. */

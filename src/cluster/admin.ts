@@ -319,7 +319,9 @@ export class Admin {
     this.#noteDrain(task);
     // A removed leader leaves the reply to the node that has the client.
     if (task.isFromPeer && hosted?.isLeader !== true) return errors.ASK_ANOTHER;
-    if (!this.#isMember(self)) return node === self && task.hasSeenDrain ? OK : errors.NO_MEMBER;
+    if (!this.#isMember(self) || this.#context.outbound.isRemoved) {
+      return node === self && task.mayHaveRun ? OK : errors.NO_MEMBER;
+    }
     if (hosted?.isLeader !== true) return this.#forwardToLeader(task, group);
     if (!hosted.leads) return WAIT;
     if (!this.#isMember(node)) {

@@ -15,7 +15,7 @@ export interface LoadReport {
   readonly requests: ReadonlyMap<KeySlot, number>;
   /** The estimated bytes of keys and values, from a sample of the keys. */
   readonly stored: ReadonlyMap<KeySlot, number>;
-  /** [B2] The slots that were recently used together. */
+  /** The slots that were recently used together [B2]. */
   readonly links: readonly SlotLink[];
   /** The namespaces whose requests keep combining slots in new ways, so that no division of their slots would last. */
   readonly tangled: readonly number[];

@@ -64,6 +64,11 @@ export class Outbound {
     return this.#transport !== null && this.#transport.isConnected(to);
   }
 
+  /** See `Transport.isRemoved`. */
+  get isRemoved(): boolean {
+    return this.#transport?.isRemoved ?? false;
+  }
+
   /** Queues a Paxos message, to be sent once the group's disk write number `after` is durable. */
   consensus(group: GroupId, send: Delayed): void {
     if (!this.isConnected(send.to)) return;

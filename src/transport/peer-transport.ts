@@ -99,6 +99,7 @@ interface Remembering {
 }
 
 export class PeerTransport implements Transport {
+  isRemoved = false;
   #self: Identity;
   readonly #options: PeerTransportOptions;
   readonly #timing: TransportTiming;
@@ -419,6 +420,7 @@ export class PeerTransport implements Transport {
         peer.problem = "waiting for it to connect";
         break;
       case "refused-there":
+        if (outcome.code === "removed") this.isRemoved = true;
         peer.problem = `refused: ${outcome.reason}`;
         this.#problems.warn(node, `${node} at ${address} refuses this node: ${outcome.reason}`);
         break;
@@ -499,6 +501,7 @@ export class PeerTransport implements Transport {
         return;
       }
       case "refused-there": {
+        if (outcome.code === "removed") this.isRemoved = true;
         const { node, isEmpty = false } = outcome.other;
         this.#problems.warn(
           `caller ${node}`,

@@ -272,6 +272,10 @@ suite("transport/peer-transport", (test) => {
 
       assert.equal(one.with(3), ["connected 3", "disconnected 3"]);
       assert.ok(one.transport.isConnected(2));
+      assert.equal(
+        nodes.map(({ transport }) => transport.isRemoved),
+        [false, false, true],
+      );
       assert.is(one.logged(/^node 3 is no longer a member: its link is closed$/).length, 1);
     });
   });

@@ -1,7 +1,10 @@
 /**
  * Picks the slots of a group that carry a given part of its weight (requests, bytes or slots).
  *
- * A _lump_ moves whole or not at all: slots that are used together [B2], a hot slot, or a hot tenant. The other slots
+ * [B2] Leaders remember in memory which slots were used together. The balancer moves such a set whole or not at all,
+ *      because a tie would undo the move.
+ *
+ * A _lump_ is what stays in one piece: slots that are used together, a hot slot, or a hot tenant. The other slots
  * are cut at one hash slot, which keeps the number of ranges low and averages out the sampling error.
  */
 import { HASH_SLOTS } from "../../base/hash-slot.ts";

@@ -49,4 +49,3 @@ export function assertKeys(world: ClusterWorld, id: NodeId): void {
 export function members(world: ClusterWorld): readonly NodeId[] {
   return world.leader(0).core.members.map(({ id }) => id);
 }
-

@@ -7,7 +7,15 @@ import type { ClusterWorld } from "../../replica/cluster-world.ts";
 import { textOf } from "../../replica/cluster-world.ts";
 import { get } from "../../replica/world.ts";
 import { suite } from "../../support/suite.ts";
-import { ask, assertKeys, balanced, hostedKeys, KEYS, members, untilBalanced } from "./balanced-world.ts";
+import {
+  ask,
+  assertKeys,
+  balanced,
+  hostedKeys,
+  KEYS,
+  members,
+  untilBalanced,
+} from "./balanced-world.ts";
 
 /** Sends 2,000 requests per second through node 1. */
 function load(world: ClusterWorld, ms: number, operation: (index: number) => Operation): void {

@@ -5,7 +5,15 @@ import { spreadLeaders } from "../../../src/cluster/spread-leaders.ts";
 import { hostsOf, isDraining } from "../../../src/machine/placement.ts";
 import { ClusterWorld, textOf } from "../../replica/cluster-world.ts";
 import { suite } from "../../support/suite.ts";
-import { add, ask, assertKeys, balanced, hostedKeys, members, untilBalanced } from "./balanced-world.ts";
+import {
+  add,
+  ask,
+  assertKeys,
+  balanced,
+  hostedKeys,
+  members,
+  untilBalanced,
+} from "./balanced-world.ts";
 import { Model } from "./model.ts";
 
 suite("balancer", (test) => {
