@@ -77,7 +77,9 @@ function towardHosts(
   const id =
     leaving.find((node) => !isReachable(node)) ??
     (isComplete ? (leaving.find((node) => node !== self) ?? leaving[0]) : undefined);
-  return id === undefined ? null : { kind: group.id === 0 ? "demote" : "remove", id };
+  // A removed node deletes its replica, so it is demoted first. The voters that accept its removal then know that they
+  // no longer need its vote, even if the leader fails before they learn that the removal is committed [G1].
+  return id === undefined ? null : { kind: "demote", id };
 }
 
 /** Returns the next change toward `wanted`: first add missing nodes, then promote learners, then remove extra nodes. */

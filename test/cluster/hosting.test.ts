@@ -8,6 +8,7 @@ import type { Operation } from "../../src/machine/operation.ts";
 import type { PaxosMessage } from "../../src/paxos/messages.ts";
 import { encodePeerBody } from "../../src/wire/peer-codec.ts";
 import type { PeerMessage } from "../../src/wire/peer-messages.ts";
+import { set } from "../machine/machine-fixture.ts";
 import type { ClusterWorld, TestNode } from "../replica/cluster-world.ts";
 import { textOf } from "../replica/cluster-world.ts";
 import { acquire, LockClient } from "../replica/lock-world.ts";
@@ -79,6 +80,27 @@ suite("cluster/hosting", (test) => {
     assert.ok(replicasOf(world, 1).includes(4));
   });
 
+  test("[G1] a group survives the loss of its leader just after a replica was deleted", () => {
+    const world = smallWorld();
+    const leader = world.leader(1);
+    assert.is.not(leader.id, 4);
+    // Only node 4 learns that its removal is committed.
+    const hasRemoved = (): boolean =>
+      leader.isUp && leader.group(1).paxos.members.every(({ id }) => id !== 4);
+    for (const node of [1, 2, 3].map((id) => world.node(id))) {
+      const received = node.received.bind(node);
+      node.received = (from, body) => {
+        if (from !== leader.id || !hasRemoved()) received(from, body);
+      };
+    }
+    moveTo(world, [1, 2, 3]);
+    world.until("node 4 has deleted its replica", () => !replicasOf(world, 1).includes(4));
+    leader.kill();
+
+    world.until("group 1 has a new leader", () => world.ledByAnother(1, leader));
+    assert.is(world.answered(world.node(4).read(1, get("lock"))), "owner");
+  });
+
   test("[G1] a node that was down while all hosts changed deletes its replica when it returns", () => {
     const world = placedWorld();
     assert.is(world.answered(world.node(4).write(1, setNx("lock", "owner", 3_600_000))), OK);
@@ -134,7 +156,8 @@ suite("cluster/hosting", (test) => {
 
   test("[G2] a leader that is replaced behind a partition fails its open writes, and rejoins an idle group", () => {
     const world = placedWorld();
-    assert.is(world.answered(world.node(1).write(1, setNx("lock", "owner", 3_600_000))), OK);
+    // A key with a TTL would make the group log its time, and so catch up with the old leader's open entries.
+    assert.is(world.answered(world.node(1).write(1, set("lock", "owner"))), OK);
     const old = world.leader(1);
     const hosts = [4, 5, 6].map((id) => (id === old.id ? 1 : id));
     world.cut(old.id);
