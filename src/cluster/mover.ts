@@ -88,6 +88,7 @@ export class Mover {
     const { outgoing } = group.summary.ownership;
     if (outgoing === null || !leads || outgoing.to >= this.#context.groups.length) return;
     if ((this.#nextDeliveryTick.get(from) ?? 0) > this.#context.tick) return;
+    if (this.#departures.hasOlderLeaver(outgoing.to)) return;
     this.#nextDeliveryTick.set(from, Infinity);
     const { number, to } = outgoing;
     const { clock } = this.#context;
@@ -242,7 +243,7 @@ export class Mover {
   }
 
   #fence(group: GroupId, move: number): void {
-    if (this.#pendingFences.has(group)) return;
+    if (this.#pendingFences.has(group) || this.#departures.hasOlderLeaver(group)) return;
     this.#pendingFences.add(group);
     this.#context.group(group).write(moveOperation({ step: "fence", move }), {
       resolve: () => {

@@ -45,6 +45,7 @@ export class Departures {
     // Slots are unavailable in transit, so they must not leave for a group without a leader.
     if (source === undefined || target === undefined || target.summary.leader === 0) return;
     if (target.summary.leaderless || source.summary.ownership.outgoing !== null) return;
+    if (this.hasOlderLeaver(to)) return;
     if (this.#inFlight.has(from) || this.#failedTick.get(from) === this.#context.tick) return;
     const behind = [source, target].find(({ summary }) => summary.level < FEATURES.moves);
     this.#inFlight.add(from);
@@ -67,6 +68,22 @@ export class Departures {
    */
   get canFence(): boolean {
     return this.#context.group(0).summary.level >= FEATURES.moveFence;
+  }
+
+  /**
+   * True if a group still contains a node of an older release that has left group 0. Group 0 may have raised its
+   * feature level since, and that node would misread a packet or a fence, so the group must be sent neither.
+   */
+  hasOlderLeaver(group: GroupId): boolean {
+    const { self, members, outbound } = this.#context;
+    const { summary } = this.#context.group(group);
+    if (summary.level >= FEATURES.moveFence) return false;
+    return summary.members.some(
+      ({ id }) =>
+        id !== self &&
+        outbound.featureLevelOf(id) < FEATURES.moveFence &&
+        !members.some((member) => member.id === id),
+    );
   }
 
   /** True if a connected member runs a release that does not support moves. */
