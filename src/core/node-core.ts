@@ -480,6 +480,7 @@ export class NodeCore implements NodeContext {
         this.wake();
       },
       leaderElected: () => this.locks.askAgain(),
+      summaryReceived: (id, leader, isRemote) => this.locks.heardSummary(id, leader, isRemote),
     };
   }
 

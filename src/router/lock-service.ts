@@ -76,6 +76,11 @@ export class LockService {
     this.#staleness.heard(node);
   }
 
+  /** Call this for each summary from a group's current leader. `isRemote` is true if this node routes by it. */
+  heardSummary(group: GroupId, leader: NodeId, isRemote: boolean): void {
+    this.#staleness.heardSummary(group, leader, isRemote);
+  }
+
   tick(): void {
     this.#staleness.tick();
     this.blocked.expireWaits(this.context.tick);

@@ -14,6 +14,8 @@ export class StalenessGuard {
   readonly #context: NodeContext;
   readonly #onDelay: OnDelay;
   readonly #heardMs = new Map<NodeId, Millis>();
+  /** For each group, the leader that sent its latest summary, and when that arrived. */
+  readonly #summaries = new Map<GroupId, { readonly leader: NodeId; readonly atMs: Millis }>();
   /** The last time at which this process is known to have been running. */
   #ranMs: Millis;
 
@@ -34,6 +36,17 @@ export class StalenessGuard {
       // leader.
       if (summary.leader === node || summary.leader === 0) this.#onDelay(id, beforeMs);
     }
+  }
+
+  /**
+   * Records a summary from a group's current leader. A node without a replica notices no election, so {@link heard}
+   * misses the silence of a node that became the leader meanwhile. Its term began after its predecessor's last summary.
+   */
+  heardSummary(group: GroupId, leader: NodeId, isRemote: boolean): void {
+    const last = this.#summaries.get(group);
+    this.#summaries.set(group, { leader, atMs: this.#ranMs });
+    if (!isRemote || last === undefined || last.leader === leader) return;
+    if (this.#ranMs - last.atMs > this.#silenceMs) this.#onDelay(group, last.atMs);
   }
 
   tick(): void {

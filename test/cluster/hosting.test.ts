@@ -11,7 +11,7 @@ import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import { set } from "../machine/machine-fixture.ts";
 import type { ClusterWorld, TestNode } from "../replica/cluster-world.ts";
 import { textOf } from "../replica/cluster-world.ts";
-import { acquire, LockClient } from "../replica/lock-world.ts";
+import { acquire, LockClient, release } from "../replica/lock-world.ts";
 import { get, setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
 import {
@@ -271,6 +271,30 @@ suite("cluster/hosting", (test) => {
 
     restart(node);
     world.until("the session has ended", () => !isHeld(), sessionGraceMs + 3_000);
+  });
+
+  test("a node without a replica does not deliver an expired grant that a new leader sent over a stalled link", () => {
+    const world = placedWorld();
+    const node = world.node(1);
+    const next = world.follower(1);
+    const other = new LockClient(world.node(2));
+    world.answered(other.ask(acquire("1k", "first", { ttlMs: 60_000 })));
+    const late = new LockClient(node).ask(acquire("1k", "late", { ttlMs: 200, waitMs: 60_000 }));
+    world.pass(50);
+    const received = node.received.bind(node);
+    const stalled: Uint8Array[] = [];
+    node.received = (from, body) => {
+      if (from === next.id) stalled.push(body.slice());
+      else received(from, body);
+    };
+    world.answered(world.leader(1).admin("paxos.handover", "1", String(next.id)));
+    world.answered(next.write(1, release("1k", "first")));
+    world.pass(1_000);
+    assert.ok(Array.isArray(world.answered(other.ask(acquire("1k", "third", { ttlMs: 60_000 })))));
+
+    node.received = received;
+    for (const body of stalled) received(next.id, body);
+    assert.ok(isError(world.answered(late)), late.told);
   });
 
   test("[G3] a leader runs no write of a node before the group lists it, and then keeps their order", () => {

@@ -31,8 +31,8 @@ export interface RemoteHooks {
   routesChanged(): void;
   /** Called when a remote group has a new leader. Replies of the previous leader may have been lost. */
   leaderElected(): void;
-  /** Called after each summary from a leader, whether or not the group is hosted here. */
-  summaryReceived?(message: SummaryMessage): void;
+  /** Called after each summary from a group's current leader. `isRemote` is true if this node routes by it. */
+  summaryReceived(group: GroupId, leader: NodeId, isRemote: boolean): void;
 }
 
 interface Context extends NodeContext {
@@ -221,12 +221,13 @@ export class RemoteAccess {
       const { summary, summaries } = group.remote;
       const { leader, ownership } = summary;
       summaries.received(from, message);
+      if (summary.leader === from)
+        this.#hooks.summaryReceived(group.id, from, group.summary === summary);
       needsSlots = summary.ownership.version < message.ownership.version;
       const hasChanged = leader !== summary.leader || ownership !== summary.ownership;
       if (hasChanged && group.summary === summary) this.#hooks.routesChanged();
     }
     this.#context.outbound.add(from, { kind: "summary-ack", group: message.group, needsSlots });
-    this.#hooks.summaryReceived?.(message);
   }
 
   /** A group without a leader commits nothing, so it is not waited for. */
