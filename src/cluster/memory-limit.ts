@@ -31,7 +31,8 @@ export function groupBytesMax(context: NodeContext, group: GroupId): number {
       })
     : groupStateBytesMax(routes.foundingGroups, bytesMax);
   if (known !== null || reports.hasHeardOf(summary.members, self)) return share;
-  // A member that is down cannot report its limit, so the share must not exceed the one in the last entry.
+  // A member that is down cannot report its memory, so do not raise the group's limit above its last logged
+  // value.
   return Math.min(share, summary.entryBytesMax);
 }
 

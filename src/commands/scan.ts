@@ -104,8 +104,8 @@ function planDatabaseSize(db: number): Plan {
 }
 
 /**
- * Plans the command for a range of hash slots. In a transaction, it scans the keys because the slot index is
- * unavailable.
+ * Limits a command to a range of hash slots. Inside a transaction it lists the keys, because it cannot query
+ * other groups.
  */
 function planInRange(
   keys: EveryGroupPlan,

@@ -85,7 +85,7 @@ export const FEATURES = {
   redisAclRules: 5,
   /** Scripts may call LOCK.TOKEN with OWNER. */
   tokenOfOwner: 5,
-  /** After a membership change, Redlock databases reject votes that could form a second majority. */
+  /** After a membership change, Redlock ports reject requests that could give two clients the same lock. */
   voteFence: 5,
   /** A group remembers the sessions that lost bound locks, and LOCK.SESSION RESUME reports the loss. */
   lostSessions: 5,

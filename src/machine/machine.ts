@@ -229,7 +229,10 @@ export class Machine {
     while (serveBlockedPops(this.#keyspace, this.#executor.commands));
   }
 
-  /** Runs the reads that are placed after `done` operations, starting at `next`. Returns the index of the next read. */
+  /**
+   * Runs the pipelined reads that follow exactly `done` of the entry's operations, beginning with `reads[next]`.
+   * Returns the index of the first read that it did not run.
+   */
   #runReads(reads: readonly PlacedRead[], next: number, entry: Entry, done: number): number {
     const { events } = this.#keyspace;
     let index = next;

@@ -58,10 +58,7 @@ export interface RecoveryOptions {
   readonly self: NodeId;
   readonly recovery: Recovery;
   readonly machine: MachineParts;
-  /**
-   * The members where the disk has no checkpoint: those that the cluster began with, this node alone, or none for a
-   * node that is to be added.
-   */
+  /** The members to use if there is no checkpoint: the bootstrap members, or none for a joining node. */
   readonly initialMembers: readonly Member[];
   /** Where election timeouts are drawn from; each group gets a stream of its own. */
   readonly random: Prng;
@@ -122,10 +119,7 @@ function newPaxos(
   return new PaxosGroup({ window: WINDOW_SLOTS, thrifty: true, ...paxos, ...own }, stored);
 }
 
-/**
- * The group as it was when its last durable commit was made; nothing of its log is applied yet.
- * Throws the storage's error where what it gives is not all that was written.
- */
+/** Restores a group from its checkpoint, and loads its log without applying it. Throws if stored data is missing. */
 export function recoverGroup(options: RecoveryOptions): Recovered {
   const { id, recovery } = options;
   const machine = newMachine(options.machine, id);

@@ -78,7 +78,10 @@ export class EntryEvents {
     return events.filter(({ kind }) => !ANNOUNCEMENT_KINDS.includes(kind));
   }
 
-  /** Returns the tracking clients of this node that sent the entry's operations, followed by those of its reads. */
+  /**
+   * Returns the client-tracking listener of each operation in the entry, then those of the reads pipelined
+   * between them.
+   */
   #witnesses(entry: Entry, batch: Batch | null): Witnesses {
     if (batch !== null) {
       return [...batch.sinks, ...batch.readSinks].map((sink) => sink.context?.witness ?? null);

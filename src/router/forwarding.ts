@@ -88,7 +88,10 @@ class PendingForward implements SentRequest {
     this.#queue.settle(this, isLost ? errors.READ_LOST : reply);
   }
 
-  /** Called if this node took the request over but lost the leadership before proposing it. */
+  /**
+   * Called if this node became the leader and queued its own request locally, but lost the leadership before
+   * proposing it.
+   */
   refused(): void {
     this.exposures -= 1;
     this.#queue.resendAll();

@@ -100,8 +100,8 @@ export class Lane {
   }
 
   /**
-   * Records that a request was sent. Its slots are computed only for a write that follows a read, because hashing
-   * is slow.
+   * Records that a request was sent. A write that follows a read also records its hash slots, so that a retry of
+   * the read can detect the later write.
    */
   recordSent(request: RoutedRequest): void {
     request.sendIndex = this.#sent;
