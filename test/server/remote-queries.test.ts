@@ -32,6 +32,7 @@ function remoteNode(states: readonly (Partial<GroupQueries> | null)[]) {
   const node = {
     groups,
     hosted: [],
+    remote: { isEnabled: false },
     scripts: { body: () => null },
     routes: { hasMoved: true, groupOfKeys: () => 0 },
     router: { send: (_: number, operation: Operation) => sent.push(operation) },
