@@ -15,6 +15,7 @@ import { createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Configuration } from "../config/configuration.ts";
 import { VERSION } from "../config/version.ts";
+import { REPLICA_COUNTS } from "../base/replica-counts.ts";
 import { complain, EXIT, UsageError } from "./complain.ts";
 import {
   LocalFolderError,
@@ -55,6 +56,19 @@ export async function local(argv: readonly string[]): Promise<void> {
     max: LOCAL_NODES.max,
     otherwise: LOCAL_NODES.default,
   });
+  // The option of `serve` cannot be checked here, because it needs the peers.
+  const replicas = split.own.has("replicas")
+    ? ownNumber(split.own, { name: "replicas", min: 0, max: LOCAL_NODES.max, otherwise: 0 })
+    : null;
+  if (
+    replicas !== null &&
+    replicas !== 0 &&
+    !(REPLICA_COUNTS.includes(replicas) && replicas <= nodes)
+  ) {
+    throw new UsageError(
+      `--replicas must be 0, 3 or 5, and at most the number of nodes (${nodes})`,
+    );
+  }
   const configuration = loadProcessConfiguration(split.serve);
   try {
     if (nodes === 1) {
@@ -65,7 +79,7 @@ export async function local(argv: readonly string[]): Promise<void> {
     }
     const problem = clusterProblem(configuration, nodes);
     if (problem !== null) throw new UsageError(problem);
-    await runCluster({ configuration, nodes, serve: split.serve });
+    await runCluster({ configuration, nodes, replicas, serve: split.serve });
   } catch (thrown) {
     if (!(thrown instanceof LocalFolderError)) throw thrown;
     complain(thrown.message, EXIT.failed);
@@ -75,6 +89,8 @@ export async function local(argv: readonly string[]): Promise<void> {
 interface ClusterOptions {
   readonly configuration: Configuration;
   readonly nodes: number;
+  /** Null if the option is not given. */
+  readonly replicas: number | null;
   /** Options of `serve` for every node. */
   readonly serve: readonly string[];
 }
@@ -103,7 +119,8 @@ function clusterProblem({ port, given }: Configuration, nodes: number): string |
   return null;
 }
 
-async function runCluster({ configuration, nodes: count, serve }: ClusterOptions): Promise<void> {
+async function runCluster(options: ClusterOptions): Promise<void> {
+  const { configuration, nodes: count, serve } = options;
   const { port, bind, directory, password } = configuration;
   refuseLoneNode(directory);
   const ids = Array.from({ length: count }, (_, index) => index + 1);
@@ -115,11 +132,10 @@ async function runCluster({ configuration, nodes: count, serve }: ClusterOptions
     complain(taken, EXIT.failed);
     return;
   }
-  const hasReplicas = configuration.given.has("replicas");
-  const placed = count === LOCAL_NODES.placed && !hasReplicas ? { replicas: 3 } : {};
+  const placed = count === LOCAL_NODES.placed && options.replicas === null ? { replicas: 3 } : {};
   openLocalFolder(directory, { nodes: count, port, ...placed });
   // An existing cluster keeps the setting with which it was created.
-  const replicas = hasReplicas ? undefined : readLocalCluster(directory)?.replicas;
+  const replicas = options.replicas ?? readLocalCluster(directory)?.replicas;
   const peers = ids.map((id) => `${id}=127.0.0.1:${port + id - 1 + PEER_PORT_DISTANCE}`).join(",");
   const host = reachable(bind[0] ?? "");
   // All nodes are created here and now, so there is no existing cluster to wait for.

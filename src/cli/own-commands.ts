@@ -36,8 +36,15 @@ export const LOCAL_COMMAND = {
     {
       name: "nodes",
       placeholder: "number",
-      meaning: `Number of nodes, 1 to ${LOCAL_NODES.max}. With 1, the command is the same as paxlock serve, and the data is stored directly in --dir. A new cluster of ${LOCAL_NODES.placed} nodes defaults to --replicas 3, so that each node stores half of the keys.`,
+      meaning: `Number of nodes, 1 to ${LOCAL_NODES.max}. With 1, the command is the same as paxlock serve, and the data is stored directly in --dir.`,
       default: String(LOCAL_NODES.default),
+    },
+    {
+      name: "replicas",
+      placeholder: "count",
+      meaning:
+        "Number of nodes that host each Paxos group: 3 or 5. With 0, every node hosts every group.",
+      default: `3 for a new cluster of ${LOCAL_NODES.placed} nodes, otherwise 0`,
     },
   ],
 } as const satisfies OwnCommand;

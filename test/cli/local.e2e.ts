@@ -210,6 +210,7 @@ suite(
         const cases: [string[], RegExp][] = [
           [["--node-id", "2"], /node-id is set by paxlock local for each node/],
           [["--nodes", "0"], /--nodes: "0" is not a whole number from 1 to 9/],
+          [["--replicas", "5"], /--replicas must be 0, 3 or 5, and at most the number of nodes/],
           [["--port", "60000"], /--port: a cluster of 3 nodes needs a port from 1 to 55533/],
           [
             ["--prot", "1"],
