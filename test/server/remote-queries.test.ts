@@ -6,6 +6,7 @@ import type { GroupQueries, QueryName } from "../../src/group/queries.ts";
 import { runQuery } from "../../src/group/queries.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { Lane } from "../../src/router/lane.ts";
+import { Scripts } from "../../src/router/scripts.ts";
 import type { Connection } from "../../src/server/connection.ts";
 import { Dispatcher } from "../../src/server/dispatcher.ts";
 import { GROUP_UNREACHABLE } from "../../src/server/error-replies.ts";
@@ -33,11 +34,12 @@ function remoteNode(states: readonly (Partial<GroupQueries> | null)[]) {
     groups,
     hosted: [],
     remote: { isEnabled: false },
-    scripts: { body: () => null },
+    catalog: { scriptGeneration: 0 },
     routes: { hasMoved: true, groupOfKeys: () => 0 },
     router: { send: (_: number, operation: Operation) => sent.push(operation) },
     everyGroup: { send: (operation: Operation) => sent.push(operation) },
   } as unknown as NodeCore;
+  Object.assign(node, { scripts: new Scripts(node) });
   const slots = slotsPort(node);
   const dispatcher = new Dispatcher({
     node,
