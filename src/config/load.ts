@@ -345,7 +345,7 @@ function checkReplicas(
       `replicas must be 3 or 5, not ${replicas}; a group survives one failure with 3 replicas, and two with 5`,
     );
   }
-  // A joining node need not list every member. `paxlock local` and client commands load the options without peers.
+  // A joining node need not list every member. Client commands load the options without peers.
   if (peers.length === 0 || peers.length >= replicas || values.get("join") === true) return null;
   return new Problem(
     `replicas is ${replicas}, but peers lists ${peers.length} nodes; list at least ${replicas} nodes, or remove replicas`,
