@@ -143,6 +143,15 @@ suite(
       assert.is(missing(), "");
     });
 
+    test("the earlier sessions of a restarted node end in groups that it does not host", () => {
+      // The session timeout is long, so that a restart ends the sessions before the silence does.
+      const restarts = { nodes: 6, zones: 0, faultEveryMs: 250, sessionTimeoutMs: 1_500 };
+      const given = { ...PLACED, ...restarts, lockClients: 10, placeEveryMs: 10_000 };
+      const isCleanedUp = (seed: string): boolean =>
+        passed(seed, given).of("remote boots cleaned up") > 0;
+      assert.ok(["one", "two", "three", "four", "five", "six"].some(isCleanedUp));
+    });
+
     // The first step of a walk came before an entry of the same moment, and the walk had missed its lock.
     test("a walk through LOCK.LIST need not show what came with its first step", () => {
       const tally = passed("eye-1-2", { lockClients: 8 });

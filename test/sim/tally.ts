@@ -145,11 +145,14 @@ export const RARE_WITH_PLACEMENT: readonly Count[] = [
   "remote ties",
   "remote queries lost",
   "remote deadlock victims",
-  "remote boots cleaned up",
 ];
 
 /** The counts that may stay zero. */
-const OPTIONAL: ReadonlySet<Count> = new Set<Count>(["keys left unjudged", ...RARE_WITH_PLACEMENT]);
+const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
+  "keys left unjudged",
+  "remote boots cleaned up",
+  ...RARE_WITH_PLACEMENT,
+]);
 
 export class Tally {
   readonly #counts = new Map<Count, number>(KINDS.map((kind) => [kind, 0]));
