@@ -202,7 +202,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (known === undefined) {",
     runs: 400,
     flags: ["--faults=network,crash", "--nodes=3", "--groups=4"],
-    known: "mutant-36",
+    known: "mutant-33",
   },
   {
     title: "a new leader fills open slots with no-ops",
@@ -241,6 +241,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "replica/leader-reads.ts",
     find: "return this.hasLease() && !this.#sawExpiredKey ? reply : undefined;",
     replace: "return this.#sawExpiredKey ? undefined : reply;",
+    known: "g-32",
   },
   {
     title: "a leader that was suspended goes on by its lease",
@@ -256,7 +257,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (proposal === null || proposal.after >= 0) return false;",
     runs: 200,
     flags: ["--faults=network,pause", "--nodes=3", "--groups=4"],
-    known: "mutant-36",
+    known: "mutant-4",
   },
   {
     title: "group time follows the wall clock",
@@ -596,7 +597,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "? local : feed.delivered;",
     replace: "? local : this.summary;",
     flags: [...REMOTE, "--faults=none"],
-    known: "mutant-4",
+    known: "mutant-2",
   },
   {
     title: "the sessions of a node that starts anew live on",
@@ -699,7 +700,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (last?.number === number && last.isTaken) return TAKEN;",
     runs: 1_000,
     flags: [...MOVES, "--faults=network,pause", "--element-clients=0"],
-    known: "mutant-352",
+    known: "mutant-286",
   },
   {
     title: "a packet is taken twice",
@@ -722,9 +723,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "    if (reply !== SCRIPT_BODY_NEEDED || this.level",
     replace:
       '    if (reply?.cause?.type === "moved") return reply;\n    if (reply !== SCRIPT_BODY_NEEDED || this.level',
-    runs: 1_000,
-    flags: [...MOVES, "--faults=network", "--clients=8", "--element-clients=0"],
-    known: "mutant-497",
+    scenario: { file: "machine/moves/steps.test.ts", title: "a late copy of a request" },
   },
   {
     title: "the end of a session is lost while its locks move",
@@ -732,7 +731,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "this.sessions.findMoved(group);",
     replace: "",
     flags: [...MOVES, "--faults=none", "--lock-clients=6"],
-    known: "mutant-10",
+    known: "mutant-12",
   },
   {
     title: "a flush spares a packet on its way",
