@@ -15,7 +15,7 @@ export class HashSlotSet {
   static readonly EMPTY = new HashSlotSet(new Int32Array(WORDS));
   static readonly FULL = new HashSlotSet(new Int32Array(WORDS).fill(-1));
 
-  /** Bit `slot % 32` of word `slot / 32` stands for a slot. Do not modify. */
+  /** The bitmap: each slot is bit `slot % 32` of word `slot / 32`. Do not modify it. */
   readonly words: Int32Array;
   readonly size: number;
   #text: string | null = null;

@@ -89,7 +89,7 @@ export interface Commit {
   readonly promises: readonly PromiseRecord[];
 }
 
-/** What a node remembers of a replica that it has deleted [G1]. It is kept even if the node hosts the group again. */
+/** The durable record of a deleted replica [G1]. It is kept even if the node hosts the group again. */
 export interface DropMark {
   readonly group: GroupId;
   /** The highest ballot that the replica had promised. */

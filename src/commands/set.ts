@@ -76,7 +76,7 @@ function keyFlagsOf(args: readonly string[]): readonly string[] {
   return reads ? ["RW", "access", "update"] : ["OW", "update"];
 }
 
-/** An expiry option in lower case. The empty string stands for any other argument. */
+/** An expiry option in lower case, or the empty string for any other argument. */
 export type ExpiryOption = "" | "ex" | "px" | "exat" | "pxat";
 
 export function expiryOptionOf(option: string): ExpiryOption {

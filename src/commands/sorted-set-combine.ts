@@ -23,7 +23,7 @@ import { countedKeys, keyAt, KEYS, oneOf, token } from "./spec.ts";
 
 type Way = "union" | "inter" | "diff";
 
-/** What a command does with the combined set. This determines which options it accepts. */
+/** Whether a command stores, returns or counts the combined set. This determines its options. */
 type Use = "stored" | "shown" | "counted";
 
 type Scores = ReadonlyMap<string, number>;

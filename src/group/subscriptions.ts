@@ -74,7 +74,7 @@ interface Subscription extends Pick<EventFilter, "kinds"> {
   readonly filter: EventFilter;
 }
 
-/** Limits a delivery to some subscriptions. Null stands for all. */
+/** Limits a delivery to some subscriptions. Null means all subscriptions. */
 type Audience = ((filter: EventFilter) => boolean) | null;
 
 const HOSTED_ONLY: Audience = ({ hostedOnly }) => hostedOnly === true;

@@ -35,7 +35,7 @@ const NEVER = 2 ** 29;
 interface Sample {
   readonly atMs: Millis;
   readonly slot: KeySlot;
-  /** The number of requests that the sample stands for. */
+  /** The number of requests that the sample represents. */
   readonly weight: number;
   readonly hasNewLink: boolean;
 }

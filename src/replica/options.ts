@@ -27,7 +27,7 @@ export function neverHosted(id: GroupId): AbsentGroup {
   return { id, mark: { group: id, promised: 0, through: 0 } };
 }
 
-/** What a replica starts from if it is created while the node is running. */
+/** The initial state of a replica that is created while the node is running. */
 export interface GroupSeed {
   readonly id: GroupId;
   readonly members: readonly Member[];

@@ -514,7 +514,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     return this.#state.kind === "reclaiming" || this.isFinished;
   }
 
-  /** What this node knows about the request in its group. Null once the request is finished. */
+  /** The request's last known state in its group. Null once the request is finished. */
   get #progress(): Waiting | null {
     const state = this.#state;
     if (state.kind === "answered" || state.kind === "settled") return null;

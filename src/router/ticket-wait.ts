@@ -22,7 +22,7 @@ import type { LockSession } from "./lock-session.ts";
 
 export type TicketPlan = Extract<LockPlan, { kind: "lock-ticket" }>;
 
-/** What to do if the ticket turns out to be still pending. A later value overrides an earlier one. */
+/** The action to take if the ticket is still pending. A later value overrides an earlier one. */
 const IF_PENDING = ["wait", "claim-again", "reply", "stop"] as const;
 type IfPending = (typeof IF_PENDING)[number];
 

@@ -30,7 +30,7 @@ import { desiredNodes, planNext } from "./plan.ts";
 const ROUNDS_WHILE_WORKING = 10;
 const ROUNDS_WHILE_IDLE = 2;
 
-/** What the leader has observed during one term. A new leader starts over, which only delays actions. */
+/** The leader's observations during one term. A new leader starts over, which only delays actions. */
 class Term {
   /** The tick since which each faulty node has had a fault. */
   readonly faultTicks = new Map<NodeId, number>();

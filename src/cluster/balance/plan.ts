@@ -23,7 +23,7 @@ import { MEMORY_HIGH, moveSlots } from "./slot-moves.ts";
 export interface Plan {
   readonly step: Step | null;
   readonly state: BalanceState;
-  /** What the balancer is doing or waiting for. Empty if it is off or has nothing to do. */
+  /** The balancer's current action, or its reason for waiting. Empty if it is off or idle. */
   readonly detail: string;
   readonly warnings: readonly string[];
 }

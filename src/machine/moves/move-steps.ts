@@ -44,7 +44,7 @@ interface Leave {
   readonly view?: View | undefined;
 }
 
-/** What a node assumed when it asked for slots to leave. */
+/** The requesting node's view of the cluster when it asked for slots to move. It may be stale. */
 interface View {
   /** The id of the newest move in the node's copy of the cluster map. */
   readonly lastMove: number;

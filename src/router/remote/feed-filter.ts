@@ -38,7 +38,7 @@ export function bucketsOf(event: GroupEvent): readonly number[] | null {
 }
 
 export class FeedFilter {
-  /** The wanted buckets of each kind. Null stands for all. */
+  /** The wanted buckets of each kind. Null means all buckets. */
   readonly #buckets = new Map<EventKind, Set<number> | null>();
 
   constructor(clauses: readonly FeedClause[]) {
