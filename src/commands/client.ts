@@ -5,6 +5,7 @@ import { isWord, parseInteger } from "./arguments.ts";
 import { planKill } from "./client-kill.ts";
 import { planInfo, planList } from "./client-list.ts";
 import { isPrintable, nameError, nameLengthError } from "./client-names.ts";
+import { pauseSpec, unpauseSpec } from "./client-pause.ts";
 import { cachingSpec, getredirSpec, trackinginfoSpec, trackingSpec } from "./client-tracking.ts";
 import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";
@@ -94,6 +95,8 @@ const HELP_LINES = [
   "    Set the flag. It has no effect, because connections are never evicted.",
   "NO-TOUCH (ON|OFF)",
   "    Set the flag. It has no effect, because reads never change access times.",
+  "PAUSE <timeout> [WRITE|ALL]",
+  "    Delay the writes, or all commands (default), of this node's clients for <timeout> milliseconds.",
   "REPLY (ON|OFF|SKIP)",
   "    Turn replies to this connection on or off, or leave out the next one.",
   "SETINFO (LIB-NAME|LIB-VER) <value>",
@@ -107,6 +110,8 @@ const HELP_LINES = [
   "    Return the tracking settings of this connection.",
   "UNBLOCK <client-id> [TIMEOUT|ERROR]",
   "    Unblock a waiting connection, as if it had timed out or with an error.",
+  "UNPAUSE",
+  "    End a pause and run the delayed commands.",
 ];
 
 const shape = {
@@ -231,6 +236,7 @@ export const clientSpec = {
       arguments: [ON_OFF],
       plan: (args, session) => planSwitch(args[2] ?? "", (on) => (session.noTouch = on)),
     },
+    pauseSpec,
     {
       ...shape,
       name: "client|reply",
@@ -279,5 +285,6 @@ export const clientSpec = {
       ],
       plan: (args, session, server) => planUnblock(args, session, server),
     },
+    unpauseSpec,
   ],
 } as const satisfies CommandSpec;

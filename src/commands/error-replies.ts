@@ -307,6 +307,7 @@ export const DENIED_IN_SCRIPT: Readonly<Record<Denial["reason"], ErrorReply>> = 
 
 export const INVALID_CLIENT_ID = errorReply("ERR Invalid client ID");
 export const NO_SUCH_CLIENT = errorReply("ERR No such client");
+export const UNKNOWN_PAUSE_MODE = errorReply("ERR CLIENT PAUSE mode must be WRITE or ALL");
 export const UNKNOWN_UNBLOCK_REASON = errorReply(
   "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR",
 );

@@ -24,7 +24,6 @@ const COMMANDS = words(`
 /** CLUSTER and SENTINEL are listed in full, because the table has each as one command without subcommands. */
 const SUBCOMMANDS: ReadonlyMap<string, readonly string[]> = new Map([
   ["acl", words("load save")],
-  ["client", words("pause unpause")],
   [
     "cluster",
     words(`

@@ -47,6 +47,7 @@ export interface ServerPort {
   readonly locks: LockPort;
   readonly tracking: TrackingPort;
   readonly monitors: MonitorPort;
+  readonly pause: PausePort;
   /** Charges a connection to the tenant that it logs in to (`db` 0 for none). False if the tenant has used up its share. */
   admit(id: number, db: number): boolean;
   /** Closes a connection after its pending replies have been written. */
@@ -164,6 +165,12 @@ export interface MonitorPort {
   stop(session: Session): void;
   /** Sends a line to every monitor except `about`, the client that ran the command. */
   show(line: string, about: Session): void;
+}
+
+/** CLIENT PAUSE on this node. */
+export interface PausePort {
+  start(milliseconds: number, mode: "all" | "write"): void;
+  end(): void;
 }
 
 /** The blocked requests and lock sessions of this node's clients. */

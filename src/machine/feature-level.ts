@@ -114,6 +114,12 @@ export const FEATURES = {
    * that move.
    */
   moveFence: 6,
+
+  // Level 7.
+  /** CLIENT PAUSE and CLIENT UNPAUSE exist: a script that calls them gets "not allowed" instead of "unknown command". */
+  clientPause: 7,
+  /** Scripts have `math.random` and `math.randomseed`. At lower levels, both raise an error. */
+  scriptRandom: 7,
 } as const;
 
 /** The highest feature level that this build supports. */

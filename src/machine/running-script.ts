@@ -74,6 +74,10 @@ export class RunningScript implements ScriptHost, DirectCommands {
     this.#keyspace.work.add(steps);
   }
 
+  draw(bound: number): number {
+    return this.#keyspace.draw(bound);
+  }
+
   #noteLimit(reply: Reply): Reply {
     if (isLimitError(reply)) this.limitError ??= reply;
     return reply;

@@ -98,6 +98,7 @@ export async function serveClients(parts: ServingParts): Promise<void> {
     lockLog,
   });
   const dispatch: Dispatch = (args, connection) => {
+    if (server.pause.delays(args, connection, serverPort, dispatch)) return;
     dispatcher.dispatch(args, connection);
   };
   if (traces !== null && configuration.traceSlowCommands) {

@@ -96,6 +96,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
       statistics: () => server.tracking.statistics,
     },
     monitors: server.monitors,
+    pause: server.pause,
     admit: (id, db) => server.admit(id, db),
     kill: fatalOnFailure((id) => {
       server.connection(id)?.kill();

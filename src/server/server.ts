@@ -20,6 +20,7 @@ import { isTenantDatabase } from "../machine/namespace.ts";
 import type { UserRecord } from "../machine/users.ts";
 import { defaultDecoderLimits, RequestDecoder } from "../resp/decoder.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
+import { ClientPause } from "./client-pause.ts";
 import { ClientQuota } from "./client-quota.ts";
 import type { ConnectionHost, OutputLimits } from "./connection.ts";
 import { Connection } from "./connection.ts";
@@ -61,6 +62,7 @@ export type Dispatch = (args: readonly string[], connection: Connection) => void
 export class Server {
   readonly counters = new Counters();
   readonly slowLog: SlowLog;
+  readonly pause: ClientPause;
   readonly pubsub = new PubSub();
   readonly masterNames = new MasterNames();
   readonly tracking = new Tracking((id) => this.#connections.get(id));
@@ -118,6 +120,7 @@ export class Server {
     this.#clock = options.clock;
     this.#scheduler = options.scheduler;
     this.#settings = options.settings;
+    this.pause = new ClientPause(options.clock, options.scheduler);
     const { slowlogMicroseconds, slowlogEntriesMax } = options.settings.values;
     this.slowLog = new SlowLog(slowlogMicroseconds, slowlogEntriesMax);
     this.#settingsChanged();
@@ -161,12 +164,14 @@ export class Server {
         this.#staleInput.look();
       },
       inputEnded: (connection) => {
+        this.pause.clientLeft(connection);
         this.#staleInput.ended(connection);
       },
       wantsFlush: (connection) => {
         this.#wantsFlush(connection);
       },
       closed: (connection) => {
+        this.pause.clientLeft(connection);
         this.#staleInput.ended(connection);
         this.pubsub.leaveAll(connection);
         this.tracking.turnOff(connection);
@@ -301,6 +306,7 @@ export class Server {
   async stopAccepting(): Promise<void> {
     this.#stopping = true;
     this.#stopSweep();
+    this.pause.cancel();
     await this.#closeListeners();
     for (const connection of this.#connections.values()) {
       if (connection !== this.#caller) connection.end();
@@ -462,6 +468,7 @@ export class Server {
       const now = this.#clock.monotonicMs();
       for (const connection of this.#connections.values()) {
         if (connection.closeIfOverLimit() || connection.closeIfOverdue()) continue;
+        if (this.pause.has(connection)) continue;
         const idleMs = now - connection.session.lastCommandAtMs;
         // As in Redis, subscribers are exempt from the idle timeout.
         if (limitMs > 0 && idleMs > limitMs && connection.isIdle && !connection.isSubscribed) {

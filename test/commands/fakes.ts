@@ -140,6 +140,7 @@ export function fakeServer(
       stop: () => undefined,
       show: () => undefined,
     },
+    pause: { start: () => undefined, end: () => undefined },
     admit: () => true,
     kill: (id) => {
       killed.push(id);

@@ -10,8 +10,6 @@ const WITH_HELP = ["ACL", "CLIENT", "COMMAND", "CONFIG", "OBJECT", "PUBSUB", "SC
 const NOT_HERE = new Map([
   ["ACL LOAD", "users are replicated"],
   ["ACL SAVE", "users are replicated"],
-  ["CLIENT PAUSE", "nothing can be paused"],
-  ["CLIENT UNPAUSE", "nothing can be paused"],
   ["CLIENT UNBLOCK", "nothing blocks"],
   ["SCRIPT DEBUG", "a script runs on every replica; a debugger would stop the group"],
 ]);

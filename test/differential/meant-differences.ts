@@ -289,12 +289,6 @@ const TIMES: readonly MeantDifference[] = [
 /** Scripts must be deterministic. */
 const SCRIPTS: readonly MeantDifference[] = [
   {
-    title: "`math.random` and `math.randomseed` raise an error.",
-    reason: "Scripts must be deterministic. Pass random values in `ARGV`.",
-    applies: ({ ours }) => ours.includes("math.random and math.randomseed are not available"),
-    example: [["EVAL", "return math.random(1)", "0"]],
-  },
-  {
     title: "Lua's `tostring` prints the address of any table or function as zero.",
     reason: "Real memory addresses would make a script's result differ between nodes.",
     applies: ({ theirs, ours }) => ADDRESS.test(theirs) && ours.includes(": 0x000000000000"),

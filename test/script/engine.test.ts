@@ -289,14 +289,31 @@ suite(
       }
     });
 
-    test("there is no randomness, and the error says what to do", async () => {
+    test("below its feature level, math.random raises the error of earlier releases", async () => {
       const engine = await newEngine();
       for (const body of ["return math.random()", "math.randomseed(1)"]) {
+        const level = FEATURES.scriptRandom - 1;
+        const run = { sha: shaOf(body), body, keys: [], args: [], readOnly: false, level };
         assert.match(
-          JSON.stringify(runScript(engine, { body }).reply),
-          "Pass random values in ARGV",
+          JSON.stringify(engine.run(run, new RecordingHost()).reply),
+          "user_script:1: math.random and math.randomseed are not available: a script runs alike on every replica. Pass random values in ARGV",
         );
       }
+    });
+
+    test("math.random differs from run to run but not between replicas, and a seed lasts for one run", async () => {
+      const body = "return {math.random(1e9), math.random(1e9)}";
+      const busy = await newEngine();
+      const [one, other] = [new ScriptNode(busy), new ScriptNode(await newEngine())];
+      const seen = new Set<string>();
+      for (let run = 0; run < 20; run += 1) {
+        // The engine also serves other groups.
+        runScript(busy, { body: "math.randomseed(7) return math.random(10)" });
+        const reply = one.eval({ body });
+        assert.equal(other.eval({ body }), reply);
+        for (const number of reply as readonly number[]) seen.add(String(number));
+      }
+      assert.is(seen.size, 40);
     });
 
     test("what Redis 7.0 dies of is an error", async () => {

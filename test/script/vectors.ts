@@ -6,6 +6,26 @@ import type { Call } from "./script-fixture.ts";
 
 const plain = (bodies: readonly string[]): Call[] => bodies.map((body) => ({ body }));
 
+/** Redis is deterministic after `math.randomseed`. */
+export const random = plain([
+  ...["0", "1", "-1", "123456789", "2^31", "2^40+5", "3.9", "'12'"].map(
+    (seed) =>
+      `math.randomseed(${seed}) local t = {} for i = 1, 50 do t[i] = string.format('%.17g', math.random()) end return t`,
+  ),
+  "math.randomseed(5) return {math.random(1), math.random(100), math.random(2^31-1), math.random('7'), math.random(9.9)}",
+  "math.randomseed(5) return {math.random(-5, 5), math.random(3, 3), math.random(-2^31, -1), math.random(0, 2^31-2)}",
+  "math.randomseed(5) return {math.random(0, 2^31-1), math.random(-2^31, 2^31-1)}",
+  "math.randomseed(5) pcall(math.random, 0) return math.random(1e6)",
+  "math.randomseed(5) local a = math.random(1e6) math.randomseed(5) return a == math.random(1e6)",
+  "return {math.randomseed(1)}",
+  "local r = math.random() return r >= 0 and r < 1",
+  ...["0", "2, 1", "1, 2, 3", "'x'", "1, {}", "nil", "2^31"].map(
+    (args) => `return math.random(${args})`,
+  ),
+  "math.randomseed()",
+  "math.randomseed('x')",
+]);
+
 /** Values that scripts return. */
 export const returning = plain([
   "return 3.99",

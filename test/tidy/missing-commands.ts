@@ -36,9 +36,7 @@ const LATER_COMMANDS = [
   { what: "Functions", names: "fcall fcall_ro function", instead: "`EVALSHA`" },
   {
     what: "Administration",
-    names:
-      "acl|load acl|save bgrewriteaof bgsave save debug latency lolwut memory module monitor client|pause " +
-      "client|unpause",
+    names: "acl|load acl|save bgrewriteaof bgsave save debug latency lolwut memory module monitor",
     instead:
       "Paxlock saves ACL users and data automatically. For diagnostics, use `SLOWLOG` and `INFO`.",
   },

@@ -37,6 +37,10 @@ export class LuaContext {
   protocol = 2;
   /** Why the script is being ended. */
   breach: string | null = null;
+  /** The feature level of the running script. */
+  level = 0;
+  /** The state of `math.random`; null until the script calls `math.randomseed`. */
+  randomState: bigint | null = null;
   #steps = 0;
   #stepsMax = SCRIPT_STEPS_MAX;
   readonly #instance: LuaInstance;
@@ -65,6 +69,7 @@ export class LuaContext {
     this.host = host;
     this.protocol = 2;
     this.breach = null;
+    this.randomState = null;
     this.#steps = 0;
     this.#stepsMax = host?.tenantStepsMax ?? SCRIPT_STEPS_MAX;
   }

@@ -35,6 +35,7 @@ import { formatText, numberInBase } from "./lua-format.ts";
 import { messagePackFunctions } from "./lua-msgpack.ts";
 import { findOrMatch, gmatchStep, gsub } from "./lua-patterns.ts";
 import type { ScriptLibraries } from "./lua-prelude.ts";
+import { randomFunctions } from "./lua-random.ts";
 import { structFunctions } from "./lua-struct.ts";
 import { argumentText } from "./number-text.ts";
 
@@ -448,15 +449,8 @@ function loadText(context: LuaContext, state: LuaState, text: string, name: stri
 
 function textFunctions(context: LuaContext): [string, LuaFunction][] {
   const { api } = context;
-  const noRandomness: LuaFunction = (state) =>
-    context.raise(
-      state,
-      "math.random and math.randomseed are not available: a script runs alike on every replica. " +
-        "Pass random values in ARGV",
-    );
   return [
-    ["math.random", noRandomness],
-    ["math.randomseed", noRandomness],
+    ...randomFunctions(context),
     ["string.find", (state): number => findOrMatch(context, state, true)],
     ["string.match", (state): number => findOrMatch(context, state, false)],
     [

@@ -70,6 +70,7 @@ export interface LuaRun {
   readonly sha: string;
   readonly keys: readonly string[];
   readonly args: readonly string[];
+  readonly level: number;
 }
 
 /** Where the allocation counter starts, so that it reaches its fixed limit when a tenant's lower one is used up. */
@@ -158,6 +159,7 @@ export class LuaVm {
   /** Runs a compiled script. */
   run(image: LuaImage, run: LuaRun, host: ScriptHost): ScriptOutcome {
     this.#run = run;
+    this.#context.level = run.level;
     this.#reply = null;
     const ended = this.#guard(image, host, this.#execute);
     this.#run = null;

@@ -18,6 +18,8 @@ export interface ScriptHost {
   readonly tenantStepsMax?: number | null;
   /** Reports the steps that a rate-limited tenant's Lua script used. Native scripts are not charged. */
   spent?(steps: number): void;
+  /** Returns a random integer below `bound`, the same on all replicas. Without it, `math.random` starts from seed 0. */
+  draw?(bound: number): number;
   /** Handles `redis.log`, at level 0 (debug) to 3 (warning). It has no effect on the state. */
   log?(level: number, text: string): void;
   /** Called before the first command of a script that declared `#!lua flags=no-writes`. */
