@@ -51,6 +51,7 @@ const row: StateRow = {
   tokenCounter: 123_456,
   sinceMs: 1_204_567.5,
   writtenMs: 1_204_567.5,
+  client: "",
 };
 
 function entryCases(name: string, operation: Operation, count: number): Case[] {

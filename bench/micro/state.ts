@@ -28,7 +28,7 @@ function lock(row: number): RowWrite {
   const token = { tokenEpoch: 0, tokenCounter: row };
   return {
     row,
-    bytes: encodeStateRow({ kind: "string", row, db: 0, ...names, ...times, ...token }),
+    bytes: encodeStateRow({ kind: "string", row, db: 0, client: "", ...names, ...times, ...token }),
   };
 }
 

@@ -481,6 +481,9 @@ export const PATTERN_BYTES_MAX = 1024;
 /** Length of a client or library name. `CLIENT LIST` returns these names for every connection. */
 export const CLIENT_NAME_BYTES_MAX = 1024;
 
+/** Length of the client name and of the user name that are logged with each write. Longer names are truncated. */
+export const IDENTITY_NAME_BYTES_MAX = 128;
+
 /**
  * Total size of the values that a script or transaction replaces or deletes. The old values stay in memory in case the
  * changes must be rolled back.
@@ -536,6 +539,9 @@ export const EXPIRE_MS_MAX = 2 ** 52;
  * measured and rounded up. It is a constant because all replicas must reject the same operations.
  */
 export const ITEM_OVERHEAD_BYTES = 256;
+
+/** Memory overhead that is counted once for each client that has keys in a database, measured and rounded up. */
+export const CLIENT_OVERHEAD_BYTES = 128;
 
 /**
  * Memory for keys and values. One gigabyte holds about three million locks. Data is also limited to about 40% of the

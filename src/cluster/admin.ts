@@ -15,8 +15,9 @@ import { statusReply } from "../commands/paxos-status.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { placementOperation } from "../machine/moves/map-operations.ts";
 import { hostsOf, isDraining } from "../machine/placement.ts";
-import type { AdminMessage, AdminReplyMessage } from "../wire/peer-messages.ts";
+import type { AdminMessage, AdminReplyMessage, ClientAdminMessage } from "../wire/peer-messages.ts";
 import type { ReplySink } from "../group/request.ts";
+import { onBehalfOf } from "../group/request.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { Group } from "../group/group.ts";
@@ -102,8 +103,10 @@ export class Admin {
   }
 
   /** Runs a command that another node has forwarded, and sends the reply back. */
-  received(from: NodeId, { id, args }: AdminMessage): void {
+  received(from: NodeId, message: AdminMessage | ClientAdminMessage): void {
+    const { id, args } = message;
     const sink: ReplySink = {
+      context: { client: message.kind === "admin" ? undefined : message.client },
       resolve: (reply) => {
         this.#context.outbound.add(from, { kind: "admin-reply", id, reply });
       },
@@ -236,8 +239,11 @@ export class Admin {
     if (!group.hosted.leads) return WAIT;
     if (count === null) return current;
     if (count === current) return OK;
-    task.isStarted = this.#placement.setReplicas(count, (reply) => {
-      if (this.#tasks.has(task.id)) this.#finish(task, reply);
+    task.isStarted = this.#placement.setReplicas(count, {
+      context: onBehalfOf(task.sink),
+      resolve: (reply) => {
+        if (this.#tasks.has(task.id)) this.#finish(task, reply);
+      },
     });
     return WAIT;
   }
@@ -257,6 +263,7 @@ export class Admin {
     }
     task.isStarted = true;
     group.write(placementOperation({ kind: "balancing", on: word === "on" }), {
+      context: onBehalfOf(task.sink),
       resolve: (reply) => {
         if (this.#tasks.has(task.id)) this.#finish(task, isError(reply) ? reply : OK);
       },
@@ -275,7 +282,7 @@ export class Admin {
       const member = group.summary.members.find(({ id }) => id === node);
       if (member !== undefined && member.address !== address)
         return reject(`node ${node} is being removed`);
-      this.#drains.cancel(node);
+      this.#drains.cancel(node, onBehalfOf(task.sink));
       return WAIT;
     }
     // Adding a node is idempotent, because the client may have missed the first reply.
@@ -335,7 +342,7 @@ export class Admin {
     }
     if (isDraining(routes.map, node)) return WAIT;
     if (task.hasSeenDrain) return reject(`PAXOS.ADDNODE has cancelled the removal of node ${node}`);
-    const error = this.#drains.start(node);
+    const error = this.#drains.start(node, onBehalfOf(task.sink));
     if (error !== null) return reject(error);
     task.isStarted = true;
     return WAIT;
@@ -396,7 +403,11 @@ export class Admin {
     if (task.isFromPeer) return errors.ASK_ANOTHER;
     if (outbound.isConnected(node)) {
       task.forwardedTo = node;
-      outbound.add(node, { kind: "admin", id: task.id, args: task.args });
+      const { id, args } = task;
+      const client = task.sink.context?.client;
+      if (client === undefined || outbound.featureLevelOf(node) < FEATURES.clientIdentity) {
+        outbound.add(node, { kind: "admin", id, args });
+      } else outbound.add(node, { kind: "client-admin", id, args, client });
     }
     return WAIT;
   }

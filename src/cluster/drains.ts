@@ -7,6 +7,7 @@
  * The mark in the map is the only state, so the removal finishes even if the client or the leader goes away.
  */
 import type { NodeId } from "../base/ids.ts";
+import type { RequestContext } from "../group/request.ts";
 import type { ActionNote } from "../machine/cluster-map.ts";
 import { foundedGroups } from "../machine/cluster-map.ts";
 import { placementOperation } from "../machine/moves/map-operations.ts";
@@ -30,19 +31,24 @@ export class Drains {
   }
 
   /** Tries to mark a node as draining. Returns the reason why it cannot be removed, or null. Call it until the mark is set. */
-  start(node: NodeId): string | null {
+  start(node: NodeId, context: RequestContext): string | null {
     const cluster = this.#balancer.clusterState();
     if (cluster === null) return null;
     const error = removalError(cluster, node);
     if (error !== null) return error;
-    this.#mark(node, true, { action: `drain node ${node}`, reason: "PAXOS.REMOVENODE" });
+    this.#mark(node, true, { action: `drain node ${node}`, reason: "PAXOS.REMOVENODE" }, context);
     return null;
   }
 
   /** Tries to clear the mark, unless it is too late. Call it until the mark is gone. */
-  cancel(node: NodeId): void {
+  cancel(node: NodeId, context: RequestContext): void {
     if (node === this.#removing) return;
-    this.#mark(node, false, { action: `stop draining node ${node}`, reason: "PAXOS.ADDNODE" });
+    this.#mark(
+      node,
+      false,
+      { action: `stop draining node ${node}`, reason: "PAXOS.ADDNODE" },
+      context,
+    );
   }
 
   /** Removes a node that has been drained. Call this periodically. */
@@ -73,12 +79,13 @@ export class Drains {
   }
 
   /** The compare-and-set fails if another operator was faster. The caller then checks its conditions again. */
-  #mark(node: NodeId, draining: boolean, note: ActionNote): void {
+  #mark(node: NodeId, draining: boolean, note: ActionNote, context: RequestContext): void {
     if (this.#isWriting) return;
     this.#isWriting = true;
     const expected = placementVersion(this.#context.routes.map);
     const operation = placementOperation({ kind: "drain", node, draining }, { expected, note });
     this.#context.group(0).write(operation, {
+      context,
       resolve: () => {
         this.#isWriting = false;
       },

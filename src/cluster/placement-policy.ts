@@ -6,6 +6,8 @@ import type { GroupId, NodeId } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import { errorReply, isError, OK } from "../base/reply.ts";
 import { NO_OP } from "../group/no-op.ts";
+import type { ReplySink } from "../group/request.ts";
+import { IGNORE_REPLY, wrapSink } from "../group/request.ts";
 import type { NodeReport } from "../group/peer-reports.ts";
 import { foundedGroups } from "../machine/cluster-map.ts";
 import { FEATURES } from "../machine/feature-level.ts";
@@ -47,10 +49,10 @@ export class PlacementPolicy {
   }
 
   /**
-   * Sets the replica count, after {@link replicasError} has found no error. Returns false, and never calls `done`, if
+   * Sets the replica count, after {@link replicasError} has found no error. Returns false, and never resolves `sink`, if
    * the cluster is not ready yet and the caller must try again.
    */
-  setReplicas(count: number, done: (reply: Reply) => void): boolean {
+  setReplicas(count: number, sink: ReplySink): boolean {
     const { groups, members, routes } = this.#context;
     const { map } = routes;
     // An idle group reaches a new feature level only with its next entry.
@@ -68,9 +70,11 @@ export class PlacementPolicy {
     }
     const note = { action: `keep ${count} replicas of each group`, reason: "set by an operator" };
     const options = { expected: placementVersion(map), note };
-    this.#write(0, placementOperation({ kind: "replicas", count, hosts }, options), (reply) => {
-      done(isError(reply) ? reply : OK);
-    });
+    this.#write(
+      0,
+      placementOperation({ kind: "replicas", count, hosts }, options),
+      wrapSink(sink, (reply) => sink.resolve(isError(reply) ? reply : OK)),
+    );
     // The zones follow immediately, so that the balancer does not act on a map without them.
     this.#updateNodes();
     return true;
@@ -112,7 +116,7 @@ export class PlacementPolicy {
   #followOption(): void {
     const { replicas = 0 } = this.#context.options;
     if (replicas === 0 || this.#dissenter() !== undefined) return;
-    if (this.replicasError(replicas) === null) this.setReplicas(replicas, () => undefined);
+    if (this.replicasError(replicas) === null) this.setReplicas(replicas, IGNORE_REPLY);
   }
 
   /** Returns a node whose `--replicas` is different from this node's, or not known yet. */
@@ -174,15 +178,16 @@ export class PlacementPolicy {
     return (this.#pending.get(group) ?? 0) > 0;
   }
 
-  #write(group: GroupId, operation: Operation, done?: (reply: Reply) => void): void {
+  #write(group: GroupId, operation: Operation, sink = IGNORE_REPLY): void {
     const count = (change: number): void => {
       this.#pending.set(group, (this.#pending.get(group) ?? 0) + change);
     };
     count(1);
     this.#context.group(group).write(operation, {
+      context: sink.context,
       resolve: (reply) => {
         count(-1);
-        done?.(reply);
+        sink.resolve(reply);
       },
     });
   }

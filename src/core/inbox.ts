@@ -66,6 +66,9 @@ function dispatch(node: Recipients, from: NodeId, message: PeerMessage): void {
       if (node.reports.received(from, message, node.clock.monotonicMs())) node.replica.checkDisks();
       else if (!node.isStopping) node.admin.received(from, message);
       return;
+    case "client-admin":
+      if (!node.isStopping) node.admin.received(from, message);
+      return;
     case "admin-reply":
       node.admin.replied(from, message);
       return;

@@ -146,7 +146,7 @@ function estimate(message: PeerMessage): number {
     case "paxos":
       return consensusBytes(message.message);
     case "forward":
-      return sizeOf(message.operation);
+      return sizeOf(message.operation) + (message.client?.length ?? 0);
     case "forwarded":
     case "wait-answer":
     case "admin-reply":
@@ -174,6 +174,7 @@ function estimate(message: PeerMessage): number {
     case "snapshot-request":
     case "snapshot-ack":
     case "admin":
+    case "client-admin":
       return SMALL;
     default:
       return unreachable(message);

@@ -4,12 +4,15 @@
  * Code that wants to see a reply first wraps the sink with {@link wrapSink}. The wrapper has its own callback and shares
  * the context, so a new field of the context reaches the group without a change to any wrapper.
  */
+import type { ClientIdentity } from "../base/client-identity.ts";
 import type { Reply } from "../base/reply.ts";
 import type { KeyWitness } from "./key-witness.ts";
 import type { RequestTrace } from "./request-trace.ts";
 
 /** Facts about one client request. They are the same for every operation that is sent on its behalf. */
 export interface RequestContext {
+  /** The client that sent the request, as it was when the command was read. A write is logged with it. */
+  readonly client?: ClientIdentity | undefined;
   /** Receives the keys that the operation reads and changes, when this node applies it. */
   readonly witness?: KeyWitness | null;
   /** Receives the progress of the operation, if tracing is enabled. */
@@ -50,6 +53,11 @@ export function wrapSink<Context extends RequestContext>(
   resolve: (reply: Reply) => void,
 ): ReplySink<Context> {
   return { context: sink.context, resolve };
+}
+
+/** Returns a context that names the client of `sink`, for a write that must run even if that client gives up. */
+export function onBehalfOf(sink: Pick<ReplySink, "context">): RequestContext {
+  return { client: sink.context?.client };
 }
 
 /** For an operation whose reply is not needed. */

@@ -1,4 +1,5 @@
 /** A log entry: a batch of operations, with the leader's timestamps and the origin of each forwarded operation. */
+import type { ClientIdentity } from "../base/client-identity.ts";
 import type { Millis, NodeId, WallMillis } from "../base/ids.ts";
 import type { Operation } from "./operation.ts";
 
@@ -61,6 +62,11 @@ export interface Entry {
    */
   readonly wallMs: WallMillis;
   readonly operations: readonly Operation[];
+  /**
+   * The client that sent each operation; empty for an operation of a node itself. It may be absent if no operation has a client,
+   * and always is below the feature `clientIdentity`.
+   */
+  readonly clients?: readonly ClientIdentity[] | undefined;
   /** Null in a single-node cluster, where leadership cannot change. */
   readonly proposal: Proposal | null;
   /**

@@ -23,6 +23,7 @@ export class EventRecorder {
   position = 0;
   /** The origin of the running operation. */
   sender = NO_SENDER;
+  /** The client of a running LOCK.BREAK or LOCK.REVOKE, for log entries that name no clients. */
   senderAddress = "";
   #operation = NO_OPERATION;
   #undoLength = 0;

@@ -9,6 +9,7 @@
  * Three kinds are hints: `keys-read`, `lock-changed` and `cycle-possible`. A hint has no position of its own and
  * repeats that of the preceding event, so adding or dropping a hint renumbers nothing.
  */
+import type { ClientIdentity } from "../base/client-identity.ts";
 import type { GroupId, Millis, NodeId, Slot, WallMillis } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { LockMode } from "./locks/lock-operation.ts";
@@ -57,20 +58,23 @@ export interface LockEvent<Kind extends LockEventKind = LockEventKind> extends N
   readonly mode: LockMode;
   /** The remaining lease of a hold, or the lease that a request asked for. Null for a lease that never expires. */
   readonly leaseMs: Millis | null;
-  /** The session of the holder or requester. This field and the next three are set only by `LOCK.*` commands. */
+  /** The session of the holder or requester. This field and the next two are set only by `LOCK.*` commands. */
   readonly session: string;
   /** The node that the holder or requester is connected to. */
   readonly node: NodeId;
   /** The boot counter of that node. */
   readonly boot: number;
-  /** The network address of the holder or requester. */
-  readonly address: string;
+  /** The holder or requester. Below the feature `clientIdentity`, only the address of a `LOCK.*` client is known. */
+  readonly client: ClientIdentity;
   /** The node that sent the operation behind this event. 0 for expiries, for ended waits and on a single node. */
   readonly senderNode: NodeId;
   /** The boot counter of the sending node. */
   readonly senderBoot: number;
-  /** The address of the client that sent `LOCK.BREAK` or `LOCK.REVOKE`. */
-  readonly senderAddress: string;
+  /**
+   * The client that sent the operation behind this event, such as a break, a DEL or a flush. Empty for expiries, ended
+   * sessions, timeouts and grants to waiters.
+   */
+  readonly senderClient: ClientIdentity;
   /** The reason given to `LOCK.BREAK` or `LOCK.REVOKE`, or the error that a denied request received. */
   readonly reason: string;
   /** The place of a `queued` request in the queue, starting at 1. */

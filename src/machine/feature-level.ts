@@ -120,6 +120,8 @@ export const FEATURES = {
   clientPause: 7,
   /** Scripts have `math.random` and `math.randomseed`. At lower levels, both raise an error. */
   scriptRandom: 7,
+  /** Log entries name the client that sent each operation, and keys, holders and waiters store its identity. */
+  clientIdentity: 7,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -126,6 +126,7 @@ export class Machine {
     expireDue(this.#keyspace, this.#expiredPerEntryMax);
     this.#serveWaiters();
     const { operations, origins } = entry;
+    const clients = this.level < FEATURES.clientIdentity ? undefined : entry.clients;
     const replies: Reply[] = [];
     let nextRead = 0;
     let nextOrigin = 0;
@@ -135,6 +136,7 @@ export class Machine {
       const origin = nextOrigin < origins.length ? origins[nextOrigin] : undefined;
       const isForwarded = origin?.index === replies.length;
       events.beginOperation(replies.length, isForwarded ? origin : entry.proposal);
+      if (clients !== undefined) this.#keyspace.client = clients[replies.length] ?? "";
       if (isForwarded) {
         nextOrigin += 1;
         replies.push(this.#executeOnce(operation, origin));
@@ -142,6 +144,7 @@ export class Machine {
         replies.push(this.#executor.execute(operation));
       }
       events.endOperation();
+      this.#keyspace.client = "";
       this.#serveWaiters();
     }
     assert(nextOrigin === origins.length, "every origin is that of an operation");

@@ -21,6 +21,8 @@ export interface RowFields {
   /** Any number, as times are. */
   number(value: number): number;
   text(value: string): string;
+  /** A string that was added to the end of a released row. It is not stored if empty, so the older bytes stay valid. */
+  lastText(value: string): string;
   texts(value: readonly string[]): readonly string[];
   /** A choice of words, as its place in the list: never change the order, append only. */
   word<Word extends string>(words: readonly [Word, ...Word[]], value: Word): Word;
@@ -50,6 +52,7 @@ export const COPY: RowFields = {
   varint: (value) => value,
   number: (value) => value,
   text: (value) => value,
+  lastText: (value) => value,
   texts: (value) => value,
   word: (_words, value) => value,
   flag: (_bit, value) => value,

@@ -6,6 +6,7 @@
  * could change its result.
  */
 import { present } from "../base/assert.ts";
+import type { ClientIdentity } from "../base/client-identity.ts";
 import type { Reply } from "../base/reply.ts";
 import type { OperationOrigin } from "../machine/entry.ts";
 import type { PlacedRead } from "../machine/machine.ts";
@@ -19,6 +20,7 @@ export type OriginName = Omit<OperationOrigin, "index">;
 
 export class Batch {
   readonly operations: Operation[] = [];
+  readonly clients: ClientIdentity[] = [];
   readonly sinks: ReplySink[] = [];
   readonly reads: PlacedRead[] = [];
   readonly readSinks: ReplySink[] = [];
@@ -40,7 +42,9 @@ export class Batch {
   add(operation: Operation, sink: ReplySink): number {
     this.operations.push(operation);
     this.sinks.push(sink);
-    const bytes = sizeOf(operation);
+    const client = sink.context?.client ?? "";
+    this.clients.push(client);
+    const bytes = sizeOf(operation) + client.length;
     this.bytes += bytes;
     return bytes;
   }

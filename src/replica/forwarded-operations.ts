@@ -5,6 +5,7 @@
  * dropped, so the original keeps its position. A duplicate of a finished write gets the reply that the state machine
  * has stored for it.
  */
+import type { ClientIdentity } from "../base/client-identity.ts";
 import type { NodeId } from "../base/ids.ts";
 import { PEER_REPLY_BYTES_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
@@ -12,7 +13,7 @@ import { SequenceMap } from "../base/sequence-map.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import { isNoOp } from "../group/no-op.ts";
-import type { OriginSink } from "../group/request.ts";
+import type { OriginSink, RequestContext } from "../group/request.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { ForwardedMessage, ForwardMessage } from "../wire/peer-messages.ts";
 import type { Admission } from "./admission.ts";
@@ -29,12 +30,13 @@ interface Origin {
 }
 
 /** Sends the reply to one operation back to its origin. */
-class ForwardedSink implements OriginSink {
+class ForwardedSink implements OriginSink, RequestContext {
   readonly origin: NodeId;
   readonly boot: number;
   readonly sequence: number;
   readonly attempt: number;
   readonly read: boolean;
+  readonly client: ClientIdentity | undefined;
   readonly #owner: ForwardedOperations;
 
   constructor(owner: ForwardedOperations, origin: NodeId, message: ForwardMessage) {
@@ -44,6 +46,11 @@ class ForwardedSink implements OriginSink {
     this.sequence = message.sequence;
     this.attempt = message.attempt;
     this.read = message.read;
+    this.client = message.client;
+  }
+
+  get context(): RequestContext {
+    return this;
   }
 
   resolve(reply: Reply): void {

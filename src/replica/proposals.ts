@@ -183,6 +183,7 @@ export class Proposals {
         level >= FEATURES.binaryInternalOperations
           ? batch.operations
           : batch.operations.map((operation) => downgrade(operation, level)),
+      clients: level >= FEATURES.clientIdentity ? batch.clients : undefined,
       proposal,
       origins: batch.origins.length === 0 ? NO_ORIGINS : batch.origins,
       ...(isBounded ? { stateBytesMax } : {}),

@@ -1,4 +1,5 @@
 /** The base class of all commands that can block a connection. `blocked-table.ts` describes how they are managed. */
+import type { ClientIdentity } from "../base/client-identity.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { ClientContext, Lane, RoutedSink } from "./lane.ts";
 
@@ -32,7 +33,11 @@ export abstract class BlockedRequest {
   }
 
   get lane(): Lane | undefined {
-    return this.client?.lane;
+    return this.clientContext?.lane;
+  }
+
+  get client(): ClientIdentity | undefined {
+    return this.clientContext?.client;
   }
 
   /** Sends the reply, unless the client already has one or has disconnected. */
@@ -42,7 +47,7 @@ export abstract class BlockedRequest {
     sink?.resolve(reply);
   }
 
-  protected get client(): ClientContext | undefined {
+  protected get clientContext(): ClientContext | undefined {
     return this.#sink?.context;
   }
 

@@ -68,7 +68,7 @@ export class EveryGroup {
     const replies = groups.map((): Reply => null);
     const method = isWrite(operation) ? "write" : "readBehindWrites";
     // A write must run in all groups or in none, so it continues when its client gives up.
-    const context = { witness: sink.context?.witness ?? null };
+    const context = { witness: sink.context?.witness ?? null, client: sink.context?.client };
     let missing = groups.length;
     for (const { id: group, summary } of groups) {
       const { version } = summary.ownership;

@@ -20,6 +20,7 @@ import { FORWARDED_OPERATIONS_MAX, STRANGER_WAIT_MS } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { SequenceMap } from "../base/sequence-map.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import { downgrade } from "../machine/legacy/json-commands.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ForwardedMessage } from "../wire/peer-messages.ts";
@@ -386,6 +387,7 @@ export class ForwardQueue implements ForwardPort {
     const { boot, tick, requestTicks, timings, outbound } = this.#context;
     const { sequence, read, operation } = item;
     const deadlineMs = Math.max(0, item.sinceTick + requestTicks - tick) * timings.tickMs;
+    const level = outbound.featureLevelOf(leader);
     item.exposures += 1;
     item.attempts += 1;
     outbound.add(leader, {
@@ -397,7 +399,8 @@ export class ForwardQueue implements ForwardPort {
       floor: this.#floor,
       read,
       deadlineMs,
-      operation: downgrade(operation, outbound.featureLevelOf(leader)),
+      operation: downgrade(operation, level),
+      client: read || level < FEATURES.clientIdentity ? undefined : item.context?.client,
     });
     if (this.#context.traces) item.context?.trace?.reached("forwarded", { node: leader });
   }

@@ -181,11 +181,11 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
   }
 
   get trace(): RequestTrace | null {
-    return this.client?.trace ?? null;
+    return this.clientContext?.trace ?? null;
   }
 
   get isAbandoned(): boolean {
-    return !this.hasClient || this.client?.isAbandoned === true;
+    return !this.hasClient || this.clientContext?.isAbandoned === true;
   }
 
   sentTo(group: GroupId): void {

@@ -101,7 +101,7 @@ export class TicketWait extends BlockedRequest {
     if (!this.hasClient) return;
     const check = this.#check;
     this.#check = undefined;
-    const context = { lane: this.lane };
+    const context = { lane: this.lane, client: this.client };
     if (check === undefined) {
       this.#state = {
         kind: "claiming",

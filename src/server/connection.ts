@@ -693,6 +693,7 @@ export class Connection implements ReplyOwner, Subscriber {
       silent: this.#takeSilence(),
       fresh,
       witness: this.tracked,
+      client: this.session.identity,
       finish,
     });
     this.#queue.push(pending);
@@ -708,6 +709,7 @@ export class Connection implements ReplyOwner, Subscriber {
       silent: false,
       fresh: true,
       witness: null,
+      client: "",
       finish: undefined,
     });
     this.#queue.pushDone(pending, reply, replyBytes(reply, REPLY_BYTES_MAX));

@@ -4,6 +4,7 @@ import type { Reply } from "../base/reply.ts";
 import type { EveryGroupPlan, GroupPlan, StepsPlan } from "../commands/plan.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import type { GroupsSink } from "../group/request.ts";
+import { onBehalfOf } from "../group/request.ts";
 import { isWrite } from "../machine/operations/table.ts";
 import { isMoved } from "../machine/results.ts";
 import type { RoutedSink, SendMethod } from "../router/lane.ts";
@@ -43,6 +44,7 @@ export function sendToAll(node: NodeCore, plan: EveryGroupPlan, sink: RoutedSink
 
 export function runSteps(node: NodeCore, { first, next }: StepsPlan, sink: RoutedSink): void {
   const step: RoutedSink = {
+    context: onBehalfOf(sink),
     resolve: (reply) => {
       const plan = next(reply);
       if (plan.kind === "steps") {

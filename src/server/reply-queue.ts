@@ -4,6 +4,7 @@
  * The commands of a pipeline can finish in any order, but RESP has no request ids, so a reply is written only after all
  * earlier ones. The queue is a linked list. While it is empty, the connection writes replies directly.
  */
+import type { ClientIdentity } from "../base/client-identity.ts";
 import type { Reply } from "../base/reply.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
 import type { ClientContext, Lane, RoutedSink } from "../router/lane.ts";
@@ -43,6 +44,7 @@ export class PendingReply implements RoutedSink, ClientContext {
   readonly fresh: boolean;
   /** With CLIENT TRACKING, this records the keys that the command uses and is notified when the reply is written. */
   readonly witness: TrackedCommand | null;
+  readonly client: ClientIdentity;
   readonly #finish: ((reply: Reply) => Reply) | undefined;
 
   constructor(
@@ -55,6 +57,7 @@ export class PendingReply implements RoutedSink, ClientContext {
       readonly silent: boolean;
       readonly fresh: boolean;
       readonly witness: TrackedCommand | null;
+      readonly client: ClientIdentity;
       readonly finish: ((reply: Reply) => Reply) | undefined;
     },
   ) {
@@ -66,6 +69,7 @@ export class PendingReply implements RoutedSink, ClientContext {
     this.silent = command.silent;
     this.fresh = command.fresh;
     this.witness = command.witness;
+    this.client = command.client;
     this.#finish = command.finish;
   }
 

@@ -1,4 +1,6 @@
 /** The mutable per-connection state that commands can access. */
+import type { ClientIdentity } from "../base/client-identity.ts";
+import { encodeClient } from "../base/client-identity.ts";
 import type {
   ListenerKind,
   Session,
@@ -45,6 +47,12 @@ export class ClientSession implements Session {
   inputBytes = 0;
   outputBytes = 0;
   commandsProcessed = 0;
+  /** The last result of {@link identity}, with the name and user that it was built from. */
+  #encoded: {
+    readonly name: string;
+    readonly user: string;
+    readonly identity: ClientIdentity;
+  } | null = null;
 
   constructor(options: {
     readonly id: number;
@@ -68,5 +76,14 @@ export class ClientSession implements Session {
     this.connectedAtMs = options.connectedAtMs;
     this.lastCommandAtMs = options.connectedAtMs;
     this.authenticated = options.authenticated;
+  }
+
+  /** It is encoded again only after the name or the user has changed. */
+  get identity(): ClientIdentity {
+    const { name, user } = this;
+    if (this.#encoded?.name !== name || this.#encoded.user !== user) {
+      this.#encoded = { name, user, identity: encodeClient(this) };
+    }
+    return this.#encoded.identity;
   }
 }

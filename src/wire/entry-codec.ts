@@ -3,14 +3,16 @@
  *
  * ```
  * entry    = version:u8 (2)  parts:varint (1 proposal + 2 origins + 4 chained + 8 × level)
- *            nowMs:number  wallMs:number  [proposal]  count:varint  operation × count
+ *            nowMs:number  wallMs:number  [proposal]  count:varint  ([client]  operation) × count
  *            [count:varint  origin × count]
  * proposal = node:u8  boot:varint  number:varint  [back:varint]
+ * client   = code:u8 (89)  identity:text
  * origin   = gap:varint  node:u8  boot:varint  sequence:varint  behind:varint
  * ```
  * `back` is present in a chained entry. It is the distance, at least 1, to the proposal that the entry
  * depends on. `gap` is the number of operations between this origin's operation and that of the previous
- * origin. `behind` is the sequence number minus the floor.
+ * origin. `behind` is the sequence number minus the floor. A `client` is written only where it changes, and applies
+ * to all later operations. An empty identity means no client, which is also the initial value.
  *
  * `base/bytes.ts` defines the primitives, and `machine/operations/` defines the operations. The first
  * byte is never 0xFF, which marks the values that Paxos itself writes. An entry has no checksum, because
@@ -20,6 +22,7 @@
  * limit. Version 1 is read but no longer written. It has no `parts`, proposal or origins.
  */
 import { assert } from "../base/assert.ts";
+import type { ClientIdentity } from "../base/client-identity.ts";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import type { Entry, OperationOrigin, Proposal } from "../machine/entry.ts";
 import { NO_ORIGINS } from "../machine/entry.ts";
@@ -39,6 +42,9 @@ const SINGLE_NODE_VERSION = 1;
 
 /** Limits the work of applying one entry. Batches are closed long before they reach this size. */
 export const MAXIMUM_OPERATIONS = 65_536;
+
+/** No operation may have this code. */
+export const CLIENT_CODE = 89;
 
 const HAS_PROPOSAL = 1;
 const HAS_ORIGINS = 2;
@@ -64,7 +70,7 @@ export function encodeEntry(entry: Entry): Uint8Array {
   if (stateBytesMax !== undefined) scratch.varint(stateBytesMax);
   if (proposal !== null) writeProposal(scratch, proposal);
   scratch.varint(operations.length);
-  for (const operation of operations) writeOperation(scratch, operation);
+  writeOperations(scratch, entry);
   if (origins.length > 0) writeOrigins(scratch, origins, operations.length);
   return scratch.take();
 }
@@ -110,8 +116,18 @@ function decode(bytes: Uint8Array): Entry | string {
   const count = reader.count(1);
   if (count > MAXIMUM_OPERATIONS) return `the entry claims ${count} operations`;
   const operations: Operation[] = [];
+  let clients: ClientIdentity[] | null = null;
+  let client = "";
   for (let index = 0; index < count; index++) {
-    const code = reader.u8();
+    let code = reader.u8();
+    if (code === CLIENT_CODE) {
+      const next = reader.text();
+      if (next === client) reader.fail();
+      client = next;
+      clients ??= operations.map(() => "");
+      code = reader.u8();
+    }
+    clients?.push(client);
     const operation = readOperation(reader, code);
     if (reader.failed()) break;
     if (operation === null) {
@@ -123,8 +139,24 @@ function decode(bytes: Uint8Array): Entry | string {
   const origins = (parts & HAS_ORIGINS) === 0 ? NO_ORIGINS : readOrigins(reader, count);
   if (reader.failed()) return "the origins are cut off or malformed";
   if (!reader.finished()) return `${reader.remaining} bytes are left after the end of the entry`;
-  const entry = { level, nowMs, wallMs, operations, proposal, origins };
+  const entry =
+    clients === null
+      ? { level, nowMs, wallMs, operations, proposal, origins }
+      : { level, nowMs, wallMs, operations, clients, proposal, origins };
   return limit === null ? entry : { ...entry, ...limit };
+}
+
+function writeOperations(writer: ByteWriter, { operations, clients }: Entry): void {
+  let previous = "";
+  for (let index = 0; index < operations.length; index++) {
+    const client = clients?.[index] ?? "";
+    if (client !== previous) {
+      writer.u8(CLIENT_CODE);
+      writer.text(client);
+      previous = client;
+    }
+    writeOperation(writer, operations[index] as Operation);
+  }
 }
 
 function partsOf({ proposal, origins }: Entry): number {

@@ -7,7 +7,8 @@
  * message          = code:u8  the fields of its kind
  * paxos            = group  the consensus message, see consensus-codec.ts
  * forward          = group  boot:varint  sequence:varint  attempt:varint  behind:varint
- *                    read:u8 (0 or 1)  deadlineMs:number  operation, see machine/operations/
+ *                    purpose:u8 (0 write, 1 read, 2 write of a client)  deadlineMs:number
+ *                    operation, see machine/operations/  [client:text]
  * forwarded        = group  boot:varint  sequence:varint  attempt:varint
  *                    outcome:u8 (0 reply, 1 refused)  leader:u8  reply, see reply-codec.ts
  * snapshot-request = group  slot:varint
@@ -15,6 +16,7 @@
  *                    count:varint  (gap:varint  length:varint  bytes) × count  last:u8 (0 or 1)
  * snapshot-ack     = group  transfer:varint  index:varint
  * admin            = id:varint  count:varint  text × count
+ * client-admin     = as admin  client:text
  * admin-reply      = id:varint  reply
  * publish          = channel:text  message:text
  * subscriptions    = id:varint  count:varint  node:u8 × count  count:varint  text × count
@@ -61,6 +63,8 @@ import { readReply, writeReply } from "./reply-codec.ts";
 /** The format of bodies that this version writes and reads. */
 export const PEER_VERSION = 1;
 
+const PURPOSES = ["write", "read", "client-write"] as const;
+
 const OUTCOMES = ["reply", "refused"] as const;
 
 /** Code and one field. */
@@ -97,14 +101,16 @@ const ROWS: {
     code: 2,
     write(writer, message) {
       const { group, boot, sequence, attempt, floor, read, deadlineMs, operation } = message;
+      const client = read ? undefined : message.client;
       writer.varint(group);
       writer.varint(boot);
       writer.varint(sequence);
       writer.varint(attempt);
       writer.varint(sequence - floor);
-      writeFlag(writer, read);
+      writeWord(writer, PURPOSES, read ? "read" : client === undefined ? "write" : "client-write");
       writer.number(Math.max(0, deadlineMs));
       writeOperation(writer, operation);
+      if (client !== undefined) writer.text(client);
     },
     read(reader) {
       const group = readGroup(reader);
@@ -112,23 +118,19 @@ const ROWS: {
       const sequence = reader.varint();
       const attempt = reader.varint();
       const floor = sequence - reader.varint();
-      const read = readFlag(reader);
+      const purpose = readWord(reader, PURPOSES);
+      const read = purpose === "read";
       const deadlineMs = reader.number();
       const operation = readOperation(reader, reader.u8());
       if (operation === null || floor < 0 || deadlineMs < 0) reader.fail();
       if (operation === null || (read && isWrite(operation))) reader.fail();
+      const client = purpose === "client-write" ? reader.text() : undefined;
       if (operation === null || reader.failed()) return null;
-      return {
-        kind: "forward",
-        group,
-        boot,
-        sequence,
-        attempt,
-        floor,
-        read,
-        deadlineMs,
-        operation,
-      };
+      const kind = "forward";
+      // Two literals, because a spread is slow.
+      return client === undefined
+        ? { kind, group, boot, sequence, attempt, floor, read, deadlineMs, operation }
+        : { kind, group, boot, sequence, attempt, floor, read, deadlineMs, operation, client };
     },
   },
   forwarded: {
@@ -293,6 +295,19 @@ const ROWS: {
         endsMs: reader.number(),
         reply: readReply(reader),
       };
+    },
+  },
+  // From the feature `clientIdentity` on.
+  "client-admin": {
+    code: 27,
+    write(writer, { id, args, client }) {
+      writer.varint(id);
+      writeTexts(writer, args);
+      writer.text(client);
+    },
+    read(reader) {
+      const id = reader.varint();
+      return { kind: "client-admin", id, args: readTexts(reader), client: reader.text() };
     },
   },
   // From the feature `placement` on.

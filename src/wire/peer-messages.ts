@@ -5,6 +5,7 @@
  * `peer-codec.ts`. Messages within a body keep their order, but bodies may be lost, duplicated, delayed or
  * reordered.
  */
+import type { ClientIdentity } from "../base/client-identity.ts";
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { WaitEnd } from "../machine/locks/find-request.ts";
@@ -38,6 +39,8 @@ export interface ForwardMessage {
   /** How much of its time is left. Not a point in time, since clocks differ. */
   readonly deadlineMs: Millis;
   readonly operation: Operation;
+  /** The client that sent a write. Set it only if the receiver has the feature `clientIdentity`. */
+  readonly client?: ClientIdentity | undefined;
 }
 
 /** The answer to a {@link ForwardMessage}. */
@@ -117,6 +120,12 @@ export interface AdminMessage {
   readonly args: readonly string[];
 }
 
+/** An {@link AdminMessage} that names the client that sent the command. It needs the feature `clientIdentity`. */
+export interface ClientAdminMessage extends Omit<AdminMessage, "kind"> {
+  readonly kind: "client-admin";
+  readonly client: ClientIdentity;
+}
+
 /** The answer to an {@link AdminMessage}. */
 export interface AdminReplyMessage {
   readonly kind: "admin-reply";
@@ -171,6 +180,7 @@ export type PeerMessage =
   | SnapshotChunkMessage
   | SnapshotAckMessage
   | AdminMessage
+  | ClientAdminMessage
   | AdminReplyMessage
   | PublishMessage
   | ShardPublishMessage

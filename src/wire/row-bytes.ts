@@ -33,6 +33,10 @@ export class RowWriter extends ByteWriter implements RowFields {
     format(this, row);
   }
 
+  lastText(value: string): string {
+    return value === "" ? value : this.text(value);
+  }
+
   texts(value: readonly string[]): readonly string[] {
     writeTexts(this, value);
     return value;
@@ -103,6 +107,13 @@ export class RowReader extends ByteReader implements RowFields {
   read<Row>(format: RowFormat<never, Row>): Row | null {
     const row = format(this, NOTHING);
     return this.finished() && this.#flags <= 0 ? row : null;
+  }
+
+  lastText(): string {
+    if (this.remaining === 0) return "";
+    const value = this.text();
+    if (value === "") this.fail();
+    return value;
   }
 
   texts(): readonly string[] {

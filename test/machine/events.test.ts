@@ -97,8 +97,9 @@ suite("machine/events", (test) => {
   test("a grant to a waiter has mode, lease, client, wall time and the time waited", () => {
     const rig = new LockRig();
     rig.acquire("k", "a", { db: 3 });
-    const client = { session: "s", node: 2, boot: 7, address: "10.0.0.9:5" };
-    rig.acquire("k", "b", { db: 3, ttlMs: 5_000, ...WAIT, ...SHARED, ...client });
+    const asker = { session: "s", node: 2, boot: 7 };
+    const address = "10.0.0.9:5";
+    rig.acquire("k", "b", { db: 3, ttlMs: 5_000, ...WAIT, ...SHARED, ...asker, address });
     rig.after(1_001);
 
     const [expired, granted] = lockEventsOf(rig.machine);
@@ -113,8 +114,9 @@ suite("machine/events", (test) => {
       kind: "acquired",
       ...{ group: 0, index: 3, position: 5, version: 3, wallMs: rig.wallMs },
       ...{ db: 3, key: "k", owner: "b", token: "2", mode: "shared", leaseMs: 5_000 },
-      ...client,
-      ...{ senderNode: 0, senderBoot: 0, senderAddress: "" },
+      ...asker,
+      client: address,
+      ...{ senderNode: 0, senderBoot: 0, senderClient: "" },
       ...{ reason: "", queuePosition: 0, waitedMs: 1_001 },
     });
   });
@@ -145,7 +147,7 @@ suite("machine/events", (test) => {
     );
     assert.equal(
       lockEventsOf(rig.machine).map((one) =>
-        fieldsOf(one, "kind", "address", "senderAddress", "reason"),
+        fieldsOf(one, "kind", "client", "senderClient", "reason"),
       ),
       [
         ["broken", "10.0.0.1:1", "ops:1", "stuck"],

@@ -2,6 +2,7 @@
  * A machine to test on: operations with defaults, entries of one or more of them, and a script
  * engine whose scripts are lists of operations, so that no Lua is needed to test what scripts may do.
  */
+import type { ClientIdentity } from "../../src/base/client-identity.ts";
 import { errorReply } from "../../src/base/reply.ts";
 import type { ErrorReply, Reply } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
@@ -153,6 +154,14 @@ export class Rig {
     const { level, nowMs, wallMs, machine } = this;
     const entry = localEntry({ level, nowMs, wallMs, operations: this.#logged(operations) });
     return machine.apply(entry, machine.appliedSlot + 1).at(-1) ?? null;
+  }
+
+  /** Like {@link apply}, for operations that one client sent. */
+  from(client: ClientIdentity, ...operations: readonly Operation[]): Reply {
+    const { level, nowMs, wallMs, machine } = this;
+    const entry = localEntry({ level, nowMs, wallMs, operations: this.#logged(operations) });
+    const clients = operations.map(() => client);
+    return machine.apply({ ...entry, clients }, machine.appliedSlot + 1).at(-1) ?? null;
   }
 
   /** Applies one entry of operations that other nodes sent, one origin for each; all replies. */

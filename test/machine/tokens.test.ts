@@ -173,6 +173,8 @@ function infoOf(holder: {
     ["session", ""],
     ["address", ""],
     ["data", ""],
+    ["client-name", ""],
+    ["user", ""],
   ];
   const options = [
     ["limit", 0],

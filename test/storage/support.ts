@@ -111,6 +111,7 @@ export function stringRow(row: number, value = `owner-${row}`): StateRow {
     tokenCounter: row,
     sinceMs: 0,
     writtenMs: 0,
+    client: "",
   };
 }
 

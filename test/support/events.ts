@@ -36,8 +36,8 @@ export function lockEvent(changes: Partial<LockEvent> = {}): LockEvent {
     kind: "acquired",
     ...{ group: 0, index: 34, position: 1, version: 34, wallMs: 0 },
     ...{ db: 0, key: "k", owner: "me", token: "12", mode: "exclusive", leaseMs: null },
-    ...{ session: "", node: 0, boot: 0, address: "" },
-    ...{ senderNode: 0, senderBoot: 0, senderAddress: "" },
+    ...{ session: "", node: 0, boot: 0, client: "" },
+    ...{ senderNode: 0, senderBoot: 0, senderClient: "" },
     ...{ reason: "", queuePosition: 0, waitedMs: null },
     ...changes,
   };

@@ -149,6 +149,7 @@ export class MachineTwin {
       tokenCounter: granted ? this.#state.tokenCounter : found.tokenCounter,
       sinceMs: granted ? this.#nowMs : found.sinceMs,
       writtenMs: this.#nowMs,
+      client: "",
     };
     if (found !== undefined) this.#remove(found);
     this.#state.keys.push(key);
@@ -415,6 +416,8 @@ export class MachineTwin {
             ["session", ""],
             ["address", ""],
             ["data", ""],
+            ["client-name", ""],
+            ["user", ""],
           ],
         };
         return {

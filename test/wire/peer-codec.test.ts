@@ -55,6 +55,11 @@ const forward: ForwardMessage = {
   },
 };
 
+const withClients: readonly PeerMessage[] = [
+  { ...forward, client: "10.0.0.1:5 worker alice" },
+  { kind: "client-admin", id: 7, args: ["PAXOS.REPLICAS", "3"], client: "10.0.0.2:6 " },
+];
+
 const ballot = 258 * 256 + 2;
 
 suite("wire/peer-codec", (test) => {
@@ -312,7 +317,16 @@ suite("wire/peer-codec", (test) => {
     const newest = golden("peer-v1/level-2", () => encode(...goldenOfLevel2));
     assert.equal(decodePeerBody(newest), goldenOfLevel2);
     assert.equal(encode(...goldenOfLevel2), newest);
-    const all = [...goldenBody, ...goldenQuestions, ...goldenOfLevel2, ...goldenOfPlacement];
+    const named = golden("peer-v1/clients", () => encode(...withClients));
+    assert.equal(decodePeerBody(named), withClients);
+    assert.equal(encode(...withClients), named);
+    const all = [
+      ...goldenBody,
+      ...goldenQuestions,
+      ...goldenOfLevel2,
+      ...goldenOfPlacement,
+      ...withClients,
+    ];
     const seen = all.map(({ kind }) => kind);
     assert.equal(new Set(seen), new Set(peerKinds));
     const consensusSeen = goldenBody.flatMap((message) =>

@@ -24,7 +24,7 @@ const lock = {
     node: 4,
     boot: 2,
   },
-  ...{ address: "10.0.0.1:5", senderNode: 5, senderBoot: 3, senderAddress: "10.0.0.2:6" },
+  ...{ client: "10.0.0.1:5", senderNode: 5, senderBoot: 3, senderClient: "10.0.0.2:6" },
   ...{ reason: "stuck", queuePosition: 7, waitedMs: null },
 } as const;
 

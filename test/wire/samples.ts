@@ -362,6 +362,7 @@ const rowFields: {
 } = {
   string: {
     row,
+    client: text,
     db,
     key: text,
     value: text,
@@ -855,6 +856,7 @@ export const goldenRows: readonly StateRow[] = [
     tokenCounter: 2 ** 48 - 1,
     sinceMs: 86_400_000.25,
     writtenMs: 86_400_000.25,
+    client: "",
   },
   {
     kind: "string",
@@ -867,6 +869,7 @@ export const goldenRows: readonly StateRow[] = [
     tokenCounter: 0,
     sinceMs: 0,
     writtenMs: 2 ** 52,
+    client: "",
   },
   { kind: "script", row: 3, sha: SHA, body: "return 1", loaded: true },
   { kind: "script", row: 4, sha: SHA, body: "", loaded: false },

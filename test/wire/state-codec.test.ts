@@ -100,8 +100,11 @@ suite("wire/state-codec", (test) => {
   });
 
   test("the golden row of a hash is read as it was meant, and written alike", () => {
-    const { kind, value, ...common } = goldenRows[0] as Extract<StateRow, { kind: "string" }>;
-    assert.equal([kind, value], ["string", "owner-1"]);
+    const { kind, value, client, ...common } = goldenRows[0] as Extract<
+      StateRow,
+      { kind: "string" }
+    >;
+    assert.equal([kind, value, client], ["string", "owner-1", ""]);
     const row = { ...common, kind: "content", type: "hash", texts: ["f", "1:a"] } as const;
     const bytes = golden("state-v4/hash", () => encodeStateRow(row));
 
@@ -153,6 +156,7 @@ suite("wire/state-codec", (test) => {
       tokenCounter: 10_000_000,
       sinceMs: 86_400_000,
       writtenMs: 86_400_000,
+      client: "",
     });
 
     assert.ok(row.length <= 56 + 40, `${row.length} bytes`);

@@ -1,10 +1,12 @@
 /** One group's share of one Redis database. */
+import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { SlotRange } from "../../base/hash-slot.ts";
 import { isInRange } from "../../base/hash-slot.ts";
 import { Heap } from "../../base/heap.ts";
 import type { Millis } from "../../base/ids.ts";
 import { CHECKPOINT_ROW_BYTES, LIST_SCANNED_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
 import { bytesOf } from "../state-bytes.ts";
+import { ClientTable } from "./client-table.ts";
 import type { Content } from "./value-type.ts";
 import type { Item } from "./item.ts";
 import { CLEAN, expiresBefore, sizeOf } from "./item.ts";
@@ -27,6 +29,7 @@ export class Database {
   readonly #items = new KeyMap<Item>();
   readonly #deadlines = new Heap<Item>(expiresBefore);
   readonly rows = new KeyedRows<Item>();
+  readonly clients = new ClientTable(this);
   /** Rows that the last checkpoint does not have as they are now, in no order. */
   #dirty: Dirty[] = [];
   /** Bytes of those that are no strings, as of when they first changed. */
@@ -123,7 +126,13 @@ export class Database {
     if (item.content !== null) this.#longLists.delete(item);
     if (item.deadlineMs !== 0) this.#unlinkDeadline(item);
     this.addBytes(-bytesOf(item.key.length, sizeOf(item)));
+    this.clients.release(item.client);
     this.clean(item);
+  }
+
+  setClient(item: Item, client: ClientIdentity): void {
+    this.clients.release(item.client);
+    item.client = this.clients.retain(client);
   }
 
   setValue(item: Item, value: string): void {
@@ -198,6 +207,7 @@ export class Database {
     this.#slotCounts?.add(item.key, 1, 0);
     if (item.content !== null) this.resized(item, 0);
     this.addBytes(bytesOf(item.key.length, sizeOf(item)));
+    item.client = this.clients.retain(item.client);
     if (item.deadlineMs === 0) return;
     this.#linkDeadline(item);
     this.#deadlineSumMs += item.deadlineMs;

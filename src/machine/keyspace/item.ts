@@ -1,5 +1,6 @@
 /** A key with its value and expiry. For a simple lock, this object is the entire lock. */
 import { present } from "../../base/assert.ts";
+import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { HeapItem } from "../../base/heap.ts";
 import { NOT_IN_HEAP } from "../../base/heap.ts";
 import type { Millis } from "../../base/ids.ts";
@@ -53,6 +54,8 @@ export class Item implements HeapItem {
   lock: ItemLock | null = null;
   /** Null for a string. */
   content: Content | null = null;
+  /** The client that wrote this value of a string key. Empty for LOCK.ACQUIRE, whose holder record names the client. */
+  client: ClientIdentity = "";
 
   constructor(db: number, row: number, key: string, value: string) {
     this.db = db;
@@ -84,6 +87,7 @@ export const STRING_ROW = rowFormat((fields, from: Item) => ({
   tokenCounter: fields.varint(from.tokenCounter),
   sinceMs: fields.number(from.sinceMs),
   writtenMs: fields.number(from.writtenMs),
+  client: fields.lastText(from.client),
 }));
 
 const CONTENT_TYPES = Object.keys(CONTENTS) as [ContentType, ...ContentType[]];

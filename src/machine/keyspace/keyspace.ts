@@ -12,6 +12,7 @@
  *      increase the size. Operations ensure this with the checks in `write-limits.ts`.
  */
 import { assert } from "../../base/assert.ts";
+import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { GroupId, Millis, WallMillis } from "../../base/ids.ts";
 import { DATABASES, STATE_DATABASES, TOKEN_EPOCH_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
 import { Prng } from "../../base/prng.ts";
@@ -19,6 +20,7 @@ import type { Digest } from "../digest.ts";
 import { EventRecorder } from "../event-recorder.ts";
 import type { NotificationClass } from "../events.ts";
 import { Documents } from "../documents.ts";
+import { FEATURES } from "../feature-level.ts";
 import { Ownership } from "../moves/ownership.ts";
 import { ticketId } from "../locks/ticket-id.ts";
 import { COPY } from "../row-fields.ts";
@@ -54,6 +56,8 @@ export class Keyspace implements KeyspacePort {
   nowMs: Millis = 0;
   /** The wall-clock time of the current log entry or read. */
   wallMs: WallMillis = 0;
+  /** The client that sent the running write. Empty between operations and below the feature `clientIdentity`. */
+  client: ClientIdentity = "";
   /** Counters for INFO since this node started: expired keys, and read hits and misses. They are not replicated. */
   expired = 0;
   hits = 0;
@@ -230,11 +234,17 @@ export class Keyspace implements KeyspacePort {
   }
 
   /** Creates a string key, which must be absent. This acquires a lock, so the key gets a new fencing token. */
-  create(db: number, key: string, value: string, deadlineMs: Millis): void {
-    this.locks.notifier.notifyOfItem("acquired", this.createItem(db, key, value, deadlineMs), null);
+  create(db: number, key: string, value: string, deadlineMs: Millis, client = this.client): void {
+    this.#acquiredBy(client, this.createItem(db, key, value, deadlineMs));
   }
 
-  /** Like {@link create}, but the caller records the `acquired` event. */
+  /** Completes a grant that has no holder record. The item must already be marked as changed. */
+  #acquiredBy(client: ClientIdentity, item: Item): void {
+    this.database(item.db).setClient(item, this.limits.clientToStore(item.db, client));
+    this.locks.notifier.notifyOfItem("acquired", item, null);
+  }
+
+  /** Like {@link create}, but the caller records the client and the `acquired` event. */
   createItem(
     db: number,
     key: string,
@@ -287,11 +297,17 @@ export class Keyspace implements KeyspacePort {
    * renewal (`SET key same PX …`), which keeps the token and the acquisition time. A new token is always issued if
    * `regrant` is set or the lock was shared.
    */
-  update(item: Item, value: string, deadlineMs: Millis, regrant = false): void {
+  update(
+    item: Item,
+    value: string,
+    deadlineMs: Millis,
+    regrant = false,
+    client = this.client,
+  ): void {
     this.#assertMayWrite(deadlineMs);
     if (item.content !== null && value !== NO_STRING) {
       this.displace(item);
-      this.create(item.db, item.key, value, deadlineMs);
+      this.create(item.db, item.key, value, deadlineMs, client);
       return;
     }
     const lock = lockOf(item);
@@ -305,7 +321,7 @@ export class Keyspace implements KeyspacePort {
     if (lock === null) this.locks.notifier.notifyOfItem("broken", item, null);
     else this.locks.overwritten(item, lock);
     this.retake(item, value, deadlineMs);
-    this.locks.notifier.notifyOfItem("acquired", item, null);
+    this.#acquiredBy(client, item);
   }
 
   /** Changes a key's deadline and keeps its owner. */
@@ -344,6 +360,7 @@ export class Keyspace implements KeyspacePort {
     item.writtenMs = this.nowMs;
     const database = this.database(item.db);
     database.setValue(item, value);
+    database.setClient(item, "");
     database.setDeadline(item, deadlineMs);
     database.touch(item);
   }
@@ -587,6 +604,8 @@ export class Keyspace implements KeyspacePort {
     item.tokenCounter = row.tokenCounter;
     item.sinceMs = row.sinceMs;
     item.writtenMs = row.writtenMs;
+    // A packet may come from a group with a higher level. Older replicas of this group would ignore its clients.
+    if (row.kind === "string" && this.level >= FEATURES.clientIdentity) item.client = row.client;
     database.append(item);
     return item;
   }
@@ -612,6 +631,7 @@ export class Keyspace implements KeyspacePort {
         digest.addNumber(item.tokenCounter);
         digest.addNumber(item.sinceMs);
         digest.addNumber(item.writtenMs);
+        if (item.client !== "") digest.addString(item.client);
         const exclusiveHolder = lockOf(item)?.exclusiveHolder ?? null;
         if (exclusiveHolder !== null) digestRecord(digest, exclusiveHolder);
         return true;
@@ -651,6 +671,7 @@ export class Keyspace implements KeyspacePort {
         const database = this.database(item.db);
         database.setDeadline(item, record.deadlineMs);
         database.setValue(item, record.value);
+        database.setClient(item, record.client);
         item.tokenEpoch = record.tokenEpoch;
         item.tokenCounter = record.tokenCounter;
         item.sinceMs = record.sinceMs;

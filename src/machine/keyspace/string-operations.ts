@@ -107,11 +107,17 @@ export function multiSet(keyspace: Keyspace, operation: OperationOf<"mset">): Re
   if (onlyIfNone && keys.some((key) => isTaken(keyspace, db, key))) return 0;
   const refusal = multiSetRefusal(keyspace, operation);
   if (refusal !== null) return refusal;
+  // The client's identity must not use up the room that the later pairs need.
+  const reserved = keys.reduce(
+    (sum, key, at) => sum + growthOf(key, null, values[at]?.length ?? 0),
+    0,
+  );
+  const client = keyspace.limits.clientToStore(db, keyspace.client, reserved);
   for (const [index, key] of keys.entries()) {
     const value = values[index] ?? "";
     const item = keyspace.lookup(db, key);
-    if (item === null) keyspace.create(db, key, value, 0);
-    else keyspace.update(item, value, 0);
+    if (item === null) keyspace.create(db, key, value, 0, client);
+    else keyspace.update(item, value, 0, false, client);
     keyspace.notifyKeyEvent("$", "set", { db, key });
   }
   return onlyIfNone ? 1 : OK;

@@ -4,6 +4,7 @@
  * Records are undone in reverse order. They reference removed items instead of copying them, so even undoing
  * FLUSHALL is cheap.
  */
+import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Database } from "./database.ts";
 import type { Item } from "./item.ts";
@@ -15,6 +16,7 @@ export type UndoRecord =
       readonly kind: "changed";
       readonly item: Item;
       readonly value: string;
+      readonly client: ClientIdentity;
       readonly deadlineMs: Millis;
       readonly tokenEpoch: number;
       readonly tokenCounter: number;
@@ -51,6 +53,7 @@ export function changeOf(item: Item): UndoRecord {
     kind: "changed",
     item,
     value: item.value,
+    client: item.client,
     deadlineMs: item.deadlineMs,
     tokenEpoch: item.tokenEpoch,
     tokenCounter: item.tokenCounter,

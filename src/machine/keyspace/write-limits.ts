@@ -4,6 +4,7 @@
  * Each check returns the error for the client, or null if the write is allowed. An operation runs all its checks before
  * it changes anything. The tenant checks always pass for a database that does not belong to a tenant.
  */
+import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import {
   KEY_BYTES_MAX,
@@ -165,6 +166,18 @@ export class WriteLimits {
     }
     const isOver = more.bytes > 0 && bytes + more.bytes > Math.max(bounds.bytes, tenantBytes);
     return isOver ? errors.tenantHasBytes(bounds) : null;
+  }
+
+  /**
+   * Returns `client` if the database has its identity or has room for it and for `reserved` more bytes. Otherwise the
+   * key must be stored without a client: the identity never makes a write fail, because that write may be an unlock.
+   */
+  clientToStore(db: number, client: ClientIdentity, reserved = 0): ClientIdentity {
+    const growth = this.#state.database(db).clients.growthOf(client);
+    if (growth === 0) return client;
+    const bytes = growth + reserved;
+    const error = this.checkGrowth(bytes) ?? this.checkTenant(db, { keys: 0, bytes });
+    return error === null ? client : "";
   }
 
   /** Checks `more` additional waiters against the tenant's quota. */

@@ -40,6 +40,7 @@ import {
   checkTenantLease,
 } from "./grant.ts";
 import type { LockAcquireAllOperation, LockAcquireOperation, LockMode } from "./lock-operation.ts";
+import { acquireAllOperation, acquireOperation, askerIn } from "./lock-operation.ts";
 import type { Lock, Terms, Waiter } from "./lock-records.ts";
 import { locksOf } from "./lock-facts.ts";
 import { keepAlive } from "./sessions.ts";
@@ -48,7 +49,8 @@ import { nextInLine } from "./next-in-line.ts";
 
 type AcquireRequest = LockAcquireOperation | LockAcquireAllOperation;
 
-export function acquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply {
+export function acquire(keyspace: Keyspace, sent: LockAcquireOperation): Reply {
+  const operation = acquireOperation(sent, sent, askerIn(keyspace, sent));
   const reply = tryAcquire(keyspace, operation);
   if (reply === null || isError(reply)) {
     keyspace.locks.notifier.rejected(operation, operation.key, reply);
@@ -110,7 +112,8 @@ function mayBeStaleSharedRequest(
 }
 
 /** Acquires all keys or none. All keys must belong to this group. */
-export function acquireAll(keyspace: Keyspace, operation: LockAcquireAllOperation): Reply {
+export function acquireAll(keyspace: Keyspace, sent: LockAcquireAllOperation): Reply {
+  const operation = acquireAllOperation(sent, sent, askerIn(keyspace, sent));
   const reply = tryAcquireAll(keyspace, operation);
   if (reply === null || isError(reply)) {
     for (const key of operation.keys) keyspace.locks.notifier.rejected(operation, key, reply);

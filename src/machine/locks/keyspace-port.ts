@@ -1,4 +1,5 @@
 /** The part of the keyspace that the lock tables use. */
+import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import type { EventRecorder } from "../event-recorder.ts";
 import type { Database } from "../keyspace/database.ts";
@@ -13,6 +14,8 @@ export interface KeyspacePort {
   readonly level: number;
   readonly nowMs: Millis;
   readonly wallMs: WallMillis;
+  /** The client that sent the running write, if it is known. */
+  readonly client: ClientIdentity;
   readonly lockVersion: number;
   readonly events: EventRecorder;
   readonly reading: boolean;

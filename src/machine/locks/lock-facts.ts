@@ -1,4 +1,5 @@
 /** Pure helper functions on lock records. */
+import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import { LOCK_RECORD_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { Item } from "../keyspace/item.ts";
@@ -49,6 +50,11 @@ export function needsRow(lock: Lock): boolean {
 export function earlier(a: Millis, b: Millis): Millis {
   if (a === 0 || b === 0) return a + b;
   return Math.min(a, b);
+}
+
+/** Returns the client of an exclusive hold. A lock that SET acquired has no holder record, or one without a client. */
+export function clientOfHold(item: Item, holder: Holder | null): ClientIdentity {
+  return holder === null || holder.address === "" ? item.client : holder.address;
 }
 
 export function recordBytes({ key, revoke, lastBreak }: Lock): number {

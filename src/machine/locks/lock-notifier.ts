@@ -1,4 +1,5 @@
 /** Builds the events about locks and waiting requests, see `events.ts`. */
+import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
@@ -8,15 +9,17 @@ import type { Item } from "../keyspace/item.ts";
 import type { SetOperation } from "../operation.ts";
 import { formatToken } from "./format-token.ts";
 import type { KeyspacePort } from "./keyspace-port.ts";
-import { locksOf } from "./lock-facts.ts";
+import { clientOfHold, locksOf } from "./lock-facts.ts";
 import type { Acquisition, Asker, LockMode } from "./lock-operation.ts";
 import type { Holder, Lock, Waiter } from "./lock-records.ts";
 import { ElementQueue } from "./lock-records.ts";
 
 type Client = Omit<Asker, "request">;
 
-/** The client of a plain Redis command, which the log does not record. */
-const NO_CLIENT: Client = { session: "", node: 0, boot: 0, address: "" };
+/** Returns the client of a plain Redis command, which has no session. */
+function plainClient(address: ClientIdentity): Client {
+  return { session: "", node: 0, boot: 0, address };
+}
 
 type Request = Pick<Acquisition, "owner" | "mode" | "ttlMs">;
 
@@ -120,7 +123,7 @@ export class LockNotifier {
     const untilMs = expireMode === "at" ? Math.max(1, expireMs - this.#host.wallMs) : 0;
     const ttlMs = expireMode === "after" ? expireMs : untilMs;
     const details = requestDetails({ owner, mode: "exclusive", ttlMs }, reply, 0, null);
-    this.#add("rejected", operation, NO_CLIENT, details);
+    this.#add("rejected", operation, plainClient(this.#host.client), details);
   }
 
   /** Reports a wait that ends without a grant, once for each of its locks. */
@@ -164,19 +167,28 @@ export class LockNotifier {
   #addHold(kind: LockEventKind, hold: Item | Holder, holder: Holder | null, reason: string): void {
     const isItem = "value" in hold;
     const { granting } = this;
-    this.#add(kind, hold, holder ?? NO_CLIENT, {
-      owner: isItem ? hold.value : hold.owner,
-      token: formatToken(hold.tokenEpoch, hold.tokenCounter),
-      mode: isItem ? "exclusive" : hold.mode,
-      leaseMs: hold.deadlineMs === 0 ? null : Math.max(0, hold.deadlineMs - this.#host.nowMs),
-      reason,
-      queuePosition: 0,
-      waitedMs: kind === "acquired" && granting !== null ? this.#waitedMs(granting) : null,
-    });
+    const address = isItem ? clientOfHold(hold, holder) : hold.address;
+    const { session, node, boot } = holder ?? plainClient(address);
+    this.#add(
+      kind,
+      hold,
+      { session, node, boot, address },
+      {
+        owner: isItem ? hold.value : hold.owner,
+        token: formatToken(hold.tokenEpoch, hold.tokenCounter),
+        mode: isItem ? "exclusive" : hold.mode,
+        leaseMs: hold.deadlineMs === 0 ? null : Math.max(0, hold.deadlineMs - this.#host.nowMs),
+        reason,
+        queuePosition: 0,
+        waitedMs: kind === "acquired" && granting !== null ? this.#waitedMs(granting) : null,
+      },
+    );
   }
 
   #add(kind: LockEventKind, { db, key }: Key, client: Client, details: Details): void {
     const { list, group, index, position, sender, senderAddress } = this.#events;
+    // An operation that finds an overdue hold ends it, but its client is not the cause.
+    const isOverdue = kind === "expired" || kind === "lost" || kind === "timed-out";
     list.push({
       kind,
       group,
@@ -193,10 +205,10 @@ export class LockNotifier {
       session: client.session,
       node: client.node,
       boot: client.boot,
-      address: client.address,
+      client: client.address,
       senderNode: sender.node,
       senderBoot: sender.boot,
-      senderAddress,
+      senderClient: isOverdue ? "" : this.#host.client || senderAddress,
       reason: details.reason,
       queuePosition: details.queuePosition,
       waitedMs: details.waitedMs,

@@ -1,4 +1,5 @@
 /** The types of lock operations, which `operations/locks.ts` and `operations/lock-reads.ts` define. */
+import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { Operation, OperationOf } from "../operation.ts";
 
 /** The mode decides which holders can share a lock. It is stored as its index, so add new modes at the end. */
@@ -39,6 +40,13 @@ export type LockListOperation = OperationOf<"lock-list">;
 export type LockStateOperation = OperationOf<"lock-state">;
 export type LockEdgesOperation = OperationOf<"lock-edges">;
 export type LockDeadlocksOperation = OperationOf<"lock-deadlocks">;
+
+/** Returns the request with the identity of the running operation's client in place of its address, if it is known. */
+export function askerIn({ client }: { readonly client: ClientIdentity }, asker: Asker): Asker {
+  if (client === "") return asker;
+  const { session, node, boot, request } = asker;
+  return { session, node, boot, request, address: client };
+}
 
 /**
  * Builds a LOCK.ACQUIRE operation for the request `asker`. The fields are copied one by one: with this

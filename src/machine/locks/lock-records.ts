@@ -11,6 +11,7 @@
  * These classes only hold data, and the `*-table.ts` files change it. Each record is a row in checkpoints (see
  * `lock-rows.ts`), and is in the deadline heap if it has a deadline.
  */
+import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { HeapItem } from "../../base/heap.ts";
 import { NOT_IN_HEAP } from "../../base/heap.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
@@ -32,8 +33,7 @@ export interface LockOptions {
 /** Records who sent LOCK.BREAK or LOCK.REVOKE, why and when. */
 export interface LockNotice {
   readonly reason: string;
-  /** The client's address. */
-  readonly address: string;
+  readonly address: ClientIdentity;
   readonly atMs: Millis;
 }
 
@@ -164,7 +164,7 @@ export class Holder extends LockRecord {
   boot = 0;
   /** The number of the request that acquired the hold. It is reset to 0 when another request relies on the hold. */
   request = 0;
-  address = "";
+  address: ClientIdentity = "";
   data = "";
   /** The session whose end also ends the hold. */
   boundTo: Session | null = null;
@@ -266,7 +266,7 @@ export class Waiter extends LockRecord {
   readonly others: readonly Lock[] | null;
   readonly owner: string;
   readonly request: number;
-  readonly address: string;
+  readonly address: ClientIdentity;
   /** The waiter's session. An asynchronous request without BIND outlives its session, and has only the id. */
   from: Session | string;
   previous: Waiter | null = null;

@@ -3,6 +3,7 @@ import type { MapReply, Reply } from "../../base/reply.ts";
 import { WRONG_TYPE } from "../error-replies.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
+import { addressOf, clientFields } from "./client-fields.ts";
 import { limitOf, remainingOf } from "./grant.ts";
 import type {
   LockCheckOperation,
@@ -12,7 +13,7 @@ import type {
 } from "./lock-operation.ts";
 import type { Holder, Lock, LockNotice, LockOptions, Waiter } from "./lock-records.ts";
 import { NO_OPTIONS } from "./lock-records.ts";
-import { inOrder, lockOf, needsRow } from "./lock-facts.ts";
+import { clientOfHold, inOrder, lockOf, needsRow } from "./lock-facts.ts";
 import { formatToken } from "./format-token.ts";
 
 /** LOCK.TOKEN: returns the newest fencing token among the holders, or nil if the lock is free. */
@@ -74,8 +75,8 @@ export function infoOf(keyspace: Keyspace, item: Item | null, lock: Lock | null)
     ["holders", item === null ? [] : holdersOf(keyspace, item, lock)],
     ["waiters", lock?.queue?.size ?? 0],
     ["delay-ms", delayMs],
-    ["revoke", notice(lock?.revoke ?? null, nowMs)],
-    ["last-break", notice(lock?.lastBreak ?? null, nowMs)],
+    ["revoke", notice(lock?.revoke ?? null, keyspace)],
+    ["last-break", notice(lock?.lastBreak ?? null, keyspace)],
     ["options", options(lock?.options ?? NO_OPTIONS)],
   ];
 }
@@ -93,46 +94,57 @@ function holdersOf(keyspace: Keyspace, item: Item, lock: Lock | null): Reply[] {
     const token = formatToken(tokenEpoch, tokenCounter);
     const holder = lock?.exclusiveHolder ?? null;
     const remaining = remainingOf(keyspace, { key, item, holder });
-    return [holderMap(keyspace, { owner: value, token, remaining, sinceMs, holder })];
+    const client = clientOfHold(item, holder);
+    return [holderMap(keyspace, { owner: value, token, remaining, sinceMs, holder, client })];
   }
   return inOrder(lock.sharedHolders).map((holder) => {
     const { owner, tokenEpoch, tokenCounter, sinceMs } = holder;
     const token = formatToken(tokenEpoch, tokenCounter);
     const remaining = remainingOf(keyspace, { key, item, holder });
-    return holderMap(keyspace, { owner, token, remaining, sinceMs, holder });
+    return holderMap(keyspace, {
+      owner,
+      token,
+      remaining,
+      sinceMs,
+      holder,
+      client: holder.address,
+    });
   });
 }
 
 function holderMap(
-  { nowMs }: Keyspace,
+  keyspace: Keyspace,
   view: {
     readonly owner: string;
     readonly token: string;
     readonly remaining: number;
     readonly sinceMs: number;
     readonly holder: Holder | null;
+    readonly client: string;
   },
 ): MapReply {
-  const { owner, token, remaining, sinceMs, holder } = view;
+  const { owner, token, remaining, sinceMs, holder, client } = view;
   return map([
     ["owner", owner],
     ["token", token],
     ["holds", holder?.holds ?? 1],
     ["permits", holder?.permits ?? 1],
     ["remaining-ms", remaining],
-    ["since-ms", Math.max(0, nowMs - sinceMs)],
+    ["since-ms", Math.max(0, keyspace.nowMs - sinceMs)],
     ["session", holder?.session ?? ""],
-    ["address", holder?.address ?? ""],
+    ["address", addressOf(client)],
     ["data", holder?.data ?? ""],
+    ...clientFields(keyspace, client),
   ]);
 }
 
-function notice(of: LockNotice | null, nowMs: number): Reply {
+function notice(of: LockNotice | null, keyspace: Keyspace): Reply {
   if (of === null) return null;
   return map([
     ["reason", of.reason],
-    ["by", of.address],
-    ["ago-ms", Math.max(0, nowMs - of.atMs)],
+    ["by", addressOf(of.address)],
+    ["ago-ms", Math.max(0, keyspace.nowMs - of.atMs)],
+    ...clientFields(keyspace, of.address, "by-"),
   ]);
 }
 
@@ -178,9 +190,10 @@ function waiterMap(keyspace: Keyspace, waiter: Waiter, position: number): MapRep
     ["waited-ms", Math.max(0, nowMs - waiter.arrivedMs)],
     ["remaining-ms", Math.max(0, waiter.deadlineMs - nowMs)],
     ["session", waiter.session],
-    ["address", waiter.address],
+    ["address", addressOf(waiter.address)],
     ["data", waiter.data],
     ["ticket", waiter.async ? keyspace.shownTicket(waiter.ticket) : null],
+    ...clientFields(keyspace, waiter.address),
   ]);
 }
 

@@ -121,7 +121,8 @@ export function setOptions(keyspace: Keyspace, operation: LockSetOptionsOperatio
 /** LOCK.REVOKE and LOCK.BREAK: returns the number of affected holders. */
 export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Reply {
   const { locks } = keyspace;
-  const { db, key, reason, address } = operation;
+  const { db, key, reason } = operation;
+  const address = keyspace.client || operation.address;
   const item = keyspace.lookup(db, key);
   if (item === null) return 0;
   if (item.content !== null) return WRONG_TYPE;

@@ -8,6 +8,7 @@ import type { Operation } from "../operation.ts";
 import type { Grant } from "./grant.ts";
 import { grantOf, remainingOf, tokenOf } from "./grant.ts";
 import type { Asker, LockTicketOperation } from "./lock-operation.ts";
+import { askerIn } from "./lock-operation.ts";
 import type { Holder, Ticket, Waiter } from "./lock-records.ts";
 import { lockOf } from "./lock-facts.ts";
 import { formatToken } from "./format-token.ts";
@@ -78,7 +79,7 @@ function settleGrant(
     const holder = holderOf(keyspace, found);
     if (holder !== null) {
       detachTicket(keyspace, holder);
-      claimFor(keyspace, holder, claimer);
+      claimFor(keyspace, holder, claimer && askerIn(keyspace, claimer));
     }
     keyspace.locks.tickets.end(found, "claimed");
   }

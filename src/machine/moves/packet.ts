@@ -91,6 +91,8 @@ function fieldsOf(take: <T>(value: T) => T): RowFields {
     varint: take,
     number: take,
     text: take,
+    // An empty string is not encoded. When a row is decoded, the argument and a missing value are both undefined.
+    lastText: (value) => (value === "" ? value : (take<string | undefined>(value) ?? "")),
     texts: take,
     db: take,
     node: take,

@@ -217,6 +217,6 @@ export const ASKER = {
   boot: varint,
   /** The number of the request. It increases within one boot of the node. */
   request: varint,
-  /** The client's address, which the inspection commands return. */
+  /** The client's address. If the log entry names the client, its whole identity replaces this field: see `askerIn`. */
   address: text,
 };

@@ -1,0 +1,27 @@
+/** Shows client identities in the replies of the inspection commands. */
+import type { ClientIdentity } from "../../base/client-identity.ts";
+import { describeClient } from "../../base/client-identity.ts";
+import type { Reply } from "../../base/reply.ts";
+import { FEATURES } from "../feature-level.ts";
+
+export function addressOf(client: ClientIdentity): string {
+  return describeClient(client).address;
+}
+
+/**
+ * Returns the map entries for a client's name and user, with `prefix` before each field name. Put them last, because
+ * RESP2 clients may read the older fields by position. Scripts and transactions can log these replies, so the entries
+ * exist only from their feature level on.
+ */
+export function clientFields(
+  { level }: { readonly level: number },
+  client: ClientIdentity,
+  prefix = "",
+): [Reply, Reply][] {
+  if (level < FEATURES.clientIdentity) return [];
+  const { name, user } = describeClient(client);
+  return [
+    [`${prefix}client-name`, name],
+    [`${prefix}user`, user],
+  ];
+}
