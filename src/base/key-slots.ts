@@ -9,7 +9,12 @@
 import { HASH_SLOTS, hashSlot } from "./hash-slot.ts";
 import { formatRange, HashSlotSet, parseRange } from "./hash-slot-set.ts";
 import type { HashSlot } from "./ids.ts";
-import { FIRST_TENANT_DATABASE, TENANTS_MAX, USERS_DATABASE } from "./limits.ts";
+import {
+  FIRST_TENANT_DATABASE,
+  REDLOCK_LOCKS_DATABASE,
+  TENANTS_MAX,
+  USERS_DATABASE,
+} from "./limits.ts";
 
 export type KeySlot = number;
 
@@ -17,10 +22,14 @@ export type KeySlot = number;
 export const NAMESPACES = 1 + TENANTS_MAX;
 
 export function namespaceOf(db: number): number {
-  return db < FIRST_TENANT_DATABASE ? 0 : db - FIRST_TENANT_DATABASE + 1;
+  const isShared = db < FIRST_TENANT_DATABASE || db === REDLOCK_LOCKS_DATABASE;
+  return isShared ? 0 : db - FIRST_TENANT_DATABASE + 1;
 }
 
-const SHARED_DATABASES = Array.from({ length: USERS_DATABASE }, (_, db) => db);
+const SHARED_DATABASES = [
+  ...Array.from({ length: USERS_DATABASE }, (_, db) => db),
+  REDLOCK_LOCKS_DATABASE,
+];
 
 /** Returns the databases of a namespace. User and tenant records belong to no namespace, because they never move. */
 export function databasesOf(namespace: number): readonly number[] {

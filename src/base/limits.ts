@@ -451,8 +451,17 @@ export const TENANT_EVALUATED_SCRIPTS_MAX = 256;
 /** Bytes of these scripts. The newest script is always kept. */
 export const TENANT_EVALUATED_SCRIPT_BYTES_MAX = 256 * 1024;
 
+/** The database of the locks that Redlock votes form. Clients cannot select it. See `machine/keyspace/vote-tally.ts`. */
+export const REDLOCK_LOCKS_DATABASE = FIRST_TENANT_DATABASE + TENANTS_MAX;
+
+/**
+ * Existing Redlock keys that one entry counts when the quorum is first set or is lowered. It limits the pause to about
+ * 100 ms. The other keys are counted when they are next written.
+ */
+export const REDLOCK_RECOUNT_MAX = 20_000;
+
 /** All databases of the state. */
-export const STATE_DATABASES = FIRST_TENANT_DATABASE + TENANTS_MAX;
+export const STATE_DATABASES = REDLOCK_LOCKS_DATABASE + 1;
 
 /** Bits of a password from ACL GENPASS, as in Redis. */
 export const PASSWORD_BITS_MAX = 4096;

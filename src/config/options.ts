@@ -14,6 +14,7 @@
 
 import {
   CLUSTER_NODES_MAX,
+  REDLOCK_DATABASES,
   DEFAULT_NODE_CAPACITY,
   GROUPS_MAX,
   NODE_ID_MAX,
@@ -240,6 +241,19 @@ export const OPTIONS = [
     zero: "disabled",
     danger:
       "There are only 16 Redlock databases, so nodes whose IDs differ by a multiple of 16 share one. Keys on this port are separate from keys on the main port.",
+  },
+  {
+    name: "redlock-quorum",
+    section: "Network",
+    kind: "integer",
+    placeholder: "votes",
+    default: 0,
+    min: 0,
+    max: REDLOCK_DATABASES,
+    meaning:
+      "Number of Redlock ports that must grant a lock before Paxlock shows it and gives it a fencing token. If clients list only some of the nodes, set it to a majority of their list. It does not affect which client gets a lock.",
+    zero: "a majority of the nodes",
+    danger: "Use the same value on all nodes.",
   },
   {
     name: "sentinel-port",

@@ -440,6 +440,7 @@ export class NodeCore implements NodeContext {
     const redlock = new RedlockWatch();
     return {
       groupBytesMax: (id) => groupBytesMax(this, id),
+      redlockQuorum: () => this.options.redlockQuorum ?? 0,
       placedLevel: () =>
         this.routes.map.placement === undefined ? 0 : this.group(0).summary.level,
       leaderElected: () => this.locks.askAgain(),

@@ -17,6 +17,8 @@ export interface CoreOptions extends ReplicaOptions, RouterOptions {
   readonly timings?: Partial<Timings>;
   /** The memory limit for all keys and values on this node. @default NODE_STATE_BYTES_MAX */
   readonly stateBytesMax?: number;
+  /** The number of Redlock votes that make a lock. Absent or 0 for a majority of the nodes. */
+  readonly redlockQuorum?: number;
   /** Creates a replica while this node is running. For a new group, null leaves the group to the other nodes. */
   readonly newGroup: (seed: GroupSeed) => RecoveredGroup | null;
   /** Reports the progress of requests that have a trace. @default false */

@@ -8,6 +8,7 @@ import type { GroupId, Slot } from "../base/ids.ts";
 import type { EventDemand, EventKind, EventOf, GroupEvent } from "../machine/events.ts";
 import { addDemand, demandFor } from "../machine/events.ts";
 import { ticketId } from "../machine/locks/ticket-id.ts";
+import { listingDatabase } from "../machine/namespace.ts";
 import type { KeyWitness } from "./key-witness.ts";
 
 /**
@@ -232,7 +233,7 @@ function collect(
 }
 
 function subjectName(subject: Subject): string {
-  if ("key" in subject) return `${subject.db}:${subject.key}`;
+  if ("key" in subject) return `${listingDatabase(subject.db)}:${subject.key}`;
   return "session" in subject ? `session ${subject.session}` : `ticket ${subject.ticket}`;
 }
 
@@ -243,7 +244,7 @@ function subjectsOf(event: GroupEvent, known: ReadonlyMap<string, unknown>): Ite
     return [subjectName(ticket === 0 ? { session } : { ticket: ticketId(group, ticket) })];
   }
   if (!("db" in event)) return known.keys();
-  const { db } = event;
+  const db = listingDatabase(event.db);
   const key = "key" in event ? event.key : null;
   if (key === null) return [...known.keys()].filter((name) => name.startsWith(`${db}:`));
   const name = subjectName({ db, key });

@@ -1,5 +1,6 @@
 /** Finds the most frequently acquired locks. Grants are counted only while a request for this list is running. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { listingDatabase } from "../machine/namespace.ts";
 import { textOf, type Json } from "./json.ts";
 import type { MetricsSource } from "./metrics.ts";
 
@@ -14,7 +15,7 @@ export async function hottestLocks(
   const counts = new Map<string, number>();
   const stop = source.events.subscribe({ kinds: ["acquired"] }, (events) => {
     for (const event of events) {
-      if (event.db === db) counts.set(event.key, (counts.get(event.key) ?? 0) + 1);
+      if (listingDatabase(event.db) === db) counts.set(event.key, (counts.get(event.key) ?? 0) + 1);
     }
   });
   await sleep(COUNTED_MS);

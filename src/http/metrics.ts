@@ -204,6 +204,7 @@ export const METRIC_NAMES: readonly string[] = [
   "paxlock_group_lock_events_total",
   "paxlock_lock_wait_seconds",
   "paxlock_lock_hold_seconds",
+  "paxlock_redlock_conflicts_total",
 ];
 
 export class Metrics {
@@ -219,6 +220,7 @@ export class Metrics {
   readonly #timesBySpelling = new Map<string, Times>();
   readonly #events = new Map<GroupId, Map<LockEventKind, { count: number }>>();
   readonly #timer: LockTimer;
+  readonly #stopConflicts: () => void;
   #unsubscribes: (() => void)[] | null = null;
 
   constructor(source: MetricsSource) {
@@ -264,6 +266,13 @@ export class Metrics {
         "Time from the grant of a lock to the end of the hold, in hosted groups",
       ),
     });
+    const conflicts = new Counter({
+      name: "paxlock_redlock_conflicts_total",
+      help: "Times that a name was locked through both the Redlock ports and the main port, in hosted groups; such a lock can have two holders",
+      registers: [this.#registry],
+    });
+    const filter = { kinds: ["redlock-conflict"], hostedOnly: true } as const;
+    this.#stopConflicts = source.events.subscribe(filter, ({ length }) => conflicts.inc(length));
     collectDefaultMetrics({ register: this.#registry });
     for (const row of ROWS) this.#add(row);
   }
@@ -305,6 +314,7 @@ export class Metrics {
 
   close(): void {
     for (const end of this.#unsubscribes ?? []) end();
+    this.#stopConflicts();
     this.#registry.clear();
   }
 

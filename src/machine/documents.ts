@@ -8,7 +8,14 @@ import type { RowLedger } from "./row-ledger.ts";
 import { markOf, NOT_STORED } from "./row-ledger.ts";
 
 /** A row stores the index of its name in this list, so only append to it. */
-const NAMES = ["ownership", "packet", "cluster-map", "vote-fence", "cluster-nodes"] as const;
+const NAMES = [
+  "ownership",
+  "packet",
+  "cluster-map",
+  "vote-fence",
+  "cluster-nodes",
+  "redlock-quorum",
+] as const;
 
 export type DocumentName = (typeof NAMES)[number];
 

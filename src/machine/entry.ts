@@ -74,6 +74,8 @@ export interface Entry {
    * reject the same writes.
    */
   readonly stateBytesMax?: number;
+  /** The number of Redlock votes that make a lock, if it differs from the number that the group has stored. */
+  readonly redlockQuorum?: number;
   /** One item per forwarded operation, in ascending order of index. */
   readonly origins: readonly OperationOrigin[];
 }

@@ -1,5 +1,6 @@
 /** Collects and numbers the events of the entry that is being applied. `locks/lock-notifier.ts` adds lock events. */
 import type { GroupId, NodeId, Slot } from "../base/ids.ts";
+import { REDLOCK_LOCKS_DATABASE } from "../base/limits.ts";
 import type { EventDemand, GroupEvent, LockEventKind, NotificationClass } from "./events.ts";
 import { demandFor, NO_OPERATION, NOTIFICATION_KINDS } from "./events.ts";
 import { isRecordDatabase } from "./namespace.ts";
@@ -70,8 +71,8 @@ export class EventRecorder {
   keyChanged(db: number, key: string): void {
     this.position += 1;
     if (this.demand["key-changed"] === 0) return;
-    // Users and tenants are stored as keys, but tracking clients must not learn their names.
-    if (isRecordDatabase(db)) return;
+    // Users, tenants and Redlock locks are stored as keys, but no tracking client can read them.
+    if (isRecordDatabase(db) || db === REDLOCK_LOCKS_DATABASE) return;
     const { group, index, position } = this;
     const operation = this.#operation;
     this.list.push({ kind: "key-changed", group, index, position, operation, db, key });
@@ -98,11 +99,17 @@ export class EventRecorder {
 
   notification(letter: NotificationClass, name: string, db: number, key: string): void {
     this.position += 1;
-    if (this.demand.anyNotification === 0) return;
+    if (this.demand.anyNotification === 0 || db === REDLOCK_LOCKS_DATABASE) return;
     const kind = NOTIFICATION_KINDS[letter];
     if (this.demand[kind] === 0) return;
     const { group, index, position } = this;
     this.list.push({ kind, group, index, position, name, db, key });
+  }
+
+  redlockConflict(key: string): void {
+    const { demand, list, group, index, position } = this;
+    if (demand["redlock-conflict"] === 0) return;
+    list.push({ kind: "redlock-conflict", group, index, position, key });
   }
 
   message(channel: string, message: string, sharded: boolean): void {

@@ -122,6 +122,8 @@ export const FEATURES = {
   scriptRandom: 7,
   /** Log entries name the client that sent each operation, and keys, holders and waiters store its identity. */
   clientIdentity: 7,
+  /** An entry may set the Redlock quorum. From then on, a quorum of votes on the Redlock ports forms one lock. */
+  redlockLocks: 7,
 } as const;
 
 /** The highest feature level that this build supports. */

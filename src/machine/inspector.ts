@@ -6,6 +6,7 @@ import { clusterNodesOf } from "./cluster-nodes.ts";
 import type { DocumentName } from "./documents.ts";
 import type { Database } from "./keyspace/database.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
+import { votesMaxOf } from "./keyspace/redlock-votes.ts";
 import { strandedHolds } from "./legacy/provisional-holds.ts";
 import type { SessionView } from "./locks/lock-views.ts";
 import { slotOfTicket } from "./locks/tickets.ts";
@@ -133,6 +134,20 @@ export class Inspector {
       this.#clusterNodes = { text, list: clusterNodesOf(this.#keyspace.documents) };
     }
     return this.#clusterNodes.list;
+  }
+
+  get hasVotes(): boolean {
+    return this.#keyspace.votes.hasVotes;
+  }
+
+  /** The number of Redlock votes that a key may have [V2]. */
+  get votesMax(): number {
+    return votesMaxOf(this.#keyspace);
+  }
+
+  /** The number of Redlock votes that make a lock, or 0 if no leader has logged it. */
+  get redlockQuorum(): number {
+    return this.#keyspace.votes.quorum;
   }
 
   /** The version that `LOCK.WATCH` reports for the applied state. */

@@ -143,6 +143,7 @@ export class Machine {
       } else {
         replies.push(this.#executor.execute(operation));
       }
+      this.#keyspace.votes.settle();
       events.endOperation();
       this.#keyspace.client = "";
       this.#serveWaiters();
@@ -196,7 +197,7 @@ export class Machine {
     return this.#state.digest();
   }
 
-  /** Takes the time, the feature level and the memory limit from an entry. */
+  /** Takes the time, the feature level, the memory limit and the Redlock quorum from an entry. */
   #begin(entry: Entry): void {
     const state = this.#state;
     assert(entry.nowMs >= state.nowMs, "group time never goes back");
@@ -206,6 +207,7 @@ export class Machine {
     if (entry.proposal !== null) state.lastProposal = entry.proposal;
     this.#keyspace.begin(entry, false);
     this.#keyspace.limits.setEntryBytesMax(entry.stateBytesMax);
+    if (entry.redlockQuorum !== undefined) this.#keyspace.votes.setQuorum(entry.redlockQuorum);
     this.#executor.messages.beginEntry();
   }
 
@@ -228,8 +230,11 @@ export class Machine {
 
   /** Repeats until nothing changes, because popping an element can free a key or push to another list. */
   #serveWaiters(): void {
-    do grantWaiters(this.#keyspace);
-    while (serveBlockedPops(this.#keyspace, this.#executor.commands));
+    const keyspace = this.#keyspace;
+    do {
+      keyspace.votes.settle();
+      grantWaiters(keyspace);
+    } while (serveBlockedPops(keyspace, this.#executor.commands) || !keyspace.votes.isSettled);
   }
 
   /**

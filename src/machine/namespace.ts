@@ -9,13 +9,14 @@ import {
   DATABASES,
   FIRST_TENANT_DATABASE,
   REDLOCK_DATABASES,
+  REDLOCK_LOCKS_DATABASE,
   TENANTS_DATABASE,
   USERS_DATABASE,
 } from "../base/limits.ts";
 
 /** True when a database is that of a tenant. */
 export function isTenantDatabase(db: number): boolean {
-  return db >= FIRST_TENANT_DATABASE;
+  return db >= FIRST_TENANT_DATABASE && db < REDLOCK_LOCKS_DATABASE;
 }
 
 /** True for the databases that Redlock ports show. */
@@ -28,6 +29,11 @@ export function isRecordDatabase(db: number): boolean {
   return db === USERS_DATABASE || db === TENANTS_DATABASE;
 }
 
+/** Returns the database under which observers of locks find the events of `db`: 0 for everything of the Redlock ports. */
+export function listingDatabase(db: number): number {
+  return isRedlockDatabase(db) || db === REDLOCK_LOCKS_DATABASE ? 0 : db;
+}
+
 /** True when both databases are of one tenant, or neither is of any. */
 export function isSameTenant(one: number, other: number): boolean {
   return one === other || (!isTenantDatabase(one) && !isTenantDatabase(other));
@@ -35,7 +41,7 @@ export function isSameTenant(one: number, other: number): boolean {
 
 /** Returns the database number that clients see for an internal database. */
 export function shownDatabase(db: number): number {
-  return isTenantDatabase(db) ? 0 : db;
+  return isTenantDatabase(db) || db === REDLOCK_LOCKS_DATABASE ? 0 : db;
 }
 
 /** The first character code above the byte range, so it cannot occur in a client's name. */

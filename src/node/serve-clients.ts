@@ -24,6 +24,7 @@ import { UserWatch } from "../server/user-watch.ts";
 import { systemClock } from "./clock.ts";
 import type { DataFolder } from "./data-folder.ts";
 import type { Logger } from "./log.ts";
+import { logRedlockConflicts } from "./redlock-conflicts.ts";
 import type { StartedCore } from "./start-core.ts";
 import type { Traces } from "./traces.ts";
 
@@ -50,6 +51,7 @@ export async function serveClients(parts: ServingParts): Promise<void> {
   const { configuration } = settings;
   const locks = new LockPlans({ core: core, log: lockLog });
   new LockChannels(server.pubsub, core.events);
+  logRedlockConflicts(core.events, log, systemClock);
   server.tracking.connect(core.events);
   const eventMessages = new EventMessages(core.events, server.pubsub, settings.values.keyEvents);
   settings.onChange(({ keyEvents }) => {

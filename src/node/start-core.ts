@@ -95,6 +95,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
         balanceMs: configuration.balanceMs,
         replaceAfterMs: configuration.replaceAfterMs,
       },
+      redlockQuorum: configuration.redlockQuorum,
       nodeCapacity: configuration.nodeCapacity,
       newMachine: (group) => newMachine(machine, group),
       newGroup: (seed) => newGroup(groupParts, seed),

@@ -54,6 +54,8 @@ export interface ReplicaOptions {
 export interface ReplicaHooks {
   /** Returns the memory limit that the leader of a group puts in its next entry. */
   groupBytesMax(group: GroupId): number;
+  /** Returns the configured number of Redlock votes that make a lock, or 0 for a majority of the nodes. */
+  redlockQuorum(): number;
   /** Returns the feature level of group 0 if placement is on, and 0 otherwise. All nodes support that level. */
   placedLevel(): number;
   /** Called when a group has elected a leader. Replies of the previous leader may have been lost. */

@@ -32,6 +32,7 @@ import type { PaxosGroup } from "../paxos/group.ts";
 import { encodeEntry } from "../wire/entry-codec.ts";
 import type { OriginName } from "./batch.ts";
 import { Batch } from "./batch.ts";
+import { quorumToLog } from "./redlock-quorum.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import { reportStep } from "../group/request-trace.ts";
@@ -165,6 +166,8 @@ export class Proposals {
       readonly wallMs: WallMillis;
       readonly named: boolean;
       readonly stateBytesMax: number;
+      readonly members: number;
+      readonly redlockQuorum: number;
     },
   ): void {
     const batch = present(this.#waiting.shift(), "a batch waits");
@@ -175,6 +178,7 @@ export class Proposals {
     const { level, stateBytesMax } = stamp;
     const isBounded =
       level >= FEATURES.stateBytesMax && stateBytesMax < machine.inspect.stateBytesMax;
+    const redlockQuorum = quorumToLog(machine.inspect, batch.operations, stamp);
     const entry: Entry = {
       level,
       nowMs: stamp.nowMs,
@@ -187,6 +191,7 @@ export class Proposals {
       proposal,
       origins: batch.origins.length === 0 ? NO_ORIGINS : batch.origins,
       ...(isBounded ? { stateBytesMax } : {}),
+      ...(redlockQuorum === 0 ? {} : { redlockQuorum }),
     };
     const bytes = encodeEntry(entry);
     const slot = paxos.propose(bytes);

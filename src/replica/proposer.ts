@@ -46,6 +46,8 @@ export class Proposer {
         wallMs: group.time.wallMs(nowMs),
         named: !group.alone,
         stateBytesMax: this.#hooks.groupBytesMax(group.id),
+        members: group.members.length,
+        redlockQuorum: this.#hooks.redlockQuorum(),
       };
       this.#proposals.propose(group.paxos, group.machine, stamp);
     }

@@ -9,6 +9,7 @@ import { LOCK_CHANGES_KEPT_MAX } from "../base/limits.ts";
 import type { Group } from "../group/group.ts";
 import type { EventFilter, EventSource } from "../group/subscriptions.ts";
 import type { EventOf } from "../machine/events.ts";
+import { listingDatabase } from "../machine/namespace.ts";
 
 const KINDS = ["lock-changed", "document", "gap"] as const;
 
@@ -85,7 +86,7 @@ export class LockChanges {
   mayHaveChanged(db: number, key: string, version: number): boolean {
     // The routes of a remote group can show that a key has arrived before the group's events do.
     if (!this.#group.delivered.slots.has(keySlot(db, key))) return true;
-    const name = `${db}:${key}`;
+    const name = `${listingDatabase(db)}:${key}`;
     const isRemote = this.#group.hosted === null;
     if (isRemote && version < (this.#followed.get(name)?.since ?? Infinity)) return true;
     return version < this.#since || (this.#changedAt.get(name) ?? 0) > version;
@@ -110,7 +111,7 @@ export class LockChanges {
   }
 
   #follow(db: number, key: string): void {
-    const name = `${db}:${key}`;
+    const name = `${listingDatabase(db)}:${key}`;
     const { summary, delivered } = this.#group;
     // A new filter applies to all entries after the ones that this node knows of: see `FeedClient`.
     const since =
@@ -134,7 +135,7 @@ export class LockChanges {
       // Nothing is known about the past of slots that have just arrived.
       if (this.#group.delivered.ownership.version !== this.#ownershipVersion) this.#forgetHistory();
     } else if (event.kind === "gap" || event.key === null) this.#forgetHistory();
-    else this.#recordChange(`${event.db}:${event.key}`);
+    else this.#recordChange(`${listingDatabase(event.db)}:${event.key}`);
   }
 
   #recordChange(name: string): void {

@@ -13,6 +13,7 @@ import { isError } from "../base/reply.ts";
 import type { EventFilter, EventSource } from "../group/subscriptions.ts";
 import type { LockEvent } from "../machine/events.ts";
 import { HOLD_END_KINDS } from "../machine/events.ts";
+import { listingDatabase } from "../machine/namespace.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { LockRequestOperation } from "../router/lock-replies.ts";
 
@@ -206,12 +207,21 @@ export class LockLog {
   #log(event: LockLogLine["event"], { db, key, owner, client, sinceMs }: Timed, end = ""): void {
     const { name, address } = client;
     const milliseconds = Math.floor(this.#clock.monotonicMs() - sinceMs);
-    this.#write({ event, db, key, owner, client: name, address, milliseconds, end });
+    this.#write({
+      event,
+      db: listingDatabase(db),
+      key,
+      owner,
+      client: name,
+      address,
+      milliseconds,
+      end,
+    });
   }
 }
 
 function textOf({ db, key, owner }: LockName): string {
-  return `${db}\0${key}\0${owner}`;
+  return `${listingDatabase(db)}\0${key}\0${owner}`;
 }
 
 /** Returns the locks and owners that an operation may acquire. `SET` without `NX` writes data, not a lock. */

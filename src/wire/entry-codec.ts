@@ -19,7 +19,9 @@
  * the log record or peer message that contains it has one.
  *
  * Version 3 adds `stateBytesMax:varint` after `wallMs`, and is written only for entries that set this
- * limit. Version 1 is read but no longer written. It has no `parts`, proposal or origins.
+ * limit. Version 4 is written only for entries that set the Redlock quorum. After `wallMs` it has
+ * `redlockQuorum:varint  hasLimit:u8  [stateBytesMax:varint]`. Version 1 is read but no longer written. It has no
+ * `parts`, proposal or origins.
  */
 import { assert } from "../base/assert.ts";
 import type { ClientIdentity } from "../base/client-identity.ts";
@@ -32,7 +34,10 @@ import { readNode, writeNode } from "../base/fields.ts";
 import { readOperation, writeOperation } from "../machine/operations/table.ts";
 
 /** The newest version of the entry format. */
-export const ENTRY_VERSION = 3;
+export const ENTRY_VERSION = 4;
+
+/** The format version of entries with `stateBytesMax` and without `redlockQuorum`. */
+const LIMIT_VERSION = 3;
 
 /** The format version of entries without `stateBytesMax`. */
 const NO_LIMIT_VERSION = 2;
@@ -60,13 +65,18 @@ const scratch = new ByteWriter(16 * 1024);
 
 /** Encodes an entry into a new buffer, which the caller may keep. */
 export function encodeEntry(entry: Entry): Uint8Array {
-  const { operations, proposal, origins, stateBytesMax } = entry;
+  const { operations, proposal, origins, stateBytesMax, redlockQuorum } = entry;
   assert(operations.length <= MAXIMUM_OPERATIONS, "an entry holds a bounded number of operations");
   scratch.reset();
-  scratch.u8(stateBytesMax === undefined ? NO_LIMIT_VERSION : ENTRY_VERSION);
+  if (redlockQuorum !== undefined) scratch.u8(ENTRY_VERSION);
+  else scratch.u8(stateBytesMax === undefined ? NO_LIMIT_VERSION : LIMIT_VERSION);
   scratch.varint(partsOf(entry) + LEVEL_FACTOR * entry.level);
   scratch.number(entry.nowMs);
   scratch.number(entry.wallMs);
+  if (redlockQuorum !== undefined) {
+    scratch.varint(redlockQuorum);
+    scratch.u8(stateBytesMax === undefined ? 0 : 1);
+  }
   if (stateBytesMax !== undefined) scratch.varint(stateBytesMax);
   if (proposal !== null) writeProposal(scratch, proposal);
   scratch.varint(operations.length);
@@ -91,7 +101,7 @@ export function entryFault(bytes: Uint8Array): string | null {
 export function featureLevelOf(value: Uint8Array): number {
   const reader = new ByteReader(value);
   const version = reader.u8();
-  const hasLevel = version === NO_LIMIT_VERSION || version === ENTRY_VERSION;
+  const hasLevel = version >= NO_LIMIT_VERSION && version <= ENTRY_VERSION;
   return hasLevel ? Math.floor(reader.varint() / LEVEL_FACTOR) : 0;
 }
 
@@ -110,7 +120,7 @@ function decode(bytes: Uint8Array): Entry | string {
   }
   const nowMs = reader.number();
   const wallMs = reader.number();
-  const limit = version === ENTRY_VERSION ? { stateBytesMax: reader.varint() } : null;
+  const limit = readLimits(reader, version);
   const proposal = (parts & HAS_PROPOSAL) === 0 ? null : readProposal(reader, parts);
   if (reader.failed()) return "the entry is cut off or malformed before its operations";
   const count = reader.count(1);
@@ -163,6 +173,18 @@ function partsOf({ proposal, origins }: Entry): number {
   const parts = origins.length === 0 ? 0 : HAS_ORIGINS;
   if (proposal === null) return parts;
   return parts | HAS_PROPOSAL | (proposal.after === 0 ? 0 : IS_CHAINED);
+}
+
+function readLimits(
+  reader: ByteReader,
+  version: number,
+): Pick<Entry, "stateBytesMax" | "redlockQuorum"> | null {
+  if (version < LIMIT_VERSION) return null;
+  if (version === LIMIT_VERSION) return { stateBytesMax: reader.varint() };
+  const redlockQuorum = reader.varint();
+  const hasLimit = reader.u8();
+  if (redlockQuorum === 0 || hasLimit > 1) reader.fail();
+  return hasLimit === 0 ? { redlockQuorum } : { redlockQuorum, stateBytesMax: reader.varint() };
 }
 
 function writeProposal(writer: ByteWriter, { node, boot, number, after }: Proposal): void {

@@ -66,6 +66,14 @@ export const MUTANTS: readonly Mutant[] = [
     flags: REDLOCK,
   },
   {
+    title: "a Redlock lock keeps its token when another value gets the quorum",
+    file: "machine/keyspace/vote-tally.ts",
+    find: "votes.filter(({ value }) => value === lock.value);",
+    replace: "votes;",
+    known: "mutant-1",
+    flags: REDLOCK,
+  },
+  {
     title: "an event that nobody wants takes no position",
     file: "machine/event-recorder.ts",
     find: "this.position += 1;\n    return this.demand.anyLock",

@@ -16,6 +16,7 @@ import type { GroupReplica } from "../../src/replica/group-replica.ts";
 import { raiseRedlockLevel } from "../../src/cluster/redlock-level.ts";
 import { redlockDatabase } from "../../src/server/server.ts";
 import { Violation } from "./checkers/checker.ts";
+import { RedlockTokens } from "./checkers/redlock-tokens.ts";
 import { operationOf } from "./clients.ts";
 import type { FaultInjector, FaultyWorld } from "./fault-injector.ts";
 
@@ -36,6 +37,7 @@ interface Attempt {
 }
 
 export class RedlockClients {
+  readonly tokens = new RedlockTokens();
   readonly #world: FaultyWorld;
   readonly #random: Prng;
   readonly #injector: FaultInjector;
@@ -110,12 +112,15 @@ export class RedlockClients {
       this.#next(list);
       return;
     }
-    const { events, swarm } = this.#world;
+    const { events, swarm, tally } = this.#world;
     const ttlMs = this.#random.between(300, 2_500);
     // As Redlock requires, the lease counts from the first request, less the clock drift.
     const untilMs = events.nowMs + ttlMs * (1 - (2 * swarm.driftPpm) / 1_000_000) - 1;
     const [key, owner] = [this.#random.pick(REDLOCK_KEYS), `voter ${(this.#attempts += 1)}`];
     const attempt = { key, owner, list, untilMs };
+    const isCounted = this.#world.nodes.some(
+      ({ up, core }) => up && countsVotes(core?.replica.groups ?? []),
+    );
     let votes = 0;
     let isOver = false;
     // Some requests are lost, so that many locks rest on a bare majority.
@@ -125,6 +130,7 @@ export class RedlockClients {
         if (isOver || 2 * votes <= list.length || events.nowMs >= untilMs) return;
         isOver = true;
         this.#granted(attempt);
+        if (this.tokens.clientHolds(key, owner, isCounted ? votes : 0)) tally.add("Redlock tokens");
       });
     }
     this.#after(ATTEMPT_MS, () => {
@@ -177,4 +183,8 @@ export class RedlockClients {
 function protectsVotes(groups: readonly GroupReplica[]): boolean {
   const lists = new Set(groups.map(({ members }) => members.map(({ id }) => id).join()));
   return lists.size === 1 && groups.every(({ machine }) => machine.level >= FEATURES.voteFence);
+}
+
+function countsVotes(groups: readonly GroupReplica[]): boolean {
+  return groups.length > 0 && groups.every(({ machine }) => machine.level >= FEATURES.redlockLocks);
 }

@@ -290,6 +290,7 @@ export class Simulation implements World, FaultyWorld {
         ? null
         : new PlacementRun(this, this.#root.split("placement"), this.#injector, inUse);
     this.#checkers.push(...(this.#placement?.checkers ?? []));
+    if (swarm.redlock) this.#checkers.push(this.#redlock.tokens);
     this.#aim = this.#root.split("aim");
     this.#aimHoles = this.#root.split("holes");
   }
@@ -466,7 +467,9 @@ export class Simulation implements World, FaultyWorld {
     const node = (): SimNode => this.node(id);
     return {
       created: (core) => this.#placement?.observe(node(), core),
-      needsAllEvents: (group, slot) => this.#placement?.feeds.isNew(group, slot) === true,
+      needsAllEvents: (group, slot) =>
+        this.#placement?.feeds.isNew(group, slot) === true ||
+        (this.swarm.redlock && this.#redlock.tokens.isNew(group, slot)),
       proposed: (group, slot, value) => {
         this.line("propose", id, group, slot, value.length);
         this.#running = node();

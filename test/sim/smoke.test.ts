@@ -128,6 +128,7 @@ suite(
       const { tally } = passed("votes", { ...given, faults: ["clock"], lockClients: 0 });
       assert.ok(tally.of("member changes") > 0);
       assert.ok(tally.of("Redlock lists changed") > 0);
+      assert.ok(tally.of("Redlock tokens") > 0);
     });
 
     test("nodes serve groups that they do not host, while replicas move under faults", () => {

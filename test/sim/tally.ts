@@ -65,6 +65,7 @@ const KINDS = [
   "scans",
   "Redlock grants",
   "Redlock lists changed",
+  "Redlock tokens",
   "rolled back",
   "over rate",
   "replica moves",

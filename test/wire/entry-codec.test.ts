@@ -129,10 +129,10 @@ suite("wire/entry-codec", (test) => {
 
   test("an unknown version is refused by its number", () => {
     const bytes = encodeEntry(goldenEntry);
-    bytes[0] = 4;
+    bytes[0] = 5;
 
     assert.is(decodeEntry(bytes), null);
-    assert.match(entryFault(bytes) ?? "", /format 4, .* reads 1 to 3/);
+    assert.match(entryFault(bytes) ?? "", /format 5, .* reads 1 to 4/);
   });
 
   test("an unknown kind of operation is refused by its number", () => {
@@ -291,6 +291,18 @@ suite("wire/entry-codec", (test) => {
 
     assert.equal(decodeEntry(bytes), bounded);
     assert.equal(encodeEntry(bounded), bytes);
+  });
+
+  test("entries that set the Redlock quorum have their golden bytes", () => {
+    const quorum = { ...levelledEntry, level: 7, redlockQuorum: 2 };
+    const bounded = { ...quorum, stateBytesMax: 1_000_000 };
+    for (const [name, entry] of Object.entries({ quorum, bounded })) {
+      const bytes = golden(`log-v4/${name}`, () => encodeEntry(entry));
+
+      assert.equal(decodeEntry(bytes), entry);
+      assert.equal(encodeEntry(entry), bytes);
+      assert.is(featureLevelOf(bytes), 7);
+    }
   });
 
   test("the golden entry of the lock engine is read as it was meant, and written alike", () => {

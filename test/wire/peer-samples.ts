@@ -1,5 +1,5 @@
 /** Peer messages to encode: a generator for each kind, and fixed samples. */
-import { FIRST_TENANT_DATABASE, STATE_DATABASES } from "../../src/base/limits.ts";
+import { FIRST_TENANT_DATABASE, REDLOCK_LOCKS_DATABASE } from "../../src/base/limits.ts";
 import fc from "fast-check";
 import { errorReply } from "../../src/base/reply.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
@@ -120,7 +120,7 @@ const peerFields: { readonly [Kind in PeerMessage["kind"]]: Fields } = {
   },
   "shard-publish": { channel: text, message: text },
   "tenant-publish": {
-    db: fc.integer({ min: FIRST_TENANT_DATABASE, max: STATE_DATABASES - 1 }),
+    db: fc.integer({ min: FIRST_TENANT_DATABASE, max: REDLOCK_LOCKS_DATABASE - 1 }),
     sharded: fc.boolean(),
     channel: text,
     message: text,

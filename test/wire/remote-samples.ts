@@ -28,7 +28,8 @@ const lock = {
   ...{ reason: "stuck", queuePosition: 7, waitedMs: null },
 } as const;
 
-export const sampleEvents: readonly GroupEvent[] = [
+/** The kinds of events that exist at the feature level of placement. */
+const eventsOfPlacement: readonly GroupEvent[] = [
   ...[...LOCK_KINDS, ...DENIAL_KINDS].map((kind): GroupEvent => ({ kind, ...lock })),
   ...Object.values(NOTIFICATION_KINDS).map((kind): GroupEvent => ({
     kind,
@@ -51,6 +52,11 @@ export const sampleEvents: readonly GroupEvent[] = [
   { kind: "document", ...numbered, name: "ownership" },
   { kind: "record", ...numbered, name: "alice" },
   { kind: "gap", ...numbered },
+];
+
+export const sampleEvents: readonly GroupEvent[] = [
+  ...eventsOfPlacement,
+  { kind: "redlock-conflict", ...numbered, key: "k" },
 ];
 
 const fronts = new Map([[1, new Map([["alice", 2]])]]);
@@ -95,7 +101,12 @@ const results: readonly FeedResult[] = [
     after: 499,
     through: 510,
     entries: [
-      { index: 500, events: sampleEvents, origins: [{ index: 1, sequence: 90 }], ownership: null },
+      {
+        index: 500,
+        events: eventsOfPlacement,
+        origins: [{ index: 1, sequence: 90 }],
+        ownership: null,
+      },
       { index: 505, events: [], origins: [], ownership: feedOwnership },
     ],
     missed: [{ kind: "acquired", since: 502 }],

@@ -14,7 +14,13 @@
 import { assert } from "../../base/assert.ts";
 import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { GroupId, Millis, WallMillis } from "../../base/ids.ts";
-import { DATABASES, STATE_DATABASES, TOKEN_EPOCH_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
+import {
+  DATABASES,
+  REDLOCK_LOCKS_DATABASE,
+  STATE_DATABASES,
+  TOKEN_EPOCH_MAX,
+  VALUE_BYTES_MAX,
+} from "../../base/limits.ts";
 import { Prng } from "../../base/prng.ts";
 import type { Digest } from "../digest.ts";
 import { EventRecorder } from "../event-recorder.ts";
@@ -43,6 +49,7 @@ import { List } from "./list.ts";
 import { PerDatabase } from "./per-database.ts";
 import type { UndoJournal, UndoRecord } from "./undo-journal.ts";
 import { changeOf } from "./undo-journal.ts";
+import { VoteTally } from "./vote-tally.ts";
 import { WorkCounter } from "./work-counter.ts";
 import { WriteLimits } from "./write-limits.ts";
 
@@ -78,6 +85,7 @@ export class Keyspace implements KeyspacePort {
   readonly documents: Documents;
   readonly ownership: Ownership;
   readonly limits: WriteLimits;
+  readonly votes: VoteTally = new VoteTally(this);
   readonly #rows: RowLedger;
   /** The total size of all databases, kept as a running sum because every write checks it. */
   readonly #total = { bytes: 0 };
@@ -258,6 +266,7 @@ export class Keyspace implements KeyspacePort {
     item.deadlineMs = deadlineMs;
     this.#issueFencingToken(item);
     item.writtenMs = this.nowMs;
+    this.votes.creating(item);
     const database = this.database(db);
     database.append(item);
     database.touch(item);
@@ -327,6 +336,7 @@ export class Keyspace implements KeyspacePort {
   /** Changes a key's deadline and keeps its owner. */
   extend(item: Item, deadlineMs: Millis): void {
     this.#assertMayWrite(deadlineMs);
+    this.votes.changing(item);
     if (this.#journal !== null) this.#journal.records.push(changeOf(item));
     // Report no change for an equal deadline, or a client that sets it after every invalidation would loop
     // forever.
@@ -356,6 +366,7 @@ export class Keyspace implements KeyspacePort {
   }
 
   #write(item: Item, value: string, deadlineMs: Millis): void {
+    this.votes.changing(item, "broken");
     this.events.keyChanged(item.db, item.key);
     item.writtenMs = this.nowMs;
     const database = this.database(item.db);
@@ -384,6 +395,7 @@ export class Keyspace implements KeyspacePort {
   /** Like {@link remove}, without the keyspace notification. Used when a key is replaced, renamed or flushed. */
   displace(item: Item, ending: Ending = "released", reason = ""): void {
     assert(!this.#reading, "a read changes nothing [K2]");
+    this.votes.changing(item, ending);
     const lock = lockOf(item);
     if (lock === null) this.locks.notifier.notifyOfItem(ending, item, null, reason);
     else this.locks.removing(item, lock, ending, reason);
@@ -406,6 +418,7 @@ export class Keyspace implements KeyspacePort {
     this.events.flushed(db);
     this.locks.endDelays(db);
     if (database.size === 0) return;
+    this.votes.flushing(db);
     this.locks.flush(db);
     const record: UndoRecord = {
       kind: "flushed",
@@ -426,7 +439,7 @@ export class Keyspace implements KeyspacePort {
    */
   expire(item: Item): boolean {
     const isGone = this.locks.endItem(item, "expired");
-    if (isGone) this.expired += 1;
+    if (isGone && item.db !== REDLOCK_LOCKS_DATABASE) this.expired += 1;
     return isGone;
   }
 
@@ -527,6 +540,7 @@ export class Keyspace implements KeyspacePort {
     this.#tokenCounter = journal.tokenCounter;
     this.expired = journal.expired;
     this.events.undo();
+    this.votes.undone();
   }
 
   // --- checkpoints ---

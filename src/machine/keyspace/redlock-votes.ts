@@ -107,7 +107,7 @@ export function isVoteFenced(
 ): boolean {
   if (!isRedlockDatabase(db) || keyspace.documents.get("vote-fence") === "") return false;
   const { oldBelowRow, soleBelowRow, votesMax } = readFence(keyspace);
-  const votes = votesFor(keyspace, key);
+  const votes = leasedItems(keyspace, key).filter((vote) => !isDue(vote, keyspace.nowMs));
   if (votes.some(({ row }) => row < soleBelowRow)) return true;
   if (votes.filter(({ row }) => row < oldBelowRow).length >= 2) return true;
   if (votes.length >= votesMax) return true;
@@ -116,12 +116,17 @@ export function isVoteFenced(
   return new Set(rivals.map((vote) => vote.value)).size < rivals.length;
 }
 
-function votesFor(keyspace: VoteStore, key: string): Item[] {
+/** The number of votes that a key may have [V2]. */
+export function votesMaxOf(keyspace: VoteStore): number {
+  return readFence(keyspace).votesMax;
+}
+
+/** Returns the keys of this name that have a lease in a Redlock database, including overdue ones. */
+export function leasedItems(keyspace: VoteStore, key: string): Item[] {
   const votes: Item[] = [];
   for (let db = DATABASES; isRedlockDatabase(db); db += 1) {
     const item = keyspace.hasKeysIn(db) ? keyspace.database(db).get(key) : undefined;
-    if (item === undefined || item.deadlineMs === 0 || isDue(item, keyspace.nowMs)) continue;
-    votes.push(item);
+    if (item !== undefined && item.deadlineMs !== 0) votes.push(item);
   }
   return votes;
 }

@@ -32,6 +32,7 @@ interface LimitedState extends VoteStore {
   readonly ownership: Ownership;
   readonly stateBytes: number;
   readonly journal: UndoJournal | null;
+  readonly votes: { counts(db: number): boolean };
   waitersIn(db: number): number;
 }
 
@@ -121,7 +122,9 @@ export class WriteLimits {
       if (isVoteFenced(state, db, key)) return errors.VOTE_FENCED;
     }
     const growth = growthOf(key, item, bytes);
-    const error = this.checkGrowth(growth, reserved);
+    // A new Redlock vote may complete a quorum, whose lock is as large as the vote.
+    const lockBytes = item === null && state.votes.counts(db) ? growth : 0;
+    const error = this.checkGrowth(growth, reserved + lockBytes);
     if (error !== null || !isTenantDatabase(db)) return error;
     return this.checkTenant(db, { keys: item === null ? 1 : 0, bytes: growth });
   }

@@ -23,6 +23,8 @@ export interface KeyspacePort {
   readonly limits: { readonly entryBytesMax: number };
   /** The undo journal of the running script or transaction, or null if there is none. */
   readonly undoRecords: UndoRecord[] | null;
+  /** Votes on the Redlock ports are not locks, and have no lock events. */
+  readonly votes: { counts(db: number): boolean };
   database(db: number): Database;
   /** Changes the value and deadline of an item, and keeps its token. */
   rewrite(item: Item, value: string, deadlineMs: Millis): void;

@@ -8,6 +8,7 @@ import { matchesGlob } from "../keyspace/glob.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { RowList } from "../keyspace/row-list.ts";
+import { isPortLock } from "../keyspace/vote-tally.ts";
 import type { LockListOperation } from "./lock-operation.ts";
 import type { Lock } from "./lock-records.ts";
 import { lockOf } from "./lock-facts.ts";
@@ -69,6 +70,7 @@ function appendIfMatching(
 ): number {
   // A key of a non-string type is not a lock, even if requests are queued for it.
   if (item !== null && item.content !== null) return 0;
+  if (item !== null && keyspace.votes.counts(item.db) && !isPortLock(item)) return 0;
   const key = item?.key ?? lock?.key ?? "";
   if (match !== null && !matchesGlob(match, key, keyspace.work)) return 0;
   if (owner !== null) {

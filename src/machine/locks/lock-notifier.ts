@@ -67,6 +67,7 @@ export class LockNotifier {
    * command.
    */
   notifyOfItem(kind: LockEventKind, item: Item, holder: Holder | null, reason = ""): void {
+    if (holder === null && this.#host.votes.counts(item.db)) return;
     this.changed(item.db, item.key);
     if (item.content === null && this.#events.next(kind)) this.#addHold(kind, item, holder, reason);
   }
@@ -83,6 +84,7 @@ export class LockNotifier {
 
   /** Reports the first `limit` string keys of a database as released, before a flush drops them. */
   flushed(db: number, limit: number): void {
+    if (this.#host.votes.counts(db)) return;
     const events = this.#events;
     // Reserve the maximum number of event positions, so that later positions do not depend on who subscribes
     // [E1].
@@ -118,7 +120,7 @@ export class LockNotifier {
 
   /** Like {@link rejected}, for `SET NX`. */
   rejectedSet(operation: SetOperation, reply: Reply): void {
-    if (!this.#events.next("rejected")) return;
+    if (this.#host.votes.counts(operation.db) || !this.#events.next("rejected")) return;
     const { value: owner, expireMode, expireMs } = operation;
     const untilMs = expireMode === "at" ? Math.max(1, expireMs - this.#host.wallMs) : 0;
     const ttlMs = expireMode === "after" ? expireMs : untilMs;

@@ -161,6 +161,7 @@ function leave(keyspace: Keyspace, step: Leave): Reply {
     groups,
     tiedFor,
     voteFence: fenceForPacket(keyspace),
+    redlockQuorum: keyspace.votes.quorum || undefined,
     tenants: tenantNames(keyspace).map(
       (name) => [name, [...(findTenant(keyspace, name) ?? [])]] as const,
     ),

@@ -39,6 +39,8 @@ export interface PacketHead {
   readonly tiedFor?: number | undefined;
   /** See `redlock-votes.ts`. Absent below its feature level. */
   readonly voteFence?: string | undefined;
+  /** See `vote-tally.ts`. Absent if the source does not count votes. */
+  readonly redlockQuorum?: number | undefined;
   /** The names and fields of all tenants. A group without slots may have missed changes to them. */
   readonly tenants: readonly (readonly [string, readonly (readonly [string, string])[]])[];
 }

@@ -41,6 +41,10 @@ export function importPacket(keyspace: Keyspace, packet: Packet): void {
   assert(restore.finish() === null, "the rows of a packet are consistent");
   bindAllToLongest(keyspace, sessions);
   fenceMovedVotes(keyspace, packet.voteFence, firstVoteRow);
+  // Redlock locks that have arrived must end with their votes, and a source of a lower level sends only the votes.
+  const { votes } = keyspace;
+  if (votes.quorum === 0) votes.setQuorum(packet.redlockQuorum ?? 0);
+  for (const row of rows) if (row.kind === "string") votes.changing(row);
   const { version, versionBase } = ownership.facts;
   const facts = {
     version: version + 1,

@@ -1,6 +1,5 @@
 /** Operations that inspect locks without changing them. */
 import { lockDeadlocks, lockEdges } from "../locks/edges.ts";
-import { listLocks } from "../locks/lock-list.ts";
 import {
   checkToken,
   getOptions,
@@ -9,6 +8,7 @@ import {
   lockState,
   lockToken,
 } from "../locks/lock-view.ts";
+import { listAllLocks, withRedlock } from "../locks/redlock-view.ts";
 import { defineOperation } from "./definition.ts";
 import {
   db,
@@ -27,13 +27,13 @@ export const LOCK_INFO = defineOperation({
   kind: "lock-info",
   code: 24,
   fields: { db, key },
-}).implement({ isWrite: false, apply: lockInfo });
+}).implement({ isWrite: false, apply: withRedlock(lockInfo) });
 
 export const LOCK_TOKEN = defineOperation({
   kind: "lock-token",
   code: 25,
   fields: { db, key },
-}).implement({ isWrite: false, apply: lockToken });
+}).implement({ isWrite: false, apply: withRedlock(lockToken) });
 
 export const LOCK_GET_OPTIONS = defineOperation({
   kind: "lock-get-options",
@@ -46,7 +46,7 @@ export const LOCK_CHECK = defineOperation({
   kind: "lock-check",
   code: 48,
   fields: { db, key, token: text },
-}).implement({ isWrite: false, apply: checkToken });
+}).implement({ isWrite: false, apply: withRedlock(checkToken) });
 
 /** LOCK.QUEUE. Returns the first `count` waiters in queue order. */
 export const LOCK_QUEUE = defineOperation({
@@ -77,7 +77,7 @@ export const LOCK_LIST = defineOperation({
   isWrite: false,
   isOverAllKeys: true,
   isCostly: ({ match }) => match !== null,
-  apply: listLocks,
+  apply: listAllLocks,
 });
 
 /** The read behind LOCK.WATCH. Returns `[version, the reply of LOCK.INFO]`. */
@@ -85,7 +85,7 @@ export const LOCK_STATE = defineOperation({
   kind: "lock-state",
   code: 51,
   fields: { db, key },
-}).implement({ isWrite: false, apply: lockState });
+}).implement({ isWrite: false, apply: withRedlock(lockState) });
 
 /** Returns up to `count` wait-for edges of the given waiters, or of all waiters if the list is empty. */
 export const LOCK_EDGES = defineOperation({

@@ -11,7 +11,8 @@ import { confirm } from "../legacy/confirm.ts";
 import { acquire, acquireAll } from "../locks/acquire.ts";
 import { beginDeadlockSearch, rejectVictim } from "../locks/deadlock-victim.ts";
 import { LOCK_MODES, LOCK_POLICIES } from "../locks/lock-operation.ts";
-import { breakLock, release, renew, setOptions, withdraw } from "../locks/release.ts";
+import { breakAnyLock } from "../locks/redlock-view.ts";
+import { release, renew, setOptions, withdraw } from "../locks/release.ts";
 import { detachSession, nodeLost, attachSession } from "../locks/sessions.ts";
 import { ticket } from "../locks/tickets.ts";
 import { defineOperation } from "./definition.ts";
@@ -169,14 +170,14 @@ export const LOCK_REVOKE = defineOperation({
   kind: "lock-revoke",
   code: 38,
   fields: { db, key, reason, address: text },
-}).implement({ isWrite: true, apply: breakLock });
+}).implement({ isWrite: true, apply: breakAnyLock });
 
 /** LOCK.BREAK, sent by the client at `address`. Returns the number of affected holders. */
 export const LOCK_BREAK = defineOperation({
   kind: "lock-break",
   code: 39,
   fields: { db, key, reason, address: text },
-}).implement({ isWrite: true, apply: breakLock });
+}).implement({ isWrite: true, apply: breakAnyLock });
 
 const TICKET = {
   /** The id of the ticket's waiter. */

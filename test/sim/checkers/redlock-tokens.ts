@@ -1,0 +1,84 @@
+/**
+ * Checks the locks that Redlock votes form [V4], from two sides. In the event stream, grants and their ends alternate
+ * and tokens increase. For clients, a holder with a quorum of votes has a token above that of every earlier holder.
+ */
+import type { GroupId, Slot } from "../../../src/base/ids.ts";
+import { REDLOCK_LOCKS_DATABASE } from "../../../src/base/limits.ts";
+import type { LockEvent } from "../../../src/machine/events.ts";
+import { HOLD_END_KINDS } from "../../../src/machine/events.ts";
+import { isRedlockDatabase } from "../../../src/machine/namespace.ts";
+import type { Checker, Step } from "./checker.ts";
+import { Violation } from "./checker.ts";
+
+interface Grant {
+  readonly owner: string;
+  readonly token: bigint;
+  isHeld: boolean;
+}
+
+export class RedlockTokens implements Checker {
+  readonly name = "Redlock tokens increase [V4]";
+  readonly #applied = new Map<GroupId, Slot>();
+  /** The latest grant of each key. */
+  readonly #grants = new Map<string, Grant>();
+  /** The latest token of each owner. An owner makes one attempt for one key. */
+  readonly #tokens = new Map<string, bigint>();
+  /** For each key, the token of the latest client that has held it. */
+  readonly #clientTokens = new Map<string, bigint>();
+  #quorumMax = 0;
+
+  /** True if no replica has applied this entry yet. The checker needs all events of such an entry. */
+  isNew(group: GroupId, slot: Slot): boolean {
+    return slot > (this.#applied.get(group) ?? 0);
+  }
+
+  onStep(step: Step): void {
+    if (step.kind !== "applied" || !this.isNew(step.group, step.slot)) return;
+    const { entry } = step;
+    this.#applied.set(step.group, step.slot);
+    this.#quorumMax = Math.max(this.#quorumMax, entry.redlockQuorum ?? 0);
+    for (const event of step.events?.list ?? []) {
+      if (!("token" in event)) continue;
+      if (event.db === REDLOCK_LOCKS_DATABASE) this.#onEvent(event);
+      else if (isRedlockDatabase(event.db) && entry.redlockQuorum !== undefined) {
+        throw new Violation(this.name, `a vote for ${event.key} is reported as ${event.kind}`);
+      }
+    }
+  }
+
+  /**
+   * Call this when a client learns that it holds a lock. `votes` is the number of its votes that were cast while all
+   * groups counted votes. Returns true if the client has a token.
+   */
+  clientHolds(key: string, owner: string, votes: number): boolean {
+    const token = this.#tokens.get(owner);
+    if (token === undefined) {
+      if (votes === 0 || votes < this.#quorumMax) return false;
+      throw new Violation(this.name, `${owner} holds ${key} with ${votes} votes and no token`);
+    }
+    const before = this.#clientTokens.get(key) ?? -1n;
+    if (token <= before) {
+      throw new Violation(this.name, `holders of ${key} have the tokens ${before}, then ${token}`);
+    }
+    this.#clientTokens.set(key, token);
+    return true;
+  }
+
+  #onEvent({ kind, key, owner, token: text }: LockEvent): void {
+    const token = BigInt(text);
+    const last = this.#grants.get(key);
+    const shown = `${kind} by ${owner} with token ${token}, after ${last?.owner} with ${last?.token}`;
+    if (kind === "acquired") {
+      if (last !== undefined && (last.isHeld || token <= last.token)) {
+        throw new Violation(this.name, `${key} is ${shown}`);
+      }
+      this.#grants.set(key, { owner, token, isHeld: true });
+      this.#tokens.set(owner, token);
+      return;
+    }
+    if (last?.isHeld !== true || last.owner !== owner || last.token !== token) {
+      throw new Violation(this.name, `${key} is ${shown}`);
+    }
+    last.isHeld = !HOLD_END_KINDS.some((end) => end === kind);
+  }
+}
