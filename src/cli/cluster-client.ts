@@ -15,30 +15,39 @@ import { tlsFailure } from "./tls-failure.ts";
 
 const DATABASE_MAX = 15;
 
-/** Runs `use` with a client for the cluster that the options name. Reports client errors, and closes the client. */
+/**
+ * Runs `use` with a client for the cluster and database that the options name. `clientOf` returns a client for another
+ * database. Reports client errors, and closes the clients.
+ */
 export async function withClient(
   options: SplitOptions,
   name: string,
-  use: (client: Client) => Promise<void>,
+  use: (client: Client, clientOf: (db: number) => Client) => Promise<void>,
 ): Promise<void> {
   const { endpoints, user, password, tls } = targetOf(options);
   const db = ownNumber(options.own, { name: "db", min: 0, max: DATABASE_MAX, otherwise: 0 });
-  const client = new Client({
+  const settings = {
     addresses: endpoints.map(formatEndpoint),
-    db,
     name,
     ...(user === undefined ? {} : { username: user }),
     // The configuration stores the password as a byte string.
     ...(password === "" ? {} : { password: fromBytes(password) ?? password }),
     ...(tls === undefined ? {} : { tls }),
-  });
+  };
+  const clients = new Map<number, Client>();
+  const clientOf = (number: number): Client => {
+    const client = clients.get(number) ?? new Client({ ...settings, db: number });
+    clients.set(number, client);
+    return client;
+  };
+  const first = clientOf(db);
   try {
-    await use(client);
+    await use(first, clientOf);
   } catch (thrown) {
     if (!(thrown instanceof PaxlockError)) throw thrown;
     complain(messageOf(thrown), exitCodeOf(thrown));
   } finally {
-    await client.close();
+    await Promise.all([...clients.values()].map(async (client) => client.close()));
   }
 }
 

@@ -11,6 +11,8 @@ import { table } from "./status-text.ts";
 /** A lock with the first of those who wait for it. */
 export interface ShownLock extends LockInfo {
   readonly key: string;
+  /** Set in a list, which can cover several databases. */
+  readonly db?: number;
   readonly queue: readonly LockWaiter[];
 }
 
@@ -23,8 +25,9 @@ export function locksText(
   { limit, more }: { readonly limit: number; readonly more: boolean },
 ): string {
   if (locks.length === 0) return "No locks.\n";
-  const rows = locks.flatMap(lockRows);
-  const head = ["key", "mode", "who", "state", "token", "for", "left", "data"];
+  const first = locks.some(({ db = 0 }) => db !== 0) ? 0 : 1;
+  const rows = locks.flatMap(lockRows).map((row) => row.slice(first));
+  const head = ["db", "key", "mode", "who", "state", "token", "for", "left", "data"].slice(first);
   const waiting = locks.reduce((sum, { waiters }) => sum + waiters, 0);
   const count = `${plural(locks.length, "lock")}, ${waiting} waiting`;
   return [...table(head, rows), "", more ? moreText(limit) : count, ""].join("\n");
@@ -43,7 +46,8 @@ export function lockJson(lock: ShownLock | null): string {
 /** A text that differs when something has happened to the locks, and not with time alone. */
 export function locksSignature(locks: readonly ShownLock[]): string {
   return JSON.stringify(
-    locks.map(({ key, mode, holders, waiters, queue, revoke }) => [
+    locks.map(({ db, key, mode, holders, waiters, queue, revoke }) => [
+      db,
       key,
       mode,
       waiters,
@@ -129,7 +133,7 @@ function lockRows(lock: ShownLock): string[][] {
   if (hidden > 0) rows.push([`and ${hidden} more waiting`, "", "", "", "", ""]);
   if (rows.length === 0) rows.push(["nobody", "", "", "", "", ""]);
   return rows.map((row, index) =>
-    index === 0 ? [shown(lock.key), modeText(lock), ...row] : ["", "", ...row],
+    index === 0 ? [String(lock.db ?? 0), shown(lock.key), modeText(lock), ...row] : ["", "", "", ...row],
   );
 }
 

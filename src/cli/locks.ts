@@ -5,7 +5,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, ListOptions } from "../client/client.ts";
-import { PaxlockError } from "../client/errors.ts";
+import { PaxlockError, RefusedError } from "../client/errors.ts";
 import type { LockEntry } from "../client/replies.ts";
 import { withClient } from "./cluster-client.ts";
 import { UsageError, warn } from "./complain.ts";
@@ -22,6 +22,9 @@ const QUEUE_SHOWN = 5;
 const QUEUES_AT_ONCE = 32;
 
 interface Query {
+  /** Null for all databases. */
+  readonly db: number | null;
+  readonly clientOf: (db: number) => Client;
   readonly filter: ListOptions;
   readonly limit: number;
   readonly json: boolean;
@@ -39,11 +42,12 @@ export async function locks(argv: readonly string[]): Promise<void> {
   const { default: otherwise, max } = LOCKS_SHOWN;
   const limit = ownNumber(own, { name: "limit", min: 1, max, otherwise });
   const filter = filterOf(own);
-  const query = { filter, limit, json: own.has("json") };
-  await withClient(split, "paxlock-locks", async (client) => {
-    if (own.has("watch")) await watch(client, query);
+  await withClient(split, "paxlock-locks", async (_, clientOf) => {
+    const db = own.has("db") ? Number(own.get("db")) : null;
+    const query = { db, clientOf, filter, limit, json: own.has("json") };
+    if (own.has("watch")) await watch(query);
     else {
-      const snapshot = await fetchLocks(client, query);
+      const snapshot = await fetchLocks(query);
       process.stdout.write(text(snapshot, query));
       // A table says in its last line that the list was truncated. JSON output cannot, so print a warning.
       if (snapshot.more && query.json) warn(moreText(limit));
@@ -65,14 +69,14 @@ function filterOf(own: ReadonlyMap<string, string>): ListOptions {
 }
 
 /** Keeps polling while no node replies, because the cluster may be failing over. */
-async function watch(client: Client, query: Query): Promise<void> {
+async function watch(query: Query): Promise<void> {
   const stop = stopSignal();
   const screen = new Screen(process.stdout);
   const inPlace = screen.inPlace && !query.json;
   let last: string | null = null;
   const isStopped = (): boolean => stop.aborted;
   while (!isStopped()) {
-    const [signature, shown] = await pollLocks(client, query, stop);
+    const [signature, shown] = await pollLocks(query, stop);
     if (isStopped()) break;
     if (inPlace || signature !== last) screen.show(shown);
     last = signature;
@@ -82,14 +86,13 @@ async function watch(client: Client, query: Query): Promise<void> {
 
 /** Fetches the locks. Returns a signature that changes whenever they do, and the text to print. */
 async function pollLocks(
-  client: Client,
   query: Query,
   stop: AbortSignal,
 ): Promise<readonly [string, string]> {
   // An empty line ends each JSON update, so that programs can separate updates and recognise an empty one.
   const end = query.json ? "\n" : "";
   try {
-    const snapshot = await unlessStopped(fetchLocks(client, query), stop);
+    const snapshot = await unlessStopped(fetchLocks(query), stop);
     if (snapshot === null) return ["", ""];
     return [locksSignature(snapshot.locks), text(snapshot, query) + end];
   } catch (thrown) {
@@ -104,8 +107,35 @@ function text({ locks: found, more }: Snapshot, { limit, json }: Query): string 
   return json ? found.map(lockJson).join("") : locksText(found, { limit, more });
 }
 
-/** Fetches the locks, sorted by key, with the first waiters of each. */
-async function fetchLocks(client: Client, { filter, limit }: Query): Promise<Snapshot> {
+/** Fetches the locks, sorted by database and key. */
+async function fetchLocks({ db, clientOf, filter, limit }: Query): Promise<Snapshot> {
+  let shown: ShownLock[] = [];
+  for (const number of db === null ? await databasesInUse(clientOf(0)) : [db]) {
+    const part = await fetchDatabase(clientOf(number), filter, limit - shown.length).catch(
+      (thrown: unknown): Snapshot => {
+        // The Cluster and Redlock ports have no other databases, and a user may lack the permission for SELECT.
+        if (db === null && number !== 0 && thrown instanceof RefusedError) return { locks: [], more: false };
+        throw thrown;
+      },
+    );
+    shown = shown.concat(part.locks.map((lock) => ({ ...lock, db: number })));
+    if (part.more) return { locks: shown, more: true };
+  }
+  return { locks: shown, more: false };
+}
+
+/** Always includes database 0. A user who may not run INFO sees only that one. */
+async function databasesInUse(client: Client): Promise<Iterable<number>> {
+  try {
+    return new Set([0, ...(await client.databases())]);
+  } catch (thrown) {
+    if (thrown instanceof RefusedError) return [0];
+    throw thrown;
+  }
+}
+
+/** Fetches up to `limit` locks of one database, sorted by key, with the first waiters of each. */
+async function fetchDatabase(client: Client, filter: ListOptions, limit: number): Promise<Snapshot> {
   const found = new Map<string, LockEntry>();
   let more = false;
   for await (const entry of client.list(filter)) {

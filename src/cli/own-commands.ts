@@ -216,7 +216,13 @@ export const LOCKS_SHOWN = { default: 100, max: 100_000 } as const;
 export const LOCKS_COMMAND = {
   name: "locks",
   options: [
-    ...ADDRESS_OPTIONS,
+    ...NODE_OPTIONS,
+    {
+      name: "db",
+      placeholder: "number",
+      meaning: "Shows only the locks of this database, 0 to 15.",
+      default: "all",
+    },
     {
       name: "watch",
       meaning:

@@ -23,6 +23,7 @@ import {
   type AcquireOptions,
   type ClientOptions,
 } from "./options.ts";
+import { DATABASE_MAX } from "./options.ts";
 import type { RawReply } from "./connection.ts";
 import {
   readList,
@@ -187,6 +188,12 @@ export class Client implements AsyncDisposable {
       yield* locks;
       next = cursor;
     } while (next !== "0");
+  }
+
+  /** Returns the numbers of the databases that contain keys. */
+  async databases(): Promise<number[]> {
+    const text = String(await this.#ask("listing", ["INFO", "keyspace"]));
+    return [...text.matchAll(/^db(\d+):/gm)].map(([, db]) => Number(db)).filter((db) => db <= DATABASE_MAX);
   }
 
   /** Each state of a lock, the present one first, without end; ends by the signal, by throwing. */

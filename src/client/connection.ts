@@ -112,11 +112,13 @@ export class Connection {
     const unlisten = whenAborted(giveUp, () => connection.close(CLOSED));
     try {
       await redis.connect();
+      // ioredis stays in database 0 if its own SELECT fails.
+      if (db !== 0) await redis.select(db);
       return connection;
     } catch {
       connection.close(connection.#failure);
       const failure = connection.#failure;
-      if (/^(NOAUTH|WRONGPASS|DENIED|ERR) /.test(failure)) throw new ServerError(failure);
+      if (/^(NOAUTH|WRONGPASS|DENIED|NOPERM|ERR) /.test(failure)) throw new ServerError(failure);
       throw new NoAnswer(`${formatEndpoint(endpoint)}: ${failure}`, false);
     } finally {
       clearTimeout(timer);

@@ -142,7 +142,7 @@ export interface AcquireSettings extends Required<Omit<AcquireOptions, "signal">
 const TTL_MS_MIN = 10;
 /** Times on the wire are whole milliseconds; the servers' longest is 2^52. */
 const MS_MAX = 2 ** 52;
-const DATABASE_MAX = 15;
+export const DATABASE_MAX = 15;
 const PRIORITY_MAX = 9;
 const OWNER_BYTES = 16;
 

@@ -145,7 +145,7 @@ export const tenantUsage = ofCommand({
 export const locks = ofCommand({
   200: said(
     "One page of locks; the cursor is 0 on the last page",
-    object({ cursor: text, locks: list(object(lock)) }),
+    object({ cursor: text, locks: list(object({ ...lock, db: number })) }),
   ),
 });
 

@@ -98,7 +98,9 @@ export function answering(serving: () => ServingNode | null, connections: HttpCo
         if (isErrorReply(said)) throw new ProblemError(problemOf(said));
         return said;
       };
-      const found = await body(call, node, visits ?? own?.db ?? 0);
+      const { db = 0 } = request.query as { readonly db?: number };
+      if (db !== 0) await call("SELECT", String(db));
+      const found = await body(call, node, visits ?? own?.db ?? db);
       if (isProblem(found)) return await sendProblem(reply, found);
       return await reply.type("application/json").send(JSON.stringify(found));
     } catch (thrown) {

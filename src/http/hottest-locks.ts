@@ -1,21 +1,22 @@
 /** Finds the most frequently acquired locks. Grants are counted only while a request for this list is running. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { listingDatabase } from "../machine/namespace.ts";
+import { isTenantDatabase, listingDatabase } from "../machine/namespace.ts";
 import { textOf, type Json } from "./json.ts";
 import type { MetricsSource } from "./metrics.ts";
 
 const COUNTED_MS = 1_000;
 const SHOWN = 5;
 
-/** Counts the grants in a database for one second. Every node sees the events of the whole cluster. */
+/** Counts the grants in a database for one second; null means all that no tenant owns. Every node sees the events of the whole cluster. */
 export async function hottestLocks(
   source: Pick<MetricsSource, "events">,
-  db: number,
+  db: number | null,
 ): Promise<Json> {
   const counts = new Map<string, number>();
   const stop = source.events.subscribe({ kinds: ["acquired"] }, (events) => {
     for (const event of events) {
-      if (listingDatabase(event.db) === db) counts.set(event.key, (counts.get(event.key) ?? 0) + 1);
+      if (db === null ? isTenantDatabase(event.db) : listingDatabase(event.db) !== db) continue;
+      counts.set(event.key, (counts.get(event.key) ?? 0) + 1);
     }
   });
   await sleep(COUNTED_MS);

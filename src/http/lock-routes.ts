@@ -1,13 +1,14 @@
 /** The lock API over HTTP. Each route runs LOCK.* commands. */
 import type { FastifyInstance } from "fastify";
-import { LOCK_LIST_COUNT_DEFAULT, LOCK_OWNER_BYTES_MAX } from "../base/limits.ts";
-import type { Reply } from "../base/reply.ts";
 import { toBytes } from "../config/values.ts";
+import { isTenantDatabase } from "../machine/namespace.ts";
 import type { ClientReply } from "../resp/reply-parser.ts";
 import { answering, type Call, type ServingNode } from "./command-client.ts";
 import { hottestLocks } from "./hottest-locks.ts";
 import type { HttpConnections } from "./http-connections.ts";
 import { toJson, type Json } from "./json.ts";
+import { fieldOf, given, listOf } from "./lock-commands.ts";
+import { databasesInUse, LockListing } from "./lock-listing.ts";
 import type { Problem } from "./problem.ts";
 import * as schemas from "./schemas.ts";
 
@@ -26,9 +27,6 @@ interface Wanted {
 interface Key {
   readonly Params: { readonly key: string };
 }
-
-/** Locks that one LOCK.LIST looks at: each may have an owner of 1 MB, and other clients wait for the answer. */
-const STEP = "50";
 
 const HELD: Problem = {
   status: 409,
@@ -73,30 +71,22 @@ export function lockRoutes(
   routes.get<{ Querystring: schemas.ListQuery }>(
     "/v1/locks",
     { schema: schemas.list },
-    async (request, reply) => {
-      const { match, owner, state, count, cursor, sort } = request.query;
-      const filters = [...given("MATCH", match), ...given("OWNER", owner)];
-      const args = [
-        ...given("CURSOR", cursor),
-        ...filters,
-        ...(state === undefined || state === "all" ? [] : [state]),
-        ...given("COUNT", count),
-      ];
-      return answer(request, reply, async (call) => {
-        if (sort === "waiters") {
-          return { cursor: "0", locks: toJson(await longestQueues(call, request.query, filters)) };
-        }
-        const [next = "0", locks = []] = listOf(await call("LOCK.LIST", ...args));
-        return { cursor: toJson(next), locks: toJson(locks) };
-      });
-    },
+    async (request, reply) =>
+      answer(request, reply, async (call, node, db) => {
+        const { query } = request;
+        const isOne = query.db !== undefined || isTenantDatabase(db);
+        const databases = isOne ? [query.db ?? 0] : databasesInUse(node.server);
+        const listing = new LockListing(call, query, databases);
+        return query.sort === "waiters" ? listing.longestQueues() : listing.page();
+      }),
   );
 
-  routes.get("/v1/hottest", { schema: schemas.hottest }, async (request, reply) =>
+  routes.get<{ Querystring: { db?: number } }>("/v1/hottest", { schema: schemas.hottest }, async (request, reply) =>
     answer(request, reply, async (call, node, db) => {
       // Refused for a user who may not see every lock.
       await call("LOCK.LIST", "QUEUED", "COUNT", "1");
-      return hottestLocks(node, db);
+      const isOne = request.query.db !== undefined || isTenantDatabase(db);
+      return hottestLocks(node, isOne ? db : null);
     }),
   );
 
@@ -112,13 +102,13 @@ export function lockRoutes(
     });
   });
 
-  routes.post<Key & { Body: Wanted; Querystring: { tenant?: string } }>(
+  routes.post<Key & { Body: Wanted; Querystring: { tenant?: string; db?: number } }>(
     "/v1/locks/:key",
     { schema: schemas.acquire },
     async (request, reply) => {
       const { key } = request.params;
       const { body } = request;
-      const { tenant } = request.query;
+      const { tenant, db = 0 } = request.query;
       const isAsync = prefersAsync(String(request.headers["prefer"] ?? ""));
       const args = ["LOCK.ACQUIRE", toBytes(key), ...acquireArguments(body)];
       const lasts = !isAsync && (body.waitMs ?? 0) > 0;
@@ -129,7 +119,8 @@ export function lockRoutes(
         const outcome = fieldOf(state, "state");
         if (outcome === "claimed") return toJson(state);
         if (outcome !== "pending") return outcome === "deadlock" ? DEADLOCK : HELD;
-        const query = tenant === undefined ? "" : `?tenant=${encodeURIComponent(tenant)}`;
+        const inDb = db === 0 ? "" : `?db=${db}`;
+        const query = tenant === undefined ? inDb : `?tenant=${encodeURIComponent(tenant)}`;
         void reply
           .code(202)
           .header("location", `/v1/tickets/${encodeURIComponent(ticket)}${query}`)
@@ -229,56 +220,6 @@ export function lockRoutes(
   );
 }
 
-/**
- * The first `count` of all locks that fit, in order of their queues; of equal ones, the oldest. Of many that are held
- * few are waited for: LOCK.LIST finds these by themselves, and others fill the room that is left. An owner is asked
- * for with all that it holds, since what others wait for is among that.
- */
-async function longestQueues(
-  call: Call,
-  { state = "all", owner, count = LOCK_LIST_COUNT_DEFAULT }: schemas.ListQuery,
-  filters: readonly string[],
-): Promise<readonly ClientReply[]> {
-  const walks = state === "all" && owner === undefined ? ["queued", "all"] : [state];
-  let found = new Map<unknown, { readonly lock: ClientReply; readonly waiters: number }>();
-  const keepLongest = (): void => {
-    const sorted = [...found].sort(([, one], [, other]) => other.waiters - one.waiters);
-    found = new Map(sorted.slice(0, count));
-  };
-  for (const walk of walks) {
-    const isFilling = walk !== walks[0];
-    const which = walk === "all" ? [] : [walk];
-    let cursor = "0";
-    while (!isFilling || found.size < count) {
-      const step = ["CURSOR", cursor, ...which, ...filters, "COUNT", STEP];
-      const [next = "0", locks = []] = listOf(await call("LOCK.LIST", ...step));
-      for (const lock of listOf(locks)) {
-        found.set(fieldOf(lock, "key"), { lock, waiters: Number(fieldOf(lock, "waiters")) });
-      }
-      if (found.size > 2 * count) keepLongest();
-      cursor = String(next);
-      if (cursor === "0") break;
-    }
-    keepLongest();
-  }
-  return [...found.values()].map(({ lock }) => withShortOwners(lock));
-}
-
-/** SET takes any value as an owner: a longer one than LOCK.ACQUIRE takes is cut behind a whole character. */
-function withShortOwners(reply: ClientReply): ClientReply {
-  if (reply === null || typeof reply !== "object") return reply;
-  if (!("kind" in reply)) return reply.map(withShortOwners);
-  if (reply.kind === "error") return reply;
-  const entries = reply.entries.map(([name, value]): readonly [Reply, Reply] => {
-    if (name !== "owner" || typeof value !== "string" || value.length <= LOCK_OWNER_BYTES_MAX) {
-      return [name, withShortOwners(value as ClientReply)];
-    }
-    const start = value.slice(0, LOCK_OWNER_BYTES_MAX);
-    return [name, start.replace(/[\xc0-\xff][\x80-\xbf]*$/, "")];
-  });
-  return { kind: "map", entries };
-}
-
 /** True if a Prefer header (RFC 7240) lists `respond-async`, or `async` for short, as a preference and not as a value. */
 function prefersAsync(header: string): boolean {
   const preferences = header.replace(/"[^"]*"/g, "").split(",");
@@ -318,17 +259,4 @@ function noTicket(ticket: string): Problem {
     code: "NOTICKET",
     detail: `ticket ${ticket} does not exist or has expired`,
   };
-}
-
-function given(name: string, value: string | number | undefined): string[] {
-  return value === undefined ? [] : [name, toBytes(String(value))];
-}
-
-function listOf(reply: ClientReply): readonly ClientReply[] {
-  return Array.isArray(reply) ? (reply as readonly ClientReply[]) : [];
-}
-
-function fieldOf(reply: ClientReply, name: string): unknown {
-  if (reply === null || typeof reply !== "object" || !("kind" in reply)) return undefined;
-  return reply.kind === "map" ? reply.entries.find(([each]) => each === name)?.[1] : undefined;
 }

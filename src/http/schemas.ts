@@ -1,5 +1,6 @@
 /** Route schemas, used to validate requests and to generate `/openapi.json`. */
 import {
+  DATABASES,
   EXPIRE_MS_MAX,
   LOCK_LIST_COUNT_MAX,
   LOCK_PERMITS_MAX,
@@ -17,6 +18,7 @@ export interface ListQuery {
   readonly count?: number;
   readonly cursor?: string;
   readonly sort?: "waiters";
+  readonly db?: number;
 }
 
 const text = { type: "string" } as const;
@@ -53,9 +55,11 @@ const inTenant = {
   type: "object",
   properties: {
     tenant: { ...text, description: "The tenant whose locks to use; for administrators" },
+    db: { type: "integer", minimum: 0, maximum: DATABASES - 1, description: "The lock's database; 0 by default" },
   },
 } as const;
-const { tenant } = inTenant.properties;
+const { tenant, db } = inTenant.properties;
+const anyDb = { ...db, description: "Only this database; by default, all databases" } as const;
 const ticketParams = {
   type: "object",
   properties: { ticket: text },
@@ -75,7 +79,7 @@ export const tenantUsage = {
 
 export const hottest = {
   summary: "List the most frequently granted locks, sampled for one second",
-  querystring: inTenant,
+  querystring: { type: "object", properties: { tenant, db: anyDb } },
   response: answers.hottest,
 } as const;
 
@@ -91,6 +95,7 @@ export const list = {
       count: { type: "integer", minimum: 1, maximum: LOCK_LIST_COUNT_MAX },
       cursor: { ...text, description: "The cursor from the previous page" },
       tenant,
+      db: anyDb,
       sort: {
         ...text,
         enum: ["waiters"],
@@ -165,7 +170,7 @@ export const release = {
     type: "object",
     additionalProperties: false,
     required: ["owner"],
-    properties: { owner, token, all: { type: "boolean" }, tenant },
+    properties: { owner, token, all: { type: "boolean" }, tenant, db },
   },
   response: answers.released,
 } as const;
@@ -241,7 +246,7 @@ export const ticket = {
   querystring: {
     type: "object",
     additionalProperties: false,
-    properties: { waitMs: wait, tenant },
+    properties: { waitMs: wait, tenant, db },
   },
   response: answers.ticket,
 } as const;

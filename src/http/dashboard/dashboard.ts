@@ -11,8 +11,12 @@ interface Holder {
   readonly data: string;
 }
 
-interface Lock {
+interface LockName {
+  readonly db: number;
   readonly key: string;
+}
+
+interface Lock extends LockName {
   readonly mode: string;
   readonly holders: readonly Holder[];
   readonly waiters: number;
@@ -89,7 +93,7 @@ const queued = find<HTMLInputElement>("#queued");
 const dialog = find<HTMLDialogElement>("#confirm");
 
 /** The lock whose queue is shown, or null. */
-let open: string | null = null;
+let open: LockName | null = null;
 /** The search whose locks are shown. */
 let shownSearch = "";
 /** Ended when a newer refresh begins. */
@@ -121,6 +125,15 @@ async function ask<T>(path: string, body?: unknown): Promise<T> {
 function locksPath(below = "", query = new URLSearchParams()): string {
   if (tenant.value !== "") query.set("tenant", tenant.value);
   return `v1/locks${below}?${query.toString()}`;
+}
+
+function lockPath({ db, key }: LockName, below = ""): string {
+  const query = new URLSearchParams(db === 0 ? {} : { db: String(db) });
+  return locksPath(`/${encodeURIComponent(key)}${below}`, query);
+}
+
+function isSame(one: LockName | null, other: LockName | null): boolean {
+  return one !== null && one.db === other?.db && one.key === other.key;
 }
 
 /** An element with text, or with children. */
@@ -316,10 +329,10 @@ async function showHottest(): Promise<void> {
 }
 
 /** A lock of exactly this name, or null. */
-async function lockNamed(key: string): Promise<QueuedLock | null> {
-  if (key === "") return null;
+async function lockNamed(name: LockName | null): Promise<QueuedLock | null> {
+  if (name === null || name.key === "") return null;
   try {
-    return await ask<QueuedLock>(locksPath(`/${encodeURIComponent(key)}`));
+    return { ...(await ask<QueuedLock>(lockPath(name))), db: name.db };
   } catch (thrown) {
     if (thrown instanceof Refused) return null;
     throw thrown;
@@ -332,9 +345,9 @@ async function showLocks(): Promise<void> {
   const isNew = search !== shownSearch;
   if (isNew) find("#locks").ariaBusy = "true";
   const isByName = owner.value === "" && !queued.checked;
-  const named = isByName ? await lockNamed(match.value) : null;
+  const named = isByName ? await lockNamed({ db: 0, key: match.value }) : null;
   if (isNew && named !== null) {
-    open = named.key;
+    open = named;
     showRows([named], named.queue, "Searching for more…");
   }
   const wanted = new URLSearchParams({ sort: "waiters", count: String(LOCKS_SHOWN + 1) });
@@ -344,9 +357,9 @@ async function showLocks(): Promise<void> {
   if (owner.value !== "") wanted.set("owner", owner.value);
   if (queued.checked) wanted.set("state", "queued");
   const { locks } = await ask<{ locks: Lock[] }>(locksPath("", wanted));
-  const others = locks.slice(0, LOCKS_SHOWN).filter(({ key }) => key !== named?.key);
+  const others = locks.slice(0, LOCKS_SHOWN).filter((lock) => !isSame(lock, named));
   const shown = named === null ? others : [named, ...others];
-  const opened = named?.key === open ? named : await lockNamed(open ?? "");
+  const opened = isSame(named, open) ? named : await lockNamed(open);
   const none = shown.length === 0 ? "No locks found." : "";
   showRows(
     shown,
@@ -358,7 +371,7 @@ async function showLocks(): Promise<void> {
 
 /** `queue` is that of the open lock. */
 function showRows(locks: readonly Lock[], queue: readonly Waiter[], more: string): void {
-  const rows = locks.map((lock) => row(lock, lock.key === open ? queue : null));
+  const rows = locks.map((lock) => row(lock, isSame(lock, open) ? queue : null));
   const body = find("#locks tbody");
   // Replacing a button between press and release would lose the click. The next refresh updates the rows.
   if (body.querySelector("button:active") !== null) return;
@@ -373,13 +386,15 @@ function showRows(locks: readonly Lock[], queue: readonly Waiter[], more: string
   find("#locks").ariaBusy = "false";
 }
 
-function row({ key, holders, waiters, mode }: Lock, queue: readonly Waiter[] | null): HTMLElement {
+function row(lock: Lock, queue: readonly Waiter[] | null): HTMLElement {
+  const { db, key, holders, waiters, mode } = lock;
+  const notes = [db === 0 ? "" : `database ${db}`, mode === "exclusive" ? "" : mode];
   const [first] = holders;
   const name = button(brief(key), "link", () => {
-    open = open === key ? null : key;
+    open = isSame(lock, open) ? null : lock;
     void refresh();
   });
-  name.setAttribute("data-of", `name ${key}`);
+  name.setAttribute("data-of", `name ${db} ${key}`);
   name.setAttribute("aria-expanded", String(queue !== null));
   const waiting = [document.createTextNode(waiters === 0 ? "-" : String(waiters))];
   const shown = (queue ?? []).slice(0, QUEUE_SHOWN);
@@ -392,7 +407,7 @@ function row({ key, holders, waiters, mode }: Lock, queue: readonly Waiter[] | n
       ),
     ),
   );
-  const held = holders.slice(0, QUEUE_SHOWN).map((holder) => element("div", describe(key, holder)));
+  const held = holders.slice(0, QUEUE_SHOWN).map((holder) => element("div", describe(lock, holder)));
   if (holders.length > QUEUE_SHOWN) {
     held.push(element("div", `and ${holders.length - QUEUE_SHOWN} more`));
   }
@@ -401,10 +416,10 @@ function row({ key, holders, waiters, mode }: Lock, queue: readonly Waiter[] | n
       verb === "break" ? "Break" : "Revoke",
       verb === "break" ? "danger" : "",
       () => {
-        void intervene(verb, key);
+        void intervene(verb, lock);
       },
     );
-    made.setAttribute("data-of", `${verb} ${key}`);
+    made.setAttribute("data-of", `${verb} ${db} ${key}`);
     return made;
   });
   return element("tr", [
@@ -413,7 +428,7 @@ function row({ key, holders, waiters, mode }: Lock, queue: readonly Waiter[] | n
       [
         name,
         ...wholeButton(key, async () => key),
-        element("div", mode === "exclusive" ? "" : mode),
+        element("div", notes.filter((note) => note !== "").join(", ")),
       ],
       "name",
     ),
@@ -425,10 +440,10 @@ function row({ key, holders, waiters, mode }: Lock, queue: readonly Waiter[] | n
   ]);
 }
 
-function describe(key: string, { owner: name, address, data }: Holder): Node[] {
+function describe(of: LockName, { owner: name, address, data }: Holder): Node[] {
   // The list has the beginning of a very long owner.
   const whole = async (): Promise<string> => {
-    const lock = await lockNamed(key);
+    const lock = await lockNamed(of);
     return lock?.holders.find((holder) => holder.owner.startsWith(name))?.owner ?? name;
   };
   const from = address === "" ? "" : `, from ${address}`;
@@ -437,9 +452,11 @@ function describe(key: string, { owner: name, address, data }: Holder): Node[] {
 }
 
 /** Asks before a lock is taken away, or its holder is asked for it. */
-async function intervene(verb: "revoke" | "break", key: string): Promise<void> {
+async function intervene(verb: "revoke" | "break", lock: LockName): Promise<void> {
+  const { db, key } = lock;
   const isBreak = verb === "break";
-  const of = tenant.value === "" ? "" : ` of tenant ${tenant.value}`;
+  const inDb = db === 0 ? "" : ` in database ${db}`;
+  const of = tenant.value === "" ? inDb : ` of tenant ${tenant.value}`;
   find("#question").textContent = `${isBreak ? "Break" : "Revoke"} ${brief(key)}${of}?`;
   find("#consequence").textContent = isBreak
     ? "The holder loses the lock immediately, and the next waiter gets it. The old holder may still be running: only resources that check fencing tokens are protected from it."
@@ -454,7 +471,7 @@ async function intervene(verb: "revoke" | "break", key: string): Promise<void> {
   if (dialog.returnValue !== "yes") return;
   const reason = find<HTMLInputElement>("#reason").value;
   try {
-    await ask(locksPath(`/${encodeURIComponent(key)}/${verb}`), reason === "" ? {} : { reason });
+    await ask(lockPath(lock, `/${verb}`), reason === "" ? {} : { reason });
   } catch (thrown) {
     // The line of health would be written over by the next refresh.
     find("#failure").textContent =

@@ -1,0 +1,141 @@
+/** Lists the locks of several databases for `GET /v1/locks`. LOCK.LIST itself covers only the selected database. */
+import { DATABASES, LOCK_LIST_COUNT_DEFAULT, LOCK_OWNER_BYTES_MAX } from "../base/limits.ts";
+import type { Reply } from "../base/reply.ts";
+import type { ServerPort } from "../commands/server-port.ts";
+import type { ClientReply } from "../resp/reply-parser.ts";
+import type { Call } from "./command-client.ts";
+import { toJson, type Json } from "./json.ts";
+import { fieldOf, given, listOf } from "./lock-commands.ts";
+import { ProblemError } from "./problem.ts";
+import type { ListQuery } from "./schemas.ts";
+
+/** The locks that one LOCK.LIST examines. Each may have an owner of 1 MB, and other clients wait for the reply. */
+const STEP = "50";
+
+/** The cursor of a database other than 0: its number, and the cursor of LOCK.LIST. */
+const DATABASE_CURSOR = /^(\d{1,2}):(.*)$/s;
+
+/** Returns 0 and the other databases that have keys, in ascending order. */
+export function databasesInUse(server: ServerPort): number[] {
+  const used = new Set([0]);
+  for (const { keyspace } of server.groupStatistics()) {
+    for (const [db, [keys]] of keyspace) if (db < DATABASES && keys > 0) used.add(db);
+  }
+  return [...used].sort((a, b) => a - b);
+}
+
+export class LockListing {
+  readonly #call: Call;
+  readonly #query: ListQuery;
+  readonly #databases: readonly number[];
+  #selected: number;
+
+  /** `databases` must be in ascending order, and the client must have selected the first one. */
+  constructor(call: Call, query: ListQuery, databases: readonly number[]) {
+    this.#call = call;
+    this.#query = query;
+    this.#databases = databases;
+    this.#selected = databases[0] ?? 0;
+  }
+
+  /** Returns one page. It continues into the next database if the current one has ended without any lock. */
+  async page(): Promise<Json> {
+    const { cursor: start = "0", state = "all", count } = this.#query;
+    const [, first = "0", inFirst = start] = DATABASE_CURSOR.exec(start) ?? [];
+    const left = this.#databases.filter((db) => db >= Number(first));
+    for (const [index, db] of left.entries()) {
+      if (!(await this.#select(db))) break;
+      const isResumed = index === 0 && (db === Number(first) || !start.includes(":"));
+      const { cursor, locks } = await this.#step(isResumed ? inFirst : "0", state, count);
+      const next = left[index + 1];
+      if (cursor === "0" && locks.length === 0) continue;
+      const following = next === undefined ? "0" : `${next}:0`;
+      return {
+        cursor: cursor === "0" ? following : db === 0 ? cursor : `${db}:${cursor}`,
+        locks: locks.map((lock) => lockJson(db, lock)),
+      };
+    }
+    return { cursor: "0", locks: [] };
+  }
+
+  /**
+   * Returns the `count` locks with the longest queues, the oldest first among equals. Few held locks have waiters, so
+   * those are listed first, and others fill the remaining places. With an owner, one scan finds both.
+   */
+  async longestQueues(): Promise<Json> {
+    const { state = "all", owner, count = LOCK_LIST_COUNT_DEFAULT } = this.#query;
+    const scans = state === "all" && owner === undefined ? ["queued", "all"] : [state];
+    let found = new Map<string, { db: number; lock: ClientReply; waiters: number }>();
+    const keepLongest = (): void => {
+      const sorted = [...found].sort(([, one], [, other]) => other.waiters - one.waiters);
+      found = new Map(sorted.slice(0, count));
+    };
+    for (const scan of scans) {
+      const isFull = (): boolean => scan !== scans[0] && found.size >= count;
+      for (const db of this.#databases) {
+        if (isFull() || !(await this.#select(db))) break;
+        let cursor = "0";
+        do {
+          const step = await this.#step(cursor, scan, STEP);
+          for (const lock of step.locks) {
+            const waiters = Number(fieldOf(lock, "waiters"));
+            found.set(`${db} ${String(fieldOf(lock, "key"))}`, { db, lock, waiters });
+          }
+          if (found.size > 2 * count) keepLongest();
+          ({ cursor } = step);
+        } while (cursor !== "0" && !isFull());
+      }
+      keepLongest();
+    }
+    const locks = [...found.values()].map(({ db, lock }) => lockJson(db, withShortOwners(lock)));
+    return { cursor: "0", locks };
+  }
+
+  /** Returns false for a user who may not run SELECT, and who therefore sees only database 0. */
+  async #select(db: number): Promise<boolean> {
+    if (db === this.#selected) return true;
+    try {
+      await this.#call("SELECT", String(db));
+    } catch (thrown) {
+      if (thrown instanceof ProblemError && thrown.problem.code === "NOPERM") return false;
+      throw thrown;
+    }
+    this.#selected = db;
+    return true;
+  }
+
+  async #step(
+    from: string,
+    state: string,
+    count: string | number | undefined,
+  ): Promise<{ readonly cursor: string; readonly locks: readonly ClientReply[] }> {
+    const args = [
+      ...given("CURSOR", from),
+      ...given("MATCH", this.#query.match),
+      ...given("OWNER", this.#query.owner),
+      ...(state === "all" ? [] : [state]),
+      ...given("COUNT", count),
+    ];
+    const [cursor = "0", locks = []] = listOf(await this.#call("LOCK.LIST", ...args));
+    return { cursor: String(cursor), locks: listOf(locks) };
+  }
+}
+
+function lockJson(db: number, lock: ClientReply): Json {
+  return { ...(toJson(lock) as object), db };
+}
+
+/** SET accepts any value as an owner. One that exceeds the limit of LOCK.ACQUIRE is cut after a whole character. */
+function withShortOwners(reply: ClientReply): ClientReply {
+  if (reply === null || typeof reply !== "object") return reply;
+  if (!("kind" in reply)) return reply.map(withShortOwners);
+  if (reply.kind === "error") return reply;
+  const entries = reply.entries.map(([name, value]): readonly [Reply, Reply] => {
+    if (name !== "owner" || typeof value !== "string" || value.length <= LOCK_OWNER_BYTES_MAX) {
+      return [name, withShortOwners(value as ClientReply)];
+    }
+    const start = value.slice(0, LOCK_OWNER_BYTES_MAX);
+    return [name, start.replace(/[\xc0-\xff][\x80-\xbf]*$/, "")];
+  });
+  return { kind: "map", entries };
+}
