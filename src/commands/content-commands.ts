@@ -120,7 +120,9 @@ export function apply<T extends Content>(
     if (refusal !== null) return refusal;
   }
   const target = item ?? keyspace.createContent(db, key, value);
-  for (const change of changes()) keyspace.changeContent(target, change);
+  // Lock scripts remove the members whose lease has ended by their score.
+  const isPurge = event === "zremrangebyscore";
+  for (const change of changes()) keyspace.changeContent(target, change, isPurge);
   if (event !== null) notifyKeyEvent(place, event);
   if (value.size === 0) keyspace.remove(target);
   return null;
@@ -146,7 +148,7 @@ export function store(
     if (before !== null) keyspace.remove(before);
     return 0;
   }
-  if (before !== null) keyspace.displace(before);
+  if (before !== null) keyspace.overwrite(before);
   const item = keyspace.createContent(db, key, value);
   notifyKeyEvent({ keyspace, db, key, item, value }, event);
   return value.size;

@@ -90,6 +90,7 @@ export class Checkpoints {
     switch (row.kind) {
       case "string":
       case "content":
+      case "collection-lock":
         return keyspace.restoreRow(row);
       case "script":
       case "tenant-script":

@@ -16,6 +16,7 @@ import {
 import { FEATURE_LEVEL, FEATURES } from "./feature-level.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { upgrade } from "./legacy/json-commands.ts";
+import { AcquireScripts } from "./locks/acquire-scripts.ts";
 import type { MachineState } from "./machine-state.ts";
 import { MessageBudget } from "./message-budget.ts";
 import { isAsExpected, isMisrouted } from "./moves/guard.ts";
@@ -27,6 +28,7 @@ import type {
   TransactionOperation,
 } from "./operation.ts";
 import type { OperationHost } from "./operations/definition.ts";
+import { NO_TEXTS } from "./operations/fields.ts";
 import { applyOperation, databaseOf, isOverAllKeys, reportRead } from "./operations/table.ts";
 import type { ReplyWindows } from "./reply-window.ts";
 import { escapeScriptReply } from "./result-encoding.ts";
@@ -47,6 +49,7 @@ export class Executor implements OperationHost {
   readonly #scripts: ScriptCache;
   readonly #tenantWork: TenantWork;
   readonly #engine: ScriptEngine;
+  readonly #acquireScripts: AcquireScripts;
   /**
    * The scripts that the running transaction has introduced, by SHA-1; null unless a transaction can be rolled back.
    * They enter the cache when the transaction ends, because the undo journal does not cover the cache.
@@ -59,6 +62,7 @@ export class Executor implements OperationHost {
     this.#scripts = state.scripts;
     this.#tenantWork = state.tenantWork;
     this.#engine = engine;
+    this.#acquireScripts = new AcquireScripts(state.keyspace);
     this.commands = commands;
   }
 
@@ -166,8 +170,10 @@ export class Executor implements OperationHost {
     if (ownsJournal) this.#beginUndo(operation);
     if (!reading) this.messages.beginScript();
     keyspace.inScript = !reading;
+    keyspace.scriptKeys = keys;
     let outcome = this.#engine.run({ sha, body, keys, args, readOnly, level }, script);
     keyspace.inScript = false;
+    keyspace.scriptKeys = NO_TEXTS;
     // The script was already charged for the elements that its commands scanned.
     keyspace.scanned = 0;
     if (keyspace.work.isCutShort) outcome = { kind: "aborted", reply: TOO_MUCH_WORK };
@@ -180,6 +186,10 @@ export class Executor implements OperationHost {
     if (reading) return outcome.reply;
     const { error } = this.messages;
     if (error !== null) outcome = { kind: "aborted", reply: error };
+    if (outcome.kind !== "aborted" && level >= FEATURES.lockView) {
+      keyspace.collections.settle();
+      this.#acquireScripts.reportRejection(operation, body, outcome.reply);
+    }
     return ownsJournal ? this.#keepOrUndo(outcome) : outcome.reply;
   }
 

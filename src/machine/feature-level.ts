@@ -124,6 +124,11 @@ export const FEATURES = {
   clientIdentity: 7,
   /** An entry may set the Redlock quorum. From then on, a quorum of votes on the Redlock ports forms one lock. */
   redlockLocks: 7,
+  /**
+   * Hashes and sorted sets with a TTL are locks whose holders have tokens. Counters and libraries' helper keys are not
+   * locks. Acquire scripts and MSETNX report rejections, and a lock that is overwritten by another type is broken.
+   */
+  lockView: 7,
 } as const;
 
 /** The highest feature level that this build supports. */

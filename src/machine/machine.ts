@@ -144,6 +144,7 @@ export class Machine {
         replies.push(this.#executor.execute(operation));
       }
       this.#keyspace.votes.settle();
+      this.#keyspace.collections.settle();
       events.endOperation();
       this.#keyspace.client = "";
       this.#serveWaiters();
@@ -203,12 +204,16 @@ export class Machine {
     assert(entry.nowMs >= state.nowMs, "group time never goes back");
     assert(Number.isSafeInteger(entry.nowMs), "stamps are whole milliseconds");
     state.nowMs = entry.nowMs;
+    const levelBefore = this.level;
     if (entry.level > this.level) this.#raiseLevel(entry.level);
     if (entry.proposal !== null) state.lastProposal = entry.proposal;
     this.#keyspace.begin(entry, false);
     this.#keyspace.limits.setEntryBytesMax(entry.stateBytesMax);
     if (entry.redlockQuorum !== undefined) this.#keyspace.votes.setQuorum(entry.redlockQuorum);
     this.#executor.messages.beginEntry();
+    if (levelBefore < FEATURES.lockView && this.level >= FEATURES.lockView) {
+      this.#keyspace.collections.adoptAll();
+    }
   }
 
   #raiseLevel(level: number): void {
@@ -233,6 +238,7 @@ export class Machine {
     const keyspace = this.#keyspace;
     do {
       keyspace.votes.settle();
+      keyspace.collections.settle();
       grantWaiters(keyspace);
     } while (serveBlockedPops(keyspace, this.#executor.commands) || !keyspace.votes.isSettled);
   }

@@ -1,6 +1,7 @@
 /** Fencing tokens: who gets a new one, who keeps the old one, and that none comes back. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
 import {
@@ -37,7 +38,8 @@ suite("machine/tokens", (test) => {
   });
 
   test("another value is another owner, with a new token", () => {
-    const rig = new Rig();
+    // From the next level on, an increment makes a counter; see `locks/collections.test.ts`.
+    const rig = new Rig({ level: FEATURES.lockView - 1 });
     const changes: Operation[] = [
       set("k", "you"),
       set("k", "me", { when: "xx" }),
@@ -64,7 +66,7 @@ suite("machine/tokens", (test) => {
       expire("k", 3_000),
       mset({ k: "7" }),
       append("k", ""),
-      increment("k", 0),
+      set("k", "7", { expireMode: "keep" }),
       one("persist", "k"),
     ];
 

@@ -913,7 +913,7 @@ export class LockMachineTwin {
   }
 
   #break({ db, key: name, reason, address, kind }: Of<"lock-break" | "lock-revoke">): Expected {
-    const key = this.#store.find(db, name);
+    const key = this.#store.findLock(db, name);
     if (key === undefined) return 0;
     const count = key.holders.length;
     const note = { reason, by: address, atMs: this.#store.nowMs };
@@ -1112,7 +1112,7 @@ export class LockMachineTwin {
   // --- looks ---
 
   #info(db: number, name: string): Expected {
-    const key = this.#store.find(db, name);
+    const key = this.#store.findLock(db, name);
     const queue = this.#store.queue(db, name);
     const lock = this.#store.lockOf(db, name);
     const holders = (key?.holders ?? []).map((holder): Expected => {
@@ -1190,7 +1190,7 @@ export class LockMachineTwin {
   }
 
   #newestToken(db: number, name: string): Expected {
-    const holders = this.#store.find(db, name)?.holders ?? [];
+    const holders = this.#store.findLock(db, name)?.holders ?? [];
     if (holders.length === 0) return null;
     return { kind: "token", token: Math.max(...holders.map((holder) => holder.token)) };
   }
@@ -1218,7 +1218,7 @@ export class LockMachineTwin {
   }: Omit<Of<"lock-list">, "kind" | "cursor" | "count">): string[] {
     const { keys, waiters } = this.#store.state;
     const here = waiters.filter(({ claim }) => claim.db === db);
-    const held = keys.filter((key) => key.db === db).map(({ key }) => key);
+    const held = keys.filter((key) => this.#store.findLock(db, key.key) === key).map(({ key }) => key);
     const queued = here.flatMap((waiter) => waiter.keys);
     const names = [...(which === "queued" ? [] : held), ...(which === "held" ? [] : queued)];
     return [...new Set(names)]
@@ -1346,7 +1346,7 @@ export class LockMachineTwin {
     const owners: string[] = [];
     for (const name of waiter.keys) {
       if (this.#hasPart(waiter, name)) continue;
-      const key = this.#store.find(db, name);
+      const key = this.#store.findLock(db, name);
       for (const holder of key?.holders ?? []) {
         const isUpgrade = holder.owner === owner && key?.mode === "shared" && mode === "exclusive";
         const isOwn = holder.owner === owner && key?.mode === mode;
@@ -1437,7 +1437,7 @@ export class LockMachineTwin {
       case "lock-token":
         return this.#newestToken(operation.db, operation.key);
       case "lock-check": {
-        const { holders = [] } = this.#store.find(operation.db, operation.key) ?? {};
+        const { holders = [] } = this.#store.findLock(operation.db, operation.key) ?? {};
         const rights = holders.flatMap((holder) => [holder, this.#store.readerOf(holder)]);
         return rights.some((one) => String(one?.token) === operation.token) ? 1 : 0;
       }

@@ -12,6 +12,8 @@ import type { LockMachineTwin } from "./lock-machine.twin.ts";
 
 export const KEYS = ["a", "b", "c"] as const;
 export const DATABASES = [0, 1] as const;
+import { COUNTER } from "./lock-store.twin.ts";
+
 const OWNERS = ["me", "you", "they", "7"] as const;
 const SESSIONS = ["s1", "s2", "s3"] as const;
 const LEASES_MS = [20, 5, 1, 60, 200, 100_000] as const;
@@ -165,7 +167,7 @@ function someHolder(
   choices: Choices,
 ): { where: { db: number; key: string }; owner: string } {
   const found = choices.pick([...world.twin.state.keys, undefined]);
-  const owner = choices.pick([...(found?.holders ?? []), undefined])?.owner;
+  const owner = choices.pick([...(found?.holders ?? []), undefined])?.owner.replace(COUNTER, "");
   const where = found === undefined ? key(choices) : { db: found.db, key: found.key };
   return { where, owner: owner ?? choices.pick(OWNERS) };
 }

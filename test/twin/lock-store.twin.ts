@@ -21,6 +21,9 @@ const PRIORITY_AGE_MS = 10_000;
 /** How a holder's time ended. */
 type Ending = "released" | "expired" | "broken" | "lost";
 
+/** A counter occupies its key like a holder whose name no client can send: this prefix and the value. */
+export const COUNTER = "\u0100";
+
 export class LockStoreTwin {
   state: TwinState = {
     tokens: 0,
@@ -50,7 +53,19 @@ export class LockStoreTwin {
 
   value(db: number, name: string): string | undefined {
     const found = this.find(db, name);
-    return found?.mode === "exclusive" ? found.holders[0]?.owner : undefined;
+    return found?.mode === "exclusive" ? found.holders[0]?.owner.replace(COUNTER, "") : undefined;
+  }
+
+  /** Like {@link find}, but a counter is not a lock. */
+  findLock(db: number, name: string): TwinKey | undefined {
+    const found = this.find(db, name);
+    return found?.holders[0]?.owner.startsWith(COUNTER) === true ? undefined : found;
+  }
+
+  /** An increment turns a key into a counter. */
+  count(db: number, name: string, value: string, deadlineMs: number): void {
+    const ending = this.find(db, name)?.holders[0]?.session === "" ? "released" : "broken";
+    this.write(db, name, COUNTER + value, deadlineMs, ending);
   }
 
   isOfLocks(db: number, name: string): boolean {
@@ -109,6 +124,7 @@ export class LockStoreTwin {
   ): void {
     const { owner, token = 0, session } = who;
     this.#touched.add(key);
+    if (owner.startsWith(COUNTER)) return;
     // Whoever is queued is the newest of all waiters.
     const newest = kind === "queued" ? this.state.waiters.at(-1) : undefined;
     const position = newest === undefined ? 0 : this.queue(db, key).indexOf(newest) + 1;
@@ -197,10 +213,12 @@ export class LockStoreTwin {
     for (const holder of [...key.holders]) this.end(key, holder, ending, reason);
   }
 
-  /** A plain write: whoever held the key holds it no more, unless it is the same owner. */
-  write(db: number, name: string, value: string, deadlineMs: number, regrant = false): void {
+  /** A plain write: whoever held the key holds it no more, unless it is the same owner. `regrant` may name the ending. */
+  write(db: number, name: string, text: string, deadlineMs: number, regrant: boolean | Ending = false): void {
     const found = this.find(db, name);
     const [holder] = found?.holders ?? [];
+    const staysCounter = !regrant && holder?.owner.startsWith(COUNTER) === true && /^-?\d+$/.test(text);
+    const value = staysCounter ? COUNTER + text : text;
     if (found?.mode === "exclusive" && holder?.owner === value && !regrant) {
       holder.deadlineMs = deadlineMs;
       if (!holder.provisional) {
@@ -212,7 +230,7 @@ export class LockStoreTwin {
       this.tell("renewed", found, holder);
       return;
     }
-    if (found !== undefined) this.endAll(found, "broken");
+    if (found !== undefined) this.endAll(found, typeof regrant === "string" ? regrant : "broken");
     const lock = this.lockOf(db, name);
     if (lock !== undefined) lock.delayUntilMs = 0;
     this.hold(db, name, "exclusive", {

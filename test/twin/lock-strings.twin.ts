@@ -186,10 +186,11 @@ export class LockStringsTwin {
     if (this.#store.isOfLocks(db, key)) return WRONG_TYPE;
     const [holder] = this.#store.find(db, key)?.holders ?? [];
     if (holder === undefined) return null;
+    const value = this.#store.value(db, key) ?? null;
     const deadline = this.#deadline(operation, holder.deadlineMs);
     if (deadline === "past") this.#store.remove(db, key);
     else if (deadline !== holder.deadlineMs) this.#store.write(db, key, holder.owner, deadline);
-    return holder.owner;
+    return value;
   }
 
   #increment({ db, key, by }: Of<"increment">): Expected {
@@ -197,7 +198,7 @@ export class LockStringsTwin {
     const old = this.#store.value(db, key) ?? "0";
     if (!/^(?:0|-?[1-9]\d{0,14})$/.test(old)) return REFUSED;
     const sum = BigInt(old) + by;
-    this.#store.write(db, key, String(sum), this.#presentDeadline(db, key));
+    this.#store.count(db, key, String(sum), this.#presentDeadline(db, key));
     return Number(sum);
   }
 

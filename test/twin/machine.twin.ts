@@ -35,6 +35,9 @@ interface TwinLimits {
 
 const OVERHEAD_BYTES = 256;
 
+/** The token epoch of a counter, which is not a lock. */
+const COUNTER = 0x1_0000;
+
 const FULL = errorReply(
   "OOM command not allowed: the keys and values of the group take all the memory they may",
 );
@@ -137,6 +140,7 @@ export class MachineTwin {
   #write(db: number, name: string, value: string, deadlineMs: number, regrant = false): void {
     const found = this.#find(db, name);
     const granted = regrant || found?.value !== value;
+    const staysCounter = !regrant && found?.tokenEpoch === COUNTER && /^-?\d+(\.\d+)?$/.test(value);
     if (granted) this.#state.tokenCounter += 1;
     const key: Key = {
       kind: "string",
@@ -145,7 +149,7 @@ export class MachineTwin {
       key: name,
       value,
       deadlineMs,
-      tokenEpoch: 0,
+      tokenEpoch: staysCounter ? COUNTER : 0,
       tokenCounter: granted ? this.#state.tokenCounter : found.tokenCounter,
       sinceMs: granted ? this.#nowMs : found.sinceMs,
       writtenMs: this.#nowMs,
@@ -153,6 +157,10 @@ export class MachineTwin {
     };
     if (found !== undefined) this.#remove(found);
     this.#state.keys.push(key);
+  }
+
+  #setEpoch(db: number, name: string, tokenEpoch: number): void {
+    Object.assign(this.#find(db, name) ?? {}, { tokenEpoch });
   }
 
   /** The deadline to write: "past" when the key shall be gone, as it was given if not. */
@@ -305,7 +313,8 @@ export class MachineTwin {
       return errorReply("ERR increment or decrement would overflow");
     }
     if (!this.#fits(this.#growth(db, key, String(sum)))) return FULL;
-    this.#write(db, key, String(sum), found?.deadlineMs ?? 0);
+    this.#write(db, key, String(sum), found?.deadlineMs ?? 0, true);
+    this.#setEpoch(db, key, COUNTER);
     return Number.isSafeInteger(Number(sum)) ? Number(sum) : sum;
   }
 
@@ -372,6 +381,7 @@ export class MachineTwin {
       if (this.#find(db, newKey) === undefined && !this.#fits(growth)) return FULL;
       this.#remove(found);
       this.#write(db, newKey, found.value, found.deadlineMs, true);
+      this.#setEpoch(db, newKey, found.tokenEpoch);
     }
     return onlyIfNone ? 1 : OK;
   }
@@ -385,12 +395,14 @@ export class MachineTwin {
     if (this.#find(newDb, newKey) && !replace) return 0;
     if (!this.#fits(this.#growth(newDb, newKey, found.value))) return FULL;
     this.#write(newDb, newKey, found.value, found.deadlineMs, true);
+    this.#setEpoch(newDb, newKey, found.tokenEpoch);
     return 1;
   }
 
   #inspect(operation: { kind: string; db: number; key: string }): Reply {
     const found = this.#find(operation.db, operation.key);
     if (found === undefined) return null;
+    if (found.tokenEpoch === COUNTER && operation.kind.startsWith("lock-")) return null;
     const { value, tokenCounter, deadlineMs, sinceMs, writtenMs } = found;
     switch (operation.kind) {
       case "object-encoding":

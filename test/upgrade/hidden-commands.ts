@@ -79,6 +79,16 @@ function slotOf(key: string, db = 0): KeySlots {
   return new KeySlots([keySlot(db, key), keySlot(db, key) + 1]);
 }
 
+function collectionLocks(log: Recorder): void {
+  for (const line of [
+    ...["hset hash mode write a:write 1", "pexpire hash 9000", "incr counter"],
+    ...["zadd zset 1700000000000 a 1700000000500 b", "pexpire zset 9000"],
+  ]) {
+    log.command(line);
+  }
+  move(log, KeySlots.ALL);
+}
+
 function elementWaits(log: Recorder): void {
   const waits = [
     ...["blpop other list 5", "brpop list 0", "blmpop 5 2 other list right count 2"],
@@ -369,6 +379,7 @@ const WITHOUT_NEW_ENCODINGS = ["users-and-tenants", "slots-move-tie", "slots-mov
 
 export const SCENARIOS: readonly Scenario[] = [
   ...JSON_SCENARIOS,
+  { name: "collection-locks", level: 7, run: collectionLocks },
   ...JSON_SCENARIOS.filter(({ name }) => !WITHOUT_NEW_ENCODINGS.includes(name)).map((scenario) => ({
     ...scenario,
     level: 6,

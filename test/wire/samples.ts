@@ -357,6 +357,19 @@ const waiterFields = {
   data: text,
 };
 
+const contentFields = {
+    row,
+    type: fc.constantFrom("hash", "list", "set", "zset"),
+    db,
+    key: text,
+    texts,
+    deadlineMs: time,
+    tokenEpoch: row,
+    tokenCounter: row,
+    sinceMs: time,
+    writtenMs: time,
+  };
+
 const rowFields: {
   readonly [Kind in StateRow["kind"]]: Readonly<Record<string, fc.Arbitrary<unknown>>>;
 } = {
@@ -372,18 +385,8 @@ const rowFields: {
     sinceMs: time,
     writtenMs: time,
   },
-  content: {
-    row,
-    type: fc.constantFrom("hash", "list", "set", "zset"),
-    db,
-    key: text,
-    texts,
-    deadlineMs: time,
-    tokenEpoch: row,
-    tokenCounter: row,
-    sinceMs: time,
-    writtenMs: time,
-  },
+  content: contentFields,
+  "collection-lock": { ...contentFields, holds: texts },
   script: { row, sha: text, body: text, loaded: fc.boolean() },
   "tenant-script": { row, sha: text, body: text, loaded: fc.boolean(), owner: db },
   lock: {

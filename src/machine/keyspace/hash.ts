@@ -1,5 +1,6 @@
 /** The hash data type. Fields are kept in insertion order. */
 import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
+import type { CollectionHolds } from "../locks/collection-hold.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 
 /** As in an untouched Redis, a hash with more fields, or a longer one, is a hash table. */
@@ -10,6 +11,7 @@ export class Hash implements Content {
   readonly type = "hash";
   readonly eventKind = "h";
   readonly fields = new Map<string, string>();
+  holds: CollectionHolds | null = null;
   #bytes = 0;
 
   static from(texts: readonly string[]): Hash | null {
@@ -64,6 +66,6 @@ export class Hash implements Content {
     if (value === null) this.fields.delete(field);
     else this.fields.set(field, value);
     this.#bytes += growth;
-    return { growth, undo: () => void this.put(field, before) };
+    return { growth, element: field, undo: () => void this.put(field, before) };
   }
 }

@@ -4,6 +4,7 @@ import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { HeapItem } from "../../base/heap.ts";
 import { NOT_IN_HEAP } from "../../base/heap.ts";
 import type { Millis } from "../../base/ids.ts";
+import { encodeHolds } from "../locks/collection-hold.ts";
 import { COPY, rowFormat } from "../row-fields.ts";
 import { NOT_STORED } from "../row-ledger.ts";
 import type { Content } from "./value-type.ts";
@@ -18,6 +19,12 @@ export const CLEAN = -1;
  * strings have one character per byte.
  */
 export const NO_STRING = "\u0100";
+
+/**
+ * The `tokenEpoch` of a string key that is not a lock, such as a counter. A real epoch has only 16 bits. The key has no
+ * fencing token, and its `tokenCounter` is only a version.
+ */
+export const NO_TOKEN_EPOCH = 0x1_0000;
 
 /** The lock record of a key, for all that its item does not hold: see `locks/lock-records.ts`. */
 export interface ItemLock {
@@ -73,6 +80,11 @@ export class Item implements HeapItem {
   get texts(): readonly string[] {
     return present(this.content, "the value is no string").texts();
   }
+
+  /** The encoded holders of a hash or sorted set, which must be a lock. */
+  get holds(): readonly string[] {
+    return encodeHolds(present(this.content?.holds ?? null, "the value is a lock"), this.writtenMs);
+  }
 }
 
 /** A string key: an exclusive lock whose owner is the value. */
@@ -107,10 +119,22 @@ export const CONTENT_ROW = rowFormat((fields, from: Item) => ({
   writtenMs: fields.number(from.writtenMs),
 }));
 
-export type ItemRow = ReturnType<typeof STRING_ROW | typeof CONTENT_ROW>;
+/** A hash or sorted set that is a lock. */
+export const COLLECTION_LOCK_ROW = rowFormat((fields, from: Item) => ({
+  ...CONTENT_ROW(fields, from),
+  kind: "collection-lock" as const,
+  holds: fields.texts(from.holds),
+}));
+
+export type ItemRow = ReturnType<typeof STRING_ROW | typeof CONTENT_ROW | typeof COLLECTION_LOCK_ROW>;
+
+export function isItemRow(row: { readonly kind: string }): row is ItemRow {
+  return row.kind === "string" || row.kind === "content" || row.kind === "collection-lock";
+}
 
 export function toItemRow(item: Item): ItemRow {
-  return item.content === null ? STRING_ROW(COPY, item) : CONTENT_ROW(COPY, item);
+  if (item.content === null) return STRING_ROW(COPY, item);
+  return item.content.holds ? COLLECTION_LOCK_ROW(COPY, item) : CONTENT_ROW(COPY, item);
 }
 
 /** The bytes of the value. */

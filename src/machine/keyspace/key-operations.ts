@@ -13,7 +13,7 @@ import type {
 } from "../operation.ts";
 import { parseInteger } from "./integers.ts";
 import type { Item } from "./item.ts";
-import { sizeOf } from "./item.ts";
+import { NO_TOKEN_EPOCH, sizeOf } from "./item.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { scanError } from "./list.ts";
 import { holds, isTaken } from "./string-operations.ts";
@@ -118,12 +118,12 @@ export function copy(keyspace: Keyspace, operation: CopyOperation): Reply {
   if (hasSharedHolders(item)) return WRONG_TYPE;
   if (!operation.replace && isTaken(keyspace, newDb, newKey)) return 0;
   const target = keyspace.lookup(newDb, newKey);
-  const { value, deadlineMs, content } = item;
+  const { value, deadlineMs, content, tokenEpoch } = item;
   const refusal =
     scanError(keyspace, content?.size ?? 0) ??
     keyspace.limits.checkValue(newDb, newKey, target, sizeOf(item));
   if (refusal !== null) return refusal;
-  const from = { value, deadlineMs, content: content?.copy() ?? null };
+  const from = { value, deadlineMs, tokenEpoch, content: content?.copy() ?? null };
   writeTarget(keyspace, { db: newDb, key: newKey, target, from });
   keyspace.notifyKeyEvent("g", "copy_to", { db: newDb, key: newKey });
   return 1;
@@ -136,13 +136,15 @@ function writeTarget(
     readonly db: number;
     readonly key: string;
     readonly target: Item | null;
-    readonly from: Pick<Item, "value" | "deadlineMs" | "content">;
+    readonly from: Pick<Item, "value" | "deadlineMs" | "content" | "tokenEpoch">;
   },
 ): void {
   const { value, deadlineMs, content } = to.from;
   if (content !== null) {
-    if (to.target !== null) keyspace.displace(to.target);
+    if (to.target !== null) keyspace.overwrite(to.target);
     keyspace.createContent(to.db, to.key, content, deadlineMs);
+  } else if (to.from.tokenEpoch === NO_TOKEN_EPOCH) {
+    keyspace.writeData({ db: to.db, key: to.key, item: to.target }, value, deadlineMs);
   } else if (to.target === null) keyspace.create(to.db, to.key, value, deadlineMs);
   else keyspace.update(to.target, value, deadlineMs, true);
 }

@@ -35,7 +35,10 @@ import { markOf, NOT_STORED } from "../row-ledger.ts";
 import { digestRecord, HOLDER_ROW, markOfRecord } from "../locks/lock-rows.ts";
 import type { HolderRow } from "../locks/lock-rows.ts";
 import type { Ending, KeyspacePort } from "../locks/keyspace-port.ts";
-import { lockOf } from "../locks/lock-facts.ts";
+import { decodeHolds } from "../locks/collection-hold.ts";
+import { CollectionLocks } from "../locks/collection-locks.ts";
+import { isHelperString } from "../locks/library-keys.ts";
+import { isLock, lockOf } from "../locks/lock-facts.ts";
 import { LockTable } from "../locks/lock-table.ts";
 import { Holder } from "../locks/lock-records.ts";
 import type { MachineMeta } from "../state.ts";
@@ -43,7 +46,7 @@ import { Database } from "./database.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 import { CONTENTS } from "./value-decoder.ts";
 import type { ItemRow } from "./item.ts";
-import { expiresBefore, isDue, Item, NO_STRING, sizeOf, toItemRow } from "./item.ts";
+import { expiresBefore, isDue, Item, NO_STRING, NO_TOKEN_EPOCH, sizeOf, toItemRow } from "./item.ts";
 import { Leftovers } from "./leftovers.ts";
 import { List } from "./list.ts";
 import { PerDatabase } from "./per-database.ts";
@@ -55,6 +58,9 @@ import { WriteLimits } from "./write-limits.ts";
 
 /** The grant counter has 48 bits, which last 8.9 years at a million grants per second. */
 const TOKEN_COUNTER_MAX = 2 ** 48 - 1;
+
+/** The value of a counter. */
+const NUMBER = /^-?\d+(?:\.\d+)?$/;
 
 export class Keyspace implements KeyspacePort {
   /** The feature level, which determines how operations behave; see `feature-level.ts`. */
@@ -75,6 +81,8 @@ export class Keyspace implements KeyspacePort {
   readonly work = new WorkCounter();
   /** True while a script runs as part of a log entry. */
   inScript = false;
+  /** The KEYS of that script; empty if none runs. */
+  scriptKeys: readonly string[] = [];
   /**
    * Set when a read finds an expired key that is not deleted yet. The read must wait for the log entry that
    * deletes it.
@@ -82,6 +90,8 @@ export class Keyspace implements KeyspacePort {
   sawDue = false;
   /** The lock state that is not stored in the keys themselves: shared holders, queues, sessions and options. */
   readonly locks: LockTable;
+  /** The holders of hashes and sorted sets. */
+  readonly collections: CollectionLocks;
   readonly documents: Documents;
   readonly ownership: Ownership;
   readonly limits: WriteLimits;
@@ -118,6 +128,7 @@ export class Keyspace implements KeyspacePort {
     this.documents = new Documents(rows, (name) => this.metadataChanged("document", name));
     this.ownership = new Ownership(this.documents, options.group, options.groups);
     this.locks = new LockTable(rows, this);
+    this.collections = new CollectionLocks(this, this.locks.notifier);
     this.#tokenEpoch = options.tokenEpoch;
   }
 
@@ -248,8 +259,39 @@ export class Keyspace implements KeyspacePort {
 
   /** Completes a grant that has no holder record. The item must already be marked as changed. */
   #acquiredBy(client: ClientIdentity, item: Item): void {
+    if (isHelperString(item.key, item.value, this.scriptKeys) && this.level >= FEATURES.lockView) {
+      this.#markAsData(item);
+      return;
+    }
     this.database(item.db).setClient(item, this.limits.clientToStore(item.db, client));
     this.locks.notifier.notifyOfItem("acquired", item, null);
+  }
+
+  /**
+   * Writes a string that is not a lock, such as a counter. `item` is the key's current item, if it has one, and `ending`
+   * says how its lock ends.
+   */
+  writeData(
+    { db, key, item }: { readonly db: number; readonly key: string; readonly item: Item | null },
+    value: string,
+    deadlineMs: Millis,
+    ending: Ending = "broken",
+  ): void {
+    if (item === null || item.content !== null) {
+      if (item !== null) this.overwrite(item);
+      this.#markAsData(this.createItem(db, key, value, deadlineMs));
+      return;
+    }
+    const lock = lockOf(item);
+    if (lock === null) this.locks.notifier.notifyOfItem(ending, item, null);
+    else this.locks.overwritten(item, lock, ending);
+    this.retake(item, value, deadlineMs);
+    this.#markAsData(item);
+  }
+
+  #markAsData(item: Item): void {
+    item.tokenEpoch = NO_TOKEN_EPOCH;
+    this.database(item.db).setClient(item, "");
   }
 
   /** Like {@link create}, but the caller records the client and the `acquired` event. */
@@ -261,6 +303,8 @@ export class Keyspace implements KeyspacePort {
     content: Content | null = null,
   ): Item {
     this.#assertMayWrite(deadlineMs);
+    // The holders of a collection that this operation deleted must end before the string's holder begins.
+    if (content === null) this.collections.settleKey(db, key);
     const item = new Item(db, this.#rows.take(), key, value);
     item.content = content;
     item.deadlineMs = deadlineMs;
@@ -273,7 +317,10 @@ export class Keyspace implements KeyspacePort {
     if (this.#journal !== null) this.#journal.records.push({ kind: "created", item });
     this.events.keyChanged(db, key);
     this.locks.created(item);
-    if (content !== null) this.locks.elements.signalKeyAsReady(db, key);
+    if (content !== null) {
+      this.collections.created(item);
+      this.locks.elements.signalKeyAsReady(db, key);
+    }
     return item;
   }
 
@@ -282,8 +329,9 @@ export class Keyspace implements KeyspacePort {
     return this.createItem(db, key, NO_STRING, deadlineMs, content);
   }
 
-  /** Records a change that the caller has already made to an item's content. */
-  changeContent(item: Item, { growth, undo }: ContentChange): void {
+  /** Records a change that the caller has already made to an item's content. `isPurge` means that it removes an ended lease. */
+  changeContent(item: Item, { growth, undo, element }: ContentChange, isPurge = false): void {
+    if (element !== undefined) this.collections.changed(item, element, isPurge);
     this.#assertMayWrite(item.deadlineMs);
     const database = this.database(item.db);
     database.resized(item, growth);
@@ -315,7 +363,7 @@ export class Keyspace implements KeyspacePort {
   ): void {
     this.#assertMayWrite(deadlineMs);
     if (item.content !== null && value !== NO_STRING) {
-      this.displace(item);
+      this.overwrite(item);
       this.create(item.db, item.key, value, deadlineMs, client);
       return;
     }
@@ -325,6 +373,10 @@ export class Keyspace implements KeyspacePort {
       this.extend(item, deadlineMs);
       if (lock !== null) this.locks.renewed(lock);
       this.locks.notifier.notifyOfItem("renewed", item, lock?.exclusiveHolder ?? null);
+      return;
+    }
+    if (!regrant && !isLock(item) && NUMBER.test(value)) {
+      this.writeData({ db: item.db, key: item.key, item }, value, deadlineMs);
       return;
     }
     if (lock === null) this.locks.notifier.notifyOfItem("broken", item, null);
@@ -345,6 +397,7 @@ export class Keyspace implements KeyspacePort {
     const database = this.database(item.db);
     database.setDeadline(item, deadlineMs);
     database.touch(item);
+    if (item.content !== null) this.collections.extended(item);
   }
 
   /** Grants an existing key again with a new token, to another owner or to the same one. */
@@ -392,10 +445,16 @@ export class Keyspace implements KeyspacePort {
     else this.notifyKeyEvent("g", "del", item);
   }
 
+  /** Deletes a key that is about to be replaced by another value. This breaks its lock. */
+  overwrite(item: Item): void {
+    this.displace(item, this.level >= FEATURES.lockView ? "broken" : "released");
+  }
+
   /** Like {@link remove}, without the keyspace notification. Used when a key is replaced, renamed or flushed. */
   displace(item: Item, ending: Ending = "released", reason = ""): void {
     assert(!this.#reading, "a read changes nothing [K2]");
     this.votes.changing(item, ending);
+    if (item.content !== null) this.collections.removing(item, ending);
     const lock = lockOf(item);
     if (lock === null) this.locks.notifier.notifyOfItem(ending, item, null, reason);
     else this.locks.removing(item, lock, ending, reason);
@@ -419,7 +478,9 @@ export class Keyspace implements KeyspacePort {
     this.locks.endDelays(db);
     if (database.size === 0) return;
     this.votes.flushing(db);
+    this.collections.settle();
     this.locks.flush(db);
+    this.collections.settle();
     const record: UndoRecord = {
       kind: "flushed",
       db,
@@ -472,8 +533,11 @@ export class Keyspace implements KeyspacePort {
   /** Adds a key that has moved from another group. Returns false if the key already exists. */
   admit(row: ItemRow): boolean {
     const item = this.#addRow(row);
-    if (item !== null) this.database(item.db).touch(item);
-    return item !== null;
+    if (item === null) return false;
+    this.database(item.db).touch(item);
+    // A group at a lower level sends a hash or sorted set without its holders.
+    if (row.kind === "content" && !isDue(item, this.nowMs)) this.collections.created(item);
+    return true;
   }
 
   /** Ensures that future tokens and row ids are larger than all that the other group has issued [M4]. */
@@ -541,6 +605,7 @@ export class Keyspace implements KeyspacePort {
     this.expired = journal.expired;
     this.events.undo();
     this.votes.undone();
+    this.collections.forget();
   }
 
   // --- checkpoints ---
@@ -608,8 +673,13 @@ export class Keyspace implements KeyspacePort {
   #addRow(row: ItemRow): Item | null {
     const database = this.database(row.db);
     if (database.get(row.key) !== undefined) return null;
-    const content = row.kind === "string" ? null : CONTENTS[row.type](row.texts);
+    const content: Content | null = row.kind === "string" ? null : CONTENTS[row.type](row.texts);
     if (row.kind !== "string" && content === null) return null;
+    if (row.kind === "collection-lock") {
+      if (content?.holds === undefined) return null;
+      content.holds = decodeHolds(row.holds, row.writtenMs);
+      if (content.holds === null) return null;
+    }
     const value = row.kind === "string" ? row.value : NO_STRING;
     const item = new Item(row.db, row.row, row.key, value);
     item.content = content;
@@ -640,6 +710,7 @@ export class Keyspace implements KeyspacePort {
         digest.addString(item.key);
         if (item.content !== null) digest.addString(item.content.type);
         for (const text of item.content?.texts() ?? [item.value]) digest.addString(text);
+        if (item.content?.holds) for (const text of item.holds) digest.addString(text);
         digest.addNumber(item.deadlineMs);
         digest.addNumber(item.tokenEpoch);
         digest.addNumber(item.tokenCounter);
@@ -658,11 +729,16 @@ export class Keyspace implements KeyspacePort {
     assert(deadlineMs === 0 || deadlineMs >= this.nowMs, "no write leaves a due key [K4]");
   }
 
-  #issueFencingToken(item: Item): void {
+  /** Issues the lower part of a new fencing token [K3]. The upper part is {@link tokenEpoch}. */
+  nextTokenCounter(): number {
     assert(this.#tokenCounter < TOKEN_COUNTER_MAX, "a token is left [K3]");
     this.#tokenCounter += 1;
+    return this.#tokenCounter;
+  }
+
+  #issueFencingToken(item: Item): void {
     item.tokenEpoch = this.#tokenEpoch;
-    item.tokenCounter = this.#tokenCounter;
+    item.tokenCounter = this.nextTokenCounter();
     item.sinceMs = this.nowMs;
   }
 

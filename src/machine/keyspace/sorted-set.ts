@@ -1,6 +1,7 @@
 /** The sorted set data type. Members are ordered by score, and then by their bytes. */
 import { ChunkedList } from "../../base/chunked-list.ts";
 import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
+import type { CollectionHolds } from "../locks/collection-hold.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 
 /** As in an untouched Redis, one with more members, or a longer one, is a skip list. */
@@ -19,6 +20,7 @@ export function comesBefore(a: Scored, b: Scored): boolean {
 export class SortedSet implements Content {
   readonly type = "zset";
   readonly eventKind = "z";
+  holds: CollectionHolds | null = null;
   readonly #scores = new Map<string, number>();
   readonly #sorted = new ChunkedList<Scored>();
   #bytes = 0;
@@ -99,7 +101,7 @@ export class SortedSet implements Content {
       this.#sorted.splice(this.firstFrom({ member, score }), 0, [{ member, score }]);
     }
     this.#bytes += growth;
-    return { growth, undo: () => void this.put(member, before) };
+    return { growth, element: member, undo: () => void this.put(member, before) };
   }
 }
 

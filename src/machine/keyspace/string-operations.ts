@@ -8,7 +8,8 @@ import {
   VOTE_FENCED,
   WRONG_TYPE,
 } from "../error-replies.ts";
-import { isNonString } from "../locks/lock-facts.ts";
+import { FEATURES } from "../feature-level.ts";
+import { isNonString, lockOf } from "../locks/lock-facts.ts";
 import { isTenantDatabase } from "../namespace.ts";
 import type {
   KeyOperation,
@@ -104,7 +105,7 @@ export function holds(when: ValueCondition, present: string | null, compare: str
 /** MSET and MSETNX write either all keys or none. */
 export function multiSet(keyspace: Keyspace, operation: OperationOf<"mset">): Reply {
   const { db, keys, values, onlyIfNone } = operation;
-  if (onlyIfNone && keys.some((key) => isTaken(keyspace, db, key))) return 0;
+  if (onlyIfNone && isAnyTaken(keyspace, operation)) return 0;
   const refusal = multiSetRefusal(keyspace, operation);
   if (refusal !== null) return refusal;
   // The client's identity must not use up the room that the later pairs need.
@@ -121,6 +122,16 @@ export function multiSet(keyspace: Keyspace, operation: OperationOf<"mset">): Re
     keyspace.notifyKeyEvent("$", "set", { db, key });
   }
   return onlyIfNone ? 1 : OK;
+}
+
+/** Reports the first taken key of an MSETNX as a rejected attempt to lock it. */
+function isAnyTaken(keyspace: Keyspace, { db, keys, values }: OperationOf<"mset">): boolean {
+  const index = keys.findIndex((key) => isTaken(keyspace, db, key));
+  if (index >= 0 && keyspace.level >= FEATURES.lockView) {
+    const request = { owner: values[index] ?? "", mode: "exclusive", ttlMs: 0 } as const;
+    keyspace.locks.notifier.rejectedAttempt({ db, key: keys[index] ?? "" }, request, null);
+  }
+  return index >= 0;
 }
 
 /**
@@ -214,7 +225,7 @@ export function increment(keyspace: Keyspace, operation: OperationOf<"increment"
 
 /**
  * Sets a key's value and keeps its deadline. Returns an error if a limit is exceeded, and otherwise null.
- * `event` is the name of the keyspace notification.
+ * `event` is the name of the keyspace notification. An increment makes the key a counter, which is not a lock.
  */
 export function put(
   keyspace: Keyspace,
@@ -225,7 +236,11 @@ export function put(
   const refusal =
     keyspace.limits.checkString(db, key, item, value.length) ?? createRefusal(keyspace, db, item);
   if (refusal !== null) return refusal;
-  if (item === null) keyspace.create(db, key, value, 0);
+  if (event.startsWith("incrby") && keyspace.level >= FEATURES.lockView) {
+    // A counter that SET initialised has looked like a lock so far. Only a client of LOCK.ACQUIRE loses a lock here.
+    const isAcquired = item !== null && (lockOf(item)?.exclusiveHolder?.session ?? "") !== "";
+    keyspace.writeData({ db, key, item }, value, item?.deadlineMs ?? 0, isAcquired ? "broken" : "released");
+  } else if (item === null) keyspace.create(db, key, value, 0);
   else keyspace.update(item, value, item.deadlineMs);
   keyspace.notifyKeyEvent("$", event, { db, key });
   return null;

@@ -5,6 +5,7 @@
  * modify it through `content-commands.ts`.
  */
 import type { NotificationClass } from "../events.ts";
+import type { CollectionHolds } from "../locks/collection-hold.ts";
 
 export interface Content {
   /** The type's name, as listed in `value-decoder.ts` and returned by TYPE. */
@@ -16,9 +17,11 @@ export interface Content {
   readonly bytes: number;
   /** The reply to OBJECT ENCODING. */
   readonly encoding: string;
+  /** The holders if the value is a lock, and otherwise null. Absent for the types that are never locks. */
+  holds?: CollectionHolds | null;
   /** Returns the whole value as strings, for checkpoints and digests. */
   texts(): readonly string[];
-  /** Returns an independent copy. */
+  /** Returns an independent copy, without holders. */
   copy(): Content;
 }
 
@@ -27,4 +30,6 @@ export interface ContentChange {
   /** The change in size, in bytes. */
   readonly growth: number;
   readonly undo: () => void;
+  /** The field or member that changed, for the types that can be locks. */
+  readonly element?: string;
 }

@@ -13,7 +13,7 @@
 import type { Millis } from "../../base/ids.ts";
 import { DATABASES, REDLOCK_LOCKS_DATABASE, REDLOCK_RECOUNT_MAX } from "../../base/limits.ts";
 import type { Ending } from "../locks/keyspace-port.ts";
-import { lockOf } from "../locks/lock-facts.ts";
+import { isLock, lockOf } from "../locks/lock-facts.ts";
 import { isRedlockDatabase } from "../namespace.ts";
 import type { Item } from "./item.ts";
 import { isDue } from "./item.ts";
@@ -190,7 +190,7 @@ export class VoteTally {
   #votesOf(key: string, owner?: string): Item[] {
     return leasedItems(this.#keyspace, key).filter(
       (item) =>
-        item.content === null && !isPortLock(item) && (owner === undefined || item.value === owner),
+        item.content === null && isLock(item) && !isPortLock(item) && (owner === undefined || item.value === owner),
     );
   }
 }

@@ -9,13 +9,13 @@ import { FEATURES } from "../feature-level.ts";
 import { adoptProvisionalHold, supersedeReacquires } from "../legacy/provisional-holds.ts";
 import { isTenantDatabase } from "../namespace.ts";
 import { bytesOf } from "../state-bytes.ts";
-import { lockOf } from "./lock-facts.ts";
+import { isOwnedBy, lockOf } from "./lock-facts.ts";
 import type { Asker, Acquisition } from "./lock-operation.ts";
 import type { Holder, Lock, Terms } from "./lock-records.ts";
 import { formatToken } from "./format-token.ts";
 
 /** The remaining time that replies report for a lease that never expires. */
-const NO_EXPIRY = -1;
+export const NO_EXPIRY = -1;
 
 /** One owner's hold on a key. */
 export interface Grant {
@@ -29,7 +29,7 @@ export interface Grant {
 export function grantOf(item: Item | null, lock: Lock | null, owner: string): Grant | null {
   if (item === null) return null;
   if (lock === null || lock.mode === "exclusive") {
-    if (item.value !== owner) return null;
+    if (!isOwnedBy(item, owner)) return null;
     return { key: item.key, item, holder: lock?.exclusiveHolder ?? null };
   }
   const holder = lock.sharedHolders?.get(owner);
@@ -125,7 +125,7 @@ export function fits(
     return mode !== "permits" || permits <= (max === 0 ? limit : max);
   }
   if (lock === null || lock.mode === "exclusive") {
-    return mode === "exclusive" && item.value === owner;
+    return mode === "exclusive" && isOwnedBy(item, owner);
   }
   const own = lock.sharedHolders?.get(owner);
   const others = (lock.sharedHolders?.size ?? 0) - (own === undefined ? 0 : 1);

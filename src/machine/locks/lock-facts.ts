@@ -3,12 +3,23 @@ import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import { LOCK_RECORD_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { Item } from "../keyspace/item.ts";
+import { NO_TOKEN_EPOCH } from "../keyspace/item.ts";
 import type { Holder, Lock, Waiter } from "./lock-records.ts";
 import { NO_OPTIONS } from "./lock-records.ts";
 
 /** Returns the lock record of an item, or null for a plain key. */
 export function lockOf(item: Item): Lock | null {
   return item.lock as Lock | null;
+}
+
+/** False for ordinary data: a counter, a library's helper key, or a collection without holders. */
+export function isLock({ content, tokenEpoch }: Item): boolean {
+  return content === null ? tokenEpoch !== NO_TOKEN_EPOCH : (content.holds ?? null) !== null;
+}
+
+/** True if the key is a string lock with this value. */
+export function isOwnedBy(item: Item, owner: string): boolean {
+  return item.value === owner && isLock(item);
 }
 
 /** True if the key exists and string commands cannot read it. */

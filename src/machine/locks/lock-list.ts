@@ -12,6 +12,7 @@ import { isPortLock } from "../keyspace/vote-tally.ts";
 import type { LockListOperation } from "./lock-operation.ts";
 import type { Lock } from "./lock-records.ts";
 import { lockOf } from "./lock-facts.ts";
+import { holderCount, isDataCollection, modeOfOwner } from "./lock-holders.ts";
 import { infoOf, map } from "./lock-view.ts";
 
 /**
@@ -20,6 +21,7 @@ import { infoOf, map } from "./lock-view.ts";
  */
 export function listLocks(keyspace: Keyspace, operation: LockListOperation): Reply {
   const { db, cursor, count, which, through = Infinity } = operation;
+  keyspace.collections.settle();
   const items = which === "queued" ? [] : rowsAfter(keyspace.database(db).rows, cursor, count + 1);
   const records = keyspace.locks.records.of(db);
   const locks = which === "held" ? [] : rowsAfter(records, cursor, count + 1);
@@ -68,23 +70,19 @@ function appendIfMatching(
   { item, lock }: { readonly item: Item | null; readonly lock: Lock | null },
   page: Reply[],
 ): number {
-  // A key of a non-string type is not a lock, even if requests are queued for it.
-  if (item !== null && item.content !== null) return 0;
   if (item !== null && keyspace.votes.counts(item.db) && !isPortLock(item)) return 0;
+  if (isDataCollection(item)) return 0;
+  const holders = holderCount(item);
+  // A counter is listed only if requests are queued for its key.
+  if (holders === 0 && (which === "held" || (lock?.queue ?? null) === null)) return 0;
   const key = item?.key ?? lock?.key ?? "";
   if (match !== null && !matchesGlob(match, key, keyspace.work)) return 0;
   if (owner !== null) {
-    const isHolder = which !== "queued" && holds(item, lock, owner);
+    const isHolder = which !== "queued" && modeOfOwner(item, owner) !== null;
     if (!isHolder && (which === "held" || !waits(lock, owner))) return 0;
   }
   page.push(map([["key", key], ...infoOf(keyspace, item, lock)]));
-  return Math.max(0, (lock?.sharedHolders?.size ?? 0) - 1);
-}
-
-function holds(item: Item | null, lock: Lock | null, owner: string): boolean {
-  if (item === null) return false;
-  if (lock === null || lock.mode === "exclusive") return item.value === owner;
-  return lock.sharedHolders?.has(owner) === true;
+  return Math.max(0, holders - 1);
 }
 
 function waits(lock: Lock | null, owner: string): boolean {

@@ -6,10 +6,13 @@ import { isError } from "../../base/reply.ts";
 import type { EventRecorder } from "../event-recorder.ts";
 import type { DenialKind, LockEventKind } from "../events.ts";
 import type { Item } from "../keyspace/item.ts";
+import { NO_TOKEN_EPOCH } from "../keyspace/item.ts";
 import type { SetOperation } from "../operation.ts";
+import type { CollectionHold } from "./collection-hold.ts";
+import { holdsInOrder } from "./collection-hold.ts";
 import { formatToken } from "./format-token.ts";
 import type { KeyspacePort } from "./keyspace-port.ts";
-import { clientOfHold, locksOf } from "./lock-facts.ts";
+import { clientOfHold, earlier, isLock, lockOf, locksOf } from "./lock-facts.ts";
 import type { Acquisition, Asker, LockMode } from "./lock-operation.ts";
 import type { Holder, Lock, Waiter } from "./lock-records.ts";
 import { ElementQueue } from "./lock-records.ts";
@@ -26,6 +29,10 @@ type Request = Pick<Acquisition, "owner" | "mode" | "ttlMs">;
 interface Key {
   readonly db: number;
   readonly key: string;
+}
+
+interface LeasedKey extends Key {
+  readonly deadlineMs: Millis;
 }
 
 /** The fields that differ between an event about a holder and an event about a request. */
@@ -69,7 +76,24 @@ export class LockNotifier {
   notifyOfItem(kind: LockEventKind, item: Item, holder: Holder | null, reason = ""): void {
     if (holder === null && this.#host.votes.counts(item.db)) return;
     this.changed(item.db, item.key);
-    if (item.content === null && this.#events.next(kind)) this.#addHold(kind, item, holder, reason);
+    if (item.content !== null || !isLock(item)) return;
+    if (this.#events.next(kind)) this.#addHold(kind, item, holder, reason);
+  }
+
+  /** Records an event about a holder of a hash or sorted set. */
+  notifyOfCollectionHold(kind: LockEventKind, key: LeasedKey, hold: CollectionHold, reason: string): void {
+    this.changed(key.db, key.key);
+    if (!this.#events.next(kind)) return;
+    const deadlineMs = earlier(hold.deadlineMs, key.deadlineMs);
+    this.#add(kind, key, plainClient(hold.client), {
+      owner: hold.owner,
+      token: formatToken(hold.tokenEpoch, hold.tokenCounter),
+      mode: hold.mode,
+      leaseMs: deadlineMs === 0 ? null : Math.max(0, deadlineMs - this.#host.nowMs),
+      reason,
+      queuePosition: 0,
+      waitedMs: null,
+    });
   }
 
   notifyOfHolder(kind: LockEventKind, holder: Holder, reason = ""): void {
@@ -82,7 +106,7 @@ export class LockNotifier {
     if (this.#events.next(kind)) this.#addHold(kind, holder, holder, reason);
   }
 
-  /** Reports the first `limit` string keys of a database as released, before a flush drops them. */
+  /** Reports the first `limit` holds of a database as released, before a flush drops them. */
   flushed(db: number, limit: number): void {
     if (this.#host.votes.counts(db)) return;
     const events = this.#events;
@@ -91,9 +115,14 @@ export class LockNotifier {
     const end = events.position + limit;
     if (events.demand.released > 0) {
       this.#host.database(db).rows.visitAfter(0, (item) => {
-        if (item.content !== null) return true;
-        events.position += 1;
-        this.#addHold("released", item, (item.lock as Lock | null)?.exclusiveHolder ?? null, "");
+        if (item.content?.holds) {
+          for (const hold of holdsInOrder(item.content.holds).slice(0, end - events.position)) {
+            this.notifyOfCollectionHold("released", item, hold, "");
+          }
+        } else if (isLock(item)) {
+          events.position += 1;
+          this.#addHold("released", item, lockOf(item)?.exclusiveHolder ?? null, "");
+        }
         return events.position < end;
       });
     }
@@ -120,12 +149,18 @@ export class LockNotifier {
 
   /** Like {@link rejected}, for `SET NX`. */
   rejectedSet(operation: SetOperation, reply: Reply): void {
-    if (this.#host.votes.counts(operation.db) || !this.#events.next("rejected")) return;
     const { value: owner, expireMode, expireMs } = operation;
     const untilMs = expireMode === "at" ? Math.max(1, expireMs - this.#host.wallMs) : 0;
     const ttlMs = expireMode === "after" ? expireMs : untilMs;
-    const details = requestDetails({ owner, mode: "exclusive", ttlMs }, reply, 0, null);
-    this.#add("rejected", operation, plainClient(this.#host.client), details);
+    this.rejectedAttempt(operation, { owner, mode: "exclusive", ttlMs }, reply);
+  }
+
+  /** Like {@link rejected}, for a Redis command or script. Setting a counter only if it is missing is no such attempt. */
+  rejectedAttempt(key: Key, request: Request, reply: Reply): void {
+    if (this.#host.database(key.db).get(key.key)?.tokenEpoch === NO_TOKEN_EPOCH) return;
+    if (this.#host.votes.counts(key.db) || !this.#events.next("rejected")) return;
+    const details = requestDetails(request, reply, 0, null);
+    this.#add("rejected", key, plainClient(this.#host.client), details);
   }
 
   /** Reports a wait that ends without a grant, once for each of its locks. */

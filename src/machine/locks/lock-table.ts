@@ -227,8 +227,8 @@ export class LockTable {
   }
 
   /** Call this before an unconditional write gives an item another owner. It breaks all current holds. */
-  overwritten(item: Item, lock: Lock): void {
-    this.#endAll(item, lock, "broken", "");
+  overwritten(item: Item, lock: Lock, ending: Ending = "broken"): void {
+    this.#endAll(item, lock, ending, "");
     this.#freed(lock);
     this.change(lock);
     lock.mode = "exclusive";

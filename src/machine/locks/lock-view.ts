@@ -1,62 +1,58 @@
 /** Builds the replies of LOCK.INFO, LOCK.QUEUE, LOCK.GETOPTIONS, LOCK.TOKEN and LOCK.CHECK. */
 import type { MapReply, Reply } from "../../base/reply.ts";
 import { WRONG_TYPE } from "../error-replies.ts";
+import { FEATURES } from "../feature-level.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { addressOf, clientFields } from "./client-fields.ts";
-import { limitOf, remainingOf } from "./grant.ts";
+import { limitOf, NO_EXPIRY } from "./grant.ts";
+import type { HolderView } from "./lock-holders.ts";
+import { holderCount, holdersOf, isDataCollection, lookupLock } from "./lock-holders.ts";
 import type {
   LockCheckOperation,
   LockKeyOperation,
   LockQueueOperation,
   LockStateOperation,
 } from "./lock-operation.ts";
-import type { Holder, Lock, LockNotice, LockOptions, Waiter } from "./lock-records.ts";
+import type { Lock, LockNotice, LockOptions, Waiter } from "./lock-records.ts";
 import { NO_OPTIONS } from "./lock-records.ts";
-import { clientOfHold, inOrder, lockOf, needsRow } from "./lock-facts.ts";
+import { lockOf, needsRow } from "./lock-facts.ts";
 import { formatToken } from "./format-token.ts";
 
 /** LOCK.TOKEN: returns the newest fencing token among the holders, or nil if the lock is free. */
-export function lockToken(keyspace: Keyspace, operation: LockKeyOperation): Reply {
-  const item = keyspace.lookupForRead(operation.db, operation.key);
-  if (item === null) return null;
-  if (item.content !== null) return WRONG_TYPE;
-  const { sharedHolders } = lockOf(item) ?? { sharedHolders: null };
-  if (sharedHolders === null) return formatToken(item.tokenEpoch, item.tokenCounter);
-  let newest = { tokenEpoch: 0, tokenCounter: 0 };
-  for (const holder of sharedHolders.values()) {
-    if (holder.tokenCounter > newest.tokenCounter) newest = holder;
+export function lockToken(keyspace: Keyspace, { db, key }: LockKeyOperation): Reply {
+  const item = lookupLock(keyspace, db, key);
+  if (isDataCollection(item)) return WRONG_TYPE;
+  let newest: HolderView | null = null;
+  for (const holder of holdersOf(item)) {
+    if (newest === null || holder.tokenCounter > newest.tokenCounter) newest = holder;
   }
-  return formatToken(newest.tokenEpoch, newest.tokenCounter);
+  return newest === null ? null : tokenText(newest);
 }
 
 /** LOCK.CHECK: returns 1 if the token belongs to a current holder, and 0 otherwise. */
-export function checkToken(keyspace: Keyspace, operation: LockCheckOperation): Reply {
-  const item = keyspace.lookupForRead(operation.db, operation.key);
+export function checkToken(keyspace: Keyspace, { db, key, token }: LockCheckOperation): Reply {
+  const item = lookupLock(keyspace, db, key);
   if (item === null) return 0;
+  // Older levels took the version of any collection for a token.
+  const isLegacy = isDataCollection(item) && keyspace.level < FEATURES.lockView;
   const lock = lockOf(item);
-  const { sharedHolders } = lock ?? { sharedHolders: null };
-  for (const { tokenEpoch, tokenCounter } of sharedHolders === null
-    ? [item]
-    : sharedHolders.values()) {
-    if (formatToken(tokenEpoch, tokenCounter) === operation.token) return 1;
-  }
-  const suspendedSharedHold =
-    lock === null ? null : keyspace.locks.holders.suspendedSharedHoldOf(lock);
-  if (suspendedSharedHold === null) return 0;
-  return formatToken(suspendedSharedHold.tokenEpoch, suspendedSharedHold.tokenCounter) ===
-    operation.token
-    ? 1
-    : 0;
+  const suspended = lock === null ? null : keyspace.locks.holders.suspendedSharedHoldOf(lock);
+  const holds = [...(isLegacy ? [item] : holdersOf(item)), suspended];
+  return holds.some((hold) => hold !== null && tokenText(hold) === token) ? 1 : 0;
+}
+
+function tokenText(hold: Pick<HolderView, "tokenEpoch" | "tokenCounter">): string {
+  return formatToken(hold.tokenEpoch, hold.tokenCounter);
 }
 
 /** LOCK.INFO: returns a map, or nil if the lock has no holders, waiters or other state. */
 export function lockInfo(keyspace: Keyspace, operation: LockKeyOperation): Reply {
-  const item = keyspace.lookupForRead(operation.db, operation.key);
-  if (item !== null && item.content !== null) return WRONG_TYPE;
+  const item = lookupLock(keyspace, operation.db, operation.key);
+  if (isDataCollection(item)) return WRONG_TYPE;
   const lock = keyspace.locks.find(operation.db, operation.key);
   // During a script, an unused lock record may not have been dropped yet.
-  if (item === null && (lock === null || !needsRow(lock))) return null;
+  if (holderCount(item) === 0 && (lock === null || !needsRow(lock))) return null;
   return map(infoOf(keyspace, item, lock));
 }
 
@@ -69,10 +65,12 @@ export function lockState(keyspace: Keyspace, { db, key }: LockStateOperation): 
 export function infoOf(keyspace: Keyspace, item: Item | null, lock: Lock | null): [Reply, Reply][] {
   const { nowMs } = keyspace;
   const delayMs = lock !== null && keyspace.locks.isDelayed(lock) ? lock.delayUntilMs - nowMs : 0;
+  const holders = holdersOf(item);
   return [
-    ["mode", modeOf(item, lock)],
+    // A free lock shows the mode of its first waiter.
+    ["mode", modeOf(holders) ?? lock?.queue?.first()?.mode ?? "free"],
     ["limit", limitOf(lock)],
-    ["holders", item === null ? [] : holdersOf(keyspace, item, lock)],
+    ["holders", holders.map((holder) => holderMap(keyspace, holder))],
     ["waiters", lock?.queue?.size ?? 0],
     ["delay-ms", delayMs],
     ["revoke", notice(lock?.revoke ?? null, keyspace)],
@@ -81,59 +79,23 @@ export function infoOf(keyspace: Keyspace, item: Item | null, lock: Lock | null)
   ];
 }
 
-/** Returns the mode of the holders or, if the lock is free, that of the first waiter. */
-function modeOf(item: Item | null, lock: Lock | null): string {
-  if (item !== null) return lock?.mode ?? "exclusive";
-  return lock?.queue?.first()?.mode ?? "free";
+function modeOf(holders: readonly HolderView[]): string | undefined {
+  return (holders.find(({ mode }) => mode === "exclusive") ?? holders[0])?.mode;
 }
 
-function holdersOf(keyspace: Keyspace, item: Item, lock: Lock | null): Reply[] {
-  const { key } = item;
-  if (lock === null || lock.sharedHolders === null) {
-    const { tokenEpoch, tokenCounter, sinceMs, value } = item;
-    const token = formatToken(tokenEpoch, tokenCounter);
-    const holder = lock?.exclusiveHolder ?? null;
-    const remaining = remainingOf(keyspace, { key, item, holder });
-    const client = clientOfHold(item, holder);
-    return [holderMap(keyspace, { owner: value, token, remaining, sinceMs, holder, client })];
-  }
-  return inOrder(lock.sharedHolders).map((holder) => {
-    const { owner, tokenEpoch, tokenCounter, sinceMs } = holder;
-    const token = formatToken(tokenEpoch, tokenCounter);
-    const remaining = remainingOf(keyspace, { key, item, holder });
-    return holderMap(keyspace, {
-      owner,
-      token,
-      remaining,
-      sinceMs,
-      holder,
-      client: holder.address,
-    });
-  });
-}
-
-function holderMap(
-  keyspace: Keyspace,
-  view: {
-    readonly owner: string;
-    readonly token: string;
-    readonly remaining: number;
-    readonly sinceMs: number;
-    readonly holder: Holder | null;
-    readonly client: string;
-  },
-): MapReply {
-  const { owner, token, remaining, sinceMs, holder, client } = view;
+function holderMap(keyspace: Keyspace, holder: HolderView): MapReply {
+  const { nowMs } = keyspace;
+  const { deadlineMs, client } = holder;
   return map([
-    ["owner", owner],
-    ["token", token],
-    ["holds", holder?.holds ?? 1],
-    ["permits", holder?.permits ?? 1],
-    ["remaining-ms", remaining],
-    ["since-ms", Math.max(0, keyspace.nowMs - sinceMs)],
-    ["session", holder?.session ?? ""],
+    ["owner", holder.owner],
+    ["token", tokenText(holder)],
+    ["holds", holder.holds],
+    ["permits", holder.permits],
+    ["remaining-ms", deadlineMs === 0 ? NO_EXPIRY : Math.max(0, deadlineMs - nowMs)],
+    ["since-ms", Math.max(0, nowMs - holder.sinceMs)],
+    ["session", holder.session],
     ["address", addressOf(client)],
-    ["data", holder?.data ?? ""],
+    ["data", holder.data],
     ...clientFields(keyspace, client),
   ]);
 }

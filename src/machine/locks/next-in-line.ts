@@ -1,4 +1,5 @@
 /** Finds the waiter that gets a lock next. */
+import { isOwnedBy } from "./lock-facts.ts";
 import type { Lock, Waiter } from "./lock-records.ts";
 
 /**
@@ -7,7 +8,7 @@ import type { Lock, Waiter } from "./lock-records.ts";
  */
 export function alreadyHolds({ item, mode, sharedHolders }: Lock, waiter: Waiter): boolean {
   if (waiter.others === null || item === null || mode !== waiter.mode) return false;
-  if (sharedHolders === null) return mode === "exclusive" && item.value === waiter.owner;
+  if (sharedHolders === null) return mode === "exclusive" && isOwnedBy(item, waiter.owner);
   return sharedHolders.get(waiter.owner)?.permits === waiter.permits;
 }
 

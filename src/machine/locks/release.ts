@@ -6,6 +6,7 @@ import { ENDLESS_RENEWAL, leaseTooLong, WRONG_TYPE } from "../error-replies.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { confirmIfProvisional } from "../legacy/confirm.ts";
 import type { Operation, OperationOf } from "../operation.ts";
+import { holdsInOrder } from "./collection-hold.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
 import type { Grant } from "./grant.ts";
 import {
@@ -24,6 +25,8 @@ import type {
   LockSetOptionsOperation,
   LockWithdrawOperation,
 } from "./lock-operation.ts";
+import { wakeRedissonWaiters } from "./library-keys.ts";
+import { holderCount, isDataCollection } from "./lock-holders.ts";
 import type { Holder } from "./lock-records.ts";
 import { inOrder, lockOf } from "./lock-facts.ts";
 
@@ -124,10 +127,11 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
   const { db, key, reason } = operation;
   const address = keyspace.client || operation.address;
   const item = keyspace.lookup(db, key);
-  if (item === null) return 0;
-  if (item.content !== null) return WRONG_TYPE;
-  const holders = lockOf(item)?.sharedHolders;
-  const count = holders?.size ?? 1;
+  keyspace.collections.settleKey(db, key);
+  if (isDataCollection(item)) return WRONG_TYPE;
+  const count = holderCount(item);
+  if (item === null || count === 0) return 0;
+  const holds = item.content?.holds ? holdsInOrder(item.content.holds) : [];
   const isBreak = operation.kind === "lock-break";
   const growth = LOCK_RECORD_OVERHEAD_BYTES + key.length + reason.length + address.length;
   const error = keyspace.limits.checkGrowth(growth);
@@ -139,10 +143,13 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
   if (isBreak) {
     // A break succeeds even when memory is full. Only the record of the break is then omitted.
     if (error === null) lock.lastBreak = notice;
+    keyspace.collections.endAll(item, "broken", reason);
     keyspace.remove(item, "broken", reason);
+    if (holds[0] !== undefined) wakeRedissonWaiters(keyspace, item, holds[0]);
     return count;
   }
   lock.revoke = notice;
+  for (const hold of holds) locks.notifier.notifyOfCollectionHold("revoked", item, hold, reason);
   if (lock.sharedHolders === null)
     locks.notifier.notifyOfItem("revoked", item, lock.exclusiveHolder, reason);
   else

@@ -16,7 +16,7 @@ import { LOCK_EDGES_LOOKED_MAX } from "../../base/limits.ts";
 import { limitOf } from "./grant.ts";
 import type { LockMode } from "./lock-operation.ts";
 import type { Holder, Lock, Waiter } from "./lock-records.ts";
-import { inOrder, locksOf } from "./lock-facts.ts";
+import { inOrder, isLock, locksOf } from "./lock-facts.ts";
 import { formatToken } from "./format-token.ts";
 import { alreadyHolds } from "./next-in-line.ts";
 
@@ -233,8 +233,8 @@ function addHolders(
   { owner, mode, permits }: Waiter,
 ): void {
   const { item } = lock;
-  // A key of a non-string type has no owner.
-  if (item === null || item.content !== null) return;
+  // Only the owner of a string lock can also be a waiter.
+  if (item === null || item.content !== null || !isLock(item)) return;
   if (holders.length === 0) {
     // The owner's own exclusive hold blocks it only if it requests another mode.
     if (item.value === owner && mode === "exclusive") return;

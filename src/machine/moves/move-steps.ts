@@ -18,6 +18,7 @@ import { KeySlots } from "../../base/key-slots.ts";
 import { MOVES_PAUSE_MS } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
+import { isItemRow } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { fenceForPacket } from "../keyspace/redlock-votes.ts";
 import type { Operation, OperationOf } from "../operation.ts";
@@ -200,7 +201,7 @@ function decide(keyspace: Keyspace, { step, from, number, fence }: Decision, tex
 function hasRoom(keyspace: Keyspace, { bytes, rows, tiedFor: db }: Packet): boolean {
   if (keyspace.limits.checkGrowth(bytes) !== null) return false;
   if (db === undefined) return true;
-  const keys = rows.filter(({ kind }) => kind === "string" || kind === "content").length;
+  const keys = rows.filter(isItemRow).length;
   const waiters = rows.filter(({ kind }) => kind.endsWith("waiter")).length;
   if (waiters > 0 && keyspace.limits.checkTenantWaiters(db, waiters) !== null) return false;
   return keyspace.limits.checkTenant(db, { keys, bytes }) === null;

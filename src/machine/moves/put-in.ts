@@ -7,6 +7,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Millis } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
+import { isItemRow } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { fenceMovedVotes } from "../keyspace/redlock-votes.ts";
 import { LockRestore } from "../locks/lock-restore.ts";
@@ -33,7 +34,7 @@ export function importPacket(keyspace: Keyspace, packet: Packet): void {
     if (row.kind === "session") continue;
     const moved = translated(row, { ids, shiftMs, group: ownership.group });
     const fits =
-      moved.kind === "string" || moved.kind === "content"
+      isItemRow(moved)
         ? keyspace.admit(moved)
         : restore.take(moved);
     assert(fits, "a group has no rows in a slot that it does not own");
@@ -55,8 +56,7 @@ export function importPacket(keyspace: Keyspace, packet: Packet): void {
 }
 
 function isVote(row: PacketRow): boolean {
-  const isKey = row.kind === "string" || row.kind === "content";
-  return isKey && row.deadlineMs !== 0 && isRedlockDatabase(row.db);
+  return isItemRow(row) && row.deadlineMs !== 0 && isRedlockDatabase(row.db);
 }
 
 /**

@@ -131,7 +131,7 @@ suite("machine/locks/strings", (test) => {
     rig.apply(one("persist", "k"));
     assert.equal(rig.acquire("k", "7"), ["1", -1, 1]);
     assert.is(rig.apply(increment("k", 1)), 8);
-    assert.is(rig.who("k"), "8 < ");
+    assert.equal([rig.who("k"), rig.news().at(-1)], [" < ", "broken 7"]);
   });
 
   test("a lock that is shared or counts permits is no string", () => {
