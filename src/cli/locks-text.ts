@@ -133,7 +133,9 @@ function lockRows(lock: ShownLock): string[][] {
   if (hidden > 0) rows.push([`and ${hidden} more waiting`, "", "", "", "", ""]);
   if (rows.length === 0) rows.push(["nobody", "", "", "", "", ""]);
   return rows.map((row, index) =>
-    index === 0 ? [String(lock.db ?? 0), shown(lock.key), modeText(lock), ...row] : ["", "", "", ...row],
+    index === 0
+      ? [String(lock.db ?? 0), shown(lock.key), modeText(lock), ...row]
+      : ["", "", "", ...row],
   );
 }
 

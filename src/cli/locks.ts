@@ -85,10 +85,7 @@ async function watch(query: Query): Promise<void> {
 }
 
 /** Fetches the locks. Returns a signature that changes whenever they do, and the text to print. */
-async function pollLocks(
-  query: Query,
-  stop: AbortSignal,
-): Promise<readonly [string, string]> {
+async function pollLocks(query: Query, stop: AbortSignal): Promise<readonly [string, string]> {
   // An empty line ends each JSON update, so that programs can separate updates and recognise an empty one.
   const end = query.json ? "\n" : "";
   try {
@@ -114,7 +111,8 @@ async function fetchLocks({ db, clientOf, filter, limit }: Query): Promise<Snaps
     const part = await fetchDatabase(clientOf(number), filter, limit - shown.length).catch(
       (thrown: unknown): Snapshot => {
         // The Cluster and Redlock ports have no other databases, and a user may lack the permission for SELECT.
-        if (db === null && number !== 0 && thrown instanceof RefusedError) return { locks: [], more: false };
+        if (db === null && number !== 0 && thrown instanceof RefusedError)
+          return { locks: [], more: false };
         throw thrown;
       },
     );
@@ -135,7 +133,11 @@ async function databasesInUse(client: Client): Promise<Iterable<number>> {
 }
 
 /** Fetches up to `limit` locks of one database, sorted by key, with the first waiters of each. */
-async function fetchDatabase(client: Client, filter: ListOptions, limit: number): Promise<Snapshot> {
+async function fetchDatabase(
+  client: Client,
+  filter: ListOptions,
+  limit: number,
+): Promise<Snapshot> {
   const found = new Map<string, LockEntry>();
   let more = false;
   for await (const entry of client.list(filter)) {

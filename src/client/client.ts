@@ -193,7 +193,9 @@ export class Client implements AsyncDisposable {
   /** Returns the numbers of the databases that contain keys. */
   async databases(): Promise<number[]> {
     const text = String(await this.#ask("listing", ["INFO", "keyspace"]));
-    return [...text.matchAll(/^db(\d+):/gm)].map(([, db]) => Number(db)).filter((db) => db <= DATABASE_MAX);
+    return [...text.matchAll(/^db(\d+):/gm)]
+      .map(([, db]) => Number(db))
+      .filter((db) => db <= DATABASE_MAX);
   }
 
   /** Each state of a lock, the present one first, without end; ends by the signal, by throwing. */

@@ -81,13 +81,16 @@ export function lockRoutes(
       }),
   );
 
-  routes.get<{ Querystring: { db?: number } }>("/v1/hottest", { schema: schemas.hottest }, async (request, reply) =>
-    answer(request, reply, async (call, node, db) => {
-      // Refused for a user who may not see every lock.
-      await call("LOCK.LIST", "QUEUED", "COUNT", "1");
-      const isOne = request.query.db !== undefined || isTenantDatabase(db);
-      return hottestLocks(node, isOne ? db : null);
-    }),
+  routes.get<{ Querystring: { db?: number } }>(
+    "/v1/hottest",
+    { schema: schemas.hottest },
+    async (request, reply) =>
+      answer(request, reply, async (call, node, db) => {
+        // Refused for a user who may not see every lock.
+        await call("LOCK.LIST", "QUEUED", "COUNT", "1");
+        const isOne = request.query.db !== undefined || isTenantDatabase(db);
+        return hottestLocks(node, isOne ? db : null);
+      }),
   );
 
   routes.get<Key>("/v1/locks/:key", { schema: schemas.look }, async (request, reply) => {

@@ -55,7 +55,12 @@ const inTenant = {
   type: "object",
   properties: {
     tenant: { ...text, description: "The tenant whose locks to use; for administrators" },
-    db: { type: "integer", minimum: 0, maximum: DATABASES - 1, description: "The lock's database; 0 by default" },
+    db: {
+      type: "integer",
+      minimum: 0,
+      maximum: DATABASES - 1,
+      description: "The lock's database; 0 by default",
+    },
   },
 } as const;
 const { tenant, db } = inTenant.properties;

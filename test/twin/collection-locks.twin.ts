@@ -41,7 +41,10 @@ export class CollectionLockTwin {
   }
 }
 
-function modesOf({ type, elements }: Collection, before: ReadonlyMap<string, string>): [string, string][] {
+function modesOf(
+  { type, elements }: Collection,
+  before: ReadonlyMap<string, string>,
+): [string, string][] {
   if (type === "zset") {
     const owners = [...elements.keys()].filter((member) => member !== "__write__");
     const isExclusive = owners.length === 1 && elements.has("__write__");
@@ -51,7 +54,10 @@ function modesOf({ type, elements }: Collection, before: ReadonlyMap<string, str
   if (fields.some(([, count]) => !Number.isInteger(Number(count)))) return [];
   const held = fields.filter(([, count]) => Number(count) > 0).map(([field]) => field);
   if (!elements.has("mode")) {
-    return held.map((owner) => [owner, fields.length === 1 && before.get(owner) !== "shared" ? "exclusive" : "shared"]);
+    return held.map((owner) => [
+      owner,
+      fields.length === 1 && before.get(owner) !== "shared" ? "exclusive" : "shared",
+    ]);
   }
   return held
     .map((field) => field.replace(/:write$/, ""))

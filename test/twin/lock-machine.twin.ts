@@ -1218,7 +1218,9 @@ export class LockMachineTwin {
   }: Omit<Of<"lock-list">, "kind" | "cursor" | "count">): string[] {
     const { keys, waiters } = this.#store.state;
     const here = waiters.filter(({ claim }) => claim.db === db);
-    const held = keys.filter((key) => this.#store.findLock(db, key.key) === key).map(({ key }) => key);
+    const held = keys
+      .filter((key) => this.#store.findLock(db, key.key) === key)
+      .map(({ key }) => key);
     const queued = here.flatMap((waiter) => waiter.keys);
     const names = [...(which === "queued" ? [] : held), ...(which === "held" ? [] : queued)];
     return [...new Set(names)]

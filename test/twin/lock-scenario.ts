@@ -9,11 +9,10 @@ import type { Operation } from "../../src/machine/operation.ts";
 import type { Program } from "../machine/machine-fixture.ts";
 import { evaluation } from "../machine/machine-fixture.ts";
 import type { LockMachineTwin } from "./lock-machine.twin.ts";
+import { COUNTER } from "./lock-store.twin.ts";
 
 export const KEYS = ["a", "b", "c"] as const;
 export const DATABASES = [0, 1] as const;
-import { COUNTER } from "./lock-store.twin.ts";
-
 const OWNERS = ["me", "you", "they", "7"] as const;
 const SESSIONS = ["s1", "s2", "s3"] as const;
 const LEASES_MS = [20, 5, 1, 60, 200, 100_000] as const;

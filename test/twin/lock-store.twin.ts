@@ -214,10 +214,17 @@ export class LockStoreTwin {
   }
 
   /** A plain write: whoever held the key holds it no more, unless it is the same owner. `regrant` may name the ending. */
-  write(db: number, name: string, text: string, deadlineMs: number, regrant: boolean | Ending = false): void {
+  write(
+    db: number,
+    name: string,
+    text: string,
+    deadlineMs: number,
+    regrant: boolean | Ending = false,
+  ): void {
     const found = this.find(db, name);
     const [holder] = found?.holders ?? [];
-    const staysCounter = !regrant && holder?.owner.startsWith(COUNTER) === true && /^-?\d+$/.test(text);
+    const staysCounter =
+      !regrant && holder?.owner.startsWith(COUNTER) === true && /^-?\d+$/.test(text);
     const value = staysCounter ? COUNTER + text : text;
     if (found?.mode === "exclusive" && holder?.owner === value && !regrant) {
       holder.deadlineMs = deadlineMs;

@@ -238,7 +238,9 @@ function pinsEverything(test: Test, encoding: "json" | "binary"): void {
 
     assert.equal(distinct(moves.map(({ step }) => step.step)), Object.keys(steps).sort(), ADVICE);
     // The JSON encoding ended before collections had holders.
-    const rowKinds = Object.keys(rows).filter((kind) => encoding === "binary" || kind !== "collection-lock");
+    const rowKinds = Object.keys(rows).filter(
+      (kind) => encoding === "binary" || kind !== "collection-lock",
+    );
     assert.equal(distinct(packed), rowKinds.sort(), ADVICE);
     assert.equal(distinct(changed), Object.keys(changes).sort(), ADVICE);
   });

@@ -358,17 +358,17 @@ const waiterFields = {
 };
 
 const contentFields = {
-    row,
-    type: fc.constantFrom("hash", "list", "set", "zset"),
-    db,
-    key: text,
-    texts,
-    deadlineMs: time,
-    tokenEpoch: row,
-    tokenCounter: row,
-    sinceMs: time,
-    writtenMs: time,
-  };
+  row,
+  type: fc.constantFrom("hash", "list", "set", "zset"),
+  db,
+  key: text,
+  texts,
+  deadlineMs: time,
+  tokenEpoch: row,
+  tokenCounter: row,
+  sinceMs: time,
+  writtenMs: time,
+};
 
 const rowFields: {
   readonly [Kind in StateRow["kind"]]: Readonly<Record<string, fc.Arbitrary<unknown>>>;

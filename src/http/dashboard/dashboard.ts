@@ -407,7 +407,9 @@ function row(lock: Lock, queue: readonly Waiter[] | null): HTMLElement {
       ),
     ),
   );
-  const held = holders.slice(0, QUEUE_SHOWN).map((holder) => element("div", describe(lock, holder)));
+  const held = holders
+    .slice(0, QUEUE_SHOWN)
+    .map((holder) => element("div", describe(lock, holder)));
   if (holders.length > QUEUE_SHOWN) {
     held.push(element("div", `and ${holders.length - QUEUE_SHOWN} more`));
   }

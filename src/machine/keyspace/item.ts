@@ -126,7 +126,9 @@ export const COLLECTION_LOCK_ROW = rowFormat((fields, from: Item) => ({
   holds: fields.texts(from.holds),
 }));
 
-export type ItemRow = ReturnType<typeof STRING_ROW | typeof CONTENT_ROW | typeof COLLECTION_LOCK_ROW>;
+export type ItemRow = ReturnType<
+  typeof STRING_ROW | typeof CONTENT_ROW | typeof COLLECTION_LOCK_ROW
+>;
 
 export function isItemRow(row: { readonly kind: string }): row is ItemRow {
   return row.kind === "string" || row.kind === "content" || row.kind === "collection-lock";

@@ -46,7 +46,15 @@ import { Database } from "./database.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 import { CONTENTS } from "./value-decoder.ts";
 import type { ItemRow } from "./item.ts";
-import { expiresBefore, isDue, Item, NO_STRING, NO_TOKEN_EPOCH, sizeOf, toItemRow } from "./item.ts";
+import {
+  expiresBefore,
+  isDue,
+  Item,
+  NO_STRING,
+  NO_TOKEN_EPOCH,
+  sizeOf,
+  toItemRow,
+} from "./item.ts";
 import { Leftovers } from "./leftovers.ts";
 import { List } from "./list.ts";
 import { PerDatabase } from "./per-database.ts";

@@ -239,7 +239,12 @@ export function put(
   if (event.startsWith("incrby") && keyspace.level >= FEATURES.lockView) {
     // A counter that SET initialised has looked like a lock so far. Only a client of LOCK.ACQUIRE loses a lock here.
     const isAcquired = item !== null && (lockOf(item)?.exclusiveHolder?.session ?? "") !== "";
-    keyspace.writeData({ db, key, item }, value, item?.deadlineMs ?? 0, isAcquired ? "broken" : "released");
+    keyspace.writeData(
+      { db, key, item },
+      value,
+      item?.deadlineMs ?? 0,
+      isAcquired ? "broken" : "released",
+    );
   } else if (item === null) keyspace.create(db, key, value, 0);
   else keyspace.update(item, value, item.deadlineMs);
   keyspace.notifyKeyEvent("$", event, { db, key });

@@ -190,7 +190,10 @@ export class VoteTally {
   #votesOf(key: string, owner?: string): Item[] {
     return leasedItems(this.#keyspace, key).filter(
       (item) =>
-        item.content === null && isLock(item) && !isPortLock(item) && (owner === undefined || item.value === owner),
+        item.content === null &&
+        isLock(item) &&
+        !isPortLock(item) &&
+        (owner === undefined || item.value === owner),
     );
   }
 }

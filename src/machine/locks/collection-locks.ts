@@ -102,7 +102,9 @@ export class CollectionLocks {
     for (const hold of changes.holds?.values() ?? []) {
       const isOverdue = hold.deadlineMs !== 0 && this.#host.nowMs > hold.deadlineMs;
       // An owner that has removed itself has released the lock, however late.
-      const hasEnded = isOverdue ? layout?.claimOf(hold.owner) !== null : hasLapsed(this.#host, item, hold);
+      const hasEnded = isOverdue
+        ? layout?.claimOf(hold.owner) !== null
+        : hasLapsed(this.#host, item, hold);
       if (hasEnded) changes.lapsed.add(hold.owner);
     }
     // RENAME gives the same value to another key.
@@ -159,7 +161,8 @@ export class CollectionLocks {
     const holds = item.content?.holds;
     if (holds === undefined) return null;
     // A lock that moved here from a group at a higher level is still tracked.
-    const mayBecomeLock = item.deadlineMs !== 0 && this.#host.level >= FEATURES.lockView && !isRedlockDatabase(item.db);
+    const mayBecomeLock =
+      item.deadlineMs !== 0 && this.#host.level >= FEATURES.lockView && !isRedlockDatabase(item.db);
     if (holds === null && !mayBecomeLock) return null;
     const name = `${item.db} ${item.key}`;
     let changes = this.#pending.get(name);

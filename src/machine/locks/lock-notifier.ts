@@ -81,7 +81,12 @@ export class LockNotifier {
   }
 
   /** Records an event about a holder of a hash or sorted set. */
-  notifyOfCollectionHold(kind: LockEventKind, key: LeasedKey, hold: CollectionHold, reason: string): void {
+  notifyOfCollectionHold(
+    kind: LockEventKind,
+    key: LeasedKey,
+    hold: CollectionHold,
+    reason: string,
+  ): void {
     this.changed(key.db, key.key);
     if (!this.#events.next(kind)) return;
     const deadlineMs = earlier(hold.deadlineMs, key.deadlineMs);

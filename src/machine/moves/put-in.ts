@@ -33,10 +33,7 @@ export function importPacket(keyspace: Keyspace, packet: Packet): void {
   for (const row of rows) {
     if (row.kind === "session") continue;
     const moved = translated(row, { ids, shiftMs, group: ownership.group });
-    const fits =
-      isItemRow(moved)
-        ? keyspace.admit(moved)
-        : restore.take(moved);
+    const fits = isItemRow(moved) ? keyspace.admit(moved) : restore.take(moved);
     assert(fits, "a group has no rows in a slot that it does not own");
   }
   assert(restore.finish() === null, "the rows of a packet are consistent");

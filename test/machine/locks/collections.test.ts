@@ -46,7 +46,9 @@ suite("machine/locks/collections", (test) => {
     take(rig, "k", "a");
     rig.pass(100).run("pexpire k 5000");
 
-    assert.equal(rig.holders("k", "owner", "token", "holds", "remaining-ms", "since-ms"), [`a ${token} 2 5000 100`]);
+    assert.equal(rig.holders("k", "owner", "token", "holds", "remaining-ms", "since-ms"), [
+      `a ${token} 2 5000 100`,
+    ]);
     assert.is(rig.info("k", "mode"), "exclusive");
     assert.is(rig.run(`lock.check k ${token}`), 1);
     rig.run("hincrby k a -2", "del k");
@@ -61,7 +63,10 @@ suite("machine/locks/collections", (test) => {
     rig.run("hset k mode write", "hset k a:write 1", "pexpire k 1000");
     const token = rig.token("k");
     take(rig, "k", "a");
-    assert.equal([rig.info("k", "mode"), rig.holders("k", "owner", "holds")], ["exclusive", ["a 2"]]);
+    assert.equal(
+      [rig.info("k", "mode"), rig.holders("k", "owner", "holds")],
+      ["exclusive", ["a 2"]],
+    );
 
     rig.run("hdel k a:write", "hset k mode read");
     take(rig, "k", "b");
@@ -85,7 +90,11 @@ suite("machine/locks/collections", (test) => {
     const rig = new CommandRig(0);
     const read = (owner: string): void => {
       const end = rig.wallMs + 1000;
-      rig.run(`zremrangebyscore k -inf ${rig.wallMs}`, `zadd k ${end} ${owner}`, `pexpireat k ${end}`);
+      rig.run(
+        `zremrangebyscore k -inf ${rig.wallMs}`,
+        `zadd k ${end} ${owner}`,
+        `pexpireat k ${end}`,
+      );
     };
     read("a");
     rig.pass(600);
@@ -145,7 +154,10 @@ suite("machine/locks/collections", (test) => {
     [["persist k"], ["renewed a"]],
     [["lock.revoke k"], ["revoked a"]],
     [["set k b"], ["broken a", "acquired b"]],
-    [["del k", "set k b"], ["released a", "acquired b"]],
+    [
+      ["del k", "set k b"],
+      ["released a", "acquired b"],
+    ],
     [["rename k other"], ["released a", "acquired a"]],
     [["copy k other"], ["acquired a"]],
     [["sadd s m", "sunionstore k s"], ["broken a"]],
@@ -163,7 +175,10 @@ suite("machine/locks/collections", (test) => {
   }
 
   test("a collection that replaces a string lock breaks it, and released it below the feature level", () => {
-    for (const [level, ending] of [[FEATURES.lockView, "broken"], [BEFORE, "released"]] as const) {
+    for (const [level, ending] of [
+      [FEATURES.lockView, "broken"],
+      [BEFORE, "released"],
+    ] as const) {
       const rig = new CommandRig(0, { level });
       rig.run("set k a", "sadd s m", "rename s k");
       assert.equal(rig.news(), ["acquired a", `${ending} a`]);
@@ -174,7 +189,9 @@ suite("machine/locks/collections", (test) => {
     const rig = new CommandRig(0);
     const published = (key: string): string[] => {
       assert.is(rig.run(`lock.break ${key}`), 1);
-      return messagesOf(rig.machine).flatMap(({ channel, message, sharded }) => (sharded ? [] : [`${channel} ${message}`]));
+      return messagesOf(rig.machine).flatMap(({ channel, message, sharded }) =>
+        sharded ? [] : [`${channel} ${message}`],
+      );
     };
     for (const key of ["plain", "{fair}:1"]) take(rig, key, ONE);
     rig.run(`rpush redisson_lock_queue:{fair}:1 ${TWO}`);
@@ -190,7 +207,15 @@ suite("machine/locks/collections", (test) => {
 
   test("counters, helper keys and ordinary collections have no events and are not listed", async () => {
     const rig = await withLua();
-    rig.run("incr n", "incr n", "pexpire n 10", "set n 7", "set n 0 nx", "rename n m", "incrbyfloat f 0.5");
+    rig.run(
+      "incr n",
+      "incr n",
+      "pexpire n 10",
+      "set n 7",
+      "set n 0 nx",
+      "rename n m",
+      "incrbyfloat f 0.5",
+    );
     rig.run("set redisson_unlock_latch:{k}:1 1 px 10", `set {k}:${ONE}:rwlock_timeout:1 1`);
     rig.run("hset plain a 1", "hset session name bob visits 1", "pexpire session 10");
     rig.run("zadd redisson_lock_timeout:{k} 1 a", "pexpire redisson_lock_timeout:{k} 10");
@@ -251,7 +276,9 @@ suite("machine/locks/collections", (test) => {
       attempt("b");
       assert.equal(rejections(rig), [expected]);
     }
-    for (const { client, body } of clientScripts.filter((one) => /extend|release|refresh/.test(one.client))) {
+    for (const { client, body } of clientScripts.filter((one) =>
+      /extend|release|refresh/.test(one.client),
+    )) {
       rig.lua(body, ["r5"], "b", 500, 0);
       assert.equal(rejections(rig), [], client);
     }
@@ -275,13 +302,25 @@ suite("machine/locks/collections", (test) => {
 
     machine.apply(localEntry({ nowMs, wallMs, operations: [] }), machine.appliedSlot + 1);
 
-    assert.equal(eventsOf(machine, "acquired").map(({ token }) => BigInt(token)), [rig.tokenOf("k", "a")]);
-    assert.equal(machine.checkpoints.take().changed.map(({ kind }) => kind), ["collection-lock"]);
+    assert.equal(
+      eventsOf(machine, "acquired").map(({ token }) => BigInt(token)),
+      [rig.tokenOf("k", "a")],
+    );
+    assert.equal(
+      machine.checkpoints.take().changed.map(({ kind }) => kind),
+      ["collection-lock"],
+    );
   });
 
-  for (const [from, to] of [[FEATURES.lockView, BEFORE], [BEFORE, FEATURES.lockView]] as const) {
+  for (const [from, to] of [
+    [FEATURES.lockView, BEFORE],
+    [BEFORE, FEATURES.lockView],
+  ] as const) {
     test(`a lock that moves from level ${from} to level ${to} has a holder there, and its release is reported`, () => {
-      const [source, target] = [new CommandRig(0, { level: from }), new CommandRig(1, { level: to })];
+      const [source, target] = [
+        new CommandRig(0, { level: from }),
+        new CommandRig(1, { level: to }),
+      ];
       take(source, "k", "a");
 
       source.move(target);

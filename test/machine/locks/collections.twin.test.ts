@@ -74,7 +74,11 @@ function check(type: Collection["type"], seed: number): void {
 
     const expected = twin.next(valueOf(rig, type));
     const title = `${type}, seed ${seed}, step ${step}: ${lines.join("; ")}`;
-    assert.equal(rig.holders("k", "owner").sort(), expected.map(({ owner }) => owner), title);
+    assert.equal(
+      rig.holders("k", "owner").sort(),
+      expected.map(({ owner }) => owner),
+      title,
+    );
     const now = new Map(expected.map(({ owner }) => [owner, rig.tokenOf("k", owner)]));
     for (const { owner, keepsToken } of expected) {
       const token = now.get(owner) ?? 0n;
