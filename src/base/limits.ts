@@ -623,6 +623,12 @@ export const LOCK_REASON_BYTES_MAX = 1024;
 /** Duration of a lock's `WAIT`, `DELAY` or `CLAIM` option. Node.js timers cannot run for longer than about 24 days. */
 export const LOCK_WAIT_MS_MAX = 2 ** 31 - 1;
 
+/** Duration of `--nx-wait`. The client does not know that it waits, so a longer wait would only run into its timeouts. */
+export const NX_WAIT_MS_MAX = 60_000;
+
+/** Length of `--nx-wait-keys`. The pattern is matched against the keys of every contended request. */
+export const NX_WAIT_PATTERN_BYTES_MAX = 256;
+
 /** Default time for claiming a granted ticket. */
 export const LOCK_CLAIM_MS_DEFAULT = 10_000;
 

@@ -190,6 +190,8 @@ export interface TenantPort {
   charge(db: number, requests: number): void;
   /** The tenant's RATE limit, or Infinity. */
   rate(db: number): number;
+  /** The tenant's NXWAIT and NXWAITKEYS. Each is null if it is not set, or if the database has no tenant. */
+  nxWait(db: number): { readonly waitMs: number | null; readonly keys: string | null };
   /** True if the cluster has at least one tenant. */
   exist(): boolean;
   /** Returns the named tenant's database, or null if there is no such tenant. */

@@ -7,8 +7,9 @@
  *     open       yes while users may log in: after creation completes and before deletion starts
  *     groups     the number of groups that share the limits, until slots move
  *     rate, locks, waiters, lease, bytes   the limits; unset limits are omitted
+ *     nxwait, nxwaitkeys                   replace `--nx-wait` and `--nx-wait-keys`; -1 turns the wait off
  */
-import { TENANT_LIMIT_MAX, TENANT_NAME_BYTES_MAX } from "../base/limits.ts";
+import { NX_WAIT_MS_MAX, NX_WAIT_PATTERN_BYTES_MAX, TENANT_LIMIT_MAX, TENANT_NAME_BYTES_MAX } from "../base/limits.ts";
 import type { MapReply, Reply } from "../base/reply.ts";
 import { isError, OK } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
@@ -37,7 +38,11 @@ import { CONTAINER, helpSubcommand } from "./spec.ts";
 
 const LIMITS = ["rate", "locks", "waiters", "lease", "bytes"] as const;
 
-const IS_LIMIT: ReadonlySet<string> = new Set(LIMITS);
+/** The least and the greatest value of each numeric option of TENANT SET. */
+const RANGES: ReadonlyMap<string, readonly [number, number]> = new Map([
+  ...LIMITS.map((limit): [string, [number, number]] => [limit, [0, TENANT_LIMIT_MAX]]),
+  ["nxwait", [-1, NX_WAIT_MS_MAX]],
+]);
 
 // --- steps that run in the state machine ---
 
@@ -107,6 +112,19 @@ function ifDone(next: (reply: Reply) => Plan): (reply: Reply) => Plan {
   return (reply) => (isError(reply) ? answer(reply) : next(reply));
 }
 
+function optionError(word: string, text: string): Reply {
+  if (word === "nxwaitkeys") {
+    const max = NX_WAIT_PATTERN_BYTES_MAX;
+    return text.length > max ? errors.overLimit("a pattern", text.length, max) : null;
+  }
+  const range = RANGES.get(word);
+  if (range === undefined) return errors.SYNTAX_ERROR;
+  const value = parseInteger(text);
+  if (value === null) return errors.NOT_AN_INTEGER;
+  const [min, max] = range;
+  return value < min || value > max ? errors.outOfBounds(word.toUpperCase(), min, max) : null;
+}
+
 function planSet(args: readonly string[], server: ServerPort): Plan {
   const [, , name = "", ...options] = args;
   if (!/^[\x21-\x7e]+$/.test(name) || name.length > TENANT_NAME_BYTES_MAX) {
@@ -116,12 +134,9 @@ function planSet(args: readonly string[], server: ServerPort): Plan {
   for (let index = 0; index < options.length; index += 2) {
     const word = (options[index] ?? "").toLowerCase();
     const text = options[index + 1];
-    if (!IS_LIMIT.has(word) || text === undefined) return answer(errors.SYNTAX_ERROR);
-    const value = parseInteger(text);
-    if (value === null) return answer(errors.NOT_AN_INTEGER);
-    if (value < 0 || value > TENANT_LIMIT_MAX) {
-      return answer(errors.outOfBounds(word.toUpperCase(), 0, TENANT_LIMIT_MAX));
-    }
+    if (text === undefined) return answer(errors.SYNTAX_ERROR);
+    const error = optionError(word, text);
+    if (error !== null) return answer(error);
     changes.push(word, text);
   }
   const set = ["tenant", "set", name];
@@ -152,7 +167,11 @@ function planDelete([, , name = ""]: readonly string[]): Plan {
 
 function limitsReply(name: string, record: TenantRecord): MapReply {
   const limits = LIMITS.map((limit) => [limit, Number(record.get(limit) ?? 0)] as const);
-  return { kind: "map", entries: [["name", name], ...limits] };
+  const entries: (readonly [Reply, Reply])[] = [["name", name], ...limits];
+  const [waitMs, pattern] = [record.get("nxwait"), record.get("nxwaitkeys")];
+  if (waitMs !== undefined) entries.push(["nxwait", Number(waitMs)]);
+  if (pattern !== undefined) entries.push(["nxwaitkeys", pattern]);
+  return { kind: "map", entries };
 }
 
 /** Returns a tenant's usage under the names of the corresponding limits. */
@@ -200,6 +219,7 @@ const HELP_LINES = [
   "    Return the limits of all tenants.",
   "SET <name> [RATE <requests-per-second>] [LOCKS <count>] [WAITERS <count>]",
   "           [LEASE <milliseconds>] [BYTES <bytes>]",
+  "           [NXWAIT <milliseconds>] [NXWAITKEYS <pattern>]",
   "    Create a tenant or change its limits. A value of 0 removes a limit.",
   "USAGE [<name>]",
   "    Return the current usage of one tenant, or of all tenants.",
@@ -261,6 +281,8 @@ export const tenantSpec = {
         { name: "waiters", type: "integer", token: "WAITERS", optional: true },
         { name: "milliseconds", type: "integer", token: "LEASE", optional: true },
         { name: "bytes", type: "integer", token: "BYTES", optional: true },
+        { name: "wait-milliseconds", type: "integer", token: "NXWAIT", optional: true },
+        { name: "pattern", type: "pattern", token: "NXWAITKEYS", optional: true },
       ],
       run: runSet,
       plan: (args, _, server) => planSet(args, server),

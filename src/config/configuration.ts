@@ -42,6 +42,10 @@ export interface RuntimeValues {
   /** 0 logs every command, and -1 logs none. */
   readonly slowlogMicroseconds: number;
   readonly slowlogEntriesMax: number;
+  /** How long `SET … NX` waits for a lock that is taken. 0: it never waits. */
+  readonly nxWaitMs: number;
+  /** A glob pattern (latin-1) of the keys for which `SET … NX` waits. Empty for all keys. */
+  readonly nxWaitKeys: string;
   readonly logLevel: LogLevel;
 }
 
@@ -226,6 +230,8 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     keyEvents: text(values, "notify-keyspace-events"),
     slowlogMicroseconds: number(values, "slowlog-log-slower-than"),
     slowlogEntriesMax: number(values, "slowlog-max-len"),
+    nxWaitMs: number(values, "nx-wait"),
+    nxWaitKeys: text(values, "nx-wait-keys"),
     lockWaitLogMs: number(values, "log-lock-waits-longer-than"),
     lockHoldLogMs: number(values, "log-lock-holds-longer-than"),
     logLevel: text(values, "log-level") as LogLevel,

@@ -18,6 +18,8 @@ import {
   DEFAULT_NODE_CAPACITY,
   GROUPS_MAX,
   NODE_ID_MAX,
+  NX_WAIT_MS_MAX,
+  NX_WAIT_PATTERN_BYTES_MAX,
   OPERATION_BYTES_MAX,
   REQUEST_BULK_BYTES_MAX,
   REQUEST_BYTES_MAX,
@@ -528,6 +530,37 @@ export const OPTIONS = [
       "Keyspace notifications that this node publishes, as in Redis. K enables keyspace channels, and E keyevent channels. Event classes are x (expired), g (generic), $ l s h z (data types) and A (all).",
     zero: "empty: none",
     danger: "Enabling both K and E doubles the notifications.",
+  },
+  {
+    name: "nx-wait",
+    section: "Network",
+    ...MILLISECONDS,
+    default: 0,
+    min: 0,
+    max: NX_WAIT_MS_MAX,
+    meaning:
+      "How long SET with NX and a TTL, or a lock library's acquire script, waits in the lock's queue before it reports that the lock is taken. The wait is also limited to a quarter of the requested TTL.",
+    zero: "never wait",
+    danger:
+      "Try-lock calls wait too. Use the same value on all nodes, and keep it below the clients' command timeouts.",
+  },
+  {
+    name: "nx-wait-keys",
+    section: "Network",
+    kind: "syntax",
+    syntax: {
+      description: `a glob pattern of up to ${NX_WAIT_PATTERN_BYTES_MAX} bytes`,
+      example: "lock:*",
+      parse: (text) =>
+        text.length <= NX_WAIT_PATTERN_BYTES_MAX
+          ? text
+          : { problem: `is longer than ${NX_WAIT_PATTERN_BYTES_MAX} bytes` },
+    },
+    placeholder: "pattern",
+    default: "",
+    meaning: "Limits nx-wait to the keys that match this pattern.",
+    zero: "empty: all keys",
+    danger: "Exclude keys that use SET NX to detect duplicates, because those calls must not wait.",
   },
   {
     name: "dir",

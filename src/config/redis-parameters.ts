@@ -11,7 +11,7 @@ import type { OptionName } from "./options.ts";
 import { splitWords } from "./config-file.ts";
 import { parseSize, toBytes, wholeNumber } from "./values.ts";
 import { assert } from "../base/assert.ts";
-import { TRACKED_KEYS_MAX } from "../base/limits.ts";
+import { NX_WAIT_PATTERN_BYTES_MAX, TRACKED_KEYS_MAX } from "../base/limits.ts";
 import { parseKeyEvents } from "../machine/keyspace/key-events.ts";
 
 /** Values that only a running node knows. */
@@ -60,6 +60,15 @@ export const REDIS_PARAMETERS: readonly RedisParameter[] = [
   number("client-query-buffer-limit", "queryBufferBytesMax", SIZE),
   number("slowlog-log-slower-than", "slowlogMicroseconds"),
   number("slowlog-max-len", "slowlogEntriesMax"),
+  number("nx-wait", "nxWaitMs"),
+  {
+    name: "nx-wait-keys",
+    print: ({ values }) => values.nxWaitKeys,
+    change: (value) =>
+      value.length <= NX_WAIT_PATTERN_BYTES_MAX
+        ? { nxWaitKeys: value }
+        : `argument must be at most ${NX_WAIT_PATTERN_BYTES_MAX} bytes`,
+  },
   {
     name: "client-output-buffer-limit",
     print: ({ values }) =>

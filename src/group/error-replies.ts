@@ -77,6 +77,12 @@ export const WAIT_UNKNOWN = errorReply(
     "late grant is released immediately, so retry",
 );
 
+/** Like {@link WAIT_UNKNOWN}, for a command that `--nx-wait` has queued. */
+export const NX_WAIT_UNKNOWN = errorReply(
+  "UNKNOWN the outcome is not known: the group did not confirm the end of the wait; the lock may have been " +
+    "acquired, so release it or let it expire",
+);
+
 /** Like {@link WAIT_UNKNOWN}, for a blocking pop. */
 export const POP_UNKNOWN = errorReply(
   "UNKNOWN the outcome is not known: the group did not reply in time; a popped element is put back if this node " +

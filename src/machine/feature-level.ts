@@ -129,6 +129,8 @@ export const FEATURES = {
    * locks. Acquire scripts and MSETNX report rejections, and a lock that is overwritten by another type is broken.
    */
   lockView: 7,
+  /** A failed `SET … NX` can wait in the lock's queue, see `locks/nx-request.ts`. */
+  nxWait: 7,
 } as const;
 
 /** The highest feature level that this build supports. */

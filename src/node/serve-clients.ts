@@ -16,6 +16,7 @@ import { LocalClient } from "../server/local-client.ts";
 import { LockChannels } from "../server/lock-channels.ts";
 import type { LockLog } from "../server/lock-log.ts";
 import { LockPlans } from "../server/lock-plans.ts";
+import { NxWaits } from "../server/nx-waits.ts";
 import { announceSwitch } from "../server/master-names.ts";
 import { createServerPort } from "../server/server-port.ts";
 import type { Dispatch } from "../server/server.ts";
@@ -91,6 +92,13 @@ export async function serveClients(parts: ServingParts): Promise<void> {
     pubsub: server.pubsub,
     tracking: server.tracking,
     locks,
+    nxWaits: new NxWaits({
+      locks: core.locks,
+      settings,
+      port: serverPort,
+      lockLog,
+      warn: (text) => log.warn(text),
+    }),
     counters: server.counters,
     shutdown: (caller) => {
       server.closeLast(caller);

@@ -18,6 +18,7 @@ import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { Group } from "../group/group.ts";
 import { attachmentOf, clearLossOperation } from "../machine/locks/lost-sessions.ts";
+import { nxSessionId } from "../machine/locks/nx-request.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink } from "../group/request.ts";
 import { isMoved } from "../machine/results.ts";
@@ -47,10 +48,15 @@ export class LockSessions {
   }
 
   /** Opens a new session for a client at `address`. */
-  open(address: string): LockSession {
-    const session = new LockSession(this.#context.options.newSessionId(), address);
-    this.#open.set(session.id, [session]);
+  open(address: string, id = this.#context.options.newSessionId()): LockSession {
+    const session = new LockSession(id, address);
+    this.#open.set(id, [session]);
     return session;
+  }
+
+  /** Opens the session of one NX request, see `machine/locks/nx-request.ts`. */
+  openForNx(address: string): LockSession {
+    return this.open(address, nxSessionId(this.#context.options.newSessionId()));
   }
 
   /**

@@ -28,6 +28,11 @@ export function ticketState(reply: Reply): Reply {
   return reply.entries.find(([field]) => field === "state")?.[1] ?? null;
 }
 
+/** Returns a grant with no time left on its lease. */
+export function spentGrant(reply: Reply): Reply {
+  return Array.isArray(reply) ? (reply as readonly Reply[]).with(1, 0) : reply;
+}
+
 /** Shortens the lease in a grant by `laterMs`. Returns null if nothing is left, and any other reply unchanged. */
 export function grantAfter(reply: Reply, laterMs: Millis): Reply {
   if (!Array.isArray(reply)) return reply;

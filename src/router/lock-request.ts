@@ -10,7 +10,8 @@
  *
  * A request that ends without the group's decision is *withdrawn*: a `lock-withdraw` operation removes it from its
  * queue and releases whatever it was granted in the meantime. A client never receives a grant that is being withdrawn,
- * and an element is delivered or put back at most once.
+ * and an element is delivered or put back at most once. Withdrawing an NX request releases nothing, so its grant is
+ * always passed on to its `NxWait`.
  */
 import { NOT_IN_HEAP } from "../base/heap.ts";
 import type { GroupId, Millis } from "../base/ids.ts";
@@ -23,6 +24,7 @@ import type { ElementRequest } from "../machine/locks/elements.ts";
 import { canPutBack, putBackOperation } from "../machine/locks/elements.ts";
 import type { RequestState, WaitEnd } from "../machine/locks/find-request.ts";
 import type { LockWithdrawOperation } from "../machine/locks/lock-operation.ts";
+import { isNxRequest } from "../machine/locks/nx-request.ts";
 import { giveUpOperation } from "../machine/locks/release.ts";
 import type { Operation } from "../machine/operation.ts";
 import { isQueued } from "../machine/results.ts";
@@ -33,7 +35,7 @@ import type { Anchor, ClientContext, RoutedSink } from "./lane.ts";
 import type { LockCleanups } from "./lock-cleanups.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { LockRequestOperation } from "./lock-replies.ts";
-import { grantAfter, isNegative, isWait, ticketState } from "./lock-replies.ts";
+import { grantAfter, isNegative, isWait, spentGrant, ticketState } from "./lock-replies.ts";
 import type { LockSession } from "./lock-session.ts";
 
 /** A grant that the client has not received yet. Its lease started at `sinceMs` (boot time) or later. */
@@ -234,7 +236,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
 
   /** The request of a resumable session keeps its queue position, so that the client can continue on another node. */
   stop(): void {
-    if (!this.session.resumable) this.#cancel(errors.WAIT_STOPPED);
+    if (!this.session.resumable) this.#cancel(this.#isNx ? null : errors.WAIT_STOPPED);
   }
 
   expire(): void {
@@ -364,7 +366,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
    */
   #grant(reply: Reply, isElsewhere: boolean): void {
     const { context, sessions } = this.#host;
-    if (this.#state.kind === "cancelling") {
+    if (this.#state.kind === "cancelling" && !this.#isNx) {
       this.#holdBack({ reply, sinceMs: context.clock.boottimeMs() });
       return;
     }
@@ -392,7 +394,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     const lateMs = Math.ceil(clock.boottimeMs() - sinceMs);
     // After this long, the other nodes may have ended this node's sessions and released their bound locks.
     if (this.#isBound && lateMs >= timings.sessionTimeoutMs) return null;
-    return grantAfter(reply, lateMs);
+    return grantAfter(reply, lateMs) ?? (this.#isNx ? spentGrant(reply) : null);
   }
 
   #holdBack(grant: HeldBackGrant): void {
@@ -428,8 +430,10 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     const withdrawal = this.#withdrawal();
     const { level } = this.#host.context.group(this.group).summary;
     const givesUp = isGivenUp && level >= FEATURES.givenUpTogether;
+    const sinceMs = this.#host.context.clock.boottimeMs();
     this.#sendWithdrawal(givesUp ? giveUpOperation(withdrawal) : withdrawal, (found) => {
-      this.#cancelled(found === 0);
+      if (Array.isArray(found)) this.#finish(this.#remainderOf({ reply: found, sinceMs }));
+      else this.#cancelled(found === 0);
     });
   }
 
@@ -440,6 +444,11 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
   #cancelled(wasTooLate: boolean): void {
     if (wasTooLate && this.#pop !== null) {
       this.#findElement();
+      return;
+    }
+    // An NX request that was never seen in the queue may still arrive there, and its grant would not be released.
+    if (wasTooLate && this.#isNx && this.#progress?.kind === "uncertain") {
+      this.#finish(this.#progress.error);
       return;
     }
     // A grant is not released if the owner held the lock before this request. The client must then learn its new terms.
@@ -508,6 +517,10 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     this.session.requests.delete(this);
     this.#host.table.removeWait(this);
     this.replyToClient(reply);
+  }
+
+  get #isNx(): boolean {
+    return isNxRequest({ session: this.session.id });
   }
 
   get #isAnswered(): boolean {

@@ -142,6 +142,8 @@ export class Connection implements ReplyOwner, Subscriber {
   /** The command that waits, and holds up those behind it. */
   #blocked: PendingReply | null = null;
   #blocker: Blocker | null = null;
+  /** True if further input interrupts the blocked command, see {@link blockUntilInput}. */
+  #yieldsToInput = false;
   /** The command that runs when all before it are answered, and holds up those behind it. */
   #postponed: (() => void) | null = null;
   #isHeldBack = false;
@@ -336,6 +338,24 @@ export class Connection implements ReplyOwner, Subscriber {
     return pending;
   }
 
+  /** True if the client is connected and all of its input has been dispatched. */
+  get isQuiet(): boolean {
+    const isOpen = !this.#closed && !this.#ending && !this.#inputEnded;
+    return isOpen && this.#postponed === null && this.#decoder.bufferedBytes === 0;
+  }
+
+  /**
+   * Turns the connection's last command into a blocked one, which is interrupted as soon as the client sends anything
+   * else. The connection must be {@link isQuiet}.
+   */
+  blockUntilInput(pending: PendingReply, blocker: Blocker): void {
+    pending.args = NO_ARGUMENTS;
+    this.#blocked = pending;
+    this.#blocker = blocker;
+    this.#yieldsToInput = true;
+    this.session.blocked = true;
+  }
+
   /**
    * Runs a command when all before it have been answered, and reads no other until then: what it does is
    * seen by others, who must not see it first.
@@ -518,6 +538,7 @@ export class Connection implements ReplyOwner, Subscriber {
   #unblock(): void {
     this.#blocked = null;
     this.#blocker = null;
+    this.#yieldsToInput = false;
     this.onAccessChanged = null;
     this.session.blocked = false;
   }
@@ -538,6 +559,7 @@ export class Connection implements ReplyOwner, Subscriber {
     this.session.lastCommandAtMs = this.#chunkAtMs;
     this.#host.inputCame(this, chunk.length);
     this.#decoder.feed(chunk);
+    if (this.#yieldsToInput) this.interrupt(null);
     if (!this.#paused) {
       this.#run();
       return;

@@ -34,6 +34,7 @@ import * as errors from "./error-replies.ts";
 import { runSteps, sendToAll, sendToGroup } from "./group-plans.ts";
 import type { LockLog } from "./lock-log.ts";
 import type { LockPlans } from "./lock-plans.ts";
+import type { NxWaits } from "./nx-waits.ts";
 import { planAfterFailure } from "./planning-failure.ts";
 import type { PubSub } from "./pubsub.ts";
 import type { Counters } from "./statistics.ts";
@@ -58,6 +59,7 @@ export class Dispatcher {
   readonly #pubsub: PubSub;
   readonly #tracking: Tracking;
   readonly #locks: LockPlans;
+  readonly #nxWaits: NxWaits;
   readonly #counters: Counters;
   readonly #shutdown: (caller: Connection) => void;
   readonly #nodes: Pick<ClientNodes, "ask">;
@@ -72,6 +74,7 @@ export class Dispatcher {
     readonly pubsub: PubSub;
     readonly tracking: Tracking;
     readonly locks: LockPlans;
+    readonly nxWaits: NxWaits;
     readonly counters: Counters;
     readonly nodes: Pick<ClientNodes, "ask">;
     readonly shutdown: (caller: Connection) => void;
@@ -89,6 +92,7 @@ export class Dispatcher {
     this.#pubsub = options.pubsub;
     this.#tracking = options.tracking;
     this.#locks = options.locks;
+    this.#nxWaits = options.nxWaits;
     this.#counters = options.counters;
     this.#shutdown = options.shutdown;
     this.#nodes = options.nodes;
@@ -292,7 +296,9 @@ export class Dispatcher {
     const { operation, finish } = plan;
     if (isWrite(operation)) {
       this.#lockLog?.noteRequest(connection.session, operation);
-      this.#router.send(group, operation, "write", connection.defer(args, finish, false));
+      const pending = connection.defer(args, finish, false);
+      const sink = this.#nxWaits.sinkOfWrite(operation, connection, pending);
+      this.#router.send(group, operation, "write", sink);
       return;
     }
     connection.tracked?.keysRead(keyNames(operation));
@@ -385,7 +391,9 @@ export class Dispatcher {
     const operation = scriptOperation(plan, session.db, isCached ? plan.body : body);
     if (!isRead) {
       this.#lockLog?.noteRequest(session, operation);
-      this.#router.send(group, operation, "write", connection.defer(args, finish, true));
+      const pending = connection.defer(args, finish, true);
+      const sink = this.#nxWaits.sinkOfScript(plan, body, connection, pending);
+      this.#router.send(group, operation, "write", sink);
       return;
     }
     connection.tracked?.keysRead(namesIn(session.db, plan.keys));

@@ -11,17 +11,20 @@ import type { TenantRates } from "./tenant-rates.ts";
 
 type TenantSource = Pick<Catalog, "tenant" | "tenantNames">;
 
-interface RateLimit {
+interface TenantSettings {
   readonly name: string;
   readonly rate: number;
+  readonly nxWait: ReturnType<TenantPort["nxWait"]>;
 }
+
+const NO_NX_WAIT = { waitMs: null, keys: null };
 
 export class Tenants implements TenantPort {
   readonly #source: TenantSource;
   readonly #rates: TenantRates;
   readonly #held: (db: number) => Omit<TenantUsage, "rate">;
   #isStale = true;
-  readonly #limits = new Map<number, RateLimit>();
+  readonly #limits = new Map<number, TenantSettings>();
 
   /** `held` returns a database's keys, waiters and bytes, summed over all groups. */
   constructor(
@@ -56,6 +59,10 @@ export class Tenants implements TenantPort {
     return this.#limitOf(db)?.rate ?? Infinity;
   }
 
+  nxWait(db: number): TenantSettings["nxWait"] {
+    return this.#limitOf(db)?.nxWait ?? NO_NX_WAIT;
+  }
+
   exist(): boolean {
     this.#refreshLimits();
     return this.#limits.size > 0;
@@ -78,7 +85,7 @@ export class Tenants implements TenantPort {
     });
   }
 
-  #limitOf(db: number): RateLimit | undefined {
+  #limitOf(db: number): TenantSettings | undefined {
     this.#refreshLimits();
     return this.#limits.get(db);
   }
@@ -89,7 +96,9 @@ export class Tenants implements TenantPort {
     this.#limits.clear();
     for (const [name, record] of this.records()) {
       const rate = Number(record.get("rate") ?? Infinity);
-      this.#limits.set(databaseOf(record), { name, rate });
+      const waitMs = record.has("nxwait") ? Number(record.get("nxwait")) : null;
+      const nxWait = { waitMs, keys: record.get("nxwaitkeys") ?? null };
+      this.#limits.set(databaseOf(record), { name, rate, nxWait });
     }
   }
 }

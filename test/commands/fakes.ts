@@ -210,6 +210,7 @@ export function fakeServer(
       request: () => null,
       charge: () => undefined,
       rate: () => Infinity,
+      nxWait: () => ({ waitMs: null, keys: null }),
       exist: () => false,
       database: () => null,
       usage: () => ({ rate: 0, locks: 0, waiters: 0, bytes: 0, leased: 0, averageLeftMs: 0 }),

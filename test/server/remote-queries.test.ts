@@ -46,6 +46,7 @@ function remoteNode(states: readonly (Partial<GroupQueries> | null)[]) {
     port: fakeServer({ slots, groups: groups.length }),
     counters: new Counters(),
     lockLog: null,
+    nxWaits: { sinkOfScript: () => ({}) },
   } as unknown as ConstructorParameters<typeof Dispatcher>[0]);
   const connection = {
     session: fakeSession(),

@@ -826,6 +826,13 @@ export const MUTANTS: readonly Mutant[] = [
     flags: [...PLACED, "--faults=none"],
   },
   {
+    title: "an interrupted SET NX returns nil before it has left the queue",
+    file: "router/nx-wait.ts",
+    find: "    this.#request?.interrupt(null);\n",
+    replace: "    this.#request?.withdraw(null);\n",
+    flags: ["--polling", "--lock-clients=3", "--short", "--no-moves", "--faults=none"],
+  },
+  {
     title: "a dropped replica forgets its promise",
     file: "core/hosting.ts",
     find: "promised: paxos.promised, through",

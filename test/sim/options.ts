@@ -44,6 +44,7 @@ export const USAGE = `npm run sim -- [flags]
                      nine nodes, as in an eighth of all runs
   --scripts          pipelines have scripts that use undeclared keys
   --tenant           a tenant runs into its limits, as in an eighth of all runs
+  --polling          SET NX clients use --nx-wait; combine it with --lock-clients
   --short            a second under faults, with few clients
   --faults=A,B       of network, disk, clock, crash, pause, handover, members; or none
   --without=N,N      leave out planned faults by number
@@ -81,6 +82,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         "no-redlock": { type: "boolean" },
         scripts: { type: "boolean" },
         tenant: { type: "boolean" },
+        polling: { type: "boolean" },
         short: { type: "boolean" },
         faults: { type: "string" },
         without: { type: "string" },
@@ -130,7 +132,7 @@ class Reader {
       const value = numbers[name];
       if (value !== null) given[name] = value;
     }
-    for (const flag of ["cycles", "scripts", "short"] as const) {
+    for (const flag of ["cycles", "scripts", "polling", "short"] as const) {
       if (this.#values[flag] !== true) continue;
       given[flag] = true;
       this.#overrides.push(`--${flag}`);

@@ -63,6 +63,7 @@ import { Network } from "./network.ts";
 import { Operator } from "./operator.ts";
 import { PlacementRun } from "./placement/placement-run.ts";
 import { holdQuietly } from "./placement/quiet-clients.ts";
+import { PollingClients } from "./polling-clients.ts";
 import { REDLOCK_KEYS, RedlockClients } from "./redlock-clients.ts";
 import type { NodeWitness, World } from "./sim-node.ts";
 import { SimNode } from "./sim-node.ts";
@@ -377,6 +378,10 @@ export class Simulation implements World, FaultyWorld {
     this.lockClients.start();
     this.elementClients.start();
     if (this.swarm.tenant) this.#tenantClient.start();
+    if (this.swarm.polling) {
+      const { returned } = this.#clientsWitness();
+      new PollingClients(this, this.#root.split("polling clients"), returned).start();
+    }
     if (this.swarm.moves || this.swarm.scripts) this.#soleClient.start();
     if (this.swarm.redlock) this.#redlock.start();
     if (this.swarm.moves) this.#operator.start();

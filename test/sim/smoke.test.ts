@@ -55,6 +55,12 @@ suite(
       for (const kind of ["rolled back", "over rate"] as const) assert.ok(tally.of(kind) > 0, kind);
     });
 
+    test("SET NX clients share the queues of lock clients, under faults and moves", () => {
+      const given = { faults: FAULT_KINDS, moves: true, groups: 2, clients: 1, lockClients: 3 };
+      const { tally } = passed("polling", { ...given, polling: true });
+      assert.ok(tally.of("SET NX granted in turn") > 0);
+    });
+
     test("a cluster without faults answers every call", () => {
       const { tally } = passed("calm", { faults: [], nodes: 3, groups: 4, lockClients: 0 });
       assert.is(tally.of("unknown") + tally.of("timed out"), 0);

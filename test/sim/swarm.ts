@@ -39,6 +39,8 @@ export interface Swarm {
   readonly moves: boolean;
   /** A tenant with limits takes locks too, see `tenant-client.ts`. */
   readonly tenant: boolean;
+  /** SET NX clients wait in the queues of the lock clients, see `polling-clients.ts`. */
+  readonly polling: boolean;
   /** The client with a database of its own also sends scripts that use keys which they do not declare. */
   readonly scripts: boolean;
   /** The run is small, for many of them: see {@link shortened}. */
@@ -207,6 +209,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     // Only where moves were drawn: a seed that is run with or without `--moves` keeps its meaning.
     scripts: given.moves === undefined && moves && random.split("scripts").chance(1, 2),
     tenant: given.moves === undefined && random.split("tenant").chance(1, 8),
+    polling: false,
     short: false,
     moveEveryMs: moving.pick([30, 100, 300]),
     aftermathMs: 1_500,

@@ -22,6 +22,7 @@ const KINDS = [
   "lock commands",
   "locks granted at once",
   "locks granted in turn",
+  "SET NX granted in turn",
   "locks granted together",
   "locks granted over groups",
   "locks taken once more",

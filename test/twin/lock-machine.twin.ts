@@ -12,6 +12,7 @@ import { LOCK_TOGETHER_MARGIN_MS, LOCK_TOGETHER_MAX } from "../../src/base/limit
 import { errorReply, OK } from "../../src/base/reply.ts";
 import type { Entry } from "../../src/machine/entry.ts";
 import type { Acquisition, LockMode } from "../../src/machine/locks/lock-operation.ts";
+import { isNxRequest } from "../../src/machine/locks/nx-request.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { QUEUED } from "../../src/machine/results.ts";
 import { programOf } from "../machine/machine-fixture.ts";
@@ -972,6 +973,11 @@ export class LockMachineTwin {
     if (waiter !== undefined) {
       this.#store.leave(waiter);
       return 1;
+    }
+    // A queued SET NX keeps its grant. The twin knows only such requests for one key, with values that are unique.
+    if (isNxRequest(asked)) {
+      const held = this.#store.state.keys.find(({ holders }) => holders.some(isIt));
+      return held === undefined ? 0 : this.#grantReply({ all: false, keys: [held.key] }, held.holders);
     }
     let found = 0;
     for (const one of this.#store.state.keys.flatMap(({ holders }) => holders)) {

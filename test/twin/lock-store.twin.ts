@@ -2,6 +2,7 @@
  * The key space of the dumb twin of the lock machine: who holds what and who waits, in plain arrays,
  * and the few changes of which all operations of the twin are made.
  */
+import { isNxRequest } from "../../src/machine/locks/nx-request.ts";
 import type { LockMode } from "../../src/machine/locks/lock-operation.ts";
 import type {
   TicketState,
@@ -228,7 +229,7 @@ export class LockStoreTwin {
     const value = staysCounter ? COUNTER + text : text;
     if (found?.mode === "exclusive" && holder?.owner === value && !regrant) {
       holder.deadlineMs = deadlineMs;
-      if (!holder.provisional) {
+      if (!holder.provisional && !isNxRequest(holder)) {
         // Whoever is told that it has the lock may rely on it.
         if (holder.ticket !== 0) this.endTicket(holder.ticket, "claimed");
         holder.ticket = 0;

@@ -46,6 +46,7 @@ import { locksOf } from "./lock-facts.ts";
 import { keepAlive } from "./sessions.ts";
 import { endWaitUngranted, isUpgrade } from "./end-wait-ungranted.ts";
 import { nextInLine } from "./next-in-line.ts";
+import { isNxRequest } from "./nx-request.ts";
 
 type AcquireRequest = LockAcquireOperation | LockAcquireAllOperation;
 
@@ -60,6 +61,7 @@ export function acquire(keyspace: Keyspace, sent: LockAcquireOperation): Reply {
 
 function tryAcquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply {
   const { db, key, owner, mode } = operation;
+  if (isNxRequest(operation)) return tryAcquireNx(keyspace, operation, [key]);
   if (operation.bind || (operation.waitMs > 0 && !operation.async)) keepAlive(keyspace, operation);
   const item = keyspace.lookup(db, key);
   if (item !== null && item.content !== null) return WRONG_TYPE;
@@ -123,6 +125,7 @@ export function acquireAll(keyspace: Keyspace, sent: LockAcquireAllOperation): R
 
 function tryAcquireAll(keyspace: Keyspace, operation: LockAcquireAllOperation): Reply {
   const { db, keys, owner, mode } = operation;
+  if (isNxRequest(operation)) return tryAcquireNx(keyspace, operation, keys);
   if (operation.bind || operation.provisional || operation.waitMs > 0) {
     keepAlive(keyspace, operation);
   }
@@ -155,6 +158,27 @@ function tryAcquireAll(keyspace: Keyspace, operation: LockAcquireAllOperation): 
     keyspace,
     held.map((grant) => grantAgain(keyspace, grant, terms)),
   );
+}
+
+/** Grants an NX request if SET NX would succeed on all of its keys, and otherwise queues it [L16]. */
+function tryAcquireNx(keyspace: Keyspace, request: AcquireRequest, keys: readonly string[]): Reply {
+  const { locks } = keyspace;
+  const { db } = request;
+  const terms = termsOf(request);
+  let isFree = true;
+  for (const key of keys) {
+    const item = keyspace.lookup(db, key);
+    if (item !== null && item.content !== null) return WRONG_TYPE;
+    const lock = locks.find(db, key);
+    const isSemaphore =
+      (item !== null && lock?.mode === "permits") || lock?.queue?.first()?.mode === "permits";
+    if (isSemaphore) return modeDiffers("permits", "exclusive");
+    if (item !== null || locks.isReserved(db, key)) isFree = false;
+  }
+  const error = checkTenantLease(keyspace, request);
+  if (error !== null) return error;
+  if (isFree) return checkGrantLimits(keyspace, terms, keys) ?? grantNow(keyspace, terms, keys);
+  return enqueue(keyspace, terms, keys, { old: [], place: null, upgrade: false });
 }
 
 /** Returns the maximum memory that is needed to transfer a hold to the requesting connection. */
@@ -286,7 +310,7 @@ function queuedDuplicates(
 ): readonly Waiter[] {
   const found: Waiter[] = [];
   for (const waiter of lock?.queue?.of(operation.owner) ?? []) {
-    if (waiter.mode !== operation.mode) continue;
+    if (waiter.mode !== operation.mode || isNxRequest(waiter)) continue;
     if ((waiter.others !== null) !== (operation.kind === "lock-acquire-all")) continue;
     const locks = locksOf(waiter);
     if (locks.length === keys.length && locks.every(({ key }, index) => key === keys[index])) {

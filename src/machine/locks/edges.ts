@@ -4,6 +4,7 @@ import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { LockEdgesOperation } from "./lock-operation.ts";
 import type { Waiter } from "./lock-records.ts";
 import { map } from "./lock-view.ts";
+import { isNxRequest } from "./nx-request.ts";
 import { BlockerSearch } from "./wait-edges.ts";
 
 /**
@@ -16,6 +17,8 @@ export function lockEdges(keyspace: Keyspace, operation: LockEdgesOperation): Re
   const edges: Reply[] = [];
   const blockers = new BlockerSearch();
   const visit = (waiter: Waiter): boolean => {
+    // The value of an NX request does not identify a client, and its wait is short [L16].
+    if (isNxRequest(waiter)) return true;
     const { row, arrivedMs, owner } = waiter;
     for (const { owner: holder, token, lock } of blockers.of(waiter)) {
       if (edges.length >= count) return false;

@@ -80,6 +80,12 @@ export function lookUp(
   return states;
 }
 
+/** Returns the grant that a request holds, or null. The request must not be waiting. */
+export function grantOfRequest(keyspace: Keyspace, requestId: RequestId): Reply {
+  const state = stateOf(keyspace, requestId);
+  return Array.isArray(state) ? (state[0] as Reply) : null;
+}
+
 function stateOf(keyspace: Keyspace, requestId: RequestId): Reply {
   const { locks } = keyspace;
   if (locks.sessions.waiterOf(requestId) !== null) return 1;

@@ -30,6 +30,7 @@ import type { Lock, Waiter } from "./lock-records.ts";
 import { locksOf } from "./lock-facts.ts";
 import { endWaitUngranted, isUpgrade } from "./end-wait-ungranted.ts";
 import { alreadyHolds, nextInLine } from "./next-in-line.ts";
+import { isNxRequest } from "./nx-request.ts";
 
 /** Call this after each operation, and after expiring records. */
 export function grantWaiters(keyspace: Keyspace): void {
@@ -135,6 +136,7 @@ function isFree(keyspace: Keyspace, lock: Lock, waiter: Waiter): boolean {
   const item = keyspace.lookup(lock.db, lock.key);
   // The lookup may have expired the lease, which can start a delay.
   if (keyspace.locks.isDelayed(lock)) return false;
+  if (isNxRequest(waiter)) return item === null;
   const { owner, mode, permits } = waiter;
   return fits(item, lock, { owner, mode, permits, limit: limitOf(lock) });
 }

@@ -13,6 +13,7 @@ import { isOwnedBy, lockOf } from "./lock-facts.ts";
 import type { Asker, Acquisition } from "./lock-operation.ts";
 import type { Holder, Lock, Terms } from "./lock-records.ts";
 import { formatToken } from "./format-token.ts";
+import { isNxRequest } from "./nx-request.ts";
 
 /** The remaining time that replies report for a lease that never expires. */
 export const NO_EXPIRY = -1;
@@ -136,7 +137,9 @@ export function fits(
 
 /** Returns the lease deadline of a new grant. In old logs, an unconfirmed grant has no deadline. */
 function initialDeadline(keyspace: Keyspace, lock: Lock | null, terms: Terms): Millis {
-  return terms.provisional === true ? 0 : keyspace.locks.leaseEnd(lock, terms.ttlMs);
+  if (terms.provisional === true) return 0;
+  // The reply to SET NX cannot report a lease that MAXTTL has shortened.
+  return keyspace.locks.leaseEnd(isNxRequest(terms) ? null : lock, terms.ttlMs);
 }
 
 /** A `ttlMs` of 0 means no expiry, which exceeds any MAXTTL. */
@@ -213,7 +216,12 @@ function grantExclusive(
   terms: Terms,
 ): Grant {
   const item = keyspace.createItem(db, key, terms.owner, initialDeadline(keyspace, lock, terms));
-  return attachExclusiveHolder(keyspace, keyspace.locks.lockFor(db, key), item, terms);
+  const grant = attachExclusiveHolder(keyspace, keyspace.locks.lockFor(db, key), item, terms);
+  if (isNxRequest(terms)) {
+    keyspace.notifyKeyEvent("$", "set", item);
+    keyspace.notifyKeyEvent("g", "expire", item);
+  }
+  return grant;
 }
 
 function attachExclusiveHolder(

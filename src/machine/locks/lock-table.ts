@@ -29,6 +29,7 @@ import { LockNotifier } from "./lock-notifier.ts";
 import type { DeadlockRecord, Holder, LockOptions, Waiter } from "./lock-records.ts";
 import { ElementQueue, Lock, NO_OPTIONS } from "./lock-records.ts";
 import { alreadyHolds, nextInLine } from "./next-in-line.ts";
+import { isNxRequest } from "./nx-request.ts";
 import { SessionTable } from "./session-table.ts";
 import { TicketTable } from "./ticket-table.ts";
 import { WaiterTable } from "./waiter-table.ts";
@@ -241,6 +242,8 @@ export class LockTable {
    */
   renewed({ exclusiveHolder }: Lock): void {
     if (exclusiveHolder === null || exclusiveHolder.provisional) return;
+    // Cancelling an NX request releases nothing, and its node may still have to look the grant up.
+    if (isNxRequest(exclusiveHolder)) return;
     this.claimTicket(exclusiveHolder);
     this.holders.clearRequest(exclusiveHolder);
   }

@@ -1,6 +1,7 @@
 /** Finds the waiter that gets a lock next. */
 import { isOwnedBy } from "./lock-facts.ts";
 import type { Lock, Waiter } from "./lock-records.ts";
+import { isNxRequest } from "./nx-request.ts";
 
 /**
  * True if the owner of a multi-key request already holds this lock. The request then blocks no other waiter for
@@ -8,6 +9,7 @@ import type { Lock, Waiter } from "./lock-records.ts";
  */
 export function alreadyHolds({ item, mode, sharedHolders }: Lock, waiter: Waiter): boolean {
   if (waiter.others === null || item === null || mode !== waiter.mode) return false;
+  if (isNxRequest(waiter)) return false;
   if (sharedHolders === null) return mode === "exclusive" && isOwnedBy(item, waiter.owner);
   return sharedHolders.get(waiter.owner)?.permits === waiter.permits;
 }

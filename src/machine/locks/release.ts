@@ -8,6 +8,7 @@ import { confirmIfProvisional } from "../legacy/confirm.ts";
 import type { Operation, OperationOf } from "../operation.ts";
 import { holdsInOrder } from "./collection-hold.ts";
 import { endWaitUngranted } from "./end-wait-ungranted.ts";
+import { grantOfRequest } from "./find-request.ts";
 import type { Grant } from "./grant.ts";
 import {
   deadlineOfGrant,
@@ -29,6 +30,7 @@ import { wakeRedissonWaiters } from "./library-keys.ts";
 import { holderCount, isDataCollection } from "./lock-holders.ts";
 import type { Holder } from "./lock-records.ts";
 import { inOrder, lockOf } from "./lock-facts.ts";
+import { isNxRequest } from "./nx-request.ts";
 
 /** Releases a grant, whatever its hold count. */
 export function releaseGrant(keyspace: Keyspace, { item, holder }: Grant): void {
@@ -158,7 +160,10 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
   return count;
 }
 
-/** Cancels a request whose client has given up or disconnected: removes it from the queue, or releases its grant. */
+/**
+ * Cancels a request whose client has given up or disconnected: removes it from the queue, or releases its grant. The
+ * grant of an NX request is returned instead of released [L16].
+ */
 export function withdraw(
   keyspace: Keyspace,
   operation: OperationOf<"lock-withdraw" | "lock-give-up">,
@@ -170,6 +175,7 @@ export function withdraw(
     keyspace.locks.notifier.denied("cancelled", waiter, null);
     return 1;
   }
+  if (isNxRequest(operation)) return grantOfRequest(keyspace, operation) ?? 0;
   let found = 0;
   for (const holder of keyspace.locks.holders.ofRequest(session, node, boot, request)) {
     const { item } = holder.lock;

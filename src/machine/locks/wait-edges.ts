@@ -19,6 +19,7 @@ import type { Holder, Lock, Waiter } from "./lock-records.ts";
 import { inOrder, isLock, locksOf } from "./lock-facts.ts";
 import { formatToken } from "./format-token.ts";
 import { alreadyHolds } from "./next-in-line.ts";
+import { isNxRequest } from "./nx-request.ts";
 
 /** An owner that must release the lock, or be granted it, before the waiter can get it. */
 export interface Blocker {
@@ -101,7 +102,7 @@ export class BlockerSearch {
     for (const waiter of lock.queue ?? []) {
       if (examined >= LOCK_EDGES_LOOKED_MAX) break;
       examined += 1;
-      if (alreadyHolds(lock, waiter)) continue;
+      if (alreadyHolds(lock, waiter) || isNxRequest(waiter)) continue;
       // The oldest request at a queue position represents its duplicates.
       if (queue.at(-1)?.place === waiter.place) queue.pop();
       queue.push(waiter);

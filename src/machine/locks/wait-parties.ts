@@ -5,6 +5,7 @@
 import type { Lock, Waiter } from "./lock-records.ts";
 import type { LockTable } from "./lock-table.ts";
 import { alreadyHolds, nextInLine } from "./next-in-line.ts";
+import { isNxRequest } from "./nx-request.ts";
 
 export type OwnerVisitor = (db: number, owner: string) => void;
 
@@ -39,9 +40,10 @@ function visitFront(lock: Lock, waiter: Waiter, visit: OwnerVisitor): void {
   else if (item !== null && item.content === null) visit(db, item.value);
 }
 
-/** Visits the owner of every waiter, in order of arrival. */
+/** Visits the owner of every waiter except NX requests, in order of arrival. */
 export function visitWaiting({ waiters }: LockTable, visit: WaiterVisitor): void {
   waiters.rows.visitAfter(0, (waiter) => {
+    if (isNxRequest(waiter)) return true;
     const { lock, others, owner } = waiter;
     const isFront = others === null && lock.queue?.first() === waiter;
     return visit(lock.db, owner, isFront, !isFront && holdsOne(waiter));

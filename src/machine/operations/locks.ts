@@ -216,7 +216,8 @@ export const LOCK_CANCEL = defineOperation({
  * leaves the queue without an outcome, and its grant is released. The grant is kept if the owner has
  * sent another LOCK.ACQUIRE since, because that client may rely on it.
  *
- * Returns 1 if the request was waiting or holding the lock, and 0 otherwise.
+ * Returns 1 if the request was waiting or holding the lock, and 0 otherwise. An NX request keeps
+ * its grant, which is then the reply.
  */
 export const LOCK_WITHDRAW = defineOperation({
   kind: "lock-withdraw",

@@ -120,12 +120,13 @@ add(
    return 1`,
 );
 
-add(
-  setAllIfNone,
-  `for i, key in ipairs(KEYS) do if redis.call("exists", key) == 1 then return 0 end end
-   for i, key in ipairs(KEYS) do redis.call("set", key, ARGV[1], "PX", ARGV[2]) end
-   return #KEYS`,
-);
+/** The acquire script of redlock 4 and 5. */
+export const REDLOCK_ACQUIRE = `
+  for i, key in ipairs(KEYS) do if redis.call("exists", key) == 1 then return 0 end end
+  for i, key in ipairs(KEYS) do redis.call("set", key, ARGV[1], "PX", ARGV[2]) end
+  return #KEYS`;
+
+add(setAllIfNone, REDLOCK_ACQUIRE);
 
 add(
   setAllIfEqual,

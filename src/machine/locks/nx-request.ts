@@ -1,0 +1,23 @@
+/**
+ * An *NX request* is the queued form of a `SET … NX` or an acquire script that found its lock taken (`--nx-wait`). It is
+ * an ordinary exclusive lock request, with these differences [L16]:
+ *
+ * - Its owner is only a value, which many clients may share. It needs a free key, never joins or replaces another
+ *   request, and is not part of deadlock detection.
+ * - Its grant has the effects of SET: keyspace notifications, and a lease that MAXTTL does not limit.
+ * - Withdrawing it never releases its grant, because a client may learn of the grant with GET and rely on it.
+ *
+ * Each NX request has its own session, whose id marks the request in operations, waiters and holders. Clients cannot
+ * choose such an id, and nodes create one only when all groups have the feature level `nxWait`.
+ */
+const SESSION_PREFIX = "nx-";
+
+/** Turns a fresh session id into the session id of an NX request. */
+export function nxSessionId(id: string): string {
+  return SESSION_PREFIX + id;
+}
+
+/** Accepts a request, its waiter or the holder that it became. */
+export function isNxRequest({ session }: { readonly session: string }): boolean {
+  return session.startsWith(SESSION_PREFIX);
+}

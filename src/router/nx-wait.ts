@@ -1,0 +1,146 @@
+/**
+ * Queues a `SET … NX` or an acquire script that has found its lock taken, and translates the end of the wait into that
+ * command's reply. The wait itself is a `LockRequest`; `machine/locks/nx-request.ts` describes how it differs.
+ *
+ * The client receives the success reply only for a grant, and the failure reply only when the request is known to be
+ * out of the queue and to hold nothing. In all other cases it receives an error, as any write may.
+ */
+import type { Millis } from "../base/ids.ts";
+import type { ErrorReply, Reply } from "../base/reply.ts";
+import { isError } from "../base/reply.ts";
+import * as errors from "../group/error-replies.ts";
+import { isUnknown, mayHaveFailed } from "../group/reply-outcome.ts";
+import type { Acquisition } from "../machine/locks/lock-operation.ts";
+import { acquireAllOperation, acquireOperation } from "../machine/locks/lock-operation.ts";
+import type { RoutedSink } from "./lane.ts";
+import type { LockRequestOperation } from "./lock-replies.ts";
+import type { LockRequest } from "./lock-request.ts";
+import type { LockService } from "./lock-service.ts";
+import type { LockSession } from "./lock-session.ts";
+
+/** What a command tries to lock, and its two possible replies. */
+export interface NxAttempt {
+  readonly db: number;
+  /** Contains at least one key, and no duplicates. */
+  readonly keys: readonly string[];
+  readonly value: string;
+  readonly ttlMs: Millis;
+  readonly granted: Reply;
+  readonly busy: null | 0;
+}
+
+/** A client cannot see how much of its lease is left, so a grant with less than this part of it is not delivered. */
+const LEASE_LEFT_LEAST = 1 / 2;
+
+export class NxWait {
+  readonly #locks: LockService;
+  readonly #attempt: NxAttempt;
+  readonly #sink: RoutedSink;
+  #session: LockSession | null = null;
+  #request: LockRequest | null = null;
+  #cancelTimer: (() => void) | null = null;
+  /** The error with which the wait was interrupted, if any. */
+  #interruption: ErrorReply | null = null;
+
+  constructor(locks: LockService, attempt: NxAttempt, sink: RoutedSink) {
+    this.#locks = locks;
+    this.#attempt = attempt;
+    this.#sink = sink;
+  }
+
+  /** Joins the queue. `operation` comes from {@link nxOperation}. The sink may receive its reply before this returns. */
+  start(operation: LockRequestOperation, address: string): void {
+    const { context, sessions, requests } = this.#locks;
+    const { db, keys, busy } = this.#attempt;
+    if (context.isStopping || sessions.refusal() !== null) {
+      this.#sink.resolve(busy);
+      return;
+    }
+    const session = sessions.openForNx(address);
+    this.#session = session;
+    // The group times the wait, but its clock stands still during a failover.
+    this.#cancelTimer = context.scheduler.after(operation.waitMs + context.timings.tickMs, () => {
+      this.interrupt(null);
+    });
+    const resolve = (reply: Reply): void => {
+      this.#cancelTimer?.();
+      sessions.close(session);
+      this.#ended(reply);
+    };
+    const group = context.routes.groupOfKeys(db, keys);
+    const sink = { context: this.#sink.context, resolve };
+    this.#request = requests.ask(session, { group, operation }, sink);
+  }
+
+  /** Leaves the queue. If the lock was granted first, the client still receives it. */
+  interrupt(error: ErrorReply | null): void {
+    this.#interruption ??= error;
+    this.#request?.interrupt(null);
+  }
+
+  gone(): void {
+    this.#cancelTimer?.();
+    if (this.#session !== null) this.#locks.sessions.close(this.#session);
+  }
+
+  #ended(reply: Reply): void {
+    const { granted, ttlMs } = this.#attempt;
+    if (!Array.isArray(reply)) this.#sink.resolve(this.#failure(reply));
+    else if (Number(reply[1]) >= ttlMs * LEASE_LEFT_LEAST) this.#sink.resolve(granted);
+    else this.#release(reply[0] as Reply);
+  }
+
+  /** Errors about the lock or the queue, such as QUEUEFULL, are unknown to the client's library and mean "busy". */
+  #failure(reply: Reply): Reply {
+    // WAIT_STOPPED is sent at the end of a shutdown, if the request could not be withdrawn.
+    if (isUnknown(reply) || reply === errors.WAIT_STOPPED) return errors.NX_WAIT_UNKNOWN;
+    const isRejected = reply === errors.TOO_MANY_LOCK_REQUESTS || reply === errors.WAIT_LOST;
+    if (mayHaveFailed(reply) && !isRejected) return reply;
+    return this.#interruption ?? this.#attempt.busy;
+  }
+
+  /** Releases a grant that came too late. `tokens` is one token, or a list of keys with their tokens. */
+  #release(tokens: Reply): void {
+    const { db, keys, value: owner } = this.#attempt;
+    const { router, routes } = this.#locks.context;
+    const grants = (Array.isArray(tokens) ? tokens : [[keys[0], tokens]]) as [string, string][];
+    const replies: Reply[] = [];
+    const resolve = (reply: Reply): void => {
+      if (replies.push(reply) < grants.length) return;
+      this.#sink.resolve(replies.some(isError) ? errors.NX_WAIT_UNKNOWN : this.#failure(null));
+    };
+    for (const [key, token] of grants) {
+      const release = { kind: "lock-release", db, key, owner, token, all: false } as const;
+      router.send(routes.groupOf(db, key), release, "write", { resolve });
+    }
+  }
+}
+
+/** Returns the lock request for an attempt. `LockRequestTracker.ask` fills in the fields that identify the client. */
+export function nxOperation(
+  { db, keys, value, ttlMs }: NxAttempt,
+  waitMs: Millis,
+): LockRequestOperation {
+  const request: Acquisition = {
+    session: "",
+    node: 0,
+    boot: 0,
+    request: 0,
+    address: "",
+    db,
+    owner: value,
+    ttlMs,
+    waitMs,
+    mode: "exclusive",
+    permits: 1,
+    limit: 0,
+    priority: 0,
+    reentrant: false,
+    bind: false,
+    delayMs: 0,
+    data: "",
+  };
+  return keys.length === 1
+    ? acquireOperation(request, { key: keys[0] ?? "", async: false, claimMs: 0 }, request)
+    : acquireAllOperation(request, { keys, provisional: false }, request);
+}

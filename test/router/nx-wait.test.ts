@@ -1,0 +1,125 @@
+/** The reply to a queued SET NX matches the state of the lock, whatever races with the grant. */
+import * as assert from "uvu/assert";
+import { isError, OK } from "../../src/base/reply.ts";
+import { nxOperation, NxWait } from "../../src/router/nx-wait.ts";
+import type { TestNode } from "../replica/cluster-world.ts";
+import { ClusterWorld } from "../replica/cluster-world.ts";
+import { acquire, holderOf, LockClient, waitersOf } from "../replica/lock-world.ts";
+import { Answer } from "../replica/world.ts";
+import { suite } from "../support/suite.ts";
+
+const KEY = "0k";
+
+/** A cluster in which a client of the leader holds the key. */
+function contended(): { world: ClusterWorld; holder: LockClient; follower: TestNode } {
+  const world = ClusterWorld.ready({ groups: 1 });
+  const holder = new LockClient(world.leader(0));
+  world.answered(holder.ask(acquire(KEY, "holder")));
+  return { world, holder, follower: world.follower(0) };
+}
+
+/** Returns once the request is queued. */
+function queue(world: ClusterWorld, node: TestNode, ttlMs = 60_000): [NxWait, Answer] {
+  const attempt = { db: 0, keys: [KEY], value: "me", ttlMs, granted: OK, busy: null };
+  const answer = new Answer();
+  const wait = new NxWait(node.core.locks, attempt, answer);
+  wait.start(nxOperation(attempt, ttlMs / 4), "client");
+  world.until("the request is queued", () => waitersOf(world, 0) === 1);
+  return [wait, answer];
+}
+
+function untilIdle(world: ClusterWorld): void {
+  world.until("no request or session is left", () =>
+    world.up.every(({ core }) => {
+      const { requests, cleanups, waiters } = core.locks.statistics;
+      return requests + cleanups + waiters === 0;
+    }),
+  );
+}
+
+suite("router/nx-wait", (test) => {
+  test("an interrupted wait replies OK if it holds the lock, and nil if it does not", () => {
+    const seen = new Set<unknown>();
+    for (const releaseFirst of [true, false]) {
+      for (const gapMs of [0, 1, 2, 5, 20]) {
+        const { world, holder, follower } = contended();
+        const [wait, answer] = queue(world, follower);
+        const steps = [() => holder.release(KEY, "holder"), () => wait.interrupt(null)];
+        for (const step of releaseFirst ? steps : steps.reverse()) {
+          step();
+          world.pass(gapMs);
+        }
+        const reply = world.answered(answer);
+        untilIdle(world);
+        assert.is(holderOf(world, KEY), reply === OK ? "me" : "");
+        assert.is(follower.core.locks.statistics.sessions, 0);
+        seen.add(reply);
+      }
+    }
+    assert.equal([...seen], [OK, null]);
+  });
+
+  test("an interrupted wait replies OK for a grant whose notification was lost", () => {
+    const { world, holder, follower } = contended();
+    const [wait, answer] = queue(world, follower);
+    world.cut(follower.id);
+    world.answered(holder.release(KEY, "holder"));
+    wait.interrupt(null);
+    world.heal();
+    assert.is(world.answered(answer), OK);
+    assert.is(holderOf(world, KEY), "me");
+  });
+
+  test("a disconnect leaves the queue, but does not release a grant", () => {
+    for (const isGranted of [false, true]) {
+      const { world, holder, follower } = contended();
+      const [wait, answer] = queue(world, follower);
+      world.cut(follower.id);
+      if (isGranted) world.answered(holder.release(KEY, "holder"));
+      wait.gone();
+      world.heal();
+      untilIdle(world);
+      world.pass(3_000);
+      assert.equal([holderOf(world, KEY), answer.replies], [isGranted ? "me" : "holder", []]);
+    }
+  });
+
+  test("a request keeps its position through a failover", () => {
+    const { world, follower } = contended();
+    const [, answer] = queue(world, follower);
+    world.leader(0).kill();
+    world.until("there is a new leader", () => world.allLed());
+    new LockClient(follower).release(KEY, "holder");
+    assert.is(world.answered(answer), OK);
+  });
+
+  test("a failover does not extend the wait", () => {
+    const { world, follower } = contended();
+    const [, answer] = queue(world, follower, 16_000);
+    world.leader(0).kill();
+    assert.is(world.answered(answer, 4_200), null);
+    untilIdle(world);
+  });
+
+  test("a grant that arrives with less than half of its lease is released, and the reply is nil", () => {
+    const { world, holder, follower } = contended();
+    const [, answer] = queue(world, follower, 4_000);
+    follower.freeze();
+    world.answered(holder.release(KEY, "holder"));
+    world.pass(2_500);
+    assert.is(holderOf(world, KEY), "me");
+    follower.thaw();
+    assert.is(world.answered(answer), null);
+    assert.is(holderOf(world, KEY), "");
+  });
+
+  test("a node that cannot reach the group replies UNKNOWN, never nil", () => {
+    const { world, holder, follower } = contended();
+    const [wait, answer] = queue(world, follower);
+    world.cut(follower.id);
+    world.answered(holder.release(KEY, "holder"));
+    wait.interrupt(null);
+    const reply = world.answered(answer, 60_000);
+    assert.ok(isError(reply) && reply.text.startsWith("UNKNOWN "));
+  });
+});
