@@ -11,8 +11,9 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { inspect } from "node:util";
 import { VERSION } from "../src/config/version.ts";
-import { missingPrograms } from "../test/support/programs.ts";
+import { missingPrograms, type Program } from "../test/support/programs.ts";
 import { measureBuilds } from "./builds.ts";
+import { fairnessText, measureFairness, type FairnessRow } from "./fairness/fairness.ts";
 import { measureFigures } from "./figures.ts";
 import { buildPaxlock, paxlockSystem, redisSystem } from "./lock-server.ts";
 import { describeMachine, type Machine } from "./machine.ts";
@@ -60,6 +61,7 @@ interface Report {
   moves: readonly LoadRow[] | null;
   scale: readonly ScaleRow[] | null;
   tenants: readonly LoadRow[] | null;
+  fairness: readonly FairnessRow[] | null;
   peers: PeersReport | null;
   readonly micro: MicroResult[];
 }
@@ -122,6 +124,7 @@ async function run(options: BenchOptions): Promise<void> {
     moves: null,
     scale: null,
     tenants: null,
+    fairness: null,
     peers: null,
     micro: [],
   };
@@ -178,6 +181,10 @@ async function runSection(
       report.tenants = await measureTenants({ directory, short, progress });
       console.log(`## Tenant isolation\n\n${loadTable(report.tenants)}\n`);
       break;
+    case "fairness":
+      report.fairness = await measureFairness({ directory, short, progress });
+      console.log(`## Fair queueing\n\n${fairnessText(report.fairness)}\n`);
+      break;
     case "peers": {
       report.peers = await measurePeers({ directory, rounds, short, progress });
       console.log(`## Paxlock beside other lock services\n\n${howPeered(rounds)}\n`);
@@ -205,9 +212,14 @@ async function runSection(
   }
 }
 
-function programsFor(sections: readonly Section[]): ("redis-server" | "redis-benchmark")[] {
-  if (sections.includes("redis")) return ["redis-server", "redis-benchmark"];
-  return sections.includes("profile") || sections.includes("builds") ? ["redis-benchmark"] : [];
+function programsFor(sections: readonly Section[]): Program[] {
+  const needs: Partial<Record<Section, readonly Program[]>> = {
+    redis: ["redis-server", "redis-benchmark"],
+    profile: ["redis-benchmark"],
+    builds: ["redis-benchmark"],
+    fairness: ["redis-server", "python3", "go"],
+  };
+  return [...new Set(sections.flatMap((section) => needs[section] ?? []))];
 }
 
 function printHead({ date, command, machine, versions, short }: Report): void {

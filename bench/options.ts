@@ -9,6 +9,7 @@ const NAMED_SECTIONS = [
   "moves",
   "scale",
   "tenants",
+  "fairness",
   "peers",
   "profile",
 ] as const;
@@ -33,7 +34,7 @@ export interface BenchOptions {
 const ROUNDS_MIN = 3;
 const ROUNDS_MAX = 99;
 
-export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|moves|scale|tenants|peers|profile] [options]
+export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|moves|scale|tenants|fairness|peers|profile] [options]
 
   redis          Paxlock beside redis-server --appendonly yes --appendfsync always
   memory         memory for each held lock, time of a restart with all of them
@@ -44,6 +45,8 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|
   moves          what 2,000 workers notice while half of all hash slots move, and back
   scale          CPU time per lock/unlock pair at the busiest of three and of six nodes
   tenants        one tenant's latency while another one misbehaves in several ways
+  fairness       20 workers of unmodified lock libraries on one key, on Redis and with --nx-wait;
+                 about 2 minutes, and needs Python and Go
   peers          Paxlock beside etcd, ZooKeeper, redlock over five Redis, and one Redis;
                  some 20 minutes
   profile        where the server's time goes, with 50 clients and with 50 × pipeline 16

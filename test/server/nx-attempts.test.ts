@@ -12,12 +12,12 @@ const IF_FREE = [
 const GET = "redis.call('GET', KEYS[1])";
 const SET = "redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])";
 
-const REDLOCK_RB = `if (redis.call('exists', KEYS[1]) == 0 and ARGV[3] == 'yes') or ${GET} == ARGV[1] then return ${SET} end`;
+const REDLOCK_RB = clientScripts.find(({ client }) => client === "redlock-rb lock")?.body ?? "";
 
 const ACQUIRING = [
-  ...clientScripts.filter(({ client }) => /^redlock \d acquire$/.test(client)).map(({ body }) => body),
-  REDLOCK_RB,
-  `local id = ${GET} if id == ARGV[1] then redis.call('PEXPIRE', KEYS[1], ARGV[2]) return true elseif not id then ${SET} return true end return false`,
+  ...clientScripts
+    .filter(({ client }) => /^(redlock \d acquire|Spring obtain|redlock-rb lock|go-zero lock)$/.test(client))
+    .map(({ body }) => body),
   ...IF_FREE.flatMap((set) => [
     `if ${GET} == ARGV[1] then ${SET} return "OK" else return ${set} end`,
     `return ${set}`,
