@@ -65,7 +65,13 @@ export async function measureFairness(run: {
     await cluster.startAll();
     const ports = cluster.ids.map((id) => cluster.clientPort(id));
     // Without a warm-up, the reference would include the nodes' first, slow requests.
-    await lockAcquire({ ports, key: "warm-up", durationMs: durationMs / 6, holdMs: 0, leaseMs: LEASE_MS });
+    await lockAcquire({
+      ports,
+      key: "warm-up",
+      durationMs: durationMs / 6,
+      holdMs: 0,
+      leaseMs: LEASE_MS,
+    });
     const reference = await measure(["LOCK.ACQUIRE … WAIT", lockAcquire], ["Paxlock", ports]);
     const rows = [reference];
     for (const library of libraries) {
@@ -90,11 +96,13 @@ function missedTargets(row: FairnessRow, reference: FairnessRow): string[] {
 
 export function fairnessText(rows: readonly FairnessRow[]): string {
   const head = ["client", "server", "grants per worker", "gave up", "longest wait, ms", "targets"];
-  const cells = rows.map(({ client, server, grantsLeast, grantsMost, gaveUp, longestMs, missed }) => {
-    const verdict = missed?.length === 0 ? "reached" : `missed: ${missed?.join(", ") ?? ""}`;
-    const numbers = [`${grantsLeast}–${grantsMost}`, String(gaveUp), longestMs.toFixed(0)];
-    return [client, server, ...numbers, missed === null ? "" : verdict];
-  });
+  const cells = rows.map(
+    ({ client, server, grantsLeast, grantsMost, gaveUp, longestMs, missed }) => {
+      const verdict = missed?.length === 0 ? "reached" : `missed: ${missed?.join(", ") ?? ""}`;
+      const numbers = [`${grantsLeast}–${grantsMost}`, String(gaveUp), longestMs.toFixed(0)];
+      return [client, server, ...numbers, missed === null ? "" : verdict];
+    },
+  );
   return [
     `${WORKERS} workers, each with its own connection, hold one lock for ${HOLD_MS} ms at a time. Paxlock runs with`,
     `--nx-wait ${NX_WAIT_MS}. Targets: grants per worker within 10 % of each other, no worker gives up, and the`,

@@ -9,7 +9,12 @@
  *     rate, locks, waiters, lease, bytes   the limits; unset limits are omitted
  *     nxwait, nxwaitkeys                   replace `--nx-wait` and `--nx-wait-keys`; -1 turns the wait off
  */
-import { NX_WAIT_MS_MAX, NX_WAIT_PATTERN_BYTES_MAX, TENANT_LIMIT_MAX, TENANT_NAME_BYTES_MAX } from "../base/limits.ts";
+import {
+  NX_WAIT_MS_MAX,
+  NX_WAIT_PATTERN_BYTES_MAX,
+  TENANT_LIMIT_MAX,
+  TENANT_NAME_BYTES_MAX,
+} from "../base/limits.ts";
 import type { MapReply, Reply } from "../base/reply.ts";
 import { isError, OK } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";

@@ -75,7 +75,11 @@ export class AcquireScripts {
 
   /** Returns null unless the script is a known acquire script, and is called with valid arguments. */
   attemptOf(
-    call: { readonly sha: string; readonly keys: readonly string[]; readonly args: readonly string[] },
+    call: {
+      readonly sha: string;
+      readonly keys: readonly string[];
+      readonly args: readonly string[];
+    },
     body: string,
     db: number,
   ): NxAttempt | null {

@@ -133,5 +133,7 @@ export class NxWaits {
 /** A script that finds the lock taken returns before it calls SET, so that call has not been authorised yet. */
 function maySet({ keys, value, ttlMs }: NxAttempt, { session: { access } }: Connection): boolean {
   if (access === null) return true;
-  return keys.every((key) => access.denial(setSpec, ["set", key, value, "px", `${ttlMs}`]) === null);
+  return keys.every(
+    (key) => access.denial(setSpec, ["set", key, value, "px", `${ttlMs}`]) === null,
+  );
 }

@@ -16,7 +16,9 @@ const REDLOCK_RB = clientScripts.find(({ client }) => client === "redlock-rb loc
 
 const ACQUIRING = [
   ...clientScripts
-    .filter(({ client }) => /^(redlock \d acquire|Spring obtain|redlock-rb lock|go-zero lock)$/.test(client))
+    .filter(({ client }) =>
+      /^(redlock \d acquire|Spring obtain|redlock-rb lock|go-zero lock)$/.test(client),
+    )
     .map(({ body }) => body),
   ...IF_FREE.flatMap((set) => [
     `if ${GET} == ARGV[1] then ${SET} return "OK" else return ${set} end`,
@@ -60,7 +62,14 @@ suite("server/nx-attempts", (test) => {
   test("a call without a key, a value or a valid TTL never waits", () => {
     const [body = ""] = ACQUIRING;
     assert.is(attemptOf(body, [], ["me", "5000"]), null);
-    for (const args of [[], ["me"], ["me", "0"], ["me", "05"], ["me", "1.5"], ["me", "9".repeat(16)]]) {
+    for (const args of [
+      [],
+      ["me"],
+      ["me", "0"],
+      ["me", "05"],
+      ["me", "1.5"],
+      ["me", "9".repeat(16)],
+    ]) {
       assert.is(attemptOf(body, ["k"], args), null, args.join(" "));
     }
   });

@@ -32,7 +32,10 @@ interface Place {
 }
 
 const RULES: Record<string, (place: Place) => Promise<void>> = {
-  async "SET, scripts and LOCK.ACQUIRE share one queue, and get their own replies"({ admin, connect }) {
+  async "SET, scripts and LOCK.ACQUIRE share one queue, and get their own replies"({
+    admin,
+    connect,
+  }) {
     const [set, redlock, native] = [await connect(), await connect(), await connect()];
     await admin.call(...setNx("lock:a", "holder"));
     const bySet = set.call("SET", "lock:a", "set", "EX", 600, "NX");
@@ -104,7 +107,10 @@ const RULES: Record<string, (place: Place) => Promise<void>> = {
     const client = await place.connect();
     await client.pipeline([setNx("lock:now", "holder"), setNx("job:now", "holder")]);
     assert.is(await client.call(...setNx("job:now", "me")), null);
-    assert.is(await client.call("EVAL", script("acquire"), 2, "lock:now", "job:x", "me", TTL_MS), 0);
+    assert.is(
+      await client.call("EVAL", script("acquire"), 2, "lock:now", "job:x", "me", TTL_MS),
+      0,
+    );
     assert.is(await client.call("SET", "lock:now", "me", "NX"), null);
     assert.is(await client.call("SET", "lock:now", "me", "NX", "PXAT", Date.now() + TTL_MS), null);
     assert.is(await client.call(...setNx("lock:now", "me"), "GET"), "holder");
@@ -158,7 +164,12 @@ const RULES: Record<string, (place: Place) => Promise<void>> = {
 
   async "CONFIG SET turns the wait off"({ connect }) {
     const client = await connect();
-    assert.equal(await client.call("CONFIG", "GET", "nx-wait*"), ["nx-wait", "60000", "nx-wait-keys", "lock:*"]);
+    assert.equal(await client.call("CONFIG", "GET", "nx-wait*"), [
+      "nx-wait",
+      "60000",
+      "nx-wait-keys",
+      "lock:*",
+    ]);
     await client.call("CONFIG", "SET", "nx-wait", 0);
     await client.call(...setNx("lock:off", "holder"));
     assert.is(await client.call(...setNx("lock:off", "me")), null);

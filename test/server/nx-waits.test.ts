@@ -55,6 +55,9 @@ suite("server/nx-waits", (test) => {
 
   test("at its feature level, SET NX waits", () => {
     const { world, answers, warnings } = contend(FEATURES.nxWait);
-    assert.equal([waitersOf(world, 0), answers.flatMap(({ replies }) => replies), warnings], [2, [], []]);
+    assert.equal(
+      [waitersOf(world, 0), answers.flatMap(({ replies }) => replies), warnings],
+      [2, [], []],
+    );
   });
 });

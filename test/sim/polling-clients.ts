@@ -93,7 +93,9 @@ export class PollingClients {
     };
     send(() => wait.start(nxOperation(attempt, waitMs), `poller:${client}`));
     if (this.#random.chance(1, 3)) {
-      clients.later(this.#random.below(Math.min(waitMs, 30)), () => send(() => wait.interrupt(null)));
+      clients.later(this.#random.below(Math.min(waitMs, 30)), () =>
+        send(() => wait.interrupt(null)),
+      );
     }
     const isImpatient = this.#random.chance(1, 10);
     clients.later(isImpatient ? this.#random.below(waitMs) : waitMs + swarm.clientTimeoutMs, () => {

@@ -150,7 +150,8 @@ export const RARE_WITH_PLACEMENT: readonly Count[] = [
 ];
 
 /** The counts that may stay zero. */
-const OPTIONAL: ReadonlySet<Count> = new Set<Count>(["SET NX granted in turn", 
+const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
+  "SET NX granted in turn",
   "keys left unjudged",
   "remote boots cleaned up",
   ...RARE_WITH_PLACEMENT,

@@ -977,7 +977,9 @@ export class LockMachineTwin {
     // A queued SET NX keeps its grant. The twin knows only such requests for one key, with values that are unique.
     if (isNxRequest(asked)) {
       const held = this.#store.state.keys.find(({ holders }) => holders.some(isIt));
-      return held === undefined ? 0 : this.#grantReply({ all: false, keys: [held.key] }, held.holders);
+      return held === undefined
+        ? 0
+        : this.#grantReply({ all: false, keys: [held.key] }, held.holders);
     }
     let found = 0;
     for (const one of this.#store.state.keys.flatMap(({ holders }) => holders)) {

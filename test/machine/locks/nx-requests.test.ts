@@ -5,7 +5,16 @@ import { nxSessionId } from "../../../src/machine/locks/nx-request.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { isQueued } from "../../../src/machine/results.ts";
 import { suite } from "../../support/suite.ts";
-import { asking, askingAll, LockRig, permits, SHARED, textOf, WAIT, withOptions } from "./lock-rig.ts";
+import {
+  asking,
+  askingAll,
+  LockRig,
+  permits,
+  SHARED,
+  textOf,
+  WAIT,
+  withOptions,
+} from "./lock-rig.ts";
 
 /** `name` identifies the request in `LockRig.answers`. */
 function nx(key: string, value: string, name = value): LockAcquireOperation {
@@ -14,7 +23,16 @@ function nx(key: string, value: string, name = value): LockAcquireOperation {
 
 function set(key: string, value: string): Operation {
   const expiry = { expireMode: "after", expireMs: 1_000 } as const;
-  return { kind: "set", db: 0, key, value, when: "always", compare: "", ...expiry, answer: "status" };
+  return {
+    kind: "set",
+    db: 0,
+    key,
+    value,
+    when: "always",
+    compare: "",
+    ...expiry,
+    answer: "status",
+  };
 }
 
 function del(key: string): Operation {
