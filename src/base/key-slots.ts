@@ -36,6 +36,11 @@ export function databasesOf(namespace: number): readonly number[] {
   return namespace === 0 ? SHARED_DATABASES : [FIRST_TENANT_DATABASE + namespace - 1];
 }
 
+/** Returns the first database of a key slot's namespace. */
+export function databaseOfSlot(slot: KeySlot): number {
+  return databasesOf(Math.floor(slot / HASH_SLOTS))[0] ?? 0;
+}
+
 export function keySlot(db: number, key: string): KeySlot {
   return namespaceOf(db) * HASH_SLOTS + hashSlot(key);
 }

@@ -106,6 +106,9 @@ export const PACKET_BYTES = 512 * 1024;
  */
 export const PACKET_ROWS_MAX = 32_768;
 
+/** Length of a cluster id. It fits in a handshake, and each split adds about seven characters. */
+export const CLUSTER_ID_LENGTH_MAX = 64;
+
 /** Size of a hash slot that can still move. Its packet is a single log operation. */
 export const PACKET_BYTES_MAX = 7 * 1024 * 1024;
 

@@ -7,6 +7,7 @@
  * the order of completions.
  */
 import type { Ballot, GroupId, Millis, NodeId, Slot, WallMillis } from "./ids.ts";
+import type { Lineage } from "./lineage.ts";
 
 /**
  * The clocks of a machine that may be suspended. What must not end early goes by `monotonicMs`: a
@@ -235,6 +236,10 @@ export interface Transport {
   setPeers(peers: readonly PeerAddress[]): void;
   /** True once a peer has rejected this node as removed. Its links may close before the log tells it so. */
   readonly isRemoved?: boolean;
+  /** Changes this node's cluster id and the peers that it accepts, after a split. */
+  setLineage?(lineage: Lineage): void;
+  /** True once `node` has reported that it durably belongs to a cluster that was split off this one. */
+  hasSeceded?(node: NodeId): boolean;
 }
 
 /** Callbacks of a {@link Transport}; never called from within one of its own methods. */

@@ -16,7 +16,7 @@ export function statusText(view: ClusterView, layout: Layout | null = null): str
   }
   const groups = view.groups.map((group) => [
     ...groupRow(group),
-    ...(layout === null ? [] : slotCells(layout.groups[group.group])),
+    ...(layout === null ? [] : slotCells(layout.groups.find((one) => one.group === group.group))),
   ]);
   const changes = [...view.changes, ...(layout === null ? [] : layoutChanges(layout))];
   const warnings = [...view.warnings, ...(layout?.balance?.warnings ?? [])];

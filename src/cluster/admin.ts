@@ -1,5 +1,5 @@
 /**
- * Runs PAXOS.STATUS, PAXOS.HANDOVER, PAXOS.REPLICAS, PAXOS.BALANCE, PAXOS.ADDNODE and PAXOS.REMOVENODE.
+ * Runs PAXOS.STATUS, PAXOS.HANDOVER, PAXOS.REPLICAS, PAXOS.BALANCE, PAXOS.SPLIT, PAXOS.ADDNODE and PAXOS.REMOVENODE.
  * Any node accepts these commands.
  *
  * A command that changes a group is forwarded to the group's leader, which replies once the change has taken effect.
@@ -11,6 +11,7 @@ import type { Reply } from "../base/reply.ts";
 import type { NodeId } from "../base/ids.ts";
 import { ADMIN_REQUESTS_MAX } from "../base/limits.ts";
 import { balanceReply } from "../commands/paxos-balance.ts";
+import { parseSplit } from "../commands/paxos-split.ts";
 import { statusReply } from "../commands/paxos-status.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { placementOperation } from "../machine/moves/map-operations.ts";
@@ -21,10 +22,16 @@ import { onBehalfOf } from "../group/request.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { Group } from "../group/group.ts";
+import { findGroup } from "../group/group.ts";
+import { SPLIT_IN_PROGRESS } from "../machine/split/rules.ts";
+import { partOfNode } from "../machine/split/sides.ts";
 import type { Balancer } from "./balance/balancer.ts";
 import type { Drains } from "./drains.ts";
 import type { LeadershipPolicy } from "./leadership-policy.ts";
 import type { PlacementPolicy } from "./placement-policy.ts";
+import { SplitCommand } from "./split/split-command.ts";
+import type { AskNode } from "./split/survey.ts";
+import { SURVEY, surveyReply } from "./split/survey.ts";
 
 const WAIT = Symbol("wait");
 
@@ -127,7 +134,7 @@ export class Admin {
     for (const task of [...this.#tasks.values()].filter(
       ({ forwardedTo }) => forwardedTo === peer,
     )) {
-      if (task.name === "paxos.status") {
+      if (task.name === "paxos.status" || task.name === SURVEY) {
         this.#finish(task, errors.linkBroke(peer));
       } else {
         task.forwardedTo = 0;
@@ -178,6 +185,10 @@ export class Admin {
         return this.#replicas(task, first === "" ? null : Number(first));
       case "paxos.balance":
         return this.#balance(task, first.toLowerCase());
+      case "paxos.split":
+        return this.#split(task);
+      case SURVEY:
+        return this.#survey(task, Number(first));
       case "paxos.addnode":
         return this.#addNode(task, Number(first), second);
       case "paxos.removenode":
@@ -197,7 +208,7 @@ export class Admin {
   }
 
   #handOver(task: Task, groupId: number, node: NodeId): Step {
-    const group = this.#context.groups[groupId];
+    const group = findGroup(this.#context.groups, groupId);
     if (group === undefined) return reject(`there is no group ${groupId}`);
     const { summary, hosted } = group;
     const member = summary.members.find(({ id }) => id === node);
@@ -271,6 +282,34 @@ export class Admin {
     return WAIT;
   }
 
+  #split(task: Task): Step {
+    const { self, routes } = this.#context;
+    const group = this.#context.group(0);
+    if (task.isStarted) return WAIT;
+    if (!this.#isMember(self)) return errors.NO_MEMBER;
+    if (group.summary.level < FEATURES.placement) return errors.SPLIT_NEEDS_PLACEMENT;
+    if (group.hosted?.isLeader !== true) return this.#forwardToLeader(task, group);
+    if (!group.hosted.leads) return WAIT;
+    if (routes.map.placement === undefined) return errors.SPLIT_NEEDS_PLACEMENT;
+    const order = parseSplit(task.args);
+    if (order.kind === "error") return order;
+    const cluster = this.#balancer.clusterState();
+    if (cluster === null) return WAIT;
+    task.isStarted = true;
+    const done = (reply: Reply): void => {
+      if (this.#tasks.has(task.id)) this.#finish(task, reply);
+    };
+    const ask: AskNode = (args, sink) => this.request(args, sink);
+    new SplitCommand(this.#context, cluster, { ask, done }).run(order);
+    return WAIT;
+  }
+
+  #survey(task: Task, node: NodeId): Step {
+    const { self, outbound } = this.#context;
+    if (node === self || task.isFromPeer) return surveyReply(this.#context, task.args);
+    return outbound.isConnected(node) ? this.#forward(task, node) : errors.linkBroke(node);
+  }
+
   #addNode(task: Task, node: NodeId, address: string): Step {
     const group = this.#context.group(0);
     const { hosted } = group;
@@ -278,6 +317,11 @@ export class Admin {
     if (task.isStarted) return this.#isMember(node) ? okWhenDurable([group]) : WAIT;
     if (hosted?.isLeader !== true) return this.#forwardToLeader(task, group);
     if (!hosted.leads) return WAIT;
+    if (this.#context.routes.map.split !== undefined) return reject(SPLIT_IN_PROGRESS);
+    const part = partOfNode(this.#context.routes.map, node);
+    if (part !== undefined) {
+      return reject(`a split has taken node ${node} to cluster ${part.cluster}; use another id`);
+    }
     if (isDraining(this.#context.routes.map, node)) {
       const member = group.summary.members.find(({ id }) => id === node);
       if (member !== undefined && member.address !== address)
@@ -341,6 +385,13 @@ export class Admin {
       return isListed ? WAIT : okWhenDurable([group]);
     }
     if (isDraining(routes.map, node)) return WAIT;
+    if (routes.map.split !== undefined) {
+      if (partOfNode(routes.map, node) === undefined) return reject(SPLIT_IN_PROGRESS);
+      // The operator gives up on a leaving node that has not switched. It has no replicas on this side.
+      task.mayHaveRun = true;
+      if (hosted.changeMembers({ kind: "remove", id: node }) === null) this.#context.wake(0);
+      return WAIT;
+    }
     if (task.hasSeenDrain) return reject(`PAXOS.ADDNODE has cancelled the removal of node ${node}`);
     const error = this.#drains.start(node, onBehalfOf(task.sink));
     if (error !== null) return reject(error);

@@ -9,9 +9,9 @@
 import type { NodeId } from "../base/ids.ts";
 import type { RequestContext } from "../group/request.ts";
 import type { ActionNote } from "../machine/cluster-map.ts";
-import { foundedGroups } from "../machine/cluster-map.ts";
 import { placementOperation } from "../machine/moves/map-operations.ts";
 import { hostsOf, isDraining, placementVersion } from "../machine/placement.ts";
+import { ownGroups } from "../machine/split/sides.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { Balancer } from "./balance/balancer.ts";
 import type { ClusterState } from "./balance/cluster-state.ts";
@@ -66,7 +66,7 @@ export class Drains {
 
   #isDrained(node: NodeId): boolean {
     const { groups, routes } = this.#context;
-    if (groups.length < foundedGroups(routes.map)) return false;
+    if (groups.length < ownGroups(routes.map).length) return false;
     return groups.every(({ id, leaderSummary, summary }) => {
       if (hostsOf(routes.map, id).includes(node)) return false;
       if (id === 0) return !summary.members.some((member) => member.id === node && member.voter);

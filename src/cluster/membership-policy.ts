@@ -6,7 +6,7 @@
  * group's hosts in the cluster map. Group 0 then keeps all nodes as members, and its hosts are its voters.
  */
 import type { NodeId } from "../base/ids.ts";
-import { hostsOf } from "../machine/placement.ts";
+import { hostsOf, placementVersion } from "../machine/placement.ts";
 import type { Member, MemberChange } from "../paxos/members.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
 import { isCaughtUp, type LeadershipPolicy } from "./leadership-policy.ts";
@@ -33,6 +33,9 @@ function nextChange(
   // longer forward writes [G3]. If the group has the list but the map has no placement, this node's copy of the
   // map is stale.
   if (isPlaced !== group.summary.clusterNodes.length > 0) return null;
+  // A map that is older than the seal may name hosts on the other side of a split.
+  if (placementVersion(context.routes.map) < (group.summary.ownership.seal?.version ?? 0))
+    return null;
   return isPlaced ? towardHosts(context, group, leadership) : towardMembers(group, context.members);
 }
 

@@ -86,7 +86,7 @@ export class Mover {
   deliver(group: HostedGroup): void {
     const { id: from, leads } = group;
     const { outgoing } = group.summary.ownership;
-    if (outgoing === null || !leads || outgoing.to >= this.#context.groups.length) return;
+    if (outgoing === null || !leads || !this.#context.routes.knows(outgoing.to)) return;
     if ((this.#nextDeliveryTick.get(from) ?? 0) > this.#context.tick) return;
     if (this.#departures.hasOlderLeaver(outgoing.to)) return;
     this.#nextDeliveryTick.set(from, Infinity);

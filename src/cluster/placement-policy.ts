@@ -14,6 +14,7 @@ import { FEATURES } from "../machine/feature-level.ts";
 import { placementOperation } from "../machine/moves/map-operations.ts";
 import type { Operation } from "../machine/operation.ts";
 import { hostsOf, isDraining, placementVersion, zoneOf } from "../machine/placement.ts";
+import { isForeignGroup, ownGroups, partOfNode } from "../machine/split/sides.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import { chooseHosts } from "./choose-hosts.ts";
 
@@ -58,15 +59,16 @@ export class PlacementPolicy {
     // An idle group reaches a new feature level only with its next entry.
     const behind = groups.filter(({ summary }) => summary.level < FEATURES.placement);
     for (const { id } of behind) if (!this.#isWriting(id)) this.#write(id, NO_OP);
-    if (behind.length > 0 || groups.length < foundedGroups(map)) return false;
+    if (behind.length > 0 || groups.length < ownGroups(map).length) return false;
     const isFirstUse = map.placement === undefined;
     if (isFirstUse && members.some(({ id }) => this.#optionsOf(id) === undefined)) return false;
     const candidates = members
       .filter(({ id }) => !isDraining(map, id))
       .map(({ id }) => ({ id, zone: this.#optionsOf(id)?.zone ?? zoneOf(map, id) }));
     const hosts: (readonly NodeId[])[] = [];
-    for (const { id } of groups) {
-      hosts.push(chooseHosts(candidates, count, { others: hosts, current: hostsOf(map, id) }));
+    for (let id = 0; id < foundedGroups(map); id += 1) {
+      const wanted = isForeignGroup(map, id) ? 0 : count;
+      hosts.push(chooseHosts(candidates, wanted, { others: hosts, current: hostsOf(map, id) }));
     }
     const note = { action: `keep ${count} replicas of each group`, reason: "set by an operator" };
     const options = { expected: placementVersion(map), note };
@@ -146,7 +148,7 @@ export class PlacementPolicy {
     const { map } = routes;
     const hasLeft = (node: NodeId): boolean => !members.some(({ id }) => id === node);
     for (const { id: node } of members) {
-      const zone = this.#optionsOf(node)?.zone;
+      const zone = partOfNode(map, node) === undefined ? this.#optionsOf(node)?.zone : undefined;
       if (zone === undefined || zone === zoneOf(map, node)) continue;
       this.#write(0, placementOperation({ kind: "zone", node, zone }));
     }

@@ -6,10 +6,15 @@ import { describeBallot } from "../paxos/ballot.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { Group } from "../group/group.ts";
 
+/** A split changes the id of the leaving nodes while they run. */
+export function clusterIdOf({ routes, options }: NodeContext): string {
+  return routes.map.origin?.cluster ?? options.cluster ?? "";
+}
+
 export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatus {
   const { self, members, groups, outbound, clock, options } = context;
   const { map } = context.routes;
-  const { cluster = "", version = "", clients = { host: "", ports: new Map() } } = options;
+  const { version = "", clients = { host: "", ports: new Map() } } = options;
   const nodes = members.map(({ id, address, voter }): MemberNode => ({
     node: id,
     address,
@@ -20,7 +25,7 @@ export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatu
   }));
   return {
     node: self,
-    cluster,
+    cluster: clusterIdOf(context),
     version,
     clients,
     uptimeMs: clock.monotonicMs() - startedAtMs,

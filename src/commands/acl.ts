@@ -10,8 +10,10 @@ import type { Reply } from "../base/reply.ts";
 import { causeOf, isError, OK } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
+import { storedMap } from "../machine/moves/map-operations.ts";
 import type { CommandOperation } from "../machine/operation.ts";
 import type { ClusterRecord } from "../machine/records.ts";
+import { foreignNameError } from "../machine/split/rules.ts";
 import { databaseOf, findTenant } from "../machine/tenants.ts";
 import { findUser, removeUser, userNames, writeUser } from "../machine/users.ts";
 import type { CommandNames } from "./access.ts";
@@ -37,6 +39,8 @@ const PASSWORD_BITS_DEFAULT = 256;
 
 /** Applies ACL SETUSER, whose passwords are already hashed. If any rule is invalid, none is applied. */
 function setUser(keyspace: Keyspace, [, , name = "", ...rules]: readonly string[]): Reply {
+  const error = foreignError(keyspace, [name], rules);
+  if (error !== null) return error;
   const record = findUser(keyspace, name);
   const user = record === null ? newUser(name) : User.from(record);
   const hasRedisRules = keyspace.level >= FEATURES.redisAclRules;
@@ -64,6 +68,23 @@ const FIRST_ARGUMENT_DENIALS = "first-argument-denials";
 
 /** The prefix of a rule such as `tenant=orders`. An empty name removes the user from its tenant. */
 const TENANT_RULE = "tenant=";
+
+/**
+ * Rejects a change to a user or tenant that a split has given to another cluster. If such a user were created here again,
+ * its clients would get their locks from the wrong database [X1].
+ */
+function foreignError(
+  keyspace: Keyspace,
+  users: readonly string[],
+  rules: readonly string[],
+): Reply {
+  const map = storedMap(keyspace);
+  const tenants = rules
+    .filter((rule) => rule.toLowerCase().startsWith(TENANT_RULE))
+    .map((rule) => foreignNameError(map, "tenant", rule.slice(TENANT_RULE.length)));
+  const found = [...users.map((name) => foreignNameError(map, "user", name)), ...tenants];
+  return found.find((error) => error !== null) ?? null;
+}
 
 function joinTenant(
   keyspace: Keyspace,
@@ -327,6 +348,7 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         complexity: "O(N) in the number of users given",
         arguments: [{ ...USER_NAME, multiple: true }],
         run: (keyspace, [, , ...names]) =>
+          foreignError(keyspace, names, []) ??
           names.filter((name) => removeUser(keyspace, name)).length,
         plan: (args) =>
           args.includes(DEFAULT_USER, 2)

@@ -117,6 +117,13 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     advice: "Resend the command to the named node.",
   },
   {
+    code: "WRONGCLUSTER",
+    meaning:
+      "The cluster was split, and the tenant, the user or the default databases belong to the other cluster. The command did not run.",
+    retry: "after-change",
+    advice: "Connect to one of the addresses in the message.",
+  },
+  {
     code: "CROSSSLOT",
     meaning:
       "The command's keys belong to different Paxos groups, and Paxlock cannot move them into one group.",

@@ -34,6 +34,8 @@ function logIn(
   server: ServerPort,
   done: () => Reply,
 ): Plan {
+  const foreign = server.foreign.userError(name);
+  if (foreign !== null) return answer(foreign);
   const tryAs = (user: User | null): Reply | null => {
     if (user === null || !user.accepts(password, server)) return null;
     if (isKeptOut(user, session)) return errors.TENANT_AT_REDLOCK_PORT;

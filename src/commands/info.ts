@@ -236,7 +236,7 @@ function paxlockFields(server: ServerPort): readonly Field[] {
     ["paxlock_version", server.version],
     ["node_id", server.nodeId],
     ["nodes", server.nodes()],
-    ["groups", server.groups],
+    ["groups", groups.length],
     ["hosted_groups", hosted.length],
     ["hosted_keys", totalKeys(hosted)],
     ["groups_led", groups.filter(({ leader }) => leader === server.nodeId).length],

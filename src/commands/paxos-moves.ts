@@ -14,6 +14,8 @@ import { FEATURES } from "../machine/feature-level.ts";
 import { changeMapOperation, mapOfReply, READ_MAP } from "../machine/moves/map-operations.ts";
 import type { Operation } from "../machine/operation.ts";
 import { hostsOf } from "../machine/placement.ts";
+import { destinationError } from "../machine/split/rules.ts";
+import { isForeignGroup } from "../machine/split/sides.ts";
 import { isWord, parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { GroupPlan, Plan } from "./plan.ts";
@@ -80,24 +82,27 @@ function planGroups(args: readonly string[], server: ServerPort): Plan {
 function groupsReply(map: ClusterMap, server: ServerPort): Reply {
   const tenants = [...server.slots.tenantDatabases()];
   const length = Math.max(map.openGroups, foundedGroups(map));
-  return Array.from({ length }, (_, group): MapReply => {
-    const owned = server.slots.ownedBy(group);
-    const shared = owned.inNamespace(0);
-    const ofTenants = tenants.map(([name, db]) => [name, owned.sizeIn(namespaceOf(db))] as const);
-    const opened = group < server.groups ? "serving" : "founding";
-    const closed = owned.size > 0 ? "emptying" : "closed";
-    return {
-      kind: "map",
-      entries: [
-        ["group", group],
-        ["state", group < map.openGroups ? opened : closed],
-        ["slots", shared.size],
-        ["ranges", [...shared.ranges()].map(([first, end]) => [first, end - 1])],
-        ["tenant-slots", { kind: "map", entries: ofTenants.filter(([, slots]) => slots > 0) }],
-        ...(map.placement === undefined ? [] : [["hosts", hostsOf(map, group)] as const]),
-      ],
-    };
-  });
+  const ids = Array.from({ length }, (_, group) => group);
+  return ids
+    .filter((group) => !isForeignGroup(map, group))
+    .map((group): MapReply => {
+      const owned = server.slots.ownedBy(group);
+      const shared = owned.inNamespace(0);
+      const ofTenants = tenants.map(([name, db]) => [name, owned.sizeIn(namespaceOf(db))] as const);
+      const opened = group < server.groups ? "serving" : "founding";
+      const closed = owned.size > 0 ? "emptying" : "closed";
+      return {
+        kind: "map",
+        entries: [
+          ["group", group],
+          ["state", group < map.openGroups ? opened : closed],
+          ["slots", shared.size],
+          ["ranges", [...shared.ranges()].map(([first, end]) => [first, end - 1])],
+          ["tenant-slots", { kind: "map", entries: ofTenants.filter(([, slots]) => slots > 0) }],
+          ...(map.placement === undefined ? [] : [["hosts", hostsOf(map, group)] as const]),
+        ],
+      };
+    });
 }
 
 // --- PAXOS.MOVE ---
@@ -190,7 +195,7 @@ function emptiestGroup(map: ClusterMap, slots: KeySlots, server: ServerPort): Gr
   const candidates = Array.from({ length: map.openGroups }, (_, group) => {
     const owned = server.slots.ownedBy(group);
     return { group, size: owned.intersection(used).size, lacks: slots.without(owned).size };
-  }).filter(({ lacks }) => lacks > 0);
+  }).filter(({ group, lacks }) => lacks > 0 && destinationError(map, group) === null);
   return candidates.sort((a, b) => a.size - b.size || a.group - b.group)[0]?.group ?? null;
 }
 

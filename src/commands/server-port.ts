@@ -21,6 +21,7 @@ export interface ServerPort {
   readonly version: string;
   /** 40 hex digits, generated at each start. */
   readonly runId: string;
+  /** One more than the highest group id. After a split, some of the lower ids belong to another cluster. */
   readonly groups: number;
   /** The lowest feature level of any group, see `feature-level.ts`. */
   featureLevel(): number;
@@ -41,6 +42,7 @@ export interface ServerPort {
   /** Returns a random integer below 2^32. */
   random(): number;
   readonly slots: SlotsPort;
+  readonly foreign: ForeignPort;
   readonly routes: ClientRoutesPort;
   sessions(): Iterable<Session>;
   readonly pubsub: PubSubPort;
@@ -92,6 +94,12 @@ export interface ServerPort {
   sha256(text: string): string;
   /** The time of the last durable checkpoint, in Unix seconds. */
   lastCheckpointSeconds(): number;
+}
+
+/** Returns the error for what a split has given to another cluster, or null. */
+export interface ForeignPort {
+  databaseError(db: number): ErrorReply | null;
+  userError(name: string): ErrorReply | null;
 }
 
 /** The distribution of keys over groups and hash slots. The results may be stale. */

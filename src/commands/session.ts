@@ -14,6 +14,8 @@ export interface Session {
   /** Monotonic time of the last command, for the `idle` field of CLIENT LIST. */
   lastCommandAtMs: number;
   lastCommand: string;
+  /** True once the connection has used keys or channels. A split leaves other connections without a tenant alone. */
+  usesData: boolean;
   protocol: 2 | 3;
   db: number;
   /**

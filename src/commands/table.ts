@@ -69,6 +69,7 @@ import { limitError } from "../machine/operations/table.ts";
 import { paxosSpecs } from "./paxos.ts";
 import { balanceSpec } from "./paxos-balance.ts";
 import { moveSpecs } from "./paxos-moves.ts";
+import { splitSpec } from "./paxos-split.ts";
 import { answer } from "./plans.ts";
 import { isRestricted, pubsubSpecs, WHILE_SUBSCRIBED } from "./pubsub.ts";
 import { redirection } from "./redirect.ts";
@@ -155,6 +156,7 @@ export const ALL: readonly CommandSpec[] = [
   ...serverStateSpecs,
   ...moveSpecs,
   balanceSpec,
+  splitSpec,
   ...paxosSpecs,
   ...clusterSpecs,
   sentinelSpec,
@@ -175,10 +177,16 @@ export interface Command {
   /** True if Redis flags the command as a write. Read-only scripts may not call it. */
   readonly write: boolean;
   readonly inScripts: boolean;
+  /** True if the command uses the keys or channels of the connection's database. */
+  readonly usesData: boolean;
   /** True if a RESP2 connection may run the command while it is subscribed. */
   readonly whileSubscribed: boolean;
   readonly subcommands: ReadonlyMap<string, Command> | null;
 }
+
+const MANAGEMENT_GROUPS: readonly CommandSpec["group"][] = [
+  ...(["connection", "transactions", "server", "paxos", "cluster", "sentinel"] as const),
+];
 
 /** Contains each name in lower and in upper case, so that looking up these common spellings allocates no string. */
 const BY_NAME = byName(ALL, (spec) => spec.name);
@@ -196,6 +204,7 @@ function byName(
       beforeAuth: spec.flags.includes("no_auth"),
       write: spec.flags.includes("write"),
       inScripts: !spec.flags.includes("noscript"),
+      usesData: !MANAGEMENT_GROUPS.includes(spec.group) && !spec.name.startsWith("script|"),
       whileSubscribed: WHILE_SUBSCRIBED.has(spec.name),
       subcommands: spec.subcommands === undefined ? null : byName(spec.subcommands, subcommandName),
     };
@@ -307,6 +316,11 @@ function admissionError(
   if (!hasArity(spec, args.length)) return errors.wrongArity(spec.name);
   if (!command.beforeAuth && needsLogin(session, server)) {
     if (!isOpenDiscovery(spec.name, session, server)) return errors.NO_AUTH;
+  }
+  if (command.usesData && session.listener !== "sentinel") {
+    const foreign = server.foreign.databaseError(session.db);
+    if (foreign !== null) return foreign;
+    session.usesData = true;
   }
   // Tenant databases need no feature-level check, because every group knows a tenant before a user can log in to it.
   const isRedlock = session.db >= DATABASES && !isTenantDatabase(session.db);

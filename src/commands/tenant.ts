@@ -17,9 +17,12 @@ import {
 } from "../base/limits.ts";
 import type { MapReply, Reply } from "../base/reply.ts";
 import { isError, OK } from "../base/reply.ts";
+import { mapRefusal } from "../machine/error-replies.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Keyspace } from "../machine/keyspace/keyspace.ts";
+import { storedMap } from "../machine/moves/map-operations.ts";
 import type { CommandOperation } from "../machine/operation.ts";
+import { foreignNameError, reservedNamespaces, SPLIT_IN_PROGRESS } from "../machine/split/rules.ts";
 import type { TenantRecord } from "../machine/tenants.ts";
 import {
   adoptTenant,
@@ -56,7 +59,7 @@ function note(keyspace: Keyspace, name: string, changes: TenantRecord): Reply {
   const known = findTenant(keyspace, name);
   const fields = new Map(known);
   if (known === null) {
-    const db = freeDatabase(keyspace);
+    const db = freeDatabase(keyspace, reservedNamespaces(storedMap(keyspace)));
     if (db === null) return errors.TOO_MANY_TENANTS;
     fields.set("database", String(db));
     fields.set("id", `${keyspace.tokenEpoch}.${keyspace.tokenCounter}`);
@@ -80,6 +83,8 @@ function setOpen(keyspace: Keyspace, name: string, isOpen: boolean): Reply {
 }
 
 function runSet(keyspace: Keyspace, [, , name = "", step, ...texts]: readonly string[]): Reply {
+  const error = foreignNameError(storedMap(keyspace), "tenant", name);
+  if (error !== null) return error;
   if (step === "open") return setOpen(keyspace, name, true);
   const fields = recordOf(texts) ?? new Map<string, string>();
   if (step === "note") return note(keyspace, name, fields);
@@ -88,6 +93,10 @@ function runSet(keyspace: Keyspace, [, , name = "", step, ...texts]: readonly st
 }
 
 function runDelete(keyspace: Keyspace, [, , name = "", step]: readonly string[]): Reply {
+  const map = storedMap(keyspace);
+  const error = foreignNameError(map, "tenant", name);
+  if (error !== null) return error;
+  if (map.split?.tenants.includes(name) === true) return mapRefusal(SPLIT_IN_PROGRESS);
   // Both steps check for users, because a concurrent TENANT SET may have reopened the tenant between them.
   const user = userNames(keyspace).find((one) => {
     const record = findUser(keyspace, one);

@@ -24,6 +24,7 @@ import {
   REQUEST_BULK_BYTES_MAX,
   REQUEST_BYTES_MAX,
   VALUE_BYTES_MAX,
+  CLUSTER_ID_LENGTH_MAX,
 } from "../base/limits.ts";
 import type { PeerAddress } from "../base/ports.ts";
 import type { Syntax } from "./network-values.ts";
@@ -610,7 +611,7 @@ export const OPTIONS = [
     kind: "text",
     placeholder: "name",
     default: "",
-    lengthMax: 64,
+    lengthMax: CLUSTER_ID_LENGTH_MAX,
     meaning:
       "Cluster name, stored in the data directory. A node rejects data directories and peers with a different cluster name.",
     zero: `empty: "${DEFAULT_CLUSTER_ID}" for a node with --peers. A standalone node generates a name at its first start`,

@@ -7,6 +7,7 @@
 import type { GroupId, Slot } from "../base/ids.ts";
 import type { ClusterMap } from "../machine/cluster-map.ts";
 import { foundedGroups, foundersOf } from "../machine/cluster-map.ts";
+import { partOfNode } from "../machine/split/sides.ts";
 import type { Member } from "../paxos/members.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { NodeContext } from "../router/node-context.ts";
@@ -14,14 +15,19 @@ import type { NodeContext } from "../router/node-context.ts";
 /** `members` is null if placement has put the group on other nodes. This node may join it later [G2]. */
 type CreateGroup = (id: GroupId, members: readonly Member[] | null) => void;
 
+interface Context extends NodeContext {
+  /** The id of the next group to create. */
+  readonly groupCount: number;
+}
+
 export class GroupFounder {
-  readonly #context: NodeContext;
+  readonly #context: Context;
   readonly #replica: Replica;
   readonly #create: CreateGroup;
   /** A map with new groups, and the log index of group 0 that must be checkpointed before they are created. */
   #pending: { readonly map: ClusterMap; readonly slot: Slot } | null = null;
 
-  constructor(context: NodeContext, replica: Replica, create: CreateGroup) {
+  constructor(context: Context, replica: Replica, create: CreateGroup) {
     this.#context = context;
     this.#replica = replica;
     this.#create = create;
@@ -32,10 +38,11 @@ export class GroupFounder {
    * becomes durable.
    */
   check(group: GroupId): void {
-    const { self, groups, routes, isStopping } = this.#context;
+    const { self, groupCount, routes, isStopping } = this.#context;
     if (group !== 0 || isStopping) return;
     const { map } = routes;
-    if (foundedGroups(map) <= groups.length) return;
+    // After the point of no return, the map that a leaving node has may list new groups of the other cluster.
+    if (foundedGroups(map) <= groupCount || partOfNode(map, self) !== undefined) return;
     const { summary, checkpoints } = this.#replica.group(0);
     const pending = (this.#pending ??= { map, slot: summary.appliedSlot });
     if (checkpoints.durableSlot < pending.slot) {
@@ -43,7 +50,7 @@ export class GroupFounder {
       return;
     }
     this.#pending = null;
-    for (let id = groups.length; id < foundedGroups(pending.map); id += 1) {
+    for (let id = groupCount; id < foundedGroups(pending.map); id += 1) {
       const members = foundersOf(pending.map, id);
       const isHosted =
         pending.map.placement === undefined || members.some((member) => member.id === self);

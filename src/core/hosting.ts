@@ -57,7 +57,8 @@ export class Hosting {
   tick(): void {
     if (this.#context.routes.map.placement === undefined) return;
     for (const group of this.#replica.groups.slice(1)) {
-      const isNeeded = !this.#isRemoved(group) && !this.#isUnused(group);
+      const isOurs = this.#context.routes.knows(group.id);
+      const isNeeded = isOurs && !this.#isRemoved(group) && !this.#isUnused(group);
       if (!isNeeded && this.#replica.mayRemove(group)) this.#drop(group);
     }
   }
@@ -70,7 +71,7 @@ export class Hosting {
   received(from: NodeId, group: GroupId, message: PaxosMessage): void {
     const { self, routes, catalog } = this.#context;
     const mark = this.#absent.get(group);
-    if (mark === undefined) return;
+    if (mark === undefined || !routes.knows(group)) return;
     const isCalled =
       message.kind === "heartbeat" ||
       (message.kind === "probe" && hostsOf(routes.map, group).includes(self));

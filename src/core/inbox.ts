@@ -4,6 +4,7 @@ import type { NodeId } from "../base/ids.ts";
 import type { Admin } from "../cluster/admin.ts";
 import type { LostNodes } from "../cluster/lost-nodes.ts";
 import type { PeerContext } from "../group/context.ts";
+import { findGroup } from "../group/group.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Broadcast } from "../router/broadcast.ts";
 import type { GroupClient } from "../router/group-client.ts";
@@ -13,12 +14,14 @@ import type { SubscriptionQueries } from "../router/subscription-queries.ts";
 import { decodePeerBody } from "../wire/peer-codec.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
 import type { Hosting } from "./hosting.ts";
+import type { Separation } from "./separation.ts";
 
 export interface Recipients extends PeerContext {
   readonly replica: Replica;
   readonly groups: readonly GroupClient[];
   readonly remote: RemoteAccess;
   readonly hosting: Hosting;
+  readonly separation: Separation;
   readonly locks: LockService;
   readonly lostNodes: LostNodes;
   readonly admin: Admin;
@@ -46,6 +49,7 @@ export function receiveBody(node: Recipients, from: NodeId, body: Uint8Array): v
 function dispatch(node: Recipients, from: NodeId, message: PeerMessage): void {
   switch (message.kind) {
     case "paxos":
+      if (message.group === 0 && node.separation.intercepts(from, message.message)) return;
       if (node.replica.find(message.group) !== undefined) node.replica.received(from, message);
       else node.hosting.received(from, message.group, message.message);
       return;
@@ -56,11 +60,12 @@ function dispatch(node: Recipients, from: NodeId, message: PeerMessage): void {
       node.replica.received(from, message);
       return;
     case "forwarded":
-      node.groups[message.group]?.forwards.received(from, message);
+      findGroup(node.groups, message.group)?.forwards.received(from, message);
       node.wake(message.group);
       return;
     case "wait-answer":
-      if (message.group < node.groups.length) node.locks.requests.told(from, message);
+      if (findGroup(node.groups, message.group) !== undefined)
+        node.locks.requests.told(from, message);
       return;
     case "admin":
       if (node.reports.received(from, message, node.clock.monotonicMs())) node.replica.checkDisks();

@@ -15,6 +15,7 @@ import {
   NODE_STATE_BYTES_MAX,
   OPERATIONS_IN_FLIGHT_MAX,
 } from "../base/limits.ts";
+import type { Lineage } from "../base/lineage.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
 import { startTicker } from "../base/ticker.ts";
@@ -31,10 +32,12 @@ import { Mover } from "../cluster/mover.ts";
 import { Outages } from "../cluster/outages.ts";
 import { PlacementPolicy } from "../cluster/placement-policy.ts";
 import { RedlockWatch } from "../cluster/redlock-watch.ts";
+import { SplitPolicy } from "../cluster/split/split-policy.ts";
 import { nodeStatus } from "../cluster/status.ts";
 import type { NodeStatus } from "../commands/paxos-status.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { MembershipState } from "../group/context.ts";
+import { SPLIT_INTERRUPTED } from "../group/error-replies.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
 import { InFlightLimit } from "../group/in-flight-limit.ts";
 import type { NodeEvent } from "../group/node-event.ts";
@@ -44,6 +47,7 @@ import type { ReplicaPort } from "../group/ports.ts";
 import { Subscriptions } from "../group/subscriptions.ts";
 import type { Timings } from "../group/timings.ts";
 import { DEFAULT_TIMINGS } from "../group/timings.ts";
+import type { ForeignPart } from "../machine/cluster-map.ts";
 import type { Member } from "../paxos/members.ts";
 import type { AbsentGroup, Ended, RecoveredGroup, ReplicaHooks } from "../replica/options.ts";
 import { neverHosted } from "../replica/options.ts";
@@ -69,6 +73,7 @@ import type { HostingHooks } from "./hosting.ts";
 import { Hosting } from "./hosting.ts";
 import { receiveBody } from "./inbox.ts";
 import type { CoreOptions } from "./options.ts";
+import { Separation } from "./separation.ts";
 
 /** A healthy node reports to its peers on every fifth run of the policies, which is about once per second. */
 const POLICY_RUNS_PER_REPORT = 5;
@@ -101,6 +106,8 @@ export class NodeCore implements NodeContext {
    * hosted}.
    */
   readonly replica: Replica;
+  /** Indexed by id. Unlike {@link groups}, it keeps the groups that splits have given to other clusters. */
+  readonly #byId: GroupClient[] = [];
   readonly #groups: GroupClient[] = [];
   readonly groups: readonly GroupClient[] = this.#groups;
   readonly hosted: readonly HostedGroup[];
@@ -119,6 +126,7 @@ export class NodeCore implements NodeContext {
   readonly subscriptions: SubscriptionQueries;
   readonly remote: RemoteAccess;
   readonly hosting: Hosting;
+  readonly separation: Separation;
   readonly #forwardLoad = new InFlightLimit({
     operations: FORWARDED_NODE_OPERATIONS_MAX,
     bytes: FORWARDED_BYTES_MAX,
@@ -127,6 +135,7 @@ export class NodeCore implements NodeContext {
   readonly #bareMajority = new BareMajority(this);
   readonly #placement: PlacementPolicy;
   readonly #drains = new Drains(this, this.balancer);
+  readonly #splits = new SplitPolicy(this);
   readonly #mover: Mover;
   readonly #founder: GroupFounder;
   readonly #startedAtMs: number;
@@ -170,6 +179,10 @@ export class NodeCore implements NodeContext {
     this.router = new Router(this, this.everyGroup, departures);
     this.#mover = new Mover(this, departures);
     this.hosting = new Hosting(this, this.replica, this.#hostingHooks());
+    this.separation = new Separation(this, this.replica, {
+      newMachine: options.newMachine,
+      separate: (parts, lineage, hasSwitched) => this.#separate(parts, lineage, hasSwitched),
+    });
     this.#founder = new GroupFounder(this, this.replica, (id, members) => {
       const group = members === null ? neverHosted(id) : options.newGroup({ id, members });
       if (group === null) this.addRemoteGroup(id);
@@ -207,7 +220,7 @@ export class NodeCore implements NodeContext {
   }
 
   #addClient(id: GroupId, hosted: ReplicaPort | null, forwards: ForwardQueue): void {
-    assert(id === this.#groups.length, "groups are added in order of their ids");
+    assert(id === this.#byId.length, "groups are added in order of their ids");
     const remote = new RemoteGroup(this, id, {
       forwards,
       interest: this.remote.interest,
@@ -215,13 +228,37 @@ export class NodeCore implements NodeContext {
       leaseMs: this.replica.group(0).summary.leaseMs,
     });
     const client = new GroupClient(this, id, hosted, { forwards, scripts: this.scripts, remote });
+    this.#byId.push(client);
+    if (this.routes.foreign.some(({ groups }) => groups.includes(id))) {
+      client.close();
+      return;
+    }
     this.#groups.push(client);
     this.routes.refresh();
     this.remote.groupAdded(client);
   }
 
+  #separate(parts: readonly ForeignPart[], lineage: Lineage, hasSwitched: boolean): void {
+    const foreign = this.#groups.filter(({ id }) =>
+      parts.some(({ groups }) => groups.includes(id)),
+    );
+    for (const group of foreign) this.#groups.splice(this.#groups.indexOf(group), 1);
+    this.routes.separate(parts, foreign);
+    this.options.transport?.setLineage?.(lineage);
+    this.onEvent({ kind: "split", cluster: lineage.clusterId, other: parts.at(-1)?.cluster ?? "" });
+    this.options.onSplit?.();
+    for (const group of foreign) group.close();
+    // The new group 0 has no stored replies, so it would run a resent write a second time.
+    if (hasSwitched) this.group(0).forwards.abandon(SPLIT_INTERRUPTED);
+  }
+
+  /** One more than the highest group id that this node knows. */
+  get groupCount(): number {
+    return this.#byId.length;
+  }
+
   group(id: GroupId): GroupClient {
-    return present(this.#groups[id], "the routing names an existing group");
+    return present(this.#byId[id], "the routing names an existing group");
   }
 
   /** Returns the error with which any group would reject a write, or null. Check it before writing to all groups. */
@@ -275,6 +312,7 @@ export class NodeCore implements NodeContext {
 
   /** Starts the groups and the timers. `Replica.start` describes when `ready` is called. */
   start(ready: Ended): void {
+    this.separation.follow();
     this.replica.start((failure) => {
       if (failure !== null) this.#stopTimers();
       ready(failure);
@@ -320,7 +358,7 @@ export class NodeCore implements NodeContext {
   // ── peers ─────────────────────────────────────────────────────────────────────────────────────
 
   received(from: NodeId, body: Uint8Array): void {
-    if (!this.replica.isDrained) receiveBody(this, from, body);
+    if (!this.replica.isDrained && !this.separation.ignores(from)) receiveBody(this, from, body);
   }
 
   connected(peer: NodeId): void {
@@ -371,6 +409,7 @@ export class NodeCore implements NodeContext {
       replicas,
       boot,
       reachableGroups: this.outages.reachableGroups,
+      splits: this.routes.foreign.length,
     });
     for (const { id } of this.members) {
       if (id !== this.self && this.outbound.isConnected(id)) this.outbound.add(id, message);
@@ -380,7 +419,7 @@ export class NodeCore implements NodeContext {
   #dropped(to: NodeId, messages: readonly PeerMessage[]): void {
     for (const message of messages) {
       if (message.kind !== "forward") continue;
-      const forwards = this.#groups[message.group]?.forwards;
+      const forwards = this.#byId[message.group]?.forwards;
       if (forwards?.leader === to) forwards.notSent(message.sequence);
     }
   }
@@ -428,7 +467,12 @@ export class NodeCore implements NodeContext {
       this.#leadership.giveUpForDisk();
       return;
     }
+    if (this.separation.isSeceding) {
+      this.separation.run();
+      return;
+    }
     this.#placement.run();
+    this.#splits.run();
     this.balancer.run();
     this.#drains.run();
     this.#bareMajority.run();
@@ -491,6 +535,7 @@ export class NodeCore implements NodeContext {
     // Routes must be current before any reply is sent, because its client may send the next command at once.
     this.events.subscribe({ ...filter, stage: "invalidate" }, () => this.routes.refresh());
     this.events.subscribe({ ...filter, stage: "resume" }, ([{ group }]) => {
+      if (group === 0) this.separation.follow();
       if (this.isStopping) return;
       const { hosted } = this.group(group);
       if (hosted !== null) this.#mover.deliver(hosted);

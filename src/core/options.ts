@@ -23,6 +23,8 @@ export interface CoreOptions extends ReplicaOptions, RouterOptions {
   readonly newGroup: (seed: GroupSeed) => RecoveredGroup | null;
   /** Reports the progress of requests that have a trace. @default false */
   readonly traces?: boolean;
+  /** Called when a split has given databases to another cluster. Their clients must be disconnected. */
+  readonly onSplit?: () => void;
   readonly onEvent?: (event: NodeEvent) => void;
   /** Delivers a message from another node to the subscribers on this node. */
   readonly onPublished?: OnPublished;

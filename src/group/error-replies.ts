@@ -217,3 +217,35 @@ export function linkBroke(node: NodeId): ErrorReply {
 export function noAnswerInTime(node: NodeId): ErrorReply {
   return errorReply(`ERR node ${node} did not reply in time`);
 }
+
+export const SPLIT_INTERRUPTED = errorReply(
+  "TRYAGAIN the cluster was split while this command was waiting; retry in a moment",
+);
+
+export const SPLIT_UNDECIDED = errorReply(
+  "UNKNOWN the cluster was split while this command was in progress, so it may have taken effect",
+);
+
+export const FOREIGN_GROUP = errorReply(
+  "WRONGCLUSTER after a split, another cluster has the group of this command; paxlock status shows its addresses",
+);
+
+export const SPLIT_NEEDS_PLACEMENT = errorReply(
+  "ERR a split needs placement; turn it on with PAXOS.REPLICAS 3",
+);
+
+export const NO_SPLIT = errorReply("ERR no split is in progress");
+
+export const SPLIT_IS_COMMITTED = errorReply(
+  "ERR the split has passed the point of no return and cannot be cancelled",
+);
+
+export function otherSplit(subject: string): ErrorReply {
+  return errorReply(
+    `ERR another split is in progress, of ${subject}; complete it or cancel it first`,
+  );
+}
+
+export function splitNotReady(reason: string): ErrorReply {
+  return errorReply(`TRYAGAIN the split must wait: ${reason}`);
+}

@@ -44,6 +44,15 @@ export interface Group {
   ): void;
 }
 
+/** Looks up a group in a list that is ordered by id. The id is the index, unless a split has taken groups away. */
+export function findGroup<Item extends Pick<Group, "id">>(
+  groups: readonly Item[],
+  id: GroupId,
+): Item | undefined {
+  const group = groups[id];
+  return group?.id === id ? group : groups.find((other) => other.id === id);
+}
+
 /** Runs a query on several groups. `done` receives the results that arrived, and whether every group returned one. */
 export function queryAll<Name extends QueryName>(
   groups: readonly Group[],

@@ -69,6 +69,11 @@ export class Outbound {
     return this.#transport?.isRemoved ?? false;
   }
 
+  /** See `Transport.hasSeceded`. */
+  hasSeceded(node: NodeId): boolean {
+    return this.#transport?.hasSeceded?.(node) ?? false;
+  }
+
   /** Queues a Paxos message, to be sent once the group's disk write number `after` is durable. */
   consensus(group: GroupId, send: Delayed): void {
     if (!this.isConnected(send.to)) return;

@@ -30,6 +30,8 @@ export interface NodeReport {
   readonly boot: number;
   /** The groups whose leader the node can reach. Empty while placement is off. */
   readonly reachableGroups: readonly GroupId[];
+  /** The number of splits that the node has carried out. */
+  readonly splits: number;
 }
 
 export class PeerReports {
@@ -51,6 +53,7 @@ export class PeerReports {
       replicas: Number(fields.get("replicas") ?? 0),
       boot: Number(fields.get("boot") ?? 0),
       reachableGroups: fields.get("reachable-groups")?.split(",").map(Number) ?? [],
+      splits: Number(fields.get("splits") ?? 0),
       atMs: nowMs,
     });
     return true;
@@ -147,5 +150,6 @@ export function reportMessage(report: NodeReport): AdminMessage {
   if (replicas !== 0) args.push("replicas", String(replicas));
   if (boot !== 0) args.push("boot", String(boot));
   if (reachableGroups.length > 0) args.push("reachable-groups", reachableGroups.join());
+  if (report.splits > 0) args.push("splits", String(report.splits));
   return { kind: "admin", id: NO_TASK, args };
 }

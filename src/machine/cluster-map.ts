@@ -85,6 +85,34 @@ export interface Placement {
   readonly actions: readonly Action[];
 }
 
+/** A split in progress, see `split/steps.ts`. The nodes, tenants, namespaces and groups are those that leave. */
+export interface Split {
+  readonly stage: "moving" | "sealed" | "committed";
+  readonly nodes: readonly NodeId[];
+  readonly tenants: readonly string[];
+  /** The namespaces of the tenants, and a share of the unused ones. */
+  readonly namespaces: readonly number[];
+  /** The client address of every node, on both sides. */
+  readonly addresses: readonly { readonly node: NodeId; readonly address: string }[];
+  /** Empty while the stage is `moving`. */
+  readonly groups: readonly GroupId[];
+  /** The voters of the new cluster's group 0. Empty until the split is committed. */
+  readonly voters: readonly NodeId[];
+}
+
+/** Everything that was on the other side of a completed split. It is kept for ever [X1]. */
+export interface ForeignPart {
+  readonly cluster: string;
+  readonly nodes: readonly NodeId[];
+  /** The client addresses that the nodes had at the time. */
+  readonly addresses: readonly string[];
+  readonly groups: readonly GroupId[];
+  readonly namespaces: readonly number[];
+  readonly tenants: readonly string[];
+  /** The users of those tenants. */
+  readonly users: readonly string[];
+}
+
 export interface ClusterMap {
   /** Increases with each change. */
   readonly version: number;
@@ -102,6 +130,13 @@ export interface ClusterMap {
   readonly stateBytesMax?: number;
   /** Absent while every node hosts every group. */
   readonly placement?: Placement;
+  readonly split?: Split;
+  /** The placement version at which the groups were last sealed or unsealed, see `split/seal.ts`. */
+  readonly sealVersion?: number;
+  /** One part for each split, oldest first. */
+  readonly foreign?: readonly ForeignPart[];
+  /** Set in a cluster that a split has created: its id, which overrides that of the data directories, and its first nodes. */
+  readonly origin?: { readonly cluster: string; readonly founders: readonly NodeId[] };
 }
 
 export type MapChange =

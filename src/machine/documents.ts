@@ -15,6 +15,7 @@ const NAMES = [
   "vote-fence",
   "cluster-nodes",
   "redlock-quorum",
+  "split-seed",
 ] as const;
 
 export type DocumentName = (typeof NAMES)[number];

@@ -197,6 +197,16 @@ export function mapRefusal(reason: string): ErrorReply {
   return errorReply(`ERR ${reason}`);
 }
 
+/** The error for a tenant, a user or the default databases, if a split has given them to another cluster [X1]. */
+export function wrongCluster(
+  subject: string,
+  { cluster, addresses }: { readonly cluster: string; readonly addresses: readonly string[] },
+): ErrorReply {
+  return errorReply(
+    `WRONGCLUSTER after a split, cluster ${cluster} has ${subject}; connect to ${addresses.join(",")}`,
+  );
+}
+
 export const FOREIGN_KEY = limitReply(
   "CROSSSLOT Script attempted to access a key of another group; use one {hash tag} in all its keys",
 );

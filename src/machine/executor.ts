@@ -34,7 +34,7 @@ import type { ReplyWindows } from "./reply-window.ts";
 import { escapeScriptReply } from "./result-encoding.ts";
 import { scriptNeeds } from "./results.ts";
 import { RunningScript } from "./running-script.ts";
-import type { ScriptCache } from "./script-cache.ts";
+import type { Script, ScriptCache } from "./script-cache.ts";
 import { COMMON } from "./script-cache.ts";
 import type { MachineCommands, ScriptEngine, ScriptOutcome } from "./script/port.ts";
 import type { TenantWork } from "./tenant-work.ts";
@@ -87,6 +87,10 @@ export class Executor implements OperationHost {
 
   hasScript(sha: string): boolean {
     return this.#scripts.body(sha) !== null;
+  }
+
+  loadedScripts(): readonly Script[] {
+    return this.#scripts.loaded();
   }
 
   loadScript({ sha, body, tenant = COMMON }: ScriptLoadOperation): Reply {

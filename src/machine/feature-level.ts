@@ -131,6 +131,8 @@ export const FEATURES = {
   lockView: 7,
   /** A failed `SET … NX` can wait in the lock's queue, see `locks/nx-request.ts`. */
   nxWait: 7,
+  /** A cluster can split in two. Groups then log seals, and the cluster map lists what the other cluster has. */
+  split: 7,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -9,6 +9,7 @@ import { GROUPS_MAX, PLACEMENT_ACTIONS_KEPT_MAX } from "../base/limits.ts";
 import { REPLICA_COUNTS } from "../base/replica-counts.ts";
 import type { Action, ActionNote, ClusterMap, MoveRequest, Placement } from "./cluster-map.ts";
 import { foundedGroups, foundersOf } from "./cluster-map.ts";
+import { isForeignGroup } from "./split/sides.ts";
 
 export type PlacementEdit =
   /** Turns placement on, or changes the replica count. `hosts` has one list for every group. */
@@ -138,8 +139,8 @@ function withReplicas(
 ): PlacedMap | string {
   if (!REPLICA_COUNTS.includes(replicas)) return "the replica count must be 3 or 5";
   if (lists.length !== foundedGroups(map)) return "a group was created at the same time; retry";
-  for (const hosts of lists) {
-    const error = countError(hosts, replicas);
+  for (const [group, hosts] of lists.entries()) {
+    const error = countError(hosts, isForeignGroup(map, group) ? 0 : replicas);
     if (error !== null) return error;
   }
   return { ...map, placement: { ...map.placement, replicas, hosts: lists.map(ascending) } };

@@ -123,6 +123,11 @@ export class ScriptCache {
     return this.#bodies.keys();
   }
 
+  /** Returns the scripts that SCRIPT LOAD has added, in the same order on all replicas. */
+  loaded(): readonly Script[] {
+    return this.#all().filter(({ loaded }) => loaded);
+  }
+
   body(sha: string): string | null {
     return this.#bodies.get(sha)?.body ?? null;
   }

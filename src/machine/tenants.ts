@@ -5,6 +5,7 @@
  * the limits.
  */
 import { assert } from "../base/assert.ts";
+import { namespaceOf } from "../base/key-slots.ts";
 import { FIRST_TENANT_DATABASE, TENANTS_DATABASE, TENANTS_MAX } from "../base/limits.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { endWaitUngranted } from "./locks/end-wait-ungranted.ts";
@@ -41,14 +42,15 @@ export function databaseOf(record: TenantRecord): number {
 
 /**
  * A database that no tenant has; null where there are as many as may be. It is none that was given up a moment ago, as
- * long as there are others: a node that is behind may still have connections to that.
+ * long as there are others: a node that is behind may still have connections to that. It is in none of the
+ * `reserved` namespaces.
  */
-export function freeDatabase(keyspace: Keyspace): number | null {
+export function freeDatabase(keyspace: Keyspace, reserved: readonly number[]): number | null {
   const taken = new Set(recordsOf(keyspace).map(([, record]) => databaseOf(record)));
   for (let index = 0; index < TENANTS_MAX; index += 1) {
     // Each record that is written takes a token.
     const db = FIRST_TENANT_DATABASE + ((keyspace.tokenCounter + index) % TENANTS_MAX);
-    if (!taken.has(db)) return db;
+    if (!taken.has(db) && !reserved.includes(namespaceOf(db))) return db;
   }
   return null;
 }

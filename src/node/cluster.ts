@@ -155,6 +155,12 @@ export function logEvent(log: Logger, event: NodeEvent): void {
         "deleted the local replica of a group that runs on other nodes",
       );
       return;
+    case "split":
+      log.info(
+        { cluster: event.cluster, other: event.other },
+        "a split has separated this node's cluster from another one",
+      );
+      return;
     case "replicas-ignored":
       log.warn(
         `--replicas ${event.replicas} has no effect, because ${event.reason}; PAXOS.REPLICAS sets the count`,

@@ -119,6 +119,13 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       onEvent: (event) => {
         logEvent(log, event);
       },
+      dataConnections: () => server.dataConnections().map(({ session }) => session),
+      onSplit: () => {
+        // A client with a session-bound lock must learn that this node can no longer keep its session alive.
+        for (const connection of server.dataConnections()) {
+          if (core.routes.databaseError(connection.session.db) !== null) connection.kill();
+        }
+      },
       onPublished: (channel, message, sharded) => {
         server.pubsub.deliver(channel, message, sharded);
       },

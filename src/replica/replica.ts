@@ -144,6 +144,11 @@ export class Replica implements GroupHost {
     return !this.#checkpoints.isWriting(id) && !this.#receiver.isBusy(id);
   }
 
+  /** False while a snapshot of the group is being received, or the disk would fail to store one. */
+  mayInstall(id: GroupId): boolean {
+    return !this.#receiver.isBusy(id) && !this.disk.isUnhealthy;
+  }
+
   /** Deletes a closed replica for which {@link mayRemove} is true. Calls `done` once the deletion is durable. */
   removeGroup(mark: DropMark, done: () => void): void {
     const group = this.group(mark.group);
@@ -158,7 +163,7 @@ export class Replica implements GroupHost {
     this.disk.drop(mark, done);
   }
 
-  /** Requests a snapshot that includes log index `slot`, for a group that is not hosted here. */
+  /** Requests a snapshot that includes log index `slot`, for a group that is not hosted here or starts a new log. */
   fetchSnapshot(from: NodeId, slot: Slot, target: SnapshotTarget): void {
     if (!this.context.isStopping && !this.disk.isUnhealthy)
       this.#receiver.needed(target, from, slot);

@@ -14,6 +14,7 @@ import type { PeerContext } from "../group/context.ts";
 import type { NodeEvent } from "../group/node-event.ts";
 import { levelRefusal } from "../machine/feature-level.ts";
 import type { Machine } from "../machine/machine.ts";
+import { SPLIT_INDEX_GAP } from "../machine/split/seed.ts";
 import type { Member } from "../paxos/members.ts";
 import type { SnapshotChunkMessage } from "../wire/peer-messages.ts";
 import { decodeGroupMeta, decodeStateRow } from "../wire/state-codec.ts";
@@ -148,7 +149,9 @@ export class SnapshotReceiver {
     const { featureLevel } = group.machine;
     if (level > featureLevel) return levelRefusal("the state", level, featureLevel);
     if (appliedSlot <= group.machine.appliedSlot) return NOT_NEEDED;
-    const { requiredMember } = group;
+    // The log that a split has started is only for the members of the new cluster [X3].
+    const isNewLog = appliedSlot - group.machine.appliedSlot >= SPLIT_INDEX_GAP / 2;
+    const { requiredMember = isNewLog ? this.#context.self : undefined } = group;
     if (requiredMember !== undefined && !head.members.some(({ id }) => id === requiredMember)) {
       return "it does not list this node as a member";
     }

@@ -78,29 +78,34 @@ export class LockSessions {
    */
   attach(session: LockSession, sink: ReplySink): void {
     const { id } = session;
-    const { self, boot, groups, everyGroup } = this.#context;
+    const { self, boot, everyGroup } = this.#context;
+    let groups = this.#context.groups.map((group) => group.id);
     session.isResuming = true;
     const attach = { kind: "lock-session-attach", session: id, node: self, boot } as const;
     const finish = (replies: readonly Reply[]): void => {
-      this.#attached(session, replies, (reply) => {
+      this.#attached(session, { groups, replies }, (reply) => {
         if (!isError(reply)) session.isResuming = false;
         sink.resolve(reply);
       });
     };
+    // A split may have taken groups away since the replies were requested.
+    const finishInAll = (replies: readonly Reply[]): void => {
+      groups = this.#context.groups.map((group) => group.id);
+      finish(replies.length > groups.length ? [errors.SPLIT_INTERRUPTED] : replies);
+    };
     const isEnd = (operation: Operation): boolean =>
       operation.kind === "lock-session-end" && operation.session === id;
     const replies = groups.map((): Reply => null);
-    const { length } = replies;
-    let missing = length;
-    for (let group = 0; group < length; group += 1) {
+    let missing = replies.length;
+    for (const [index, group] of groups.entries()) {
       session.touched.add(group);
       const resolve = (reply: Reply): void => {
-        replies[group] = reply;
+        replies[index] = reply;
         missing -= 1;
         if (missing === 0) {
           // Some of the session's locks may be in transit between groups, so the resume must be repeated once
           // they have arrived.
-          if (replies.some(isMoved)) everyGroup.send(attach, { resolve: finish });
+          if (replies.some(isMoved)) everyGroup.send(attach, { resolve: finishInAll });
           else finish(replies);
         }
         session.replied(group);
@@ -113,8 +118,15 @@ export class LockSessions {
     }
   }
 
-  /** Combines the replies of all groups, which are ordered by group id. */
-  #attached(session: LockSession, replies: readonly Reply[], done: (reply: Reply) => void): void {
+  /** Combines the replies of all groups, which are in the order of `groups`. */
+  #attached(
+    session: LockSession,
+    {
+      groups,
+      replies,
+    }: { readonly groups: readonly GroupId[]; readonly replies: readonly Reply[] },
+    done: (reply: Reply) => void,
+  ): void {
     const error = replies.find(isError);
     if (error !== undefined) {
       done(error);
@@ -136,7 +148,8 @@ export class LockSessions {
       const resolve = (reply: Reply): void => {
         if (cleared.push(reply) === losses.length) done(cleared.find(isError) ?? null);
       };
-      for (const [group, { lossRow }] of losses) {
+      for (const [index, { lossRow }] of losses) {
+        const group = groups[index] as GroupId;
         this.#context.group(group).write(clearLossOperation(session.id, lossRow), { resolve });
       }
     }

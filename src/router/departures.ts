@@ -4,6 +4,7 @@
  */
 import type { GroupId } from "../base/ids.ts";
 import type { KeySlots } from "../base/key-slots.ts";
+import { findGroup } from "../group/group.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Departure } from "../machine/moves/move-steps.ts";
 import { departureOf, moveOperation } from "../machine/moves/move-steps.ts";
@@ -40,8 +41,8 @@ export class Departures {
    */
   ask(transfer: SlotTransfer, done: (departure: Departure) => void): void {
     const { from, to } = transfer;
-    const source = this.#context.groups[from];
-    const target = this.#context.groups[to];
+    const source = findGroup(this.#context.groups, from);
+    const target = findGroup(this.#context.groups, to);
     // Slots are unavailable in transit, so they must not leave for a group without a leader.
     if (source === undefined || target === undefined || target.summary.leader === 0) return;
     if (target.summary.leaderless || source.summary.ownership.outgoing !== null) return;

@@ -70,14 +70,14 @@ export class EveryGroup {
     // A write must run in all groups or in none, so it continues when its client gives up.
     const context = { witness: sink.context?.witness ?? null, client: sink.context?.client };
     let missing = groups.length;
-    for (const { id: group, summary } of groups) {
+    for (const [index, { id: group, summary }] of groups.entries()) {
       const { version } = summary.ownership;
       const own = visitsSlots && version !== 0 ? guarded(operation, { version }) : operation;
       this.#context.group(group)[method](own, {
         context,
         isOvertaken: sink.isOvertaken,
         resolve: (reply) => {
-          replies[group] = reply;
+          replies[index] = reply;
           missing -= 1;
           if (missing > 0) return;
           // If an earlier attempt has applied the write in some groups, the reply must not say that nothing was done.

@@ -332,6 +332,22 @@ export class ForwardQueue implements ForwardPort {
     if ((tick - this.#progressTick) * timings.tickMs >= timings.forwardRetryMs) this.resendAll();
   }
 
+  /**
+   * Ends all requests, because a split has cut this node off from the log that they were meant for. A request that cannot
+   * have taken effect gets `error`.
+   */
+  abandon(error: Reply): void {
+    const unsent = this.#unsent;
+    this.#unsent = [];
+    for (const item of [...this.#sentInOrder()]) {
+      this.settle(item, !item.read && item.exposures > 0 ? errors.SPLIT_UNDECIDED : error);
+    }
+    for (const item of unsent) {
+      this.#load.remove(1, item.bytes);
+      item.reply(error);
+    }
+  }
+
   /** Sends no-ops for abandoned writes, which the leader may not have proposed yet. */
   #cancelAbandoned(): void {
     const leader = this.#leader;

@@ -23,6 +23,13 @@ export interface RouterOptions {
   readonly zone?: string;
   /** Turns placement on with this replica count, once all nodes have the same value. @default 0, which does not */
   readonly replicas?: number;
+  /** Lists the client connections that a split may put on the wrong side. */
+  readonly dataConnections?: () => readonly {
+    readonly db: number;
+    readonly address: string;
+    readonly user: string;
+    readonly name: string;
+  }[];
   /** PAXOS.STATUS reports this and the following options. */
   readonly cluster?: string;
   readonly version?: string;
@@ -32,7 +39,7 @@ export interface RouterOptions {
 
 export interface NodeContext extends PeerContext {
   readonly options: RouterOptions;
-  /** All groups of the cluster, indexed by id. The array grows when a group is added. */
+  /** All groups of the cluster, ordered by id. A split leaves gaps, so use `findGroup` to look one up. */
   readonly groups: readonly Group[];
   /** The groups that have a replica on this node, ordered by id. */
   readonly hosted: readonly HostedGroup[];
@@ -46,7 +53,7 @@ export interface NodeContext extends PeerContext {
   readonly everyGroup: { send(operation: Operation, sink: GroupsSink): void };
   /** The lowest memory limit of this node and of the members that have reported theirs. */
   readonly stateBytesMax: number;
-  /** The group must exist. */
+  /** The group must exist. A group that a split has given to another cluster rejects all requests. */
   group(id: GroupId): Group;
   /** See `Scripts.body`. */
   readonly scripts: { body(sha: string): string | null };

@@ -12,6 +12,7 @@
 import { present } from "../base/assert.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { KeySlot, KeySlots } from "../base/key-slots.ts";
+import { databaseOfSlot } from "../base/key-slots.ts";
 import {
   FORWARDED_BYTES_MAX,
   FORWARDED_NODE_OPERATIONS_MAX,
@@ -29,6 +30,7 @@ import { evalOperation } from "../machine/operation.ts";
 import { EVERY_SLOT, isMoved, neededSlot } from "../machine/results.ts";
 import type { NodeContext } from "./node-context.ts";
 import * as errors from "../group/error-replies.ts";
+import { findGroup } from "../group/group.ts";
 import { InFlightLimit } from "../group/in-flight-limit.ts";
 import { mayHaveFailed } from "../group/reply-outcome.ts";
 import type { Departures } from "./departures.ts";
@@ -167,7 +169,8 @@ export class Router {
       return evalOperation({ db, sha, body, keys, args, readOnly, access, confinedTo });
     }
     if (!this.#context.routes.hasMoved || !needsGuard(operation)) return operation;
-    if ((this.#context.groups[group]?.summary.ownership.version ?? 0) === 0) return operation;
+    if ((findGroup(this.#context.groups, group)?.summary.ownership.version ?? 0) === 0)
+      return operation;
     const slot = present(request.slots[0], "an operation without keys has an anchor");
     const ticket = request.sink.anchor?.ticket ?? 0;
     return guarded("ticket" in operation ? { ...operation, ticket } : operation, { slot });
@@ -266,7 +269,16 @@ export class Router {
     const { slots } = request;
     if (slots.length === 0 && sink.anchor !== undefined)
       return this.#findTicket(request, sink.anchor.ticket);
-    const group = routes.groupOfSlots(slots, databaseOf(operation));
+    const [first] = slots;
+    const db = first === undefined ? databaseOf(operation) : databaseOfSlot(first);
+    const foreign = routes.databaseError(db);
+    if (foreign !== null) {
+      // A transaction without keys names no database, so it may come from any tenant.
+      if (first === undefined) this.#dispatch(this.#takeFirst(lane), 0);
+      else this.#takeFirst(lane).sink.resolve(foreign);
+      return true;
+    }
+    const group = routes.groupOfSlots(slots, db);
     // A request that needs a tie is rejected only after it, so that the client's retry finds its slots in one group.
     if ((group !== NO_GROUP || isSplittable(operation)) && lane.hasConflictAfter(request)) {
       this.#takeFirst(lane).sink.resolve(MOVED);

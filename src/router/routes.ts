@@ -5,11 +5,14 @@
 import { groupOfHashSlot, groupOfKey, HASH_SLOTS } from "../base/hash-slot.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { KeySlot } from "../base/key-slots.ts";
-import { keySlot, KeySlots, namespaceOf } from "../base/key-slots.ts";
+import { keySlot, KeySlots, namespaceOf, NAMESPACES } from "../base/key-slots.ts";
+import type { ErrorReply } from "../base/reply.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { Group } from "../group/group.ts";
-import type { ClusterMap } from "../machine/cluster-map.ts";
+import { findGroup } from "../group/group.ts";
+import type { ClusterMap, ForeignPart } from "../machine/cluster-map.ts";
 import { decodeMap } from "../machine/cluster-map.ts";
+import { wrongCluster } from "../machine/error-replies.ts";
 import { databaseOf, slotsOf } from "../machine/operations/table.ts";
 import type { Operation } from "../machine/operation.ts";
 
@@ -20,6 +23,11 @@ export const NO_GROUP = -1;
 const UNRESOLVED = -2;
 
 export class Routes {
+  /** The splits that this node has carried out. The map can be ahead of this list. */
+  foreign: readonly ForeignPart[] = [];
+  #foreignByNamespace: readonly (ForeignPart | undefined)[] = [];
+  /** The versions of the groups that splits have taken away, so that {@link version} keeps increasing. */
+  #foreignVersion = 0;
   readonly #groups: readonly Group[];
   readonly #catalog: Catalog;
   #foundingGroups = 1;
@@ -27,7 +35,7 @@ export class Routes {
   /** Caches the owner of each hash slot, by namespace. */
   readonly #owners = new Map<number, Int16Array>();
   #claims: { readonly owned: KeySlots; readonly contested: KeySlots } | null = null;
-  #map: { readonly text: string; readonly map: ClusterMap } | null = null;
+  #map: { readonly json: string; readonly map: ClusterMap } | null = null;
 
   constructor(groups: readonly Group[], catalog: Catalog) {
     this.#groups = groups;
@@ -49,8 +57,8 @@ export class Routes {
   }
 
   get map(): ClusterMap {
-    const text = this.#catalog.clusterMap;
-    if (this.#map?.text !== text) this.#map = { text, map: decodeMap(text, this.#foundingGroups) };
+    const json = this.#catalog.clusterMap;
+    if (this.#map?.json !== json) this.#map = { json, map: decodeMap(json, this.#foundingGroups) };
     return this.#map.map;
   }
 
@@ -62,12 +70,13 @@ export class Routes {
   /** True if every slot has exactly one owner, so no move is in transit. */
   get isWhole(): boolean {
     const { owned, contested } = this.#claimed();
-    return owned.size === KeySlots.ALL.size && contested.size === 0;
+    const foreignSlots = HASH_SLOTS * this.foreign.flatMap(({ namespaces }) => namespaces).length;
+    return owned.size + foreignSlots === KeySlots.ALL.size && contested.size === 0;
   }
 
   /** Call this when a group has been added or its slots may have changed. */
   refresh(): void {
-    let version = 0;
+    let version = this.#foreignVersion;
     for (const { summary } of this.#groups) version += summary.ownership.version;
     this.#foundingGroups = this.#catalog.foundingGroups;
     if (version === this.#version) return;
@@ -76,9 +85,36 @@ export class Routes {
     this.#claims = null;
   }
 
-  /** Returns false for {@link NO_GROUP}, and for a group that is so new that this node has not added it yet. */
+  /** Call this after `removed` have been taken out of the list of groups. */
+  separate(parts: readonly ForeignPart[], removed: readonly Group[]): void {
+    this.foreign = parts;
+    this.#foreignByNamespace = Array.from({ length: NAMESPACES }, (_, namespace) =>
+      parts.find(({ namespaces }) => namespaces.includes(namespace)),
+    );
+    for (const { summary } of removed) this.#foreignVersion += summary.ownership.version + 1;
+    this.refresh();
+  }
+
+  foreignPartOf(namespace: number): ForeignPart | undefined {
+    return this.foreign.length === 0 ? undefined : this.#foreignByNamespace[namespace];
+  }
+
+  /** Returns the error for a database that a split has given to another cluster, or null [X1]. */
+  databaseError(db: number): ErrorReply | null {
+    const namespace = namespaceOf(db);
+    const part = this.foreignPartOf(namespace);
+    if (part === undefined) return null;
+    return wrongCluster(namespace === 0 ? "the default databases" : "this tenant", part);
+  }
+
+  userError(name: string): ErrorReply | null {
+    const part = this.foreign.find(({ users }) => users.includes(name));
+    return part === undefined ? null : wrongCluster(`user ${name}`, part);
+  }
+
+  /** Returns false for {@link NO_GROUP}, for a group of another cluster, and for one that this node has not added yet. */
   knows(group: GroupId): boolean {
-    return group !== NO_GROUP && group < this.#groups.length;
+    return group !== NO_GROUP && findGroup(this.#groups, group) !== undefined;
   }
 
   groupOf(db: number, key: string): GroupId {
@@ -113,7 +149,7 @@ export class Routes {
   }
 
   ownedBy(group: GroupId): KeySlots {
-    return this.#groups[group]?.summary.slots ?? KeySlots.NONE;
+    return findGroup(this.#groups, group)?.summary.slots ?? KeySlots.NONE;
   }
 
   /** Checks whether the group owns every hash slot of the database. */

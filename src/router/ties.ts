@@ -13,6 +13,7 @@ import type { KeySlot } from "../base/key-slots.ts";
 import { KeySlots, namespaceOf } from "../base/key-slots.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import * as errors from "../group/error-replies.ts";
+import { findGroup } from "../group/group.ts";
 import type { ClusterMap, Move } from "../machine/cluster-map.ts";
 import { destinationOf, openMoves } from "../machine/cluster-map.ts";
 import type { NodeContext } from "./node-context.ts";
@@ -90,7 +91,7 @@ export class Ties {
   /** Reports the slot transfers that failed because the target group had no memory for them. */
   findRefused(): void {
     for (const [from, { number, slots }] of this.#packets) {
-      const facts = this.#context.groups[from]?.summary.ownership;
+      const facts = findGroup(this.#context.groups, from)?.summary.ownership;
       if (facts === undefined || facts.sent < number || facts.outgoing?.number === number) continue;
       this.#packets.delete(from);
       if (facts.returned === number) this.#onRefused(slots, errors.NO_ROOM_TO_TIE);

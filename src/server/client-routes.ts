@@ -6,6 +6,7 @@ import { namespaceOf } from "../base/key-slots.ts";
 import { preferredLeader } from "../cluster/leadership-policy.ts";
 import type { ClientNode } from "../commands/plan.ts";
 import type { ClientRoutesPort, NodeRange } from "../commands/server-port.ts";
+import { findGroup } from "../group/group.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { hostsOf, placementVersion } from "../machine/placement.ts";
 import type { NodeContext } from "../router/node-context.ts";
@@ -81,7 +82,7 @@ export class ClientRoutes implements ClientRoutesPort {
   redirectTarget(db: number, slot: HashSlot): ClientNode | null {
     if (!this.#redirects) return null;
     const { routes, groups, clock, self } = this.#context;
-    const group = groups[routes.groupOfSlot(namespaceOf(db) * HASH_SLOTS + slot)];
+    const group = findGroup(groups, routes.groupOfSlot(namespaceOf(db) * HASH_SLOTS + slot));
     if (group === undefined || group.hosted !== null) return null;
     const { leaderless, leaseMs, members } = group.summary;
     const { ranges, sinceMs } = this.#table(db);

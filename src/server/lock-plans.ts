@@ -4,7 +4,6 @@
  * A command that may wait blocks its connection, as BLPOP does in Redis: later commands run only after it has replied.
  */
 import { unreachable } from "../base/assert.ts";
-import type { GroupId } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { LockPlan } from "../commands/plan.ts";
 import type { LockPort } from "../commands/server-port.ts";
@@ -171,20 +170,20 @@ export class LockPlans {
     const edges: Reply[] = groups.map(() => null);
     const cycles: Reply[] = groups.map(() => null);
     let missing = 2 * groups.length;
-    const take = (into: Reply[], group: GroupId, reply: Reply): void => {
-      into[group] = reply;
+    const take = (into: Reply[], index: number, reply: Reply): void => {
+      into[index] = reply;
       missing -= 1;
       if (missing === 0) sink.resolve(plan.merge(edges, cycles));
     };
-    for (const { id } of groups) {
+    for (const [index, { id }] of groups.entries()) {
       this.#core.group(id).readBehindWrites(plan.edges, {
         resolve: (reply) => {
-          take(edges, id, reply);
+          take(edges, index, reply);
         },
       });
       this.#core.group(id).readBehindWrites(plan.cycles, {
         resolve: (reply) => {
-          take(cycles, id, reply);
+          take(cycles, index, reply);
         },
       });
     }

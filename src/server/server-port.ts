@@ -2,6 +2,7 @@
 import { createHash, randomBytes, randomInt } from "node:crypto";
 import { DATABASES } from "../base/limits.ts";
 import type { Clock } from "../base/ports.ts";
+import { clusterIdOf } from "../cluster/status.ts";
 import { AclLog } from "../commands/acl-log.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import type { GroupStatistics, TenantUsage } from "../commands/statistics.ts";
@@ -46,11 +47,13 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     version: VERSION,
     runId: randomBytes(20).toString("hex"),
     get groups() {
-      return node.groups.length;
+      return node.groupCount;
     },
     featureLevel: () => Math.min(...node.groups.map(({ summary }) => summary.level)),
     nodeId: node.self,
-    cluster: node.status().cluster,
+    get cluster() {
+      return clusterIdOf(node);
+    },
     sentinelMaster: configuration.sentinelMaster,
     sentinelAuth: configuration.sentinelAuth,
     rememberMasterName: (db, name) => {
@@ -62,6 +65,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     wallMicroseconds,
     random: () => randomInt(0x1_0000_0000),
     slots: slotsPort(node),
+    foreign: node.routes,
     routes: options.routes,
     *sessions() {
       for (const connection of server.connections()) yield connection.session;

@@ -285,6 +285,12 @@ export class Server {
     return this.#connections.values();
   }
 
+  /** Returns the connections of tenants, and the others that have used keys or channels. */
+  dataConnections(): Connection[] {
+    const all = [...this.#connections.values()];
+    return all.filter(({ session }) => session.usesData || isTenantDatabase(session.db));
+  }
+
   connection(id: number): Connection | undefined {
     return this.#connections.get(id);
   }

@@ -19,6 +19,7 @@ export class ClientSession implements Session {
   readonly connectedAtMs: number;
   lastCommandAtMs: number;
   lastCommand = "";
+  usesData = false;
   protocol: 2 | 3 = 2;
   db: number;
   /** True for an administrator who has switched to a tenant's database. */

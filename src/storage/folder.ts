@@ -19,6 +19,7 @@ import { dirname, join } from "node:path";
 import { assert } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
 import { GROUPS_MAX } from "../base/limits.ts";
+import { isDescendantOf } from "../base/lineage.ts";
 import { ownFolder } from "./folder-owner.ts";
 import {
   BOOT_ROW,
@@ -235,7 +236,8 @@ function check(bytes: Uint8Array | undefined, options: StorageOptions): FolderMe
 
 function checkExpected(meta: FolderMeta, { directory, expect = {} }: StorageOptions): void {
   const { clusterId = meta.clusterId, nodeId = meta.nodeId, groups = meta.groups } = expect;
-  if (clusterId !== meta.clusterId) {
+  // A split changes the id in group 0, but not here. The node starts with the old or the new id.
+  if (clusterId !== meta.clusterId && !isDescendantOf(clusterId, meta.clusterId)) {
     throw new StorageOpenError(
       "other-cluster",
       `the data directory ${directory} belongs to cluster ${meta.clusterId}, not ${clusterId}; ` +

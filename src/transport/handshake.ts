@@ -28,6 +28,8 @@ import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
 import { PEER_HANDSHAKE_BYTES_MAX } from "../base/limits.ts";
+import type { Lineage } from "../base/lineage.ts";
+import { isDescendantOf, parentClusterId } from "../base/lineage.ts";
 
 export const HANDSHAKE_VERSION = 2;
 
@@ -82,6 +84,7 @@ export const REFUSAL_CODES = [
   "tls",
   "certificate",
   "storage",
+  "split",
 ] as const;
 
 export type RefusalCode = (typeof REFUSAL_CODES)[number];
@@ -256,6 +259,8 @@ export interface Acquaintance {
   readonly member: boolean;
   /** It was among the peers and no longer is. */
   readonly removed: boolean;
+  /** Set if a split has made it one of the first nodes of this cluster, or a node of another one. */
+  readonly split?: "founder" | "foreign" | undefined;
   /** Of its data folder, as remembered. */
   readonly incarnation: string | null;
   /** The highest number of a start that was seen of that folder, or 0. */
@@ -287,7 +292,7 @@ export function refusalOf(
   },
 ): Refusal | null {
   return (
-    refuseCluster(self, other) ??
+    refuseCluster(self, other, call.known) ??
     refuseNumber(self, other, call) ??
     refuseLevel(self, other, call.levelInUse) ??
     refuseSettings(self, other) ??
@@ -297,8 +302,20 @@ export function refusalOf(
   );
 }
 
-function refuseCluster(self: Identity, other: Identity): Refusal | null {
+/**
+ * The leaving nodes of a split switch to the new cluster id one by one, and their groups must keep working meanwhile.
+ * A node that has not switched cannot know whether it is leaving, so the node with the new id decides.
+ */
+function refuseCluster(self: Identity, other: Identity, known: Acquaintance): Refusal | null {
   if (self.clusterId === other.clusterId) return null;
+  if (parentClusterId(other.clusterId) === self.clusterId && known.split !== "foreign") return null;
+  if (parentClusterId(self.clusterId) === other.clusterId && known.split === "founder") return null;
+  if (isDescendantOf(self.clusterId, other.clusterId)) {
+    return {
+      code: "split",
+      reason: `a split has taken node ${self.node} from cluster "${other.clusterId}" to cluster "${self.clusterId}"; to add a node there, start it with that --cluster-id`,
+    };
+  }
   return {
     code: "cluster",
     reason: `node ${other.node} belongs to cluster "${other.clusterId}", node ${self.node} to cluster "${self.clusterId}"; correct the address in --peers, or give new nodes the same --cluster-id`,
@@ -382,6 +399,12 @@ function refuseSettings(self: Identity, other: Identity): Refusal | null {
 }
 
 function refuseMember(self: Identity, other: Identity, known: Acquaintance): Refusal | null {
+  if (known.split === "foreign" && !known.member) {
+    return {
+      code: "unknown",
+      reason: `a split has taken node ${other.node} out of the cluster of node ${self.node}; it switches to its new cluster when it reaches a node of that cluster`,
+    };
+  }
   if (known.removed) {
     return {
       code: "removed",
@@ -437,4 +460,10 @@ function twoPasts(node: NodeId): string {
     `copy; if not, stop node ${node}, empty its data directory, add it under a new node id ` +
     `with --join yes and PAXOS.ADDNODE, and remove node ${node} with PAXOS.REMOVENODE`
   );
+}
+
+/** Returns {@link Acquaintance.split}. `lineage` is null before the first split. */
+export function splitRoleOf(lineage: Lineage | null, node: NodeId): Acquaintance["split"] {
+  if (lineage?.foreignNodes.includes(node) === true) return "foreign";
+  return lineage?.founders.includes(node) === true ? "founder" : undefined;
 }

@@ -17,6 +17,7 @@ import { formatEndpoint } from "../base/address.ts";
 import { assert } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
 import { PEER_HANDSHAKES_MAX } from "../base/limits.ts";
+import type { Lineage } from "../base/lineage.ts";
 import type { PeerAddress, Transport, TransportHandler } from "../base/ports.ts";
 import type { AnswerOutcome } from "./answering.ts";
 import { Answer, TlsGate } from "./answering.ts";
@@ -24,7 +25,7 @@ import type { PeerVerdict } from "./bootstrap-check.ts";
 import type { Check, DialOutcome } from "./dialing.ts";
 import { Dial } from "./dialing.ts";
 import type { Acquaintance, Identity } from "./handshake.ts";
-import { refusalOf } from "./handshake.ts";
+import { refusalOf, splitRoleOf } from "./handshake.ts";
 import { Link } from "./link.ts";
 import type { PeerListener } from "./listener.ts";
 import { sharedLookup } from "./lookup.ts";
@@ -107,6 +108,8 @@ export class PeerTransport implements Transport {
   readonly #gate: TlsGate | null;
   readonly #peers = new Map<NodeId, Peer>();
   readonly #removed = new Set<NodeId>();
+  readonly #seceded = new Set<NodeId>();
+  #lineage: Lineage | null = null;
   /** Feature levels that nodes named when they were linked last. */
   readonly #featureLevels = new Map<NodeId, number>();
   /** Nodes whose start is being made durable. */
@@ -174,6 +177,19 @@ export class PeerTransport implements Transport {
 
   featureLevelOf(node: NodeId): number | undefined {
     return this.#featureLevels.get(node);
+  }
+
+  hasSeceded(node: NodeId): boolean {
+    return this.#seceded.has(node);
+  }
+
+  setLineage(lineage: Lineage): void {
+    this.#lineage = lineage;
+    if (lineage.clusterId === this.#self.clusterId) return;
+    this.#self = { ...this.#self, clusterId: lineage.clusterId };
+    // Both were facts about the old cluster.
+    this.isRemoved = false;
+    this.#seceded.clear();
   }
 
   setPeers(peers: readonly PeerAddress[]): void {
@@ -421,6 +437,7 @@ export class PeerTransport implements Transport {
         break;
       case "refused-there":
         if (outcome.code === "removed") this.isRemoved = true;
+        if (outcome.code === "split") this.#seceded.add(peer.id);
         peer.problem = `refused: ${outcome.reason}`;
         this.#problems.warn(node, `${node} at ${address} refuses this node: ${outcome.reason}`);
         break;
@@ -586,6 +603,7 @@ export class PeerTransport implements Transport {
     return {
       member: this.#peers.has(id),
       removed: this.#removed.has(id),
+      split: splitRoleOf(this.#lineage, id),
       incarnation: start?.incarnation ?? null,
       boot: start?.boot ?? 0,
       session: start?.session ?? "",

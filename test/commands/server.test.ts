@@ -336,7 +336,7 @@ suite("commands/server", (test) => {
       ["cluster_enabled", "0"],
       ["db0", "keys=6,expires=4,avg_ttl=2500"],
       ["db3", "keys=1,expires=0,avg_ttl=0"],
-      ["groups", "8"],
+      ["groups", "2"],
       ["node_id", "1"],
       ["nodes", "3"],
       ["groups_led", "1"],

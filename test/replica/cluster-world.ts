@@ -21,6 +21,7 @@ import type {
   Transport,
 } from "../../src/base/ports.ts";
 import { NODE_STATE_BYTES_MAX } from "../../src/base/limits.ts";
+import type { Lineage } from "../../src/base/lineage.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
@@ -33,6 +34,9 @@ import type { GroupReplica } from "../../src/replica/group-replica.ts";
 import type { NodeEvent } from "../../src/group/node-event.ts";
 import type { Timings } from "../../src/group/timings.ts";
 import { NodeCore } from "../../src/core/node-core.ts";
+import type { CoreOptions } from "../../src/core/options.ts";
+import type { Identity } from "../../src/transport/handshake.ts";
+import { refusalOf, splitRoleOf } from "../../src/transport/handshake.ts";
 import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import { decodePeerBody } from "../../src/wire/peer-codec.ts";
 import { Answer, echoEngine, ManualClock, ManualScheduler, sessionIds } from "./world.ts";
@@ -326,6 +330,10 @@ export class TestNode {
   #scheduler: NodeScheduler | null = null;
   #core: NodeCore | null = null;
   peers: readonly NodeId[] = [];
+  /** Null until the running process has carried out a split. */
+  lineage: Lineage | null = null;
+  /** The connections that it reports when a split is planned. */
+  connections: ReturnType<NonNullable<CoreOptions["dataConnections"]>> = [];
   boot = 0;
 
   constructor(world: ClusterWorld, id: NodeId, initialMembers: readonly Member[]) {
@@ -348,6 +356,7 @@ export class TestNode {
     const { scheduler, options } = this.#world;
     this.boot += 1;
     this.published = [];
+    this.lineage = null;
     const own = new NodeScheduler(scheduler);
     this.#scheduler = own;
     this.disk.scheduler = own;
@@ -387,6 +396,8 @@ export class TestNode {
       },
       onSubscriptionsAsked: () => this.subscribers,
       compiles: () => true,
+      clients: { host: "", ports: new Map([["plain", 7000 + this.id]]) },
+      dataConnections: () => this.connections,
     });
     core.events.subscribe({ kinds: ["message"], stage: "publish" }, (messages) => {
       for (const { channel, message } of messages) this.published.push([channel, message]);
@@ -626,6 +637,11 @@ export class ClusterWorld {
         return true;
       },
       featureLevelOf: (id) => this.featureLevelOf(id),
+      setLineage: (lineage) => {
+        from.lineage = lineage;
+      },
+      hasSeceded: (id) =>
+        this.#mayMeet(from, this.node(id)) && refusal(this.node(id), from) === "split",
       setPeers: (peers) => {
         from.peers = peers.map(({ id }) => id);
         this.scheduler.defer(() => {
@@ -642,9 +658,8 @@ export class ClusterWorld {
         if (one.id >= other.id) continue;
         const name = pair(one.id, other.id);
         const wanted =
-          one.isUp &&
-          other.isUp &&
-          !this.#cut.has(name) &&
+          this.#mayMeet(one, other) &&
+          (refusal(one, other) ?? refusal(other, one)) === null &&
           (one.peers.includes(other.id) || other.peers.includes(one.id));
         if (wanted === this.#links.has(name)) continue;
         if (wanted) {
@@ -659,6 +674,10 @@ export class ClusterWorld {
     }
   }
 
+  #mayMeet(one: TestNode, other: TestNode): boolean {
+    return one.isUp && other.isUp && !this.#cut.has(pair(one.id, other.id));
+  }
+
   #tell(node: TestNode, peer: NodeId, connected: boolean): void {
     if (!node.isUp) return;
     const { core } = node;
@@ -668,6 +687,21 @@ export class ClusterWorld {
       else core.disconnected(peer);
     });
   }
+}
+
+/** Returns the code with which the handshake of `self` rejects `other` after a split, or null. */
+function refusal(self: TestNode, other: TestNode): string | null {
+  if (self.lineage === null && other.lineage === null) return null;
+  const identityOf = ({ id, lineage }: TestNode): Identity => ({
+    ...{ node: id, clusterId: lineage?.clusterId ?? "test", session: String(id), incarnation: "" },
+    ...{ boot: 1, initialMembers: "", groups: 1, leaseMs: 1, release: "", featureLevel: 0 },
+  });
+  const known = {
+    ...{ member: self.peers.includes(other.id), split: splitRoleOf(self.lineage, other.id) },
+    ...{ removed: false, incarnation: null, boot: 0, session: "" },
+  };
+  const call = { expected: other.id, called: other.id, levelInUse: 0, known };
+  return refusalOf(identityOf(self), identityOf(other), call)?.code ?? null;
 }
 
 function pair(one: NodeId, other: NodeId): string {

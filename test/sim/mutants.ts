@@ -820,7 +820,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a replica is deleted as soon as the map no longer lists its node",
     file: "core/hosting.ts",
-    find: "const isNeeded = !this.#isRemoved(group) && !this.#isUnused(group);",
+    find: "const isNeeded = isOurs && !this.#isRemoved(group) && !this.#isUnused(group);",
     replace:
       "const isNeeded = hostsOf(this.#context.routes.map, group.id).includes(this.#context.self);",
     flags: [...PLACED, "--faults=none"],

@@ -25,6 +25,8 @@ import {
 } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import type { SplitEdit } from "../../src/machine/split/steps.ts";
+import { splitOperation } from "../../src/machine/split/steps.ts";
 import { plan } from "../commands/fakes.ts";
 import {
   asking,
@@ -329,6 +331,38 @@ function fences(log: Recorder): void {
   log.run(moveOperation({ ...leave, view: { lastMove: 2, partners: "" } }));
 }
 
+/** Group 0 goes through every step of a split. Group 1 is empty, so it can stand in for the new group 0. */
+function split(log: Recorder): void {
+  const command = (line: string): Reply =>
+    log.run({ kind: "command", db: 0, args: line.split(" "), keys: [], write: true });
+  let version = 2;
+  const step = (edit: SplitEdit): void => {
+    const reply = log.run(splitOperation(edit, version, { action: edit.kind, reason: "test" }));
+    if (typeof reply === "number") version = reply;
+  };
+  const hosts = [4, 5, 6].map((id) => ({ id, address: `10.0.0.${id}:16379` }));
+  log.run(placementOperation({ kind: "replicas", count: 3, hosts: [[1, 2, 3]] }));
+  log.run(placementOperation({ kind: "open", hosts }));
+  for (const name of ["a", "b"]) {
+    command(`tenant set ${name} note groups 2`);
+    command(`tenant set ${name} open`);
+    command(`acl setuser user-${name} on tenant=${name}`);
+  }
+  const addresses = [1, 2, 3, 4, 5, 6].map((node) => ({ node, address: `10.0.0.${node}:6379` }));
+  const start = { kind: "split-start", nodes: [4, 5, 6], tenants: ["a"], addresses } as const;
+  const seal = { kind: "split-seal", groups: [1] } as const;
+  const members = hosts.map((host) => ({ ...host, voter: true }));
+  for (const edit of [start, { kind: "split-cancel" }, start, seal] as const) step(edit);
+  for (const edit of [{ kind: "split-unseal" }, seal] as const) step(edit);
+  log.run({ kind: "split-seal", version, closed: [0, 1] });
+  step({ kind: "split-commit", parent: "paxlock", child: "paxlock-split1", members });
+  const seed = present(log.groups[0], "there is group 0").inspect.document("split-seed");
+  step({ kind: "split-cancel" });
+  step({ kind: "split-finish" });
+  command("tenant set a note groups 2");
+  log.run({ kind: "split-found", seed }, 1);
+}
+
 function placement(log: Recorder): void {
   const note = { action: "replace node 3", reason: "it is unreachable" };
   const { text: slots } = slotOf("a");
@@ -386,4 +420,5 @@ export const SCENARIOS: readonly Scenario[] = [
   })),
   { name: "placement", level: 6, run: placement },
   { name: "cluster-nodes", level: 6, run: clusterNodes },
+  { name: "split", level: 7, run: split },
 ];

@@ -18,7 +18,7 @@ import {
 import { golden, released } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
 import { truncations } from "./damage.ts";
-import { internalEntry, placementEntry } from "./internal-samples.ts";
+import { internalEntry, placementEntry, splitEntry } from "./internal-samples.ts";
 import {
   chainedEntry,
   entry,
@@ -380,6 +380,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(placementEntry), bytes);
   });
 
+  test("split operations have their golden bytes", () => {
+    const bytes = golden("log-v2/split", () => encodeEntry(splitEntry));
+
+    assert.equal(decodeEntry(bytes), splitEntry);
+    assert.equal(encodeEntry(splitEntry), bytes);
+  });
+
   test("a guard or transaction inside a guard is rejected", () => {
     const transaction = { kind: "transaction", watched: [], operations: [] } as const;
     for (const inner of [transaction, guarded({ kind: "map-read" }, { slot: 1 })]) {
@@ -397,6 +404,7 @@ suite("wire/entry-codec", (test) => {
         transactionEntry,
         internalEntry,
         placementEntry,
+        splitEntry,
       ),
       new Set(kinds),
     );

@@ -5,6 +5,8 @@ import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import { guarded } from "../../src/machine/moves/guard.ts";
 import { changeMapOperation, placementOperation } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
+import type { SplitEdit } from "../../src/machine/split/steps.ts";
+import { splitOperation } from "../../src/machine/split/steps.ts";
 
 const request = { session: "session", node: 2, boot: 3, request: 300 };
 const asker = { ...request, address: "10.0.0.1:4000" };
@@ -96,5 +98,30 @@ export const placementEntry: Entry = {
     placementOperation({ kind: "move", ...move, to: { group: 1 } }),
     placementOperation({ kind: "note" }, { note: { action: "wait", reason: "" } }),
     { kind: "cluster-nodes", asOf: 70_000, nodes: [1, 2, 200] },
+  ],
+};
+
+const splitEdits: readonly SplitEdit[] = [
+  { kind: "split-start", nodes: [4], tenants: ["a"], addresses: [{ node: 4, address: "d:6379" }] },
+  { kind: "split-seal", groups: [1, 3] },
+  { kind: "split-unseal" },
+  { kind: "split-cancel" },
+  {
+    kind: "split-commit",
+    parent: "p",
+    child: "p-split1",
+    members: [{ id: 4, address: "d:16379", voter: true }],
+  },
+  { kind: "split-finish" },
+];
+
+export const splitEntry: Entry = {
+  ...internalEntry,
+  operations: [
+    ...splitEdits.map((edit) =>
+      splitOperation(edit, 300, { action: "split", reason: "requested" }),
+    ),
+    { kind: "split-seal", version: 301, closed: [0, 2] },
+    { kind: "split-found", seed: "{}" },
   ],
 };

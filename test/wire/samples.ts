@@ -230,6 +230,16 @@ const fields: {
     note: fc.option(recordOf({ action: text, reason: text })),
   },
   "cluster-nodes": { asOf: row, nodes: nodeList },
+  "split-change": {
+    expected: row,
+    edit: fc.oneof(
+      recordOf({ kind: tag("split-seal"), groups: fc.array(row, { maxLength: 3 }) }),
+      recordOf({ kind: tag("split-cancel") }),
+    ),
+    note: recordOf({ action: text, reason: text }),
+  },
+  "split-seal": { version: row, closed: fc.array(row, { maxLength: 3 }) },
+  "split-found": { seed: text },
   guard: {
     expected: fc.oneof(recordOf({ slot: row }), recordOf({ version: row })),
     operation: fc.oneof(

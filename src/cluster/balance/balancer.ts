@@ -19,6 +19,7 @@ import {
   recentActions,
   zoneOf,
 } from "../../machine/placement.ts";
+import { isSplitEdit, splitOperation } from "../../machine/split/steps.ts";
 import { databaseOf } from "../../machine/tenants.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { ClusterState, NodeState } from "./cluster-state.ts";
@@ -170,7 +171,11 @@ export class Balancer {
       return;
     }
     const { edit, action, reason } = plan.step;
-    this.#context.group(0).write(placementOperation(edit, { expected, note: { action, reason } }), {
+    const note = { action, reason };
+    const operation = isSplitEdit(edit)
+      ? splitOperation(edit, expected, note)
+      : placementOperation(edit, { expected, note });
+    this.#context.group(0).write(operation, {
       resolve: (reply) => {
         term.isInRound = false;
         if (!isError(reply)) this.#context.onEvent({ kind: "balance", action, reason });

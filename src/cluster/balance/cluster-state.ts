@@ -6,6 +6,8 @@ import type { Timings } from "../../group/timings.ts";
 import type { ActionNote, ClusterMap } from "../../machine/cluster-map.ts";
 import type { PlacementEdit } from "../../machine/placement.ts";
 import { hostsOf, isDraining } from "../../machine/placement.ts";
+import { ownSlots, slotsOfNamespaces } from "../../machine/split/sides.ts";
+import type { SplitEdit } from "../../machine/split/steps.ts";
 
 export interface NodeState {
   readonly id: NodeId;
@@ -31,7 +33,7 @@ export interface ClusterState {
   /** Placement must be on. */
   readonly map: ClusterMap;
   readonly nodes: readonly NodeState[];
-  /** Indexed by id. */
+  /** Ordered by id. */
   readonly groups: readonly GroupState[];
   /** The name of each tenant, by namespace. */
   readonly tenants: ReadonlyMap<number, string>;
@@ -46,7 +48,7 @@ export interface ClusterState {
 }
 
 export interface Step extends ActionNote {
-  readonly edit: PlacementEdit;
+  readonly edit: PlacementEdit | SplitEdit;
 }
 
 /** Collects the problems that the balancer cannot solve, in words for an operator. */
@@ -59,6 +61,11 @@ export function replicaCount({ map }: ClusterState): number {
 /** Returns the nodes that can take new replicas. */
 export function usableNodes({ map, nodes }: Pick<ClusterState, "map" | "nodes">): NodeId[] {
   return nodes.filter(({ id, fault }) => fault === "" && !isDraining(map, id)).map(({ id }) => id);
+}
+
+/** Returns the slots of the default namespace and of all tenants, as far as this cluster has them. */
+export function slotsInUse({ map, tenants }: ClusterState): KeySlots {
+  return slotsOfNamespaces([0, ...tenants.keys()]).intersection(ownSlots(map));
 }
 
 /** Adds up a measure over the groups that a node should host. */

@@ -102,7 +102,7 @@ export function fillLayout(state: ClusterState, layout: readonly HostSet[]): Ste
 
 /** Returns the groups that may receive slots. Group 0 is not among them, because every node applies its log. */
 function dataGroups({ map, groups }: ClusterState): GroupState[] {
-  return groups.slice(1, map.openGroups).filter(({ hasLeader }) => hasLeader);
+  return groups.filter(({ id, hasLeader }) => id !== 0 && id < map.openGroups && hasLeader);
 }
 
 function groupOn(state: ClusterState, hosts: readonly NodeId[]): GroupState | undefined {

@@ -3,22 +3,24 @@
  * continues where the previous one stopped. The first rule that applies wins:
  *
  * 1. Replace a replica on a lost node.
- * 2. Drain a node that is being removed. This is the only rule that applies while balancing is off.
+ * 2. Drain a node that is being removed. This and a split (`split-plan.ts`), which replaces the rules below, also
+ *    apply while balancing is off.
  * 3. Spread a group's replicas over more zones.
  * 4. Open a group on idle nodes, or move an unneeded group there.
  * 5. Empty group 0 and the groups that the cluster no longer needs.
  * 6. Move slots from overloaded nodes, or to underused nodes.
  */
-import { KeySlots } from "../../base/key-slots.ts";
 import type { BalanceState } from "../../commands/paxos-balance.ts";
 import { foundedGroups, openMoves } from "../../machine/cluster-map.ts";
 import { hostsOf, isBalancing } from "../../machine/placement.ts";
+import { ownGroups, ownSlots } from "../../machine/split/sides.ts";
 import { MEMBERS_MAX } from "../../paxos/membership.ts";
 import type { ClusterState, GroupState, Step, Warnings } from "./cluster-state.ts";
 import { nodesText, rateOf, replicaCount, sum, usableNodes } from "./cluster-state.ts";
 import { fillLayout, planLayout, sharesOf } from "./layout.ts";
 import { drain, hasItsHosts, repairZones, replaceLost } from "./repairs.ts";
 import { MEMORY_HIGH, moveSlots } from "./slot-moves.ts";
+import { planSplit } from "./split-plan.ts";
 
 export interface Plan {
   readonly step: Step | null;
@@ -56,13 +58,14 @@ export function desiredNodes(state: ClusterState): number | null {
 /** Returns a step, the reason for waiting, or null if there is nothing to do. */
 function nextStep(state: ClusterState, warnings: Warnings): Step | string | null {
   const { map, groups, stableMs, timings } = state;
-  if (groups.length < Math.max(map.openGroups, foundedGroups(map)))
+  if (groups.length < ownGroups(map).length || map.openGroups > foundedGroups(map))
     return "a group is being created";
   const isOn = isBalancing(map);
   const repair = (isOn ? replaceLost(state, warnings) : null) ?? drain(state, warnings);
   if (repair !== null) return repair;
   const draining = map.placement?.draining ?? [];
   if (draining.length > 0) return `draining ${nodesText(draining)}`;
+  if (map.split !== undefined) return planSplit(state, map.split);
   if (!isOn) return null;
   // Nodes are usually added or removed several at a time, and each count has its own layout.
   if (stableMs < timings.balanceMs) return "the set of healthy nodes has just changed";
@@ -107,7 +110,7 @@ function obstacleOf(state: ClusterState): string | null {
     if (group.id >= map.openGroups) return `group ${group.id} is being emptied`;
   }
   const owned = sum(groups.map(({ slots }) => slots.size));
-  return owned === KeySlots.ALL.size ? null : "hash slots are in transit";
+  return owned === ownSlots(map).size ? null : "hash slots are in transit";
 }
 
 function replicasText({ map }: ClusterState, { id }: GroupState): string {

@@ -2,6 +2,7 @@
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { ClusterMap } from "../../machine/cluster-map.ts";
 import { hostsOf, isDraining, zoneOf } from "../../machine/placement.ts";
+import { isLeaving } from "../../machine/split/sides.ts";
 import type { ClusterState, GroupState, Step, Warnings } from "./cluster-state.ts";
 import { best, bytesAt, durationText, totalAt, usableNodes } from "./cluster-state.ts";
 
@@ -106,7 +107,9 @@ export function substitute(
   if (!group.hasLeader) return "the group has no leader";
   const { map } = state;
   const hosts = hostsOf(map, group.id);
-  const others = usableNodes(state).filter((node) => !hosts.includes(node));
+  const others = usableNodes(state).filter(
+    (node) => !hosts.includes(node) && isLeaving(map, node) === isLeaving(map, leaving),
+  );
   if (others.length === 0) return "no other healthy node is available; add a node";
   const found = best(
     others.filter((node) => hasRoom(state, node, group)),

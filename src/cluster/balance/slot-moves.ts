@@ -12,7 +12,16 @@ import { COOLDOWN_INTERVALS, WINDOW_INTERVALS } from "../../group/timings.ts";
 import type { Move } from "../../machine/cluster-map.ts";
 import { hostsOf, recentActions } from "../../machine/placement.ts";
 import type { ClusterState, GroupState, Step, Warnings } from "./cluster-state.ts";
-import { best, bytesAt, rateOf, replicaCount, sum, totalAt, usableNodes } from "./cluster-state.ts";
+import {
+  best,
+  bytesAt,
+  rateOf,
+  replicaCount,
+  slotsInUse,
+  sum,
+  totalAt,
+  usableNodes,
+} from "./cluster-state.ts";
 import type { Picked, Source } from "./pick-slots.ts";
 import { pickSlots, weightOf } from "./pick-slots.ts";
 
@@ -91,14 +100,13 @@ class SlotPlanner {
   readonly #bytesHigh: number;
   readonly #isMemoryShort: boolean;
   readonly #basis: Basis;
-  /** Indexed by group. */
   readonly #groups: readonly Weighed[];
 
   constructor(state: ClusterState, shares: ReadonlyMap<GroupId, number>, warnings: Warnings) {
     this.#state = state;
     this.#warnings = warnings;
     this.#nodes = usableNodes(state);
-    this.#inUse = unionOf([0, ...state.tenants.keys()].map((id) => KeySlots.ofNamespace(id)));
+    this.#inUse = slotsInUse(state);
     this.#cooling = unionOf(coolingMoves(state).map(({ slots }) => new KeySlots(slots)));
     const bytes = this.#nodes.map((node) => bytesAt(state, node));
     this.#bytesHigh = Math.max(
@@ -195,7 +203,8 @@ class SlotPlanner {
     }));
     const measuredTotal = sum(measured.map(({ weights }) => sum(weights.values())));
     const unmeasured = measuredTotal === 0 ? 1 : UNMEASURED * measuredTotal;
-    const slotWeight = unmeasured / inUse.size;
+    // A cluster that a split has created may have no tenant left.
+    const slotWeight = unmeasured / Math.max(1, inUse.size);
     return measured.map(({ group, weights }) => ({
       ...{ group, weights, slotWeight, inUse },
       weight: weightOf({ weights, slotWeight, inUse }, group.slots),

@@ -7,6 +7,7 @@ import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { Operation } from "../operation.ts";
 import type { PlacementChange, PlacementEdit } from "../placement.ts";
 import { changedPlacement, placementVersion } from "../placement.ts";
+import { mapChangeError, placementError, withoutForeign } from "../split/rules.ts";
 
 export function changeMapOperation(change: MapChange): Operation {
   if (change.kind !== "found") return { kind: "map-change", change };
@@ -36,7 +37,9 @@ export function readMap(keyspace: Keyspace): Reply {
 }
 
 export function changeMap(keyspace: Keyspace, change: MapChange): Reply {
-  const next = changedMap(storedMap(keyspace), change, keyspace);
+  const map = storedMap(keyspace);
+  const next =
+    mapChangeError(map, change) ?? changedMap(map, withoutForeign(map, change), keyspace);
   if (typeof next === "string") return mapRefusal(next);
   keyspace.documents.set("cluster-map", JSON.stringify(next));
   return next.lastMove;
@@ -45,13 +48,15 @@ export function changeMap(keyspace: Keyspace, change: MapChange): Reply {
 export function changePlacement(keyspace: Keyspace, change: PlacementChange): Reply {
   const { edit } = change;
   const stored = storedMap(keyspace);
-  const map = edit.kind === "move" ? changedMap(stored, edit, keyspace) : stored;
+  const map =
+    placementError(stored, edit) ??
+    (edit.kind === "move" ? changedMap(stored, edit, keyspace) : stored);
   const next = typeof map === "string" ? map : changedPlacement(map, change, keyspace.wallMs);
   if (typeof next === "string") return mapRefusal(next);
   keyspace.documents.set("cluster-map", JSON.stringify(next));
   return placementVersion(next);
 }
 
-function storedMap({ documents, ownership }: Keyspace): ClusterMap {
+export function storedMap({ documents, ownership }: Keyspace): ClusterMap {
   return decodeMap(documents.get("cluster-map"), ownership.foundingGroups);
 }

@@ -147,6 +147,8 @@ function leave(keyspace: Keyspace, step: Leave): Reply {
   const { version, sent, outgoing, pausedUntilMs } = ownership.facts;
   if (outgoing !== null || nowMs < pausedUntilMs || to === ownership.group) return null;
   if (isStale(ownership, step.view)) return null;
+  // [X2]
+  if (ownership.facts.seal?.closed.includes(to) === true) return null;
   const bytesBefore = keyspace.stateBytes;
   const wanted = ownership.slots.intersection(new KeySlots(requested));
   const { slots, tooLarge, rows } = exportSlots(keyspace, wanted);

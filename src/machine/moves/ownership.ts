@@ -3,7 +3,7 @@
  * received.
  */
 import { HASH_SLOTS, slotsOfGroup } from "../../base/hash-slot.ts";
-import type { GroupId, Millis } from "../../base/ids.ts";
+import type { GroupId, Millis, Slot } from "../../base/ids.ts";
 import type { EncodedSlots } from "../../base/key-slots.ts";
 import { keySlot, KeySlots, namespaceOf } from "../../base/key-slots.ts";
 import type { Documents } from "../documents.ts";
@@ -25,6 +25,15 @@ export interface Verdict {
   readonly isTaken: boolean;
 }
 
+/** See `split/seal.ts`. */
+export interface Seal {
+  readonly version: number;
+  /** The groups to which no slots may be sent. */
+  readonly closed: readonly GroupId[];
+  /** The log index at which this version took effect. */
+  readonly since: Slot;
+}
+
 export interface OwnershipFacts {
   /** Increases whenever slots leave or enter. It is 0 while the group has its initial slots. */
   readonly version: number;
@@ -42,6 +51,8 @@ export interface OwnershipFacts {
   readonly verdicts: Readonly<Record<GroupId, Verdict>>;
   /** The id of the newest move that is known to have this group as its destination [B1]. Absent if there is none. */
   readonly fence?: number;
+  /** Absent until the first split. Only a local replica knows it: leaders do not send it with their summaries. */
+  readonly seal?: Seal;
 }
 
 type StoredOwnership = OwnershipFacts & { readonly slots: EncodedSlots };

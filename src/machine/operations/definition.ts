@@ -17,6 +17,7 @@ import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { EvalOperation, ScriptLoadOperation, TransactionOperation } from "../operation.ts";
 import type { ReplyWindows } from "../reply-window.ts";
+import type { Script } from "../script-cache.ts";
 import type { MachineCommands } from "../script/port.ts";
 import type { Fields, ValuesOf } from "./fields.ts";
 import type { RecordField } from "./record.ts";
@@ -30,6 +31,8 @@ export interface OperationHost {
   loadScript(operation: ScriptLoadOperation): Reply;
   flushScripts(): Reply;
   hasScript(sha: string): boolean;
+  /** Returns the scripts that SCRIPT LOAD has added. */
+  loadedScripts(): readonly Script[];
   runTransaction(operation: TransactionOperation): Reply;
 }
 

@@ -33,6 +33,7 @@ import * as lockReads from "./lock-reads.ts";
 import * as locks from "./locks.ts";
 import { oneOfProperties, recordOf } from "./record.ts";
 import * as scripts from "./scripts.ts";
+import * as split from "./split.ts";
 import * as strings from "./strings.ts";
 
 /** Added to the estimated size of each operation, for its code and its small fields. */
@@ -123,6 +124,7 @@ const TABLE = {
   ...scripts,
   ...command,
   ...internal,
+  ...split,
   TRANSACTION,
   GUARD,
 };

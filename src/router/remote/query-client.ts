@@ -76,6 +76,11 @@ export class QueryClient {
     }
   }
 
+  /** Fails all pending queries. */
+  abandon(): void {
+    for (const [id, query] of [...this.#pending]) this.#finish(id, query, undefined);
+  }
+
   #askNextHost(id: number, query: PendingQuery): void {
     const context = this.#context;
     const summary = this.#summary;

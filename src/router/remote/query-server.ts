@@ -1,6 +1,7 @@
 /** Answers the queries of other nodes from the local replicas. */
 import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
 import { QUERY_BYTES_MAX } from "../../base/limits.ts";
+import { findGroup } from "../../group/group.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
 import { runQuery } from "../../group/queries.ts";
 import type { SessionView } from "../../machine/locks/lock-views.ts";
@@ -22,7 +23,7 @@ export class QueryServer {
   }
 
   received(from: NodeId, { group, boot, id, call }: QueryMessage): void {
-    const hosted = this.#context.groups[group]?.hosted ?? null;
+    const hosted = findGroup(this.#context.groups, group)?.hosted ?? null;
     const found = hosted === null ? null : this.#run(hosted, call);
     const fits = found !== null && (queryAnswer.size?.(found) ?? 0) <= QUERY_BYTES_MAX;
     const answer = fits ? found : null;

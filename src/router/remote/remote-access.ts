@@ -9,6 +9,7 @@
  */
 import { present, unreachable } from "../../base/assert.ts";
 import type { GroupId, Millis, NodeId, Slot } from "../../base/ids.ts";
+import { findGroup } from "../../group/group.ts";
 import type { ReplicaPort } from "../../group/ports.ts";
 import type { Entry } from "../../machine/entry.ts";
 import type { EventKind, GroupEvent } from "../../machine/events.ts";
@@ -129,7 +130,7 @@ export class RemoteAccess {
    * snapshot at that index can then take over without a gap.
    */
   whenDelivered(group: GroupId, index: Slot, done: () => void): void {
-    const { feed } = present(this.#context.groups[group], "the group exists").remote;
+    const { feed } = present(findGroup(this.#context.groups, group), "the group exists").remote;
     const isReady = (): boolean => (feed.cursor ?? Infinity) >= index;
     if (isReady()) done();
     else this.#waiters.push({ isReady, sinceTick: this.#context.tick, done });
@@ -150,7 +151,7 @@ export class RemoteAccess {
       this.#feeds.demand(message.kinds);
       return;
     }
-    const group = this.#context.groups[message.group];
+    const group = findGroup(this.#context.groups, message.group);
     switch (message.kind) {
       case "summary":
         this.#receiveSummary(from, message, group);

@@ -7,6 +7,7 @@
  */
 import type { Ballot, GroupId, Millis, NodeId } from "../../base/ids.ts";
 import { STATE_DATABASES } from "../../base/limits.ts";
+import { findGroup } from "../../group/group.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
 import type { GroupSummary } from "../../group/summary.ts";
 import type { SummaryAckMessage, SummaryMessage } from "../../wire/remote-messages.ts";
@@ -55,7 +56,7 @@ export class SummarySender {
   }
 
   acknowledged(from: NodeId, { group, needsSlots }: SummaryAckMessage): void {
-    const hosted = this.#context.groups[group]?.hosted;
+    const hosted = findGroup(this.#context.groups, group)?.hosted;
     if (!needsSlots || hosted?.isLeader !== true || !this.#hasMajority(hosted)) return;
     this.#context.outbound.add(from, messageOf(hosted, { slots: true, counts: false }));
   }

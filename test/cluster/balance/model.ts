@@ -20,6 +20,7 @@ import { changedMap, decodeMap, foundedGroups } from "../../../src/machine/clust
 import { FEATURE_LEVEL } from "../../../src/machine/feature-level.ts";
 import type { PlacementEdit } from "../../../src/machine/placement.ts";
 import { changedPlacement, hostsOf } from "../../../src/machine/placement.ts";
+import { isSplitEdit } from "../../../src/machine/split/steps.ts";
 
 export const MINUTE = 60_000;
 const INTERVAL: number = DEFAULT_TIMINGS.balanceMs;
@@ -164,6 +165,7 @@ export class Model {
 
   #perform(step: Step): void {
     const { edit } = step;
+    if (isSplitEdit(edit)) throw new Error("the model starts no split");
     this.edit(edit, step);
     const slots = edit.kind === "move" ? new KeySlots(edit.slots) : KeySlots.NONE;
     this.steps.push({ ...step, atMs: this.nowMs, slots });

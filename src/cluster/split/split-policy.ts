@@ -1,0 +1,66 @@
+/**
+ * The parts of a split that need no operator: each leader logs the seal that the cluster map asks for, and after the
+ * point of no return the leader of group 0 removes the leaving nodes.
+ *
+ * [X4] Group 0 keeps the seed and the leaving nodes until a majority of the new cluster's voters have stored the seed.
+ * The other leaving nodes get it from those voters as a snapshot.
+ */
+import type { GroupId, NodeId } from "../../base/ids.ts";
+import type { HostedGroup } from "../../group/hosted-group.ts";
+import type { Split } from "../../machine/cluster-map.ts";
+import type { Operation } from "../../machine/operation.ts";
+import { placementVersion } from "../../machine/placement.ts";
+import { sealOperation } from "../../machine/split/seal.ts";
+import { splitOperation } from "../../machine/split/steps.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+
+export class SplitPolicy {
+  readonly #context: NodeContext;
+  /** The groups in which a write of this policy has no reply yet. */
+  readonly #writing = new Set<GroupId>();
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+  }
+
+  /** Call this periodically on every node. */
+  run(): void {
+    const { hosted, routes } = this.#context;
+    const { map } = routes;
+    if (map.sealVersion === undefined) return;
+    for (const group of hosted) {
+      if (!group.leads) continue;
+      const sealVersion = group.summary.ownership.seal?.version ?? 0;
+      if (sealVersion < map.sealVersion) this.#write(group.id, sealOperation(map, group.id));
+      else if (group.id === 0 && map.split?.stage === "committed") this.#release(group, map.split);
+    }
+  }
+
+  /** A leaving node that is no longer a member has either switched, or been given up with PAXOS.REMOVENODE. */
+  #release(group: HostedGroup, { nodes, voters }: Split): void {
+    const { members, outbound, reports, routes } = this.#context;
+    const waiting = nodes.filter((node) => members.some(({ id }) => id === node));
+    if (waiting.length === 0) {
+      const note = { action: "complete the split", reason: "the leaving nodes have left" };
+      this.#write(0, splitOperation({ kind: "split-finish" }, placementVersion(routes.map), note));
+      return;
+    }
+    const hasMajority = 2 * voters.filter((node) => waiting.includes(node)).length < voters.length;
+    const isAbsent = (node: NodeId): boolean =>
+      !outbound.isConnected(node) || reports.diskFailureOf(node) !== "";
+    const id = waiting.find((node) => outbound.hasSeceded(node) || (hasMajority && isAbsent(node)));
+    if (id !== undefined && group.changeMembers({ kind: "remove", id }) === null) {
+      this.#context.wake(0);
+    }
+  }
+
+  #write(group: GroupId, operation: Operation): void {
+    if (this.#writing.has(group)) return;
+    this.#writing.add(group);
+    this.#context.group(group).write(operation, {
+      resolve: () => {
+        this.#writing.delete(group);
+      },
+    });
+  }
+}

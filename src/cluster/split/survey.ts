@@ -1,0 +1,92 @@
+/** Asks every node for its client address, and for the connections that would be on the wrong side of a split. */
+import { formatEndpoint, parseEndpoint } from "../../base/address.ts";
+import type { Millis, NodeId } from "../../base/ids.ts";
+import { namespaceOf } from "../../base/key-slots.ts";
+import type { Reply } from "../../base/reply.ts";
+import type { WrongSideConnection } from "../../commands/paxos-split.ts";
+import type { ReplySink } from "../../group/request.ts";
+import type { Split } from "../../machine/cluster-map.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+
+/** The admin command with which one node surveys another: `paxos.survey node leaving-nodes leaving-namespaces`. */
+export const SURVEY = "paxos.survey";
+
+/** A healthy node replies much sooner. */
+const SURVEY_TIMEOUT_MS: Millis = 1_000;
+
+/** Each node lists this many connections, and counts the rest. */
+const LISTED_MAX = 20;
+
+export type Sides = Pick<Split, "nodes" | "namespaces">;
+
+export type AskNode = (args: readonly string[], sink: ReplySink) => void;
+
+export interface Survey {
+  readonly addresses: Split["addresses"];
+  /** The nodes that have not replied, so their connections are unknown. */
+  readonly silent: readonly NodeId[];
+  readonly count: number;
+  readonly connections: readonly WrongSideConnection[];
+}
+
+type SurveyReply = readonly [
+  address: string,
+  count: number,
+  connections: readonly (readonly [address: string, user: string, name: string])[],
+];
+
+export function surveyReply(context: NodeContext, args: readonly string[]): SurveyReply {
+  const { self, options, routes } = context;
+  const [nodes = [], namespaces = []] = args.slice(2).map((list) => list.split(",").map(Number));
+  const wrong = (options.dataConnections?.() ?? []).filter(({ db }) => {
+    const namespace = namespaceOf(db);
+    if (routes.foreignPartOf(namespace) !== undefined) return false;
+    return namespaces.includes(namespace) !== nodes.includes(self);
+  });
+  const listed = wrong.slice(0, LISTED_MAX);
+  return [
+    clientAddress(context),
+    wrong.length,
+    listed.map((one) => [one.address, one.user, one.name]),
+  ];
+}
+
+function clientAddress({ self, members, options: { clients } }: NodeContext): string {
+  const peer = parseEndpoint(members.find(({ id }) => id === self)?.address ?? "");
+  const host = clients?.host || (peer.ok ? peer.endpoint.host : "");
+  return formatEndpoint({ host, port: clients?.ports.get("plain") ?? 0 });
+}
+
+export function survey(
+  { members, scheduler }: NodeContext,
+  ask: AskNode,
+  { nodes, namespaces }: Sides,
+  done: (survey: Survey) => void,
+): void {
+  const replies = new Map<NodeId, Reply>();
+  let isDone = false;
+  const finish = (): void => {
+    if (isDone) return;
+    isDone = true;
+    cancel();
+    const ids = members.map(({ id }) => id);
+    const heard = ids.filter((node) => Array.isArray(replies.get(node)));
+    const of = (node: NodeId): SurveyReply => replies.get(node) as unknown as SurveyReply;
+    done({
+      addresses: heard.map((node) => ({ node, address: of(node)[0] })),
+      silent: ids.filter((node) => !heard.includes(node)),
+      count: heard.reduce((count, node) => count + of(node)[1], 0),
+      connections: heard.flatMap((node) =>
+        of(node)[2].map(([address, user, name]) => ({ node, address, user, name })),
+      ),
+    });
+  };
+  const cancel = scheduler.after(SURVEY_TIMEOUT_MS, finish);
+  for (const { id } of members) {
+    ask([SURVEY, String(id), nodes.join(), namespaces.join()], {
+      resolve: (reply) => {
+        if (replies.set(id, reply).size === members.length) finish();
+      },
+    });
+  }
+}

@@ -1,0 +1,51 @@
+/**
+ * Applies a seal, which stops a group from sending slots to the other side of a split.
+ *
+ * [X2] No slot crosses a seal. Seals are versioned, so a node with an old cluster map can neither lift a seal nor
+ * restore one that was lifted.
+ */
+import type { GroupId, Slot } from "../../base/ids.ts";
+import { KeySlots } from "../../base/key-slots.ts";
+import type { Reply } from "../../base/reply.ts";
+import type { ClusterMap } from "../cluster-map.ts";
+import type { Keyspace } from "../keyspace/keyspace.ts";
+import type { Seal } from "../moves/ownership.ts";
+import type { Operation } from "../operation.ts";
+import { closedTo } from "./sides.ts";
+
+/** The state of a group right after a seal operation. */
+export interface SealReport {
+  readonly version: number;
+  /** The log index at which this version took effect. */
+  readonly since: Slot;
+  /** The slots that the group owns or is sending. */
+  readonly slots: KeySlots;
+  /** True if slots that left before the seal are still on their way to a closed group. */
+  readonly isCrossing: boolean;
+}
+
+/** Builds the operation that gives a group the seal that the map asks for. It is idempotent. */
+export function sealOperation(map: ClusterMap, group: GroupId): Operation {
+  return { kind: "split-seal", version: map.sealVersion ?? 0, closed: closedTo(map, group) };
+}
+
+export function seal(keyspace: Keyspace, { version, closed }: Omit<Seal, "since">): Reply {
+  const { ownership, level, events } = keyspace;
+  const known = ownership.facts.seal;
+  const current =
+    known !== undefined && known.version >= version
+      ? known
+      : { version, closed, since: events.index };
+  if (current !== known) ownership.change(level, { seal: current });
+  const { outgoing } = ownership.facts;
+  const slots = ownership.slots.union(new KeySlots(outgoing?.slots ?? ""));
+  const isCrossing = outgoing !== null && current.closed.includes(outgoing.to);
+  return [current.version, current.since, slots.text, Number(isCrossing)];
+}
+
+/** Returns null for an error. */
+export function sealReportOf(reply: Reply): SealReport | null {
+  if (!Array.isArray(reply)) return null;
+  const [version, since, slots, crossing] = reply as [number, Slot, string, number];
+  return { version, since, slots: new KeySlots(slots), isCrossing: crossing === 1 };
+}

@@ -1,0 +1,245 @@
+/** Cluster splits in virtual time: the steps, nodes that fail along the way, and bad input. */
+import * as assert from "uvu/assert";
+import { KeySlots, namespaceOf } from "../../src/base/key-slots.ts";
+import { OK } from "../../src/base/reply.ts";
+import type { MapChange } from "../../src/machine/cluster-map.ts";
+import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
+import { departureOf, moveOperation } from "../../src/machine/moves/move-steps.ts";
+import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
+import { setNx } from "../replica/world.ts";
+import { suite } from "../support/suite.ts";
+import { edit, restart } from "./placed-world.ts";
+import { SPLIT, SplitWorld } from "./split-world.ts";
+
+const STAYING = "host:7001,host:7002,host:7003";
+const LEAVING = "host:7004,host:7005,host:7006";
+
+function assertSplit(rig: SplitWorld): void {
+  rig.assertServes([1, 2, 3], ["", "b", "c"]);
+  rig.assertServes([4, 5, 6], ["a"]);
+  rig.assertRejects([1, 2, 3], "a", LEAVING);
+  for (const tenant of ["", "b"]) rig.assertRejects([4, 5, 6], tenant, STAYING);
+  for (const { id, core } of rig.world.up.filter((node) => node.id <= 6)) {
+    const { cluster, nodes } = core.status();
+    const facts = [cluster, nodes.map(({ node }) => node).join(), ...core.catalog.userNames()];
+    const leaving = ["test-split1", "4,5,6", "user-a"];
+    assert.equal(facts, id > 3 ? leaving : ["test", "1,2,3", "user-b", "user-c"]);
+    assert.ok(core.routes.isWhole);
+  }
+}
+
+function changeMap({ world }: SplitWorld, node: number, change: MapChange): string {
+  return textOf(world.answered(world.node(node).write(0, changeMapOperation(change))));
+}
+
+function move(slots: KeySlots, group: number): MapChange {
+  return { kind: "move", subject: "test", slots: slots.text, counted: slots.text, to: { group } };
+}
+
+suite("cluster/split", (test) => {
+  test("each side keeps its locks, users and scripts, also after a restart, and rejects the others", () => {
+    const rig = new SplitWorld();
+    const { world } = rig;
+    const load = (sha: string, tenant: string): void => {
+      const operation = { kind: "script-load", sha, body: sha, tenant: rig.db(tenant) } as const;
+      assert.is(world.answered(world.node(1).write(0, operation)), sha);
+    };
+    for (const tenant of ["", "a", "b"]) load(`${tenant}0`.padEnd(40, "0"), tenant);
+    rig.complete(1);
+
+    assertSplit(rig);
+    const shas = world.node(5).group(0).queries.scriptShas();
+    assert.equal(shas.map(([first]) => first).sort(), ["0", "a"]);
+    assert.is(world.node(1).group(0).machine.inspect.document("split-seed"), "");
+    assert.is(rig.status(5, `check ${SPLIT}`)["stage"], "done");
+    assert.is(rig.split(5, `start ${SPLIT}`), "OK");
+    for (const node of world.up) restart(node);
+    world.pass(3_000);
+    assertSplit(rig);
+  });
+
+  test("neither cluster recreates a tenant or user of the other, and new tenants get unused databases [X1]", () => {
+    const rig = new SplitWorld();
+    rig.complete(4);
+
+    for (const [node, name] of [[1, "a"] as const, [4, "b"] as const]) {
+      const lines = [`tenant set ${name} note groups 2`, `tenant del ${name}`];
+      lines.push(`acl setuser user-${name} on`, `acl deluser user-${name}`);
+      for (const line of [...lines, `acl setuser other tenant=${name}`]) {
+        assert.match(textOf(rig.record(node, line)), /^WRONGCLUSTER /, line);
+      }
+      rig.createTenant(node, `new-${node}`);
+      assert.is(rig.run(node, { ...setNx("k", "v"), db: rig.db(`new-${node}`) }), OK);
+    }
+    assert.is(new Set(rig.databases.values()).size, rig.databases.size);
+    assert.match(textOf(rig.admin(1, "paxos.addnode 4 host:4")), "use another id");
+    assert.match(changeMap(rig, 1, move(KeySlots.ALL, 1)), "group 1 belongs to another cluster");
+    assert.match(changeMap(rig, 4, move(KeySlots.ALL, 0)), "group 0 takes no hash slots");
+    assert.match(changeMap(rig, 4, { kind: "groups", count: 1, spread: null }), "only add groups");
+    assert.is(changeMap(rig, 4, move(KeySlots.ALL, 1)), "4");
+    rig.world.until(
+      "the move ends",
+      () => rig.world.node(4).core.routes.map.moves[0]?.state === "done",
+    );
+  });
+
+  test("a node that is down at the point of no return switches when it returns, without the old cluster", () => {
+    const rig = new SplitWorld();
+    const { world } = rig;
+    rig.prepare(1);
+    for (const id of [3, 6]) world.node(id).kill();
+    world.pass(3_000);
+
+    assert.match(rig.split(1, "commit"), "no reply from nodes 3, 6");
+    assert.is(rig.split(1, "commit force"), "OK");
+    rig.awaitStage(1, "done");
+    // Node 5 needs the vote of node 6, which knows nothing of the new cluster yet.
+    for (const id of [1, 2, 4]) world.node(id).kill();
+    world.node(6).start();
+    world.pass(5_000);
+    assert.is(rig.record(6, "acl setuser admin on"), OK);
+    assert.is(rig.record(6, "acl deluser admin"), 1);
+    for (const id of [1, 2, 3, 4]) world.node(id).start();
+    world.pass(3_000);
+    assertSplit(rig);
+  });
+
+  test("leaving nodes without a majority hold up the split before and after the point of no return [X4]", () => {
+    const rig = new SplitWorld();
+    const { world } = rig;
+    rig.prepare(1);
+    for (const id of [5, 6]) world.node(id).kill();
+    world.pass(3_000);
+    assert.match(
+      rig.split(1, "commit force"),
+      "group 1 has no leader; start a majority of nodes 4, 5, 6",
+    );
+    for (const id of [5, 6]) world.node(id).start();
+    world.pass(3_000);
+
+    world.node(1).admin("paxos.split", "commit");
+    world.until("the commit", () => world.leader(0).core.routes.map.split?.stage === "committed");
+    for (const id of [4, 5, 6]) world.node(id).kill();
+    world.pass(3_000);
+    assert.match(textOf(rig.status(1)["detail"] ?? null), "waiting for nodes 4, 5, 6 to switch");
+    assert.match(rig.split(1, "cancel"), "has passed the point of no return");
+    rig.assertServes([1], ["", "b"]);
+    rig.assertRejects([1], "a", LEAVING);
+    for (const id of [4, 5, 6]) world.node(id).start();
+    rig.awaitStage(1, "done");
+    world.pass(2_000);
+    assertSplit(rig);
+  });
+
+  test("PAXOS.REMOVENODE gives up leaving nodes that never switch", () => {
+    const rig = new SplitWorld();
+    const { world } = rig;
+    rig.prepare(1);
+    world.node(1).admin("paxos.split", "commit");
+    world.until("the commit", () => world.leader(0).core.routes.map.split?.stage === "committed");
+    for (const id of [4, 5, 6]) world.node(id).kill();
+
+    assert.match(textOf(rig.admin(1, "paxos.removenode 3")), "a split is in progress");
+    for (const id of [4, 5]) assert.is(rig.admin(1, `paxos.removenode ${id}`), OK);
+    rig.awaitStage(1, "done");
+    rig.assertServes([1, 2, 3], ["", "b"]);
+  });
+
+  test("a seal stops slots until the split is cancelled, and other changes are rejected meanwhile [X2]", () => {
+    const rig = new SplitWorld();
+    const { world } = rig;
+    const slots = KeySlots.ofNamespace(namespaceOf(rig.db("a")));
+    const leave = (): number | undefined => {
+      const view = { lastMove: 1_000, partners: "" };
+      const step = { step: "leave", slots: slots.text, to: 2, move: 0, groups: 3, view } as const;
+      return departureOf(world.answered(world.node(4).write(1, moveOperation(step))))?.number;
+    };
+    rig.prepare(1);
+
+    assert.is(leave(), undefined);
+    const rejections = [
+      ...["addnode 7 host:7", "removenode 2", "replicas 5"].map((line) =>
+        textOf(rig.admin(2, `paxos.${line}`)),
+      ),
+      changeMap(rig, 2, move(slots, 2)),
+      changeMap(rig, 2, { kind: "groups", count: 5, spread: null }),
+      textOf(rig.record(2, "tenant del a")),
+      rig.split(2, "start nodes 4 5 6 tenants b"),
+    ];
+    for (const text of rejections) assert.match(text, /^ERR (a|another) split is in progress/);
+    rig.createTenant(2, "late");
+    assert.is(rig.split(5, "cancel"), "OK");
+    assert.is(rig.split(5, "cancel"), "ERR no split is in progress");
+    world.pass(1_000);
+    assert.ok(leave());
+    rig.assertServes([1, 4], ["", "a", "b"]);
+  });
+
+  test("connections on the wrong side are listed, and only FORCE goes on without them", () => {
+    const rig = new SplitWorld();
+    const client = (tenant: string) => ({
+      db: rig.db(tenant),
+      address: "c:1",
+      user: tenant,
+      name: "",
+    });
+    for (const id of [2, 5]) rig.world.node(id).connections = ["", "a", "b"].map(client);
+    const listed = (words: string): string[] => {
+      const text = JSON.stringify(rig.status(3, words)["connections"]);
+      return [...text.matchAll(/"node",(\d).*?"user","(\w?)"/g)].map(
+        ([, node, user]) => `${node}${user}`,
+      );
+    };
+
+    rig.awaitStage(3, "planned");
+    assert.equal(listed(`check ${SPLIT}`), ["2a", "5", "5b"]);
+    assert.is(rig.status(3)["stage"], "none");
+    rig.prepare(3);
+    assert.equal(listed(""), ["2a", "5", "5b"]);
+    assert.match(rig.split(3, "commit"), /^TRYAGAIN .* 3 connections are on the wrong side/);
+    assert.is(rig.split(3, "commit force"), "OK");
+  });
+
+  test("the first nodes can leave, and the new cluster balances itself and splits again", () => {
+    const rig = new SplitWorld({ nodes: 9 });
+    const { world } = rig;
+    edit(world, { kind: "balancing", on: true });
+    rig.complete(9, "nodes 1 2 3 4 5 6 tenants a b");
+    const balancer = () => world.up.slice(0, 6).find((node) => node.leads(0))?.core.balancer;
+    world.until("the new cluster is balanced", () => balancer()?.status()?.state === "balanced");
+    const { hosted } = world.node(1).core;
+    assert.ok(hosted.some(({ summary }) => summary.slots.size > 0));
+    rig.complete(1, "nodes 2 4 6 tenants b");
+
+    rig.assertServes([7, 8, 9], ["", "c"]);
+    rig.assertServes([1, 3, 5], ["a"]);
+    rig.assertServes([2, 4, 6], ["b"]);
+    rig.assertRejects([2], "c", "host:7007,host:7008,host:7009");
+    rig.assertRejects([2], "a", "host:7001,host:7003,host:7005");
+    assert.is(world.node(2).core.status().cluster, "test-split1-split2");
+  });
+
+  test("an impossible split is rejected with its cause", () => {
+    const plain = ClusterWorld.ready({ nodes: 3, groups: 1 });
+    assert.match(textOf(plain.answered(plain.node(2).admin("paxos.split"))), "needs placement");
+
+    const rig = new SplitWorld({ featureLevels: { 6: 6 } });
+    rig.world.pass(1_500);
+    const causes = {
+      "nodes 4 5 9 tenants a": "node 9 is not a member",
+      "nodes 4 5 6 tenants a x": "there is no tenant x",
+      "nodes 5 6 tenants a": "needs at least 3 nodes, but 2 would leave",
+      "nodes 3 4 5 6 tenants a": "needs at least 3 nodes, but 2 would stay",
+      "nodes 4 5 x tenants a": "a node id is a whole number",
+      "nodes 4 5 6 tenants": "syntax error",
+      [SPLIT]: "node 6 supports feature level 6",
+    };
+    for (const [words, cause] of Object.entries(causes)) {
+      assert.match(rig.split(1, `start ${words}`), cause);
+    }
+    rig.world.node(5).kill();
+    rig.world.pass(100);
+    assert.match(rig.split(1, `start ${SPLIT}`), "node 5 is unreachable");
+    assert.is(rig.split(1, "commit"), "ERR no split is in progress");
+  });
+});
