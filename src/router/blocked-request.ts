@@ -6,9 +6,12 @@ import type { ClientContext, Lane, RoutedSink } from "./lane.ts";
 export abstract class BlockedRequest {
   /** Null once the client has received its reply or has disconnected. */
   #sink: RoutedSink | null;
+  /** Outlives the sink, because a request may still be on its way to the log when its client leaves. */
+  readonly client: ClientIdentity | undefined;
 
   constructor(sink: RoutedSink) {
     this.#sink = sink;
+    this.client = sink.context?.client;
   }
 
   /** Called when the request's deadline has passed. */
@@ -34,10 +37,6 @@ export abstract class BlockedRequest {
 
   get lane(): Lane | undefined {
     return this.clientContext?.lane;
-  }
-
-  get client(): ClientIdentity | undefined {
-    return this.clientContext?.client;
   }
 
   /** Sends the reply, unless the client already has one or has disconnected. */

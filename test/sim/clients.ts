@@ -11,6 +11,7 @@ import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import { NOBODY } from "../../src/commands/lock-acquire-options.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import type { ReplySink } from "../../src/group/request.ts";
+import { identityOfClient } from "./checkers/holder-clients.ts";
 import type { Event, EventQueue } from "./event-queue.ts";
 import type { Action, Call, Outcome } from "./history.ts";
 import { MIXED_KEYS } from "./lock-clients.ts";
@@ -174,6 +175,7 @@ export class Clients {
     const group = groupOfHashSlot(hashSlot(key), groups);
     const call = this.record(client, { node, group, action });
     const sink: ReplySink = {
+      context: this.#swarm.identities ? { client: identityOfClient(client) } : undefined,
       resolve: (reply) => {
         if (call.outcome !== "pending") return;
         this.#events.cancel(timeout);

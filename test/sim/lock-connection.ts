@@ -6,11 +6,12 @@
 import type { Reply } from "../../src/base/reply.ts";
 import type { LockSession } from "../../src/router/lock-session.ts";
 import type { NodeCore } from "../../src/core/node-core.ts";
-import type { RoutedSink } from "../../src/router/lane.ts";
+import type { ClientContext, RoutedSink } from "../../src/router/lane.ts";
 import { Lane } from "../../src/router/lane.ts";
 import type { Blocker } from "../../src/server/connection.ts";
 import type { LockConnection } from "../../src/server/lock-connection.ts";
 import type { LockPlans } from "../../src/server/lock-plans.ts";
+import { identityOfConnection } from "./checkers/holder-clients.ts";
 import { dispatch } from "./dispatch.ts";
 import type { LockAsk } from "./lock-history.ts";
 import type { SimProcess } from "./process.ts";
@@ -27,6 +28,8 @@ export interface ConnectionHost {
   readonly process: SimProcess;
   readonly core: NodeCore;
   readonly plans: LockPlans;
+  /** True if writes name their client. */
+  readonly identities: boolean;
   /** The connection is closed. */
   forget(connection: SimConnection): void;
 }
@@ -38,7 +41,7 @@ export class SimConnection implements LockConnection {
   readonly #host: ConnectionHost;
   readonly #user: ConnectionUser;
   readonly #sent: (() => void)[] = [];
-  readonly #lane = new Lane();
+  readonly #context: ClientContext;
   #blocker: Blocker | null = null;
   #blocked = false;
   /** Nothing is told to the client any more. */
@@ -48,6 +51,8 @@ export class SimConnection implements LockConnection {
     this.id = id;
     this.#host = host;
     this.#user = user;
+    const client = host.identities ? identityOfConnection(id) : undefined;
+    this.#context = { lane: new Lane(), client };
     const lockSession: LockSession | null = null;
     // Odd ones hear of what they lose.
     const about = { address: `client:${id}`, name: "", blocked: false };
@@ -112,7 +117,7 @@ export class SimConnection implements LockConnection {
     __: boolean,
   ): RoutedSink {
     return {
-      context: { lane: this.#lane },
+      context: this.#context,
       resolve: (reply) => {
         this.reply(finish === undefined ? reply : finish(reply));
       },
@@ -122,7 +127,7 @@ export class SimConnection implements LockConnection {
   block(finish: ((reply: Reply) => Reply) | undefined): RoutedSink {
     this.#blocked = true;
     return {
-      context: { lane: this.#lane },
+      context: this.#context,
       resolve: (reply) => {
         this.#blocked = false;
         this.#blocker = null;

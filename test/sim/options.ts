@@ -36,6 +36,7 @@ export const USAGE = `npm run sim -- [flags]
   --cycles           those do nothing but wait for one another in cycles
   --moves            an operator moves slots and founds groups, as in a third of all runs
   --no-moves         none does
+  --identities       writes name their clients, and lock events are checked against them
   --empty-disks      nodes restart with an empty disk, as in a sixth of all runs
   --no-empty-disks   none does
   --redlock          Redlock clients vote while members change, as in a sixth of all runs
@@ -80,6 +81,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         "no-empty-disks": { type: "boolean" },
         redlock: { type: "boolean" },
         "no-redlock": { type: "boolean" },
+        identities: { type: "boolean" },
         scripts: { type: "boolean" },
         tenant: { type: "boolean" },
         polling: { type: "boolean" },
@@ -148,6 +150,10 @@ class Reader {
         given[name] = flag === switches[name];
         this.#overrides.push(`--${flag}`);
       }
+    }
+    if (this.#values["identities"] === true) {
+      given.identities = true;
+      this.#overrides.push("--identities");
     }
     this.#readPlacement(given);
     const faults = this.#faults();

@@ -328,7 +328,8 @@ export class SimNode {
     const forget = (connection: SimConnection): void => {
       this.#connections.delete(connection);
     };
-    const connection = new SimConnection(id, { process, core, plans, forget }, user);
+    const { identities } = this.#world.cluster.swarm;
+    const connection = new SimConnection(id, { process, core, plans, identities, forget }, user);
     this.#connections.add(connection);
     return connection;
   }

@@ -25,6 +25,7 @@ import { Bounds } from "./checkers/bounds.ts";
 import type { Checker, Step, WorldView } from "./checkers/checker.ts";
 import { Violation } from "./checkers/checker.ts";
 import { Elements } from "./checkers/elements.ts";
+import { HolderClients } from "./checkers/holder-clients.ts";
 import { Exclusion } from "./checkers/exclusion.ts";
 import { GroupTimeIsSlow } from "./checkers/group-time.ts";
 import { Linearizable } from "./checkers/linearizable.ts";
@@ -237,6 +238,7 @@ export class Simulation implements World, FaultyWorld {
       this.#acknowledged,
       new Exclusion(swarm.driftPpm, isLock),
       new AtomicPuts(),
+      ...(swarm.identities ? [new HolderClients()] : []),
       this.#linearizable,
       ...(swarm.lockClients === 0 ? [] : lockCheckers),
       ...(swarm.elementClients === 0 ? [] : [elements]),

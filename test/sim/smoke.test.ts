@@ -61,6 +61,13 @@ suite(
       assert.ok(tally.of("SET NX granted in turn") > 0);
     });
 
+    test("holders keep their clients through faults, moves and placement", () => {
+      const given = { identities: true, faults: FAULT_KINDS, clients: 3, lockClients: 4, ticks: 1_200 };
+      const { tally } = passed("who", { ...given, moves: true, groups: 2 });
+      assert.ok(tally.of("grants") > 0 && tally.of("locks granted at once") > 0);
+      passed("whom", { ...given, placement: "bootstrap", nodes: 4, groups: 2 });
+    });
+
     test("a cluster without faults answers every call", () => {
       const { tally } = passed("calm", { faults: [], nodes: 3, groups: 4, lockClients: 0 });
       assert.is(tally.of("unknown") + tally.of("timed out"), 0);

@@ -33,6 +33,8 @@ export interface Swarm {
   readonly emptyDisks: boolean;
   /** Redlock clients vote while members change, see `redlock-clients.ts`. */
   readonly redlock: boolean;
+  /** Clients have identities, see `checkers/holder-clients.ts`. The longer entries change the timing of a seed. */
+  readonly identities: boolean;
   /** Those that the cluster is founded with. */
   readonly groups: number;
   /** An operator moves slots and founds groups, and clients use keys of several groups together. */
@@ -203,6 +205,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     zones: 0,
     placeEveryMs: 0,
     emptyDisks: false,
+    identities: false,
     redlock: random.split("redlock").chance(1, 4) && noisy.includes("members"),
     groups: random.pick([1, 2, 4, 4]),
     moves,
