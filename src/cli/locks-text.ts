@@ -27,7 +27,18 @@ export function locksText(
   if (locks.length === 0) return "No locks.\n";
   const first = locks.some(({ db = 0 }) => db !== 0) ? 0 : 1;
   const rows = locks.flatMap(lockRows).map((row) => row.slice(first));
-  const head = ["db", "key", "mode", "who", "state", "token", "for", "left", "data"].slice(first);
+  const head = [
+    "db",
+    "key",
+    "mode",
+    "who",
+    "state",
+    "token",
+    "for",
+    "left",
+    "client",
+    "data",
+  ].slice(first);
   const waiting = locks.reduce((sum, { waiters }) => sum + waiters, 0);
   const count = `${plural(locks.length, "lock")}, ${waiting} waiting`;
   return [...table(head, rows), "", more ? moreText(limit) : count, ""].join("\n");
@@ -65,7 +76,7 @@ export function infoText(key: string, lock: ShownLock | null): string {
   const lines = [`${shown(key)}: ${modeText(lock)}`];
   if (holders.length === 0) lines.push("", "No holders.");
   else {
-    const head = ["holder", "token", "holds", "for", "left", "address", "session", "data"];
+    const head = ["holder", "token", "holds", "for", "left", "client", "session", "data"];
     lines.push(
       "",
       ...table(
@@ -81,7 +92,7 @@ export function infoText(key: string, lock: ShownLock | null): string {
     );
   }
   if (waiters > 0) {
-    const head = ["waiter", "mode", "priority", "for", "left", "address", "ticket", "data"];
+    const head = ["waiter", "mode", "priority", "for", "left", "client", "ticket", "data"];
     lines.push("", ...table(head, queue.map(waiterCells)));
     if (queue.length < waiters) lines.push(`  and ${waiters - queue.length} more`);
   } else lines.push("", "No waiters.");
@@ -118,6 +129,7 @@ function lockRows(lock: ShownLock): string[][] {
       String(holder.token),
       time(holder.sinceMs),
       left(holder.remainingMs),
+      clientText(holder),
       holder.data === "" ? "" : shown(holder.data),
     ]),
     ...lock.queue.map((waiter) => [
@@ -126,12 +138,13 @@ function lockRows(lock: ShownLock): string[][] {
       "",
       time(waiter.waitedMs),
       time(waiter.remainingMs),
+      clientText(waiter),
       waiter.data === "" ? "" : shown(waiter.data),
     ]),
   ];
   const hidden = lock.waiters - lock.queue.length;
-  if (hidden > 0) rows.push([`and ${hidden} more waiting`, "", "", "", "", ""]);
-  if (rows.length === 0) rows.push(["nobody", "", "", "", "", ""]);
+  if (hidden > 0) rows.push([`and ${hidden} more waiting`, "", "", "", "", "", ""]);
+  if (rows.length === 0) rows.push(["nobody", "", "", "", "", "", ""]);
   return rows.map((row, index) =>
     index === 0
       ? [String(lock.db ?? 0), shown(lock.key), modeText(lock), ...row]
@@ -145,14 +158,14 @@ function modeText({ mode, limit, holders }: LockInfo): string {
 }
 
 function holderCells({ mode }: LockInfo, holder: LockHolder): string[] {
-  const { owner, token, holds, permits, remainingMs, sinceMs, address, session, data } = holder;
+  const { owner, token, holds, permits, remainingMs, sinceMs, session, data } = holder;
   return [
     shown(owner),
     String(token),
     mode === "permits" ? plural(permits, "permit") : String(holds),
     time(sinceMs),
     left(remainingMs),
-    address === "" ? "-" : shown(address),
+    clientText(holder) || "-",
     session === "" ? "-" : shown(session),
     data === "" ? "-" : shown(data),
   ];
@@ -160,14 +173,14 @@ function holderCells({ mode }: LockInfo, holder: LockHolder): string[] {
 
 function waiterCells(waiter: LockWaiter): string[] {
   const { position, owner, mode, priority, waitedMs, remainingMs } = waiter;
-  const { address, ticket, data } = waiter;
+  const { ticket, data } = waiter;
   return [
     `${position}. ${shown(owner)}`,
     mode,
     String(priority),
     time(waitedMs),
     time(remainingMs),
-    address === "" ? "-" : shown(address),
+    clientText(waiter) || "-",
     ticket === "" ? "-" : shown(ticket),
     data === "" ? "-" : shown(data),
   ];
@@ -184,8 +197,24 @@ function optionTexts({ limit, policy, maxTtlMs, delayMs, maxWaiters }: LockOptio
   ];
 }
 
-function interventionText(what: string, { reason, agoMs, by }: LockIntervention): string {
-  const who = by === "" ? "" : ` from ${shown(by)}`;
+/** Formats a client as `10.0.0.7:51234 (billing-1, user alice)`, without the default user. Empty if it is unknown. */
+function clientText({
+  address,
+  clientName,
+  user,
+}: Pick<LockHolder, "address" | "clientName" | "user">): string {
+  if (address === "") return "";
+  const names = [
+    ...(clientName === "" ? [] : [shown(clientName)]),
+    ...(user === "" || user === "default" ? [] : [`user ${shown(user)}`]),
+  ];
+  return names.length === 0 ? shown(address) : `${shown(address)} (${names.join(", ")})`;
+}
+
+function interventionText(what: string, intervention: LockIntervention): string {
+  const { reason, agoMs, by, byClientName, byUser } = intervention;
+  const who =
+    by === "" ? "" : ` from ${clientText({ address: by, clientName: byClientName, user: byUser })}`;
   return `${what} ${time(agoMs)} ago${who}${reason === "" ? "" : `: ${shown(reason)}`}.`;
 }
 

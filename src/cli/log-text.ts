@@ -1,5 +1,7 @@
 /** Formats one group's Paxos promise, checkpoint and log records for `paxlock log dump`. */
 import { unreachable } from "../base/assert.ts";
+import type { ClientIdentity } from "../base/client-identity.ts";
+import { describeClient } from "../base/client-identity.ts";
 import type { GroupId, Slot } from "../base/ids.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";
 import type { OperationOrigin, Proposal } from "../machine/entry.ts";
@@ -145,10 +147,18 @@ function valueOf(bytes: Uint8Array): RecordValue {
     wall: new Date(wallMs).toISOString(),
     proposal: proposal === null ? null : proposalText(proposal),
     level,
-    operations: operations.map((operation, index) =>
-      operationText(operation, originOf.get(index) ?? null),
+    operations: operations.map(
+      (operation, index) =>
+        operationText(operation, originOf.get(index) ?? null) +
+        clientText(entry.clients?.[index] ?? ""),
     ),
   };
+}
+
+function clientText(client: ClientIdentity): string {
+  if (client === "") return "";
+  const { address, name, user } = describeClient(client);
+  return `; client ${shown(address)}, name ${shown(name)}, user ${shown(user)}`;
 }
 
 function proposalText({ node, boot, number, after }: Proposal): string {

@@ -18,6 +18,10 @@ export interface LockHolder {
   readonly session: string;
   /** The address that the holder came from; empty where it is not known. */
   readonly address: string;
+  /** The `CLIENT SETNAME` name of that connection, or an empty string. */
+  readonly clientName: string;
+  /** The user of that connection; empty if it is not known. */
+  readonly user: string;
   /** The text that the holder gave as `data`. */
   readonly data: string;
 }
@@ -30,6 +34,10 @@ export interface LockIntervention {
   readonly agoMs: number;
   /** The address of whoever did it; empty where it is not known. */
   readonly by: string;
+  /** The `CLIENT SETNAME` name of that connection, or an empty string. */
+  readonly byClientName: string;
+  /** The user of that connection; empty if it is not known. */
+  readonly byUser: string;
 }
 
 /** The state of a lock that somebody holds, waits for, or has options. */
@@ -77,6 +85,10 @@ export interface LockWaiter {
   readonly remainingMs: number;
   readonly session: string;
   readonly address: string;
+  /** The `CLIENT SETNAME` name of that connection, or an empty string. */
+  readonly clientName: string;
+  /** The user of that connection; empty if it is not known. */
+  readonly user: string;
   /** The text that the waiter gave as `data`. */
   readonly data: string;
   /** The ticket it stands for; empty for a waiting connection. */
@@ -168,6 +180,8 @@ export function readQueue(reply: RawReply): LockWaiter[] {
       remainingMs: number(fields.get("remaining-ms")),
       session: text(fields.get("session")),
       address: text(fields.get("address")),
+      clientName: text(fields.get("client-name")),
+      user: text(fields.get("user")),
       data: text(fields.get("data")),
       ticket: text(fields.get("ticket")),
     };
@@ -288,6 +302,8 @@ function readHolder(command: string, reply: RawReply): LockHolder {
     sinceMs: number(fields.get("since-ms")),
     session: text(fields.get("session")),
     address: text(fields.get("address")),
+    clientName: text(fields.get("client-name")),
+    user: text(fields.get("user")),
     data: text(fields.get("data")),
   };
 }
@@ -299,6 +315,8 @@ function readIntervention(command: string, reply: RawReply | undefined): LockInt
     reason: text(fields.get("reason")),
     agoMs: number(fields.get("ago-ms")),
     by: text(fields.get("by") ?? fields.get("address")),
+    byClientName: text(fields.get("by-client-name")),
+    byUser: text(fields.get("by-user")),
   };
 }
 

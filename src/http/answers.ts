@@ -60,7 +60,12 @@ function ofCommand(answers: Answers): Answers {
   return { ...answers, ...refusals };
 }
 
-const notice = orNull(object({ reason: text, by: text, agoMs: number }));
+const notice = orNull(
+  object({ reason: text, by: text, agoMs: number }, { byClientName: text, byUser: text }),
+);
+
+/** These fields are optional, because they are missing until every node runs 0.4.0 or later. */
+const client = { clientName: text, user: text };
 
 const settings = object({
   limit: number,
@@ -70,31 +75,37 @@ const settings = object({
   maxwaiters: number,
 });
 
-const holder = object({
-  owner: text,
-  token: text,
-  holds: number,
-  permits: number,
-  remainingMs: { ...number, description: "-1 if the lease never expires" },
-  sinceMs: number,
-  session: text,
-  address: text,
-  data: text,
-});
+const holder = object(
+  {
+    owner: text,
+    token: text,
+    holds: number,
+    permits: number,
+    remainingMs: { ...number, description: "-1 if the lease never expires" },
+    sinceMs: number,
+    session: text,
+    address: text,
+    data: text,
+  },
+  client,
+);
 
-const waiter = object({
-  owner: text,
-  mode: text,
-  permits: number,
-  priority: number,
-  position: number,
-  waitedMs: number,
-  remainingMs: number,
-  session: text,
-  address: text,
-  data: text,
-  ticket: orNull(text),
-});
+const waiter = object(
+  {
+    owner: text,
+    mode: text,
+    permits: number,
+    priority: number,
+    position: number,
+    waitedMs: number,
+    remainingMs: number,
+    session: text,
+    address: text,
+    data: text,
+    ticket: orNull(text),
+  },
+  client,
+);
 
 const lock = {
   key: text,

@@ -20,6 +20,8 @@ const NO_OPTIONS: LockOptions = {
   maxWaiters: 0,
 };
 
+const NOBODY = { by: "", byClientName: "", byUser: "" };
+
 function holder(given: Partial<LockHolder> = {}): LockHolder {
   return {
     owner: "alice",
@@ -30,6 +32,8 @@ function holder(given: Partial<LockHolder> = {}): LockHolder {
     sinceMs: 3_000,
     session: "",
     address: "127.0.0.1:5000",
+    clientName: "",
+    user: "default",
     data: "",
     ...given,
   };
@@ -46,6 +50,8 @@ function waiter(given: Partial<LockWaiter> = {}): LockWaiter {
     remainingMs: 59_000,
     session: "",
     address: "127.0.0.1:5001",
+    clientName: "",
+    user: "default",
     data: "",
     ticket: "",
     ...given,
@@ -79,7 +85,7 @@ suite("cli/locks-text", (test) => {
           limit: 5,
           holders: [
             holder({ owner: "x", permits: 2, data: "host 1: make" }),
-            holder({ owner: "y", token: 8n, remainingMs: -1 }),
+            holder({ owner: "y", token: 8n, remainingMs: -1, address: "a:1", clientName: "job" }),
           ],
         }),
       ],
@@ -89,13 +95,13 @@ suite("cli/locks-text", (test) => {
     assert.is(
       text,
       [
-        "  key   mode         who                 state      token  for     left       data",
-        "  a     exclusive    alice               holds      7      3.0 s   12.3 s",
-        "                     bob                 waits, 1.         250 ms  59.0 s",
-        "                     carol               waits, 2.         250 ms  59.0 s",
+        "  key   mode         who                 state      token  for     left       client          data",
+        "  a     exclusive    alice               holds      7      3.0 s   12.3 s     127.0.0.1:5000",
+        "                     bob                 waits, 1.         250 ms  59.0 s     127.0.0.1:5001",
+        "                     carol               waits, 2.         250 ms  59.0 s     127.0.0.1:5001",
         "                     and 5 more waiting",
-        "  pool  permits 3/5  x                   holds      7      3.0 s   12.3 s     host 1: make",
-        "                     y                   holds      8      3.0 s   no expiry",
+        "  pool  permits 3/5  x                   holds      7      3.0 s   12.3 s     127.0.0.1:5000  host 1: make",
+        "                     y                   holds      8      3.0 s   no expiry  a:1 (job)",
         "",
         "2 locks, 7 waiting",
         "",
@@ -113,7 +119,10 @@ suite("cli/locks-text", (test) => {
     assert.is(shown("a\u001b[2Jb\nc\u0000"), "a?[2Jb?c?");
     assert.is(shown(""), '""');
     assert.is([...shown("é".repeat(100))].length, 48);
-    const nasty = lock({ key: "\u001b[2J", holders: [holder({ owner: "\r", data: "\u0007" })] });
+    const nasty = lock({
+      key: "\u001b[2J",
+      holders: [holder({ owner: "\r", user: "\u001b", data: "\u0007" })],
+    });
     assert.not.match(locksText([nasty], { limit: 1, more: false }), /[\u0000-\u0009\u000b-\u001f]/);
     assert.not.match(infoText("\u001b[2J", nasty), /[\u0000-\u0009\u000b-\u001f]/);
   });
@@ -132,7 +141,7 @@ suite("cli/locks-text", (test) => {
       lock({ waiters: 1, queue: [waiter()], holders: [holder({ holds: 2 })] }),
       lock({ waiters: 2, queue: [waiter()] }),
       lock({ waiters: 1, queue: [waiter({ owner: "carol" })] }),
-      lock({ waiters: 1, queue: [waiter()], revoke: { reason: "go", agoMs: 0, by: "" } }),
+      lock({ waiters: 1, queue: [waiter()], revoke: { reason: "go", agoMs: 0, ...NOBODY } }),
       lock({ key: "b", waiters: 1, queue: [waiter()] }),
     ]) {
       assert.is.not(locksSignature([other]), base);
@@ -146,8 +155,14 @@ suite("cli/locks-text", (test) => {
         waiters: 3,
         queue: [waiter({ priority: 9, ticket: "2-17", data: "build 7" })],
         delayMs: 1_500,
-        revoke: { reason: "maintenance", agoMs: 61_000, by: "10.0.0.1:77" },
-        lastBreak: { reason: "", agoMs: 7_200_000, by: "" },
+        revoke: {
+          reason: "maintenance",
+          agoMs: 61_000,
+          by: "10.0.0.1:77",
+          byClientName: "ops",
+          byUser: "eve",
+        },
+        lastBreak: { reason: "", agoMs: 7_200_000, ...NOBODY },
         options: { limit: 3, policy: "priority", maxTtlMs: 60_000, delayMs: 5, maxWaiters: 1 },
       }),
     );
@@ -157,7 +172,7 @@ suite("cli/locks-text", (test) => {
       /\n {2}alice +7 +1 +3\.0 s +12\.3 s +127\.0\.0\.1:5000 +- +-\n/,
       /\n {2}1\. bob +exclusive +9 +250 ms +59\.0 s +127\.0\.0\.1:5001 +2-17 +build 7\n {2}and 2 more\n/,
       /Not granted for another 1\.5 s/,
-      /was revoked 1 min 1 s ago from 10\.0\.0\.1:77: maintenance\./,
+      /was revoked 1 min 1 s ago from 10\.0\.0\.1:77 \(ops, user eve\): maintenance\./,
       /It was broken 2 h 0 min ago\./,
       /Options: limit 3, by priority, leases up to 1 min 0 s, delay 5 ms, up to 1 waiter\./,
     ]) {

@@ -62,7 +62,13 @@ suite(
     });
 
     test("holders keep their clients through faults, moves and placement", () => {
-      const given = { identities: true, faults: FAULT_KINDS, clients: 3, lockClients: 4, ticks: 1_200 };
+      const given = {
+        identities: true,
+        faults: FAULT_KINDS,
+        clients: 3,
+        lockClients: 4,
+        ticks: 1_200,
+      };
       const { tally } = passed("who", { ...given, moves: true, groups: 2 });
       assert.ok(tally.of("grants") > 0 && tally.of("locks granted at once") > 0);
       passed("whom", { ...given, placement: "bootstrap", nodes: 4, groups: 2 });

@@ -24,6 +24,8 @@ export class Comparison {
   readonly #tickets = new Names("ticket");
   /** How many single values were compared. */
   compared = 0;
+  /** Set once entries name their clients. The twin sees only operations, so it cannot know those addresses. */
+  skipsAddresses = false;
 
   /** The same operation with the tokens and tickets of the side that it is for. */
   translate(operation: Operation, side: Side = "machine"): Operation {
@@ -127,6 +129,7 @@ export class Comparison {
         for (const [name, part] of Object.entries(expected.fields)) {
           const field = actual.entries.find(([one]) => one === name);
           if (field === undefined) throw new Difference(`${where}.${name}`, actual, expected);
+          if (this.skipsAddresses && (name === "address" || name === "by")) continue;
           this.reply(field[1], part, `${where}.${name}`);
         }
         return;

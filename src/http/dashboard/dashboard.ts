@@ -3,11 +3,16 @@
  * only ever inserted as text nodes.
  */
 
-interface Holder {
+interface Client {
+  readonly address: string;
+  readonly clientName?: string;
+  readonly user?: string;
+}
+
+interface Holder extends Client {
   readonly owner: string;
   readonly remainingMs: number;
   readonly sinceMs: number;
-  readonly address: string;
   readonly data: string;
 }
 
@@ -22,10 +27,9 @@ interface Lock extends LockName {
   readonly waiters: number;
 }
 
-interface Waiter {
+interface Waiter extends Client {
   readonly owner: string;
   readonly waitedMs: number;
-  readonly address: string;
 }
 
 /** A lock that was asked for by its name. */
@@ -403,7 +407,7 @@ function row(lock: Lock, queue: readonly Waiter[] | null): HTMLElement {
     shown.map((waiter) =>
       element(
         "li",
-        userText(waiter.owner, `, ${duration(waiter.waitedMs)}, from ${waiter.address || "?"}`),
+        userText(waiter.owner, `, ${duration(waiter.waitedMs)}, from ${clientText(waiter) || "?"}`),
       ),
     ),
   );
@@ -442,13 +446,21 @@ function row(lock: Lock, queue: readonly Waiter[] | null): HTMLElement {
   ]);
 }
 
-function describe(of: LockName, { owner: name, address, data }: Holder): Node[] {
+function clientText({ address, clientName = "", user = "" }: Client): string {
+  const names = [clientName, user === "" || user === "default" ? "" : `user ${user}`].filter(
+    (name) => name !== "",
+  );
+  return names.length === 0 ? address : `${address} (${names.join(", ")})`;
+}
+
+function describe(of: LockName, held: Holder): Node[] {
+  const { owner: name, address, data } = held;
   // The list has the beginning of a very long owner.
   const whole = async (): Promise<string> => {
     const lock = await lockNamed(of);
     return lock?.holders.find((holder) => holder.owner.startsWith(name))?.owner ?? name;
   };
-  const from = address === "" ? "" : `, from ${address}`;
+  const from = address === "" ? "" : `, from ${clientText(held)}`;
   if (data === "") return userText(name, from, whole);
   return [...userText(name, `${from}, `, whole), ...userText(data)];
 }

@@ -122,6 +122,7 @@ export class LockQueue implements Checker {
     const replies: Reply[] = [];
     const expected: Expected[] = [];
     comparison.group = step.group;
+    comparison.skipsAddresses ||= entry.clients?.some((client) => client !== "") === true;
     countOn(twin, this.#last);
     this.#last = twin;
     twin.begin(entry);
