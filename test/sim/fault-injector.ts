@@ -406,7 +406,7 @@ export class FaultInjector {
         errand.finished();
       },
     });
-    this.#world.events.in(300_000, askAgain);
+    this.#world.events.in(swarm.errandRetryMs * 1000, askAgain);
   }
 }
 

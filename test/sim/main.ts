@@ -1,6 +1,7 @@
-/** `npm run sim`: runs seeds, reports, and ends with a code that says what was found. */
+/** The simulator's command line: runs seeds, reports, and ends with a code that says what was found. */
 import { execFileSync } from "node:child_process";
 import { randomInt } from "node:crypto";
+import { setFlagsFromString } from "node:v8";
 import { VERSION } from "../../src/config/version.ts";
 import { describeFault } from "./faults.ts";
 import type { Flags } from "./options.ts";
@@ -9,11 +10,15 @@ import type { Failed, Passed } from "./outcome.ts";
 import { EXIT, minimise, runOnce } from "./outcome.ts";
 import type { RunOptions } from "./simulation.ts";
 import { swarmLines } from "./swarm.ts";
-import { Tally } from "./tally.ts";
+import { countLine, Tally } from "./tally.ts";
 import { TRACE_HEADER } from "./trace.ts";
 
 /** Below so many runs a kind of event that did not happen is chance. */
 const RUNS_TO_BE_VARIED = 100;
+/** The same for a series that is run with `--placement=any`. */
+const PLACED_RUNS_TO_BE_VARIED = 500;
+
+const PROGRESS_EVERY_RUNS = 250;
 
 function print(...lines: readonly string[]): void {
   for (const line of lines) process.stdout.write(`${line}\n`);
@@ -53,25 +58,83 @@ function printFailure(failed: Failed, options: RunOptions, flags: Flags): void {
   print(`replay of the smaller one: ${replayLine(options.seed, overrides)}`);
 }
 
-function runSeed(options: RunOptions, flags: Flags): Passed | number {
+/** A run that failed, and the simulator's exit code for it. */
+interface Failure {
+  readonly kind: "failed";
+  readonly exit: number;
+  readonly reason: string;
+}
+
+function runSeed(options: RunOptions, flags: Flags): Passed | Failure {
   const outcome = runOnce(options);
   if (outcome.kind === "failed") {
     print(...swarmLines(outcome.swarm));
     printFailure(outcome, options, flags);
-    return outcome.exit;
+    return outcome;
   }
   if (!flags.twice) return outcome;
   const again = runOnce({ ...options, trace: "off" });
   if (again.kind === "passed" && again.digest === outcome.digest) return outcome;
-  print(`FAILED seed ${options.seed} ran differently the second time`);
-  print(`replay: ${replayLine(options.seed, flags.overrides)} --twice`);
-  return EXIT.nondeterminism;
+  const reason = `seed ${options.seed} ran differently the second time`;
+  print(`FAILED ${reason}`, `replay: ${replayLine(options.seed, flags.overrides)} --twice`);
+  return { kind: "failed", exit: EXIT.nondeterminism, reason };
 }
 
-function summary(total: Tally, runs: number, elapsedMs: number): void {
-  const perSecond = Math.round((total.of("operations") * 1000) / Math.max(1, elapsedMs));
-  print("", `${runs} runs in ${(elapsedMs / 1000).toFixed(1)} s`, ...total.lines());
-  print(`  ${"operations per second".padEnd(26)}${String(perSecond).padStart(14)}`);
+/** The results of a series so far. */
+class Series {
+  readonly total = new Tally();
+  /** By seed. */
+  readonly failures = new Map<string, Failure>();
+  readonly startedMs = performance.now();
+  /** The number of passed runs, by their initial node count. */
+  readonly #passedByNodes = new Map<number, number>();
+  runs = 0;
+
+  add(seed: string, outcome: Passed | Failure): void {
+    this.runs += 1;
+    if (outcome.kind === "failed") {
+      this.failures.set(seed, outcome);
+      return;
+    }
+    this.total.merge(outcome.tally);
+    const { nodes } = outcome.swarm;
+    this.#passedByNodes.set(nodes, (this.#passedByNodes.get(nodes) ?? 0) + 1);
+  }
+
+  get progress(): string {
+    const seconds = ((performance.now() - this.startedMs) / 1000).toFixed(1);
+    const { user, system } = process.cpuUsage();
+    const cpu = `${((user + system) / 1e6).toFixed(1)} s of CPU time`;
+    return `${this.runs} runs in ${seconds} s (${cpu}), ${this.failures.size} failed`;
+  }
+
+  summary(): readonly string[] {
+    const sizes = [...this.#passedByNodes]
+      .sort(([one], [other]) => one - other)
+      .map(([nodes, runs]) => countLine(`passed with ${nodes} nodes`, runs));
+    return [this.progress, ...sizes, ...this.total.lines()];
+  }
+}
+
+/** Lists the events that a series of this length should have had, but did not. */
+function missingIn({ runs, total }: Series, { given, overrides }: Flags): readonly string[] {
+  if (overrides.length === 0) return runs < RUNS_TO_BE_VARIED ? [] : total.missing();
+  const isPlacementOnly =
+    given.isPlaced === true && overrides.every((flag) => /^--(placement=|short$)/.test(flag));
+  return isPlacementOnly && runs >= PLACED_RUNS_TO_BE_VARIED ? total.missingWithPlacement() : [];
+}
+
+function report(series: Series, flags: Flags): number {
+  print("", ...series.summary());
+  for (const [seed, { reason }] of series.failures) {
+    print(`FAILED ${reason}`, `  ${replayLine(seed, flags.overrides)}`);
+  }
+  const [first] = series.failures.values();
+  if (first !== undefined) return first.exit;
+  const missing = missingIn(series, flags);
+  if (missing.length === 0) return EXIT.ok;
+  print(`FAILED nothing of this happened in ${series.runs} runs: ${missing.join(", ")}`);
+  return EXIT.correctness;
 }
 
 function main(args: readonly string[]): number {
@@ -83,11 +146,10 @@ function main(args: readonly string[]): number {
   const seed = flags.seed ?? String(randomInt(2 ** 47));
   print(`paxlock ${VERSION} simulator, commit ${commit()}`, `seed ${seed}`);
   if (flags.overrides.length > 0) print(`given ${flags.overrides.join(" ")}`);
-  const total = new Tally();
-  const startedMs = performance.now();
-  const endMs = flags.minutes === null ? Infinity : startedMs + flags.minutes * 60_000;
-  let done = 0;
-  for (let run = 1; run <= flags.runs && performance.now() < endMs; run += 1) {
+  const series = new Series();
+  const endMs = series.startedMs + (flags.minutes ?? Infinity) * 60_000;
+  const { index, count } = flags.shard;
+  for (let run = index; run <= flags.runs && performance.now() < endMs; run += count) {
     const options: RunOptions = {
       seed: seedOf(seed, run, flags.runs),
       given: flags.given,
@@ -96,17 +158,16 @@ function main(args: readonly string[]): number {
       write: print,
     };
     const outcome = runSeed(options, flags);
-    if (typeof outcome === "number") return outcome;
-    if (flags.runs === 1) print(...swarmLines(outcome.swarm), `digest ${outcome.digest}`);
-    total.merge(outcome.tally);
-    done += 1;
+    if (outcome.kind === "failed" && !flags.keepGoing) return outcome.exit;
+    if (outcome.kind === "passed" && flags.runs === 1)
+      print(...swarmLines(outcome.swarm), `digest ${outcome.digest}`);
+    series.add(options.seed, outcome);
+    if (series.runs % PROGRESS_EVERY_RUNS === 0) print(`so far ${series.progress}`);
   }
-  summary(total, done, performance.now() - startedMs);
-  const missing = total.missing();
-  if (done < RUNS_TO_BE_VARIED || flags.overrides.length > 0 || missing.length === 0)
-    return EXIT.ok;
-  print(`FAILED nothing of this happened in ${done} runs: ${missing.join(", ")}`);
-  return EXIT.correctness;
+  return report(series, flags);
 }
 
+// The simulator has thousands of warm functions and no hot loop, so aggressive inlining costs more than it saves.
+setFlagsFromString("--max-inlined-bytecode-size=100");
+setFlagsFromString("--max-inlined-bytecode-size-cumulative=200");
 process.exitCode = main(process.argv.slice(2));

@@ -73,6 +73,15 @@ function asExecuted(logged: Operation, reply: Reply = null): Operation {
 /** The kinds that a machine builds without a subscription. */
 const ALWAYS_BUILT: readonly EventKind[] = ["wait-ended", "message", "document", "record"];
 
+/** The kinds of events that the node of each machine wants. */
+const WANTED = new WeakMap<Machine, (kind: EventKind) => boolean>();
+
+/** All machines share this getter. With a getter of its own, V8 would turn each machine into a slow dictionary. */
+function wantedEvents(this: Machine): readonly GroupEvent[] {
+  const isWanted = WANTED.get(this);
+  return builtEvents(this).filter(({ kind }) => isWanted?.(kind));
+}
+
 /**
  * Makes the machine build more kinds of events than its node wants, and hides them from the node. Returns a function
  * that selects the kinds for the next entry: either all of them, or a half that varies with the log index.
@@ -84,11 +93,10 @@ function buildMoreEvents(machine: Machine): (slot: Slot, all: boolean) => EventD
   machine.buildEventsFor = (next) => {
     wanted = next;
   };
-  Object.defineProperty(machine, "events", {
-    get: () => builtEvents(machine).filter(({ kind }) => isWanted(kind)),
-  });
+  WANTED.set(machine, isWanted);
+  Object.defineProperty(machine, "events", { get: wantedEvents });
   return (slot, all) => {
-    const demand = { ...ALL_EVENTS };
+    const demand = all ? ALL_EVENTS : { ...ALL_EVENTS };
     for (let at = 0; !all && at < EVENT_KINDS.length; at += 1) {
       const kind = EVENT_KINDS[at] as EventKind;
       if (((at >> (slot % 3)) & 1) === 1 && !isWanted(kind)) demand[kind] = 0;

@@ -30,7 +30,9 @@ suite("sim/options", (test) => {
   test("what makes no sense is refused with the reason", () => {
     for (const [flag, reason] of [
       ["--nodes=0", /from 1 to 9/],
-      ["--placement=on", /bootstrap or later or off/],
+      ["--placement=on", /bootstrap or later or any or off/],
+      ["--shard=3/2", /I from 1 to N/],
+      ["--shard=2", /I from 1 to N/],
       ["--runs=many", /whole number/],
       ["--faults=fire", /not 'fire'/],
       ["--drift=little", /--drift is beyond/],

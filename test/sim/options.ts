@@ -10,6 +10,10 @@ export interface Flags {
   readonly runs: number;
   /** Ends with the run that is on its way then; null for no limit. */
   readonly minutes: number | null;
+  /** This process runs every `count`-th run of the series, starting with run `index`. */
+  readonly shard: { readonly index: number; readonly count: number };
+  /** Whether a series continues after a run has failed. */
+  readonly keepGoing: boolean;
   readonly given: Partial<Swarm>;
   readonly without: ReadonlySet<number>;
   readonly trace: TraceLevel;
@@ -26,6 +30,8 @@ export const USAGE = `npm run sim -- [flags]
   --seed=TEXT        decides everything; a git hash will do. Default: drawn, and printed first
   --runs=N           runs, each with a seed of its own made from --seed. Default 1
   --minutes=N        stop beginning runs after so many minutes
+  --shard=I/N        run only the I-th of N equal parts of the series
+  --keep-going       continue after a failed run, and list all failures at the end
   --nodes=N          3 or 5, or any number from 1 to 9
   --groups=N         groups, 1 to 16
   --ticks=N          virtual milliseconds under faults
@@ -41,8 +47,8 @@ export const USAGE = `npm run sim -- [flags]
   --no-empty-disks   none does
   --redlock          Redlock clients vote while members change, as in a sixth of all runs
   --no-redlock       none does
-  --placement=WHEN   bootstrap, later or off: groups have 3 or 5 replicas, which move between up to
-                     nine nodes, as in an eighth of all runs
+  --placement=WHEN   bootstrap, later, any or off: groups have 3 or 5 replicas, which move between
+                     up to nine nodes, as in an eighth of all runs
   --scripts          pipelines have scripts that use undeclared keys
   --tenant           a tenant runs into its limits, as in an eighth of all runs
   --polling          SET NX clients use --nx-wait; combine it with --lock-clients
@@ -67,6 +73,8 @@ export function readFlags(args: readonly string[]): Flags | string {
         seed: { type: "string" },
         runs: { type: "string" },
         minutes: { type: "string" },
+        shard: { type: "string" },
+        "keep-going": { type: "boolean" },
         nodes: { type: "string" },
         placement: { type: "string" },
         groups: { type: "string" },
@@ -166,6 +174,8 @@ class Reader {
       seed: this.#text("seed"),
       runs: this.#number("runs", 1, 10_000_000, false) ?? 1,
       minutes: this.#number("minutes", 1, 100_000, false),
+      shard: this.#shard(),
+      keepGoing: this.#values["keep-going"] === true,
       given,
       without: new Set(this.#list("without").map(Number)),
       trace: (this.#choice("trace", ["full", "short", "off"], false) ?? "off") as TraceLevel,
@@ -177,13 +187,22 @@ class Reader {
   }
 
   #readPlacement(given: Given): void {
-    const placement = this.#choice("placement", ["bootstrap", "later", "off"], true);
+    const placement = this.#choice("placement", ["bootstrap", "later", "any", "off"], true);
     if (placement === null) return;
-    given.placement = placement as Swarm["placement"];
+    if (placement === "any") given.isPlaced = true;
+    else given.placement = placement as Swarm["placement"];
     if (placement === "off") return;
     if ((given.nodes ?? 3) < 3) this.#problem ??= "--placement needs at least 3 nodes";
     if (given.emptyDisks === true)
       this.#problem ??= "--placement cannot be combined with --empty-disks";
+  }
+
+  #shard(): Flags["shard"] {
+    const text = this.#text("shard") ?? "1/1";
+    const [index = 0, count = 0] = /^(\d+)\/(\d+)$/.exec(text)?.slice(1).map(Number) ?? [];
+    if (index < 1 || index > count)
+      this.#problem ??= `--shard is I/N with I from 1 to N, not '${text}'`;
+    return { index, count };
   }
 
   #text(name: string): string | null {

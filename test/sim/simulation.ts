@@ -175,7 +175,7 @@ export class Simulation implements World, FaultyWorld {
         lateUs: 400_000,
         lossOdds: swarm.lossOdds,
         doubleOdds: swarm.doubleOdds,
-        patienceUs: 1_500_000,
+        patienceUs: swarm.linkPatienceMs * 1000,
         redialUs: 30_000,
       },
       tally,
@@ -403,7 +403,7 @@ export class Simulation implements World, FaultyWorld {
     this.clients.readEverything();
     this.#awaitRest();
     this.#endSessions();
-    if (this.#placement !== null) holdQuietly(this);
+    if (this.#placement !== null && this.swarm.endsQuietly) holdQuietly(this);
     this.#judge();
     return this.tally;
   }

@@ -23,6 +23,10 @@ export interface Swarm {
   readonly addedNodes: number;
   /** When placement is turned on: by `--replicas` on all nodes, or by PAXOS.REPLICAS during the run. */
   readonly placement: "off" | "bootstrap" | "later";
+  /** Asks for placement, and leaves it to the seed when placement is turned on. */
+  readonly isPlaced?: true;
+  /** Whether a run with placement ends with a quiet period: see `placement/quiet-clients.ts`. */
+  readonly endsQuietly: boolean;
   /** The replica count with which placement starts. */
   readonly replicas: number;
   /** The number of zones; 0 if the nodes have none. */
@@ -84,6 +88,10 @@ export interface Swarm {
   /** Entries in one page of a promise or of catch-up. */
   readonly pageEntries: number;
   readonly mode: "stream" | "datagram";
+  /** The time until a node notices that a link is dead. */
+  readonly linkPatienceMs: number;
+  /** The time until the operator repeats a membership change. */
+  readonly errandRetryMs: number;
   readonly delayUsMost: number;
   /** One body in so many is late, lost, doubled; 0 is never. */
   readonly lateOdds: number;
@@ -140,7 +148,7 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
   const isFree = [given.moves, given.nodes, given.groups, given.emptyDisks, given.redlock].every(
     (option) => option === undefined,
   );
-  const isDrawn = placing.chance(1, 8) && isFree;
+  const isDrawn = (placing.chance(1, 8) && isFree) || given.isPlaced === true;
   const isPlaced = given.placement === undefined ? isDrawn : given.placement !== "off";
   return drawOptions(random, isPlaced ? withPlacement(placing, given) : given);
 }
@@ -172,10 +180,28 @@ function withPlacement(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
     sessionTimeoutMs: 400,
     requestTimeoutMs: 800,
   };
-  const { nodes, lockClients, ...options } = { ...drawn, ...given };
+  const short = given.short === true ? shortenedWithPlacement(random.split("short")) : {};
+  const { nodes, lockClients, ...options } = { ...drawn, ...short, ...given };
   const replicas = random.chance(1, 6) && nodes >= 5 ? 5 : 3;
   const watchers = lockClients === 0 ? 0 : 3;
   return { watchers, replicas, ...options, nodes, lockClients, emptyDisks: false };
+}
+
+/** Heartbeats and summaries are most of the cost of a run, so these runs have short timeouts and dense faults. */
+function shortenedWithPlacement(random: Prng): Partial<Swarm> {
+  return {
+    nodes: random.pick([3, 4, 4, 4, 4, 4, 4, 4, 5, 5, 5, 5, 6, 6, 7, 9]),
+    groups: random.pick([1, 2, 2, 2, 2, 3]),
+    ticks: 1_000,
+    aftermathMs: 100,
+    placeEveryMs: random.pick([25, 50, 100]),
+    faultEveryMs: random.pick([120, 250, 400]),
+    lockClients: random.pick([0, 3, 3, 5]),
+    linkPatienceMs: 300,
+    errandRetryMs: 150,
+    requestTimeoutMs: 500,
+    endsQuietly: random.chance(1, 5),
+  };
 }
 
 function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
@@ -201,6 +227,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     nodes: random.pick([3, 3, 3, 5]),
     addedNodes: 0,
     placement: "off",
+    endsQuietly: true,
     replicas: 0,
     zones: 0,
     placeEveryMs: 0,
@@ -237,6 +264,8 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     leaseMs: random.pick([120, 240, 600]),
     pageEntries: random.pick([4, 64, 1_024]),
     mode: network ? mode : "stream",
+    linkPatienceMs: 1_500,
+    errandRetryMs: 300,
     delayUsMost: random.pick([300, 1_000, 8_000]),
     lateOdds: network ? random.pick([0, 15, 100]) : 0,
     lossOdds: network ? random.pick([0, 12, 100]) : 0,

@@ -69,6 +69,7 @@ const KINDS = [
   "Redlock tokens",
   "rolled back",
   "over rate",
+  // From here to "remote gaps": only with placement.
   "replica moves",
   "replica moves back",
   "replica counts changed",
@@ -178,8 +179,18 @@ export class Tally {
     return KINDS.filter((kind) => this.of(kind) === 0 && !OPTIONAL.has(kind));
   }
 
+  /** Events of a cluster with placement that did not occur. */
+  missingWithPlacement(): readonly Count[] {
+    const kinds = KINDS.slice(KINDS.indexOf("replica moves"), KINDS.indexOf("remote gaps") + 1);
+    return kinds.filter((kind) => this.of(kind) === 0);
+  }
+
   /** One line per kind, in columns. */
   lines(): readonly string[] {
-    return KINDS.map((kind) => `  ${kind.padEnd(26)}${String(this.of(kind)).padStart(14)}`);
+    return KINDS.map((kind) => countLine(kind, this.of(kind)));
   }
+}
+
+export function countLine(name: string, count: number): string {
+  return `  ${name.padEnd(26)}${String(count).padStart(14)}`;
 }

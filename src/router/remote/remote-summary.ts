@@ -34,7 +34,11 @@ function blankFigures(leaseMs: number): SummaryFigures {
 
 function hasSameFacts(known: OwnershipFacts, received: SummaryMessage["ownership"]): boolean {
   const names = Object.keys(received) as (keyof typeof received)[];
-  return names.every((name) => JSON.stringify(known[name]) === JSON.stringify(received[name]));
+  return names.every(
+    (name) =>
+      known[name] === received[name] ||
+      JSON.stringify(known[name]) === JSON.stringify(received[name]),
+  );
 }
 
 /** The facts about the cluster that a node knows before the first summary. */

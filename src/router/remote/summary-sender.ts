@@ -29,7 +29,8 @@ interface Term extends Pick<GroupSummary, "members" | "ownership"> {
 }
 
 export function figuresOf(summary: GroupSummary): SummaryFigures {
-  const figures: object = Object.fromEntries(FIGURE_NAMES.map((name) => [name, summary[name]]));
+  const figures: Record<string, unknown> = {};
+  for (const name of FIGURE_NAMES) figures[name] = summary[name];
   return figures as SummaryFigures;
 }
 

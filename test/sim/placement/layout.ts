@@ -56,7 +56,7 @@ function factsOf(summary: GroupSummary): string {
   const { slots, ownership } = summary;
   return JSON.stringify({
     ...{ leader, leaderless, appliedSlot, lockVersion, stateBytes, waiterCount },
-    ...{ slots: slots.bounds, version: ownership.version },
+    ...{ slots: slots.text, version: ownership.version },
   });
 }
 
