@@ -8,13 +8,14 @@
 import { isDeepStrictEqual } from "node:util";
 import type { GroupId, NodeId, Slot } from "../../../src/base/ids.ts";
 import type { EventKind, GroupEvent } from "../../../src/machine/events.ts";
+import { listingDatabase } from "../../../src/machine/namespace.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 
 export interface Subscriber {
   readonly node: NodeId;
   readonly kinds: readonly EventKind[];
-  /** The key in database 0 to which it is limited, or null. */
+  /** The key to which it is limited, or null. It matches in database 0 and in the Redlock databases. */
   readonly key: string | null;
 }
 
@@ -145,7 +146,10 @@ export class EventFeeds implements Checker {
 
 function concerns(event: GroupEvent, key: string): boolean {
   if (!("db" in event)) return true;
-  return event.db === 0 && (!("key" in event) || event.key === null || event.key === key);
+  return (
+    listingDatabase(event.db) === 0 &&
+    (!("key" in event) || event.key === null || event.key === key)
+  );
 }
 
 function describe({ node, kinds, key }: Subscriber): string {
