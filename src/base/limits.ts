@@ -458,10 +458,10 @@ export const TENANT_EVALUATED_SCRIPT_BYTES_MAX = 256 * 1024;
 export const REDLOCK_LOCKS_DATABASE = FIRST_TENANT_DATABASE + TENANTS_MAX;
 
 /**
- * Existing Redlock keys that one entry counts when the quorum is first set or is lowered. It limits the pause to about
- * 100 ms. The other keys are counted when they are next written.
+ * Existing Redlock keys that one entry counts when the quorum is first set or is lowered. Each takes about 10 µs, and
+ * the group waits meanwhile. The other keys are counted when they are next written.
  */
-export const REDLOCK_RECOUNT_MAX = 20_000;
+export const REDLOCK_RECOUNT_MAX = 10_000;
 
 /** All databases of the state. */
 export const STATE_DATABASES = REDLOCK_LOCKS_DATABASE + 1;

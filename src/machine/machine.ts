@@ -143,8 +143,8 @@ export class Machine {
       } else {
         replies.push(this.#executor.execute(operation));
       }
-      this.#keyspace.votes.settle();
       this.#keyspace.collections.settle();
+      this.#keyspace.votes.settle();
       events.endOperation();
       this.#keyspace.client = "";
       this.#serveWaiters();
@@ -237,8 +237,8 @@ export class Machine {
   #serveWaiters(): void {
     const keyspace = this.#keyspace;
     do {
-      keyspace.votes.settle();
       keyspace.collections.settle();
+      keyspace.votes.settle();
       grantWaiters(keyspace);
     } while (serveBlockedPops(keyspace, this.#executor.commands) || !keyspace.votes.isSettled);
   }

@@ -20,6 +20,7 @@ import {
   Disk,
   expire,
   get,
+  increment,
   localEntry,
   lock,
   many,
@@ -344,6 +345,28 @@ suite("machine/vote-tally", (test) => {
     assert.equal([rig.holder("owner", 1), rig.holder("owner", 2)], [null, "alice"]);
   });
 
+  test("on the main port, a hash lock conflicts with a Redlock lock, and a counter does not", () => {
+    const rig = cluster();
+    rig.vote("alice", 1, 2);
+    const conflicts = (...operations: Operation[]): number => {
+      rig.apply({ kind: "transaction", watched: [], operations });
+      return eventsOf(rig.machine, "redlock-conflict").length;
+    };
+    const args = ["hincrby", "k", "bob", "1"];
+    const hold = { kind: "command", db: 0, args, keys: ["k"], write: true } as const;
+
+    assert.equal([conflicts(increment("k", 1)), rig.holder("owner", MAIN)], [0, "alice"]);
+    rig.unlock(MAIN);
+    assert.equal([conflicts(hold, expire("k", LEASE_MS)), rig.holder("owner", MAIN)], [1, "bob"]);
+  });
+
+  test("a lock shows the client of its own votes, whichever request completes it", () => {
+    const rig = cluster(3);
+    for (const port of [1, 2]) rig.from("10.0.0.1:5", at(port, lock("k", "alice", LEASE_MS)));
+
+    assert.is(rig.quorum(2).holder("address"), "10.0.0.1:5");
+  });
+
   test("hashes on the Redlock ports are not locks", () => {
     const rig = cluster();
     const args = ["hincrby", "k", "alice", "1"];
@@ -354,10 +377,14 @@ suite("machine/vote-tally", (test) => {
   });
 
   test("at the memory limit, a vote that is accepted has room for its lock [K5]", () => {
-    for (let stateBytesMax = 2_000; stateBytesMax < 2_600; stateBytesMax += 100) {
+    for (let stateBytesMax = 2_000; stateBytesMax < 2_600; stateBytesMax += 20) {
       const rig = cluster(1, { stateBytesMax });
       let votes = 0;
-      while (rig.apply(at(1, lock(`${votes}`, "alice", LEASE_MS))) !== STATE_TOO_LARGE) votes += 1;
+      while (
+        rig.from(`10.0.0.1:${votes}`, at(1, lock(`${votes}`, "alice", LEASE_MS))) !==
+        STATE_TOO_LARGE
+      )
+        votes += 1;
 
       assert.is(rig.listed(1).length, votes);
       assert.ok(rig.machine.inspect.stateBytes <= stateBytesMax);

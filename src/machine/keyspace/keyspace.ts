@@ -42,6 +42,7 @@ import { isLock, lockOf } from "../locks/lock-facts.ts";
 import { LockTable } from "../locks/lock-table.ts";
 import { Holder } from "../locks/lock-records.ts";
 import type { MachineMeta } from "../state.ts";
+import { bytesOf } from "../state-bytes.ts";
 import { Database } from "./database.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 import { CONTENTS } from "./value-decoder.ts";
@@ -271,7 +272,9 @@ export class Keyspace implements KeyspacePort {
       this.#markAsData(item);
       return;
     }
-    this.database(item.db).setClient(item, this.limits.clientToStore(item.db, client));
+    // A Redlock vote must leave room for the lock that it may complete.
+    const reserved = this.votes.counts(item.db) ? bytesOf(item.key.length, item.value.length) : 0;
+    this.database(item.db).setClient(item, this.limits.clientToStore(item.db, client, reserved));
     this.locks.notifier.notifyOfItem("acquired", item, null);
   }
 

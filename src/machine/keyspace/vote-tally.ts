@@ -10,15 +10,32 @@
  * [V5] A lock's lease ends when too few of its votes are left, so no write is needed to expire it.
  * [V6] Raising the quorum does not end a lock. Its holder may still use the shorter list of addresses.
  */
+import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import { DATABASES, REDLOCK_LOCKS_DATABASE, REDLOCK_RECOUNT_MAX } from "../../base/limits.ts";
+import type { EventRecorder } from "../event-recorder.ts";
 import type { Ending } from "../locks/keyspace-port.ts";
 import { isLock, lockOf } from "../locks/lock-facts.ts";
+import type { LockTable } from "../locks/lock-table.ts";
 import { isRedlockDatabase } from "../namespace.ts";
 import type { Item } from "./item.ts";
 import { isDue } from "./item.ts";
-import type { Keyspace } from "./keyspace.ts";
+import type { VoteStore } from "./redlock-votes.ts";
 import { leasedItems } from "./redlock-votes.ts";
+import type { WriteLimits } from "./write-limits.ts";
+
+/** The part of the keyspace that the tally uses. */
+interface TallyHost extends VoteStore {
+  readonly events: EventRecorder;
+  readonly limits: WriteLimits;
+  readonly locks: LockTable;
+  lookup(db: number, key: string): Item | null;
+  create(db: number, key: string, value: string, deadlineMs: Millis, client: ClientIdentity): void;
+  update(item: Item, value: string, deadlineMs: Millis): void;
+  extend(item: Item, deadlineMs: Millis): void;
+  remove(item: Item, ending: Ending): void;
+  displace(item: Item, ending: Ending): void;
+}
 
 /** The effect of the running operation on the votes for one key. */
 interface Change {
@@ -29,13 +46,13 @@ interface Change {
 }
 
 export class VoteTally {
-  readonly #keyspace: Keyspace;
+  readonly #keyspace: TallyHost;
   /** The keys to count again. Empty between operations. */
   readonly #changed = new Map<string, Change>();
   /** The keys that the running operation may have locked through both kinds of port. */
   readonly #created = new Set<string>();
 
-  constructor(keyspace: Keyspace) {
+  constructor(keyspace: TallyHost) {
     this.#keyspace = keyspace;
   }
 
@@ -69,8 +86,9 @@ export class VoteTally {
     keyspace.documents.set("redlock-quorum", String(quorum));
     if (before !== 0 && quorum > before) return;
     for (let db = DATABASES; isRedlockDatabase(db); db += 1) {
+      if (!keyspace.hasKeysIn(db)) continue;
       let left = REDLOCK_RECOUNT_MAX;
-      keyspace.databaseIfInUse(db)?.rows.visitAfter(0, (item) => {
+      keyspace.database(db).rows.visitAfter(0, (item) => {
         this.changing(item);
         left -= 1;
         return left > 0 && this.#changed.size < REDLOCK_RECOUNT_MAX;
@@ -143,12 +161,14 @@ export class VoteTally {
       }
       keyspace.displace(lock, own.length >= needed ? "broken" : ending);
     }
-    const owner = leading[quorum - 1]?.value;
-    if (owner === undefined) return;
+    const vote = leading[quorum - 1];
+    if (vote === undefined) return;
+    const { value: owner, client } = vote;
     // A new vote leaves room for its lock (`write-limits.ts`). Otherwise the next write to a vote tries again [K5].
     if (keyspace.limits.checkValue(REDLOCK_LOCKS_DATABASE, key, null, owner.length) !== null)
       return;
-    keyspace.create(REDLOCK_LOCKS_DATABASE, key, owner, nthLatest(leading, "deadlineMs", quorum));
+    const deadlineMs = nthLatest(leading, "deadlineMs", quorum);
+    keyspace.create(REDLOCK_LOCKS_DATABASE, key, owner, deadlineMs, client);
   }
 
   /**
@@ -182,7 +202,7 @@ export class VoteTally {
   #isInUse(db: number, key: string): boolean {
     const keyspace = this.#keyspace;
     const item = keyspace.hasKeysIn(db) ? keyspace.database(db).get(key) : undefined;
-    if (item !== undefined) return !isDue(item, keyspace.nowMs);
+    if (item !== undefined) return isLock(item) && !isDue(item, keyspace.nowMs);
     return (keyspace.locks.findAbsent(db, key)?.lastBreak ?? null) !== null;
   }
 

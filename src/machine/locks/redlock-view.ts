@@ -7,6 +7,7 @@ import { REDLOCK_LOCKS_DATABASE } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { isPortLock } from "../keyspace/vote-tally.ts";
+import { isLock } from "./lock-facts.ts";
 import { listLocks } from "./lock-list.ts";
 import type { LockBreakOperation, LockListOperation } from "./lock-operation.ts";
 import { breakLock } from "./release.ts";
@@ -66,8 +67,10 @@ function showsRedlocks({ votes }: Keyspace, db: number): boolean {
 function isRedlock(keyspace: Keyspace, { db, key }: LockName): boolean {
   if (!showsRedlocks(keyspace, db)) return false;
   const item = keyspace.lookup(db, key);
-  if (item !== null && (db === 0 || isPortLock(item))) return false;
+  keyspace.collections.settleKey(db, key);
+  if (item !== null && (db === 0 ? isLock(item) : isPortLock(item))) return false;
   if (keyspace.lookup(REDLOCK_LOCKS_DATABASE, key) !== null) return true;
+  if (item !== null && db === 0) return false;
   // A free lock may have waiters, options or the record of a break.
   return keyspace.locks.findAbsent(db, key) === null;
 }
