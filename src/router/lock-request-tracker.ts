@@ -130,7 +130,7 @@ export class LockRequestTracker implements RequestHost {
     const request = this.#find(end.group, end);
     if (request === null) return;
     const { reply } = end;
-    const sinceMs = this.lateSinceMs(request);
+    const sinceMs = this.#lateSinceMs(request);
     const isFromLeader = from === this.context.group(end.group).summary.leader && end.isCurrent;
     if (!request.isGrant(reply) || (isFromLeader && sinceMs === null)) request.ended(end);
     else request.confirmGrant(isFromLeader && sinceMs !== null ? { reply, sinceMs } : null);
@@ -187,7 +187,7 @@ export class LockRequestTracker implements RequestHost {
   }
 
   /** Returns the earliest time at which a delayed message about the request can have been sent, or null without a delay. */
-  lateSinceMs({ group, number }: LockRequest): Millis | null {
+  #lateSinceMs({ group, number }: LockRequest): Millis | null {
     const delay = this.#delays.get(group);
     return delay !== undefined && number <= delay.lastNumber ? delay.sinceMs : null;
   }
@@ -228,7 +228,8 @@ export class LockRequestTracker implements RequestHost {
   lookUp(requests: readonly LockRequest[]): void {
     const group = requests[0]?.group;
     if (group === undefined) return;
-    const { self: node, boot, tick } = this.context;
+    const { self: node, boot, tick, clock } = this.context;
+    const askedMs = clock.boottimeMs();
     for (const request of requests) {
       request.lookupTick = tick;
       this.table.moveToEnd(request);
@@ -251,7 +252,7 @@ export class LockRequestTracker implements RequestHost {
           return;
         }
         this.#delays.delete(group);
-        this.#lookedUp({ group, requests, wereQueued }, requestStates(reply));
+        this.#lookedUp({ group, requests, wereQueued, askedMs }, requestStates(reply));
       },
     });
   }
@@ -262,10 +263,11 @@ export class LockRequestTracker implements RequestHost {
       readonly group: GroupId;
       readonly requests: readonly LockRequest[];
       readonly wereQueued: readonly boolean[];
+      readonly askedMs: Millis;
     },
     states: readonly RequestState[],
   ): void {
-    const { group, requests, wereQueued } = lookup;
+    const { group, requests, wereQueued, askedMs } = lookup;
     const moved: LockRequest[] = [];
     for (const [index, state] of states.entries()) {
       const request = requests[index];
@@ -274,7 +276,7 @@ export class LockRequestTracker implements RequestHost {
       // The status check may have run before the command itself, even though the command's reply arrived first.
       const isOutdated = state === "unknown" && request.isQueued && wereQueued[index] === false;
       if (isOutdated) this.lookUpAll();
-      else if (state !== "moved") request.lookedUp(state);
+      else if (state !== "moved") request.lookedUp(state, askedMs);
       else if (this.#followMove(request)) moved.push(request);
     }
     this.lookUp(requests.slice(states.length).filter((request) => request.group === group));
@@ -295,7 +297,8 @@ export class LockRequestTracker implements RequestHost {
    * since.
    */
   lookUpInAllGroups(request: LockRequest): void {
-    const { self: node, boot, everyGroup } = this.context;
+    const { self: node, boot, everyGroup, clock } = this.context;
+    const askedMs = clock.boottimeMs();
     const name = { session: request.session.id, request: request.number };
     everyGroup.send(lookUpOperation({ node, boot }, [name]), {
       resolve: (replies) => {
@@ -309,7 +312,7 @@ export class LockRequestTracker implements RequestHost {
           return;
         }
         request.group = group;
-        request.lookedUp(state);
+        request.lookedUp(state, askedMs);
       },
     });
   }

@@ -37,6 +37,7 @@ import type { NodeContext } from "./node-context.ts";
 import type { LockRequestOperation } from "./lock-replies.ts";
 import { grantAfter, isNegative, isWait, spentGrant, ticketState } from "./lock-replies.ts";
 import type { LockSession } from "./lock-session.ts";
+import { promptMs } from "./staleness-guard.ts";
 
 /** A grant that the client has not received yet. Its lease started at `sinceMs` (boot time) or later. */
 interface HeldBackGrant {
@@ -97,7 +98,6 @@ export interface RequestHost {
   readonly sessions: LockSessions;
   lookUp(requests: readonly LockRequest[]): void;
   lookUpInAllGroups(request: LockRequest): void;
-  lateSinceMs(request: LockRequest): Millis | null;
 }
 
 /**
@@ -122,6 +122,8 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
   /** True if the group may queue the request while the client waits. */
   readonly waits: boolean = false;
   readonly deadlineTick: number = 0;
+  /** The boot time at which a request that waits was made. Its lease cannot have started earlier. */
+  readonly #askedMs: Millis = 0;
   readonly #keyCount: number = 1;
   /** True for BIND: the grant ends with the session. */
   readonly #isBound: boolean = false;
@@ -153,6 +155,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     this.key = subject.kind === "lock-acquire" ? subject.key : (subject.keys[0] ?? "");
     this.#keyCount = subject.kind === "lock-acquire" ? 1 : subject.keys.length;
     this.waits = isWait(subject);
+    if (this.waits) this.#askedMs = host.context.clock.boottimeMs();
     this.deadlineTick = tick + Math.ceil(subject.waitMs / timings.tickMs) + requestTicks;
     if (subject.kind === "element") this.#pop = subject;
     else this.#isBound = subject.bind;
@@ -261,11 +264,11 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     } else if (isNegative(reply) || (this.ticket !== 0 && ticketState(reply) !== "claimed")) {
       this.#answer(reply);
     } else {
-      const sinceMs = this.waits && this.#pop === null ? this.#host.lateSinceMs(this) : null;
-      // Deliver this grant directly: a status check cannot confirm it if the owner already held the lock through
-      // another request.
-      if (sinceMs !== null) this.#grantUnconfirmed({ reply, sinceMs }, errors.WAIT_UNKNOWN);
-      else this.#grant(reply, false);
+      // A client that does not wait counts the lease from its own request, so it needs no correction.
+      const current = this.waits && this.#pop === null ? this.#current(reply, this.#askedMs) : reply;
+      // A status check is the last resort, because it misses locks that the owner already held through another request.
+      if (current === null) this.#commandFailed(errors.WAIT_UNKNOWN);
+      else this.#grant(current, false);
     }
   }
 
@@ -307,8 +310,8 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     this.#host.lookUp([this]);
   }
 
-  /** Handles the result of a status check. */
-  lookedUp(found: Exclude<RequestState, "moved">): void {
+  /** Handles the result of a status check that was sent at the boot time `askedMs`. */
+  lookedUp(found: Exclude<RequestState, "moved">, askedMs: Millis): void {
     if (found === "unknown") {
       this.#notFound();
       return;
@@ -316,11 +319,16 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     const progress = this.#progress;
     this.#setProgress(progress?.kind === "queued" ? { ...progress, error: null } : QUEUED);
     if (found === "waiting") return;
+    if (!this.isGrant(found.reply)) {
+      this.ended(found);
+      return;
+    }
+    const reply = this.#current(found.reply, askedMs);
     // The status check omits locks that the owner already held through other requests, so the reply would be
     // incomplete.
-    const isPartial = found.keys < this.#keyCount && this.isGrant(found.reply);
-    if (isPartial) this.withdraw(errors.WAIT_UNKNOWN);
-    else this.ended(found);
+    if (found.keys < this.#keyCount) this.withdraw(errors.WAIT_UNKNOWN);
+    else if (reply === null) this.#host.lookUp([this]);
+    else this.ended({ ...found, reply });
   }
 
   /** Handles a failed status check. If the command failed too, the client receives the command's error. */
@@ -386,6 +394,13 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     const reply = this.#remainderOf(grant);
     if (reply === null) this.withdraw(error);
     else this.#grant(reply, false);
+  }
+
+  /** Returns a grant that was requested at `askedMs`. If the reply was slow, the result is that of {@link #remainderOf}. */
+  #current(reply: Reply, askedMs: Millis): Reply {
+    const { context } = this.#host;
+    const isPrompt = context.clock.boottimeMs() - askedMs <= promptMs(context);
+    return isPrompt ? reply : this.#remainderOf({ reply, sinceMs: askedMs });
   }
 
   /** Returns the grant with its lease shortened by the delay, or null if the grant may have ended. */

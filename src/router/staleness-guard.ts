@@ -3,12 +3,20 @@
  *
  * After a pause of this process or of the network, the delayed messages arrive at once and look current. One of them
  * could be the grant of a lock whose lease has already expired.
+ *
+ * Notifications depend on this guard. A reply does not, because it cannot be older than its request: `LockRequest`
+ * measures that round trip, which also covers a leader that this node does not know yet, and a repeated reply.
  */
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import type { NodeContext } from "./node-context.ts";
 
 /** Called if messages from the group's leader may have been delayed since `sinceMs`. */
 type OnDelay = (group: GroupId, sinceMs: Millis) => void;
+
+/** A message counts as current if it cannot be older than this. A leader sends more than one heartbeat in this time. */
+export function promptMs({ groups }: NodeContext): Millis {
+  return (groups[0]?.summary.leaseMs ?? 0) / 2;
+}
 
 export class StalenessGuard {
   readonly #context: NodeContext;
@@ -57,8 +65,7 @@ export class StalenessGuard {
     for (const { id } of this.#context.groups) this.#onDelay(id, ranMs);
   }
 
-  /** Half a lease period. A leader sends more than one heartbeat in this time. */
   get #silenceMs(): Millis {
-    return (this.#context.groups[0]?.summary.leaseMs ?? 0) / 2;
+    return promptMs(this.#context);
   }
 }
