@@ -29,6 +29,7 @@ import type { Balancer } from "./balance/balancer.ts";
 import type { Drains } from "./drains.ts";
 import type { LeadershipPolicy } from "./leadership-policy.ts";
 import type { PlacementPolicy } from "./placement-policy.ts";
+import { RecentRemovals } from "./recent-removals.ts";
 import { SplitCommand } from "./split/split-command.ts";
 import type { AskNode } from "./split/survey.ts";
 import { SURVEY, surveyReply } from "./split/survey.ts";
@@ -44,7 +45,8 @@ interface Task {
   readonly name: string;
   readonly args: readonly string[];
   readonly sink: ReplySink;
-  readonly sinceTick: number;
+  /** The tick from which the timeout counts. */
+  sinceTick: number;
   /** True once this node has started the change and only waits for it to take effect. */
   isStarted: boolean;
   /** The node to which the command was forwarded, or 0. */
@@ -74,6 +76,7 @@ export class Admin {
   readonly #placement: PlacementPolicy;
   readonly #balancer: Balancer;
   readonly #drains: Drains;
+  readonly #removals: RecentRemovals;
   readonly #tasks = new Map<number, Task>();
   #nextId = 1;
 
@@ -83,6 +86,7 @@ export class Admin {
     this.#leadership = leadership;
     this.#balancer = balancer;
     this.#drains = drains;
+    this.#removals = new RecentRemovals(context);
   }
 
   /** Runs a command. `args[0]` is the command name. */
@@ -146,6 +150,7 @@ export class Admin {
   /** Retries the pending commands and fails those that have timed out. */
   tick(): void {
     const { tick, timings } = this.#context;
+    this.#removals.observe();
     for (const task of [...this.#tasks.values()]) {
       this.#noteDrain(task);
       if (task.forwardedTo === 0) this.#step(task);
@@ -315,6 +320,10 @@ export class Admin {
     const { hosted } = group;
     if (!this.#isMember(this.#context.self)) return errors.NO_MEMBER;
     if (task.isStarted) return this.#isMember(node) ? okWhenDurable([group]) : WAIT;
+    if (this.#removals.mayResend(node)) {
+      task.sinceTick = this.#context.tick;
+      return WAIT;
+    }
     if (hosted?.isLeader !== true) return this.#forwardToLeader(task, group);
     if (!hosted.leads) return WAIT;
     if (this.#context.routes.map.split !== undefined) return reject(SPLIT_IN_PROGRESS);

@@ -1,5 +1,5 @@
 /** Read access to a machine's state for its own node: statistics, routing, cleanup and deadlock detection. */
-import type { Millis } from "../base/ids.ts";
+import type { Millis, NodeId } from "../base/ids.ts";
 import type { KeySlot } from "../base/key-slots.ts";
 import type { ClusterNodes } from "./cluster-nodes.ts";
 import { clusterNodesOf } from "./cluster-nodes.ts";
@@ -125,6 +125,11 @@ export class Inspector {
   /** Returns the empty string for a document that was never written. */
   document(name: DocumentName): string {
     return this.#keyspace.documents.get(name);
+  }
+
+  /** True if the node has been removed, so that its forwarded writes do not run. */
+  isRetired(node: NodeId): boolean {
+    return this.#state.replyWindows.isRetired(node);
   }
 
   /** The parsed list is cached, because a leader checks it for every forwarded operation. */

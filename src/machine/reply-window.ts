@@ -136,6 +136,11 @@ export class ReplyWindows {
     return [...this.#windows.values()].filter(({ boot }) => boot !== SHUT).map(({ node }) => node);
   }
 
+  /** True if the node's window is closed. */
+  isRetired(node: NodeId): boolean {
+    return this.#windows.get(node)?.boot === SHUT;
+  }
+
   /** Drops the answers of a node; what it has sent is a straggler from now on. */
   retire(node: NodeId): void {
     const window = this.#windows.get(node) ?? this.#add(node, 0, 0);
