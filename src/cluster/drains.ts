@@ -57,7 +57,8 @@ export class Drains {
     const { hosted } = this.#context.group(0);
     if (hosted?.leads !== true || !members.some(({ id }) => id === this.#removing))
       this.#removing = 0;
-    if (hosted?.leads !== true || this.#isWriting) return;
+    // The operator may stop a removed node at once, so no voter of group 0 may still count on its vote [G1].
+    if (hosted?.leads !== true || this.#isWriting || !hosted.membersAreSettled) return;
     const node = members.find(({ id }) => isDraining(routes.map, id) && this.#isDrained(id))?.id;
     if (node === undefined || hosted.changeMembers({ kind: "remove", id: node }) !== null) return;
     this.#removing = node;

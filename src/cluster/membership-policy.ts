@@ -5,21 +5,56 @@
  * Without placement, the goal is the membership of group 0, which only operators change. With placement, it is the
  * group's hosts in the cluster map. Group 0 then keeps all nodes as members, and its hosts are its voters.
  */
-import type { NodeId } from "../base/ids.ts";
+import type { NodeId, Slot } from "../base/ids.ts";
 import { hostsOf, placementVersion } from "../machine/placement.ts";
 import type { Member, MemberChange } from "../paxos/members.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
 import { isCaughtUp, type LeadershipPolicy } from "./leadership-policy.ts";
+import { readLatestVersion } from "../router/lock-version.ts";
 import type { NodeContext } from "../router/node-context.ts";
 
-/** Starts the next membership change in each group that this node leads. */
-export function advanceMemberships(context: NodeContext, leadership: LeadershipPolicy): void {
-  for (const group of context.hosted) {
-    const change = group.leads ? nextChange(context, group, leadership) : null;
-    if (change === null) continue;
-    // A leader cannot remove or demote itself, so it transfers leadership and leaves that to its successor.
-    if (change.id === context.self) leadership.giveUp(group);
-    else if (group.changeMembers(change) === null) context.wake(group.id);
+export class MembershipPolicy {
+  readonly #context: NodeContext;
+  readonly #leadership: LeadershipPolicy;
+  /** For a group's member list, a version of group 0 that is at least as new. Infinity while it is being read. */
+  readonly #goalVersions = new WeakMap<readonly Member[], Slot>();
+
+  constructor(context: NodeContext, leadership: LeadershipPolicy) {
+    this.#context = context;
+    this.#leadership = leadership;
+  }
+
+  /** Starts the next membership change in each group that this node leads. */
+  run(): void {
+    const context = this.#context;
+    for (const group of context.hosted) {
+      const change = group.leads ? nextChange(context, group, this.#leadership) : null;
+      if (change === null) continue;
+      // A leader cannot remove or demote itself, so it transfers leadership and leaves that to its successor.
+      if (change.id === context.self) this.#leadership.giveUp(group);
+      else if (this.#mayUndoChange(group, change)) continue;
+      else if (group.changeMembers(change) === null) context.wake(group.id);
+    }
+  }
+
+  /**
+   * True until this node's copy of group 0 is known to be as new as the group's members. An older copy would undo the
+   * latest change. Without placement, that closes and reopens a reply window, so a resent write would run twice.
+   */
+  #mayUndoChange({ summary }: HostedGroup, { kind }: MemberChange): boolean {
+    const first = this.#context.group(0);
+    const hasLease = (first.hosted?.ageMs ?? null) !== null;
+    if (kind === "promote" || summary.clusterNodes.length > 0 || hasLease) return false;
+    const { members } = summary;
+    const versions = this.#goalVersions;
+    if (!versions.has(members)) {
+      versions.set(members, Infinity);
+      readLatestVersion(first, (version) => {
+        if (version === null) versions.delete(members);
+        else versions.set(members, version);
+      });
+    }
+    return first.summary.lockVersion < (versions.get(members) ?? Infinity);
   }
 }
 
@@ -63,7 +98,9 @@ function towardHosts(
   );
   if (ready !== undefined) return { kind: "promote", id: ready.id };
   const learner = extra.find(({ voter }) => !voter);
-  if (learner !== undefined && group.id !== 0) return { kind: "remove", id: learner.id };
+  if (learner !== undefined && group.id !== 0 && group.membersAreSettled) {
+    return { kind: "remove", id: learner.id };
+  }
   const missing = context.members.find(
     ({ id }) => hosts.includes(id) && !desired.some((member) => member.id === id),
   );
@@ -80,8 +117,8 @@ function towardHosts(
   const id =
     leaving.find((node) => !isReachable(node)) ??
     (isComplete ? (leaving.find((node) => node !== self) ?? leaving[0]) : undefined);
-  // A removed node deletes its replica, so it is demoted first. The voters that accept its removal then know that they
-  // no longer need its vote, even if the leader fails before they learn that the removal is committed [G1].
+  // A removed node deletes its replica, so it is demoted first. It is removed once the other voters durably know that
+  // they no longer need its vote [G1].
   return id === undefined ? null : { kind: "demote", id };
 }
 

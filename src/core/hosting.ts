@@ -13,8 +13,8 @@
  * its promise [P13], and with a snapshot that covers every log index at which it had voted. That is the state that
  * installing the snapshot would have produced [P12], so it sends a stale candidate to fetch a snapshot instead of
  * reporting "nothing accepted" [P7]. Like any restarted acceptor, it waits for one lease before it votes [P8].
- * Waiting for the committed removal protects availability: a voter is demoted before it is removed, so by then the
- * other voters no longer count on the replica.
+ * Waiting for the committed removal protects availability: a voter is removed only after a majority of the other
+ * voters has checkpointed its demotion, so the group no longer counts on the replica, even after a restart.
  */
 import type { GroupId, NodeId } from "../base/ids.ts";
 import type { DropMark } from "../base/ports.ts";

@@ -26,7 +26,7 @@ import { Deadlocks } from "../cluster/deadlocks.ts";
 import { Drains } from "../cluster/drains.ts";
 import { LeadershipPolicy } from "../cluster/leadership-policy.ts";
 import { LostNodes } from "../cluster/lost-nodes.ts";
-import { advanceMemberships } from "../cluster/membership-policy.ts";
+import { MembershipPolicy } from "../cluster/membership-policy.ts";
 import { groupBytesMax } from "../cluster/memory-limit.ts";
 import { Mover } from "../cluster/mover.ts";
 import { Outages } from "../cluster/outages.ts";
@@ -132,6 +132,7 @@ export class NodeCore implements NodeContext {
     bytes: FORWARDED_BYTES_MAX,
   });
   readonly #leadership: LeadershipPolicy;
+  readonly #memberships: MembershipPolicy;
   readonly #bareMajority = new BareMajority(this);
   readonly #placement: PlacementPolicy;
   readonly #drains = new Drains(this, this.balancer);
@@ -162,6 +163,7 @@ export class NodeCore implements NodeContext {
     this.remote = new RemoteAccess(this, this.#remoteHooks());
     this.scripts = new Scripts(this);
     this.#leadership = new LeadershipPolicy(this);
+    this.#memberships = new MembershipPolicy(this, this.#leadership);
     this.#placement = new PlacementPolicy(this);
     this.admin = new Admin(this, {
       leadership: this.#leadership,
@@ -184,10 +186,8 @@ export class NodeCore implements NodeContext {
       separate: (parts, lineage, hasSwitched) => this.#separate(parts, lineage, hasSwitched),
     });
     this.#founder = new GroupFounder(this, this.replica, (id, members) => {
-      const group = members === null ? neverHosted(id) : options.newGroup({ id, members });
-      if (group === null) this.addRemoteGroup(id);
-      else this.addGroup(group);
-      if (this.replica.find(id) !== undefined) this.replica.startGroup(id);
+      this.addGroup(members === null ? neverHosted(id) : options.newGroup({ id, members }));
+      if (members !== null) this.replica.startGroup(id);
     });
     this.locks = new LockService(this);
     this.lostNodes = new LostNodes(this, this.locks.cleanups);
@@ -200,18 +200,13 @@ export class NodeCore implements NodeContext {
 
   /** Adds a group, with or without a replica. Groups must be added in the order of their ids, starting with group 0. */
   addGroup(recovered: RecoveredGroup | AbsentGroup): void {
+    const forwards = new ForwardQueue(recovered.id, this, this.#forwardLoad);
     if ("mark" in recovered) {
-      this.addRemoteGroup(recovered.id);
+      this.#addClient(recovered.id, null, forwards);
       this.hosting.addAbsent(recovered.mark);
       return;
     }
-    const forwards = new ForwardQueue(recovered.id, this, this.#forwardLoad);
     this.#addClient(recovered.id, this.replica.addGroup(recovered, forwards), forwards);
-  }
-
-  /** Adds the next group without a local replica. */
-  addRemoteGroup(id: GroupId): void {
-    this.#addClient(id, null, new ForwardQueue(id, this, this.#forwardLoad));
   }
 
   /** Switches a group to a new replica that has its initial state, or with null from a dropped replica to other nodes. */
@@ -410,6 +405,7 @@ export class NodeCore implements NodeContext {
       boot,
       reachableGroups: this.outages.reachableGroups,
       splits: this.routes.foreign.length,
+      durableMembers: new Map(this.hosted.map((group) => [group.id, group.membersDurableThrough])),
     });
     for (const { id } of this.members) {
       if (id !== this.self && this.outbound.isConnected(id)) this.outbound.add(id, message);
@@ -476,7 +472,7 @@ export class NodeCore implements NodeContext {
     this.balancer.run();
     this.#drains.run();
     this.#bareMajority.run();
-    advanceMemberships(this, this.#leadership);
+    this.#memberships.run();
     this.#leadership.giveBack();
   }
 
@@ -507,7 +503,7 @@ export class NodeCore implements NodeContext {
       attach: (seed) =>
         this.remote.whenDelivered(seed.id, seed.snapshot?.machine.appliedSlot ?? 0, () => {
           if (this.isStopping) return;
-          const created = present(this.options.newGroup(seed), "a snapshot becomes a replica");
+          const created = this.options.newGroup(seed);
           const replica = this.replica.addGroup(created, this.group(seed.id).forwards);
           this.replica.startGroup(seed.id);
           this.setReplica(seed.id, replica);

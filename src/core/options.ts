@@ -19,8 +19,8 @@ export interface CoreOptions extends ReplicaOptions, RouterOptions {
   readonly stateBytesMax?: number;
   /** The number of Redlock votes that make a lock. Absent or 0 for a majority of the nodes. */
   readonly redlockQuorum?: number;
-  /** Creates a replica while this node is running. For a new group, null leaves the group to the other nodes. */
-  readonly newGroup: (seed: GroupSeed) => RecoveredGroup | null;
+  /** Creates a replica while this node is running. */
+  readonly newGroup: (seed: GroupSeed) => RecoveredGroup;
   /** Reports the progress of requests that have a trace. @default false */
   readonly traces?: boolean;
   /** Called when a split has given databases to another cluster. Their clients must be disconnected. */

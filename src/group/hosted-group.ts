@@ -19,6 +19,13 @@ export interface HostedGroup {
   readonly alone: boolean;
   /** True if the latest membership change is in a checkpoint on this node's disk. */
   readonly membersAreDurable: boolean;
+  /** Every membership change up to this log index is in a checkpoint on this node's disk. */
+  readonly membersDurableThrough: Slot;
+  /**
+   * True if a majority of the voters has checkpointed the latest membership change. Until then, voters that restart or
+   * lag may use an earlier membership, and need the vote of a demoted node [G1].
+   */
+  readonly membersAreSettled: boolean;
   /** The time since the last applied entry was proposed, or null if another node may be the leader. */
   readonly ageMs: Millis | null;
   /** The size of the group's log on disk. */

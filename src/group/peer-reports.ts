@@ -5,7 +5,7 @@
  * A report is an admin command with name/value pairs, and its reply is ignored. A node skips names that it does not
  * know. An older release rejects the whole command, which is harmless.
  */
-import type { GroupId, Millis, NodeId } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
 import type { Member } from "../paxos/members.ts";
 import { Membership } from "../paxos/membership.ts";
 import type { AdminMessage } from "../wire/peer-messages.ts";
@@ -32,6 +32,16 @@ export interface NodeReport {
   readonly reachableGroups: readonly GroupId[];
   /** The number of splits that the node has carried out. */
   readonly splits: number;
+  /** `HostedGroup.membersDurableThrough` for each replica of the node. Null from releases before 0.4.0. */
+  readonly durableMembers: ReadonlyMap<GroupId, Slot> | null;
+}
+
+/** Parses `group:index,group:index`. */
+function parseIndexes(text: string | undefined): ReadonlyMap<GroupId, Slot> | null {
+  const pairs = text?.split(",").map((pair) => pair.split(":").map(Number));
+  return pairs === undefined
+    ? null
+    : new Map(pairs.map(([group = 0, index = 0]) => [group, index]));
 }
 
 export class PeerReports {
@@ -54,6 +64,7 @@ export class PeerReports {
       boot: Number(fields.get("boot") ?? 0),
       reachableGroups: fields.get("reachable-groups")?.split(",").map(Number) ?? [],
       splits: Number(fields.get("splits") ?? 0),
+      durableMembers: parseIndexes(fields.get("durable-members")),
       atMs: nowMs,
     });
     return true;
@@ -108,6 +119,12 @@ export class PeerReports {
     return report !== undefined && report.atMs > sinceMs && report.reachableGroups.includes(group);
   }
 
+  /** Checks whether a node has checkpointed a group's membership changes up to `index`. An older release is assumed to have. */
+  hasDurableMembers(node: NodeId, group: GroupId, index: Slot): boolean {
+    const indexes = this.#reports.get(node)?.durableMembers;
+    return indexes === null || (indexes?.get(group) ?? -1) >= index;
+  }
+
   /** Returns the disk failure that a node last reported, or an empty string. */
   diskFailureOf(node: NodeId): string {
     return this.#reports.get(node)?.diskFailure ?? "";
@@ -151,5 +168,8 @@ export function reportMessage(report: NodeReport): AdminMessage {
   if (boot !== 0) args.push("boot", String(boot));
   if (reachableGroups.length > 0) args.push("reachable-groups", reachableGroups.join());
   if (report.splits > 0) args.push("splits", String(report.splits));
+  if (report.durableMembers !== null) {
+    args.push("durable-members", [...report.durableMembers].map((pair) => pair.join(":")).join());
+  }
   return { kind: "admin", id: NO_TASK, args };
 }

@@ -99,8 +99,8 @@ export class GroupReplica implements ReplicaPort, GroupState {
   #recoveredThrough: Slot = 0;
   /** The log index of the last installed snapshot. */
   #installedSlot: Slot = 0;
-  /** The log index of the last membership change. */
-  #membersSlot: Slot = 0;
+  /** The log index of the last membership change, or of the checkpoint or snapshot that contains it. */
+  #membersSlot: Slot;
   /** The last tick in which this node heard from a leader or had a lease of its own. */
   #ledTick: number;
   /** The forwarded operations that the last entry executed. Empty if that entry was skipped. */
@@ -118,6 +118,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.#host = host;
     this.#ledTick = context.tick;
     this.#members = paxos.members;
+    this.#membersSlot = machine.appliedSlot;
     this.#alone = this.#isAlone();
     this.time = new GroupTime(context.clock);
     this.meter = new LoadMeter(context, (operation) => !host.hooks.isSplittable(operation));
@@ -153,6 +154,21 @@ export class GroupReplica implements ReplicaPort, GroupState {
 
   get membersAreDurable(): boolean {
     return this.#membersSlot <= this.checkpoints.durableSlot;
+  }
+
+  get membersDurableThrough(): Slot {
+    return this.membersAreDurable ? this.#machine.appliedSlot : this.checkpoints.durableSlot;
+  }
+
+  get membersAreSettled(): boolean {
+    const { self, reports } = this.#context;
+    const voters = this.#members.filter(({ voter }) => voter);
+    const durable = voters.filter(({ id }) =>
+      id === self
+        ? this.membersAreDurable
+        : reports.hasDurableMembers(id, this.id, this.#membersSlot),
+    );
+    return 2 * durable.length > voters.length;
   }
 
   get alone(): boolean {
@@ -351,6 +367,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     this.#machine = machine;
     machine.buildEventsFor(this.#context.events.demand);
     this.#installedSlot = slot;
+    this.#membersSlot = slot;
     this.checkpoints.snapshotInstalled(slot);
     this.#setMembers(members);
     const skipped = this.proposals.takeThrough(slot);

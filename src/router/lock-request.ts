@@ -265,7 +265,8 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
       this.#answer(reply);
     } else {
       // A client that does not wait counts the lease from its own request, so it needs no correction.
-      const current = this.waits && this.#pop === null ? this.#current(reply, this.#askedMs) : reply;
+      const current =
+        this.waits && this.#pop === null ? this.#current(reply, this.#askedMs) : reply;
       // A status check is the last resort, because it misses locks that the owner already held through another request.
       if (current === null) this.#commandFailed(errors.WAIT_UNKNOWN);
       else this.#grant(current, false);

@@ -1,13 +1,9 @@
 /** Replicas that come and go [G1] [G2], and nodes that write through groups which they do not host [G3]. */
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
-import { ByteWriter } from "../../src/base/bytes.ts";
-import type { NodeId } from "../../src/base/ids.ts";
 import { isError, OK } from "../../src/base/reply.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import type { PaxosMessage } from "../../src/paxos/messages.ts";
-import { encodePeerBody } from "../../src/wire/peer-codec.ts";
-import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import { set } from "../machine/machine-fixture.ts";
 import type { ClusterWorld, TestNode } from "../replica/cluster-world.ts";
 import { textOf } from "../replica/cluster-world.ts";
@@ -16,6 +12,7 @@ import { get, setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
 import {
   assertIntact,
+  deliver,
   moveTo,
   placedWorld,
   replicasOf,
@@ -24,12 +21,6 @@ import {
   smallWorld,
   votersAt,
 } from "./placed-world.ts";
-
-function deliver(to: TestNode, from: NodeId, message: PeerMessage): void {
-  const writer = new ByteWriter();
-  encodePeerBody(writer, [message]);
-  to.received(from, writer.take());
-}
 
 /** Returns the node's replies to a Paxos message for group 1. */
 function repliesTo(

@@ -1,10 +1,13 @@
 /** Helpers for tests of clusters with placement. Balancing is off, so only the test edits the map. */
 import * as assert from "uvu/assert";
+import { ByteWriter } from "../../src/base/bytes.ts";
 import type { GroupId, NodeId } from "../../src/base/ids.ts";
 import { isError, OK } from "../../src/base/reply.ts";
 import { placementOperation } from "../../src/machine/moves/map-operations.ts";
 import type { PlacementEdit } from "../../src/machine/placement.ts";
 import { hostsOf } from "../../src/machine/placement.ts";
+import { encodePeerBody } from "../../src/wire/peer-codec.ts";
+import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import type { ClusterOptions, TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { get, setNx } from "../replica/world.ts";
@@ -41,6 +44,7 @@ export function settle(world: ClusterWorld): void {
       const hosts = hostsOf(node.core.routes.map, id);
       if (summary.leader === 0 || votersAt(node, id).join() !== hosts.join()) return false;
       if (summary.clusterNodes.length !== node.core.members.length) return false;
+      if (id !== 0 && summary.members.length !== hosts.length) return false;
       return id === 0 || (hosted !== null) === hosts.includes(node.id);
     });
   // Followers learn of the last map change with the next heartbeat.
@@ -58,6 +62,12 @@ export function smallWorld(): ClusterWorld {
 
 export function moveTo(world: ClusterWorld, hosts: readonly NodeId[]): void {
   edit(world, { kind: "hosts", group: 1, hosts });
+}
+
+export function deliver(to: TestNode, from: NodeId, message: PeerMessage): void {
+  const writer = new ByteWriter();
+  encodePeerBody(writer, [message]);
+  to.received(from, writer.take());
 }
 
 export function restart(node: TestNode): void {
