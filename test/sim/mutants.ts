@@ -447,7 +447,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "an answer that got lost is not asked for",
     file: "router/lock-request.ts",
-    find: "else this.ended(found);",
+    find: "else this.ended({ ...found, reply });",
     replace: "",
     scenario: { file: "router/lock-waits.test.ts", title: "found in the snapshot" },
   },
