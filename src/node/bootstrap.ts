@@ -121,7 +121,10 @@ export async function startPeers(
  */
 function markEmptied(configuration: Configuration, peer: NodeId, log: Logger): StartError {
   const { directory, nodeId } = configuration;
-  const message = `node ${nodeId} has lost its data: node ${peer} belongs to an existing cluster that knew node ${nodeId} before the data directory ${directory} was created. ${remedy(configuration)}`;
+  const reuse = configuration.join
+    ? " If this is a new node, delete the directory and choose an unused --node-id, because the id of a removed node cannot be reused."
+    : "";
+  const message = `node ${nodeId} has lost its data: node ${peer} belongs to an existing cluster that knew node ${nodeId} before the data directory ${directory} was created.${reuse} ${remedy(configuration)}`;
   try {
     writeFileSync(join(directory, EMPTIED_FILE), `${message}\n`, { mode: 0o600, flush: true });
     syncFolder(directory);

@@ -430,7 +430,8 @@ function refusePast(other: Identity, known: Acquaintance): Refusal | null {
       reason:
         `node ${other.node} has an empty or different data directory and may have forgotten ` +
         `promises; if two nodes run as node ${other.node}, stop one; if its data is lost, add it ` +
-        `under a new node id with --join yes and PAXOS.ADDNODE, and remove node ${other.node}`,
+        `under a new node id with --join yes and PAXOS.ADDNODE, and remove node ${other.node}; ` +
+        "a new node cannot reuse the id of a removed node",
     };
   }
   if (other.boot < known.boot) {
