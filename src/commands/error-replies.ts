@@ -382,6 +382,9 @@ export function moved(slot: number, host: string, port: number): ErrorReply {
   return errorReply(`MOVED ${slot} ${host}:${port}`);
 }
 export const NO_LEADER_HEARD = errorReply("CLUSTERDOWN this node hears no leader: ask another one");
+export const USERS_UNCONFIRMED = errorReply(
+  "CLUSTERDOWN this node has restarted and has not yet confirmed its users with a majority; retry, or use another node",
+);
 export const TOO_FEW_DISKS = errorReply("MISCONF too few disks are writable");
 export const NO_SUCH_MASTER = errorReply("ERR No such master with that name");
 export const NO_SHUTDOWN = errorReply("ERR No shutdown in progress.");

@@ -82,11 +82,14 @@ export const paxosSpecs: readonly CommandSpec[] = [
     complexity: "O(N) in the number of groups",
     since: "0.2.0",
     level: FEATURES.healthCommand,
-    plan: (_args, _session, server) => {
+    plan: (_args, session, server) => {
       const groups = requiredGroups(server);
       // Checked first, because failing disks also prevent an election.
       if (groups.some(({ refusesWrites }) => refusesWrites)) return answer(errors.TOO_FEW_DISKS);
-      return answer(groups.some(({ leader }) => leader === 0) ? errors.NO_LEADER_HEARD : OK);
+      if (groups.some(({ leader }) => leader === 0)) return answer(errors.NO_LEADER_HEARD);
+      return answer(
+        server.usersState(session.user) === "confirmed" ? OK : errors.USERS_UNCONFIRMED,
+      );
     },
   },
   {

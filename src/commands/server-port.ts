@@ -16,6 +16,7 @@ import type {
   TenantUsage,
   TrackingStatistics,
 } from "./statistics.ts";
+import type { UsersState } from "./unconfirmed-users.ts";
 
 export interface ServerPort {
   readonly version: string;
@@ -79,6 +80,8 @@ export interface ServerPort {
   password(): string;
   /** Returns this node's copy of a user, or null. Records are immutable: changing a user replaces the record. */
   user(name: string): UserRecord | null;
+  /** Returns whether the permissions of a logged-in user can be trusted yet. */
+  usersState(user: string): UsersState;
   readonly aclLog: AclLogPort;
   readonly tenants: TenantPort;
   /** The parameters for CONFIG GET, named and formatted as in Redis. */

@@ -88,6 +88,7 @@ import { tenantSpec } from "./tenant.ts";
 import { isForTenants } from "./tenant-access.ts";
 import { isQueued, queue, refuse, transactionSpecs } from "./transaction.ts";
 import { ttlSpecs } from "./ttl.ts";
+import { mayRun } from "./unconfirmed-users.ts";
 
 /** Gives ACL and COMMAND access to the table. They cannot import it, because the table imports them. */
 const CATALOG: Catalog = {
@@ -322,6 +323,7 @@ function admissionError(
     if (foreign !== null) return foreign;
     session.usesData = true;
   }
+  if (!mayRun(server.usersState(session.user), spec.name)) return errors.USERS_UNCONFIRMED;
   // Tenant databases need no feature-level check, because every group knows a tenant before a user can log in to it.
   const isRedlock = session.db >= DATABASES && !isTenantDatabase(session.db);
   if (isRedlock && server.featureLevel() < FEATURES.redlockDatabases) {

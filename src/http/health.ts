@@ -1,4 +1,5 @@
 /** Readiness: a node that cannot serve all groups says why, and gets no clients. */
+import { DEFAULT_USER } from "../commands/acl-user.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { requiredGroups } from "../commands/server-state.ts";
 
@@ -16,7 +17,7 @@ export interface Readiness {
  */
 export function readiness(
   phase: Phase,
-  node: Pick<ServerPort, "groupStatistics"> | null,
+  node: Pick<ServerPort, "groupStatistics" | "usersState"> | null,
   wasReady: boolean,
 ): Readiness {
   if (phase !== "serving" || node === null) {
@@ -25,7 +26,10 @@ export function readiness(
   const lost = requiredGroups(node).filter(
     ({ leader, leaderless }) => leaderless || (leader === 0 && !wasReady),
   );
-  if (lost.length === 0) return { isReady: true, text: "ready" };
+  if (lost.length === 0) {
+    const isReady = node.usersState(DEFAULT_USER) === "confirmed";
+    return { isReady, text: isReady ? "ready" : "the users are not yet confirmed with a majority" };
+  }
   const names = lost.map(({ group }) => group).join(", ");
   const what = lost.length === 1 ? `group ${names} has` : `groups ${names} have`;
   return {

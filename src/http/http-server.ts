@@ -6,7 +6,9 @@ import swagger from "@fastify/swagger";
 import fastify, { type FastifyError, type FastifyInstance, type FastifyRequest } from "fastify";
 import { isLoopback } from "../base/address.ts";
 import { HTTP_BODY_BYTES_MAX, HTTP_HEAD_BYTES_MAX, KEY_BYTES_MAX } from "../base/limits.ts";
+import { DEFAULT_USER } from "../commands/acl-user.ts";
 import { infoSpec } from "../commands/info.ts";
+import { mayRun } from "../commands/unconfirmed-users.ts";
 import type { Settings } from "../config/settings.ts";
 import { VERSION } from "../config/version.ts";
 import { listenerOptions, secureListener, type ClientTls } from "../transport/tls.ts";
@@ -242,10 +244,13 @@ export class HttpServer {
     // Users are replicated state, so credentials cannot be checked until the state is loaded.
     if (this.#serving === null) return STARTING;
     const directory = this.#serving.server;
+    const { url = "" } = request.routeOptions;
+    // The dispatcher restricts the routes that send commands. Lock activity does not pass through it.
+    const usersState = directory.usersState(DEFAULT_USER);
+    if (!mayRun(usersState, url === "/v1/activity" ? "lock.list" : "auth")) return STARTING;
     const user = logIn(request, directory);
     if (user === null) return NEEDS_PASSWORD;
     this.#connections.used(request.socket, user.tenant?.name ?? null);
-    const { url = "" } = request.routeOptions;
     if (user.tenant !== null && !FOR_TENANTS.test(url)) return OF_TENANT;
     if (!user.needsPassword(directory)) {
       const { protectedMode } = this.#settings.values;

@@ -1,13 +1,10 @@
 /** Connects the RESP and HTTP servers to the started groups, and begins to execute client commands. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { present } from "../base/assert.ts";
 import { raiseRedlockLevel } from "../cluster/redlock-level.ts";
 import { DEFAULT_USER } from "../commands/acl-user.ts";
 import type { ListenerKind } from "../commands/session.ts";
 import type { Settings } from "../config/settings.ts";
-import type { NodeCore } from "../core/node-core.ts";
 import type { HttpServer } from "../http/http-server.ts";
-import { readLatestVersion } from "../router/lock-version.ts";
 import { ClientNodes } from "../server/client-nodes.ts";
 import { ClientRoutes } from "../server/client-routes.ts";
 import { Dispatcher } from "../server/dispatcher.ts";
@@ -23,13 +20,14 @@ import type { Dispatch } from "../server/server.ts";
 import type { Server } from "../server/server.ts";
 import { UserWatch } from "../server/user-watch.ts";
 import { systemClock } from "./clock.ts";
+import { confirmUsers, hearsLeader } from "./confirm-users.ts";
 import type { DataFolder } from "./data-folder.ts";
 import type { Logger } from "./log.ts";
 import { logRedlockConflicts } from "./redlock-conflicts.ts";
 import type { StartedCore } from "./start-core.ts";
 import type { Traces } from "./traces.ts";
 
-/** The longest time that a starting node waits to learn about changes to users, for example without a majority. */
+/** How long a starting node delays its clients to confirm its users. It then serves them with restrictions. */
 const USERS_WAIT_MS = 3_000;
 
 interface ServingParts extends StartedCore {
@@ -128,7 +126,13 @@ export async function serveClients(parts: ServingParts): Promise<void> {
       `--rescue-default-user is on: the default user has all permissions on this node, ${login}; repair the users, then restart the node without the option`,
     );
   }
-  await waitForUsers(core, parts.changesUsers);
+  users.doubt(() => (hearsLeader(core.group(0)) ? "catching-up" : "no-majority"));
+  const confirmed = confirmUsers(core, parts.changesUsers).then((isConfirmed) => {
+    if (!isConfirmed) return;
+    server.applyUserChanges();
+    users.confirm();
+  });
+  await Promise.race([confirmed, sleep(USERS_WAIT_MS, null, { ref: false })]);
   server.serve(core.self, dispatch, () => core.alone, users);
   http?.serve({
     server: serverPort,
@@ -143,27 +147,4 @@ export async function serveClients(parts: ServingParts): Promise<void> {
     traces,
   });
   if (ports.has("redlock")) raiseRedlockLevel(core);
-}
-
-/**
- * Delays serving until this node knows the current users. Otherwise a revoked permission would briefly work again after
- * a restart. The node first applies its own log, if that changes users, and then the entries that it missed.
- *
- * The wait is limited, so that a node without a majority still responds. No lock can be acquired or released then.
- */
-async function waitForUsers(core: NodeCore, changesUsers: boolean): Promise<void> {
-  const group = present(core.groups[0], "there is a first group");
-  const endMs = systemClock.monotonicMs() + USERS_WAIT_MS;
-  const until = async (isApplied: () => boolean): Promise<void> => {
-    while (!isApplied() && systemClock.monotonicMs() < endMs) await sleep(5);
-  };
-  const last = present(group.hosted, "every node hosts group 0").progress.nextSlot - 1;
-  const hasAppliedOwnLog = (): boolean => group.summary.appliedSlot >= last;
-  if (changesUsers) await until(hasAppliedOwnLog);
-  if (core.alone || core.catalog.userNames().length === 0) return;
-  let isCurrent = (): boolean => false;
-  readLatestVersion(group, (version) => {
-    isCurrent = version === null ? hasAppliedOwnLog : () => group.summary.lockVersion >= version;
-  });
-  await until(() => isCurrent());
 }

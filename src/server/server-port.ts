@@ -172,6 +172,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     configFile: configuration.configFile,
     password: () => settings.values.password,
     user: (name) => server.user(name),
+    usersState: (user) => server.usersState(user),
     aclLog: new AclLog(),
     tenants: new Tenants(node.catalog, {
       events: node.events,

@@ -17,6 +17,7 @@ import { defaultUser, findUser, needsLogin } from "../commands/acl-user.ts";
 import type { ListenerKind } from "../commands/session.ts";
 import type { Settings } from "../config/settings.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
+import type { UsersState } from "../commands/unconfirmed-users.ts";
 import type { UserRecord } from "../machine/users.ts";
 import { defaultDecoderLimits, RequestDecoder } from "../resp/decoder.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
@@ -142,7 +143,7 @@ export class Server {
       outputLimits: (subscribed) => (subscribed ? this.#subscriberLimits : this.#settings.values),
       needsPassword: () => needsLogin({ authenticated: false }, this.#directory),
       dispatch: (args, connection) => {
-        this.#applyUserChanges();
+        this.applyUserChanges();
         this.#pace(connection, 1);
         if (this.#dispatch !== null && !connection.ending) this.#dispatch(args, connection);
       },
@@ -187,6 +188,10 @@ export class Server {
     return this.#users?.user(name) ?? null;
   }
 
+  usersState(user: string): UsersState {
+    return this.#users?.stateFor(user) ?? "confirmed";
+  }
+
   /**
    * Starts executing commands, including those of clients that connected during startup. `isAlone` returns true while
    * the node is the cluster's only member.
@@ -198,6 +203,8 @@ export class Server {
     users: UserWatch | null = null,
   ): void {
     this.#users = users;
+    // No connection is open yet, so earlier changes concern nobody.
+    users?.takeChanged();
     this.#nodeId = nodeId;
     this.#dispatch = dispatch;
     this.#isAlone = isAlone;
@@ -297,7 +304,7 @@ export class Server {
 
   /** Writes the pending replies. Called after each batch of applied entries and on every tick. */
   flush(): void {
-    this.#applyUserChanges();
+    this.applyUserChanges();
     this.#staleInput.look();
     this.#flushScheduled = false;
     const dirty = this.#dirty;
@@ -413,7 +420,7 @@ export class Server {
   }
 
   /** Applies ACL changes to open connections. Closes those whose user was deleted, changed tenants or lost a channel. */
-  #applyUserChanges(): void {
+  applyUserChanges(): void {
     const changed = this.#users?.takeChanged() ?? [];
     if (changed.length === 0) return;
     const names = new Set(changed);
@@ -426,8 +433,13 @@ export class Server {
         user?.access.mayHear(channel, isPattern) === true;
       const isOfTenant = isTenantDatabase(session.db) && !session.isVisitor;
       const isMoved = (user?.tenant?.db ?? 0) !== (isOfTenant ? session.db : 0);
+      // A login that was checked against an outdated record may have used a revoked password.
+      const isConfirmed = this.usersState(session.user) === "confirmed";
       const mayStay =
-        user !== null && !isMoved && this.pubsub.everySubscription(connection, mayHear);
+        user !== null &&
+        isConfirmed &&
+        !isMoved &&
+        this.pubsub.everySubscription(connection, mayHear);
       if (mayStay) connection.onAccessChanged?.();
       else if (connection.accessChange?.done === false) connection.end();
       else connection.kill();

@@ -1,4 +1,5 @@
 /** Detects which ACL users have changed since the previous check, using this node's copy of group 0. */
+import type { UsersState } from "../commands/unconfirmed-users.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { EventSource } from "../group/subscriptions.ts";
 import type { UserRecord } from "../machine/users.ts";
@@ -10,6 +11,8 @@ const NONE: readonly string[] = [];
 export class UserWatch {
   readonly #source: UserSource;
   #isStale = true;
+  /** Returns the reason why the users may be outdated. Null once they are confirmed. */
+  #doubt: (() => UsersState) | null = null;
   #records = new Map<string, UserRecord>();
 
   /** The user whose record is ignored because of `--rescue-default-user`, or null. */
@@ -25,6 +28,20 @@ export class UserWatch {
 
   user(name: string): UserRecord | null {
     return name === this.#rescued ? null : this.#source.user(name);
+  }
+
+  /** Marks the users as possibly outdated, until {@link confirm} is called. */
+  doubt(reason: () => UsersState): void {
+    this.#doubt = reason;
+  }
+
+  confirm(): void {
+    this.#doubt = null;
+  }
+
+  /** The rescued user does not depend on the stored users, so it is never restricted. */
+  stateFor(name: string): UsersState {
+    return this.#doubt === null || name === this.#rescued ? "confirmed" : this.#doubt();
   }
 
   /** Returns the users that were changed or deleted since the last call. Very cheap if nothing has changed. */

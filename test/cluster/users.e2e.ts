@@ -105,6 +105,35 @@ suite(
       });
     });
 
+    test("a node that restarts without a majority lets outdated users only inspect it, and then disconnects them", async () => {
+      await withPaxlockCluster({}, async (cluster) => {
+        const admin = await cluster.node(3).client();
+        for (const name of ["ann", "bob"]) {
+          assert.is(await admin.call("ACL", "SETUSER", name, "on", ">old", "~*", "+@all"), "OK");
+        }
+        await cluster.node(3).stop();
+        const change = ["ACL", "SETUSER", "ann", "resetpass", ">new"];
+        assert.is(await (await cluster.node(1).client()).call(...change), "OK");
+        for (const id of [1, 2]) await cluster.node(id).kill();
+        await cluster.node(3).restart();
+
+        const [ann, bob] = [await cluster.node(3).client(), await cluster.node(3).client()];
+        assert.is(await ann.call("AUTH", "ann", "old"), "OK");
+        assert.is(await bob.call("AUTH", "bob", "old"), "OK");
+        assert.ok(Array.isArray(await bob.call("PAXOS.STATUS")));
+        for (const command of ["SET k v", "SUBSCRIBE c", "ACL SETUSER eve on"]) {
+          const reply = await ann.call(...command.split(" "));
+          assert.match(JSON.stringify(reply), "has not yet confirmed its users");
+        }
+
+        await cluster.node(1).restart();
+        await ann.untilClosed();
+        while ((await bob.call("PAXOS.HEALTH")) !== "OK") await sleep(10);
+        assert.is(await bob.call("SET", "k", "v"), "OK");
+        assert.match(JSON.stringify(await bob.call("AUTH", "ann", "old")), "WRONGPASS");
+      });
+    });
+
     test("users outlive a restart of all nodes, and who is deleted is disconnected everywhere", async () => {
       await withPaxlockCluster({}, async (cluster) => {
         await (await cluster.node(1).client()).call("ACL", "SETUSER", "ann", "on", ">x", "+ping");

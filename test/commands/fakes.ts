@@ -207,6 +207,7 @@ export function fakeServer(
     directory: "paxlock-data",
     configFile: "",
     password: () => "",
+    usersState: () => "confirmed",
     user: () => null,
     tenants: {
       request: () => null,

@@ -17,6 +17,15 @@ function entries(reply: Reply): ReadonlyMap<Reply, Reply> {
 }
 
 suite("commands/session", (test) => {
+  test("a restarted node accepts no login while it catches up with the users", () => {
+    const server = fakeServer({ password: () => "secret", usersState: () => "catching-up" });
+    const session = fakeSession({ authenticated: false });
+    for (const line of ["AUTH secret", "HELLO 3 AUTH default secret", "PAXOS.HEALTH"]) {
+      assert.match(JSON.stringify(plan(line, session, server)), "CLUSTERDOWN");
+    }
+    assert.not.ok(session.authenticated);
+  });
+
   test("without the password only AUTH, HELLO, RESET and QUIT run", () => {
     for (const line of ["get k", "ping", "client id", "command", "select 1", "eval x 0"]) {
       const session = fakeSession(stranger);
