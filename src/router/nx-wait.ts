@@ -18,7 +18,7 @@ import type { LockRequest } from "./lock-request.ts";
 import type { LockService } from "./lock-service.ts";
 import type { LockSession } from "./lock-session.ts";
 
-/** What a command tries to lock, and its two possible replies. */
+/** The keys and lease that a command requests, and its two possible replies. */
 export interface NxAttempt {
   readonly db: number;
   /** Contains at least one key, and no duplicates. */
@@ -58,7 +58,7 @@ export class NxWait {
     }
     const session = sessions.openForNx(address);
     this.#session = session;
-    // The group times the wait, but its clock stands still during a failover.
+    // The group times the wait, but group time does not advance during a failover.
     this.#cancelTimer = context.scheduler.after(operation.waitMs + context.timings.tickMs, () => {
       this.interrupt(null);
     });

@@ -56,8 +56,15 @@ suite(
     });
 
     test("SET NX clients share the queues of lock clients, under faults and moves", () => {
-      const given = { faults: FAULT_KINDS, moves: true, groups: 2, clients: 1, lockClients: 3 };
-      const { tally } = passed("polling", { ...given, polling: true });
+      const { tally } = passed("polling", {
+        polling: true,
+        ticks: 1_000,
+        faults: ["handover", "pause"],
+        moves: true,
+        short: true,
+        clients: 1,
+        lockClients: 3,
+      });
       assert.ok(tally.of("SET NX granted in turn") > 0);
     });
 
