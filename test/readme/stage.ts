@@ -271,5 +271,6 @@ export class Stage {
 }
 
 function words(text = ""): string[] {
-  return text.split(" ").filter(Boolean);
+  const unquoted = (word: string): string => word.replace(/^'(.*)'$/, "$1");
+  return text.split(" ").filter(Boolean).map(unquoted);
 }
