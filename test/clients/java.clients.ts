@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { SpawnOptions } from "../support/managed-process.ts";
+import { fencing } from "./fencing.ts";
 import {
   installing,
   language,
@@ -47,27 +48,28 @@ async function install(cache: string): Promise<void> {
   await installing({ command: "mvn", args });
 }
 
+function java(cache: string, args: readonly string[]): SpawnOptions {
+  const classes = `${cache}build/classes:${readFileSync(`${cache}classpath`, "utf8")}`;
+  // Programs that run for a minute are compiled in vain.
+  const options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+  const log = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn";
+  return { command: "java", args: [...options, log, "-cp", classes, ...args] };
+}
+
 /** `what` is the second argument of `java/Main.java`. */
 function program(library: Library, what: string, mode: Mode) {
-  return ({ cache, ports, scratch }: Place): SpawnOptions => {
-    const classes = `${cache}build/classes:${readFileSync(`${cache}classpath`, "utf8")}`;
-    // Programs that run for a minute are compiled in vain.
-    const options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
-    const log = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn";
-    const args = [
-      ...options,
-      log,
-      "-cp",
-      classes,
-      "Main",
-      library,
-      what,
-      mode,
-      scratch,
-      ...ports.map(String),
-    ];
-    return { command: "java", args };
-  };
+  return ({ cache, ports, scratch }: Place): SpawnOptions =>
+    java(cache, ["Main", library, what, mode, scratch, ...ports.map(String)]);
+}
+
+/** Redisson takes seconds to reconnect, so it gets the node that is least often the leader. */
+function redissonFencing(kind: string): LibraryRun {
+  const command = ({ cache, ports }: Place): SpawnOptions =>
+    java(cache, ["Fencing", kind, String(ports.at(-1))]);
+  return fencing(
+    { library: "Redisson", version: versionOf("Redisson"), mode: "one address", command },
+    kind,
+  );
 }
 
 function walk(library: Library, mode: Mode = "one address"): LibraryRun {
@@ -110,6 +112,7 @@ language({
     walk("ShedLock"),
     walk("Jedis"),
     walk("Lettuce"),
+    ...["lock", "fair lock", "read-write lock"].map(redissonFencing),
     contention("Redisson", false),
     contention("Redisson", true),
     contention("Redisson", true, "Sentinel"),

@@ -44,6 +44,8 @@ export interface LibraryRun {
   readonly command: (place: Place) => SpawnOptions;
   /** How many tests or steps of the output passed; none is a failure, as is an exit code other than 0. */
   readonly passed: (output: string) => number;
+  /** Acts on the cluster while the program runs, before any leader is killed. */
+  readonly prelude?: (cluster: PaxlockCluster, program: ManagedProcess) => Promise<void>;
   /** More options of each node. */
   readonly args?: readonly string[];
 }
@@ -139,6 +141,10 @@ async function runLibrary(run: LibraryRun, cache: string): Promise<number> {
     const guarded = `${scratch}/guard`;
     await mkdir(guarded);
     const program = new ManagedProcess(run.command({ cache, ports, scratch: guarded }));
+    await run.prelude?.(cluster, program).catch(async (thrown: unknown) => {
+      await program.end("SIGKILL");
+      throw thrown;
+    });
     const killing = run.leadersDie === true ? killLeaders(cluster, program) : null;
     await program.waitForExit(LIMIT_MS);
     const killed = await killing;

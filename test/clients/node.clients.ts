@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { copyFile, mkdir } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
+import { fencing } from "./fencing.ts";
 import {
   endToEnd,
   installing,
@@ -83,6 +84,18 @@ function contention(library: string, installed: string, mode: Mode, leadersDie =
   };
 }
 
+/** `kind` is a key of `kinds` in `node/fencing.ts`. */
+function tokens(library: string, installed: string, kind: string, mode: Mode): LibraryRun {
+  const command: LibraryRun["command"] = ({ ports }) => ({
+    command: process.execPath,
+    args: [
+      ...["--import", "tsx", `${folder}/fencing.ts`, kind],
+      ...(mode === "one address" ? ports.slice(0, 1) : ports).map(String),
+    ],
+  });
+  return fencing({ library, version: versionOf(installed), mode, command }, kind);
+}
+
 language({
   name: "Node",
   needs: [],
@@ -105,6 +118,9 @@ language({
         contention("redlock", "redlock5", mode, leadersDie),
         contention("redis-semaphore", "redis-semaphore", mode, leadersDie),
       ]),
+    ),
+    ...["Mutex", "Semaphore", "MultiSemaphore"].map((kind) =>
+      tokens("redis-semaphore", "redis-semaphore", kind, "one address"),
     ),
     contention("redlock", "redlock4", "Redlock"),
     contention("node-redis", "redis", "one address"),

@@ -47,6 +47,7 @@ function keyOf({ language, library, version, mode, what }: Result): string {
 
 /** The kinds of test that the reference page explains, by the titles of their runs. The first match applies. */
 const KINDS: readonly (readonly [RegExp, string])[] = [
+  [/^fencing/, "fencing"],
   [/leaders are killed/, "failover"],
   [/raises for dead servers/, "errors"],
   [/nodes? down/, "degraded"],

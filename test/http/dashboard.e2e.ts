@@ -15,6 +15,8 @@ const FLAGS = [
   "--disable-component-update",
 ];
 
+const HASH_LOCK = "redis.call('hset', KEYS[1], ARGV[1], 1) redis.call('pexpire', KEYS[1], 600000)";
+
 async function withPage(
   url: string,
   body: (page: Page) => Promise<void>,
@@ -74,6 +76,15 @@ suite(
           await page.getByRole("button", { name: "Break lock" }).click();
           await row.getByText("worker-1").waitFor({ state: "detached" });
           assert.match(JSON.stringify([await redis.call("LOCK.INFO", "job")]), "it hangs");
+
+          await redis.call("SELECT", 3);
+          await redis.call("EVAL", HASH_LOCK, 1, "job", "thread-1");
+          const inThree = page.locator("#locks tr", { hasText: "database 3" });
+          await inThree.getByText("thread-1").waitFor();
+          await inThree.getByRole("button", { name: "Break", exact: true }).click();
+          await page.getByRole("button", { name: "Break lock" }).click();
+          await inThree.waitFor({ state: "detached" });
+          await row.getByText("worker-2").waitFor();
 
           await cluster.node(3).kill();
           await page.getByText(/node 3 .* is down or cut off/).waitFor();

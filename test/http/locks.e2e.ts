@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { KEY_BYTES_MAX } from "../../src/base/limits.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
-import { withPaxlock } from "../support/paxlock-process.ts";
+import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 
@@ -47,6 +47,66 @@ function asking(port: number): Ask {
 suite(
   "http/locks",
   (test) => {
+    test("HTTP and paxlock locks list the locks of all databases, unless one is named", async () => {
+      const [port, clusterPort] = [await freePort(), await freePort()];
+      const args = [
+        "--http-port",
+        String(port),
+        "--cluster-port",
+        String(clusterPort),
+        "--groups",
+        "2",
+      ];
+      await withPaxlock({ args }, async (paxlock) => {
+        const [ask, redis] = [asking(port), await paxlock.client()];
+        for (const db of [0, 3, 15]) {
+          await redis.call("SELECT", db);
+          await redis.pipeline(
+            ["a", "b"].flatMap((key) => [
+              ["ZADD", key, 1, `in-${db}`],
+              ["PEXPIRE", key, 600_000],
+            ]),
+          );
+        }
+        const names = (locks: unknown): string[] =>
+          (locks as { db: number; key: string }[]).map(({ db, key }) => `${db}${key}`).sort();
+        const paged = async (query: string): Promise<string[]> => {
+          const locks: unknown[] = [];
+          for (let cursor = ""; cursor !== "0";) {
+            const { body } = await ask(`/v1/locks?count=1&cursor=${cursor || "0"}${query}`);
+            locks.push(...(body["locks"] as unknown[]));
+            cursor = String(body["cursor"]);
+          }
+          return names(locks);
+        };
+        const cli = async (at: number, ...more: string[]): Promise<string[]> => {
+          const { stdout } = await runPaxlock(["locks", "--json", "--port", String(at), ...more]);
+          return names(
+            stdout
+              .trim()
+              .split("\n")
+              .map((line) => JSON.parse(line) as unknown),
+          );
+        };
+        const all = ["0a", "0b", "15a", "15b", "3a", "3b"];
+
+        assert.equal([await paged(""), await paged("&db=3")], [all, ["3a", "3b"]]);
+        assert.equal(names((await ask("/v1/locks?sort=waiters")).body["locks"]), all);
+        assert.equal(
+          [await cli(paxlock.port), await cli(paxlock.port, "--db", "3")],
+          [all, ["3a", "3b"]],
+        );
+        assert.equal(await cli(clusterPort), ["0a", "0b"], "the Cluster port has only database 0");
+
+        assert.match(JSON.stringify((await ask("/v1/locks/a?db=3")).body), '"owner":"in-3"');
+        await ask("/v1/locks/a/break?db=3", { method: "POST", body: {} });
+        assert.equal(
+          await paged(""),
+          all.filter((name) => name !== "3a"),
+        );
+      });
+    });
+
     test("a lock is taken, looked at, renewed and released, at any node", async () => {
       await withPaxlockCluster({ doors: ["http"], args: ["--groups", "4"] }, async (cluster) => {
         const [one, two] = [1, 2].map((id) => asking(cluster.doorPort(id, "http"))) as [Ask, Ask];

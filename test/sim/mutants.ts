@@ -58,6 +58,14 @@ const REDLOCK = ["--redlock", "--clients=1", "--groups=1", "--nodes=3", "--fault
 
 export const MUTANTS: readonly Mutant[] = [
   {
+    title: "a slot move gives the holders of a collection new tokens",
+    file: "machine/moves/take-out.ts",
+    find: "if (record instanceof Item) return toItemRow(record);",
+    replace:
+      'if (record instanceof Item) return { ...toItemRow(record), kind: record.content ? "content" : "string" };',
+    flags: [...MOVES, "--collections", "--clients=1", "--faults=none"],
+  },
+  {
     title: "Redlock votes do not count after a membership change",
     file: "machine/machine.ts",
     find: "if (now.length !== before.length) fenceVotes(this.#keyspace, before.length, now.length);",

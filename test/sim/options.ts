@@ -51,6 +51,7 @@ export const USAGE = `npm run sim -- [flags]
                      up to nine nodes, as in an eighth of all runs
   --scripts          pipelines have scripts that use undeclared keys
   --tenant           a tenant runs into its limits, as in an eighth of all runs
+  --collections      clients keep locks in hashes and sorted sets
   --polling          SET NX clients use --nx-wait; combine it with --lock-clients
   --short            a second under faults, with few clients
   --faults=A,B       of network, disk, clock, crash, pause, handover, members; or none
@@ -92,6 +93,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         identities: { type: "boolean" },
         scripts: { type: "boolean" },
         tenant: { type: "boolean" },
+        collections: { type: "boolean" },
         polling: { type: "boolean" },
         short: { type: "boolean" },
         faults: { type: "string" },
@@ -142,7 +144,7 @@ class Reader {
       const value = numbers[name];
       if (value !== null) given[name] = value;
     }
-    for (const flag of ["cycles", "scripts", "polling", "short"] as const) {
+    for (const flag of ["cycles", "scripts", "polling", "collections", "short"] as const) {
       if (this.#values[flag] !== true) continue;
       given[flag] = true;
       this.#overrides.push(`--${flag}`);

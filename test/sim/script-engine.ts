@@ -15,6 +15,7 @@ import type {
   ScriptOutcome,
   ScriptRun,
 } from "../../src/machine/script/port.ts";
+import { hold, HOLD_SHA } from "./collection-scripts.ts";
 
 const NO_LUA = errorReply("ERR the simulator runs the scripts of lock clients only");
 
@@ -68,12 +69,17 @@ function native(sha: string, body: string): NativeScript | null {
 
 export const nativeScripts: ScriptEngine = {
   compile: (sha, body) =>
-    sha === TAKE_SHA || sha === PUT_SHA || body.startsWith(CALL) || native(sha, body) !== null
+    sha === HOLD_SHA ||
+    sha === TAKE_SHA ||
+    sha === PUT_SHA ||
+    body.startsWith(CALL) ||
+    native(sha, body) !== null
       ? null
       : NO_LUA,
   run: (run, host) => {
     if (run.sha === PUT_SHA) return put(run, host);
     if (run.body.startsWith(CALL)) return call(run, host);
+    if (run.sha === HOLD_SHA) return hold(run, host);
     if (run.sha === TAKE_SHA) return take(run, host);
     const script = native(run.sha, run.body);
     const reply =

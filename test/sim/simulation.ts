@@ -64,6 +64,7 @@ import { Network } from "./network.ts";
 import { Operator } from "./operator.ts";
 import { PlacementRun } from "./placement/placement-run.ts";
 import { holdQuietly } from "./placement/quiet-clients.ts";
+import { COLLECTION_KEYS, CollectionClients } from "./collection-clients.ts";
 import { PollingClients } from "./polling-clients.ts";
 import { REDLOCK_KEYS, RedlockClients } from "./redlock-clients.ts";
 import type { NodeWitness, World } from "./sim-node.ts";
@@ -279,6 +280,7 @@ export class Simulation implements World, FaultyWorld {
     this.#tenantClient = new TenantClient(this, this.#root.split("tenant client"));
     this.#redlock = new RedlockClients(this, this.#root.split("redlock"), this.#injector);
     const inUse = [
+      ...(swarm.collections ? Array.from({ length: 8 }, () => COLLECTION_KEYS).flat() : []),
       ...(swarm.redlock ? Array.from({ length: 8 }, () => REDLOCK_KEYS).flat() : []),
       ...[...Object.values({ ...this.clients.keys }).flat(2), ...SOLE_KEYS],
       ...(swarm.lockClients === 0 ? [] : [...LOCK_KEYS, ...LOCK_KEYS]),
@@ -380,6 +382,8 @@ export class Simulation implements World, FaultyWorld {
     this.lockClients.start();
     this.elementClients.start();
     if (this.swarm.tenant) this.#tenantClient.start();
+    const collections = new CollectionClients(this, this.#root.split("collection clients"));
+    if (this.swarm.collections) collections.start();
     if (this.swarm.polling) {
       const { returned } = this.#clientsWitness();
       new PollingClients(this, this.#root.split("polling clients"), returned).start();
@@ -396,6 +400,7 @@ export class Simulation implements World, FaultyWorld {
     this.elementClients.stopped = true;
     this.#soleClient.stopped = true;
     this.#tenantClient.stopped = true;
+    collections.stopped = true;
     this.#redlock.stopped = true;
     this.#operator.stop();
     this.#placement?.stop();

@@ -149,6 +149,20 @@ suite(
       }
     });
 
+    test("holders of hashes and sorted sets keep their tokens through crashes and slot moves", () => {
+      const given = {
+        collections: true,
+        moves: true,
+        groups: 2,
+        nodes: 3,
+        clients: 1,
+        lockClients: 0,
+      };
+      const { tally } = passed("collections", { ...given, faults: ["crash", "handover"] });
+      assert.ok(tally.of("collection grants") > 20);
+      assert.ok(tally.of("rows moved") > 0);
+    });
+
     test("Redlock clients exclude each other while nodes are added and replaced", () => {
       const given = { redlock: true, ticks: 4_000, clients: 1, groups: 2, nodes: 3, thinkMs: 30 };
       const { tally } = passed("votes", { ...given, faults: ["clock"], lockClients: 0 });

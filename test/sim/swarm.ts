@@ -47,6 +47,8 @@ export interface Swarm {
   readonly tenant: boolean;
   /** SET NX clients wait in the queues of the lock clients, see `polling-clients.ts`. */
   readonly polling: boolean;
+  /** Clients keep locks in hashes and sorted sets, see `collection-clients.ts`. */
+  readonly collections: boolean;
   /** The client with a database of its own also sends scripts that use keys which they do not declare. */
   readonly scripts: boolean;
   /** The run is small, for many of them: see {@link shortened}. */
@@ -240,6 +242,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     scripts: given.moves === undefined && moves && random.split("scripts").chance(1, 2),
     tenant: given.moves === undefined && random.split("tenant").chance(1, 8),
     polling: false,
+    collections: false,
     short: false,
     moveEveryMs: moving.pick([30, 100, 300]),
     aftermathMs: 1_500,

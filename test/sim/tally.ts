@@ -64,6 +64,7 @@ const KINDS = [
   "undeclared keys used",
   "flushes",
   "scans",
+  "collection grants",
   "Redlock grants",
   "Redlock lists changed",
   "Redlock tokens",
@@ -153,6 +154,7 @@ export const RARE_WITH_PLACEMENT: readonly Count[] = [
 /** The counts that may stay zero. */
 const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
   "SET NX granted in turn",
+  "collection grants",
   "keys left unjudged",
   "remote boots cleaned up",
   ...RARE_WITH_PLACEMENT,

@@ -16,6 +16,7 @@ const packages = {
   javac: "default-jdk-headless",
   make: "make",
   mvn: "maven",
+  php: "php-cli php-redis php-symfony-lock",
   psql: "postgresql-client",
   python3: "python3-venv",
   "python3-psycopg": "python3-psycopg",

@@ -23,7 +23,7 @@ final class RedissonService implements LockUse.Service {
   /** One, or one for each server of a Redlock. */
   private final List<RedissonClient> clients;
 
-  private final RedissonClient client;
+  final RedissonClient client;
 
   RedissonService(Servers servers) {
     clients = configs(servers).stream().map(Redisson::create).toList();
