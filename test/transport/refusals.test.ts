@@ -57,7 +57,7 @@ suite("transport/refusals", (test) => {
     test,
     "a node whose folder is not the remembered one",
     { identity: { incarnation: "a new folder" } },
-    "node 2 has an empty or different data directory and may have forgotten promises; if two nodes run as node 2, stop one; if its data is lost, add it under a new node id with --join yes and PAXOS.ADDNODE, and remove node 2",
+    "node 2 has an empty or different data directory and may have forgotten promises; if two nodes run as node 2, stop one; if its data is lost, add it under a new node id with --join yes and PAXOS.ADDNODE, and remove node 2; a new node cannot reuse the id of a removed node",
     null,
     new Map([[2, { incarnation: "folder 2", boot: 0, session: "" }]]),
   );
