@@ -109,7 +109,9 @@ export class Router {
     const lateTick = this.#context.tick - this.#context.requestTicks;
     const isLate = ({ sinceTick, lane }: RoutedRequest): boolean =>
       Math.max(sinceTick, lane.progressTick) <= lateTick;
-    this.#reject(isLate, errors.NOT_ARRIVED_IN_TIME);
+    // A removed node receives no summaries, so it knows no owner of most slots.
+    const { isRemoved } = this.#context.outbound;
+    this.#reject(isLate, isRemoved ? errors.NO_MEMBER : errors.NOT_ARRIVED_IN_TIME);
     this.#advanceAll();
   }
 

@@ -2,8 +2,9 @@
 import * as assert from "uvu/assert";
 import { isError, OK } from "../../../src/base/reply.ts";
 import { hostsOf } from "../../../src/machine/placement.ts";
+import { mset } from "../../machine/machine-fixture.ts";
 import { textOf } from "../../replica/cluster-world.ts";
-import { get, setNx } from "../../replica/world.ts";
+import { Answer, get, setNx } from "../../replica/world.ts";
 import { suite } from "../../support/suite.ts";
 import { placedWorld, restart, settle } from "../placed-world.ts";
 import { add, ask, assertKeys, balanced, members, untilBalanced } from "./balanced-world.ts";
@@ -41,6 +42,13 @@ suite("balancer/bad input", (test) => {
       assert.is(world.answered(world.node(1).read(group, get("late"))), null);
     }
     assert.equal(members(world), [1, 2, 3]);
+
+    // The real transport learns this from the handshake.
+    Object.defineProperty(node.core.outbound, "isRemoved", { value: true });
+    const { router, routes } = node.core;
+    const [operation, answer] = [mset({ b: "v", c: "v" }), new Answer()];
+    router.send(routes.groupOfOperation(operation), operation, "write", answer);
+    assert.match(textOf(world.answered(answer)), "not a member of the cluster");
   });
 
   test("the nodes of a failed zone can be removed while they are down", () => {
