@@ -9,11 +9,9 @@ import {
 } from "../client/errors.ts";
 import { fromBytes, quote } from "../config/values.ts";
 import { complain, EXIT } from "./complain.ts";
-import { ownNumber, type SplitOptions } from "./own-options.ts";
-import { targetOf } from "./target.ts";
+import type { SplitOptions } from "./own-options.ts";
+import { databaseOf, targetOf } from "./target.ts";
 import { tlsFailure } from "./tls-failure.ts";
-
-const DATABASE_MAX = 15;
 
 /**
  * Runs `use` with a client for the cluster and database that the options name. `clientOf` returns a client for another
@@ -25,7 +23,7 @@ export async function withClient(
   use: (client: Client, clientOf: (db: number) => Client) => Promise<void>,
 ): Promise<void> {
   const { endpoints, user, password, tls } = targetOf(options);
-  const db = ownNumber(options.own, { name: "db", min: 0, max: DATABASE_MAX, otherwise: 0 });
+  const db = databaseOf(options) ?? 0;
   const settings = {
     addresses: endpoints.map(formatEndpoint),
     name,

@@ -5,6 +5,7 @@ import { describeBounds, describeDefault, describeUnit } from "../config/values.
 import {
   BREAK_COMMAND,
   EXEC_COMMAND,
+  IMPORT_COMMAND,
   INFO_COMMAND,
   LOCAL_COMMAND,
   LOCKS_COMMAND,
@@ -32,6 +33,7 @@ export const COMMANDS: ReadonlyMap<string, string> = new Map([
   ["break", "Releases a lock by force, after confirmation: paxlock break nightly."],
   ["tenants", "Shows the usage and limits of each tenant."],
   ["move", "Moves a key, hash slots or a tenant to another group while clients use them."],
+  ["import", "Moves live locks from Redis: paxlock import redis://old-host:6379."],
   ["help", "Explains a command and its options: paxlock help serve."],
 ]);
 
@@ -129,6 +131,18 @@ export const PAGES: readonly Page[] = [
       "The cluster performs the move, and this command shows its progress: in one updating line on a terminal, and otherwise in a new line every second. It keeps retrying for 30 seconds while the node is unreachable or a leader is being elected. Ctrl-C stops only the command. To stop the move, use --cancel.",
       WHERE,
       "Exit codes: 0 all slots moved, or --cancel succeeded; 1 the server returned an error, some slots could not move, or the move was cancelled; 2 invalid option; 69 no reply; 130 interrupted. After 69 and 130, a move that has started continues.",
+    ],
+  },
+  {
+    command: IMPORT_COMMAND,
+    does: "moves live locks from a Redis server to Paxlock.",
+    usage: "paxlock import URL [--address host:port] [--match pattern] [--dry-run]",
+    paragraphs: [
+      "URL is the Redis master: redis://[user:password@]host[:port][/database], or rediss:// for TLS. Without a database, all databases are copied. The --source-* options apply to Redis, and the other connection options to Paxlock.",
+      "The command checks the keys, makes Redis and its replicas reject all writes by setting min-replicas-to-write, and copies each key with its remaining TTL. It prints how to undo the block. Let clients use Paxlock only after the command has exited with 0.",
+      "You can repeat the command, for example after an interruption. It never overwrites a key in Paxlock, and never brings back a lock that was released there. To import into a tenant, log in to Paxlock as one of its users.",
+      WHERE,
+      "Exit codes: 0 the import is complete, or the dry run found no problem; 1 writes cannot be blocked, some keys cannot be copied, or you declined; 2 invalid option; 69 Redis or Paxlock is unreachable; 130 interrupted. If the copy fails or is interrupted, Redis keeps rejecting writes.",
     ],
   },
   {

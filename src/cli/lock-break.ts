@@ -3,11 +3,11 @@
  *
  * Exits with 0 if the lock was broken, and with 1 if the lock was free or the user declined.
  */
-import { createInterface } from "node:readline/promises";
 import type { Client } from "../client/client.ts";
 import { quote } from "../config/values.ts";
 import { withClient } from "./cluster-client.ts";
 import { complain, EXIT, UsageError } from "./complain.ts";
+import { confirm } from "./confirm.ts";
 import { fetchLock } from "./lock-info.ts";
 import { infoText } from "./locks-text.ts";
 import { BREAK_COMMAND } from "./own-commands.ts";
@@ -41,20 +41,8 @@ async function confirmed(client: Client, key: string): Promise<boolean> {
   process.stdout.write(infoText(key, lock));
   const question =
     "\nA holder may keep working as if it still had the lock. Take it from " +
-    `${holders(lock.holders.length)}? [y/N] `;
-  const terminal = createInterface({ input: process.stdin, output: process.stdout });
-  try {
-    // Ctrl-C and Ctrl-D count as "no".
-    const closed = new Promise<string>((resolve) => {
-      terminal.once("close", () => {
-        resolve("");
-      });
-    });
-    const answer = await Promise.race([terminal.question(question), closed]);
-    if (/^y(es)?$/i.test(answer.trim())) return true;
-  } finally {
-    terminal.close();
-  }
+    `${holders(lock.holders.length)}?`;
+  if (await confirm(question)) return true;
   complain("the lock was not broken", EXIT.failed);
   return false;
 }

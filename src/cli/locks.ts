@@ -13,6 +13,7 @@ import { lockJson, locksSignature, locksText, moreText, type ShownLock } from ".
 import { LOCKS_COMMAND, LOCKS_SHOWN } from "./own-commands.ts";
 import { ownNumber, splitOptions } from "./own-options.ts";
 import { Screen } from "./screen.ts";
+import { databaseOf } from "./target.ts";
 import { stopSignal, unlessStopped } from "./unless-stopped.ts";
 
 const WATCH_INTERVAL_MS = 1_000;
@@ -43,7 +44,7 @@ export async function locks(argv: readonly string[]): Promise<void> {
   const limit = ownNumber(own, { name: "limit", min: 1, max, otherwise });
   const filter = filterOf(own);
   await withClient(split, "paxlock-locks", async (_, clientOf) => {
-    const db = own.has("db") ? Number(own.get("db")) : null;
+    const db = databaseOf(split);
     const query = { db, clientOf, filter, limit, json: own.has("json") };
     if (own.has("watch")) await watch(query);
     else {

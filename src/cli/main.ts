@@ -24,6 +24,7 @@ const LOADERS = new Map<string, () => Promise<Run>>([
   ["break", async () => (await import("./lock-break.ts")).breakLock],
   ["tenants", async () => (await import("./tenants.ts")).tenants],
   ["move", async () => (await import("./move.ts")).move],
+  ["import", async () => (await import("./import/import.ts")).importLocks],
 ]);
 
 // Ignore a closed pipe or terminal (`paxlock help serve | head`), because it must not crash a running node.

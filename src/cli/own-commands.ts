@@ -139,7 +139,7 @@ const ADDRESS_OPTIONS = [
     name: "db",
     placeholder: "number",
     meaning: "Database that contains the locks, 0 to 15.",
-    default: "0",
+    default: "the database in the --address URL, otherwise 0",
   },
 ] as const satisfies readonly OwnOption[];
 
@@ -221,7 +221,7 @@ export const LOCKS_COMMAND = {
       name: "db",
       placeholder: "number",
       meaning: "Shows only the locks of this database, 0 to 15.",
-      default: "all",
+      default: "the database in the --address URL, otherwise all",
     },
     {
       name: "watch",
@@ -330,5 +330,72 @@ export const MOVE_COMMAND = {
       name: "json",
       meaning: "Prints one JSON object per line. The last one contains the outcome.",
     },
+  ],
+} as const satisfies OwnCommand;
+
+export const IMPORT_COMMAND = {
+  name: "import",
+  operands: ["URL"],
+  options: [
+    { name: "dry-run", meaning: "Reports what the import would do, and changes nothing." },
+    {
+      name: "match",
+      placeholder: "pattern",
+      meaning:
+        "Copies only keys that match a glob pattern, such as lock:*. To give several patterns, repeat the option or separate them with commas. Use ? to match a comma.",
+      default: "all keys",
+      repeats: true,
+    },
+    ...NODE_OPTIONS,
+    {
+      name: "db",
+      placeholder: "number",
+      meaning:
+        "Paxlock database that receives the keys, 0 to 15. The URL must then name one source database.",
+      default: "the database in the --address URL, otherwise each key's database in Redis",
+    },
+    {
+      name: "source-password-file",
+      placeholder: "file",
+      meaning: "File that contains the Redis password, which then stays out of the process list.",
+      default: "the password in the URL",
+    },
+    {
+      name: "source-ca-cert-file",
+      placeholder: "file",
+      meaning: "Certificate authorities that a rediss:// source is verified with.",
+      default: "the public authorities that Node.js trusts",
+    },
+    {
+      name: "source-cert-file",
+      placeholder: "file",
+      meaning: "Client certificate for a rediss:// source.",
+    },
+    {
+      name: "source-key-file",
+      placeholder: "file",
+      meaning: "Unencrypted private key of that certificate.",
+    },
+    {
+      name: "block-other-data",
+      meaning:
+        "Continues although Redis has keys that you did not select. They also become read-only.",
+    },
+    {
+      name: "allow-partial",
+      meaning:
+        "Continues, and exits with 0, although some keys cannot be copied. If such a key is a held lock, Paxlock can grant it to a second client.",
+    },
+    {
+      name: "skip-replicas",
+      meaning:
+        "Continues although some replicas cannot be blocked. Such a replica grants locks if it is promoted.",
+    },
+    {
+      name: "already-blocked",
+      meaning:
+        "Copies the keys without blocking writes, because you have blocked them yourself. The import fails if it notices that a key changed during the copy.",
+    },
+    { name: "yes", meaning: "Skips the confirmation on a terminal." },
   ],
 } as const satisfies OwnCommand;

@@ -47,7 +47,7 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
     if (words.length > names.length) throw new UsageError(needsDashes(argument));
     if (isWord || !argument.startsWith("--")) {
       throw new UsageError(
-        `unexpected argument ${quote(argument)}: options are written --name value; ${seeHelp(command)}`,
+        `unexpected argument ${quote(withoutLogin(argument))}: options are written --name value; ${seeHelp(command)}`,
       );
     }
     const equals = argument.indexOf("=");
@@ -77,6 +77,11 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
   const missing = names[operands.length] ?? (takesCommand && run.length === 0 ? "command" : null);
   if (missing !== null) throw new UsageError(`the ${missing} is missing; ${seeHelp(command)}`);
   return { own, serve, operands, command: run };
+}
+
+/** Hides the user name and password of a URL, for error messages. */
+export function withoutLogin(text: string): string {
+  return text.replace(/\/\/.*@/s, "//…@");
 }
 
 function joined(before: string | undefined, { repeats }: OwnOption, value: string): string {

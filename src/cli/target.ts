@@ -2,12 +2,18 @@
 import type { ConnectionOptions } from "node:tls";
 import { formatEndpoint, type Endpoint } from "../base/address.ts";
 import { present } from "../base/assert.ts";
+import { DATABASES } from "../base/limits.ts";
 import { parseNodeAddress, type Credentials } from "../client/node-address.ts";
 import { quote, toBytes } from "../config/values.ts";
 import { askedPort, clientTls } from "./client-tls.ts";
 import { UsageError } from "./complain.ts";
 import type { NodeAddress } from "./node-client.ts";
-import { loadProcessConfiguration, type SplitOptions } from "./own-options.ts";
+import {
+  loadProcessConfiguration,
+  ownNumber,
+  withoutLogin,
+  type SplitOptions,
+} from "./own-options.ts";
 
 export interface Target {
   /** At least one endpoint. They are tried in order. */
@@ -57,6 +63,21 @@ export function addressOf(options: SplitOptions): NodeAddress {
   return { ...present(first, "a target has an endpoint"), fallbacks, ...login };
 }
 
+/** Returns the database that `--db` or else the `--address` URLs name, or null. Throws a `UsageError` if invalid. */
+export function databaseOf({ own }: SplitOptions): number | null {
+  const max = DATABASES - 1;
+  if (own.has("db")) return ownNumber(own, { name: "db", min: 0, max, otherwise: 0 });
+  const named = (own.get("address")?.split(",") ?? []).flatMap((text) => {
+    const parsed = parseNodeAddress(text);
+    return parsed.ok ? (parsed.login?.db ?? []) : [];
+  });
+  const [db = null, other] = new Set(named);
+  if (other !== undefined)
+    throw new UsageError(`--address names two databases, ${db} and ${other}`);
+  if (db === null || db <= max) return db;
+  throw new UsageError(`--address names database ${db}, but the databases are 0 to ${max}`);
+}
+
 /** Converts a bind address into an address that a local client can connect to. */
 export function reachable(address: string): string {
   const bound = address.replace(/^-/, "");
@@ -68,5 +89,5 @@ export function reachable(address: string): string {
 }
 
 function addressError(text: string, problem: string): UsageError {
-  return new UsageError(`the address ${quote(text.replace(/\/\/.*@/, "//…@"))} ${problem}`);
+  return new UsageError(`the address ${quote(withoutLogin(text))} ${problem}`);
 }

@@ -177,7 +177,7 @@ suite(
       });
     });
   },
-  { timeoutMs: 300_000, needs: ["redis-cli", "curl", "openssl"] },
+  { timeoutMs: 300_000, needs: ["redis-cli", "redis-server", "curl", "openssl"] },
 );
 
 suite(

@@ -117,10 +117,12 @@ export class Stage {
       const start = /^npm start(?: -- (.*))?$/.exec(command);
       const beside = /^paxlock (serve .*) &$/.exec(command);
       const install = /^npm install (.*)$/.exec(command);
+      const redis = /^redis-server (.*) &$/.exec(command);
       if (command === "npm ci && npm start") await this.startCheckout();
       else if (install !== null) this.#install(words(install[1]));
       else if (start !== null) await this.#start(words(this.#ported(start[1] ?? "")));
       else if (beside !== null) this.#startBeside(words(this.#ported(beside[1] ?? "")));
+      else if (redis !== null) await this.#startRedis(words(this.#ported(redis[1] ?? "")));
       else await this.#run(command, inCheckout ? root : this.folder);
     }
   }
@@ -138,7 +140,9 @@ export class Stage {
       const lines = (stdout === "" ? [] : stdout.replace(/\n$/, "").split("\n")).filter(
         (line) => !SLOW_ANSWER.test(line),
       );
-      const problem = difference(expected, lines, varies);
+      // Output that names an address has the ports of this stage.
+      const ported = expected.map((one, index) => (one === lines[index] ? one : this.#ported(one)));
+      const problem = difference(ported, lines, varies);
       if (problem !== null) return `${command}: ${problem}\n${stdout}`;
     }
     return null;
@@ -225,6 +229,14 @@ export class Stage {
 
   #startBeside(args: readonly string[]): void {
     this.#beside.push(new ManagedProcess(paxlockCommand(args, {}, this.folder)));
+  }
+
+  async #startRedis(args: readonly string[]): Promise<void> {
+    const command = findProgram("redis-server");
+    if (command === null) throw new Error("redis-server is not installed; declare it in `needs`");
+    const redis = new ManagedProcess({ command, args, cwd: this.folder, env: this.#environment() });
+    this.#beside.push(redis);
+    await redis.until(() => redis.stdout.includes("Ready to accept connections") || null);
   }
 
   async #started(child: ManagedProcess): Promise<void> {

@@ -1,0 +1,164 @@
+/** The connection to the Paxlock cluster that receives the keys. It retries through failovers and rate limits. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { formatEndpoint } from "../../base/address.ts";
+import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
+import { EXIT } from "../complain.ts";
+import { NodeClient, NodeUnreachable, type NodeAddress } from "../node-client.ts";
+import { PROBE_KEY, PROBE_SCRIPT, RECEIPT_PREFIX, receiptKey, receiptOf } from "./receipts.ts";
+import { textOf } from "./redis.ts";
+import type { SourceKey } from "./source-keys.ts";
+import { ImportStopped, throwIfInterrupted } from "./stopped.ts";
+
+/** Exceeds a node's default request timeout, so that the node's own error arrives first. */
+const REPLY_TIMEOUT_MS = 10_000;
+/** How long to retry without any progress. A tenant can be throttled for 30 seconds. */
+const RETRY_LIMIT_MS = 40_000;
+const RETRY_DELAY_MS = 100;
+
+/** Matches the errors of a failover and of a tenant's RATE. */
+const TRANSIENT_ERROR = /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN) |come back in \d+ ms/;
+
+/**
+ * Creates a key and its receipt atomically. Returns 1 if the key has been copied, and 0 if it exists already.
+ *
+ * KEYS are the key and its receipt. ARGV are the receipt that the caller read earlier, the new receipt, the TTL or an
+ * empty string, the command and its arguments. A receipt that has changed was written by an earlier attempt of this
+ * call or by a concurrent import, so the script is idempotent.
+ */
+const COPY_SCRIPT = `
+local key, receipt, ttl, command = KEYS[1], KEYS[2], ARGV[3], ARGV[4]
+local current = redis.call('smembers', receipt)[1]
+if current and current ~= ARGV[1] then return 1 end
+if redis.call('exists', key) == 1 then return 0 end
+local ok, result = pcall(function()
+  if command == 'set' then
+    local expiry = ttl == '' and {} or {'px', ttl}
+    if not redis.call('set', key, ARGV[5], 'nx', unpack(expiry)) then return 0 end
+  else
+    for first = 5, #ARGV, 1000 do
+      redis.call(command, key, unpack(ARGV, first, math.min(first + 999, #ARGV)))
+    end
+    if ttl ~= '' then redis.call('pexpire', key, ttl) end
+  end
+  if current then redis.call('del', receipt) end
+  redis.call('sadd', receipt, ARGV[2])
+  if ttl ~= '' then redis.call('pexpire', receipt, ttl) end
+  return 1
+end)
+if ok then return result end
+redis.call('del', key, receipt)
+return redis.error_reply(type(result) == 'table' and result.err or result)
+`;
+
+export type Command = readonly string[];
+
+/** Builds the command that copies a key. `receipt` is the key's current receipt, or an empty string. */
+export function copyCommand(key: string, source: SourceKey, receipt: string): Command {
+  const { command, args, lease } = source;
+  const keys = ["2", key, receiptKey(key)];
+  const ttl = String(lease?.ttlMs ?? "");
+  return ["EVAL", COPY_SCRIPT, ...keys, receipt, receiptOf(source), ttl, command, ...args];
+}
+
+export class Destination {
+  readonly #address: NodeAddress;
+  readonly #signal: AbortSignal;
+  #client: NodeClient;
+  #db = 0;
+
+  private constructor(address: NodeAddress, client: NodeClient, signal: AbortSignal) {
+    this.#address = address;
+    this.#client = client;
+    this.#signal = signal;
+  }
+
+  /** Connects without retries, so that a wrong address fails immediately. */
+  static async open(address: NodeAddress, signal: AbortSignal): Promise<Destination> {
+    try {
+      return new Destination(address, await NodeClient.open(address, REPLY_TIMEOUT_MS), signal);
+    } catch (thrown) {
+      if (!(thrown instanceof NodeUnreachable)) throw thrown;
+      throw new ImportStopped(`cannot connect to Paxlock: ${thrown.message}`, EXIT.unavailable);
+    }
+  }
+
+  /** Ends the import unless the server is Paxlock and commits this user's scripts. Changes no key. */
+  async requireWritable(): Promise<void> {
+    const name = formatEndpoint(this.#client.endpoint);
+    const [help] = await this.run([["LOCK.HELP"]]);
+    if (textOf(help).includes("unknown command")) {
+      throw new ImportStopped(`${name} is not a Paxlock node; give a node with --address`);
+    }
+    const [reply = null] = await this.run([["EVAL", PROBE_SCRIPT, "1", PROBE_KEY]]);
+    if (!isErrorReply(reply)) return;
+    const hint = reply.text.startsWith("NOPERM")
+      ? `; the user needs EVAL, and access to the imported keys and to ${RECEIPT_PREFIX}*`
+      : "";
+    throw new ImportStopped(`Paxlock ${name} rejected a test write: ${reply.text}${hint}`);
+  }
+
+  async select(db: number): Promise<void> {
+    if (db === this.#db) return;
+    const [reply = null] = await this.run([["SELECT", String(db)]]);
+    if (isErrorReply(reply)) {
+      throw new ImportStopped(
+        `cannot use database ${db} of Paxlock: ${reply.text}. Paxlock has databases 0 to 15, and a ` +
+          `tenant has only database 0. To copy into database 0, end the URL with /${db} and add --db 0`,
+      );
+    }
+    this.#db = db;
+  }
+
+  /** Sends idempotent commands in a pipeline, and returns their replies. */
+  async run(commands: readonly Command[]): Promise<ClientReply[]> {
+    const replies: ClientReply[] = [];
+    const pending = new Map(commands.entries());
+    let progressMs = performance.now();
+    while (pending.size > 0) {
+      const before = pending.size;
+      const problem = await this.#attempt(pending, replies);
+      if (problem === null) break;
+      if (pending.size < before) progressMs = performance.now();
+      if (performance.now() - progressMs > RETRY_LIMIT_MS) {
+        throw new ImportStopped(`Paxlock is unavailable: ${problem}`, EXIT.unavailable);
+      }
+      throwIfInterrupted(this.#signal);
+      await sleep(RETRY_DELAY_MS);
+    }
+    return replies;
+  }
+
+  close(): void {
+    this.#client.close();
+  }
+
+  /** Removes the answered commands from `pending`. Returns a transient failure, or null if there was none. */
+  async #attempt(pending: Map<number, Command>, replies: ClientReply[]): Promise<string | null> {
+    let problem: string | null = null;
+    try {
+      if (!this.#client.isOpen) await this.#reconnect();
+      await Promise.all(
+        [...pending].map(async ([index, command]) => {
+          const reply = await this.#client.call(...command);
+          if (isErrorReply(reply) && TRANSIENT_ERROR.test(reply.text)) problem = reply.text;
+          else {
+            replies[index] = reply;
+            pending.delete(index);
+          }
+        }),
+      );
+    } catch (thrown) {
+      if (!(thrown instanceof NodeUnreachable)) throw thrown;
+      this.#client.close();
+      return thrown.message;
+    }
+    return problem;
+  }
+
+  async #reconnect(): Promise<void> {
+    this.#client = await NodeClient.open(this.#address, REPLY_TIMEOUT_MS);
+    if (this.#db === 0) return;
+    const reply = await this.#client.call("SELECT", String(this.#db));
+    if (isErrorReply(reply)) throw new NodeUnreachable(reply.text);
+  }
+}

@@ -1,0 +1,183 @@
+/**
+ * `paxlock import`: moves live locks from Redis to Paxlock.
+ *
+ * It checks the keys while Redis still grants locks, so that most problems cause no outage. It then blocks writes in
+ * Redis, copies the keys, and verifies that the block still holds. After a failure the block stays, because some
+ * clients may have moved to Paxlock already.
+ */
+import { complain, warn } from "../complain.ts";
+import { confirm } from "../confirm.ts";
+import { Screen } from "../screen.ts";
+import { stopSignal } from "../unless-stopped.ts";
+import { Destination } from "./destination.ts";
+import { importOptions, type ImportOptions } from "./options.ts";
+import { runPass, type KeyName, type Tally } from "./pass.ts";
+import { Redis } from "./redis.ts";
+import { keyCount, tallyText, undoText } from "./report.ts";
+import { ImportStopped, throwIfInterrupted } from "./stopped.ts";
+import { WriteBlock } from "./write-block.ts";
+
+const PROGRESS_MS = 1_000;
+
+export async function importLocks(argv: readonly string[]): Promise<void> {
+  const options = importOptions(argv);
+  const signal = stopSignal();
+  const opened: { close(): void }[] = [];
+  let block: WriteBlock | null = null;
+  let run: Import | null = null;
+  try {
+    const redis = await Redis.open(options.source);
+    opened.push(redis);
+    await redis.requireMaster();
+    const destination = await Destination.open(options.target, signal);
+    opened.push(destination);
+    await destination.requireWritable();
+    if (!options.has("already-blocked")) {
+      block = await WriteBlock.prepare(redis);
+      opened.push(block);
+    }
+    run = new Import({ options, signal, redis, destination, block });
+    await run.start();
+  } catch (thrown) {
+    if (!(thrown instanceof ImportStopped)) throw thrown;
+    complain(thrown.message, thrown.exitCode);
+    if (block?.isInForce === true) {
+      run?.printUndo();
+      warn("Redis still rejects writes. Repeat the import before you switch clients, or undo it");
+    } else if (run?.hasCopied === true) warn("repeat the import before you switch clients");
+  } finally {
+    for (const connection of opened) connection.close();
+  }
+}
+
+interface Parts {
+  readonly options: ImportOptions;
+  readonly signal: AbortSignal;
+  readonly redis: Redis;
+  readonly destination: Destination;
+  /** Null if the operator has blocked writes. */
+  readonly block: WriteBlock | null;
+}
+
+class Import {
+  readonly #parts: Parts;
+  /** True once the copy has begun. */
+  hasCopied = false;
+  #hasPrintedUndo = false;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  async start(): Promise<void> {
+    const { options, block } = this.#parts;
+    const isDryRun = options.has("dry-run");
+    const objections = options.has("skip-replicas")
+      ? []
+      : (block?.replicaProblems ?? []).map(
+          (problem) =>
+            `${problem}\nAfter a failover, it would grant locks. Block or stop it yourself, and add --skip-replicas.`,
+        );
+    // While Redis is blocked, a check would only prolong the outage.
+    if (isDryRun || block?.isInForce === false) objections.push(...(await this.#check()));
+    if (objections.length > 0) {
+      throw new ImportStopped(`nothing was changed, because:\n${objections.join("\n")}`);
+    }
+    if (isDryRun) {
+      if (block !== null) print(`Would block writes on ${block.names.join(", ")}.\n`);
+      print("This was a dry run. Nothing was changed.\n");
+      return;
+    }
+    if (block !== null) await this.#block(block);
+    await this.#copy();
+  }
+
+  printUndo(): void {
+    const { block } = this.#parts;
+    if (block !== null && !this.#hasPrintedUndo) print(undoText(block.undoCommands));
+    this.#hasPrintedUndo = true;
+  }
+
+  /** Prints what a copy would do, and returns the reasons not to start it. */
+  async #check(): Promise<string[]> {
+    const { options, block } = this.#parts;
+    const tally = await this.#pass("check");
+    print(tallyText(tally, "check"));
+    const objections: string[] = [];
+    if (tally.failures.length > 0 && !options.has("allow-partial")) {
+      objections.push(
+        `${keyCount(tally.failures.length)} cannot be copied. Select only your locks with --match, or add --allow-partial.`,
+      );
+    }
+    if (tally.other > 0 && block?.isInForce === false && !options.has("block-other-data")) {
+      objections.push(
+        `Redis has ${keyCount(tally.other)} that you did not select, and the block makes all keys read-only. ` +
+          "Add --block-other-data, or block only the locks with ACL rules and add --already-blocked.",
+      );
+    }
+    return objections;
+  }
+
+  async #block(block: WriteBlock): Promise<void> {
+    const { options, signal } = this.#parts;
+    const names = block.names.join(", ");
+    const asks = process.stdin.isTTY && !options.has("yes") && !block.isInForce;
+    if (asks && !(await confirm(`Make ${names} reject all writes, and copy the keys?`))) {
+      throw new ImportStopped("nothing was changed");
+    }
+    throwIfInterrupted(signal);
+    await block.apply();
+    print(`Blocked writes on ${names}.\n`);
+    this.printUndo();
+    for (const warning of await block.persist()) warn(warning);
+  }
+
+  async #copy(): Promise<void> {
+    const { options, block } = this.#parts;
+    this.hasCopied = true;
+    const tally = await this.#pass("copy");
+    print(tallyText(tally, "copy"));
+    if (block === null) await this.#requireUnchanged(tally);
+    else await block.verify();
+    const missing = tally.failures.length;
+    if (missing === 0) print("The import is complete. Switch your clients to Paxlock now.\n");
+    else if (options.has("allow-partial")) {
+      print(
+        `The import is complete except for ${keyCount(missing)}, which Paxlock does not protect.\n`,
+      );
+    } else throw new ImportStopped(`${keyCount(missing)} could not be copied`);
+  }
+
+  /** The operator's block cannot be tested, so this looks for keys that were written during the copy. */
+  async #requireUnchanged(copy: Tally): Promise<void> {
+    await this.#parts.redis.requireMaster();
+    const failed = new Set(copy.failures.map(({ db, key }) => `${db} ${key}`));
+    const check = await this.#pass("check");
+    // A key that failed to be copied is expected to appear again.
+    const isNew = ({ db, key }: KeyName): boolean => !failed.has(`${db} ${key}`);
+    const changed = [...check.copied, ...check.failures].filter(isNew).length;
+    if (changed === 0) return;
+    throw new ImportStopped(
+      `${keyCount(changed)} changed in Redis during the copy, so some clients can still write to it`,
+    );
+  }
+
+  async #pass(mode: "check" | "copy"): Promise<Tally> {
+    const screen = new Screen(process.stdout);
+    let shownMs = performance.now();
+    const progress = (done: number, total: number): void => {
+      if (performance.now() - shownMs < PROGRESS_MS) return;
+      shownMs = performance.now();
+      screen.show(`${mode === "copy" ? "Copying" : "Checking"}: ${done} of about ${total} keys\n`);
+    };
+    try {
+      return await runPass({ ...this.#parts, mode, progress });
+    } finally {
+      if (screen.inPlace) screen.show("");
+    }
+  }
+}
+
+function print(text: string): void {
+  process.stdout.write(text);
+}

@@ -1,0 +1,107 @@
+/** One pass over the selected keys of Redis, which either copies them or only checks what a copy would do. */
+import { KEY_BYTES_MAX } from "../../base/limits.ts";
+import { matchesGlob } from "../../machine/keyspace/glob.ts";
+import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
+import { copyCommand, type Destination } from "./destination.ts";
+import type { ImportOptions } from "./options.ts";
+import { covers, receiptKey } from "./receipts.ts";
+import { itemsOf, textOf, type Redis } from "./redis.ts";
+import { readKeys, scanKeys } from "./source-keys.ts";
+import { throwIfInterrupted } from "./stopped.ts";
+
+const CONFLICT = "the key also exists in Paxlock, so two clients may hold this lock";
+
+export interface KeyName {
+  readonly db: number;
+  readonly key: string;
+}
+
+export interface Tally {
+  /** The keys that were copied, or that would be. */
+  readonly copied: KeyName[];
+  /** Those of `copied` that never expire. */
+  withoutTtl: number;
+  /** The keys that an earlier import copied. */
+  earlier: number;
+  /** The keys in other databases, and those that match no pattern. */
+  other: number;
+  readonly failures: (KeyName & { readonly reason: string })[];
+}
+
+export interface Pass {
+  readonly redis: Redis;
+  readonly destination: Destination;
+  readonly options: Pick<ImportOptions, "sourceDb" | "targetDb" | "patterns">;
+  readonly mode: "check" | "copy";
+  readonly signal: AbortSignal;
+  /** Called after each batch with the number of keys examined, and an estimate of their total. */
+  readonly progress: (done: number, total: number) => void;
+}
+
+export async function runPass(pass: Pass): Promise<Tally> {
+  const { redis, destination, options, signal } = pass;
+  const tally: Tally = { copied: [], withoutTtl: 0, earlier: 0, other: 0, failures: [] };
+  const sizes = await redis.databases();
+  const total = [...sizes.values()].reduce((sum, size) => sum + size, 0);
+  const isSelected = (key: string): boolean =>
+    options.patterns.some((pattern) => matchesGlob(pattern, key));
+  for (const [db, size] of sizes) {
+    if (db !== (options.sourceDb ?? db)) {
+      tally.other += size;
+      continue;
+    }
+    await redis.require("SELECT", String(db));
+    for await (const keys of scanKeys(redis, isSelected, () => (tally.other += 1))) {
+      throwIfInterrupted(signal);
+      if (keys.length > 0) {
+        await destination.select(options.targetDb ?? db);
+        await runBatch(pass, { db, keys }, tally);
+      }
+      pass.progress(
+        tally.copied.length + tally.earlier + tally.other + tally.failures.length,
+        total,
+      );
+    }
+  }
+  return tally;
+}
+
+async function runBatch(
+  { redis, destination, mode }: Pass,
+  { db, keys }: { readonly db: number; readonly keys: readonly string[] },
+  tally: Tally,
+): Promise<void> {
+  const fail = (key: string, reason: string): [] => {
+    tally.failures.push({ db, key, reason });
+    return [];
+  };
+  // Receipts are read first. If one has expired by now, so has its key in Redis, which is then not copied again.
+  const receipts = await destination.run(keys.map((key) => ["SMEMBERS", receiptKey(key)]));
+  const sources = await readKeys(redis, keys);
+  const wanted = keys.flatMap((key, index) => {
+    const [source = null, members = null] = [sources[index], receipts[index]];
+    if (source === null) return [];
+    if (typeof source === "string") return fail(key, source);
+    if (key.length > KEY_BYTES_MAX)
+      return fail(key, "the key is longer than Paxlock's limit of 64 KB");
+    if (isErrorReply(members)) return fail(key, `Paxlock: ${members.text}`);
+    const receipt = textOf(itemsOf(members)[0]);
+    if (!covers(receipt, source)) return [{ key, source, receipt }];
+    tally.earlier += 1;
+    return [];
+  });
+  const replies = await destination.run(
+    wanted.map(({ key, source, receipt }) =>
+      mode === "copy" ? copyCommand(key, source, receipt) : ["EXISTS", key],
+    ),
+  );
+  const success: ClientReply = mode === "copy" ? 1 : 0;
+  for (const [index, { key, source }] of wanted.entries()) {
+    const reply = replies[index] ?? null;
+    if (reply !== success) fail(key, isErrorReply(reply) ? `Paxlock: ${reply.text}` : CONFLICT);
+    else {
+      tally.copied.push({ db, key });
+      if (source.lease === null) tally.withoutTtl += 1;
+    }
+  }
+}

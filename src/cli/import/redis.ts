@@ -1,0 +1,132 @@
+/**
+ * A connection to the Redis server that is imported, or to one of its replicas.
+ *
+ * It never reconnects. All replies therefore come from one server process, and a restart, which could lose the write
+ * block or locks, ends the import.
+ */
+import { formatEndpoint, type Endpoint } from "../../base/address.ts";
+import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
+import { EXIT } from "../complain.ts";
+import { NodeClient, NodeUnreachable, type NodeAddress } from "../node-client.ts";
+import { ImportStopped } from "./stopped.ts";
+
+const REPLY_TIMEOUT_MS = 30_000;
+
+export const WITHOUT_IMPORT =
+  'switch without an import, as described in "Migrating from Redis" in the manual';
+
+export class Redis {
+  readonly address: NodeAddress;
+  /** `host:port` */
+  readonly name: string;
+  readonly #client: NodeClient;
+
+  private constructor(address: NodeAddress, client: NodeClient) {
+    this.address = address;
+    this.name = formatEndpoint(address);
+    this.#client = client;
+  }
+
+  static async open(address: NodeAddress): Promise<Redis> {
+    try {
+      return new Redis(address, await NodeClient.open(address, REPLY_TIMEOUT_MS));
+    } catch (thrown) {
+      throw failure(thrown, "cannot connect to Redis");
+    }
+  }
+
+  /** Sends a command. An error reply is returned as a value. */
+  async call(...args: readonly string[]): Promise<ClientReply> {
+    try {
+      return await this.#client.call(...args);
+    } catch (thrown) {
+      throw failure(thrown, `lost the connection to Redis ${this.name}`);
+    }
+  }
+
+  /** Like {@link call}, but an error reply ends the import. */
+  async require(...args: readonly string[]): Promise<ClientReply> {
+    const reply = await this.call(...args);
+    if (!isErrorReply(reply)) return reply;
+    throw new ImportStopped(`Redis ${this.name} rejected ${args[0] ?? ""}: ${reply.text}`);
+  }
+
+  /** Returns the fields of INFO. */
+  async info(): Promise<ReadonlyMap<string, string>> {
+    const lines = textOf(await this.require("INFO")).matchAll(/^(\w+):(.*)$/gm);
+    return new Map([...lines].map(([, name = "", value = ""]) => [name, value]));
+  }
+
+  /** Returns the number of keys in each database that has any. */
+  async databases(): Promise<ReadonlyMap<number, number>> {
+    const sizes = new Map<number, number>();
+    for (const [name, value] of await this.info()) {
+      const [, db, keys] = /^db(\d+):keys=(\d+)/.exec(`${name}:${value}`) ?? [];
+      if (db !== undefined) sizes.set(Number(db), Number(keys));
+    }
+    return sizes;
+  }
+
+  /** Returns the addresses of the replicas that are connected to this server. */
+  async replicas(): Promise<readonly Endpoint[]> {
+    return [...(await this.info())].flatMap(([name, value]) => {
+      const [, host, port] = /^slave\d+:ip=([^,]+),port=(\d+)/.exec(`${name}:${value}`) ?? [];
+      return host === undefined ? [] : [{ host, port: Number(port) }];
+    });
+  }
+
+  /** Ends the import unless the server is a standalone Redis master. */
+  async requireMaster(): Promise<void> {
+    const problem = sourceProblem(await this.info());
+    if (problem !== null) throw new ImportStopped(`${this.name} ${problem}`);
+    // INFO does not show a tenant that the server is Paxlock.
+    if (!isErrorReply(await this.call("LOCK.HELP"))) {
+      throw new ImportStopped(`${this.name} ${IS_PAXLOCK}`);
+    }
+  }
+
+  close(): void {
+    this.#client.close();
+  }
+}
+
+const IS_PAXLOCK =
+  "is a Paxlock node; the URL must name the Redis server, and --address the Paxlock cluster";
+
+function sourceProblem(info: ReadonlyMap<string, string>): string | null {
+  if (info.has("paxlock_version")) return IS_PAXLOCK;
+  // Valkey calls the field server_mode.
+  if ((info.get("redis_mode") ?? info.get("server_mode")) === "sentinel") {
+    return "is a Sentinel; give the address of the master, which SENTINEL MASTERS shows";
+  }
+  if (info.get("cluster_enabled") === "1") {
+    return `is part of a Redis Cluster, which cannot be imported; ${WITHOUT_IMPORT}`;
+  }
+  if (info.get("role") === "master") return null;
+  const master = `${info.get("master_host") ?? "?"}:${info.get("master_port") ?? "?"}`;
+  return `is a replica, whose data may be out of date; import its master, ${master}`;
+}
+
+/** Returns the text of a string, integer or error reply, and an empty string for other replies. */
+export function textOf(reply: ClientReply | undefined): string {
+  if (typeof reply === "string" || typeof reply === "number") return String(reply);
+  return reply !== undefined && isErrorReply(reply) ? reply.text : "";
+}
+
+/** Returns the items of an array reply, and none for other replies. */
+export function itemsOf(reply: ClientReply | undefined): readonly ClientReply[] {
+  return Array.isArray(reply) ? (reply as readonly ClientReply[]) : [];
+}
+
+/** Rewords an error of `NodeClient`, whose messages are about Paxlock nodes and their options. */
+function failure(thrown: unknown, what: string): unknown {
+  if (!(thrown instanceof NodeUnreachable)) return thrown;
+  const reason = thrown.message
+    .replace(/; check that it is running.*/, "")
+    .replaceAll("--tls-", "--source-")
+    .replaceAll("Paxlock node", "Redis server")
+    .replace(/\b(the|no) node\b/g, "$1 server")
+    // A server without AUTH quotes the arguments of the unknown command.
+    .replace(/, with args beginning with.*/, "");
+  return new ImportStopped(`${what}: ${reason}`, EXIT.unavailable);
+}

@@ -1,0 +1,133 @@
+/** Reads keys from Redis, with their values and remaining TTLs. */
+import { ELEMENT_OVERHEAD_BYTES, LIST_SCANNED_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
+import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
+import { itemsOf, textOf, type Redis } from "./redis.ts";
+
+/** The keys that are read or written in one pipeline. With 1 MB each, they must still fit in memory. */
+const BATCH_KEYS = 200;
+
+const SCAN_COUNT = "1000";
+
+/** A collection that takes more memory than this in Redis is far over Paxlock's limit, and is not fetched. */
+const FETCHED_BYTES_MAX = 16 * VALUE_BYTES_MAX;
+
+const TOO_LARGE = `larger than Paxlock's limit of 1 MB or ${LIST_SCANNED_MAX} elements`;
+
+/** For each type, the commands that return its size and its value, and the command that writes it. */
+const TYPES = new Map([
+  ["string", { size: "STRLEN", read: ["GET"], write: "set" }],
+  ["hash", { size: "HLEN", read: ["HGETALL"], write: "hset" }],
+  ["set", { size: "SCARD", read: ["SMEMBERS"], write: "sadd" }],
+  ["list", { size: "LLEN", read: ["LRANGE", "0", "-1"], write: "rpush" }],
+  ["zset", { size: "ZCARD", read: ["ZRANGE", "0", "-1", "WITHSCORES"], write: "zadd" }],
+]);
+
+/** The value of a key, as the command that creates it. Equal values have equal arguments. */
+interface Value {
+  readonly command: string;
+  readonly args: readonly string[];
+}
+
+export interface SourceKey extends Value {
+  /** Null if the key has no TTL. */
+  readonly lease: {
+    readonly ttlMs: number;
+    /** The bounds of the key's expiry time by the Redis clock. Redis before 7.0 cannot report the exact time. */
+    readonly earliestMs: number;
+    readonly latestMs: number;
+  } | null;
+}
+
+/** A key that can be copied, the reason why it cannot, or null if it no longer exists. */
+export type ReadResult = SourceKey | string | null;
+
+/** Lists the selected keys of the current database in batches, without duplicates. Calls `skipped` for the others. */
+export async function* scanKeys(
+  redis: Redis,
+  isSelected: (key: string) => boolean,
+  skipped: () => void,
+): AsyncGenerator<readonly string[]> {
+  const seen = new Set<string>();
+  let cursor = "0";
+  do {
+    const [next, page] = itemsOf(await redis.require("SCAN", cursor, "COUNT", SCAN_COUNT));
+    cursor = textOf(next);
+    const keys: string[] = [];
+    for (const key of itemsOf(page).map(textOf)) {
+      if (!isSelected(key)) skipped();
+      else if (!seen.has(key)) {
+        seen.add(key);
+        keys.push(key);
+      }
+    }
+    // An empty batch lets the caller show progress and notice Ctrl-C.
+    do yield keys.splice(0, BATCH_KEYS);
+    while (keys.length > 0);
+  } while (cursor !== "0");
+}
+
+/** Reads the keys. The results are consistent only while Redis rejects writes. */
+export async function readKeys(redis: Redis, keys: readonly string[]): Promise<ReadResult[]> {
+  const values = await Promise.all(keys.map((key) => readValue(redis, key)));
+  // The TTLs are read last, so that a key that expired while it was read is skipped.
+  const [before, ttls, after] = await Promise.all([
+    redis.require("TIME"),
+    Promise.all(keys.map((key) => redis.call("PTTL", key))),
+    redis.require("TIME"),
+  ]);
+  return values.map((value, index) => {
+    const ttlMs = ttls[index];
+    if (value === null || ttlMs === -2) return null;
+    if (typeof value === "string") return value;
+    if (typeof ttlMs !== "number") return `Redis: ${textOf(ttlMs)}`;
+    if (ttlMs < 0) return { ...value, lease: null };
+    const [earliestMs, latestMs] = [timeMs(before) + ttlMs, timeMs(after) + ttlMs + 1];
+    return { ...value, lease: { ttlMs: Math.max(ttlMs, 1), earliestMs, latestMs } };
+  });
+}
+
+async function readValue(redis: Redis, key: string): Promise<Value | string | null> {
+  const name = await redis.call("TYPE", key);
+  if (isErrorReply(name)) return `Redis: ${name.text}`;
+  if (name === "none") return null;
+  const type = TYPES.get(textOf(name));
+  if (type === undefined) return `Paxlock does not support the type ${textOf(name)}`;
+  const isString = name === "string";
+  const [size, memory] = await Promise.all([
+    redis.call(type.size, key),
+    // This check is optional, so an error reply is ignored.
+    isString ? 0 : redis.call("MEMORY", "USAGE", key),
+  ]);
+  if (isErrorReply(size)) return `Redis: ${size.text}`;
+  if (Number(textOf(size)) > (isString ? VALUE_BYTES_MAX : LIST_SCANNED_MAX)) return TOO_LARGE;
+  if (typeof memory === "number" && memory > FETCHED_BYTES_MAX) return TOO_LARGE;
+  const [read = "", ...options] = type.read;
+  const reply = await redis.call(read, key, ...options);
+  if (isErrorReply(reply)) return `Redis: ${reply.text}`;
+  if (typeof reply === "string") return { command: type.write, args: [reply] };
+  const items = itemsOf(reply).map(textOf);
+  if (items.length === 0) return null;
+  const elements = elementsOf(textOf(name), items);
+  let bytes = name === "list" ? 0 : elements.length * ELEMENT_OVERHEAD_BYTES;
+  for (const element of elements) {
+    for (const { length } of name === "zset" ? element.slice(1) : element) bytes += length;
+  }
+  return bytes > VALUE_BYTES_MAX ? TOO_LARGE : { command: type.write, args: elements.flat() };
+}
+
+/** Groups a reply into the arguments for each element. Unordered types are sorted, because a restart reorders them. */
+function elementsOf(type: string, items: readonly string[]): (readonly string[])[] {
+  const width = type === "hash" || type === "zset" ? 2 : 1;
+  const elements = Array.from({ length: items.length / width }, (_, index) =>
+    items.slice(index * width, (index + 1) * width),
+  );
+  // ZADD takes the score first.
+  if (type === "zset") return elements.map((pair) => pair.reverse());
+  if (type === "list") return elements;
+  return elements.sort(([one = ""], [other = ""]) => (one < other ? -1 : 1));
+}
+
+function timeMs(reply: ClientReply): number {
+  const [seconds = 0, microseconds = 0] = itemsOf(reply).map((part) => Number(textOf(part)));
+  return seconds * 1000 + Math.floor(microseconds / 1000);
+}

@@ -1,0 +1,229 @@
+/**
+ * Makes a Redis master and its replicas reject writes, by setting `min-replicas-to-write` impossibly high.
+ *
+ * Redis checks that setting for every write: on open connections, in scripts, and at EXEC. It has no timeout, unlike
+ * CLIENT PAUSE, which would also run the delayed writes afterwards. Sentinel does not revert it, unlike REPLICAOF, and
+ * it covers all users, unlike an ACL rule. A replica ignores the setting until it is promoted.
+ *
+ * The new values encode the old ones, so a repeated import can still print how to undo the block.
+ */
+import { formatEndpoint } from "../../base/address.ts";
+import { isErrorReply } from "../../resp/reply-parser.ts";
+import { PROBE_KEY, PROBE_SCRIPT } from "./receipts.ts";
+import { itemsOf, Redis, textOf, WITHOUT_IMPORT } from "./redis.ts";
+import { ImportStopped } from "./stopped.ts";
+
+const REPLICAS = "min-replicas-to-write";
+/** Redis ignores `min-replicas-to-write` while this setting is 0. */
+const LAG = "min-replicas-max-lag";
+
+/** Added to the old value of {@link REPLICAS}, and used as the value of {@link LAG} if that was 0. */
+const OFFSET = 1_000_000;
+
+const ALTERNATIVES = [
+  "You can:",
+  "  - import as a user who may run CONFIG GET, CONFIG SET, CONFIG REWRITE, DEL, EVAL, MULTI and EXEC;",
+  "  - block the applications yourself, with ACL rules or a firewall, close their connections, and",
+  "    run the import with --already-blocked;",
+  `  - ${WITHOUT_IMPORT}.`,
+].join("\n");
+
+interface Server {
+  readonly redis: Redis;
+  /** The settings before any import. */
+  readonly replicas: number;
+  readonly lag: number;
+  readonly wasBlocked: boolean;
+}
+
+export class WriteBlock {
+  readonly #master: Server;
+  readonly #replicas: Server[] = [];
+  /** Why some replicas cannot be blocked, with one line for each. */
+  readonly replicaProblems: string[] = [];
+  #isInForce: boolean;
+
+  private constructor(master: Server) {
+    this.#master = master;
+    this.#isInForce = master.wasBlocked;
+  }
+
+  /** Checks that the master can be blocked, and connects to its replicas. Changes nothing. */
+  static async prepare(redis: Redis): Promise<WriteBlock> {
+    try {
+      const block = new WriteBlock(await inspect(redis));
+      await unblockedWrites(redis, () => Promise.resolve());
+      await block.#findReplicas(redis, new Set());
+      return block;
+    } catch (thrown) {
+      if (!(thrown instanceof ImportStopped)) throw thrown;
+      throw new ImportStopped(
+        `cannot block writes. ${thrown.message}\n${ALTERNATIVES}`,
+        thrown.exitCode,
+      );
+    }
+  }
+
+  /** True if the master may be rejecting writes because of this or an earlier import. */
+  get isInForce(): boolean {
+    return this.#isInForce;
+  }
+
+  /** The addresses of the master and of the replicas that can be blocked. */
+  get names(): readonly string[] {
+    return this.#servers.map(({ redis }) => redis.name);
+  }
+
+  /** The shell commands that restore the old settings. */
+  get undoCommands(): readonly string[] {
+    return this.#servers.flatMap(({ redis, replicas, lag }) =>
+      [`SET ${REPLICAS} ${replicas}`, ...(lag === 0 ? [`SET ${LAG} 0`] : []), "REWRITE"].map(
+        (words) => `redis-cli -h ${redis.address.host} -p ${redis.address.port} CONFIG ${words}`,
+      ),
+    );
+  }
+
+  /** Blocks writes and verifies the block. If that fails, the settings that this call changed are restored. */
+  async apply(): Promise<void> {
+    const master = this.#master.redis;
+    try {
+      const accepted = await unblockedWrites(master, async () => {
+        // Replicas come first, so that a failover never finds the master blocked and its successor writable.
+        for (const server of this.#replicas) await block(server);
+        this.#isInForce = true;
+        await block(this.#master);
+      });
+      if (accepted.length === 0) return;
+      throw new ImportStopped(
+        `cannot block writes: with ${REPLICAS} set, Redis ${master.name} still accepts ` +
+          `${accepted.join(" and ")}. Redis before 6.2.7 has this fault.\n${ALTERNATIVES}`,
+      );
+    } catch (thrown) {
+      await this.#restore();
+      throw thrown;
+    }
+  }
+
+  /** Writes the block to the configuration files. Returns a warning for each server that would lose it in a restart. */
+  async persist(): Promise<readonly string[]> {
+    const warnings: string[] = [];
+    for (const { redis } of this.#servers) {
+      const reply = await redis.call("CONFIG", "REWRITE");
+      if (!isErrorReply(reply)) continue;
+      warnings.push(
+        `if Redis ${redis.name} restarts, it will grant locks again, because the block could not be ` +
+          `saved (${reply.text}); shut it down as soon as the clients have moved`,
+      );
+    }
+    return warnings;
+  }
+
+  /** Ends the import if the block was lifted, or a failover happened, during the copy. */
+  async verify(): Promise<void> {
+    const { redis } = this.#master;
+    await redis.requireMaster();
+    if ((await unblockedWrites(redis, () => Promise.resolve())).length === 0) return;
+    this.#isInForce = false;
+    throw new ImportStopped(
+      `Redis ${redis.name} accepts writes again, so the copy may be incomplete; find out what reset ${REPLICAS}`,
+    );
+  }
+
+  close(): void {
+    for (const { redis } of this.#replicas) redis.close();
+  }
+
+  get #servers(): readonly Server[] {
+    return [this.#master, ...this.#replicas];
+  }
+
+  async #findReplicas(parent: Redis, seen: Set<string>): Promise<void> {
+    for (const endpoint of await parent.replicas()) {
+      const name = formatEndpoint(endpoint);
+      if (seen.has(name)) continue;
+      seen.add(name);
+      let redis: Redis | null = null;
+      try {
+        redis = await Redis.open({ ...parent.address, ...endpoint });
+        // Behind NAT, the announced address can belong to an unrelated server.
+        const [own, parents] = [await redis.info(), await parent.info()];
+        if (
+          own.get("role") !== "slave" ||
+          own.get("master_replid") !== parents.get("master_replid")
+        ) {
+          throw new ImportStopped("the server at that address is not a synchronised replica");
+        }
+        const server = await inspect(redis);
+        await this.#findReplicas(redis, seen);
+        this.#replicas.push(server);
+      } catch (thrown) {
+        redis?.close();
+        if (!(thrown instanceof ImportStopped)) throw thrown;
+        this.replicaProblems.push(`replica ${name} cannot be blocked: ${thrown.message}`);
+      }
+    }
+  }
+
+  async #restore(): Promise<void> {
+    for (const server of this.#servers) {
+      if (server.wasBlocked) continue;
+      try {
+        await server.redis.require("CONFIG", "SET", REPLICAS, String(server.replicas));
+        await server.redis.require("CONFIG", "SET", LAG, String(server.lag));
+        if (server === this.#master) this.#isInForce = false;
+      } catch (thrown) {
+        // The caller reports the first failure, and prints the undo commands if the master may still be blocked.
+        if (!(thrown instanceof ImportStopped)) throw thrown;
+      }
+    }
+  }
+}
+
+async function inspect(redis: Redis): Promise<Server> {
+  const [replicas, lag] = [await setting(redis, REPLICAS), await setting(redis, LAG)];
+  // Setting the current value tests the permission.
+  await redis.require("CONFIG", "SET", REPLICAS, String(replicas));
+  const isOurs = replicas >= OFFSET;
+  return {
+    redis,
+    replicas: isOurs ? replicas - OFFSET : replicas,
+    lag: lag === OFFSET ? 0 : lag,
+    wasBlocked: isOurs && lag !== 0,
+  };
+}
+
+async function setting(redis: Redis, name: string): Promise<number> {
+  const value = textOf(itemsOf(await redis.require("CONFIG", "GET", name))[1]);
+  if (!/^\d+$/.test(value)) throw new ImportStopped(`Redis ${redis.name} has no setting ${name}`);
+  return Number(value);
+}
+
+async function block({ redis, replicas, lag }: Server): Promise<void> {
+  await redis.require("CONFIG", "SET", REPLICAS, String(OFFSET + replicas));
+  if (lag === 0) await redis.require("CONFIG", "SET", LAG, String(OFFSET));
+}
+
+/**
+ * Queues a transaction, calls `between`, and then tries each way to write. Returns the ways that Redis accepted. Any
+ * error other than NOREPLICAS ends the import, because it proves nothing about other users.
+ */
+async function unblockedWrites(redis: Redis, between: () => Promise<void>): Promise<string[]> {
+  const other = await Redis.open(redis.address);
+  try {
+    await other.require("MULTI");
+    const queued = await other.call("DEL", PROBE_KEY);
+    await between();
+    const replies = [
+      ["commands", await redis.call("DEL", PROBE_KEY)],
+      ["scripts", await redis.call("EVAL", PROBE_SCRIPT, "1", PROBE_KEY)],
+      ["queued transactions", isErrorReply(queued) ? queued : await other.call("EXEC")],
+    ] as const;
+    for (const [, reply] of replies) {
+      if (!isErrorReply(reply) || reply.text.includes("NOREPLICAS")) continue;
+      throw new ImportStopped(`Redis ${redis.name} rejected a test write: ${reply.text}`);
+    }
+    return replies.flatMap(([way, reply]) => (isErrorReply(reply) ? [] : [way]));
+  } finally {
+    other.close();
+  }
+}
