@@ -725,6 +725,18 @@ export const LOCK_BREAK_KEPT_MS = 3_600_000;
 export const LOCK_DEADLOCKS_KEPT_MAX = 16;
 
 /**
+ * Elements of a hash or sorted set when it becomes a lock. A larger one is ordinary data, so that `EXPIRE` or `RENAME`
+ * never issues thousands of tokens. A lock may grow beyond this.
+ */
+export const COLLECTION_LOCK_ELEMENTS_MAX = 1_000;
+
+/**
+ * Holders of a hash or sorted set that a new TTL reports as renewed. With more, only the holders whose elements were
+ * written are reported. A rate limiter that sets the TTL after every request would otherwise flood the event stream.
+ */
+export const COLLECTION_RENEWALS_MAX = 100;
+
+/**
  * Lock events from one `FLUSHDB` or `FLUSHALL`, per database and group. One flush can free a million locks, so events
  * beyond the limit are dropped.
  */

@@ -127,7 +127,12 @@ export class Executor implements OperationHost {
   #executeMetered(operation: Operation, sent = operation): Reply {
     const payer = payerOf(operation);
     if (payer === null) return this.#apply(operation);
-    return this.#tenantWork.run(payer, { operation, sent }, () => this.#apply(operation));
+    return this.#tenantWork.run(payer, { operation, sent }, () => {
+      const reply = this.#apply(operation);
+      // The tenant also pays for updating the holders of its hashes and sorted sets.
+      this.keyspace.collections.settle();
+      return reply;
+    });
   }
 
   /** A transaction is never retried, so a command in it that needs keys of another group is rejected. */

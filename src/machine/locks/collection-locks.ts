@@ -10,11 +10,16 @@
  * holders is not tracked at all, and neither is one on a Redlock port, where it is only a vote.
  */
 import type { Millis } from "../../base/ids.ts";
-import { STATE_DATABASES } from "../../base/limits.ts";
+import {
+  COLLECTION_LOCK_ELEMENTS_MAX,
+  COLLECTION_RENEWALS_MAX,
+  STATE_DATABASES,
+} from "../../base/limits.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Item } from "../keyspace/item.ts";
 import { isDue } from "../keyspace/item.ts";
 import type { Content } from "../keyspace/value-type.ts";
+import { SCANNED_STEPS } from "../keyspace/work-counter.ts";
 import { isRedlockDatabase } from "../namespace.ts";
 import type { CollectionHold, CollectionHolds } from "./collection-hold.ts";
 import { holdsInOrder } from "./collection-hold.ts";
@@ -26,6 +31,7 @@ import type { LockNotifier } from "./lock-notifier.ts";
 
 interface Host extends KeyspacePort {
   readonly tokenEpoch: number;
+  readonly work: { add(steps: number): void };
   hasKeysIn(db: number): boolean;
   nextTokenCounter(): number;
 }
@@ -174,7 +180,9 @@ export class CollectionLocks {
     const item = this.#host.database(changes.db).get(changes.key);
     const holds: CollectionHolds = changes.holds ?? new Map();
     const isLarge = Math.min(holds.size, item?.content?.size ?? 0) > FEW_HOLDERS;
-    const isPartial = isLarge && !changes.isReplaced && changes.elements.size > 0;
+    const renewsAll = changes.elements.size === 0 && holds.size <= COLLECTION_RENEWALS_MAX;
+    const isPartial = isLarge && !changes.isReplaced && !renewsAll;
+    if (holds.size > 0) this.#notifier.changed(changes.db, changes.key);
     const layout = item === undefined ? null : lockLayoutOf(item, changes);
     if (item === undefined || layout === null) {
       for (const hold of holdsInOrder(holds)) this.#end(changes, hold);
@@ -187,6 +195,7 @@ export class CollectionLocks {
       for (const owner of holds.keys()) owners.add(owner);
       for (const element of layout.elements()) owners.add(layout.ownerOf(element));
     }
+    this.#host.work.add(SCANNED_STEPS * owners.size);
     // Sorted, because the order of a hash's fields and of the holds can differ between replicas.
     const claims = [...owners]
       .filter((owner) => owner !== null)
@@ -203,7 +212,7 @@ export class CollectionLocks {
       // A new TTL renews the owners that the operation wrote, or all owners if it wrote none.
       const isWritten = changes.isReplaced || changed.has(owner);
       const isRenewed = changes.isRenewed
-        ? isWritten || changed.size === 0
+        ? isWritten || renewsAll
         : isWritten && claim.earlierMs !== null;
       this.#grant(item, holds, { owner, claim, isRenewed });
     }
@@ -266,7 +275,10 @@ export class CollectionLocks {
 /** Returns the layout of a key that is a lock after the operation, or null. */
 function lockLayoutOf({ key, content, deadlineMs }: Item, changes: Changes): Layout | null {
   const wasLock = (content?.holds ?? null) !== null;
-  if (content === null || (!wasLock && (deadlineMs === 0 || isHelperCollection(key)))) return null;
+  if (content === null) return null;
+  const isData =
+    deadlineMs === 0 || content.size > COLLECTION_LOCK_ELEMENTS_MAX || isHelperCollection(key);
+  if (isData && !wasLock) return null;
   const layout = layoutOf(content);
   if (layout === null) return null;
   for (const element of wasLock ? changes.elements : layout.elements()) {

@@ -1,5 +1,6 @@
 /** Locks that are stored as hashes and sorted sets, and the keys that are not locks. */
 import * as assert from "uvu/assert";
+import { COLLECTION_LOCK_ELEMENTS_MAX, COLLECTION_RENEWALS_MAX } from "../../../src/base/limits.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { WRONG_TYPE } from "../../../src/machine/error-replies.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
@@ -226,6 +227,20 @@ suite("machine/locks/collections", (test) => {
     assert.is(rig.run("lock.info session"), WRONG_TYPE);
     rig.after(20).run("del m", "flushdb");
     assert.equal(rig.news(), []);
+  });
+
+  test("a large sorted set does not become a lock, and a new TTL does not renew a crowd of holders", () => {
+    const rig = new CommandRig(0);
+    const members = (count: number): string =>
+      Array.from({ length: count }, (_, index) => `1 m${index}`).join(" ");
+    rig.run(`zadd large ${members(COLLECTION_LOCK_ELEMENTS_MAX + 1)}`, "pexpire large 1000");
+    rig.run(`zadd crowd ${members(COLLECTION_RENEWALS_MAX + 1)}`, "pexpire crowd 1000");
+    assert.equal([rig.listed(), rig.news().length], [["crowd"], COLLECTION_RENEWALS_MAX + 1]);
+
+    rig.run("pexpire crowd 2000");
+    rig.run("zadd crowd 2 m7", "pexpire crowd 2000");
+
+    assert.equal(rig.news(), ["renewed m7"]);
   });
 
   test("a number that SET wrote is a lock until it is incremented", () => {
