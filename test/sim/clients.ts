@@ -60,7 +60,7 @@ const WATCHED = 2;
 export const isLock = (key: string): boolean => key.startsWith("lock:") || isMixed(key);
 
 /** What an answer means for the operation; any other error is a bug of the server or of this file. */
-const REFUSED = /^(TRYAGAIN|CLUSTERDOWN|MISCONF) /;
+const REFUSED = /^(TRYAGAIN|CLUSTERDOWN|MISCONF|WRONGCLUSTER) /;
 const UNKNOWN = /^UNKNOWN /;
 
 /** What a client does next when its call has ended. */

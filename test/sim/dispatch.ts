@@ -66,7 +66,7 @@ function submitToGroup(core: NodeCore, plan: GroupPlan, sink: RoutedSink): void 
 }
 
 function pagePlan(core: NodeCore, { operation, cursor }: PageAsk): Plan {
-  const groups = core.groups.length;
+  const groups = core.groupCount;
   const place = parseCursor(cursor, groups);
   // It names a group that this node has not founded yet.
   if (place === null) return { kind: "reply", reply: END_OF_CURSOR };

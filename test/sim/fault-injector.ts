@@ -22,7 +22,9 @@ export interface FaultyWorld {
   readonly events: EventQueue;
   readonly network: Network;
   readonly tally: Tally;
+  /** All nodes except those that a split has taken to another cluster. */
   readonly nodes: readonly SimNode[];
+  readonly machines: readonly SimNode[];
   addNode(id: NodeId): SimNode;
   boot(node: SimNode): void;
   /** A clock rate that nodes must live with. */
@@ -127,13 +129,13 @@ export class FaultInjector {
         victim.process?.killAfter(fault.count);
         break;
       case "crash-all":
-        for (const node of this.#world.nodes) node.kill();
+        for (const node of this.#world.machines) node.kill();
         break;
       case "power-loss":
         victim.losePower();
         break;
       case "power-loss-all":
-        for (const node of this.#world.nodes) node.losePower();
+        for (const node of this.#world.machines) node.losePower();
         break;
       case "pause":
         tally.add("pauses");
@@ -226,8 +228,9 @@ export class FaultInjector {
     });
   }
 
+  /** After a split, every node has left one of the two clusters. */
   isLeaving(node: NodeId): boolean {
-    return this.#leaving.has(node);
+    return this.#leaving.has(node) || this.#world.nodes.length < this.#world.machines.length;
   }
 
   /** Repeats an admin command until it succeeds, after all earlier ones have. */
@@ -241,7 +244,7 @@ export class FaultInjector {
     this.#healed = true;
     for (const undo of this.#undo) undo();
     this.#undo.clear();
-    for (const node of this.#world.nodes) {
+    for (const node of this.#world.machines) {
       node.disk.fullUntilUs = 0;
       node.disk.slowUntilUs = 0;
       node.disk.readErrors = 0;
@@ -261,7 +264,7 @@ export class FaultInjector {
   // ── who ─────────────────────────────────────────────────────────────────────────────────────
 
   #victim(fault: Fault): SimNode | null {
-    const living = this.#world.nodes.filter(({ retired }) => !retired);
+    const living = this.#world.machines.filter(({ retired }) => !retired);
     if (fault.leaderOf !== null) {
       const { leaderOf } = fault;
       const leader = living.find(
@@ -273,7 +276,7 @@ export class FaultInjector {
   }
 
   #others(node: SimNode): readonly SimNode[] {
-    return this.#world.nodes.filter((other) => other !== node && !other.retired);
+    return this.#world.machines.filter((other) => other !== node && !other.retired);
   }
 
   /**
@@ -281,8 +284,8 @@ export class FaultInjector {
    * group, so that whoever was lost before has been replaced.
    */
   #spares(victim: SimNode): boolean {
-    if (this.unrest() !== null) return false;
-    const living = this.#world.nodes.filter(({ retired }) => !retired);
+    if (this.unrest() !== null || this.#world.swarm.split) return false;
+    const living = this.#world.machines.filter(({ retired }) => !retired);
     if (living.length < 3) return false;
     if (living.some((node) => node !== victim && (!node.up || node.disk.rotten > 0))) return false;
     // With placement, a completed removal promises that no group depends on the removed node any more.
@@ -315,7 +318,7 @@ export class FaultInjector {
       }
     } else if (fault.name === "clog") {
       // One direction of one link after the other.
-      const pairs = this.#world.nodes.flatMap((node) => this.#pairs(node, "in"));
+      const pairs = this.#world.machines.flatMap((node) => this.#pairs(node, "in"));
       const stepMs = Math.max(1, Math.floor(fault.forMs / Math.max(1, pairs.length)));
       for (const [at, pair] of pairs.entries()) {
         this.#cutLater(at * stepMs, { ...fault, forMs: 3 * stepMs }, [pair]);
@@ -371,7 +374,7 @@ export class FaultInjector {
   /** Starts a new node and adds it to the cluster. */
   grow(): void {
     const id = this.#nextId;
-    if (id > NODE_ID_MAX) return;
+    if (id > NODE_ID_MAX || this.#world.swarm.split) return;
     this.#nextId += 1;
     const node = this.#world.addNode(id);
     this.#world.boot(node);

@@ -89,7 +89,7 @@ const LIMITS = { "sem:0": 2, "sem:1": 5 } as const;
 /** Errors that say something about the lock: answers like any other. */
 const ABOUT_LOCK =
   /^(?:WRONGTYPE|LIMITDIFFERS|QUEUEFULL|DEADLOCK|ERR the owner|ERR more permits) ?/;
-const REFUSED = /^(?:TRYAGAIN|CLUSTERDOWN|MISCONF) /;
+const REFUSED = /^(?:TRYAGAIN|CLUSTERDOWN|MISCONF|WRONGCLUSTER) /;
 const UNKNOWN = /^UNKNOWN /;
 
 /** What a client does next when its call has ended. */

@@ -144,6 +144,12 @@ export class SimConnection implements LockConnection {
     // What is told unasked changes nothing for these clients.
   }
 
+  /** Closes the connection from the server's end. */
+  kill(): void {
+    this.lost();
+    this.#forget();
+  }
+
   #forget(): void {
     const blocker = this.#blocker;
     this.#blocker = null;

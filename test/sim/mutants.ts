@@ -869,4 +869,11 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "    this.#host = host;\n    if (this.cursor !== null) this.cursor += 1;\n",
     flags: [...PLACED, "--faults=none"],
   },
+  {
+    title: "slots cross a seal",
+    file: "machine/moves/move-steps.ts",
+    find: "  if (ownership.facts.seal?.closed.includes(to) === true) return null;\n",
+    replace: "",
+    flags: ["--split", "--short", "--faults=none", "--lock-clients=0"],
+  },
 ];

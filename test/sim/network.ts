@@ -10,11 +10,12 @@
  * with another disk than the one its peer remembers. An empty node hears that refusal and makes no links.
  */
 import type { NodeId } from "../../src/base/ids.ts";
+import type { Lineage } from "../../src/base/lineage.ts";
 import type { PeerAddress, Transport, TransportHandler } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { PeerVerdict } from "../../src/transport/bootstrap-check.ts";
 import type { Identity } from "../../src/transport/handshake.ts";
-import { refusalOf } from "../../src/transport/handshake.ts";
+import { refusalOf, splitRoleOf } from "../../src/transport/handshake.ts";
 import type { SimDisk } from "./disk.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { SimProcess } from "./process.ts";
@@ -56,6 +57,10 @@ interface Endpoint {
   /** By peer: what it knew when it was linked last. */
   readonly featureLevels: Map<NodeId, number>;
   readonly isFounder: boolean;
+  /** Null until the process has carried out a split. */
+  lineage: Lineage | null;
+  /** The peers whose handshake has said that a split took them to another cluster. */
+  readonly seceded: Set<NodeId>;
   /** Null unless the process has started on an emptied disk. */
   readonly emptied: EmptiedEndpoint | null;
 }
@@ -176,6 +181,8 @@ export class Network {
       peers: new Set(),
       links: new Map(),
       featureLevels: new Map(),
+      lineage: null,
+      seceded: new Set(),
     };
     this.#endpoints.set(id, endpoint);
     return {
@@ -185,6 +192,11 @@ export class Network {
       setPeers: (peers) => {
         this.#setPeers(endpoint, peers);
       },
+      setLineage: (lineage) => {
+        endpoint.lineage = lineage;
+        if (lineage.founders.includes(id)) endpoint.seceded.clear();
+      },
+      hasSeceded: (node) => endpoint.seceded.has(node),
       listen: (handler) => {
         endpoint.handler = handler;
       },
@@ -254,6 +266,7 @@ export class Network {
     if (isReachable) {
       reportVerdict(endpoint, far);
       reportVerdict(far, endpoint);
+      if (far.lineage !== null && refusal(far, endpoint)?.code === "split") endpoint.seceded.add(to);
     } else if (endpoint.emptied !== null) {
       endpoint.process.post(0, () => endpoint.emptied?.onVerdict(to, { kind: "unknown" }));
     }
@@ -422,16 +435,18 @@ function accepts(endpoint: Endpoint, peer: Endpoint): boolean {
 
 function refusal(endpoint: Endpoint, peer: Endpoint): ReturnType<typeof refusalOf> {
   const incarnation = endpoint.disk.peerIncarnations.get(peer.id) ?? null;
+  const split = splitRoleOf(endpoint.lineage, peer.id);
+  const member = split !== "foreign" || endpoint.peers.has(peer.id);
   return refusalOf(identityOf(endpoint), identityOf(peer), {
     ...{ expected: peer.id, called: peer.id, levelInUse: endpoint.levelInUse() },
-    known: { member: true, removed: false, incarnation, boot: 0, session: "" },
+    known: { member, split, removed: false, incarnation, boot: 0, session: "" },
   });
 }
 
-function identityOf({ id, disk, featureLevel, isFounder }: Endpoint): Identity {
+function identityOf({ id, disk, featureLevel, isFounder, lineage }: Endpoint): Identity {
   return {
     ...{ node: id, incarnation: disk.incarnation, boot: disk.boot, session: String(id) },
-    ...{ clusterId: "sim", groups: 1, leaseMs: 1, release: "sim", featureLevel },
+    ...{ clusterId: lineage?.clusterId ?? "sim", groups: 1, leaseMs: 1, release: "sim", featureLevel },
     initialMembers: isFounder ? "founders" : "",
   };
 }

@@ -68,7 +68,7 @@ export class Operator {
     if (core === null) return null;
     const { map } = core.routes;
     const groups = Math.max(map.openGroups, foundedGroups(map));
-    if (core.groups.length < groups) return `node ${id} has not founded group ${groups - 1}`;
+    if (core.groupCount < groups) return `node ${id} has not founded group ${groups - 1}`;
     for (const { id: group, machine } of core.replica.groups) {
       const { facts, slots } = machine.inspect.ownership;
       if (facts.outgoing !== null || machine.inspect.document("packet") !== "") {

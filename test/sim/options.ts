@@ -49,6 +49,7 @@ export const USAGE = `npm run sim -- [flags]
   --no-redlock       none does
   --placement=WHEN   bootstrap, later, any or off: groups have 3 or 5 replicas, which move between
                      up to nine nodes, as in an eighth of all runs
+  --split            three of six or seven nodes split off, as in a few runs with placement
   --scripts          pipelines have scripts that use undeclared keys
   --tenant           a tenant runs into its limits, as in an eighth of all runs
   --collections      clients keep locks in hashes and sorted sets
@@ -91,6 +92,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         redlock: { type: "boolean" },
         "no-redlock": { type: "boolean" },
         identities: { type: "boolean" },
+        split: { type: "boolean" },
         scripts: { type: "boolean" },
         tenant: { type: "boolean" },
         collections: { type: "boolean" },
@@ -144,7 +146,7 @@ class Reader {
       const value = numbers[name];
       if (value !== null) given[name] = value;
     }
-    for (const flag of ["cycles", "scripts", "polling", "collections", "short"] as const) {
+    for (const flag of ["split", "cycles", "scripts", "polling", "collections", "short"] as const) {
       if (this.#values[flag] !== true) continue;
       given[flag] = true;
       this.#overrides.push(`--${flag}`);

@@ -6,7 +6,7 @@
 import * as assert from "uvu/assert";
 import { runOnce } from "./outcome.ts";
 import type { Swarm } from "./swarm.ts";
-import { RARE_WITH_PLACEMENT, Tally } from "./tally.ts";
+import { OF_SPLITS, RARE_WITH_PLACEMENT, Tally } from "./tally.ts";
 import { suite } from "../support/suite.ts";
 
 function passed(seed: string, given: Partial<Swarm>): Tally {
@@ -139,6 +139,15 @@ suite(
       for (let run = 1; run <= PLACED_RUNS_MAX && missing() !== ""; run += 1) {
         const needsDeadlock = total.of("remote deadlock victims") === 0 && run % 2 === 1;
         total.merge(passed(`rare-${run}`, needsDeadlock ? DEADLOCKED : PLACED));
+      }
+      assert.is(missing(), "");
+    });
+
+    test("splits are cancelled, raced by ties and hit by crashes, and pass every check", () => {
+      const total = new Tally();
+      const missing = (): string => OF_SPLITS.filter((kind) => total.of(kind) === 0).join();
+      for (let run = 1; run <= 12 && missing() !== ""; run += 1) {
+        total.merge(passed(`split-${run}`, { split: true, short: true, faults: ["crash", "network"] }));
       }
       assert.is(missing(), "");
     });

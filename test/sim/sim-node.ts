@@ -108,6 +108,8 @@ export class SimNode {
   isReady = false;
   /** It left the cluster for good: its disk is lost, rotten, or the node was removed. */
   retired = false;
+  /** True from the point of no return of a split that takes it to the new cluster. */
+  hasSeceded = false;
 
   constructor(
     world: World,
@@ -203,6 +205,12 @@ export class SimNode {
         newGroup: (seed) => this.#newGroup(seed),
         zone: zoneOfNode(cluster.swarm, this.id),
         replicas: cluster.swarm.placement === "bootstrap" ? cluster.swarm.replicas : 0,
+        cluster: "sim",
+        onSplit: () => {
+          // These clients use the default databases, so the server closes their connections.
+          if (core.routes.databaseError(0) === null) return;
+          for (const connection of this.#connections) connection.kill();
+        },
         newSessionId: () => sessionId(random),
         onAnswered: () => undefined,
         onStorage: () => undefined,
@@ -411,7 +419,7 @@ export class SimNode {
       snapshotPatienceMs: 4 * swarm.leaseMs,
       adminTimeoutMs: swarm.requestTimeoutMs,
       drainTimeoutMs: swarm.requestTimeoutMs,
-      balanceMs: 2 * swarm.leaseMs,
+      balanceMs: (swarm.split ? 0.5 : 2) * swarm.leaseMs,
       replaceAfterMs: 3 * swarm.leaseMs,
       sessionGraceMs: swarm.sessionGraceMs,
       sessionTimeoutMs: swarm.sessionTimeoutMs,

@@ -70,6 +70,8 @@ import { REDLOCK_KEYS, RedlockClients } from "./redlock-clients.ts";
 import type { NodeWitness, World } from "./sim-node.ts";
 import { SimNode } from "./sim-node.ts";
 import { SOLE_KEYS, SoleClient } from "./sole-client.ts";
+import { isNewLog, relabelled } from "./split/new-first-group.ts";
+import { SplitRun } from "./split/split-run.ts";
 import { TenantClient } from "./tenant-client.ts";
 import type { Swarm } from "./swarm.ts";
 import { drawSwarm, groupsMaxOf } from "./swarm.ts";
@@ -106,7 +108,7 @@ const CALM_TERMS: DeadlockTerms = { patienceMs: 1_000, skewMs: 50 };
 /** After faults everything takes its time, and group time has stood still now and then. */
 const ROUGH_TERMS: DeadlockTerms = { patienceMs: 3_000, skewMs: 3_000 };
 
-const MAP_OPERATIONS: readonly Operation["kind"][] = ["map-change", "placement-change"];
+const MAP_OPERATIONS: readonly Operation["kind"][] = ["map-change", "placement-change", "split-change"];
 
 /** The cluster did not come to rest in time after everything was healed. */
 export class NotAlive extends Error {
@@ -132,6 +134,8 @@ export class Simulation implements World, FaultyWorld {
   readonly #operator: Operator;
   /** Null in a run without placement. */
   readonly #placement: PlacementRun | null;
+  /** Null in a run without a split. */
+  readonly #split: SplitRun | null;
   readonly #aim: Prng;
   readonly #aimHoles: Prng;
   #holes = 0;
@@ -296,11 +300,22 @@ export class Simulation implements World, FaultyWorld {
         : new PlacementRun(this, this.#root.split("placement"), this.#injector, inUse);
     this.#checkers.push(...(this.#placement?.checkers ?? []));
     if (swarm.redlock) this.#checkers.push(this.#redlock.tokens);
+    this.#split = swarm.split
+      ? new SplitRun(this, this.#root.split("split"), {
+          ownedBy: (group) => this.#owners.ownedBy(group),
+          starting: () => this.#placement?.heal(),
+        })
+      : null;
+    if (this.#split !== null) this.#checkers.push(this.#split.sides);
     this.#aim = this.#root.split("aim");
     this.#aimHoles = this.#root.split("holes");
   }
 
   get nodes(): readonly SimNode[] {
+    return this.swarm.split ? this.#nodes.filter(({ hasSeceded }) => !hasSeceded) : this.#nodes;
+  }
+
+  get machines(): readonly SimNode[] {
     return this.#nodes;
   }
 
@@ -392,7 +407,12 @@ export class Simulation implements World, FaultyWorld {
     if (this.swarm.redlock) this.#redlock.start();
     if (this.swarm.moves) this.#operator.start();
     this.#placement?.start();
-    this.events.runUntil(this.swarm.ticks * 1000);
+    this.#split?.start();
+    const endUs = this.swarm.ticks * 1000;
+    while (this.#split?.isOver === false && this.events.nowUs < endUs) {
+      this.events.runUntil(this.events.nowUs + REST_EVERY_MS * 1000);
+    }
+    if (this.#split === null) this.events.runUntil(endUs);
     this.#heal();
     this.events.runUntil(this.events.nowUs + this.swarm.aftermathMs * 1000);
     this.clients.stop();
@@ -407,6 +427,7 @@ export class Simulation implements World, FaultyWorld {
     this.#awaitRest();
     this.clients.readEverything();
     this.#awaitRest();
+    this.#split?.inspect();
     this.#endSessions();
     if (this.#placement !== null && this.swarm.endsQuietly) holdQuietly(this);
     this.#judge();
@@ -443,7 +464,9 @@ export class Simulation implements World, FaultyWorld {
     }
   }
 
-  step(step: Step): void {
+  step(whole: Step): void {
+    const step = this.#split === null ? whole : this.#split.divert(whole);
+    if (step === null) return;
     for (const checker of this.#checkers) checker.onStep?.(step);
   }
 
@@ -478,7 +501,10 @@ export class Simulation implements World, FaultyWorld {
   #nodeWitness(id: NodeId): NodeWitness {
     const node = (): SimNode => this.node(id);
     return {
-      created: (core) => this.#placement?.observe(node(), core),
+      created: (core) => {
+        this.#placement?.observe(node(), core);
+        this.#split?.observe(node(), core);
+      },
       needsAllEvents: (group, slot) =>
         this.#placement?.feeds.isNew(group, slot) === true ||
         (this.swarm.redlock && this.#redlock.tokens.isNew(group, slot)),
@@ -514,6 +540,11 @@ export class Simulation implements World, FaultyWorld {
         if (applied.isVoid) this.tally.add("void entries");
         if (applied.entry.level > FEATURE_LEVEL) this.tally.add("entries of a newer release");
         const nowMs = this.events.nowMs;
+        this.#split?.applied(node(), group, slot, applied);
+        if (isNewLog(group, slot)) {
+          this.step({ kind: "applied", node: id, group, slot, ...applied, nowMs });
+          return;
+        }
         const transfers = this.#owners.follow(group, slot, applied);
         this.step({ kind: "applied", node: id, group, slot, ...applied, transfers, nowMs });
         if (!this.swarm.moves && this.#placement === null) return;
@@ -617,7 +648,7 @@ export class Simulation implements World, FaultyWorld {
   }
 
   #serverIds(): readonly NodeId[] {
-    return this.#nodes.filter(({ retired }) => !retired).map(({ id }) => id);
+    return this.nodes.filter(({ retired }) => !retired).map(({ id }) => id);
   }
 
   #lockServers(): ConstructorParameters<typeof LockClients>[2]["servers"] {
@@ -725,7 +756,10 @@ export class Simulation implements World, FaultyWorld {
   // ── checks now and then ─────────────────────────────────────────────────────────────────────
 
   #view(): WorldView {
-    return { nowMs: this.events.nowMs, nodes: this.#nodes.map((node) => node.view()) };
+    const nodes = this.#nodes.map((node) =>
+      node.hasSeceded ? relabelled(node.view(), groupsMaxOf(this.swarm)) : node.view(),
+    );
+    return { nowMs: this.events.nowMs, nodes };
   }
 
   #lookAgain(): void {
@@ -754,6 +788,7 @@ export class Simulation implements World, FaultyWorld {
     this.#redlock.healed = true;
     this.#emptyDisks.heal();
     this.#placement?.heal();
+    if (this.#split !== null) this.#split.isHealed = true;
     this.#injector.heal();
   }
 
@@ -782,15 +817,16 @@ export class Simulation implements World, FaultyWorld {
     if (pending > 0) return `${pending} calls of clients of locks have no answer`;
     if (this.elementClients.pending > 0) return "clients of elements have no answer";
     if (this.#soleClient.pending) return "the client with a database of its own has no answer";
-    const busy = this.#injector.unrest();
+    const busy = this.#injector.unrest() ?? this.#split?.unrest() ?? null;
     if (busy !== null) return busy;
     for (let group = 0; group < this.#groups; group += 1) {
       const slots = new Set<Slot>();
       let leaders = 0;
+      const hasLeft = this.#split?.leaving?.groups.includes(group) === true;
       for (const node of this.#nodes) {
-        if (node.retired) continue;
+        if (node.retired || node.hasSeceded !== hasLeft) continue;
         const replica = node.core?.replica.find(group);
-        const summary = node.core?.groups[group]?.summary;
+        const summary = node.core?.groups.find(({ id }) => id === group)?.summary;
         if (summary === undefined) return `node ${node.id} is down, or lacks group ${group}`;
         slots.add(summary.appliedSlot);
         const { clock } = node;
@@ -799,7 +835,7 @@ export class Simulation implements World, FaultyWorld {
       if (leaders !== 1) return `group ${group} has ${leaders} leaders with a lease`;
       if (slots.size > 1) return `group ${group} is applied up to ${[...slots].join(", ")}`;
     }
-    const living = this.#nodes.filter(({ retired }) => !retired);
+    const living = this.nodes.filter(({ retired }) => !retired);
     const moving = living.map((node) => Operator.unrest(node)).find((why) => why !== null);
     return moving ?? this.#placement?.unrest() ?? null;
   }
@@ -823,7 +859,7 @@ export class Simulation implements World, FaultyWorld {
   #ledForMs(): readonly number[] {
     const { nowMs } = this.events;
     return this.#led.slice(0, this.#groups).map((before, group) => {
-      const leader = this.#nodes.find(
+      const leader = (group === 0 ? this.nodes : this.#nodes).find(
         ({ core, clock }) =>
           core?.replica.find(group)?.paxos.canRead(clock.peekMs(), clock.peekAwakeSinceMs) === true,
       );

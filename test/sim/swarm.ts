@@ -33,6 +33,8 @@ export interface Swarm {
   readonly zones: number;
   /** Milliseconds between two changes of the placement, on average: see `placement/placer.ts`. */
   readonly placeEveryMs: number;
+  /** Three nodes split off with a tenant, see `split/split-run.ts`. */
+  readonly split: boolean;
   /** Nodes restart with an empty disk, see `empty-disks.ts`. */
   readonly emptyDisks: boolean;
   /** Redlock clients vote while members change, see `redlock-clients.ts`. */
@@ -119,6 +121,9 @@ const LATE_ODDS_OF_CIRCLES = 10;
 /** A cluster with placement does not grow beyond this, except to replace a node. */
 export const PLACED_NODES_MAX = 9;
 
+/** One in so many runs with placement has a split. It costs several times as much as the others. */
+const SPLIT_ODDS = 32;
+
 /** The balancer may create this many groups in addition to the operator's. */
 const BALANCER_GROUPS_MAX = 4;
 
@@ -152,7 +157,19 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
   );
   const isDrawn = (placing.chance(1, 8) && isFree) || given.isPlaced === true;
   const isPlaced = given.placement === undefined ? isDrawn : given.placement !== "off";
+  const splitting = random.split("split");
+  const maySplit = isPlaced && isFree && given.placement === undefined;
+  if (given.split ?? (maySplit && splitting.chance(1, SPLIT_ODDS))) {
+    return drawOptions(random, withPlacement(placing, withSplit(splitting, given)));
+  }
   return drawOptions(random, isPlaced ? withPlacement(placing, given) : given);
+}
+
+/** The period of faults ends when the split is done, so `ticks` is only a limit. */
+function withSplit(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
+  const nodes = random.pick([6, 6, 6, 7]);
+  const sizes = { nodes, groups: random.pick([1, 2, 2, 3]), replicas: 3, ticks: 4_000, faultEveryMs: random.pick([300, 600]) };
+  return { ...sizes, ...given, split: true, placement: "bootstrap", tenant: false, redlock: false };
 }
 
 /** Many nodes and groups make a run expensive, so it is short and has few clients, and its events are close together. */
@@ -233,6 +250,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     replicas: 0,
     zones: 0,
     placeEveryMs: 0,
+    split: false,
     emptyDisks: false,
     identities: false,
     redlock: random.split("redlock").chance(1, 4) && noisy.includes("members"),

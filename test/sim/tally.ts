@@ -82,6 +82,11 @@ const KINDS = [
   "nodes drained",
   "long outages",
   "zone outages",
+  "splits",
+  "splits cancelled",
+  "ties across a split",
+  "faults aimed at a split",
+  "tenant locks verified",
   "quiet locks kept",
   "feed events checked",
   "remote writes",
@@ -151,8 +156,18 @@ export const RARE_WITH_PLACEMENT: readonly Count[] = [
   "remote deadlock victims",
 ];
 
+/** Few runs in a random series have a split, so `scenarios.long.ts` checks these. */
+export const OF_SPLITS: readonly Count[] = [
+  "splits",
+  "splits cancelled",
+  "ties across a split",
+  "faults aimed at a split",
+  "tenant locks verified",
+];
+
 /** The counts that may stay zero. */
 const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
+  ...OF_SPLITS,
   "SET NX granted in turn",
   "collection grants",
   "keys left unjudged",

@@ -40,7 +40,8 @@ export class PlacementRun {
 
   start(): void {
     this.#placer.start();
-    this.#subscribers.start();
+    // Their checker does not know that a split ends feeds.
+    if (!this.#world.swarm.split) this.#subscribers.start();
   }
 
   /** Ends the changes and faults. The balancer and the groups finish what has begun. */

@@ -90,6 +90,8 @@ export class Placer {
 
   #act(view: View): void {
     const drawn = this.#random.below(100);
+    // A run with a split keeps its nodes and its replica count.
+    if (this.#world.swarm.split && drawn >= 64 && drawn < 86) return;
     if (drawn < 35) this.#moveReplicas(view);
     else if (drawn < 55) this.#moveBack(view);
     else if (drawn < 60) this.#openGroup(view);

@@ -70,7 +70,7 @@ class QuietClient {
 function remoteKeyOf({ id, core }: SimNode): string {
   const keys = Array.from({ length: KEYS_TRIED }, (_, at) => `quiet:${id}:${at}`);
   const isRemote = (key: string): boolean =>
-    core?.groups[core.routes.groupOfOperation({ kind: "get", db: 0, key })]?.hosted === null;
+    core?.group(core.routes.groupOfOperation({ kind: "get", db: 0, key })).hosted === null;
   return keys.find(isRemote) ?? `quiet:${id}`;
 }
 
