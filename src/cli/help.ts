@@ -11,6 +11,7 @@ import {
   LOCKS_COMMAND,
   LOG_DUMP_COMMAND,
   MOVE_COMMAND,
+  SPLIT_COMMAND,
   STATUS_COMMAND,
   TENANTS_COMMAND,
   type OwnCommand,
@@ -34,6 +35,7 @@ export const COMMANDS: ReadonlyMap<string, string> = new Map([
   ["tenants", "Shows the usage and limits of each tenant."],
   ["move", "Moves a key, hash slots or a tenant to another group while clients use them."],
   ["import", "Moves live locks from Redis: paxlock import redis://old-host:6379."],
+  ["split", "Splits a cluster in two: some nodes leave with some tenants."],
   ["help", "Explains a command and its options: paxlock help serve."],
 ]);
 
@@ -143,6 +145,20 @@ export const PAGES: readonly Page[] = [
       "You can repeat the command, for example after an interruption. It never overwrites a key in Paxlock, and never brings back a lock that was released there. To import into a tenant, log in to Paxlock as one of its users.",
       WHERE,
       "Exit codes: 0 the import is complete, or the dry run found no problem; 1 writes cannot be blocked, some keys cannot be copied, or you declined; 2 invalid option; 69 Redis or Paxlock is unreachable; 130 interrupted. If the copy fails or is interrupted, Redis keeps rejecting writes.",
+    ],
+  },
+  {
+    command: SPLIT_COMMAND,
+    does: "turns some nodes and tenants into a separate cluster.",
+    usage:
+      "paxlock split --nodes id,... --tenants name,... [--dry-run] [--force] [--json]\n" +
+      "       paxlock split --cancel",
+    paragraphs: [
+      "Both sides keep serving. The tenants keep their locks, queues, tickets, fencing tokens and users. The default databases and all other tenants stay. Placement must be on, and each side needs at least as many nodes as a group has replicas.",
+      "The cluster first moves groups and hash slots to their sides. The command then lists the connections to nodes that will not serve their keys, and waits until there are none. After that it passes the point of no return: a split cannot be undone.",
+      "You can interrupt the command and run it again, at a node of either side. The cluster never passes the point of no return by itself.",
+      WHERE,
+      "Exit codes: 0 the split is complete, or --dry-run or --cancel succeeded; 1 the server returned an error, or the split was cancelled; 2 invalid option; 69 no reply for 30 seconds; 130 interrupted.",
     ],
   },
   {

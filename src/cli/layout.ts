@@ -1,4 +1,5 @@
-/** Parses the replies to PAXOS.GROUPS and PAXOS.MOVES: the hash slots of each group and the moves in progress, and that to PAXOS.BALANCE. */
+/** Parses the replies to PAXOS.GROUPS, PAXOS.MOVES, PAXOS.BALANCE and PAXOS.SPLIT. */
+import type { SplitStatus } from "../commands/paxos-split.ts";
 import type { ClientReply } from "../resp/reply-parser.ts";
 import type { NodeClient } from "./node-client.ts";
 import { NodeUnreachable } from "./node-client.ts";
@@ -45,12 +46,25 @@ export interface Balance {
   }[];
 }
 
+/** See `SplitStatus` for the fields. */
+export interface SplitProgress extends Omit<SplitStatus, "others"> {
+  readonly others: readonly {
+    readonly cluster: string;
+    readonly nodes: readonly number[];
+    readonly addresses: readonly string[];
+    readonly tenants: readonly string[];
+    readonly hasDefaultDatabases: boolean;
+  }[];
+}
+
 export interface Layout {
   /** By their number. */
   readonly groups: readonly GroupSlots[];
   readonly moves: readonly MoveProgress[];
   /** Absent without placement. */
   readonly balance?: Balance;
+  /** Absent unless a split is in progress or has taken place. */
+  readonly split?: SplitProgress;
 }
 
 /** Null where the node does not tell: it is of an older release, the user lacks the right, or no answer comes. */
@@ -63,7 +77,10 @@ export async function askLayout(client: NodeClient): Promise<Layout | null> {
       moves: readMoves(await client.call("PAXOS.MOVES")),
     };
     const balance = await client.call("PAXOS.BALANCE");
-    return Array.isArray(balance) ? { ...layout, balance: readBalance(balance) } : layout;
+    if (!Array.isArray(balance)) return layout;
+    const split = readSplit(await client.call("PAXOS.SPLIT"));
+    const hasSplit = split.stage !== "none" || split.others.length > 0;
+    return { ...layout, balance: readBalance(balance), ...(hasSplit ? { split } : {}) };
   } catch (thrown) {
     if (thrown instanceof NodeUnreachable) return null;
     throw thrown;
@@ -84,6 +101,37 @@ function readBalance(reply: ClientReply): Balance {
         ageMs: Number(action.get("age-ms")),
         action: textOf(action.get("action")),
         reason: textOf(action.get("reason")),
+      })),
+  };
+}
+
+/** An error yields the stage `none`. */
+export function readSplit(reply: ClientReply): SplitProgress {
+  const fields = fieldsOf(reply);
+  return {
+    stage: (fields.get("stage") ?? "none") as SplitProgress["stage"],
+    detail: textOf(fields.get("detail")),
+    nodes: listOf(fields.get("nodes")).map(Number),
+    tenants: listOf(fields.get("tenants")).map(textOf),
+    cluster: textOf(fields.get("cluster")),
+    wrongSide: Number(fields.get("wrong-side") ?? 0),
+    silent: listOf(fields.get("silent")).map(Number),
+    connections: listOf(fields.get("connections"))
+      .map(fieldsOf)
+      .map((one) => ({
+        node: Number(one.get("node")),
+        address: textOf(one.get("address")),
+        user: textOf(one.get("user")),
+        name: textOf(one.get("name")),
+      })),
+    others: listOf(fields.get("others"))
+      .map(fieldsOf)
+      .map((other) => ({
+        cluster: textOf(other.get("cluster")),
+        nodes: listOf(other.get("nodes")).map(Number),
+        addresses: listOf(other.get("addresses")).map(textOf),
+        tenants: listOf(other.get("tenants")).map(textOf),
+        hasDefaultDatabases: other.get("default-databases") === 1,
       })),
   };
 }

@@ -1,7 +1,7 @@
 /** Formats the output of `paxlock local`: a live screen on a terminal, otherwise one line per change. */
 import { formatEndpoint } from "../base/address.ts";
 import type { LocalNode } from "./local-node.ts";
-import { ranges, table } from "./status-text.ts";
+import { ranges, table } from "./columns.ts";
 
 /** The `ending` of a node that stopped gracefully. */
 const STOPPED = "exit code 0";
@@ -25,11 +25,15 @@ export interface Shown {
 /** Maps each node to the groups that it leads. Groups without a responding leader are listed under node 0. */
 export function leaders(nodes: readonly ShownNode[]): ReadonlyMap<number, readonly number[]> {
   const answering = nodes.flatMap(({ status }) => (status === null ? [] : [status]));
-  const count = Math.max(0, ...answering.map(({ groups }) => groups.length));
   const byNode = new Map<number, number[]>();
-  for (let group = 0; group < count; group += 1) {
-    const leader = answering.find(({ groups }) => groups[group]?.role === "leader")?.node ?? 0;
-    byNode.set(leader, [...(byNode.get(leader) ?? []), group]);
+  // After a split, each cluster has a group 0, and only some of the other groups.
+  for (const name of new Set(answering.map(({ cluster }) => cluster))) {
+    const members = answering.filter(({ cluster }) => cluster === name);
+    const all = members.flatMap(({ node, groups }) => groups.map((group) => ({ ...group, node })));
+    for (const id of new Set(all.map(({ group }) => group))) {
+      const leader = all.find(({ group, role }) => group === id && role === "leader")?.node ?? 0;
+      byNode.set(leader, [...(byNode.get(leader) ?? []), id]);
+    }
   }
   return byNode;
 }

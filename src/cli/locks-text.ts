@@ -6,7 +6,7 @@ import type {
   LockOptions,
   LockWaiter,
 } from "../client/replies.ts";
-import { table } from "./status-text.ts";
+import { table } from "./columns.ts";
 
 /** A lock with the first of those who wait for it. */
 export interface ShownLock extends LockInfo {

@@ -23,6 +23,7 @@ const LOADERS = new Map<string, () => Promise<Run>>([
   ["info", async () => (await import("./lock-info.ts")).info],
   ["break", async () => (await import("./lock-break.ts")).breakLock],
   ["tenants", async () => (await import("./tenants.ts")).tenants],
+  ["split", async () => (await import("./split.ts")).split],
   ["move", async () => (await import("./move.ts")).move],
   ["import", async () => (await import("./import/import.ts")).importLocks],
 ]);

@@ -14,22 +14,17 @@ import type { MoveProgress } from "./layout.ts";
 import { readMoves } from "./layout.ts";
 import { moveText } from "./move-text.ts";
 import type { NodeAddress } from "./node-client.ts";
-import { NodeClient, NodeUnreachable } from "./node-client.ts";
+import { NodeUnreachable } from "./node-client.ts";
 import { MOVE_COMMAND } from "./own-commands.ts";
 import { ownNumber, splitOptions } from "./own-options.ts";
+import { PatientClient, RETRY_LIMIT_MS, TRANSIENT_ERROR } from "./patient-client.ts";
 import { Screen } from "./screen.ts";
 import { addressOf } from "./target.ts";
 import { stopSignal, unlessStopped } from "./unless-stopped.ts";
 
-/** The reply timeout. It exceeds a node's default request timeout, so that the node's own error arrives first. */
-const REPLY_TIMEOUT_MS = 10_000;
 const POLL_MS = 100;
 /** The interval between progress lines when the output is not updated in place. */
 const LINE_MS = 1_000;
-/** How long to keep following a move while no node replies, for example during a restart. */
-const RETRY_LIMIT_MS = 30_000;
-/** Matches transient errors, after which the request is retried. */
-const TRANSIENT_ERROR = /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN) /;
 
 type Order =
   | { readonly kind: "begin"; readonly words: readonly string[] }
@@ -76,25 +71,22 @@ export function orderOf(own: ReadonlyMap<string, string>): Order {
 }
 
 class MoveFollower {
-  readonly #address: NodeAddress;
+  readonly #client: PatientClient;
   readonly #json: boolean;
   readonly #screen = new Screen(process.stdout);
-  #client: NodeClient | null = null;
-  #isClosed = false;
   #shownMs = -Infinity;
 
   constructor(address: NodeAddress, json: boolean) {
-    this.#address = address;
+    this.#client = new PatientClient(address);
     this.#json = json;
   }
 
   async run(order: Order): Promise<void> {
-    // Connect before retries begin, so that a wrong address fails immediately.
-    this.#client = await NodeClient.open(this.#address, REPLY_TIMEOUT_MS);
+    const connection = await this.#client.connect();
     if (order.kind === "follow") return this.#follow(order.id, "done");
     const words =
       order.kind === "begin" ? ["PAXOS.MOVE", ...order.words] : ["PAXOS.CANCEL", String(order.id)];
-    const reply = await this.#client.call(...words);
+    const reply = await connection.call(...words);
     if (isErrorReply(reply)) {
       complain(reply.text, TRANSIENT_ERROR.test(reply.text) ? EXIT.unavailable : EXIT.failed);
     } else if (order.kind === "begin") {
@@ -105,8 +97,7 @@ class MoveFollower {
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#client?.close();
+    this.#client.close();
   }
 
   async #follow(id: number, wanted: "done" | "cancelled"): Promise<void> {
@@ -114,7 +105,7 @@ class MoveFollower {
     const goesOn = `move ${id} continues: use paxlock move --follow ${id} to watch it, or --cancel ${id} to stop it`;
     let heardMs = performance.now();
     while (!stop.aborted) {
-      const answer = await unlessStopped(this.#askMoves(), stop);
+      const answer = await unlessStopped(this.#client.call("PAXOS.MOVES"), stop);
       if (answer === null) break;
       if (typeof answer !== "string") {
         if (this.#report(answer.reply, { id, wanted })) return;
@@ -126,20 +117,6 @@ class MoveFollower {
       await sleep(POLL_MS, null, { signal: stop }).catch(() => null);
     }
     complain(goesOn, EXIT.interrupted);
-  }
-
-  /** Sends PAXOS.MOVES. Returns the reply, or a string that describes a transient failure. */
-  async #askMoves(): Promise<{ readonly reply: ClientReply } | string> {
-    try {
-      if (this.#client?.isOpen !== true)
-        this.#client = await NodeClient.open(this.#address, REPLY_TIMEOUT_MS);
-      if (this.#isClosed) this.#client.close();
-      const reply = await this.#client.call("PAXOS.MOVES");
-      return isErrorReply(reply) && TRANSIENT_ERROR.test(reply.text) ? reply.text : { reply };
-    } catch (thrown) {
-      if (!(thrown instanceof NodeUnreachable)) throw thrown;
-      return thrown.message;
-    }
   }
 
   /** Prints a PAXOS.MOVES reply. Returns true if there is nothing more to wait for. */

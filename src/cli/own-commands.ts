@@ -399,3 +399,39 @@ export const IMPORT_COMMAND = {
     { name: "yes", meaning: "Skips the confirmation on a terminal." },
   ],
 } as const satisfies OwnCommand;
+
+export const SPLIT_COMMAND = {
+  name: "split",
+  options: [
+    {
+      name: "nodes",
+      placeholder: "id,...",
+      meaning: "Nodes that form the new cluster, separated by commas.",
+      repeats: true,
+    },
+    {
+      name: "tenants",
+      placeholder: "name,...",
+      meaning: "Tenants that go with these nodes, separated by commas.",
+      repeats: true,
+    },
+    {
+      name: "dry-run",
+      meaning: "Checks that the split is possible and lists the connections on the wrong side. Changes nothing.",
+    },
+    {
+      name: "force",
+      meaning:
+        "Does not wait for connections on the wrong side, or for unreachable nodes. These connections are closed, and their session-bound locks are released.",
+    },
+    {
+      name: "cancel",
+      meaning: "Cancels the split in progress, unless it has passed the point of no return.",
+    },
+    ...NODE_OPTIONS,
+    {
+      name: "json",
+      meaning: "Prints one JSON object per line. The last one contains the outcome.",
+    },
+  ],
+} as const satisfies OwnCommand;

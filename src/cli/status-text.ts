@@ -1,8 +1,10 @@
 /** The output of `paxlock status`: the state of the cluster as tables, or as JSON. */
 import type { ClusterView, ViewGroup, ViewMember, ViewNode } from "../commands/cluster-view.ts";
 import { balanceLines } from "./balance-text.ts";
+import { ranges, table } from "./columns.ts";
 import type { GroupSlots, Layout } from "./layout.ts";
 import { count, moveText } from "./move-text.ts";
+import { otherClusterLines, sideText, stageText } from "./split-text.ts";
 
 /** Tables for a person; changes under way and problems stand at the end, one line each. */
 export function statusText(view: ClusterView, layout: Layout | null = null): string {
@@ -30,6 +32,7 @@ export function statusText(view: ClusterView, layout: Layout | null = null): str
     ...table(layout === null ? head : [...head, "state", "hash slots"], groups),
     "",
     ...(layout?.balance === undefined ? [] : balanceLines(layout.balance)),
+    ...(layout?.split?.others.length ? [...otherClusterLines(layout.split), ""] : []),
     ...(view.mixed ? [mixedText(view.nodes)] : []),
     ...changes.map((text) => `~ under way: ${text}`),
     ...(findings.length === 0 ? ["All is well."] : findings.map((text) => `! ${text}`)),
@@ -62,18 +65,20 @@ function slotCells(group: GroupSlots | undefined): string[] {
   ];
 }
 
-function layoutChanges({ groups, moves, balance }: Layout): string[] {
+function layoutChanges({ groups, moves, balance, split }: Layout): string[] {
   const being = (state: string, done: string): string[] => {
     const those = groups.filter((group) => group.state === state).map(({ group }) => group);
     if (those.length === 0) return [];
     const names = ranges(those);
     return [`${those.length === 1 ? `group ${names} is` : `groups ${names} are`} being ${done}`];
   };
+  const isSplitting = split !== undefined && split.stage !== "none";
   return [
     ...being("founding", "created"),
     ...being("emptying", "emptied"),
     ...moves.filter(({ state }) => state === "moving").map(moveText),
-    ...(balance?.state === "working" ? [`balancer: ${balance.detail}`] : []),
+    ...(isSplitting ? [`split of ${sideText(split)}: ${stageText(split)}`] : []),
+    ...(balance?.state === "working" && !isSplitting ? [`balancer: ${balance.detail}`] : []),
   ];
 }
 
@@ -143,27 +148,4 @@ function memberText(
   const percent =
     leaderSlot === 0 ? 100 : Math.floor((Math.min(chosenSlot, leaderSlot) / leaderSlot) * 100);
   return `n${node} catching up, ${chosenSlot} of ${leaderSlot} (${percent} %)`;
-}
-
-/** Ascending numbers with runs drawn together: `0-2, 5`. */
-export function ranges(numbers: readonly number[]): string {
-  const runs: { first: number; last: number }[] = [];
-  for (const number of numbers) {
-    const run = runs.at(-1);
-    if (run?.last === number - 1) run.last = number;
-    else runs.push({ first: number, last: number });
-  }
-  return runs
-    .map(({ first, last }) => (first === last ? String(first) : `${first}-${last}`))
-    .join(", ");
-}
-
-/** Columns two spaces apart, as wide as their widest cell. */
-export function table(head: readonly string[], rows: readonly (readonly string[])[]): string[] {
-  const widths = head.map((cell, column) =>
-    Math.max(cell.length, ...rows.map((row) => (row[column] ?? "").length)),
-  );
-  return [head, ...rows].map((row) =>
-    `  ${row.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join("  ")}`.trimEnd(),
-  );
 }

@@ -6,7 +6,7 @@ import { shown, time } from "./locks-text.ts";
 import { NodeClient, NodeUnreachable } from "./node-client.ts";
 import { STATUS_WAIT_MS, TENANTS_COMMAND } from "./own-commands.ts";
 import { splitOptions } from "./own-options.ts";
-import { table } from "./status-text.ts";
+import { table } from "./columns.ts";
 import { addressOf } from "./target.ts";
 
 /** The fields of one tenant in TENANT LIST and TENANT USAGE, by their names. */

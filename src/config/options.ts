@@ -613,7 +613,7 @@ export const OPTIONS = [
     default: "",
     lengthMax: CLUSTER_ID_LENGTH_MAX,
     meaning:
-      "Cluster name, stored in the data directory. A node rejects data directories and peers with a different cluster name.",
+      "Cluster name, stored in the data directory. A node rejects data directories and peers with a different cluster name. A split gives the leaving nodes a new name, and they accept both names here.",
     zero: `empty: "${DEFAULT_CLUSTER_ID}" for a node with --peers. A standalone node generates a name at its first start`,
     danger: "Give clusters on the same network different names.",
   },

@@ -2,7 +2,8 @@
 import * as assert from "uvu/assert";
 import { viewCluster } from "../../src/commands/cluster-view.ts";
 import { cannotServe } from "../../src/cli/status.ts";
-import { ranges, statusJson, statusText, table } from "../../src/cli/status-text.ts";
+import { ranges, table } from "../../src/cli/columns.ts";
+import { statusJson, statusText } from "../../src/cli/status-text.ts";
 import type { GroupStatus, NodeStatus } from "../../src/commands/paxos-status.ts";
 import { suite } from "../support/suite.ts";
 

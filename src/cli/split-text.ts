@@ -1,0 +1,51 @@
+/** Describes a split for `paxlock split` and `paxlock status`. */
+import type { SplitProgress } from "./layout.ts";
+import { ranges, table } from "./columns.ts";
+
+/** Describes the stage of a split that is in progress, in one line. */
+export function stageText({ stage, detail }: SplitProgress): string {
+  if (stage === "committed") return `past the point of no return: ${detail}`;
+  if (stage === "preparing") return `preparing: ${detail}`;
+  return detail === "" ? "ready; paxlock split completes it" : `ready, but ${detail}`;
+}
+
+export function sideText({ nodes, tenants }: Pick<SplitProgress, "nodes" | "tenants">): string {
+  const names = tenants.length === 0 ? "no tenants" : `${tenants.length === 1 ? "tenant" : "tenants"} ${tenants.join(", ")}`;
+  return `nodes ${ranges(nodes)} with ${names}`;
+}
+
+/** Lists the clusters on the other side of earlier splits, as they were at the time. */
+export function otherClusterLines({ others }: SplitProgress): string[] {
+  return others.map((other) => {
+    const defaults = other.hasDefaultDatabases ? " and the default databases" : "";
+    return `  split from cluster ${other.cluster}: ${sideText(other)}${defaults}, at ${other.addresses.join(",")}`;
+  });
+}
+
+export function progressLines(progress: SplitProgress): string[] {
+  switch (progress.stage) {
+    case "planned":
+      return [`The split is possible: ${sideText(progress)} would leave.`, ...connectionLines(progress)];
+    case "done":
+      return [`The split is complete. This node is in cluster ${progress.cluster}.`, ...otherClusterLines(progress)];
+    case "ready": {
+      const advice = "Move these clients to their own side, or use --force to disconnect them.";
+      return [stageText(progress), ...connectionLines(progress), ...(progress.wrongSide > 0 ? [advice] : [])];
+    }
+    case "none":
+    case "preparing":
+    case "committed":
+      return [stageText(progress)];
+  }
+}
+
+function connectionLines({ connections, wrongSide }: SplitProgress): string[] {
+  if (wrongSide === 0) return [];
+  const rows = connections.map(({ node, address, user, name }) => [String(node), address, user, name || "-"]);
+  const more = wrongSide - connections.length;
+  return [
+    "Connections to a node that will not serve their keys:",
+    ...table(["node", "client", "user", "name"], rows),
+    ...(more > 0 ? [`  and ${more} more`] : []),
+  ];
+}
