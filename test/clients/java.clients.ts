@@ -120,7 +120,12 @@ language({
     {
       ...contention("Redisson", false),
       what: "contention, while the cluster scales from 3 to 6 to 3 nodes",
-      scales: true,
+      scales: "out and in",
+    },
+    {
+      ...contention("Redisson", false),
+      what: "contention on both sides, while the cluster grows to 6 nodes and splits",
+      scales: "out and split",
     },
     contention("Spring Integration", false),
     contention("Spring Integration", true),

@@ -7,7 +7,8 @@ import { mkdir } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
-import { scaleOutAndIn, STABLE_NODE, type Load } from "../cluster/scaling.ts";
+import { environmentWith, scaleOutAndIn, STABLE_NODE, type Load, type Login } from "../cluster/scaling.ts";
+import { scaleOutAndSplit } from "../cluster/splitting.ts";
 import { ManagedProcess, type SpawnOptions } from "../support/managed-process.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import type { Program } from "../support/programs.ts";
@@ -35,8 +36,8 @@ export interface LibraryRun {
   readonly what: string;
   /** A leader is killed every few seconds, and started again. */
   readonly leadersDie?: boolean;
-  /** The program runs repeatedly while the cluster grows to six nodes and shrinks again. Only for `one address`. */
-  readonly scales?: boolean;
+  /** The program runs repeatedly while the cluster grows to six nodes, and then shrinks or splits. Only for `one address`. */
+  readonly scales?: "out and in" | "out and split";
   /** 0 for a program that starts its own. @default 3 */
   readonly nodes?: 0 | 3 | 5;
   /** So many of the last nodes are dead before the program starts, and stay so. */
@@ -128,7 +129,7 @@ async function runLibrary(run: LibraryRun, cache: string): Promise<number> {
       passedOf(run, new ManagedProcess(run.command({ cache, ports: [], scratch }))),
     );
   }
-  if (run.scales === true) return runWhileScaling(run, cache);
+  if (run.scales !== undefined) return runWhileScaling(run, cache);
   const door = DOORS[run.mode];
   const options = { nodes, doors: door === null ? [] : [door], args: run.args ?? [] };
   return withPaxlockCluster(options, async (cluster, scratch) => {
@@ -155,14 +156,15 @@ async function runLibrary(run: LibraryRun, cache: string): Promise<number> {
 }
 
 async function runWhileScaling(run: LibraryRun, cache: string): Promise<number> {
-  let passed = 0;
-  await scaleOutAndIn((cluster, scratch) => {
-    const place = { cache, ports: [cluster.clientPort(STABLE_NODE)], scratch };
+  let total = 0;
+  const loadOn = (port: number, scratch: string, login?: Login): Load[] => {
+    const command = { ...run.command({ cache, ports: [port], scratch }), env: environmentWith(login) };
+    let passed = 0;
     const end = new AbortController();
     let failure: string | null = null;
     const running = (async () => {
       while (!end.signal.aborted)
-        passed += await passedOf(run, new ManagedProcess(run.command(place)));
+        passed += await passedOf(run, new ManagedProcess(command));
     })().catch((thrown: unknown) => (failure = String(thrown)));
     const load: Load = {
       // The program reports its turns only when it ends.
@@ -170,12 +172,18 @@ async function runWhileScaling(run: LibraryRun, cache: string): Promise<number> 
       stop: async () => {
         end.abort();
         await running;
+        total += passed;
         return failure === null ? [] : [failure];
       },
     };
     return [load];
-  });
-  return passed;
+  };
+  if (run.scales === "out and in") {
+    await scaleOutAndIn((cluster, scratch) => loadOn(cluster.clientPort(STABLE_NODE), scratch));
+  } else {
+    await scaleOutAndSplit((cluster, { stableNode, scratch, login }) => loadOn(cluster.clientPort(stableNode), scratch, login));
+  }
+  return total;
 }
 
 async function passedOf(run: LibraryRun, program: ManagedProcess): Promise<number> {

@@ -3,7 +3,7 @@
  * tokens that rise, no lock lost under its holder, and grants in the order in which LOCK.QUEUE first showed the waiters.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { fieldsOf, type Words } from "../support/moves.ts";
+import { fieldsOf, taken, type Words } from "../support/moves.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { RespError, type RespValue } from "../support/resp3-reader.ts";
 
@@ -73,6 +73,8 @@ export interface CrowdOptions {
   readonly holdMs: number;
   /** The ports that a worker uses: the next one when a connection ends. */
   readonly ports: (manner: Manner) => readonly number[];
+  /** The arguments of AUTH. */
+  readonly login?: readonly string[];
 }
 
 export class Crowd {
@@ -96,7 +98,7 @@ export class Crowd {
     const workers = crowd.locks.flatMap((lock) =>
       Array.from({ length: options.workersPerLock }, (_, index) => {
         const manner = manners[index % manners.length] ?? "plain";
-        return new Worker(crowd, lock, { index, manner, ports: options.ports(manner) });
+        return new Worker(crowd, lock, { index, manner, ports: options.ports(manner), login: options.login });
       }),
     );
     for (let from = 0; from < workers.length; from += CONNECTED_AT_ONCE) {
@@ -136,6 +138,7 @@ interface Place {
   readonly index: number;
   readonly manner: Manner;
   readonly ports: readonly number[];
+  readonly login: CrowdOptions["login"];
 }
 
 class Worker {
@@ -153,9 +156,11 @@ class Worker {
   }
 
   async connect(): Promise<RespClient> {
-    const { index, ports } = this.#place;
+    const { index, ports, login } = this.#place;
     const port = ports[(index + this.#connections++) % ports.length] ?? 0;
-    return (this.#connection = await RespClient.connect({ port, timeoutMs: LONG_MS }));
+    const connection = await RespClient.connect({ port, timeoutMs: LONG_MS });
+    if (login !== undefined) await taken(connection, "AUTH", ...login);
+    return (this.#connection = connection);
   }
 
   async run(): Promise<void> {

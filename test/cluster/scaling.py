@@ -1,4 +1,5 @@
 """Workers take turns with the lock of redis-py until the process is stopped. The arguments are the ports.
+The variable LOGIN may hold `user:password@`.
 
 Prints `turn` after each turn. Any other output is a fault.
 """
@@ -46,7 +47,7 @@ def take_turn(client, name):
 
 
 def work(port, name):
-    client = Redis("127.0.0.1", port)
+    client = Redis.from_url(f"redis://{os.environ.get('LOGIN', '')}127.0.0.1:{port}")
     while True:
         try:
             take_turn(client, name)

@@ -4,7 +4,7 @@
  */
 import * as assert from "uvu/assert";
 import { eventually, fieldsOf, groupsOf, movesOf, taken } from "../support/moves.ts";
-import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
+import { withPaxlockCluster, type ClusterOptions, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { RespError, type RespValue } from "../support/resp3-reader.ts";
 import { Crowd, LONG_MS } from "./moves-crowd.ts";
@@ -17,16 +17,26 @@ export interface Load {
   stop(): Promise<readonly string[]>;
 }
 
+export interface Login {
+  readonly username: string;
+  readonly password: string;
+}
+
+/** Returns the environment for a client program. `LOGIN` is the part of a URL that precedes the host. */
+export function environmentWith(login?: Login): NodeJS.ProcessEnv {
+  return { ...process.env, LOGIN: login === undefined ? "" : `${login.username}:${login.password}@` };
+}
+
 /** This node is never killed or removed, so its sessions must keep their locks. */
 export const STABLE_NODE = 3;
 
-const FIRST_NODES = [1, 2, 3];
-const NEW_NODES = [4, 5, 6];
+export const FIRST_NODES = [1, 2, 3];
+export const NEW_NODES = [4, 5, 6];
 const HELD_LOCKS = 4_000;
 const BOUND_LOCKS = 20;
 
 /** Acquires locks and returns the commands that check their tokens. */
-async function hold(
+export async function hold(
   client: RespClient,
   prefix: string,
   count: number,
@@ -39,7 +49,7 @@ async function hold(
   return keys.map((key, index) => ["LOCK.CHECK", key, String((grants[index] as RespValue[])[0])]);
 }
 
-async function assertHeld(client: RespClient, checks: readonly string[][]): Promise<void> {
+export async function assertHeld(client: RespClient, checks: readonly string[][]): Promise<void> {
   const replies = await eventually("all locks are checked", async () => {
     const found = await client.pipeline(checks);
     return found.some((reply) => reply instanceof RespError) ? null : found;
@@ -62,7 +72,7 @@ async function untilBalanced(cluster: PaxlockCluster, admin: RespClient): Promis
 }
 
 /** Kills the leader of a group, or another member if the leader is the stable node, and starts it again. */
-async function crash(cluster: PaxlockCluster, group: number): Promise<void> {
+export async function crash(cluster: PaxlockCluster, group: number): Promise<void> {
   const { groups } = await cluster.until("the group has a leader", (view) =>
     view.groups[group]?.leader ? null : "no leader",
   );
@@ -72,7 +82,7 @@ async function crash(cluster: PaxlockCluster, group: number): Promise<void> {
   await victim.restart();
 }
 
-async function grow(cluster: PaxlockCluster, admin: RespClient): Promise<void> {
+export async function grow(cluster: PaxlockCluster, admin: RespClient): Promise<void> {
   await Promise.all(NEW_NODES.map(async (id) => cluster.startJoining(id, FIRST_NODES)));
   for (const id of NEW_NODES) await taken(admin, "PAXOS.ADDNODE", id, cluster.peerAddress(id));
   await eventually("a move has begun", async () =>
@@ -117,11 +127,40 @@ async function hostedShares(cluster: PaxlockCluster, ids: readonly number[]): Pr
   );
 }
 
+export const GROWING: ClusterOptions = {
+  args: ["--replicas", "3", "--balance-interval", "500"],
+  doors: ["redlock"],
+};
+
+/** Runs `body` with a function that waits for more turns of all clients. Then stops the clients and checks what they saw. */
+export async function underLoad(
+  crowd: Crowd,
+  loads: readonly Load[],
+  body: (progress: () => Promise<unknown>) => Promise<void>,
+): Promise<void> {
+  let faults: readonly string[];
+  try {
+    await body(async () => Promise.all([crowd.turns(2), ...loads.map(async (load) => load.progress())]));
+  } finally {
+    crowd.isStopping = true;
+    faults = (await Promise.all(loads.map(async (load) => load.stop()))).flat();
+  }
+  await crowd.stop();
+  const lasting = crowd.errors.filter((text) => !/^(TRYAGAIN|CLUSTERDOWN|UNKNOWN) /.test(text));
+  assert.equal([...crowd.faults, ...faults, ...lasting].slice(0, 20), []);
+}
+
+/** `checks` comes from {@link hold}. */
+export async function untilReleased(client: RespClient, checks: readonly string[][]): Promise<void> {
+  await eventually("bound locks end with their session", async () =>
+    (await client.pipeline(checks.map(([, key = ""]) => ["EXISTS", key]))).every((reply) => reply === 0) ? true : null,
+  );
+}
+
 export async function scaleOutAndIn(
   startLoads: (cluster: PaxlockCluster, scratch: string) => readonly Load[],
 ): Promise<void> {
-  const args = ["--replicas", "3", "--balance-interval", "500"];
-  await withPaxlockCluster({ args, doors: ["redlock"] }, async (cluster, scratch) => {
+  await withPaxlockCluster(GROWING, async (cluster, scratch) => {
     const ports = FIRST_NODES.map((id) => cluster.clientPort(id));
     const [admin, session] = [
       await cluster.node(STABLE_NODE).client(),
@@ -135,13 +174,11 @@ export async function scaleOutAndIn(
       ...{ locks: 12, workersPerLock: 4, holdMs: 150 },
       ports: (manner) => (manner === "bound" ? [cluster.clientPort(STABLE_NODE)] : ports),
     });
-    const loads = startLoads(cluster, scratch);
-    const verify = async (): Promise<void> => {
-      await Promise.all([crowd.turns(2), ...loads.map(async (load) => load.progress())]);
-      await assertHeld(admin, checks);
-    };
-    let faults: readonly string[];
-    try {
+    await underLoad(crowd, startLoads(cluster, scratch), async (progress) => {
+      const verify = async (): Promise<void> => {
+        await progress();
+        await assertHeld(admin, checks);
+      };
       await verify();
       await grow(cluster, admin);
       await verify();
@@ -153,19 +190,8 @@ export async function scaleOutAndIn(
       await shrink(cluster, admin);
       await verify();
       assert.ok((await hostedShares(cluster, FIRST_NODES)).every((share) => share >= 1));
-    } finally {
-      crowd.isStopping = true;
-      faults = (await Promise.all(loads.map(async (load) => load.stop()))).flat();
-    }
-    await crowd.stop();
-    const lasting = crowd.errors.filter((text) => !/^(TRYAGAIN|CLUSTERDOWN|UNKNOWN) /.test(text));
-    assert.equal([...crowd.faults, ...faults, ...lasting].slice(0, 20), []);
+    });
     session.close();
-    const bound = checks.slice(HELD_LOCKS).map(([, key = ""]) => key);
-    await eventually("bound locks end with their session", async () =>
-      (await admin.pipeline(bound.map((key) => ["EXISTS", key]))).every((reply) => reply === 0)
-        ? true
-        : null,
-    );
+    await untilReleased(admin, checks.slice(HELD_LOCKS));
   });
 }

@@ -18,7 +18,8 @@ record Servers(String mode, List<Integer> ports) {
   static final String MASTER = "mymaster";
 
   String[] urls() {
-    return ports.stream().map(port -> "redis://" + HOST + ":" + port).toArray(String[]::new);
+    String login = System.getenv().getOrDefault("LOGIN", "");
+    return ports.stream().map(port -> "redis://" + login + HOST + ":" + port).toArray(String[]::new);
   }
 
   /** Ends all connections of clients, as a proxy or a firewall does at times. */
