@@ -417,7 +417,8 @@ export const SPLIT_COMMAND = {
     },
     {
       name: "dry-run",
-      meaning: "Checks that the split is possible and lists the connections on the wrong side. Changes nothing.",
+      meaning:
+        "Checks that the split is possible and lists the connections on the wrong side. Changes nothing.",
     },
     {
       name: "force",

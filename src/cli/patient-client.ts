@@ -22,7 +22,8 @@ export class PatientClient {
 
   /** Call this before retries begin, so that a wrong address fails immediately. Rejects with `NodeUnreachable`. */
   async connect(): Promise<NodeClient> {
-    if (this.#client?.isOpen !== true) this.#client = await NodeClient.open(this.#address, REPLY_TIMEOUT_MS);
+    if (this.#client?.isOpen !== true)
+      this.#client = await NodeClient.open(this.#address, REPLY_TIMEOUT_MS);
     if (this.#isClosed) this.#client.close();
     return this.#client;
   }

@@ -10,7 +10,10 @@ export function stageText({ stage, detail }: SplitProgress): string {
 }
 
 export function sideText({ nodes, tenants }: Pick<SplitProgress, "nodes" | "tenants">): string {
-  const names = tenants.length === 0 ? "no tenants" : `${tenants.length === 1 ? "tenant" : "tenants"} ${tenants.join(", ")}`;
+  const names =
+    tenants.length === 0
+      ? "no tenants"
+      : `${tenants.length === 1 ? "tenant" : "tenants"} ${tenants.join(", ")}`;
   return `nodes ${ranges(nodes)} with ${names}`;
 }
 
@@ -25,12 +28,22 @@ export function otherClusterLines({ others }: SplitProgress): string[] {
 export function progressLines(progress: SplitProgress): string[] {
   switch (progress.stage) {
     case "planned":
-      return [`The split is possible: ${sideText(progress)} would leave.`, ...connectionLines(progress)];
+      return [
+        `The split is possible: ${sideText(progress)} would leave.`,
+        ...connectionLines(progress),
+      ];
     case "done":
-      return [`The split is complete. This node is in cluster ${progress.cluster}.`, ...otherClusterLines(progress)];
+      return [
+        `The split is complete. This node is in cluster ${progress.cluster}.`,
+        ...otherClusterLines(progress),
+      ];
     case "ready": {
       const advice = "Move these clients to their own side, or use --force to disconnect them.";
-      return [stageText(progress), ...connectionLines(progress), ...(progress.wrongSide > 0 ? [advice] : [])];
+      return [
+        stageText(progress),
+        ...connectionLines(progress),
+        ...(progress.wrongSide > 0 ? [advice] : []),
+      ];
     }
     case "none":
     case "preparing":
@@ -41,7 +54,12 @@ export function progressLines(progress: SplitProgress): string[] {
 
 function connectionLines({ connections, wrongSide }: SplitProgress): string[] {
   if (wrongSide === 0) return [];
-  const rows = connections.map(({ node, address, user, name }) => [String(node), address, user, name || "-"]);
+  const rows = connections.map(({ node, address, user, name }) => [
+    String(node),
+    address,
+    user,
+    name || "-",
+  ]);
   const more = wrongSide - connections.length;
   return [
     "Connections to a node that will not serve their keys:",

@@ -53,7 +53,9 @@ export function orderOf(own: ReadonlyMap<string, string>): Order {
     toBytes(own.get(name) ?? "").split(","),
   );
   if (nodes.includes("") || tenants.includes("")) {
-    throw new UsageError('specify what leaves with --nodes and --tenants; see "paxlock help split"');
+    throw new UsageError(
+      'specify what leaves with --nodes and --tenants; see "paxlock help split"',
+    );
   }
   const invalid = nodes.find((text) => !/^[1-9]\d*$/.test(text) || Number(text) > NODE_ID_MAX);
   if (invalid !== undefined) {
@@ -114,7 +116,8 @@ class SplitDriver {
     const { stage, wrongSide, silent } = progress;
     if (stage === "planned") {
       if (this.#hasStarted) complain("the split was cancelled", EXIT.failed);
-      const started = this.#hasStarted || (await this.client.call("PAXOS.SPLIT", "START", ...words));
+      const started =
+        this.#hasStarted || (await this.client.call("PAXOS.SPLIT", "START", ...words));
       return typeof started === "object" ? hasFailed(started.reply) : started;
     }
     this.#hasStarted = true;
@@ -125,7 +128,8 @@ class SplitDriver {
     // Only the next check can tell the outcome: after the commit, this node may belong to the new cluster.
     const committed = await this.client.call("PAXOS.SPLIT", "COMMIT", ...(force ? ["FORCE"] : []));
     const isRejected = typeof committed === "object" && isErrorReply(committed.reply);
-    if (typeof committed === "string") this.#show({ ...progress, stage: "preparing", detail: committed });
+    if (typeof committed === "string")
+      this.#show({ ...progress, stage: "preparing", detail: committed });
     else if (isRejected && (await this.#isStillReady(words))) return hasFailed(committed.reply);
     return false;
   }

@@ -7,7 +7,13 @@ import { mkdir } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
-import { environmentWith, scaleOutAndIn, STABLE_NODE, type Load, type Login } from "../cluster/scaling.ts";
+import {
+  environmentWith,
+  scaleOutAndIn,
+  STABLE_NODE,
+  type Load,
+  type Login,
+} from "../cluster/scaling.ts";
 import { scaleOutAndSplit } from "../cluster/splitting.ts";
 import { ManagedProcess, type SpawnOptions } from "../support/managed-process.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -158,13 +164,15 @@ async function runLibrary(run: LibraryRun, cache: string): Promise<number> {
 async function runWhileScaling(run: LibraryRun, cache: string): Promise<number> {
   let total = 0;
   const loadOn = (port: number, scratch: string, login?: Login): Load[] => {
-    const command = { ...run.command({ cache, ports: [port], scratch }), env: environmentWith(login) };
+    const command = {
+      ...run.command({ cache, ports: [port], scratch }),
+      env: environmentWith(login),
+    };
     let passed = 0;
     const end = new AbortController();
     let failure: string | null = null;
     const running = (async () => {
-      while (!end.signal.aborted)
-        passed += await passedOf(run, new ManagedProcess(command));
+      while (!end.signal.aborted) passed += await passedOf(run, new ManagedProcess(command));
     })().catch((thrown: unknown) => (failure = String(thrown)));
     const load: Load = {
       // The program reports its turns only when it ends.
@@ -181,7 +189,9 @@ async function runWhileScaling(run: LibraryRun, cache: string): Promise<number> 
   if (run.scales === "out and in") {
     await scaleOutAndIn((cluster, scratch) => loadOn(cluster.clientPort(STABLE_NODE), scratch));
   } else {
-    await scaleOutAndSplit((cluster, { stableNode, scratch, login }) => loadOn(cluster.clientPort(stableNode), scratch, login));
+    await scaleOutAndSplit((cluster, { stableNode, scratch, login }) =>
+      loadOn(cluster.clientPort(stableNode), scratch, login),
+    );
   }
   return total;
 }

@@ -98,7 +98,12 @@ export class Crowd {
     const workers = crowd.locks.flatMap((lock) =>
       Array.from({ length: options.workersPerLock }, (_, index) => {
         const manner = manners[index % manners.length] ?? "plain";
-        return new Worker(crowd, lock, { index, manner, ports: options.ports(manner), login: options.login });
+        return new Worker(crowd, lock, {
+          index,
+          manner,
+          ports: options.ports(manner),
+          login: options.login,
+        });
       }),
     );
     for (let from = 0; from < workers.length; from += CONNECTED_AT_ONCE) {

@@ -4,7 +4,11 @@
  */
 import * as assert from "uvu/assert";
 import { eventually, fieldsOf, groupsOf, movesOf, taken } from "../support/moves.ts";
-import { withPaxlockCluster, type ClusterOptions, type PaxlockCluster } from "../support/paxlock-cluster.ts";
+import {
+  withPaxlockCluster,
+  type ClusterOptions,
+  type PaxlockCluster,
+} from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { RespError, type RespValue } from "../support/resp3-reader.ts";
 import { Crowd, LONG_MS } from "./moves-crowd.ts";
@@ -24,7 +28,10 @@ export interface Login {
 
 /** Returns the environment for a client program. `LOGIN` is the part of a URL that precedes the host. */
 export function environmentWith(login?: Login): NodeJS.ProcessEnv {
-  return { ...process.env, LOGIN: login === undefined ? "" : `${login.username}:${login.password}@` };
+  return {
+    ...process.env,
+    LOGIN: login === undefined ? "" : `${login.username}:${login.password}@`,
+  };
 }
 
 /** This node is never killed or removed, so its sessions must keep their locks. */
@@ -140,7 +147,9 @@ export async function underLoad(
 ): Promise<void> {
   let faults: readonly string[];
   try {
-    await body(async () => Promise.all([crowd.turns(2), ...loads.map(async (load) => load.progress())]));
+    await body(async () =>
+      Promise.all([crowd.turns(2), ...loads.map(async (load) => load.progress())]),
+    );
   } finally {
     crowd.isStopping = true;
     faults = (await Promise.all(loads.map(async (load) => load.stop()))).flat();
@@ -151,9 +160,16 @@ export async function underLoad(
 }
 
 /** `checks` comes from {@link hold}. */
-export async function untilReleased(client: RespClient, checks: readonly string[][]): Promise<void> {
+export async function untilReleased(
+  client: RespClient,
+  checks: readonly string[][],
+): Promise<void> {
   await eventually("bound locks end with their session", async () =>
-    (await client.pipeline(checks.map(([, key = ""]) => ["EXISTS", key]))).every((reply) => reply === 0) ? true : null,
+    (await client.pipeline(checks.map(([, key = ""]) => ["EXISTS", key]))).every(
+      (reply) => reply === 0,
+    )
+      ? true
+      : null,
   );
 }
 

@@ -11,7 +11,10 @@ suite(
         const redlockPorts = nodes.map((id) => cluster.doorPort(id, "redlock"));
         return [
           redlockLoad("one address", [cluster.clientPort(stableNode)], login),
-          pythonLoad(nodes.map((id) => cluster.clientPort(id)), login),
+          pythonLoad(
+            nodes.map((id) => cluster.clientPort(id)),
+            login,
+          ),
           ...(login === undefined ? [redlockLoad("three addresses", redlockPorts)] : []),
         ];
       });

@@ -12,7 +12,17 @@ import type { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { Crowd, LONG_MS } from "./moves-crowd.ts";
 import type { Load, Login } from "./scaling.ts";
-import { assertHeld, FIRST_NODES, grow, GROWING, hold, NEW_NODES, STABLE_NODE, underLoad, untilReleased } from "./scaling.ts";
+import {
+  assertHeld,
+  FIRST_NODES,
+  grow,
+  GROWING,
+  hold,
+  NEW_NODES,
+  STABLE_NODE,
+  underLoad,
+  untilReleased,
+} from "./scaling.ts";
 
 export interface Side {
   readonly nodes: readonly number[];
@@ -40,7 +50,11 @@ async function connect(cluster: PaxlockCluster, node: number, login?: Login): Pr
 /** Runs `body` while the clients of one side work. `verify` checks that they progress and that no lock is lost. */
 async function withClients(
   cluster: PaxlockCluster,
-  { side, startLoads, held }: { readonly side: Side; readonly startLoads: StartLoads; readonly held: readonly string[][] },
+  {
+    side,
+    startLoads,
+    held,
+  }: { readonly side: Side; readonly startLoads: StartLoads; readonly held: readonly string[][] },
   body: (verify: () => Promise<void>) => Promise<void>,
 ): Promise<void> {
   const { nodes, stableNode, login } = side;
@@ -51,7 +65,8 @@ async function withClients(
   const crowd = await Crowd.start({
     ...{ locks: 6, workersPerLock: 4, holdMs: 150 },
     ...(login && { login: [login.username, login.password] }),
-    ports: (manner) => (manner === "bound" ? [stableNode] : nodes).map((id) => cluster.clientPort(id)),
+    ports: (manner) =>
+      (manner === "bound" ? [stableNode] : nodes).map((id) => cluster.clientPort(id)),
   });
   await underLoad(crowd, startLoads(cluster, side), async (progress) =>
     body(async () => {
@@ -73,7 +88,11 @@ async function split(cluster: PaxlockCluster, stray: RespClient): Promise<void> 
   const at = (id: number): string[] => ["--port", String(cluster.clientPort(id))];
   const listed = new RegExp(`^  ${STABLE_NODE} +127\\.0\\.0\\.1:\\d+ +shop +stray$`, "m");
   const dryRun = await runPaxlock([...SPLIT, "--dry-run", ...at(1)]);
-  assert.match(dryRun.stdout, /^The split is possible: nodes 4-6 with tenant orders would leave\.\n/, dryRun.stderr);
+  assert.match(
+    dryRun.stdout,
+    /^The split is possible: nodes 4-6 with tenant orders would leave\.\n/,
+    dryRun.stderr,
+  );
   assert.match(dryRun.stdout, listed);
 
   const first = new ManagedProcess(paxlockCommand([...SPLIT, ...at(4)]));
@@ -81,7 +100,10 @@ async function split(cluster: PaxlockCluster, stray: RespClient): Promise<void> 
   await restart(cluster, 4);
   await first.until(() => (listed.test(first.stdout) ? true : null), 120_000);
   assert.is((await first.end("SIGINT")).code, 130);
-  assert.match((await runPaxlock(["status", ...at(2)])).stdout, "~ under way: split of nodes 4-6 with tenant orders: ");
+  assert.match(
+    (await runPaxlock(["status", ...at(2)])).stdout,
+    "~ under way: split of nodes 4-6 with tenant orders: ",
+  );
 
   await cluster.node(5).kill();
   const second = await runPaxlock([...SPLIT, "--force", ...at(STABLE_NODE)], { limitMs: 120_000 });
@@ -92,7 +114,10 @@ async function split(cluster: PaxlockCluster, stray: RespClient): Promise<void> 
 }
 
 async function assertApart(cluster: PaxlockCluster): Promise<void> {
-  for (const [name, nodes] of [["paxlock", FIRST_NODES], ["paxlock-split1", NEW_NODES]] as const) {
+  for (const [name, nodes] of [
+    ["paxlock", FIRST_NODES],
+    ["paxlock-split1", NEW_NODES],
+  ] as const) {
     await eventually(`cluster ${name} is well`, async () => {
       const view = await cluster.view(nodes);
       const isWell = view?.cluster === name && view.problems.length === 0;
@@ -106,17 +131,41 @@ async function assertApart(cluster: PaxlockCluster): Promise<void> {
   ] as const;
   for (const [reply, nodes] of rejections) {
     const addresses = nodes.map((id) => `127.0.0.1:${cluster.clientPort(id)}`).join();
-    assert.match(reply instanceof RespError ? reply.message : String(reply), new RegExp(`^WRONGCLUSTER .*; connect to ${addresses}$`));
+    assert.match(
+      reply instanceof RespError ? reply.message : String(reply),
+      new RegExp(`^WRONGCLUSTER .*; connect to ${addresses}$`),
+    );
   }
 }
 
 export async function scaleOutAndSplit(startLoads: StartLoads): Promise<void> {
   await withPaxlockCluster(GROWING, async (cluster, scratch) => {
-    const staying = { nodes: FIRST_NODES, stableNode: STABLE_NODE, login: undefined, scratch: `${scratch}/staying` };
-    const leaving = { nodes: NEW_NODES, stableNode: 6, login: LOGIN, scratch: `${scratch}/leaving` };
+    const staying = {
+      nodes: FIRST_NODES,
+      stableNode: STABLE_NODE,
+      login: undefined,
+      scratch: `${scratch}/staying`,
+    };
+    const leaving = {
+      nodes: NEW_NODES,
+      stableNode: 6,
+      login: LOGIN,
+      scratch: `${scratch}/leaving`,
+    };
     const admin = await connect(cluster, STABLE_NODE);
     await taken(admin, "TENANT", "SET", "orders");
-    await taken(admin, "ACL", "SETUSER", "shop", "on", `>${LOGIN.password}`, "~*", "&*", "+@all", "tenant=orders");
+    await taken(
+      admin,
+      "ACL",
+      "SETUSER",
+      "shop",
+      "on",
+      `>${LOGIN.password}`,
+      "~*",
+      "&*",
+      "+@all",
+      "tenant=orders",
+    );
     const stray = await connect(cluster, STABLE_NODE, LOGIN);
     await taken(stray, "CLIENT", "SETNAME", "stray");
     const held = await hold(admin, "held", HELD_LOCKS, 2 * LONG_MS);
@@ -124,15 +173,19 @@ export async function scaleOutAndSplit(startLoads: StartLoads): Promise<void> {
 
     await withClients(cluster, { side: staying, startLoads, held }, async (verifyStaying) => {
       await grow(cluster, admin);
-      await withClients(cluster, { side: leaving, startLoads, held: tenantHeld }, async (verifyLeaving) => {
-        const strayBound = await hold(stray, "stray", BOUND_LOCKS, 0, "BIND");
-        await Promise.all([verifyStaying(), verifyLeaving()]);
-        await split(cluster, stray);
-        await assertApart(cluster);
-        await restart(cluster, 4);
-        await Promise.all([verifyStaying(), verifyLeaving()]);
-        await untilReleased(await connect(cluster, 5, LOGIN), strayBound);
-      });
+      await withClients(
+        cluster,
+        { side: leaving, startLoads, held: tenantHeld },
+        async (verifyLeaving) => {
+          const strayBound = await hold(stray, "stray", BOUND_LOCKS, 0, "BIND");
+          await Promise.all([verifyStaying(), verifyLeaving()]);
+          await split(cluster, stray);
+          await assertApart(cluster);
+          await restart(cluster, 4);
+          await Promise.all([verifyStaying(), verifyLeaving()]);
+          await untilReleased(await connect(cluster, 5, LOGIN), strayBound);
+        },
+      );
     });
   });
 }

@@ -266,7 +266,8 @@ export class Network {
     if (isReachable) {
       reportVerdict(endpoint, far);
       reportVerdict(far, endpoint);
-      if (far.lineage !== null && refusal(far, endpoint)?.code === "split") endpoint.seceded.add(to);
+      if (far.lineage !== null && refusal(far, endpoint)?.code === "split")
+        endpoint.seceded.add(to);
     } else if (endpoint.emptied !== null) {
       endpoint.process.post(0, () => endpoint.emptied?.onVerdict(to, { kind: "unknown" }));
     }
@@ -446,7 +447,13 @@ function refusal(endpoint: Endpoint, peer: Endpoint): ReturnType<typeof refusalO
 function identityOf({ id, disk, featureLevel, isFounder, lineage }: Endpoint): Identity {
   return {
     ...{ node: id, incarnation: disk.incarnation, boot: disk.boot, session: String(id) },
-    ...{ clusterId: lineage?.clusterId ?? "sim", groups: 1, leaseMs: 1, release: "sim", featureLevel },
+    ...{
+      clusterId: lineage?.clusterId ?? "sim",
+      groups: 1,
+      leaseMs: 1,
+      release: "sim",
+      featureLevel,
+    },
     initialMembers: isFounder ? "founders" : "",
   };
 }

@@ -147,7 +147,9 @@ suite(
       const total = new Tally();
       const missing = (): string => OF_SPLITS.filter((kind) => total.of(kind) === 0).join();
       for (let run = 1; run <= 12 && missing() !== ""; run += 1) {
-        total.merge(passed(`split-${run}`, { split: true, short: true, faults: ["crash", "network"] }));
+        total.merge(
+          passed(`split-${run}`, { split: true, short: true, faults: ["crash", "network"] }),
+        );
       }
       assert.is(missing(), "");
     });

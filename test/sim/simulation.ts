@@ -108,7 +108,11 @@ const CALM_TERMS: DeadlockTerms = { patienceMs: 1_000, skewMs: 50 };
 /** After faults everything takes its time, and group time has stood still now and then. */
 const ROUGH_TERMS: DeadlockTerms = { patienceMs: 3_000, skewMs: 3_000 };
 
-const MAP_OPERATIONS: readonly Operation["kind"][] = ["map-change", "placement-change", "split-change"];
+const MAP_OPERATIONS: readonly Operation["kind"][] = [
+  "map-change",
+  "placement-change",
+  "split-change",
+];
 
 /** The cluster did not come to rest in time after everything was healed. */
 export class NotAlive extends Error {

@@ -168,7 +168,13 @@ export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
 /** The period of faults ends when the split is done, so `ticks` is only a limit. */
 function withSplit(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
   const nodes = random.pick([6, 6, 6, 7]);
-  const sizes = { nodes, groups: random.pick([1, 2, 2, 3]), replicas: 3, ticks: 4_000, faultEveryMs: random.pick([300, 600]) };
+  const sizes = {
+    nodes,
+    groups: random.pick([1, 2, 2, 3]),
+    replicas: 3,
+    ticks: 4_000,
+    faultEveryMs: random.pick([300, 600]),
+  };
   return { ...sizes, ...given, split: true, placement: "bootstrap", tenant: false, redlock: false };
 }
 

@@ -53,13 +53,20 @@ export class SplitSides implements Checker {
     }
   }
 
-  #applied({ group, entry, transfers }: Extract<Step, { kind: "applied" }>, facts: GroupFacts): void {
+  #applied(
+    { group, entry, transfers }: Extract<Step, { kind: "applied" }>,
+    facts: GroupFacts,
+  ): void {
     for (const [index, operation] of entry.operations.entries()) {
-      if (operation.kind === "split-seal" && operation.version > facts.seal.version) facts.seal = operation;
+      if (operation.kind === "split-seal" && operation.version > facts.seal.version)
+        facts.seal = operation;
       if (transfers?.has(index) !== true) continue;
       const step = moveStepOf(operation);
       if (step?.step === "leave" && facts.seal.closed.includes(step.to)) {
-        throw new Violation(this.name, `[X2] sealed group ${group} sends slots to group ${step.to}`);
+        throw new Violation(
+          this.name,
+          `[X2] sealed group ${group} sends slots to group ${step.to}`,
+        );
       }
       this.#check(group);
     }
@@ -72,13 +79,19 @@ export class SplitSides implements Checker {
     const [owned, leaving] = [this.#ownedBy(group), slotsOfNamespaces(namespaces)];
     const strays = leaves ? owned.without(leaving) : owned.intersection(leaving);
     if (strays.size > 0) {
-      throw new Violation(this.name, `[X1] group ${group} has the other cluster's slots ${strays.text}`);
+      throw new Violation(
+        this.name,
+        `[X1] group ${group} has the other cluster's slots ${strays.text}`,
+      );
     }
     // The leaving nodes stay learners of the old group 0 for a while.
     const members = group === 0 ? [] : (this.#groups[group]?.members ?? []);
     const stranger = members.find((node) => nodes.includes(node) !== leaves);
     if (stranger !== undefined) {
-      throw new Violation(this.name, `[X1] group ${group} has the other cluster's node ${stranger}`);
+      throw new Violation(
+        this.name,
+        `[X1] group ${group} has the other cluster's node ${stranger}`,
+      );
     }
   }
 }

@@ -90,18 +90,29 @@ export class SplitClient {
     if (this.db === null || this.#random.chance(1, 10)) return this.#create();
     const drawn = this.#random.below(3);
     if (drawn === 0) return this.#contend();
-    return drawn === 1 || this.#held.length === 0 ? this.#take() : this.#verify(this.#random.pick(this.#held));
+    return drawn === 1 || this.#held.length === 0
+      ? this.#take()
+      : this.#verify(this.#random.pick(this.#held));
   }
 
   /** Returns the next of the three idempotent steps of TENANT SET. */
   #create(): readonly [Ask, (reply: Reply) => void] {
     const set = (...words: readonly string[]): Operation => {
-      return { kind: "command", db: 0, args: ["tenant", "set", this.tenant, ...words], keys: [], write: true };
+      return {
+        kind: "command",
+        db: 0,
+        args: ["tenant", "set", this.tenant, ...words],
+        keys: [],
+        write: true,
+      };
     };
     const record = this.#record;
     if (record === null) {
       const operation = set("note", "groups", String(this.#world.swarm.groups));
-      return [{ kind: "group", group: 0, operation }, (reply) => (this.#record = reply as string[])];
+      return [
+        { kind: "group", group: 0, operation },
+        (reply) => (this.#record = reply as string[]),
+      ];
     }
     if (!this.#isAdopted) {
       const operation = set("adopt", ...record);
@@ -125,7 +136,8 @@ export class SplitClient {
     const onSuccess = (reply: Reply): void => {
       const [result, text] = reply as readonly [Reply, string];
       if (!isOk(result)) return;
-      if (BigInt(text) <= this.#lastToken) this.#fail(`gets token ${text} after ${this.#lastToken}`);
+      if (BigInt(text) <= this.#lastToken)
+        this.#fail(`gets token ${text} after ${this.#lastToken}`);
       this.#lastToken = BigInt(text);
     };
     return [this.#acquire(CONTENDED, SHORT_LEASE_MS), onSuccess];
@@ -133,10 +145,14 @@ export class SplitClient {
 
   #verify({ key, token }: Held): readonly [Ask, (reply: Reply) => void] {
     const onSuccess = (reply: Reply): void => {
-      if (reply !== token) this.#fail(`had token ${String(token)} for ${key}, and finds ${JSON.stringify(reply)}`);
+      if (reply !== token)
+        this.#fail(`had token ${String(token)} for ${key}, and finds ${JSON.stringify(reply)}`);
       this.#world.tally.add("tenant locks verified");
     };
-    return [{ kind: "operation", operation: { kind: "lock-token", db: this.db ?? 0, key } }, onSuccess];
+    return [
+      { kind: "operation", operation: { kind: "lock-token", db: this.db ?? 0, key } },
+      onSuccess,
+    ];
   }
 
   #acquire(key: string, leaseMs: number): Ask {

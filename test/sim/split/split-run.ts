@@ -60,7 +60,8 @@ export class SplitRun {
     this.#random = random;
     this.#hooks = hooks;
     this.sides = new SplitSides(groupsMaxOf(world.swarm), hooks.ownedBy);
-    const clientOf = (name: string): SplitClient => new SplitClient(world, random.split(name), name);
+    const clientOf = (name: string): SplitClient =>
+      new SplitClient(world, random.split(name), name);
     this.#clients = [clientOf("leaving"), clientOf("staying")];
     const ids = world.machines.map(({ id }) => String(id));
     const nodes = [1, 2, 3].flatMap(() => ids.splice(random.below(ids.length), 1));
@@ -114,7 +115,8 @@ export class SplitRun {
   /** Call this before the checkers see an entry. */
   applied(node: SimNode, group: GroupId, slot: Slot, { entry, machine }: Applied): void {
     const kinds = entry.operations.map(({ kind }) => kind);
-    if (kinds.includes("split-change") || kinds.includes("split-seal")) this.#aimAt(node, STEP_FAULT_ODDS);
+    if (kinds.includes("split-change") || kinds.includes("split-seal"))
+      this.#aimAt(node, STEP_FAULT_ODDS);
     if (this.leaving !== null || !kinds.includes("split-change") || isNewLog(group, slot)) return;
     const { split, foreign: [part] = [] } = decodeMap(machine.inspect.document("cluster-map"), 1);
     if (split?.stage === "sealed") this.#tieAcross(node);
@@ -136,7 +138,10 @@ export class SplitRun {
 
   #ask(): void {
     const node = this.#random.pick(this.#world.machines);
-    const send = (words: readonly string[], resolve: (reply: Reply) => void = () => undefined): void => {
+    const send = (
+      words: readonly string[],
+      resolve: (reply: Reply) => void = () => undefined,
+    ): void => {
       node.admin(["PAXOS.SPLIT", ...words], { resolve });
     };
     this.#hooks.starting();
@@ -146,7 +151,8 @@ export class SplitRun {
       this.#stage = JSON.stringify(isError(reply) ? reply.text : [stage, fields.get("detail")]);
       if (stage === "planned") send(["START", ...this.#request]);
       // The new cluster reports this before the old one has finished.
-      else if (stage === "done") this.#doneMs = node.hasSeceded ? this.#doneMs : this.#world.events.nowMs;
+      else if (stage === "done")
+        this.#doneMs = node.hasSeceded ? this.#doneMs : this.#world.events.nowMs;
       if (stage !== "ready" && stage !== "preparing") return;
       if (stage === "ready") send(["COMMIT", "FORCE"]);
       if (this.#cancels === 0 || !this.#random.chance(1, stage === "ready" ? 2 : 20)) return;
@@ -163,17 +169,29 @@ export class SplitRun {
     this.#staleTies -= 1;
     const { events, tally, swarm } = this.#world;
     const [from, to] = this.#random.chance(1, 2) ? this.#clients : this.#clients.toReversed();
-    const slotsOf = (client?: SplitClient): KeySlots => KeySlots.ofNamespace(namespaceOf(client?.db ?? 0));
+    const slotsOf = (client?: SplitClient): KeySlots =>
+      KeySlots.ofNamespace(namespaceOf(client?.db ?? 0));
     const ownerOf = (slots: KeySlots): GroupId =>
-      Array.from({ length: groupsMaxOf(swarm) }).findIndex((_, id) => this.#hooks.ownedBy(id).intersection(slots).size > 0);
+      Array.from({ length: groupsMaxOf(swarm) }).findIndex(
+        (_, id) => this.#hooks.ownedBy(id).intersection(slots).size > 0,
+      );
     const [group, target] = [ownerOf(slotsOf(from)), ownerOf(slotsOf(to))];
     const view = { lastMove: Number.MAX_SAFE_INTEGER, partners: "" };
     events.in(this.#random.below(swarm.leaseMs * 1000), () => {
       const groups = node.core?.groupCount ?? 0;
       if (group === target || ![group, target].every((id) => node.core?.routes.knows(id))) return;
-      const operation = moveOperation({ step: "leave", slots: slotsOf(from).text, to: target, move: 0, groups, view });
+      const operation = moveOperation({
+        step: "leave",
+        slots: slotsOf(from).text,
+        to: target,
+        move: 0,
+        groups,
+        view,
+      });
       tally.add("ties across a split");
-      node.request([{ ask: { kind: "group", group, operation }, sink: { resolve: () => undefined } }]);
+      node.request([
+        { ask: { kind: "group", group, operation }, sink: { resolve: () => undefined } },
+      ]);
     });
   }
 
