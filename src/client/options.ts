@@ -24,7 +24,7 @@ export interface ClientOptions {
   readonly tls?: boolean | ConnectionOptions;
   /** Database, 0 to 15. @default 0 */
   readonly db?: number;
-  /** The client's name in `CLIENT LIST`. @default none */
+  /** The client's name in `CLIENT LIST`, and in the locks that it holds. @default none */
   readonly name?: string;
   /**
    * How long a request that does not wait for a lock is tried on one node after the other, in ms.

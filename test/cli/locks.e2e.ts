@@ -225,7 +225,10 @@ suite(
           });
           assert.is(lock.signal.reason?.said, "stuck job");
           const info = await runPaxlock(["info", "a", ...at]);
-          assert.match(info.stdout, /It was broken .* ago from 127\.0\.0\.1:\d+: stuck job\.\n/);
+          assert.match(
+            info.stdout,
+            /It was broken .* ago from 127\.0\.0\.1:\d+ \(paxlock-break\): stuck job\.\n/,
+          );
         });
       });
     });
