@@ -43,7 +43,8 @@ export class EmptyDisks {
   }
 
   start(): void {
-    this.#world.events.in(this.#random.between(400, 1_600) * 1000, () => {
+    const mostMs = this.#world.swarm.placement === "off" ? 1_600 : 800;
+    this.#world.events.in(this.#random.between(400, mostMs) * 1000, () => {
       if (this.#healed) return;
       this.#strike();
       this.start();

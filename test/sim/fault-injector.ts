@@ -53,6 +53,8 @@ export class FaultInjector {
   readonly #errands: Errand[] = [];
   /** The nodes whose removal has been requested. */
   readonly #leaving = new Set<NodeId>();
+  /** The nodes whose disks can never be started again. */
+  readonly #unreadable = new Set<NodeId>();
   /** The true time before which a node is not restarted. */
   readonly #downUntilMs = new Map<NodeId, number>();
   #runningErrands = false;
@@ -206,7 +208,8 @@ export class FaultInjector {
   }
 
   /** The disk of a node is lost: a new node takes its place. */
-  replace(node: SimNode): void {
+  replace(node: SimNode, disk: "intact" | "unreadable" = "intact"): void {
+    if (disk === "unreadable") this.#unreadable.add(node.id);
     if (node.retired) return;
     const { tally } = this.#world;
     tally.add("disks wiped");
@@ -217,10 +220,11 @@ export class FaultInjector {
     this.shrink(node);
   }
 
-  /** Removes a node from the cluster, and stops it for good once that is done. */
+  /** Removes a node from the cluster, and stops it once that is done. */
   shrink(node: SimNode): void {
     this.#leaving.add(node.id);
     this.runCommand(["PAXOS.REMOVENODE", String(node.id)], () => {
+      this.#reviveLater(node);
       if (node.retired) return;
       this.#world.tally.add("nodes drained");
       node.retired = true;
@@ -231,6 +235,19 @@ export class FaultInjector {
   /** After a split, every node has left one of the two clusters. */
   isLeaving(node: NodeId): boolean {
     return this.#leaving.has(node) || this.#world.nodes.length < this.#world.machines.length;
+  }
+
+  /** With placement, half of the removed nodes are started again with their old disks, and run to the end. */
+  #reviveLater(node: SimNode): void {
+    const { swarm, events, tally } = this.#world;
+    const random = this.#random.split(`revival of node ${node.id}`);
+    if (swarm.placement === "off" || swarm.split || random.chance(1, 2)) return;
+    events.in(random.between(1, 2 * swarm.leaseMs) * 1000, () => {
+      if (this.#unreadable.has(node.id) || node.disk.rotten > 0 || node.up) return;
+      tally.add("removed nodes restarted");
+      node.isRevived = true;
+      this.#world.boot(node);
+    });
   }
 
   /** Repeats an admin command until it succeeds, after all earlier ones have. */

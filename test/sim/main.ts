@@ -3,11 +3,13 @@ import { execFileSync } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { setFlagsFromString } from "node:v8";
 import { VERSION } from "../../src/config/version.ts";
+import { Violation } from "./checkers/checker.ts";
 import { describeFault } from "./faults.ts";
 import type { Flags } from "./options.ts";
 import { readFlags, USAGE } from "./options.ts";
 import type { Failed, Passed } from "./outcome.ts";
 import { EXIT, minimise, runOnce } from "./outcome.ts";
+import { SteadyCluster } from "./placement/steady-cluster.ts";
 import type { RunOptions } from "./simulation.ts";
 import { swarmLines } from "./swarm.ts";
 import { countLine, Tally } from "./tally.ts";
@@ -137,6 +139,17 @@ function report(series: Series, flags: Flags): number {
   return EXIT.correctness;
 }
 
+function runSteady(seed: string, nodes: number, minutes: number): number {
+  try {
+    new SteadyCluster({ seed, nodes, minutes, write: print }).run();
+    return EXIT.ok;
+  } catch (thrown) {
+    if (!(thrown instanceof Violation)) throw thrown;
+    print(`FAILED ${thrown.message}`);
+    return EXIT.correctness;
+  }
+}
+
 function main(args: readonly string[]): number {
   const flags = readFlags(args);
   if (typeof flags === "string") {
@@ -146,6 +159,7 @@ function main(args: readonly string[]): number {
   const seed = flags.seed ?? String(randomInt(2 ** 47));
   print(`paxlock ${VERSION} simulator, commit ${commit()}`, `seed ${seed}`);
   if (flags.overrides.length > 0) print(`given ${flags.overrides.join(" ")}`);
+  if (flags.steady !== null) return runSteady(seed, flags.steady, flags.minutes ?? 60);
   const series = new Series();
   const endMs = series.startedMs + (flags.minutes ?? Infinity) * 60_000;
   const { index, count } = flags.shard;

@@ -37,6 +37,8 @@ export interface NetworkOptions {
   readonly patienceUs: number;
   /** How long a side that lost its link waits before it dials again. */
   readonly redialUs: number;
+  /** Whether the handshake rejects nodes that are not members, as in production. Otherwise they get a link. */
+  readonly checksMembers: boolean;
 }
 
 /** Bytes that may wait on one direction of a link before bodies are dropped. */
@@ -49,6 +51,10 @@ interface Endpoint {
   readonly disk: SimDisk;
   handler: TransportHandler | null;
   peers: ReadonlySet<NodeId>;
+  /** The former peers of this process; null if the handshake does not check membership. */
+  readonly removed: Set<NodeId> | null;
+  /** True once a peer has rejected this node as removed. */
+  isRemoved: boolean;
   /** By peer: the link that this side believes in. */
   readonly links: Map<NodeId, Link>;
   /** The highest that its release knows, and the highest in its groups. */
@@ -179,6 +185,8 @@ export class Network {
       process,
       handler: null,
       peers: new Set(),
+      removed: this.#options.checksMembers ? new Set() : null,
+      isRemoved: false,
       links: new Map(),
       featureLevels: new Map(),
       lineage: null,
@@ -187,6 +195,9 @@ export class Network {
     this.#endpoints.set(id, endpoint);
     return {
       send: (to, body) => this.#send(endpoint, to, body),
+      get isRemoved() {
+        return endpoint.isRemoved;
+      },
       isConnected: (to) => endpoint.links.has(to),
       featureLevelOf: (node) => endpoint.featureLevels.get(node),
       setPeers: (peers) => {
@@ -239,10 +250,12 @@ export class Network {
     const before = endpoint.peers;
     endpoint.peers = wanted;
     for (const id of before) {
+      if (!wanted.has(id)) endpoint.removed?.add(id);
       const link = wanted.has(id) ? undefined : endpoint.links.get(id);
       if (link !== undefined) this.#break(link);
     }
     for (const id of wanted) {
+      endpoint.removed?.delete(id);
       if (!before.has(id)) this.#dialAfter(endpoint, id, this.#delayUs());
     }
   }
@@ -264,6 +277,10 @@ export class Network {
       !this.isCut(endpoint.id, to) &&
       !this.isCut(to, endpoint.id);
     if (isReachable) {
+      if (far.removed !== null && refusal(far, endpoint)?.code === "removed") {
+        endpoint.isRemoved = true;
+        this.#tally.add("removed nodes rejected");
+      }
       reportVerdict(endpoint, far);
       reportVerdict(far, endpoint);
       if (far.lineage !== null && refusal(far, endpoint)?.code === "split")
@@ -435,12 +452,13 @@ function accepts(endpoint: Endpoint, peer: Endpoint): boolean {
 }
 
 function refusal(endpoint: Endpoint, peer: Endpoint): ReturnType<typeof refusalOf> {
+  const removed = endpoint.removed?.has(peer.id) === true;
   const incarnation = endpoint.disk.peerIncarnations.get(peer.id) ?? null;
   const split = splitRoleOf(endpoint.lineage, peer.id);
-  const member = split !== "foreign" || endpoint.peers.has(peer.id);
+  const member = endpoint.peers.has(peer.id) || (endpoint.removed === null && split !== "foreign");
   return refusalOf(identityOf(endpoint), identityOf(peer), {
     ...{ expected: peer.id, called: peer.id, levelInUse: endpoint.levelInUse() },
-    known: { member, split, removed: false, incarnation, boot: 0, session: "" },
+    known: { member, split, removed, incarnation, boot: 0, session: "" },
   });
 }
 

@@ -21,10 +21,10 @@ suite("sim/options", (test) => {
     assert.is(typeof none === "string" ? none : none.seed, null);
   });
 
-  test("remote nodes need a host, and exclude the options that remove nodes", () => {
+  test("placement needs three nodes, and the memory limit needs placement", () => {
     const problemOf = (...args: string[]): string => JSON.stringify(readFlags(args));
     assert.match(problemOf("--placement=later", "--nodes=2"), /at least 3 nodes/);
-    assert.match(problemOf("--placement=bootstrap", "--empty-disks"), /cannot be combined/);
+    assert.match(problemOf("--memory-limit"), /needs --placement/);
   });
 
   test("what makes no sense is refused with the reason", () => {

@@ -1,7 +1,7 @@
 /** The flags of `npm run sim`. */
 import { parseArgs } from "node:util";
 import type { FaultKind, Swarm } from "./swarm.ts";
-import { DRIFT_BEYOND, FAULT_KINDS } from "./swarm.ts";
+import { DRIFT_BEYOND, FAULT_KINDS, SMALL_NODE_BYTES, SMALL_NODE_CAPACITY } from "./swarm.ts";
 import type { TraceLevel } from "./trace.ts";
 
 export interface Flags {
@@ -12,6 +12,8 @@ export interface Flags {
   readonly minutes: number | null;
   /** This process runs every `count`-th run of the series, starting with run `index`. */
   readonly shard: { readonly index: number; readonly count: number };
+  /** The node count of `placement/steady-cluster.ts`, or null for runs with faults. */
+  readonly steady: number | null;
   /** Whether a series continues after a run has failed. */
   readonly keepGoing: boolean;
   readonly given: Partial<Swarm>;
@@ -50,6 +52,10 @@ export const USAGE = `npm run sim -- [flags]
   --placement=WHEN   bootstrap, later, any or off: groups have 3 or 5 replicas, which move between
                      up to nine nodes, as in an eighth of all runs
   --split            three of six or seven nodes split off, as in a few runs with placement
+  --memory-limit     with --placement: a client fills the nodes up to their memory limit
+  --busy             with --placement: the balancer moves slots by measured load
+  --steady=N         instead of runs with faults: a cluster grows to N nodes under even load, and
+                     must then make no move for --minutes of simulated time. Default 60 minutes
   --scripts          pipelines have scripts that use undeclared keys
   --tenant           a tenant runs into its limits, as in an eighth of all runs
   --collections      clients keep locks in hashes and sorted sets
@@ -75,6 +81,9 @@ export function readFlags(args: readonly string[]): Flags | string {
         seed: { type: "string" },
         runs: { type: "string" },
         minutes: { type: "string" },
+        "memory-limit": { type: "boolean" },
+        busy: { type: "boolean" },
+        steady: { type: "string" },
         shard: { type: "string" },
         "keep-going": { type: "boolean" },
         nodes: { type: "string" },
@@ -168,6 +177,7 @@ class Reader {
       this.#overrides.push("--identities");
     }
     this.#readPlacement(given);
+    this.#readPlacementLimits(given);
     const faults = this.#faults();
     if (faults !== null) given.faults = faults;
     if (this.#choice("drift", ["beyond"], true) === "beyond") {
@@ -179,6 +189,7 @@ class Reader {
       runs: this.#number("runs", 1, 10_000_000, false) ?? 1,
       minutes: this.#number("minutes", 1, 100_000, false),
       shard: this.#shard(),
+      steady: this.#number("steady", 4, 30, false),
       keepGoing: this.#values["keep-going"] === true,
       given,
       without: new Set(this.#list("without").map(Number)),
@@ -197,8 +208,17 @@ class Reader {
     else given.placement = placement as Swarm["placement"];
     if (placement === "off") return;
     if ((given.nodes ?? 3) < 3) this.#problem ??= "--placement needs at least 3 nodes";
-    if (given.emptyDisks === true)
-      this.#problem ??= "--placement cannot be combined with --empty-disks";
+  }
+
+  #readPlacementLimits(given: Given): void {
+    for (const flag of ["memory-limit", "busy"]) {
+      if (this.#values[flag] !== true) continue;
+      if (flag === "busy") given.nodeCapacity = SMALL_NODE_CAPACITY;
+      else given.nodeBytesMax = SMALL_NODE_BYTES;
+      if ((this.#values["placement"] ?? "off") === "off")
+        this.#problem ??= `--${flag} needs --placement`;
+      this.#overrides.push(`--${flag}`);
+    }
   }
 
   #shard(): Flags["shard"] {

@@ -40,6 +40,8 @@ export interface ClusterOptions {
   readonly swarm: Swarm;
   /** The founding voters, by id. */
   readonly founders: readonly NodeId[];
+  /** Replaces the short timings that are derived from the swarm. */
+  readonly timings?: Timings;
 }
 
 export interface NodeWitness extends GroupWitness {
@@ -106,6 +108,8 @@ export class SimNode {
   stallReadMs = 0;
   /** True once its process has replayed its log. */
   isReady = false;
+  /** True while a retired node runs again with its old disk. */
+  isRevived = false;
   /** It left the cluster for good: its disk is lost, rotten, or the node was removed. */
   retired = false;
   /** True from the point of no return of a split that takes it to the new cluster. */
@@ -161,7 +165,7 @@ export class SimNode {
   /** Starts a process on the disk. Throws a {@link DiskFault} when the disk refuses. */
   boot(): void {
     const { events, network, cluster } = this.#world;
-    const { turnUs } = cluster.swarm;
+    const { turnUs, nodeCapacity, nodeBytesMax } = cluster.swarm;
     // The machine's wall clock goes on; the monotonic one of the new process begins anew.
     this.#wallMs = this.#clock.wallMs();
     const process = new SimProcess(events, { turnUs }, () => {
@@ -197,7 +201,9 @@ export class SimNode {
         transport,
         clock,
         scheduler,
-        timings: this.#timings(),
+        timings: cluster.timings ?? this.#timings(),
+        ...(nodeCapacity === 0 ? {} : { nodeCapacity }),
+        ...(nodeBytesMax === 0 ? {} : { stateBytesMax: nodeBytesMax }),
         checkpointBytes: cluster.swarm.checkpointBytes,
         keptSlots: cluster.swarm.keptSlots,
         newMachine: (group) =>

@@ -186,6 +186,7 @@ export class Simulation implements World, FaultyWorld {
         doubleOdds: swarm.doubleOdds,
         patienceUs: swarm.linkPatienceMs * 1000,
         redialUs: 30_000,
+        checksMembers: swarm.placement !== "off" && !swarm.split,
       },
       tally,
       trace: this.trace,
@@ -440,7 +441,7 @@ export class Simulation implements World, FaultyWorld {
 
   /** Starts a node; one whose disk refuses tries again, or is retired. */
   boot(node: SimNode): void {
-    if (node.up || node.retired) return;
+    if (node.up || (node.retired && !node.isRevived)) return;
     try {
       node.boot();
       this.tally.add("restarts");
@@ -463,7 +464,7 @@ export class Simulation implements World, FaultyWorld {
       } else {
         this.tally.add("rotten bits found", node.disk.rotten);
         node.disk.rotten = 0;
-        this.#injector.replace(node);
+        this.#injector.replace(node, "unreadable");
       }
     }
   }
@@ -576,6 +577,8 @@ export class Simulation implements World, FaultyWorld {
         this.line("power-loss", id, NONE, lost, NONE);
       },
       event: (event) => {
+        if (event.kind === "balance" && event.reason.includes("the mean requests"))
+          this.tally.add("moves for the load");
         if (event.kind !== "snapshot" || event.state !== "installed") return;
         this.tally.add("snapshots installed");
         const group = node().core?.replica.find(event.group);
@@ -740,7 +743,11 @@ export class Simulation implements World, FaultyWorld {
   }
 
   #servers(): ConstructorParameters<typeof Clients>[2]["servers"] {
-    const serverIds = (): readonly NodeId[] => this.#serverIds();
+    // Until the faults end, some clients have not heard that a node was removed.
+    const serverIds = (): readonly NodeId[] => [
+      ...this.#serverIds(),
+      ...this.#nodes.filter(({ isRevived }) => isRevived && !this.#healed).map(({ id }) => id),
+    ];
     return {
       get ids() {
         return serverIds();

@@ -25,6 +25,10 @@ export interface Swarm {
   readonly placement: "off" | "bootstrap" | "later";
   /** Asks for placement, and leaves it to the seed when placement is turned on. */
   readonly isPlaced?: true;
+  /** The requests per second that a node should serve; 0 is the default, at which a run's load is negligible. */
+  readonly nodeCapacity: number;
+  /** The memory limit of each node, which `placement/filler.ts` then reaches; 0 is the default. */
+  readonly nodeBytesMax: number;
   /** Whether a run with placement ends with a quiet period: see `placement/quiet-clients.ts`. */
   readonly endsQuietly: boolean;
   /** The replica count with which placement starts. */
@@ -124,6 +128,11 @@ export const PLACED_NODES_MAX = 9;
 /** One in so many runs with placement has a split. It costs several times as much as the others. */
 const SPLIT_ODDS = 32;
 
+/** Room for a few of the filler's values in each group. */
+export const SMALL_NODE_BYTES = 1_500_000;
+
+export const SMALL_NODE_CAPACITY = 100;
+
 /** The balancer may create this many groups in addition to the operator's. */
 const BALANCER_GROUPS_MAX = 4;
 
@@ -206,10 +215,28 @@ function withPlacement(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
     requestTimeoutMs: 800,
   };
   const short = given.short === true ? shortenedWithPlacement(random.split("short")) : {};
-  const { nodes, lockClients, ...options } = { ...drawn, ...short, ...given };
+  const theme = drawTheme(random.split("theme"), given);
+  const { nodes, lockClients, ...options } = { ...drawn, ...short, ...theme, ...given };
   const replicas = random.chance(1, 6) && nodes >= 5 ? 5 : 3;
   const watchers = lockClients === 0 ? 0 : 3;
-  return { watchers, replicas, ...options, nodes, lockClients, emptyDisks: false };
+  return { watchers, replicas, addedNodes: 0, emptyDisks: false, ...options, nodes, lockClients };
+}
+
+/** Some runs have erased disks, a memory limit or load-based balancing. A seed that is run with `--moves` has none. */
+function drawTheme(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
+  const drawn = given.moves === undefined && given.split !== true ? random.below(24) : Infinity;
+  if (given.nodeBytesMax !== undefined || drawn === 0) {
+    // The other clients have no model of a write that is logged and then rejected.
+    const clients = { clients: 0, elementClients: 0, lockClients: 0, cycles: false };
+    const others = { moves: false, scripts: false, tenant: false, redlock: false };
+    return { ...clients, ...others, nodeBytesMax: SMALL_NODE_BYTES, checkpointBytes: 4_000_000 };
+  }
+  if (given.nodeCapacity !== undefined || drawn === 1 || drawn === 2) {
+    // The balancer moves slots by load only after the hosts have been stable for several intervals.
+    const load = { clients: 3, thinkMs: 20, lockClients: 0, moves: false, aftermathMs: 2_000 };
+    return { ...load, nodeCapacity: SMALL_NODE_CAPACITY, nodes: random.pick([4, 5, 6, 6]) };
+  }
+  return drawn < 7 ? { emptyDisks: true } : {};
 }
 
 /** Heartbeats and summaries are most of the cost of a run, so these runs have short timeouts and dense faults. */
@@ -252,6 +279,8 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     nodes: random.pick([3, 3, 3, 5]),
     addedNodes: 0,
     placement: "off",
+    nodeCapacity: 0,
+    nodeBytesMax: 0,
     endsQuietly: true,
     replicas: 0,
     zones: 0,

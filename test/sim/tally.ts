@@ -80,6 +80,10 @@ const KINDS = [
   "joins interrupted",
   "balancing switched",
   "nodes drained",
+  "removed nodes restarted",
+  "removed nodes rejected",
+  "moves for the load",
+  "writes beyond the memory",
   "long outages",
   "zone outages",
   "splits",
@@ -147,6 +151,8 @@ export const RARE_WITH_PLACEMENT: readonly Count[] = [
   "drops interrupted",
   "joins interrupted",
   "nodes drained",
+  "removed nodes restarted",
+  "removed nodes rejected",
   "long outages",
   "zone outages",
   "remote tickets",
@@ -172,6 +178,8 @@ const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
   "collection grants",
   "keys left unjudged",
   "remote boots cleaned up",
+  "moves for the load",
+  "writes beyond the memory",
   ...RARE_WITH_PLACEMENT,
 ]);
 
@@ -199,7 +207,7 @@ export class Tally {
   /** Events of a cluster with placement that did not occur. */
   missingWithPlacement(): readonly Count[] {
     const kinds = KINDS.slice(KINDS.indexOf("replica moves"), KINDS.indexOf("remote gaps") + 1);
-    return kinds.filter((kind) => this.of(kind) === 0);
+    return [...kinds, "emptied nodes stopped" as const].filter((kind) => this.of(kind) === 0);
   }
 
   /** One line per kind, in columns. */

@@ -47,7 +47,7 @@ export class Hosting implements Checker {
   onStep(step: Step): void {
     if (step.kind === "committed") this.#committed(step);
     else if (step.kind === "durable") this.#durable(step);
-    else if (step.kind === "restored") this.#restored(step);
+    else if (step.kind === "restored" && step.isEmptied !== true) this.#restored(step);
     else if (step.kind === "dropped") this.#dropped(step.node, step.mark);
     else if (step.kind === "sent-without-replica") {
       this.#fail(step.node, step.group, `[G2] sends ${step.message} without a replica`);

@@ -8,6 +8,7 @@ import { ForwardedReplies } from "../checkers/forwarded-replies.ts";
 import { Hosting } from "../checkers/hosting.ts";
 import type { FaultInjector, FaultyWorld } from "../fault-injector.ts";
 import type { SimNode } from "../sim-node.ts";
+import { Filler } from "./filler.ts";
 import { layoutDifference } from "./layout.ts";
 import { Placer } from "./placer.ts";
 import { QUIET_NODES } from "./quiet-clients.ts";
@@ -26,6 +27,8 @@ export class PlacementRun {
   readonly #injector: FaultInjector;
   readonly #placer: Placer;
   readonly #subscribers: Subscribers;
+  /** Null in a run without a memory limit. */
+  readonly #filler: Filler | null;
 
   /** Subscribers choose from `keys`. */
   constructor(world: World, random: Prng, injector: FaultInjector, keys: readonly string[]) {
@@ -35,10 +38,12 @@ export class PlacementRun {
     this.#subscribers = new Subscribers(world, random.split("subscribers"), this.feeds, keys);
     this.hosting = new Hosting(world.nodes.map(({ id }) => id));
     const replies = new ForwardedReplies((node) => injector.isLeaving(node));
-    this.checkers = [this.hosting, this.feeds, replies];
+    this.#filler = world.swarm.nodeBytesMax === 0 ? null : new Filler(world, random.split("filler"));
+    this.checkers = [this.hosting, this.feeds, replies, ...(this.#filler ? [this.#filler] : [])];
   }
 
   start(): void {
+    this.#filler?.start();
     this.#placer.start();
     // Their checker does not know that a split ends feeds.
     if (!this.#world.swarm.split) this.#subscribers.start();
@@ -47,6 +52,7 @@ export class PlacementRun {
   /** Ends the changes and faults. The balancer and the groups finish what has begun. */
   heal(): void {
     this.#placer.stopped = true;
+    this.#filler?.heal();
   }
 
   stop(): void {
@@ -56,7 +62,7 @@ export class PlacementRun {
   /** Returns the reason why the cluster is not at rest, or null. */
   unrest(): string | null {
     const living = this.#world.nodes.filter(({ retired }) => !retired);
-    return layoutDifference(living) ?? this.#subscribers.unrest();
+    return this.#filler?.unrest() ?? layoutDifference(living) ?? this.#subscribers.unrest();
   }
 
   /** Wraps methods of a new process's core. Call this before any group is added. */

@@ -56,11 +56,11 @@ export class Subscribers {
 
   #subscribe(): void {
     const random = this.#random;
-    const { id: node, core, process, isReady } = random.pick(this.#world.nodes);
+    const { id: node, core, process, isReady, retired } = random.pick(this.#world.nodes);
     const kinds = random.pick(KIND_SETS);
     const key = random.chance(1, 3) ? random.pick(this.#keys) : null;
     const [stage, lifetimeMs] = [random.pick(STAGES), random.pick(LIFETIMES_MS)];
-    if (core === null || process === null || !isReady) return;
+    if (core === null || process === null || !isReady || retired) return;
     const subscriber = { node, kinds, key };
     const about = key === null ? {} : { about: { db: 0, key } };
     process.post(0, () => {
