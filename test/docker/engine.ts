@@ -24,7 +24,7 @@ import { findProgram } from "../support/programs.ts";
 
 const START_LIMIT_MS = 60_000;
 const STOP_LIMIT_MS = 60_000;
-/** For any command of the engine, which copies whole file systems. */
+/** For any command of the engine. Without overlay mounts, it copies whole file systems. */
 const COMMAND_LIMIT_MS = 180_000;
 const CGROUPS = "/sys/fs/cgroup";
 
@@ -63,8 +63,7 @@ export class Engine {
       "dockerd",
       ...["--data-root", join(folder, "data"), "--exec-root", join(folder, "exec")],
       ...["--pidfile", join(folder, "pid"), "--host", `unix://${join(folder, "socket")}`],
-      // It needs nothing of the kernel and of the file system below.
-      ...["--storage-driver", "vfs", "--cgroup-parent", `/${controlGroup}`],
+      ...["--cgroup-parent", `/${controlGroup}`],
     ];
     const namespaces = [
       "--net",
