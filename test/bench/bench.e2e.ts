@@ -3,20 +3,19 @@ import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
+import { compile } from "../support/bundle.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 
 const program = fileURLToPath(new URL("../../bench/main.ts", import.meta.url));
+/** Starts several seconds faster than the sources under tsx. */
+const bundle = await compile(program);
 const LIMIT_MS = 240_000;
 const timeoutMs = 300_000;
 
 function bench(args: readonly string[], env: NodeJS.ProcessEnv = process.env): ManagedProcess {
-  return new ManagedProcess({
-    command: process.execPath,
-    args: ["--import", import.meta.resolve("tsx"), program, ...args],
-    env,
-  });
+  return new ManagedProcess({ command: process.execPath, args: [bundle, ...args], env });
 }
 
 /** Runs to the end, which must be a success. */
@@ -49,7 +48,7 @@ function serversIn(directory: string): string[] {
         return [];
       }
     })
-    .filter((line) => line.includes(directory) && !line.includes("bench/main.ts"));
+    .filter((line) => line.includes(directory) && !line.includes(bundle));
 }
 
 const shapes = ["1 client", "50 clients", "500 clients", "50 clients × pipeline 16"];
@@ -258,8 +257,9 @@ suite(
       assert.is(child.stdout, "");
     });
 
-    test("an unknown benchmark is refused with the usage", async () => {
-      const child = bench(["rediss"]);
+    test("an unknown benchmark is refused with the usage, when run from the sources", async () => {
+      const args = ["--import", import.meta.resolve("tsx"), program, "rediss"];
+      const child = new ManagedProcess({ command: process.execPath, args });
       const { code } = await child.waitForExit(LIMIT_MS);
       assert.is(code, 2);
       assert.match(child.stderr, 'unknown benchmark "rediss"');

@@ -8,11 +8,14 @@ import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import type { PeersReport } from "../../bench/peers/results.ts";
 import { serviceOf, SYSTEMS } from "../../bench/peers/systems.ts";
+import { compile } from "../support/bundle.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 
 const program = fileURLToPath(new URL("../../bench/main.ts", import.meta.url));
+/** Starts several seconds faster than the sources under tsx. */
+const bundle = await compile(program);
 const LIMIT_MS = 240_000;
 const timeoutMs = 300_000;
 const STARTED_LIMIT_MS = 120_000;
@@ -20,7 +23,7 @@ const STARTED_LIMIT_MS = 120_000;
 function bench(args: readonly string[], env: NodeJS.ProcessEnv = process.env): ManagedProcess {
   return new ManagedProcess({
     command: process.execPath,
-    args: ["--import", import.meta.resolve("tsx"), program, "peers", "--short", ...args],
+    args: [bundle, "peers", "--short", ...args],
     env,
   });
 }
@@ -37,7 +40,7 @@ function serversIn(directory: string): string[] {
         return [];
       }
     })
-    .filter((line) => line.includes(directory) && !line.includes("bench/main.ts"));
+    .filter((line) => line.includes(directory) && !line.includes(bundle));
 }
 
 /** What a run without a failure has found. */
