@@ -16,6 +16,7 @@ import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import type { Mutant } from "./mutants.ts";
 import { MUTANTS } from "./mutants.ts";
+import { SIMULATOR_NODE } from "./simulator-node.ts";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const RUNS = 60;
@@ -128,7 +129,7 @@ function execute(args: readonly string[], given: NodeJS.ProcessEnv = {}): Promis
     maxBuffer: 64 * 1024 * 1024,
   };
   return new Promise((resolve) => {
-    const child = execFile(process.execPath, args, options, (_, stdout, stderr) => {
+    const child = execFile(SIMULATOR_NODE, args, options, (_, stdout, stderr) => {
       resolve({ exit: child.exitCode, stdout, stderr });
     });
   });

@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { compile } from "../support/bundle.ts";
 import { suite } from "../support/suite.ts";
+import { SIMULATOR_NODE } from "./simulator-node.ts";
 
 const RUNS = 100;
 /** Ends what hangs: they run at a low priority, beside the tests that have to run alone. */
@@ -19,7 +20,7 @@ interface Ended {
 }
 
 function simulate(program: string, flags: readonly string[]): Promise<Ended> {
-  const child = spawn(process.execPath, [program, ...flags], {
+  const child = spawn(SIMULATOR_NODE, [program, ...flags], {
     cwd: root,
     stdio: ["ignore", "pipe", "inherit"],
   });

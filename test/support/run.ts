@@ -4,14 +4,18 @@
  *
  * - `quick` is `npm test`: format, lint and types, a build, every `*.test.ts`, and the files in `SMOKE`.
  * - `long` is `npm run test:long`: all other tests.
+ * - `all` is `npm run test:all`: both in one run. It is faster, because the unit tests in `PURE` run in the background too.
  * - `verify`: format, lint and types, the tests of `test/tidy`. Writes nothing but caches.
  * - `unit`: the other `*.test.ts`, and each `*.long.ts` that is named.
  * - `smoke`, `e2e`: a build, then the files in `SMOKE`, or every `*.e2e.ts`.
  * - `clients`: a build, then every `*.clients.ts`, one at a time: libraries come from their registries.
  *
  * `*.test.ts` and `*.long.ts` run in a few worker processes that share the list of files, each
- * `*.e2e.ts` in one of its own: first those that measure time, one or two at a time, and beside them, at a low
- * priority, what computes for long; then the others, which mostly wait, three at a time.
+ * `*.e2e.ts` in one of its own. End-to-end tests run in three phases:
+ *
+ * 1. Timed files that need much CPU run one at a time. `*.long.ts` files use the idle CPU, at the lowest priority.
+ * 2. Timed files that mostly wait run one or two at a time. Untimed files use the idle CPU, at a low priority.
+ * 3. The remaining untimed files run three at a time.
  *
  * All of them are built first, as `bundle.ts` does, and run without tsx.
  *
@@ -33,7 +37,7 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
-import { availableParallelism, constants, setPriority, tmpdir } from "node:os";
+import { availableParallelism, constants, getPriority, setPriority, tmpdir } from "node:os";
 import { join, relative, resolve, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import { bundleAll, bundled } from "./bundle.ts";
@@ -78,6 +82,24 @@ const MOSTLY_WAITING = new Set([
   "test/server/tracking.e2e.ts",
 ]);
 
+/** Timed files that need about half of a core, and run alone because they measure short times. */
+const LIGHT = new Set([
+  "test/cluster/lock-storm.e2e.ts",
+  "test/server/hostile-clients.e2e.ts",
+  "test/server/lock-log.e2e.ts",
+  "test/server/locks.e2e.ts",
+  "test/server/pubsub.e2e.ts",
+]);
+
+/** Folders of untimed tests that write little, so that they do not delay the fsyncs of a timed test. */
+const LITTLE_DISK = new Set(["clients", "commands", "differential", "http", "resp", "script"]);
+
+/** Folders whose unit tests use only virtual time, so that they pass however little CPU they get. */
+const PURE = new Set(["cluster", "group", "machine", "paxos", "replica", "router", "sim"]);
+
+/** Nice values. A process at `low` still gets a tenth of a contended core, so its servers stay responsive. */
+const NICE = { normal: 0, low: 10, lowest: constants.priority.PRIORITY_LOW } as const;
+
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const worker = fileURLToPath(new URL("unit-worker.ts", import.meta.url));
 /** What loading, and winding up, may take beyond a test's own bound. */
@@ -114,12 +136,12 @@ interface Command {
   readonly results: string;
   /** Called now and then; a sentence ends the process group. */
   readonly watch: (pid: number) => string | null;
-  /** Leaves the processors to whatever else wants them. */
-  readonly yields?: boolean;
+  /** One of {@link NICE}. */
+  readonly nice?: number;
 }
 
 /** Runs `node <args>` in a process group of its own, its output in a file. */
-async function run({ args, output, results, watch, yields = false }: Command): Promise<Ended> {
+async function run({ args, output, results, watch, nice = 0 }: Command): Promise<Ended> {
   let lane = 0;
   while (busyLanes.has(lane)) lane += 1;
   busyLanes.add(lane);
@@ -139,7 +161,7 @@ async function run({ args, output, results, watch, yields = false }: Command): P
   const group = child.pid;
   if (group === undefined) throw new Error("no process could be started");
   groups.add(group);
-  if (yields) yieldToAll(group);
+  if (nice > 0) lowerPriority(group, nice);
   const ended = await new Promise<Ended>((resolveEnded) => {
     let killed: string | null = null;
     const poll = setInterval(() => {
@@ -174,13 +196,14 @@ function computedSinceLastMs(): number {
 }
 
 /**
- * Leaves the processors to whatever else wants them. Threads and processes that it starts from here on inherit that.
+ * Lowers the priority of a process. Threads and processes that it starts from here on inherit that.
  * Linux shares processors out among sessions first, and priorities count within one: a session has its own.
  */
-function yieldToAll(session: number): void {
-  setPriority(session, constants.priority.PRIORITY_LOW);
+function lowerPriority(session: number, nice: number): void {
+  // Only root may raise a priority, and the runner itself may have been started with `nice`.
+  setPriority(session, Math.max(nice, getPriority()));
   try {
-    writeFileSync(`/proc/${session}/autogroup`, String(constants.priority.PRIORITY_LOW));
+    writeFileSync(`/proc/${session}/autogroup`, String(nice));
   } catch {
     // Nothing is shared out among sessions here.
   }
@@ -305,13 +328,13 @@ function ending({ code, signal, killed }: Ended): string | null {
 /** Takes checks, then unit test files, in a few lanes; a worker that dies is replaced. */
 async function compute(
   { checks, files }: { readonly checks: readonly Check[]; readonly files: readonly string[] },
-  { lanes = workers, yields = false } = {},
+  { lanes = workers, nice = 0 } = {},
 ): Promise<void> {
   const claims = mkdtempSync(join(scratch, "claims-"));
   const ahead = [...checks];
   const lane = async (): Promise<void> => {
     for (let next = ahead.shift(); next !== undefined; next = ahead.shift()) await next();
-    while (readdirSync(claims).length < files.length) await unitWorker(claims, files, yields);
+    while (readdirSync(claims).length < files.length) await unitWorker(claims, files, nice);
   };
   const count = Math.min(lanes, checks.length + files.length);
   await Promise.all(Array.from({ length: count }, lane));
@@ -327,7 +350,7 @@ interface OpenFile {
 async function unitWorker(
   claims: string,
   files: readonly string[],
-  yields: boolean,
+  nice: number,
 ): Promise<void> {
   const { output, results } = scratchFiles();
   const outputBetween = (from: number, to?: number): string =>
@@ -351,7 +374,7 @@ async function unitWorker(
   // Some of what computes for long loads sources that it has changed.
   const loader = files.some((file) => file.endsWith(".long.ts")) ? ["--import", "tsx"] : [];
   const args = [...loader, ...program(worker), claims, bundles, ...files];
-  const ended = await run({ args, output, results, watch: (pid) => watch.check(pid), yields });
+  const ended = await run({ args, output, results, watch: (pid) => watch.check(pid), nice });
   watch.take();
   const why = ending(ended);
   const { open, anyFailed } = state;
@@ -367,7 +390,7 @@ async function unitWorker(
 }
 
 /** Runs one test file in a process of its own. */
-async function alone(file: string): Promise<void> {
+async function alone(file: string, nice: number = NICE.normal): Promise<void> {
   const { output, results } = scratchFiles();
   const title = name(file);
   const tally = progress.begin(title);
@@ -379,6 +402,7 @@ async function alone(file: string): Promise<void> {
     output,
     results,
     watch: (pid) => watch.check(pid),
+    nice,
   });
   watch.take();
   tally.close();
@@ -391,14 +415,31 @@ async function alone(file: string): Promise<void> {
 async function endToEnd(files: readonly string[], long: readonly string[]): Promise<void> {
   const besides = files.filter(mayRunBeside);
   const lane = async (): Promise<void> => runQueue(besides);
-  const measuring = async (): Promise<void> => {
-    const timed = files.filter((file) => !mayRunBeside(file));
-    const paired = timed.filter((file) => MOSTLY_WAITING.has(name(file)));
-    await runQueue(timed.filter((file) => !paired.includes(file)));
+  const timed = files.filter((file) => !mayRunBeside(file));
+  const light = timed.filter((file) => LIGHT.has(name(file)));
+  const paired = timed.filter((file) => MOSTLY_WAITING.has(name(file)));
+  const heavy = timed.filter((file) => !light.includes(file) && !paired.includes(file));
+  const second = { isRunning: light.length + paired.length > 0 };
+  const backgroundLane = async (): Promise<void> => {
+    while (second.isRunning) {
+      const at = besides.findIndex((file) => LITTLE_DISK.has(folderOf(file)));
+      const [next] = at === -1 ? [] : besides.splice(at, 1);
+      if (next === undefined) return;
+      await alone(next, NICE.low);
+    }
+  };
+  const waitingFiles = async (): Promise<void> => {
+    await runQueue(light);
     await Promise.all([runQueue(paired), runQueue(paired)]);
+    second.isRunning = false;
+  };
+  const measuring = async (): Promise<void> => {
+    await runQueue(heavy);
+    // Files at a low priority must end before the third phase, in which they would starve.
+    await Promise.all([backgroundLane(), backgroundLane(), waitingFiles()]);
   };
   const measured = measuring();
-  const computed = compute({ checks: [], files: long }, { lanes: 1, yields: true });
+  const computed = compute({ checks: [], files: long }, { lanes: 1, nice: NICE.lowest });
   const waiting = [measured.then(lane), measured.then(lane)];
   await Promise.all([...waiting, Promise.all([measured, computed]).then(lane)]);
 }
@@ -410,7 +451,12 @@ async function runQueue(queue: string[]): Promise<void> {
 
 function mayRunBeside(file: string): boolean {
   if (file.endsWith(".clients.ts") || ALONE.has(name(file))) return false;
-  return BESIDE.has(name(file).split(sep)[1] ?? "");
+  return BESIDE.has(folderOf(file));
+}
+
+/** The folder below `test` that contains a file. */
+function folderOf(file: string): string {
+  return name(file).split(sep)[1] ?? "";
 }
 
 function name(file: string): string {
@@ -499,6 +545,12 @@ function planOf(what: string, patterns: readonly string[]): Plan | null {
       };
     case "long":
       return { checks: building, endToEnd: endToEnd.filter((file) => !isSmoke(file)), long };
+    case "all": {
+      const pure = quick.filter((file) => PURE.has(folderOf(file)));
+      const unit = quick.filter((file) => !pure.includes(file));
+      const first = checks(isBuilt ? typesOfSource : build);
+      return { checks: first, unit, endToEnd, long: [...pure, ...long] };
+    }
     case "verify":
       return { checks: checks(typesOfSource), unit: quick.filter(isTidy) };
     case "unit": {
@@ -524,7 +576,7 @@ async function main(): Promise<void> {
   const plan = planOf(what, patterns);
   if (plan === null) {
     progress.total.fail(
-      `${what} is unknown: give quick, long, verify, unit, smoke, e2e or clients`,
+      `${what} is unknown: give quick, long, all, verify, unit, smoke, e2e or clients`,
     );
     return;
   }
