@@ -876,4 +876,11 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "",
     flags: ["--split", "--short", "--faults=none", "--lock-clients=0"],
   },
+  {
+    title: "groups with placement ignore the memory limit",
+    file: "cluster/memory-limit.ts",
+    find: "return placedGroupBytesMax(context, context.group(group));",
+    replace: "return NODE_STATE_BYTES_MAX;",
+    flags: [...PLACED, "--short", "--memory-limit", "--faults=none"],
+  },
 ];

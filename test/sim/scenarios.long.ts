@@ -5,7 +5,9 @@
  */
 import * as assert from "uvu/assert";
 import { runOnce } from "./outcome.ts";
+import { SteadyCluster } from "./placement/steady-cluster.ts";
 import type { Swarm } from "./swarm.ts";
+import { SMALL_NODE_BYTES, SMALL_NODE_CAPACITY } from "./swarm.ts";
 import { OF_SPLITS, RARE_WITH_PLACEMENT, Tally } from "./tally.ts";
 import { suite } from "../support/suite.ts";
 
@@ -141,6 +143,22 @@ suite(
         total.merge(passed(`rare-${run}`, needsDeadlock ? DEADLOCKED : PLACED));
       }
       assert.is(missing(), "");
+    });
+
+    for (const [subject, kind, given] of [
+      ["a memory limit", "writes beyond the memory", { nodeBytesMax: SMALL_NODE_BYTES }],
+      ["load-based balancing", "moves for the load", { nodeCapacity: SMALL_NODE_CAPACITY }],
+      ["erased disks", "emptied nodes stopped", { emptyDisks: true }],
+    ] as const) {
+      test(`runs with placement and ${subject} pass every check`, () => {
+        const small = { placement: "bootstrap", short: true, ...given } as const;
+        const runs = Array.from({ length: PLACED_RUNS_MAX }, (_, run) => `${subject}-${run}`);
+        assert.ok(runs.some((seed) => passed(seed, small).of(kind) > 0));
+      });
+    }
+
+    test("a cluster that grows to six nodes reaches balance, and even load causes no move", () => {
+      new SteadyCluster({ seed: "steady", nodes: 6, minutes: 1, write: () => undefined }).run();
     });
 
     test("splits are cancelled, raced by ties and hit by crashes, and pass every check", () => {

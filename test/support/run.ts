@@ -347,11 +347,7 @@ interface OpenFile {
   readonly outputFrom: number;
 }
 
-async function unitWorker(
-  claims: string,
-  files: readonly string[],
-  nice: number,
-): Promise<void> {
+async function unitWorker(claims: string, files: readonly string[], nice: number): Promise<void> {
   const { output, results } = scratchFiles();
   const outputBetween = (from: number, to?: number): string =>
     readFileSync(output).subarray(from, to).toString("utf8");

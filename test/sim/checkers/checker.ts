@@ -21,7 +21,7 @@ export interface MachineView {
   readonly appliedSlot: Slot;
   readonly inspect?: {
     readonly lockVersion: number;
- readonly stateBytes?: number;
+    readonly stateBytes?: number;
     readonly ownership: { readonly ownsEverything: boolean };
   };
   digest(): string;

@@ -38,7 +38,8 @@ export class PlacementRun {
     this.#subscribers = new Subscribers(world, random.split("subscribers"), this.feeds, keys);
     this.hosting = new Hosting(world.nodes.map(({ id }) => id));
     const replies = new ForwardedReplies((node) => injector.isLeaving(node));
-    this.#filler = world.swarm.nodeBytesMax === 0 ? null : new Filler(world, random.split("filler"));
+    this.#filler =
+      world.swarm.nodeBytesMax === 0 ? null : new Filler(world, random.split("filler"));
     this.checkers = [this.hosting, this.feeds, replies, ...(this.#filler ? [this.#filler] : [])];
   }
 
