@@ -122,6 +122,7 @@ language({
     ...["Mutex", "Semaphore", "MultiSemaphore"].map((kind) =>
       tokens("redis-semaphore", "redis-semaphore", kind, "one address"),
     ),
+    tokens("redlock", "redlock5", "lock", "Redlock"),
     contention("redlock", "redlock4", "Redlock"),
     contention("node-redis", "redis", "one address"),
     contention("redis-lock", "redis-lock", "one address"),

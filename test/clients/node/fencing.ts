@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { MultiSemaphore, Mutex, Semaphore } from "redis-semaphore";
+import Redlock, { ExecutionError } from "redlock5";
 
 const [kind = "", ...ports] = process.argv.slice(2);
 
@@ -38,7 +39,31 @@ function ofSemaphore(
   };
 }
 
+/** Retries here, because redlock 5 keeps the votes of a failed attempt during its own retries. */
+async function withRedlock(clients: readonly Redis[], key: string, leaseMs: number): Promise<Held> {
+  const redlock = new Redlock(clients, { retryCount: 0 });
+  redlock.on("error", () => undefined);
+  for (;;) {
+    const lock = await redlock.acquire([key], leaseMs).catch((thrown: unknown) => {
+      if (thrown instanceof ExecutionError) return null;
+      throw thrown;
+    });
+    if (lock === null) {
+      await sleep(400 * Math.random());
+      continue;
+    }
+    // Whichever ports have granted the lock, the last one must have a token for it.
+    const token = await clients.at(-1)?.call("LOCK.TOKEN", key, "OWNER", lock.value);
+    if (token === null && Date.now() < lock.expiration) {
+      console.error(`${lock.value} holds ${key} and has no token`);
+      process.exit(1);
+    }
+    return { key, owner: lock.value, release: async () => lock.release() };
+  }
+}
+
 const kinds: Readonly<Record<string, Kind>> = {
+  lock: { isShared: false, acquire: withRedlock },
   Mutex: {
     isShared: false,
     acquire: ofSemaphore("mutex:", (client, name, options) => new Mutex(client, name, options)),
