@@ -14,7 +14,7 @@ import { balanceReply } from "../commands/paxos-balance.ts";
 import { parseSplit } from "../commands/paxos-split.ts";
 import { statusReply } from "../commands/paxos-status.ts";
 import { FEATURES } from "../machine/feature-level.ts";
-import { placementOperation } from "../machine/moves/map-operations.ts";
+import { placementOperation, READ_MAP } from "../machine/moves/map-operations.ts";
 import { hostsOf, isDraining } from "../machine/placement.ts";
 import type { AdminMessage, AdminReplyMessage, ClientAdminMessage } from "../wire/peer-messages.ts";
 import type { ReplySink } from "../group/request.ts";
@@ -358,7 +358,7 @@ export class Admin {
     if (!this.#isMember(node)) {
       return isInGroups || task.mayHaveRun
         ? this.#markStarted(task, group)
-        : errors.notAMember(node);
+        : this.#notAMember(node);
     }
     const error = this.#pendingChangeError(group, node) ?? this.#majorityError(node);
     if (error !== null) return reject(error);
@@ -390,7 +390,7 @@ export class Admin {
         ({ summary }) => !summary.leaderless && summary.clusterNodes.includes(node),
       );
       if (isListed) task.mayHaveRun = true;
-      if (!task.mayHaveRun) return errors.notAMember(node);
+      if (!task.mayHaveRun) return this.#notAMember(node);
       return isListed ? WAIT : okWhenDurable([group]);
     }
     if (isDraining(routes.map, node)) return WAIT;
@@ -406,6 +406,14 @@ export class Admin {
     if (error !== null) return reject(error);
     task.isStarted = true;
     return WAIT;
+  }
+
+  /**
+   * Operators take this error as proof that a node may be stopped. A deposed leader may have missed PAXOS.ADDNODE, so
+   * the error needs a leader lease, like a read.
+   */
+  #notAMember(node: NodeId): Step {
+    return this.#context.group(0).tryRead(READ_MAP) === undefined ? WAIT : errors.notAMember(node);
   }
 
   /**

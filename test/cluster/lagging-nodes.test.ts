@@ -7,7 +7,7 @@ import type { Operation } from "../../src/machine/operation.ts";
 import { decodePeerBody, encodePeerBody } from "../../src/wire/peer-codec.ts";
 import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
-import { ClusterWorld } from "../replica/cluster-world.ts";
+import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { acquire, LockClient, release } from "../replica/lock-world.ts";
 import { get } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
@@ -210,6 +210,28 @@ suite("cluster/lagging nodes", (test) => {
 
     assert.equal(votersAt(behind, 1), [1, 2, 3, 4]);
   });
+
+  for (const [mode, create] of [
+    ["with", () => placedWorld({ nodes: 4 })],
+    ["without", () => ClusterWorld.ready({ groups: 1 })],
+  ] as const) {
+    test(`a deposed leader does not report a new node as no member, ${mode} placement`, () => {
+      const world = create();
+      const deposed = world.leader(0);
+      deposed.freeze();
+      world.until("another node leads", () => world.ledByAnother(0, deposed));
+      const next = world.up.find((node) => node !== deposed && node.leads(0));
+      assert.ok(next);
+      world.join(9);
+      assert.is(world.answered(next.admin("paxos.addnode", "9", "host:9")), OK);
+      const resume = intercept(deposed, () => true);
+      deposed.thaw();
+      const removal = deposed.admin("paxos.removenode", "9");
+      resume();
+
+      assert.not.match(textOf(world.answered(removal)), "is no member");
+    });
+  }
 
   test("[G3] a write runs once although its node is removed and added again at once", () => {
     const world = smallWorld();
