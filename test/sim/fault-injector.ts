@@ -401,7 +401,9 @@ export class FaultInjector {
   /** Asks some node to do the next errand, again and again until one says that it is done. */
   #runErrands(): void {
     if (this.#runningErrands) return;
-    const errand = this.#errands.find(({ done }) => !done);
+    // Turning placement on needs a report from every member, so a lost node must be removed first.
+    const open = this.#errands.filter(({ done }) => !done);
+    const errand = open.find(({ args }) => args[0] !== "PAXOS.REPLICAS") ?? open[0];
     if (errand === undefined) return;
     this.#runningErrands = true;
     const { nodes, swarm } = this.#world;
