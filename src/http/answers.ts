@@ -250,7 +250,7 @@ export const cluster = ofCommand({
 export const hottest = ofCommand({
   200: said(
     "The most frequently granted lock comes first",
-    object({ locks: list(object({ key: text, grants: number })) }),
+    object({ locks: list(object({ key: text, grants: number, db: number })) }),
   ),
 });
 

@@ -1,6 +1,6 @@
 /** Finds the most frequently acquired locks. Grants are counted only while a request for this list is running. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { isTenantDatabase, listingDatabase } from "../machine/namespace.ts";
+import { isTenantDatabase, listingDatabase, shownDatabase } from "../machine/namespace.ts";
 import { textOf, type Json } from "./json.ts";
 import type { MetricsSource } from "./metrics.ts";
 
@@ -12,15 +12,23 @@ export async function hottestLocks(
   source: Pick<MetricsSource, "events">,
   db: number | null,
 ): Promise<Json> {
-  const counts = new Map<string, number>();
+  const counts = new Map<string, { db: number; key: string; grants: number }>();
   const stop = source.events.subscribe({ kinds: ["acquired"] }, (events) => {
     for (const event of events) {
       if (db === null ? isTenantDatabase(event.db) : listingDatabase(event.db) !== db) continue;
-      counts.set(event.key, (counts.get(event.key) ?? 0) + 1);
+      const shown = shownDatabase(event.db);
+      const name = `${shown} ${event.key}`;
+      const count = counts.get(name) ?? { db: shown, key: event.key, grants: 0 };
+      count.grants += 1;
+      counts.set(name, count);
     }
   });
   await sleep(COUNTED_MS);
   stop();
-  const hottest = [...counts].sort(([, one], [, other]) => other - one).slice(0, SHOWN);
-  return { locks: hottest.map(([key, grants]) => ({ key: textOf(key), grants })) };
+  const hottest = [...counts.values()]
+    .sort((one, other) => other.grants - one.grants)
+    .slice(0, SHOWN);
+  return {
+    locks: hottest.map((lock) => ({ key: textOf(lock.key), grants: lock.grants, db: lock.db })),
+  };
 }

@@ -236,10 +236,13 @@ suite(
             await redis.call("SELECT", 1);
             await redis.call("EVAL", script, 1, "elsewhere");
             await redis.call("SELECT", 0);
-            await redis.call("EVAL", script, 3, "warm", "<b>hot", "<b>hot");
+            await redis.call("EVAL", script, 6, "warm", "warm", ...Array<string>(4).fill("<b>hot"));
             shown = await page.locator("#hottest").innerText();
           }
-          assert.match(shown, /^Most acquired: <b>hot \(\d+\/s\), warm \(\d+\/s\)$/);
+          assert.match(
+            shown,
+            /^Most acquired: <b>hot \(\d+\/s\), warm \(\d+\/s\), elsewhere in database 1 \(\d+\/s\)$/,
+          );
         });
       });
     });

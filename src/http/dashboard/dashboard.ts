@@ -325,8 +325,12 @@ async function showCluster(): Promise<void> {
 /** Locks that are held for a moment each time are seldom in the list. */
 async function showHottest(): Promise<void> {
   const query = tenant.value === "" ? "" : `?tenant=${encodeURIComponent(tenant.value)}`;
-  const { locks } = await ask<{ locks: { key: string; grants: number }[] }>(`v1/hottest${query}`);
-  const names = locks.map(({ key, grants }) => `${brief(key)} (${grants}/s)`).join(", ");
+  const { locks } = await ask<{ locks: (LockName & { grants: number })[] }>(`v1/hottest${query}`);
+  const names = locks
+    .map(
+      ({ db, key, grants }) => `${brief(key)}${db === 0 ? "" : ` in database ${db}`} (${grants}/s)`,
+    )
+    .join(", ");
   const line = find<HTMLElement>("#hottest");
   line.textContent = `Most acquired: ${names || "none in the last second"}`;
   line.title = names;
