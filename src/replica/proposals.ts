@@ -178,7 +178,7 @@ export class Proposals {
     const { level, stateBytesMax } = stamp;
     const isBounded =
       level >= FEATURES.stateBytesMax && stateBytesMax < machine.inspect.stateBytesMax;
-    const redlockQuorum = quorumToLog(machine.inspect, batch.operations, stamp);
+    const redlockQuorum = quorumToLog(machine, batch.operations, stamp);
     const entry: Entry = {
       level,
       nowMs: stamp.nowMs,

@@ -1,6 +1,6 @@
 /** Decides when a leader logs the number of Redlock votes that make a lock; see `machine/keyspace/vote-tally.ts`. */
 import { FEATURES } from "../machine/feature-level.ts";
-import type { Inspector } from "../machine/inspector.ts";
+import type { Machine } from "../machine/machine.ts";
 import { isRedlockDatabase } from "../machine/namespace.ts";
 import type { Operation } from "../machine/operation.ts";
 import { databaseOf } from "../machine/operations/table.ts";
@@ -10,11 +10,12 @@ import { databaseOf } from "../machine/operations/table.ts";
  * for a majority of the nodes. A group without votes logs nothing.
  */
 export function quorumToLog(
-  inspect: Inspector,
+  { inspect, level }: Machine,
   operations: readonly Operation[],
   leader: { readonly level: number; readonly members: number; readonly redlockQuorum: number },
 ): number {
-  if (leader.level < FEATURES.redlockLocks) return 0;
+  // A leader that has not heard from every member since it started stamps a lower level than the one in force.
+  if (Math.max(level, leader.level) < FEATURES.redlockLocks) return 0;
   if (!inspect.hasVotes && !operations.some((each) => isRedlockDatabase(databaseOf(each))))
     return 0;
   // The vote limit ignores the extra node during a replacement, as the clients' lists do [V2].

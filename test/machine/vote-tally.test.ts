@@ -9,7 +9,7 @@ import { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
 import { STATE_TOO_LARGE } from "../../src/machine/error-replies.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
+import { FEATURES, LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { quorumToLog } from "../../src/replica/redlock-quorum.ts";
 import { redlockDatabase } from "../../src/server/server.ts";
@@ -391,12 +391,19 @@ suite("machine/vote-tally", (test) => {
     }
   });
 
+  test("a restarted leader logs the quorum while a member's feature level is unknown", () => {
+    const { machine } = new Ports(0).after(1);
+    const leader = { level: LEAST_FEATURE_LEVEL, members: 3, redlockQuorum: 0 };
+
+    assert.is(quorumToLog(machine, [at(1, lock("k", "alice", LEASE_MS))], leader), 2);
+  });
+
   test("a leader logs the quorum with the first vote, and again only when it changes", () => {
     const rig = new Ports(0);
     const leader = { level: FEATURES.redlockLocks as number, members: 3, redlockQuorum: 0 };
     const vote = at(1, lock("k", "alice", LEASE_MS));
     const logged = (changes: Partial<typeof leader>, ...operations: Operation[]): number =>
-      quorumToLog(rig.machine.inspect, operations, { ...leader, ...changes });
+      quorumToLog(rig.machine, operations, { ...leader, ...changes });
 
     assert.is(logged({}, lock("k", "alice", LEASE_MS)), 0);
     assert.is(logged({ level: FEATURES.redlockLocks - 1 }, vote), 0);

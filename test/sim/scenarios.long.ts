@@ -51,6 +51,12 @@ suite(
   "sim/scenarios",
   (test) => {
     // Their shared lock went with the upgrade, and a writer had the lock beside who read on.
+    test("a restarted leader gives Redlock holders a token while a member is down", () => {
+      const load = { clients: 1, collections: true, short: true, moves: true, redlock: true };
+      const tally = passed("coll-9", { ...load, faults: ["network", "disk", "members"] });
+      assert.ok(tally.of("Redlock tokens") > 0);
+    });
+
     test("who cannot be told that it writes reads on for as long as it was told", () => {
       const tally = passed("upgrade-8", { lockClients: 12 });
       assert.ok(tally.of("requests withdrawn") > 5, `${tally.of("requests withdrawn")} withdrawn`);
