@@ -234,7 +234,7 @@ export interface Transport {
    * no longer named are closed, those to new ones are opened, a changed address is dialled anew.
    */
   setPeers(peers: readonly PeerAddress[]): void;
-  /** True once a peer has rejected this node as removed. Its links may close before the log tells it so. */
+  /** True while a peer rejects this node as removed. Its links may close before the log tells it so. */
   readonly isRemoved?: boolean;
   /** Changes this node's cluster id and the peers that it accepts, after a split. */
   setLineage?(lineage: Lineage): void;

@@ -100,7 +100,6 @@ interface Remembering {
 }
 
 export class PeerTransport implements Transport {
-  isRemoved = false;
   #self: Identity;
   readonly #options: PeerTransportOptions;
   readonly #timing: TransportTiming;
@@ -108,6 +107,8 @@ export class PeerTransport implements Transport {
   readonly #gate: TlsGate | null;
   readonly #peers = new Map<NodeId, Peer>();
   readonly #removed = new Set<NodeId>();
+  /** The peers that have rejected this node as removed, and have not accepted it since. */
+  readonly #removedBy = new Set<NodeId>();
   readonly #seceded = new Set<NodeId>();
   #lineage: Lineage | null = null;
   /** Feature levels that nodes named when they were linked last. */
@@ -179,6 +180,10 @@ export class PeerTransport implements Transport {
     return this.#featureLevels.get(node);
   }
 
+  get isRemoved(): boolean {
+    return [...this.#removedBy].some((node) => this.#peers.has(node));
+  }
+
   hasSeceded(node: NodeId): boolean {
     return this.#seceded.has(node);
   }
@@ -188,7 +193,7 @@ export class PeerTransport implements Transport {
     if (lineage.clusterId === this.#self.clusterId) return;
     this.#self = { ...this.#self, clusterId: lineage.clusterId };
     // Both were facts about the old cluster.
-    this.isRemoved = false;
+    this.#removedBy.clear();
     this.#seceded.clear();
   }
 
@@ -351,6 +356,7 @@ export class PeerTransport implements Transport {
       },
     });
     peer.link = link;
+    this.#removedBy.delete(peer.id);
     this.#featureLevels.set(peer.id, other.featureLevel);
     peer.calls = 0;
     peer.full = false;
@@ -436,7 +442,7 @@ export class PeerTransport implements Transport {
         peer.problem = "waiting for it to connect";
         break;
       case "refused-there":
-        if (outcome.code === "removed") this.isRemoved = true;
+        if (outcome.code === "removed") this.#removedBy.add(peer.id);
         if (outcome.code === "split") this.#seceded.add(peer.id);
         peer.problem = `refused: ${outcome.reason}`;
         this.#problems.warn(node, `${node} at ${address} refuses this node: ${outcome.reason}`);
@@ -518,7 +524,7 @@ export class PeerTransport implements Transport {
         return;
       }
       case "refused-there": {
-        if (outcome.code === "removed") this.isRemoved = true;
+        if (outcome.code === "removed") this.#removedBy.add(outcome.other.node);
         const { node, isEmpty = false } = outcome.other;
         this.#problems.warn(
           `caller ${node}`,

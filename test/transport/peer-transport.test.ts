@@ -286,10 +286,11 @@ suite("transport/peer-transport", (test) => {
       const [one, two] = nodes as [TestNode, TestNode];
 
       one.transport.setPeers([]);
-      await eventually(() => one.events.length === 2, "gone");
+      await eventually(() => one.events.length === 2 && two.transport.isRemoved, "gone");
       one.transport.setPeers([two.address]);
       await eventually(() => allLinked(nodes), "linked again");
 
+      assert.not.ok(two.transport.isRemoved);
       assert.equal(one.events, ["connected 2", "disconnected 2", "connected 2"]);
     });
   });
