@@ -112,6 +112,11 @@ export class Routes {
     return part === undefined ? null : wrongCluster(`user ${name}`, part);
   }
 
+  tenantError(name: string): ErrorReply | null {
+    const part = this.foreign.find(({ tenants }) => tenants.includes(name));
+    return part === undefined ? null : wrongCluster(`tenant ${name}`, part);
+  }
+
   /** Returns false for {@link NO_GROUP}, for a group of another cluster, and for one that this node has not added yet. */
   knows(group: GroupId): boolean {
     return group !== NO_GROUP && findGroup(this.#groups, group) !== undefined;

@@ -5,6 +5,8 @@
 import type { GroupId, Millis } from "../base/ids.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
+import { clusterIdOf } from "../cluster/status.ts";
+import { SPLIT_UNDECIDED } from "../group/error-replies.ts";
 import { wrapSink } from "../group/request.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import type { RoutedSink } from "../router/lane.ts";
@@ -35,13 +37,17 @@ export class CatchUp {
 
   /** Wraps the sink of a change to users or tenants: it gets a successful reply once the change is in force here. */
   onceInForce(sink: RoutedSink): RoutedSink {
+    const cluster = clusterIdOf(this.#node);
     return wrapSink(sink, (reply) => {
       if (isError(reply)) {
         sink.resolve(reply);
         return;
       }
       this.wait([0], (failure) => {
-        sink.resolve(failure === null ? reply : errors.NOT_IN_FORCE_YET);
+        // A change that follows the point of no return of a split is missing from the new cluster.
+        const hasLeft = this.#node.separation.isSeceding || clusterIdOf(this.#node) !== cluster;
+        if (hasLeft) sink.resolve(SPLIT_UNDECIDED);
+        else sink.resolve(failure === null ? reply : errors.NOT_IN_FORCE_YET);
       });
     });
   }

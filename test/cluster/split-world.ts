@@ -129,6 +129,6 @@ export class SplitWorld {
   }
 }
 
-function command(args: readonly string[]): Operation {
+export function command(args: readonly string[]): Operation {
   return { kind: "command", db: 0, args, keys: [], write: true };
 }

@@ -5,11 +5,13 @@ import { OK } from "../../src/base/reply.ts";
 import type { MapChange } from "../../src/machine/cluster-map.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import { departureOf, moveOperation } from "../../src/machine/moves/move-steps.ts";
+import { CatchUp } from "../../src/server/catch-up.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
-import { setNx } from "../replica/world.ts";
+import { acquire, LockClient } from "../replica/lock-world.ts";
+import { Answer, setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
 import { edit, restart } from "./placed-world.ts";
-import { SPLIT, SplitWorld } from "./split-world.ts";
+import { command, SPLIT, SplitWorld } from "./split-world.ts";
 
 const STAYING = "host:7001,host:7002,host:7003";
 const LEAVING = "host:7004,host:7005,host:7006";
@@ -71,6 +73,9 @@ suite("cluster/split", (test) => {
       rig.createTenant(node, `new-${node}`);
       assert.is(rig.run(node, { ...setNx("k", "v"), db: rig.db(`new-${node}`) }), OK);
     }
+    const { routes } = rig.world.node(1).core;
+    assert.match(textOf(routes.tenantError("a")), `has tenant a; connect to ${LEAVING}`);
+    assert.is(routes.tenantError("b"), null);
     assert.is(new Set(rig.databases.values()).size, rig.databases.size);
     assert.match(textOf(rig.admin(1, "paxos.addnode 4 host:4")), "use another id");
     assert.match(changeMap(rig, 1, move(KeySlots.ALL, 1)), "group 1 belongs to another cluster");
@@ -129,6 +134,75 @@ suite("cluster/split", (test) => {
     rig.awaitStage(1, "done");
     world.pass(2_000);
     assertSplit(rig);
+  });
+
+  test("former voters of group 0 leave only after its new voters have checkpointed that change [G1]", () => {
+    const rig = new SplitWorld({ groups: 3 });
+    const { world } = rig;
+    const words = "nodes 1 2 3 tenants a";
+    const followers = [5, 6].map((id) => world.node(id));
+    for (const { disk } of followers) disk.checkpoint = () => undefined;
+    rig.awaitStage(4, "planned", words);
+    assert.is(rig.split(4, `start ${words}`), "OK");
+    world.until("the seal", () => world.node(4).core.routes.map.split?.stage === "sealed", 60_000);
+    world.pass(2_000);
+    const early = rig.split(4, "commit force");
+    world.pass(2_000);
+
+    world.node(4).kill();
+    for (const node of followers) {
+      Reflect.deleteProperty(node.disk, "checkpoint");
+      restart(node);
+    }
+    world.until("group 0 has a leader", () => followers.some((node) => node.leads(0)));
+    assert.match(early, /^TRYAGAIN .* have not stored/);
+    rig.awaitStage(5, "ready", words);
+  });
+
+  test("a leaving node does not acknowledge a change to users that has reached only the old cluster", () => {
+    const rig = new SplitWorld();
+    const { world } = rig;
+    assert.is(rig.record(1, "acl setuser admin on"), OK);
+    rig.prepare(1);
+    world.node(4).disk.ms = 100;
+    world.node(1).admin("paxos.split", "commit");
+    world.until("the commit", () => world.leader(0).core.routes.map.split?.stage === "committed");
+    const remove = (id: number): Answer => {
+      const { core } = world.node(id);
+      const answer = new Answer();
+      const sink = new CatchUp(core).onceInForce(answer);
+      core.group(0).write(command(["acl", "deluser", "admin"]), sink);
+      return answer;
+    };
+
+    assert.match(textOf(world.answered(remove(4))), /^UNKNOWN the cluster was split/);
+    assert.is(world.answered(remove(2)), 0);
+    rig.awaitStage(1, "done");
+    world.pass(2_000);
+    assert.ok(world.node(4).core.catalog.userNames().includes("admin"));
+    assert.is(world.answered(remove(4)), 1);
+  });
+
+  test("both clusters add nodes and replace the old ones", () => {
+    const rig = new SplitWorld();
+    const { world } = rig;
+    rig.complete(1);
+    for (const [old, added, cluster] of [[3, 7, "test"] as const, [6, 8, "test-split1"] as const]) {
+      world.join(added, cluster);
+      assert.is(rig.admin(old - 1, `paxos.addnode ${added} host:${added}`), OK);
+      world.pass(3_000);
+      assert.is(rig.admin(old - 1, `paxos.removenode ${old}`), OK);
+      world.node(old).kill();
+    }
+    for (const id of [1, 4]) world.node(id).kill();
+    for (const id of [7, 8]) restart(world.node(id));
+    world.pass(3_000);
+
+    rig.assertServes([2, 7], ["", "b", "c"]);
+    rig.assertServes([5, 8], ["a"]);
+    rig.assertRejects([7], "a", LEAVING);
+    rig.assertRejects([8], "b", STAYING);
+    for (const id of [7, 8]) assert.is(rig.record(id, "acl setuser admin on"), OK);
   });
 
   test("PAXOS.REMOVENODE gives up leaving nodes that never switch", () => {
@@ -198,6 +272,29 @@ suite("cluster/split", (test) => {
     assert.equal(listed(""), ["2a", "5", "5b"]);
     assert.match(rig.split(3, "commit"), /^TRYAGAIN .* 3 connections are on the wrong side/);
     assert.is(rig.split(3, "commit force"), "OK");
+  });
+
+  test("a forced split ends the sessions on the wrong side, and leaves no request behind", () => {
+    const rig = new SplitWorld();
+    const { world } = rig;
+    rig.prepare(1);
+    const ask = (client: LockClient, owner: string): Answer =>
+      client.ask(acquire("1k", owner, { db: rig.db("a"), bind: true, ttlMs: 0 }));
+    const [holder, stray, waiter] = [1, 2, 5].map((id) => new LockClient(world.node(id))) as [
+      LockClient,
+      LockClient,
+      LockClient,
+    ];
+    assert.ok(Array.isArray(world.answered(ask(holder, "holder"))));
+    ask(stray, "stray");
+    world.pass(100);
+    const waiting = ask(waiter, "waiter");
+    assert.is(rig.split(1, "commit force"), "OK");
+    world.pass(200);
+    for (const client of [holder, stray]) client.close();
+
+    assert.ok(Array.isArray(world.answered(waiting)));
+    for (const { core } of world.up) assert.is(core.locks.cleanups.size, 0);
   });
 
   test("the first nodes can leave, and the new cluster balances itself and splits again", () => {

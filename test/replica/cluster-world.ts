@@ -334,6 +334,8 @@ export class TestNode {
   lineage: Lineage | null = null;
   /** The connections that it reports when a split is planned. */
   connections: ReturnType<NonNullable<CoreOptions["dataConnections"]>> = [];
+  /** The cluster id of its data directory. */
+  cluster = "test";
   boot = 0;
 
   constructor(world: ClusterWorld, id: NodeId, initialMembers: readonly Member[]) {
@@ -372,7 +374,7 @@ export class TestNode {
     const core = new NodeCore({
       self: this.id,
       boot: this.boot,
-      cluster: "test",
+      cluster: this.cluster,
       version: "0.0.0",
       storage: this.disk,
       transport: this.#world.transportOf(this),
@@ -529,8 +531,9 @@ export class ClusterWorld {
   }
 
   /** A node with an empty disk that nobody has added yet; `knows` is whom it dials. */
-  join(id: NodeId): TestNode {
+  join(id: NodeId, cluster = "test"): TestNode {
     const node = new TestNode(this, id, []);
+    node.cluster = cluster;
     this.nodes.push(node);
     node.start();
     return node;
@@ -692,8 +695,8 @@ export class ClusterWorld {
 /** Returns the code with which the handshake of `self` rejects `other` after a split, or null. */
 function refusal(self: TestNode, other: TestNode): string | null {
   if (self.lineage === null && other.lineage === null) return null;
-  const identityOf = ({ id, lineage }: TestNode): Identity => ({
-    ...{ node: id, clusterId: lineage?.clusterId ?? "test", session: String(id), incarnation: "" },
+  const identityOf = ({ id, lineage, cluster }: TestNode): Identity => ({
+    ...{ node: id, clusterId: lineage?.clusterId ?? cluster, session: String(id), incarnation: "" },
     ...{ boot: 1, initialMembers: "", groups: 1, leaseMs: 1, release: "", featureLevel: 0 },
   });
   const known = {

@@ -118,6 +118,10 @@ export class SplitCommand {
     if (cluster.groups.length < ownGroups(this.#map).length) return "a group is being created";
     const plan = planSplit(cluster, split);
     if (plan !== SPLIT_IS_READY) return typeof plan === "string" ? plan : plan.action;
+    // A voter that restarts with an earlier membership would need the votes of nodes that have left [G1].
+    if (this.#context.group(0).hosted?.membersAreSettled !== true) {
+      return "the voters of group 0 have not stored their new membership yet";
+    }
     const healthy = usableNodes(cluster).filter((node) => isLeaving(this.#map, node));
     if (2 * healthy.length > replicaCount(cluster)) return null;
     return `too few of ${nodesText(split.nodes)} are healthy to form a majority`;
