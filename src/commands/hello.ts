@@ -35,7 +35,8 @@ function logIn(
   done: () => Reply,
 ): Plan {
   const foreign = server.foreign.userError(name);
-  if (foreign !== null) return answer(foreign);
+  // A client that ignored the error would go on as the default user, and take its locks in the wrong database [X1].
+  if (foreign !== null) return { kind: "close", reply: foreign };
   const tryAs = (user: User | null): Reply | null => {
     if (user === null || !user.accepts(password, server)) return null;
     if (isKeptOut(user, session)) return errors.TENANT_AT_REDLOCK_PORT;

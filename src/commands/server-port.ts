@@ -103,6 +103,7 @@ export interface ServerPort {
 export interface ForeignPort {
   databaseError(db: number): ErrorReply | null;
   userError(name: string): ErrorReply | null;
+  tenantError(name: string): ErrorReply | null;
 }
 
 /** The distribution of keys over groups and hash slots. The results may be stale. */

@@ -209,8 +209,11 @@ function usageReply(name: string, record: TenantRecord, server: ServerPort): Map
 /** Reports all tenants, or the named one, with a linearizable read of group 0. */
 function planShow(
   name: string | undefined,
+  { foreign }: ServerPort,
   show: (name: string, record: TenantRecord) => Reply,
 ): Plan {
+  const error = name === undefined ? null : foreign.tenantError(name);
+  if (error !== null) return answer(error);
   return askGroup(["tenant", "list"], false, (reply) => {
     if (!Array.isArray(reply)) return reply;
     const shown: Reply[] = [];
@@ -272,7 +275,7 @@ export const tenantSpec = {
       arity: 3,
       summary: "Returns the limits of a tenant",
       arguments: [NAME],
-      plan: ([, , name = ""]) => planShow(name, limitsReply),
+      plan: ([, , name = ""], _session, server) => planShow(name, server, limitsReply),
     },
     {
       ...ofAdmins,
@@ -281,7 +284,7 @@ export const tenantSpec = {
       summary: "Returns the limits of all tenants",
       run: (keyspace) =>
         tenantNames(keyspace).map((name) => [name, recordReply(findTenant(keyspace, name))]),
-      plan: () => planShow(undefined, limitsReply),
+      plan: (_args, _session, server) => planShow(undefined, server, limitsReply),
     },
     {
       ...ofAdmins,
@@ -310,7 +313,7 @@ export const tenantSpec = {
       plan: ([, , name, ...rest], _, server) =>
         rest.length > 0
           ? answer(errors.wrongSubcommandArity("tenant", "usage"))
-          : planShow(name, (one, record) => usageReply(one, record, server)),
+          : planShow(name, server, (one, record) => usageReply(one, record, server)),
     },
     { ...shape, ...helpSubcommand("tenant", HELP_LINES) },
   ],

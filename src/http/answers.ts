@@ -37,6 +37,7 @@ const REFUSALS: readonly (readonly [status: number, description: string, headers
   [409, "The request conflicts with the state of the lock: for example, another owner holds it"],
   [413, "The request body is too large"],
   [415, "The Content-Type is not application/json"],
+  [421, "After a split, another cluster has the user, the tenant or the default databases"],
   [429, "The queue is full, or the tenant has reached a limit", RETRY],
   [503, "The node is temporarily unavailable; retry the request", RETRY],
   [504, "The outcome is unknown: the request may or may not have been executed"],

@@ -131,6 +131,8 @@ function visitedDatabase(
   if (user !== null && user.tenant !== null) return problemOf(notForTenants(spec.name));
   const denied = permissionProblem(request, { spec, args: ["tenant", "get", tenant] }, server);
   if (denied !== null) return denied;
+  const foreign = server.foreign.tenantError(tenant);
+  if (foreign !== null) return problemOf(foreign);
   const detail = `there is no tenant ${tenant}`;
   return server.tenants.database(tenant) ?? { status: 404, code: "NOTENANT", detail };
 }

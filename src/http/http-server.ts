@@ -22,7 +22,7 @@ import { parseBodies, unsupportedMediaType } from "./json-body.ts";
 import { lockRoutes } from "./lock-routes.ts";
 import { Metrics } from "./metrics.ts";
 import { nodeRoutes } from "./node-routes.ts";
-import { logIn, permissionProblem } from "./login.ts";
+import { foreignUserProblem, logIn, permissionProblem } from "./login.ts";
 import { ProblemError, sendProblem, type Problem } from "./problem.ts";
 import { traceRequests } from "./request-traces.ts";
 import { convertFields, VALIDATION_OPTIONS } from "./validation.ts";
@@ -249,7 +249,7 @@ export class HttpServer {
     const usersState = directory.usersState(DEFAULT_USER);
     if (!mayRun(usersState, url === "/v1/activity" ? "lock.list" : "auth")) return STARTING;
     const user = logIn(request, directory);
-    if (user === null) return NEEDS_PASSWORD;
+    if (user === null) return foreignUserProblem(request, directory) ?? NEEDS_PASSWORD;
     this.#connections.used(request.socket, user.tenant?.name ?? null);
     if (user.tenant !== null && !FOR_TENANTS.test(url)) return OF_TENANT;
     if (!user.needsPassword(directory)) {

@@ -38,6 +38,12 @@ export function logIn(request: FastifyRequest, server: ServerPort): User | null 
   return null;
 }
 
+/** For a failed login. Returns the problem if a split has given the user to another cluster, or null. */
+export function foreignUserProblem(request: FastifyRequest, server: ServerPort): Problem | null {
+  const error = server.foreign.userError(parse(request.headers.authorization ?? "").name);
+  return error === null ? null : problemOf(error);
+}
+
 /** For routes that need the permission for a command but do not run it. Returns null if the user may run it. */
 export function permissionProblem(
   request: FastifyRequest,
@@ -74,16 +80,28 @@ function credentials(
   authorization: string,
   server: ServerPort,
 ): readonly [Credentials, ...Credentials[]] {
-  const [, scheme = "", value = ""] = /^(basic|bearer) +(.+)$/i.exec(authorization) ?? [];
-  const isBearer = scheme.toLowerCase() === "bearer";
-  const text = isBearer ? value : Buffer.from(value, "base64").toString("latin1");
-  const [, name = "", password = ""] = /^([^:]*):([^]*)$/.exec(text) ?? [];
+  const { isBearer, text, name, password } = parse(authorization);
   if (isBearer && name === DEFAULT_USER) {
     return [
       [name, password],
       [name, text],
     ];
   }
-  if (isBearer && server.user(name) === null) return [[DEFAULT_USER, text]];
+  // The default user may accept any password. A user of another cluster must not get its locks that way [X1].
+  const isUser = server.user(name) !== null || server.foreign.userError(name) !== null;
+  if (isBearer && !isUser) return [[DEFAULT_USER, text]];
   return [[name === "" ? DEFAULT_USER : name, password]];
+}
+
+function parse(authorization: string): {
+  isBearer: boolean;
+  text: string;
+  name: string;
+  password: string;
+} {
+  const [, scheme = "", value = ""] = /^(basic|bearer) +(.+)$/i.exec(authorization) ?? [];
+  const isBearer = scheme.toLowerCase() === "bearer";
+  const text = isBearer ? value : Buffer.from(value, "base64").toString("latin1");
+  const [, name = "", password = ""] = /^([^:]*):([^]*)$/.exec(text) ?? [];
+  return { isBearer, text, name, password };
 }

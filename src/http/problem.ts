@@ -9,6 +9,7 @@ const STATUS: ReadonlyMap<string, number> = new Map([
   ["NOAUTH", 401],
   ["DENIED", 403],
   ["NOPERM", 403],
+  ["WRONGCLUSTER", 421],
   ["QUEUEFULL", 429],
   ["QUOTA", 429],
   ["UNKNOWN", 504],

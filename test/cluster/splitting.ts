@@ -127,6 +127,7 @@ async function assertApart(cluster: PaxlockCluster): Promise<void> {
   const rejections = [
     [await (await connect(cluster, 1)).call("AUTH", LOGIN.username, LOGIN.password), NEW_NODES],
     [await (await connect(cluster, 2)).call("TENANT", "SET", "orders"), NEW_NODES],
+    [await (await connect(cluster, 2)).call("TENANT", "GET", "orders"), NEW_NODES],
     [await (await connect(cluster, 5)).call("SET", "held:0", "intruder"), FIRST_NODES],
   ] as const;
   for (const [reply, nodes] of rejections) {

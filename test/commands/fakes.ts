@@ -81,7 +81,7 @@ export function fakeServer(
     rememberMasterName: () => undefined,
     nodes: () => 3,
     desiredNodes: () => null,
-    foreign: { databaseError: () => null, userError: () => null },
+    foreign: { databaseError: () => null, userError: () => null, tenantError: () => null },
     runId: "ab".repeat(20),
     groups,
     featureLevel: () => FEATURE_LEVEL,

@@ -1,6 +1,7 @@
 /** Commands that change their connection: password, protocol, names, database, silence. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
+import { wrongCluster } from "../../src/machine/error-replies.ts";
 import { suite } from "../support/suite.ts";
 import { fakeServer, fakeSession, plan, replyOf, textOf } from "./fakes.ts";
 
@@ -24,6 +25,14 @@ suite("commands/session", (test) => {
       assert.match(JSON.stringify(plan(line, session, server)), "CLUSTERDOWN");
     }
     assert.not.ok(session.authenticated);
+  });
+
+  test("a login as a user of another cluster ends the connection, so it cannot go on as the default user [X1]", () => {
+    const reply = wrongCluster("user ann", { cluster: "other", addresses: ["host:7004"] });
+    const server = fakeServer({ foreign: { ...fakeServer().foreign, userError: () => reply } });
+    for (const line of ["AUTH ann x", "HELLO 3 AUTH ann x"]) {
+      assert.equal(plan(line, fakeSession(), server), { kind: "close", reply });
+    }
   });
 
   test("without the password only AUTH, HELLO, RESET and QUIT run", () => {

@@ -1,10 +1,15 @@
-/** The HTTP port of a node that has not read its state yet. */
+/** The HTTP port of a node that cannot serve a request: it is starting, or a split has taken the client away. */
 import { once } from "node:events";
 import { connect } from "node:net";
 import * as assert from "uvu/assert";
+import type { ServerPort } from "../../src/commands/server-port.ts";
+import type { UsersState } from "../../src/commands/unconfirmed-users.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { Settings } from "../../src/config/settings.ts";
+import { Subscriptions } from "../../src/group/subscriptions.ts";
 import { HttpServer } from "../../src/http/http-server.ts";
+import { wrongCluster } from "../../src/machine/error-replies.ts";
+import { fakeServer } from "../commands/fakes.ts";
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 
@@ -15,7 +20,72 @@ function defaultSettings(): Settings {
   return new Settings(loaded.configuration);
 }
 
+/** Serves HTTP for a node that runs no commands. `get` returns the status and the body. */
+async function withNode(
+  node: ServerPort,
+  body: (get: (path: string, authorization?: string) => Promise<string>) => Promise<void>,
+): Promise<void> {
+  const server = new HttpServer(defaultSettings());
+  const port = await freePort();
+  await server.listen(port, ["127.0.0.1"]);
+  server.serve({
+    server: node,
+    events: new Subscriptions(),
+    onAnswered: () => () => undefined,
+    connect: () => {
+      throw new Error("no command may be sent");
+    },
+    traces: null,
+  });
+  try {
+    await body(async (path, authorization) => {
+      const headers = authorization === undefined ? {} : { authorization };
+      const response = await fetch(`http://127.0.0.1:${port}/${path}`, { headers });
+      return `${response.status} ${await response.text()}`;
+    });
+  } finally {
+    await server.close();
+  }
+}
+
 suite("http/starting", (test) => {
+  test("a node with unconfirmed users is not ready, and shows its metrics only if it has no majority", async () => {
+    let state: UsersState = "catching-up";
+    await withNode(fakeServer({ usersState: () => state }), async (get) => {
+      const paths = ["livez", "readyz", "metrics", "v1/activity"];
+      const statuses = async (): Promise<string> =>
+        (await Promise.all(paths.map(async (path) => (await get(path)).slice(0, 3)))).join();
+
+      assert.is(await statuses(), "200,503,503,503");
+      assert.match(await get("v1/locks", `Basic ${btoa("ann:x")}`), /^503 /);
+      state = "no-majority";
+      assert.is(await statuses(), "200,503,200,503");
+      state = "confirmed";
+      assert.is(await statuses(), "200,200,200,200");
+    });
+  });
+
+  test("a user or tenant of the other side of a split gets that cluster's addresses [X1]", async () => {
+    const part = { cluster: "other", addresses: ["host:7004"] };
+    const errorFor = (known: string) => (name: string) =>
+      name === known ? wrongCluster(name, part) : null;
+    const foreign = {
+      databaseError: () => null,
+      userError: errorFor("ann"),
+      tenantError: errorFor("orders"),
+    };
+    await withNode(fakeServer({ foreign }), async (get) => {
+      const responses = [
+        await get("v1/locks", `Basic ${btoa("ann:x")}`),
+        await get("v1/locks", "Bearer ann:x"),
+        await get("v1/locks?tenant=orders"),
+      ];
+      for (const text of responses)
+        assert.match(text, /^421 .*WRONGCLUSTER.*connect to host:7004/, text);
+      assert.match(await get("v1/locks", `Basic ${btoa("bob:x")}`), /^401 /);
+    });
+  });
+
   test("a user is told to come back, not that its password is wrong", async () => {
     const server = new HttpServer(defaultSettings());
     const port = await freePort();
