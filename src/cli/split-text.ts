@@ -9,20 +9,24 @@ export function stageText({ stage, detail }: SplitProgress): string {
   return detail === "" ? "ready; paxlock split completes it" : `ready, but ${detail}`;
 }
 
-export function sideText({ nodes, tenants }: Pick<SplitProgress, "nodes" | "tenants">): string {
-  const names =
-    tenants.length === 0
-      ? "no tenants"
-      : `${tenants.length === 1 ? "tenant" : "tenants"} ${tenants.join(", ")}`;
-  return `nodes ${ranges(nodes)} with ${names}`;
+export function sideText(side: {
+  readonly nodes: readonly number[];
+  readonly tenants: readonly string[];
+  readonly hasDefaultDatabases?: boolean;
+}): string {
+  const { nodes, tenants, hasDefaultDatabases = false } = side;
+  const parts = hasDefaultDatabases ? ["the default databases"] : [];
+  if (tenants.length > 0)
+    parts.push(`${tenants.length === 1 ? "tenant" : "tenants"} ${tenants.join(", ")}`);
+  return `nodes ${ranges(nodes)} with ${parts.join(" and ") || "no tenants"}`;
 }
 
 /** Lists the clusters on the other side of earlier splits, as they were at the time. */
 export function otherClusterLines({ others }: SplitProgress): string[] {
-  return others.map((other) => {
-    const defaults = other.hasDefaultDatabases ? " and the default databases" : "";
-    return `  split from cluster ${other.cluster}: ${sideText(other)}${defaults}, at ${other.addresses.join(",")}`;
-  });
+  return others.map(
+    (other) =>
+      `  other cluster ${other.cluster}: ${sideText(other)}, at ${other.addresses.join(",")}`,
+  );
 }
 
 export function progressLines(progress: SplitProgress): string[] {

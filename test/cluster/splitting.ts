@@ -85,7 +85,7 @@ async function restart(cluster: PaxlockCluster, id: number): Promise<void> {
 
 /** Splits the cluster while node 5 is down and `stray`, a client of the tenant, uses a staying node. */
 async function split(cluster: PaxlockCluster, stray: RespClient): Promise<void> {
-  const at = (id: number): string[] => ["--port", String(cluster.clientPort(id))];
+  const at = (id: number): string[] => ["--address", `127.0.0.1:${cluster.clientPort(id)}`];
   const listed = new RegExp(`^  ${STABLE_NODE} +127\\.0\\.0\\.1:\\d+ +shop +stray$`, "m");
   const dryRun = await runPaxlock([...SPLIT, "--dry-run", ...at(1)]);
   assert.match(
@@ -94,8 +94,21 @@ async function split(cluster: PaxlockCluster, stray: RespClient): Promise<void> 
     dryRun.stderr,
   );
   assert.match(dryRun.stdout, listed);
+  await taken(
+    await connect(cluster, 2),
+    "PAXOS.SPLIT",
+    "START",
+    "NODES",
+    ...NEW_NODES,
+    "TENANTS",
+    "orders",
+  );
+  assert.is(
+    (await runPaxlock(["split", "--cancel", ...at(5)])).stdout,
+    "The split is cancelled.\n",
+  );
 
-  const first = new ManagedProcess(paxlockCommand([...SPLIT, ...at(4)]));
+  const first = new ManagedProcess(paxlockCommand([...SPLIT, ...at(4), ...at(6)]));
   await first.until(() => (first.stdout === "" ? null : true));
   await restart(cluster, 4);
   await first.until(() => (listed.test(first.stdout) ? true : null), 120_000);
@@ -124,6 +137,13 @@ async function assertApart(cluster: PaxlockCluster): Promise<void> {
       return isWell && view.nodes.map(({ node }) => node).join() === nodes.join() ? true : null;
     });
   }
+  const { stdout } = await runPaxlock(["status", "--port", String(cluster.clientPort(6))]);
+  assert.match(stdout, "other cluster paxlock: nodes 1-3 with the default databases, at ");
+  for (const path of ["readyz", "metrics"]) {
+    await eventually(`the new cluster serves /${path}`, async () =>
+      (await fetch(`http://127.0.0.1:${cluster.doorPort(6, "http")}/${path}`)).ok ? true : null,
+    );
+  }
   const rejections = [
     [await (await connect(cluster, 1)).call("AUTH", LOGIN.username, LOGIN.password), NEW_NODES],
     [await (await connect(cluster, 2)).call("TENANT", "SET", "orders"), NEW_NODES],
@@ -140,7 +160,7 @@ async function assertApart(cluster: PaxlockCluster): Promise<void> {
 }
 
 export async function scaleOutAndSplit(startLoads: StartLoads): Promise<void> {
-  await withPaxlockCluster(GROWING, async (cluster, scratch) => {
+  await withPaxlockCluster({ ...GROWING, doors: ["redlock", "http"] }, async (cluster, scratch) => {
     const staying = {
       nodes: FIRST_NODES,
       stableNode: STABLE_NODE,

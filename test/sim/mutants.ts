@@ -874,6 +874,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/moves/move-steps.ts",
     find: "  if (ownership.facts.seal?.closed.includes(to) === true) return null;\n",
     replace: "",
+    known: "mutant-4",
     flags: ["--split", "--short", "--faults=none", "--lock-clients=0"],
   },
   {
