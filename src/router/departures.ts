@@ -72,19 +72,19 @@ export class Departures {
   }
 
   /**
-   * True if a group still contains a node of an older release that has left group 0. Group 0 may have raised its
+   * True if a group still contains a node of an older release that has left group 0. Other groups may have raised their
    * feature level since, and that node would misread a packet or a fence, so the group must be sent neither.
    */
   hasOlderLeaver(group: GroupId): boolean {
-    const { self, members, outbound } = this.#context;
+    const { self, members, groups, outbound } = this.#context;
     const { summary } = this.#context.group(group);
-    if (summary.level >= FEATURES.moveFence) return false;
-    return summary.members.some(
-      ({ id }) =>
-        id !== self &&
-        outbound.featureLevelOf(id) < FEATURES.moveFence &&
-        !members.some((member) => member.id === id),
+    const leavers = summary.members.filter(
+      ({ id }) => id !== self && !members.some((member) => member.id === id),
     );
+    if (leavers.length === 0) return false;
+    // A packet can pass on rows that its source received from any other group.
+    const needed = Math.max(FEATURES.moveFence, ...groups.map((each) => each.summary.level));
+    return summary.level < needed && leavers.some(({ id }) => outbound.featureLevelOf(id) < needed);
   }
 
   /** True if a connected member runs a release that does not support moves. */

@@ -338,9 +338,10 @@ suite("router/moves", (test) => {
     assert.match(textOf(reply), /^TRYAGAIN not all nodes .* release/);
   });
 
-  test("slots wait for a group that still contains a removed node of an older release", () => {
+for (const level of [5, 6]) {
+  test(`slots wait for a group that still contains a removed node of level ${level}`, () => {
     const timings = { policyMs: 5_000 };
-    const world = ClusterWorld.ready({ nodes: 4, featureLevels: { 4: 5 }, timings });
+    const world = ClusterWorld.ready({ nodes: 4, featureLevels: { 4: level }, timings });
     const node = world.node(1);
     world.answered(send(node, set("b", "v")));
     const hasOldNode = (id: number) => node.group(id).members.some((member) => member.id === 4);
@@ -356,6 +357,7 @@ suite("router/moves", (test) => {
     world.node(4).kill();
     assert.is(ended(world, id)?.state, "done");
   });
+}
 
   test("a group is founded while a node is away, outlasts a restart of all, and is emptied again", () => {
     const world = ClusterWorld.ready({ groups: 1 });
