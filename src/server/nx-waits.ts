@@ -32,7 +32,7 @@ const WARNING_INTERVAL_MS: Millis = 60_000;
 interface NxWaitsParts {
   readonly locks: LockService;
   readonly settings: Pick<Settings, "values">;
-  readonly port: Pick<ServerPort, "tenants" | "featureLevel">;
+  readonly port: Pick<ServerPort, "tenants">;
   readonly lockLog: LockLog | null;
   readonly warn: (text: string) => void;
 }
@@ -95,13 +95,15 @@ export class NxWaits {
     const fits = keys.length <= LOCK_KEYS_MAX && value.length <= LOCK_OWNER_BYTES_MAX;
     if (!isCovered || !fits || !maySet(attempt, connection)) return 0;
     const nowMs = locks.context.clock.monotonicMs();
-    if (!this.#isAvailable(nowMs)) return 0;
+    if (!this.#isAvailable(attempt, nowMs)) return 0;
     const totalMs = Math.min(this.#waitMsOf(connection), ttlMs * TTL_PART_MAX);
     return Math.floor(totalMs - (nowMs - pending.startedAtMs));
   }
 
-  #isAvailable(nowMs: Millis): boolean {
-    const level = this.#parts.port.featureLevel();
+  /** Only the level of the keys' own group counts, because an idle group keeps its old level until its next write. */
+  #isAvailable({ db, keys }: NxAttempt, nowMs: Millis): boolean {
+    const { context } = this.#parts.locks;
+    const { level } = context.group(context.routes.groupOf(db, keys[0] ?? "")).summary;
     if (level >= FEATURES.nxWait) return true;
     if (nowMs - this.#warnedAtMs < WARNING_INTERVAL_MS) return false;
     this.#warnedAtMs = nowMs;

@@ -23,7 +23,8 @@ function contend(level: number): { world: ClusterWorld; answers: Answer[]; warni
   const waits = new NxWaits({
     locks: core.locks,
     settings: { values: { nxWaitMs: 5_000, nxWaitKeys: "" } },
-    port: fakeServer({ featureLevel: () => core.group(0).summary.level }),
+    // An idle group keeps the cluster's lowest level down after an upgrade, until its next write.
+    port: fakeServer({ featureLevel: () => FEATURES.nxWait - 1 }),
     lockLog: null,
     warn: (text: string) => warnings.push(text),
   } as unknown as ConstructorParameters<typeof NxWaits>[0]);
@@ -53,7 +54,7 @@ suite("server/nx-waits", (test) => {
     assert.match(warnings[0] ?? "", "nx-wait has no effect until all nodes are upgraded");
   });
 
-  test("at its feature level, SET NX waits", () => {
+  test("SET NX waits once the key's own group has the feature level", () => {
     const { world, answers, warnings } = contend(FEATURES.nxWait);
     assert.equal(
       [waitersOf(world, 0), answers.flatMap(({ replies }) => replies), warnings],

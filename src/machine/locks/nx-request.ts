@@ -8,7 +8,7 @@
  * - Withdrawing it never releases its grant, because a client may learn of the grant with GET and rely on it.
  *
  * Each NX request has its own session, whose id marks the request in operations, waiters and holders. Clients cannot
- * choose such an id, and nodes create one only when all groups have the feature level `nxWait`.
+ * choose such an id, and nodes create one only when the keys' group has the feature level `nxWait`.
  */
 const SESSION_PREFIX = "nx-";
 
