@@ -730,6 +730,12 @@ export const LOCK_DEADLOCKS_KEPT_MAX = 16;
  */
 export const COLLECTION_LOCK_ELEMENTS_MAX = 1_000;
 
+/** Memory that is counted for a hash or sorted set that is a lock, in addition to its elements and holders. */
+export const COLLECTION_LOCK_OVERHEAD_BYTES = 300;
+
+/** Memory that is counted for each holder of a hash or sorted set, in addition to its owner and client. */
+export const COLLECTION_HOLD_OVERHEAD_BYTES = 150;
+
 /**
  * Holders of a hash or sorted set that a new TTL reports as renewed. With more, only the holders whose elements were
  * written are reported. A rate limiter that sets the TTL after every request would otherwise flood the event stream.

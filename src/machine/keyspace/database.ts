@@ -125,7 +125,7 @@ export class Database {
     this.#slotCounts?.add(item.key, -1, 0);
     if (item.content !== null) this.#longLists.delete(item);
     if (item.deadlineMs !== 0) this.#unlinkDeadline(item);
-    this.addBytes(-bytesOf(item.key.length, sizeOf(item)));
+    this.addBytes(-itemBytes(item));
     this.clients.release(item.client);
     this.clean(item);
   }
@@ -206,7 +206,7 @@ export class Database {
     this.#items.add(item.key, item);
     this.#slotCounts?.add(item.key, 1, 0);
     if (item.content !== null) this.resized(item, 0);
-    this.addBytes(bytesOf(item.key.length, sizeOf(item)));
+    this.addBytes(itemBytes(item));
     item.client = this.clients.retain(item.client);
     if (item.deadlineMs === 0) return;
     this.#linkDeadline(item);
@@ -224,4 +224,8 @@ export class Database {
     this.#deadlineSumMs -= item.deadlineMs;
     if (this.#deadlines.size === 0) this.#deadlineSumMs = 0;
   }
+}
+
+function itemBytes(item: Item): number {
+  return bytesOf(item.key.length, sizeOf(item)) + (item.content?.holds?.bytes ?? 0);
 }

@@ -1,5 +1,6 @@
 /** The stored form of the holders of a hash or sorted set. `collection-locks.ts` keeps them up to date. */
 import type { Millis } from "../../base/ids.ts";
+import { COLLECTION_HOLD_OVERHEAD_BYTES, COLLECTION_LOCK_OVERHEAD_BYTES } from "../../base/limits.ts";
 
 /** One owner's hold. It is immutable, so that the undo journal can keep the previous one. */
 export interface CollectionHold {
@@ -15,7 +16,23 @@ export interface CollectionHold {
 }
 
 /** The holds of one key, by owner. The order of the map can differ between replicas; use {@link holdsInOrder}. */
-export type CollectionHolds = Map<string, CollectionHold>;
+export class CollectionHolds extends Map<string, CollectionHold> {
+  /** The memory that the holds count against the limits. */
+  bytes = COLLECTION_LOCK_OVERHEAD_BYTES;
+
+  /** Sets or removes an owner's hold, and returns the change in {@link bytes}. */
+  put(owner: string, hold: CollectionHold | null): number {
+    const growth = holdBytes(hold) - holdBytes(this.get(owner) ?? null);
+    if (hold === null) this.delete(owner);
+    else this.set(owner, hold);
+    this.bytes += growth;
+    return growth;
+  }
+}
+
+export function holdBytes(hold: Pick<CollectionHold, "owner" | "client"> | null): number {
+  return hold === null ? 0 : COLLECTION_HOLD_OVERHEAD_BYTES + hold.owner.length + hold.client.length;
+}
 
 /** Returns the holds in the order in which they were granted. */
 export function holdsInOrder(holds: CollectionHolds): CollectionHold[] {
@@ -43,7 +60,7 @@ export function encodeHolds(holds: CollectionHolds, writtenMs: Millis): string[]
 /** The inverse of {@link encodeHolds}. Returns null for invalid texts. */
 export function decodeHolds(texts: readonly string[], writtenMs: Millis): CollectionHolds | null {
   if (texts.length === 0 || texts.length % TEXTS_PER_HOLD !== 0) return null;
-  const holds: CollectionHolds = new Map();
+  const holds = new CollectionHolds();
   for (let start = 0; start < texts.length; start += TEXTS_PER_HOLD) {
     const fields = texts.slice(start, start + TEXTS_PER_HOLD);
     const [owner = "", mode, epoch, counter, since, deadline, client = ""] = fields;
@@ -51,7 +68,7 @@ export function decodeHolds(texts: readonly string[], writtenMs: Millis): Collec
     if (![epoch, counter, since, deadline].every((text) => Number.isFinite(Number(text)))) {
       return null;
     }
-    holds.set(owner, {
+    holds.put(owner, {
       owner,
       mode,
       tokenEpoch: Number(epoch),

@@ -8,6 +8,9 @@
  *
  * A collection becomes a lock when it has a TTL, and remains one after PERSIST. A collection that has neither a TTL nor
  * holders is not tracked at all, and neither is one on a Redlock port, where it is only a vote.
+ *
+ * Holds count against the memory and tenant limits [K5]. The write has already succeeded when they are granted, so an
+ * owner whose hold does not fit has no token until a later write.
  */
 import type { Millis } from "../../base/ids.ts";
 import {
@@ -19,10 +22,10 @@ import { FEATURES } from "../feature-level.ts";
 import type { Item } from "../keyspace/item.ts";
 import { isDue } from "../keyspace/item.ts";
 import type { Content } from "../keyspace/value-type.ts";
-import { SCANNED_STEPS } from "../keyspace/work-counter.ts";
+import type { WriteLimits } from "../keyspace/write-limits.ts";
 import { isRedlockDatabase } from "../namespace.ts";
-import type { CollectionHold, CollectionHolds } from "./collection-hold.ts";
-import { holdsInOrder } from "./collection-hold.ts";
+import type { CollectionHold } from "./collection-hold.ts";
+import { CollectionHolds, holdBytes, holdsInOrder } from "./collection-hold.ts";
 import type { Claim, Layout } from "./collection-layouts.ts";
 import { layoutOf } from "./collection-layouts.ts";
 import type { Ending, KeyspacePort } from "./keyspace-port.ts";
@@ -31,7 +34,8 @@ import type { LockNotifier } from "./lock-notifier.ts";
 
 interface Host extends KeyspacePort {
   readonly tokenEpoch: number;
-  readonly work: { add(steps: number): void };
+  readonly limits: WriteLimits;
+  scanned: number;
   hasKeysIn(db: number): boolean;
   nextTokenCounter(): number;
 }
@@ -105,7 +109,7 @@ export class CollectionLocks {
     changes.isReplaced = true;
     changes.ending = ending;
     const layout = layoutOf(item.content as Content);
-    for (const hold of changes.holds?.values() ?? []) {
+    for (const hold of item.content?.holds?.values() ?? []) {
       const isOverdue = hold.deadlineMs !== 0 && this.#host.nowMs > hold.deadlineMs;
       // An owner that has removed itself has released the lock, however late.
       const hasEnded = isOverdue
@@ -178,24 +182,26 @@ export class CollectionLocks {
 
   #settle(changes: Changes): void {
     const item = this.#host.database(changes.db).get(changes.key);
-    const holds: CollectionHolds = changes.holds ?? new Map();
+    const holds = changes.holds ?? new CollectionHolds();
     const isLarge = Math.min(holds.size, item?.content?.size ?? 0) > FEW_HOLDERS;
     const renewsAll = changes.elements.size === 0 && holds.size <= COLLECTION_RENEWALS_MAX;
     const isPartial = isLarge && !changes.isReplaced && !renewsAll;
     if (holds.size > 0) this.#notifier.changed(changes.db, changes.key);
     const layout = item === undefined ? null : lockLayoutOf(item, changes);
-    if (item === undefined || layout === null) {
+    const growth = item?.content?.holds === holds ? 0 : holds.bytes;
+    if (item === undefined || layout === null || !this.#fits(changes.db, growth)) {
       for (const hold of holdsInOrder(holds)) this.#end(changes, hold);
       if (item !== undefined) this.#attach(item, null);
       return;
     }
+    this.#attach(item, holds);
     const changed = new Set([...changes.elements].map((element) => layout.ownerOf(element)));
     const owners = new Set(changed);
     if (!isPartial || changed.has(null)) {
       for (const owner of holds.keys()) owners.add(owner);
       for (const element of layout.elements()) owners.add(layout.ownerOf(element));
     }
-    this.#host.work.add(SCANNED_STEPS * owners.size);
+    this.#host.scanned += owners.size;
     // Sorted, because the order of a hash's fields and of the holds can differ between replicas.
     const claims = [...owners]
       .filter((owner) => owner !== null)
@@ -205,7 +211,7 @@ export class CollectionLocks {
       const hold = holds.get(owner);
       if (claim !== null || hold === undefined) continue;
       this.#end(changes, hold);
-      this.#put(holds, owner, null);
+      this.#put(item.db, holds, owner, null);
     }
     for (const { owner, claim } of claims) {
       if (claim === null) continue;
@@ -216,7 +222,12 @@ export class CollectionLocks {
         : isWritten && claim.earlierMs !== null;
       this.#grant(item, holds, { owner, claim, isRenewed });
     }
-    this.#attach(item, holds.size === 0 ? null : holds);
+    if (holds.size === 0) this.#attach(item, null);
+  }
+
+  #fits(db: number, bytes: number): boolean {
+    const { limits } = this.#host;
+    return (limits.checkGrowth(bytes) ?? limits.checkTenant(db, { keys: 0, bytes })) === null;
   }
 
   #end(changes: Changes, hold: CollectionHold): void {
@@ -234,6 +245,8 @@ export class CollectionLocks {
     const before = holds.get(owner);
     const isKept = before !== undefined && (before.mode === mode || mode === "shared");
     if (isKept && before.mode === mode && !isRenewed) return;
+    const client = before?.client ?? host.client;
+    if (before === undefined && !this.#fits(item.db, holdBytes({ owner, client }))) return;
     const hasLease = earlierMs !== null && item.deadlineMs !== 0;
     const hold: CollectionHold = {
       owner,
@@ -242,22 +255,21 @@ export class CollectionLocks {
       tokenCounter: isKept ? before.tokenCounter : host.nextTokenCounter(),
       sinceMs: isKept ? before.sinceMs : host.nowMs,
       deadlineMs: hasLease ? Math.max(1, item.deadlineMs - earlierMs) : 0,
-      client: isKept ? before.client : host.client,
+      client,
     };
     // An upgrade replaces the shared hold, so that every token has a beginning and an end.
     if (before !== undefined && !isKept) {
       this.#notifier.notifyOfCollectionHold("released", item, before, "");
     }
-    this.#put(holds, owner, hold);
+    this.#put(item.db, holds, owner, hold);
     this.#notifier.notifyOfCollectionHold(isKept ? "renewed" : "acquired", item, hold, "");
   }
 
-  #put(holds: CollectionHolds, owner: string, hold: CollectionHold | null): void {
+  /** The holds must be attached to their key. */
+  #put(db: number, holds: CollectionHolds, owner: string, hold: CollectionHold | null): void {
     const before = holds.get(owner) ?? null;
-    const put = (one: CollectionHold | null): void => {
-      if (one === null) holds.delete(owner);
-      else holds.set(owner, one);
-    };
+    const database = this.#host.database(db);
+    const put = (one: CollectionHold | null): void => database.addBytes(holds.put(owner, one));
     put(hold);
     this.#host.undoRecords?.push({ kind: "other", undo: () => put(before) });
   }
@@ -266,9 +278,14 @@ export class CollectionLocks {
     const { content } = item;
     if (content?.holds === undefined || content.holds === holds) return;
     const before = content.holds;
-    content.holds = holds;
-    this.#host.database(item.db).touch(item);
-    this.#host.undoRecords?.push({ kind: "other", undo: () => void (content.holds = before) });
+    const database = this.#host.database(item.db);
+    const attach = (next: CollectionHolds | null): void => {
+      database.addBytes((next?.bytes ?? 0) - (content.holds?.bytes ?? 0));
+      content.holds = next;
+    };
+    attach(holds);
+    database.touch(item);
+    this.#host.undoRecords?.push({ kind: "other", undo: () => attach(before) });
   }
 }
 

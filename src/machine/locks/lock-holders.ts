@@ -1,5 +1,6 @@
 /** The one view of a lock's holders, whichever value type stores them. Every inspection command uses it. */
 import type { Millis } from "../../base/ids.ts";
+import { FEATURES } from "../feature-level.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { holdsInOrder } from "./collection-hold.ts";
@@ -23,10 +24,17 @@ export interface HolderView {
   readonly data: string;
 }
 
-/** Looks up a key for an inspection command, which also sees what its own script or transaction has written. */
+/** Listing a holder takes as long as scanning this many elements. */
+const SCANS_PER_HOLDER = 4;
+
+/**
+ * Looks up a key for an inspection command, which also sees what its own script or transaction has written. A script or
+ * tenant is charged for listing the holders.
+ */
 export function lookupLock(keyspace: Keyspace, db: number, key: string): Item | null {
   const item = keyspace.lookupForRead(db, key);
   keyspace.collections.settleKey(db, key);
+  if (keyspace.level >= FEATURES.lockView) keyspace.scanned += SCANS_PER_HOLDER * holderCount(item);
   return item;
 }
 
@@ -78,8 +86,14 @@ function collectionHolders({ content, deadlineMs }: Item): HolderView[] {
   const layout = layoutOf(content);
   return holdsInOrder(content.holds).map((hold) => {
     const claim = layout?.claimOf(hold.owner, hold);
+    // Listed field by field, because a spread with further fields is twenty times slower.
     return {
-      ...hold,
+      owner: hold.owner,
+      mode: hold.mode,
+      tokenEpoch: hold.tokenEpoch,
+      tokenCounter: hold.tokenCounter,
+      sinceMs: hold.sinceMs,
+      client: hold.client,
       deadlineMs: earlier(hold.deadlineMs, deadlineMs),
       holds: claim?.holds ?? 1,
       permits: claim?.permits ?? 1,

@@ -1,6 +1,6 @@
 /** Locks that are stored as hashes and sorted sets, and the keys that are not locks. */
 import * as assert from "uvu/assert";
-import { COLLECTION_LOCK_ELEMENTS_MAX, COLLECTION_RENEWALS_MAX } from "../../../src/base/limits.ts";
+import { COLLECTION_LOCK_ELEMENTS_MAX, COLLECTION_RENEWALS_MAX, ELEMENT_OVERHEAD_BYTES, VALUE_BYTES_MAX } from "../../../src/base/limits.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { WRONG_TYPE } from "../../../src/machine/error-replies.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
@@ -8,9 +8,9 @@ import { clientScripts } from "../../script/client-scripts.ts";
 import { newEngine } from "../../script/script-fixture.ts";
 import { eventsOf, messagesOf } from "../../support/events.ts";
 import { suite } from "../../support/suite.ts";
-import { localEntry } from "../machine-fixture.ts";
+import { Disk, localEntry } from "../machine-fixture.ts";
 import { commandOf, CommandRig } from "./command-rig.ts";
-import { WAIT } from "./lock-rig.ts";
+import { textOf, WAIT } from "./lock-rig.ts";
 
 const UUID = "0b7e2f0c-1d2e-4f3a-8b4c-5d6e7f8a9b0c";
 const [ONE, TWO] = [`${UUID}:1`, `${UUID}:2`];
@@ -241,6 +241,49 @@ suite("machine/locks/collections", (test) => {
     rig.run("zadd crowd 2 m7", "pexpire crowd 2000");
 
     assert.equal(rig.news(), ["renewed m7"]);
+  });
+
+  test("holders count against the memory limit until they end, also across a rollback, a checkpoint and a move", () => {
+    const [rig, other] = [new CommandRig(0), new CommandRig(1)];
+    const bytes = ({ machine }: Pick<CommandRig, "machine">): number => machine.inspect.stateBytes;
+    rig.run("zadd k 1 a 1 b 1 c");
+    const asData = bytes(rig);
+    rig.run("pexpire k 1000");
+    const asLock = bytes(rig);
+    assert.ok(asLock > asData + 3 * ELEMENT_OVERHEAD_BYTES);
+
+    rig.run("zrem k a", "lock.info k", "del k", `hset big a ${"x".repeat(VALUE_BYTES_MAX)}`);
+    const disk = new Disk();
+    disk.write(rig.machine);
+    rig.move(other);
+    assert.equal([rig, other, { machine: disk.restore() }].map(bytes), [0, asLock, asLock]);
+
+    other.run("zrem k a");
+    other.after(2_000);
+    assert.is(bytes(other), 0);
+  });
+
+  test("[K5] a holder that does not fit into memory gets its token with a later write", () => {
+    const stateBytesMax = 2_000;
+    const rig = new CommandRig(0, { stateBytesMax });
+    rig.run(`set filler ${"x".repeat(1_200)}`);
+    take(rig, "k", "a");
+    assert.ok(rig.machine.inspect.stateBytes <= stateBytesMax);
+    assert.equal(rig.holders("k", "owner"), []);
+
+    rig.run("del filler", "pexpire k 1000");
+
+    assert.equal(rig.holders("k", "owner"), ["a"]);
+  });
+
+  test("a script pays for the holders that it inspects", async () => {
+    const rig = await withLua();
+    rig.run("hset k a 1", "pexpire k 1000");
+    rig.run(`hset k ${Array.from({ length: 2_000 }, (_, index) => `m${index} 1`).join(" ")}`);
+    const inspect = "for i = 1, ARGV[1] do redis.call('lock.check', KEYS[1], 1) end return 1";
+
+    assert.is(rig.lua(inspect, ["k"], 10), 1);
+    assert.match(textOf(rig.lua(inspect, ["k"], 700)), /steps/);
   });
 
   test("a number that SET wrote is a lock until it is incremented", () => {
