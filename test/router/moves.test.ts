@@ -338,26 +338,26 @@ suite("router/moves", (test) => {
     assert.match(textOf(reply), /^TRYAGAIN not all nodes .* release/);
   });
 
-for (const level of [5, 6]) {
-  test(`slots wait for a group that still contains a removed node of level ${level}`, () => {
-    const timings = { policyMs: 5_000 };
-    const world = ClusterWorld.ready({ nodes: 4, featureLevels: { 4: level }, timings });
-    const node = world.node(1);
-    world.answered(send(node, set("b", "v")));
-    const hasOldNode = (id: number) => node.group(id).members.some((member) => member.id === 4);
-    node.admin("paxos.removenode", "4");
-    world.until("node 4 has left group 0", () => !hasOldNode(0));
-    const id = beginMove(world, slotsOf("b", "c"), 1);
-    world.pass(500);
+  for (const level of [5, 6]) {
+    test(`slots wait for a group that still contains a removed node of level ${level}`, () => {
+      const timings = { policyMs: 5_000 };
+      const world = ClusterWorld.ready({ nodes: 4, featureLevels: { 4: level }, timings });
+      const node = world.node(1);
+      world.answered(send(node, set("b", "v")));
+      const hasOldNode = (id: number) => node.group(id).members.some((member) => member.id === 4);
+      node.admin("paxos.removenode", "4");
+      world.until("node 4 has left group 0", () => !hasOldNode(0));
+      const id = beginMove(world, slotsOf("b", "c"), 1);
+      world.pass(500);
 
-    assert.ok(hasOldNode(1));
-    const { version, fence } = node.group(1).summary.ownership;
-    assert.equal([version, fence], [0, undefined]);
-    world.until("node 4 has left group 1", () => !hasOldNode(1));
-    world.node(4).kill();
-    assert.is(ended(world, id)?.state, "done");
-  });
-}
+      assert.ok(hasOldNode(1));
+      const { version, fence } = node.group(1).summary.ownership;
+      assert.equal([version, fence], [0, undefined]);
+      world.until("node 4 has left group 1", () => !hasOldNode(1));
+      world.node(4).kill();
+      assert.is(ended(world, id)?.state, "done");
+    });
+  }
 
   test("a group is founded while a node is away, outlasts a restart of all, and is emptied again", () => {
     const world = ClusterWorld.ready({ groups: 1 });

@@ -1,6 +1,9 @@
 /** The stored form of the holders of a hash or sorted set. `collection-locks.ts` keeps them up to date. */
 import type { Millis } from "../../base/ids.ts";
-import { COLLECTION_HOLD_OVERHEAD_BYTES, COLLECTION_LOCK_OVERHEAD_BYTES } from "../../base/limits.ts";
+import {
+  COLLECTION_HOLD_OVERHEAD_BYTES,
+  COLLECTION_LOCK_OVERHEAD_BYTES,
+} from "../../base/limits.ts";
 
 /** One owner's hold. It is immutable, so that the undo journal can keep the previous one. */
 export interface CollectionHold {
@@ -31,7 +34,9 @@ export class CollectionHolds extends Map<string, CollectionHold> {
 }
 
 export function holdBytes(hold: Pick<CollectionHold, "owner" | "client"> | null): number {
-  return hold === null ? 0 : COLLECTION_HOLD_OVERHEAD_BYTES + hold.owner.length + hold.client.length;
+  return hold === null
+    ? 0
+    : COLLECTION_HOLD_OVERHEAD_BYTES + hold.owner.length + hold.client.length;
 }
 
 /** Returns the holds in the order in which they were granted. */

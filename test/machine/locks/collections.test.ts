@@ -1,6 +1,11 @@
 /** Locks that are stored as hashes and sorted sets, and the keys that are not locks. */
 import * as assert from "uvu/assert";
-import { COLLECTION_LOCK_ELEMENTS_MAX, COLLECTION_RENEWALS_MAX, ELEMENT_OVERHEAD_BYTES, VALUE_BYTES_MAX } from "../../../src/base/limits.ts";
+import {
+  COLLECTION_LOCK_ELEMENTS_MAX,
+  COLLECTION_RENEWALS_MAX,
+  ELEMENT_OVERHEAD_BYTES,
+  VALUE_BYTES_MAX,
+} from "../../../src/base/limits.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { WRONG_TYPE } from "../../../src/machine/error-replies.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";

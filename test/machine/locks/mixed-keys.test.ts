@@ -40,12 +40,22 @@ function drawCommand(random: Prng, db: number): Operation {
   const line = random.pick([
     ...[`set ${key} ${owner} nx px ${ttl}`, `set ${key} ${owner} px ${ttl}`, `incr ${key}`],
     ...[`mset ${key} ${owner} ${other} y`, `append ${key} 1`, `getdel ${key}`, `del ${key}`],
-    ...[`pexpire ${key} ${ttl}`, `pexpire ${key} ${ttl}`, `pexpire ${key} ${ttl}`, `persist ${key}`],
+    ...[
+      `pexpire ${key} ${ttl}`,
+      `pexpire ${key} ${ttl}`,
+      `pexpire ${key} ${ttl}`,
+      `persist ${key}`,
+    ],
     ...[`rename ${key} ${other}`, `copy ${key} ${other} replace`, `zunionstore ${key} 1 ${other}`],
     ...[`hincrby ${key} ${owner} 1`, `hincrby ${key} ${owner} 1`, `hdel ${key} ${owner}`],
     ...[`hset ${key} mode write ${owner}:write 1`, `hset ${key} ${owner} text`],
     ...[`zadd ${key} ${score} ${owner}`, `zadd ${key} ${score} __write__`, `zpopmin ${key}`],
-    ...[`lock.break ${key}`, `lock.revoke ${key}`, `lock.info ${key}`, `lock.release ${key} ${owner}`],
+    ...[
+      `lock.break ${key}`,
+      `lock.revoke ${key}`,
+      `lock.info ${key}`,
+      `lock.release ${key} ${owner}`,
+    ],
     ...[`lock.acquire ${key} ${owner} ${ttl}`, `lock.acquire ${key} ${owner} ${ttl} shared`],
     random.chance(1, 4) ? "flushdb" : `lock.token ${key}`,
   ]);
