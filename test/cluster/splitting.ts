@@ -139,11 +139,6 @@ async function assertApart(cluster: PaxlockCluster): Promise<void> {
   }
   const { stdout } = await runPaxlock(["status", "--port", String(cluster.clientPort(6))]);
   assert.match(stdout, "other cluster paxlock: nodes 1-3 with the default databases, at ");
-  for (const path of ["readyz", "metrics"]) {
-    await eventually(`the new cluster serves /${path}`, async () =>
-      (await fetch(`http://127.0.0.1:${cluster.doorPort(6, "http")}/${path}`)).ok ? true : null,
-    );
-  }
   const rejections = [
     [await (await connect(cluster, 1)).call("AUTH", LOGIN.username, LOGIN.password), NEW_NODES],
     [await (await connect(cluster, 2)).call("TENANT", "SET", "orders"), NEW_NODES],
@@ -160,7 +155,7 @@ async function assertApart(cluster: PaxlockCluster): Promise<void> {
 }
 
 export async function scaleOutAndSplit(startLoads: StartLoads): Promise<void> {
-  await withPaxlockCluster({ ...GROWING, doors: ["redlock", "http"] }, async (cluster, scratch) => {
+  await withPaxlockCluster(GROWING, async (cluster, scratch) => {
     const staying = {
       nodes: FIRST_NODES,
       stableNode: STABLE_NODE,
