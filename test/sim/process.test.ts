@@ -54,4 +54,21 @@ suite("sim/process", (test) => {
     events.runUntil(5_000);
     assert.equal(ran, []);
   });
+
+  // A removed node ran on after the faults had ended, and its subscribers waited forever.
+  test("a process that is killed during a stall dies even if it is resumed first", () => {
+    const events = new EventQueue();
+    const process = new SimProcess(events, { turnUs: 0 }, () => undefined);
+    process.stallAfter(1, 1_000);
+    events.in(500, () => {
+      process.kill();
+      process.resume();
+    });
+    process.enter(() => {
+      process.read();
+      process.called();
+    });
+
+    assert.is(process.alive, false);
+  });
 });

@@ -40,6 +40,8 @@ export class SimProcess {
   /** What came while it was paused, in that order. */
   #held: (() => void)[] = [];
   #callsUntilKilled = 0;
+  /** True once it was killed in the middle of something. Unlike an armed crash, that cannot be called off. */
+  #isDoomed = false;
   #readingsUntilStall = 0;
   #stallUs = 0;
   #stalledUntilUs = 0;
@@ -98,6 +100,7 @@ export class SimProcess {
 
   /** Dies now, unless it is in the middle of something: then at its next call of a port. */
   kill(): void {
+    this.#isDoomed = true;
     if (this.#busy) this.#callsUntilKilled = 1;
     else this.#die();
   }
@@ -118,7 +121,7 @@ export class SimProcess {
   resume(): void {
     this.#pausedUntilUs = 0;
     this.#takeUp();
-    this.#callsUntilKilled = 0;
+    this.#callsUntilKilled = this.#isDoomed ? 1 : 0;
     this.#readingsUntilStall = 0;
   }
 
