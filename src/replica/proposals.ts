@@ -187,7 +187,9 @@ export class Proposals {
         level >= FEATURES.binaryInternalOperations
           ? batch.operations
           : batch.operations.map((operation) => downgrade(operation, level)),
-      clients: level >= FEATURES.clientIdentity ? batch.clients : undefined,
+      // A leader that has not heard from every member since it started stamps a lower level than the one in force.
+      clients:
+        Math.max(level, machine.level) >= FEATURES.clientIdentity ? batch.clients : undefined,
       proposal,
       origins: batch.origins.length === 0 ? NO_ORIGINS : batch.origins,
       ...(isBounded ? { stateBytesMax } : {}),

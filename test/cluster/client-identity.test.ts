@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
 import type { ReplySink } from "../../src/group/request.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
+import { FEATURES, LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
 import { setNx } from "../replica/world.ts";
@@ -44,6 +44,19 @@ suite("cluster/client-identity", (test) => {
     assert.equal(loggedFor(world, admin("paxos.replicas", "3")), ["placement-change"]);
     assert.equal(loggedFor(world, admin("paxos.balance", "on")), ["placement-change"]);
     assert.equal(loggedFor(world, admin("paxos.removenode", "4")), ["placement-change"]);
+  });
+
+  test("a leader that has not heard from one member since it restarted still logs clients", () => {
+    const world = ClusterWorld.ready({ nodes: 3 });
+    assert.equal(loggedFor(world, write), ["set"]);
+    for (const node of world.up) node.kill();
+    const levelOf = world.featureLevelOf.bind(world);
+    world.featureLevelOf = (id) => (id === 3 ? LEAST_FEATURE_LEVEL : levelOf(id));
+    for (const id of [1, 2]) world.node(id).start();
+    world.until("the group has a leader", () => world.allLed());
+    const writeAnother = ({ core }: TestNode, sink: ReplySink): void =>
+      core.group(0).write(setNx("another", "v"), sink);
+    assert.equal(loggedFor(world, writeAnother), ["set"]);
   });
 
   test("while one member is older, requests succeed and the log names no client", () => {
