@@ -29,6 +29,7 @@ const layers = [
   { folder: "transport", rank: 2, pure: false, holds: "peer connections, TLS" },
   { folder: "config", rank: 2, pure: false, holds: "configuration options" },
   { folder: "storage", rank: 3, pure: false, holds: "log and checkpoint files" },
+  { folder: "history", rank: 3, pure: false, packages: ["mongodb", "pg"], holds: "history databases" },
   { folder: "group", rank: 3, pure: false, ports: true, holds: "the interface of a Paxos group" },
   { folder: "replica", rank: 4, pure: false, ports: true, holds: "hosts Paxos groups" },
   { folder: "router", rank: 4, pure: false, ports: true, holds: "sends requests to groups" },
@@ -48,7 +49,6 @@ const layers = [
     packages: ["@fastify/swagger", "fastify", "prom-client"],
     holds: "HTTP API, metrics, dashboard",
   },
-  { folder: "history", rank: 7, pure: false, holds: "audit export" },
   {
     folder: "node",
     rank: 8,

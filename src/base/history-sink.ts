@@ -1,0 +1,100 @@
+/**
+ * The interface between the history outbox and the databases that store its events.
+ *
+ * Each group's events form a *stream* with consecutive sequence numbers. A sink keeps one *cursor* per stream: the
+ * number of the last event that it has stored or counted as lost.
+ */
+import type { Millis, WallMillis } from "./ids.ts";
+
+/** The events that end a hold. `lost` means that the holder's session ended. */
+export const HISTORY_END_KINDS = ["released", "expired", "broken", "lost"] as const;
+
+/** The events that end a request without a grant. */
+export const HISTORY_DENIAL_KINDS = ["rejected", "timed-out", "cancelled", "deadlock"] as const;
+
+export const HISTORY_KINDS = [
+  "granted",
+  "queued",
+  "renewed",
+  "revoked",
+  ...HISTORY_END_KINDS,
+  ...HISTORY_DENIAL_KINDS,
+  "admin",
+] as const;
+
+export type HistoryKind = (typeof HISTORY_KINDS)[number];
+
+export interface HistoryClient {
+  readonly address: string;
+  readonly name: string;
+  readonly user: string;
+}
+
+/**
+ * Strings hold one byte per character, as clients sent them, and are empty where they do not apply. A hold is
+ * identified by its tenant, database, key and token. It has one `granted` event and one event that ends it.
+ */
+export interface HistoryEvent {
+  /** The position in the stream, starting at 1. */
+  readonly sequence: number;
+  readonly kind: HistoryKind;
+  /** The leader's wall clock. It can go backwards after a failover. */
+  readonly wallMs: WallMillis;
+  /** Orders the events of a key, also across streams. Events with the same version are ordered by `sequence`. */
+  readonly version: number;
+  readonly tenant: string;
+  /** The database number that clients see, so 0 for a tenant. */
+  readonly db: number;
+  readonly key: string;
+  readonly owner: string;
+  readonly token: string;
+  readonly mode: string;
+  /** The remaining or requested lease. Null if it never expires or does not apply. */
+  readonly leaseMs: Millis | null;
+  /** The time that the request spent in the queue. Null unless the event ends a wait. */
+  readonly waitedMs: Millis | null;
+  /** Links a `queued` event to the event that ends the wait. Unique for the key. Empty for other events. */
+  readonly request: string;
+  /** The reason for a break, revocation or denial, or the administrative action. Never contains a password. */
+  readonly detail: string;
+  /** The holder or requester. Sinks encode a repeated object only once per batch. */
+  readonly client: HistoryClient | null;
+  /** The client that broke or revoked the lock, or performed the administrative action. */
+  readonly actor: HistoryClient | null;
+}
+
+export interface HistoryBatch {
+  /** The ID of the cluster that exports the events. */
+  readonly cluster: string;
+  /** Unique among all streams of all clusters. It stays the same when the cluster is split. */
+  readonly stream: string;
+  /** The cursor that the exporter last received from the sink. */
+  readonly after: number;
+  /** At least one event, numbered consecutively. Any events between `after` and the first one are lost. */
+  readonly events: readonly HistoryEvent[];
+}
+
+/** A sink's progress in one stream, according to the outbox. */
+export interface StreamProgress {
+  readonly stream: string;
+  /** The last sequence number before the sink was added. Earlier events are not a gap. */
+  readonly start: number;
+  /** The last sequence number that the sink is known to have stored. */
+  readonly confirmed: number;
+}
+
+/**
+ * A sink connects when it is first used, and again after a failure. Any method may reject with an error whose message
+ * names the cause and contains no password. The caller then retries later, starting with `cursor`.
+ */
+export interface HistorySink {
+  cursor(progress: StreamProgress): Promise<number>;
+  /**
+   * Durably stores a batch and records any gap before it, provided that the cursor is still `batch.after`. Returns the
+   * cursor in either case, so two exporters of one stream never store an event twice.
+   */
+  store(batch: HistoryBatch): Promise<number>;
+  /** Deletes events that are older than `keepMs`; null keeps them forever. Call it at startup and then hourly. */
+  expire(cluster: string, keepMs: Millis | null): Promise<void>;
+  close(): Promise<void>;
+}

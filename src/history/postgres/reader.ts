@@ -1,0 +1,198 @@
+/**
+ * Answers questions about the history in PostgreSQL. It never writes, so it can use a read replica.
+ *
+ * Queries take byte strings, and results contain stored text (see `stored-text.ts`). The caller must check that the
+ * user may see the tenant and the keys.
+ */
+import type { HistoryClient, HistoryKind } from "../../base/history-sink.ts";
+import type { Millis, WallMillis } from "../../base/ids.ts";
+import { storedText } from "../stored-text.ts";
+import { PostgresConnection } from "./connection.ts";
+import { SPAN_MAX } from "./store.ts";
+
+/** Without a key or an owner, a query returns only these kinds. They match the index `lock_events_notable`. */
+export const NOTABLE_KINDS = ["expired", "broken", "revoked", "lost", "deadlock", "admin"] as const;
+
+/** Both ends are included. */
+export interface Period {
+  readonly cluster: string;
+  readonly fromMs: WallMillis;
+  readonly toMs: WallMillis;
+}
+
+export interface HoldQuery extends Period {
+  readonly tenant: string;
+  readonly key: string;
+  readonly db?: number | undefined;
+  readonly owner?: string | undefined;
+  readonly limit: number;
+}
+
+export interface EventQuery extends Period {
+  /** Undefined for all tenants, which makes a query by key slower. */
+  readonly tenant?: string | undefined;
+  readonly key?: string | undefined;
+  readonly db?: number | undefined;
+  readonly owner?: string | undefined;
+  readonly kinds?: readonly HistoryKind[] | undefined;
+  /** The last event of the previous page. */
+  readonly before?: Pick<StoredEvent, "timeMs" | "stream" | "sequence"> | undefined;
+  readonly limit: number;
+}
+
+interface StoredLock {
+  readonly tenant: string;
+  readonly db: number;
+  readonly key: string;
+  readonly owner: string;
+  readonly mode: string;
+  readonly client: HistoryClient | null;
+}
+
+export interface StoredEvent extends StoredLock {
+  readonly timeMs: WallMillis;
+  readonly kind: HistoryKind;
+  readonly stream: number;
+  readonly sequence: number;
+  readonly version: number;
+  readonly token: string | null;
+  readonly leaseMs: Millis | null;
+  readonly waitedMs: Millis | null;
+  readonly request: string;
+  readonly detail: string;
+  readonly actor: HistoryClient | null;
+}
+
+export interface StoredHold extends StoredLock {
+  readonly token: string;
+  /** Null if the grant was not recorded, so the hold may have begun after the period. */
+  readonly acquiredMs: WallMillis | null;
+  readonly endedMs: WallMillis | null;
+  /** `held`, `revoked`, the kind of the event that ended the hold, or `unknown` if its end may be in a gap. */
+  readonly status: string;
+}
+
+export interface StoredGap {
+  /** Null if the gap is at the start of its stream. */
+  readonly fromMs: WallMillis | null;
+  readonly toMs: WallMillis;
+  readonly missing: number;
+}
+
+const toMs = (time: string): string => `(extract(epoch FROM ${time}) * 1000)::float8`;
+
+const clientOf = (id: string): string =>
+  `(SELECT json_build_object('address', address, 'name', name, 'user', username)
+    FROM paxlock.clients WHERE id = ${id})`;
+
+/** Every statement takes the cluster and the period as its first three parameters. */
+const CLUSTER = "(SELECT number FROM paxlock.clusters WHERE id = $1)";
+const FROM = "$2::timestamptz";
+const TO = "$3::timestamptz";
+
+const HOLD_COLUMNS = "tenant, db, resource, owner, mode, client, token, acquired_at, ended_at, status";
+
+const OF_LOCK = `resource = $4 AND tenant = $5 AND cluster = ${CLUSTER}
+  AND ($6::smallint IS NULL OR db = $6) AND ($7::text IS NULL OR owner = $7)`;
+
+const OTHER_EXCLUSIVE_EVENT = `SELECT FROM paxlock.lock_events AS e
+  WHERE (e.resource, e.tenant, e.cluster, e.db) = (l.resource, l.tenant, l.cluster, l.db) AND e.mode = 'exclusive'`;
+
+/**
+ * A hold that overlaps the period ended at most 16^span ms after it. Searching each span separately therefore reads
+ * few rows, however many holds the key has and however long they lasted.
+ *
+ * A hold whose grant or end is missing is left out if the tokens of other holds prove that it lies outside the period.
+ */
+const HOLDS = `
+  SELECT tenant, db, resource AS key, owner, mode, ${clientOf("client")} AS client, token::text, status,
+    ${toMs("acquired_at")} AS "acquiredMs", ${toMs("ended_at")} AS "endedMs"
+  FROM (
+    SELECT ended.* FROM generate_series(1, ${SPAN_MAX}) AS spans (n), LATERAL (
+      SELECT ${HOLD_COLUMNS} FROM paxlock.lock_holds
+      WHERE ${OF_LOCK} AND span = n AND acquired_at <= ${TO}
+        AND ended_at BETWEEN ${FROM} AND ${TO} + 16 ^ n * interval '1 ms'
+      ORDER BY ended_at DESC, token DESC LIMIT $8
+    ) AS ended
+    UNION ALL
+    SELECT ${HOLD_COLUMNS} FROM paxlock.locks AS l
+    WHERE ${OF_LOCK} AND CASE
+      WHEN acquired_at > ${TO} OR ended_at < ${FROM} THEN false
+      WHEN acquired_at IS NULL THEN NOT EXISTS (
+        ${OTHER_EXCLUSIVE_EVENT} AND e.token < l.token AND e.time > ${TO} AND e.time <= l.ended_at)
+      WHEN status = 'unknown' THEN NOT EXISTS (
+        ${OTHER_EXCLUSIVE_EVENT} AND e.token > l.token AND e.time >= l.acquired_at AND e.time < ${FROM})
+      ELSE true END
+    ORDER BY ended_at DESC, token DESC LIMIT $8
+  ) AS holds
+  ORDER BY holds.token`;
+
+const GAPS = `
+  SELECT ${toMs("from_time")} AS "fromMs", ${toMs("to_time")} AS "toMs",
+    (last_sequence - first_sequence + 1)::float8 AS missing
+  FROM paxlock.gaps
+  WHERE cluster = ${CLUSTER} AND greatest(from_time, to_time) >= ${FROM}
+    AND (from_time IS NULL OR least(from_time, to_time) <= ${TO})
+  ORDER BY to_time DESC LIMIT 100`;
+
+export class HistoryReader {
+  readonly #connection: PostgresConnection;
+
+  constructor(url: string) {
+    this.#connection = new PostgresConnection(url);
+  }
+
+  /** Returns the newest matching events, newest first by wall time. */
+  async events(query: EventQuery): Promise<StoredEvent[]> {
+    const { tenant, key, db, owner, kinds, before, limit } = query;
+    const values: unknown[] = [];
+    const bind = (value: unknown): string => `$${3 + values.push(value)}`;
+    const conditions = [`cluster = ${CLUSTER}`, `time BETWEEN ${FROM} AND ${TO}`];
+    for (const [column, bytes] of Object.entries({ tenant, resource: key, owner })) {
+      if (bytes !== undefined) conditions.push(`${column} = ${bind(storedText(bytes))}`);
+    }
+    if (db !== undefined) conditions.push(`db = ${bind(db)}`);
+    if (kinds !== undefined) conditions.push(`kind = ANY (${bind(kinds)})`);
+    if (key === undefined && owner === undefined) {
+      conditions.push(`kind IN (${NOTABLE_KINDS.map((kind) => `'${kind}'`).join(", ")})`);
+    } else {
+      conditions.push("kind <> 'admin'");
+    }
+    if (before !== undefined) {
+      const time = `${bind(new Date(before.timeMs).toISOString())}::timestamptz`;
+      const position = `${bind(before.stream)}, ${bind(before.sequence)}`;
+      conditions.push(`time <= ${time} AND (time, stream, sequence) < (${time}, ${position})`);
+    }
+    const statement = `
+      SELECT ${toMs("time")} AS "timeMs", kind, stream, sequence::float8, version::float8, tenant, db, resource AS key,
+        owner, token::text, mode, lease_ms::float8 AS "leaseMs", waited_ms::float8 AS "waitedMs", request, detail,
+        ${clientOf("e.client")} AS client, ${clientOf("e.actor")} AS actor
+      FROM paxlock.lock_events AS e WHERE ${conditions.join(" AND ")}
+      ORDER BY time DESC, stream DESC, e.sequence DESC LIMIT ${bind(limit)}`;
+    return this.#select(statement, query, values);
+  }
+
+  /** Returns the holds that overlap the period, in order of token. Above the limit, it drops those that ended first. */
+  async holds(query: HoldQuery): Promise<StoredHold[]> {
+    const { key, tenant, db = null, owner, limit } = query;
+    const storedOwner = owner === undefined ? null : storedText(owner);
+    return this.#select(HOLDS, query, [storedText(key), storedText(tenant), db, storedOwner, limit]);
+  }
+
+  /** Returns the latest gaps that overlap the period. */
+  async gaps(period: Period): Promise<StoredGap[]> {
+    return this.#select(GAPS, period, []);
+  }
+
+  async close(): Promise<void> {
+    await this.#connection.close();
+  }
+
+  async #select<Row>(text: string, period: Period, values: readonly unknown[]): Promise<Row[]> {
+    if ((await this.#connection.schemaVersion()) === 0) {
+      throw new Error("the history database is empty, because no node has written to it yet");
+    }
+    const times = [period.fromMs, period.toMs].map((ms) => new Date(ms).toISOString());
+    return this.#connection.query<Row>(text, [period.cluster, ...times, ...values]);
+  }
+}

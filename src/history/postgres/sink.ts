@@ -1,0 +1,114 @@
+/** Stores history in PostgreSQL. */
+import { present } from "../../base/assert.ts";
+import type { HistoryBatch, HistorySink, StreamProgress } from "../../base/history-sink.ts";
+import type { Millis, WallMillis } from "../../base/ids.ts";
+import { PostgresConnection } from "./connection.ts";
+import { migrationStatement, SCHEMA_VERSION } from "./migrations.ts";
+import { createPartitionsStatement, DAY_MS, EXPIRE } from "./partitions.ts";
+import { encodeBatch, STORE_EVENTS, STORE_GAP } from "./store.ts";
+
+/** The SQLSTATEs of a unique violation, a serialisation failure and a deadlock: another exporter got there first. */
+const CONFLICTS: readonly unknown[] = ["23505", "40001", "40P01"];
+const ATTEMPTS = 3;
+
+export class PostgresSink implements HistorySink {
+  readonly #connection: PostgresConnection;
+  /** The clusters and the days whose rows and partitions are known to exist. */
+  readonly #prepared = new Set<string | WallMillis>();
+
+  constructor(url: string) {
+    this.#connection = new PostgresConnection(url);
+  }
+
+  async cursor({ stream, start }: StreamProgress): Promise<number> {
+    await this.#migrate();
+    await this.#connection.query(
+      `INSERT INTO paxlock.streams (id, sequence) SELECT $1, $2
+       WHERE NOT EXISTS (SELECT FROM paxlock.streams WHERE id = $1) ON CONFLICT DO NOTHING`,
+      [stream, start],
+    );
+    return this.#readCursor(stream);
+  }
+
+  async store(batch: HistoryBatch): Promise<number> {
+    const { cluster, stream, after, events } = batch;
+    const first = present(events[0], "a batch has events");
+    const last = events.at(-1) ?? first;
+    await this.#addCluster(cluster);
+    await this.#addPartitions(batch);
+    const before = first.sequence - 1;
+    const isStored =
+      (before === after ||
+        (await this.#advance(STORE_GAP, [cluster, stream, after, before, first.wallMs]))) &&
+      (await this.#advance(STORE_EVENTS, [
+        ...[cluster, stream, before, last.sequence, last.wallMs],
+        ...encodeBatch(batch),
+      ]));
+    if (isStored) return last.sequence;
+    await this.#migrate();
+    return this.#readCursor(stream);
+  }
+
+  async expire(cluster: string, keepMs: Millis | null): Promise<void> {
+    await this.#migrate();
+    await this.#addCluster(cluster);
+    await this.#connection.query(
+      "UPDATE paxlock.clusters SET keep = $2::bigint * interval '1 ms' WHERE id = $1",
+      [cluster, keepMs],
+    );
+    await this.#connection.query(EXPIRE);
+  }
+
+  async close(): Promise<void> {
+    await this.#connection.close();
+  }
+
+  /** Also forgets what was prepared, because the database may have been replaced or a partition dropped. */
+  async #migrate(): Promise<void> {
+    this.#prepared.clear();
+    const found = await this.#connection.schemaVersion();
+    for (let version = found + 1; version <= SCHEMA_VERSION; version += 1) {
+      await this.#connection.query(migrationStatement(version));
+    }
+  }
+
+  async #addCluster(cluster: string): Promise<void> {
+    if (this.#prepared.has(cluster)) return;
+    await this.#connection.query(
+      `INSERT INTO paxlock.clusters (id) SELECT $1
+       WHERE NOT EXISTS (SELECT FROM paxlock.clusters WHERE id = $1) ON CONFLICT DO NOTHING`,
+      [cluster],
+    );
+    this.#prepared.add(cluster);
+  }
+
+  async #addPartitions({ events }: HistoryBatch): Promise<void> {
+    for (const { wallMs } of events) {
+      const day = Math.floor(wallMs / DAY_MS) * DAY_MS;
+      if (this.#prepared.has(day)) continue;
+      await this.#connection.query(createPartitionsStatement(day));
+      this.#prepared.add(day);
+    }
+  }
+
+  /** Returns false if the statement found another cursor or schema version, and so did nothing. */
+  async #advance(statement: string, values: readonly unknown[]): Promise<boolean> {
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        return (await this.#connection.query(statement, values)).length > 0;
+      } catch (error) {
+        const { code } = error as { code?: unknown };
+        if (attempt === ATTEMPTS || !CONFLICTS.includes(code)) throw error;
+      }
+    }
+  }
+
+  async #readCursor(stream: string): Promise<number> {
+    const [row] = await this.#connection.query<{ sequence: string }>(
+      "SELECT sequence FROM paxlock.streams WHERE id = $1",
+      [stream],
+    );
+    if (row === undefined) throw new Error("the history database has lost the cursor of a stream");
+    return Number(row.sequence);
+  }
+}
