@@ -11,7 +11,7 @@ import { mermaid } from "../tidy/layers.cjs";
 import { readMarkdown } from "../tidy/markdown.ts";
 import { README, readPages } from "../tidy/pages.ts";
 import { shownFiles, taskOf, type Task } from "./blocks.ts";
-import { withPostgres } from "./postgres.ts";
+import { withPostgres } from "../support/postgres.ts";
 import { Stage } from "./stage.ts";
 import type { Step } from "./transcript.ts";
 
@@ -186,7 +186,7 @@ suite(
     test(`the programs of ${FENCING} update a PostgreSQL row, which rejects a late owner`, async () => {
       const plan = plans.find(({ path }) => path === FENCING);
       assert.ok(plan);
-      await withPostgres(async (variables) => {
+      await withPostgres(async ({ variables }) => {
         await withStage(async (stage) => {
           Object.assign(stage.variables, variables);
           await performAll(plan, stage);

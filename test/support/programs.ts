@@ -15,6 +15,7 @@ const packages = {
   initdb: "postgresql",
   javac: "default-jdk-headless",
   make: "make",
+  mongod: "mongodb",
   mvn: "maven",
   php: "php-cli php-redis php-symfony-lock",
   psql: "postgresql-client",
@@ -80,5 +81,9 @@ export function findProgram(program: Program): string | null {
 export function missingPrograms(needed: readonly Program[]): string[] {
   return needed
     .filter((program) => findProgram(program) === null)
-    .map((program) => `${program} is not installed (apt-get install ${packages[program]})`);
+    .map((program) => {
+      // Debian has no MongoDB package.
+      const install = program === "mongod" ? "micromamba create -c conda-forge" : "apt-get install";
+      return `${program} is not installed (${install} ${packages[program]})`;
+    });
 }

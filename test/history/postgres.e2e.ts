@@ -1,0 +1,235 @@
+/** The PostgreSQL sink and reader, against a real server. */
+import { createHash } from "node:crypto";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import fc from "fast-check";
+import * as assert from "uvu/assert";
+import { MIGRATIONS } from "../../src/history/postgres/migrations.ts";
+import { DAY_MS } from "../../src/history/postgres/partitions.ts";
+import { HistoryReader } from "../../src/history/postgres/reader.ts";
+import { PostgresSink } from "../../src/history/postgres/sink.ts";
+import { storedText } from "../../src/history/stored-text.ts";
+import type { Postgres } from "../support/postgres.ts";
+import { withPostgres } from "../support/postgres.ts";
+import { suite } from "../support/suite.ts";
+import type { EventFields } from "./events.ts";
+import { ALICE, append, AWKWARD_TEXTS, batchOf, BOB, cursorOf, START_MS } from "./events.ts";
+
+const ALWAYS = { cluster: "c1", fromMs: 0, toMs: START_MS + 1_000 * DAY_MS, limit: 1_000 };
+
+interface World {
+  readonly postgres: Postgres;
+  readonly url: string;
+  readonly sink: PostgresSink;
+  /** A second exporter. */
+  readonly rival: PostgresSink;
+  readonly reader: HistoryReader;
+  /** The token and status of each hold of a key at a time. */
+  readonly holdsAt: (atMs: number, key?: string) => Promise<string[]>;
+}
+
+const CASES: Record<string, (world: World) => Promise<void>> = {
+  async "two exporters store a batch once"({ sink, rival, reader }) {
+    assert.equal(await Promise.all([cursorOf(sink, "s"), cursorOf(rival, "s")]), [0, 0]);
+    const batch = batchOf("s", 0, [
+      { token: "1", leaseMs: 500, waitedMs: 3 },
+      { kind: "broken", token: "1", atMs: 7, actor: BOB, detail: "stuck" },
+    ]);
+    assert.equal(await Promise.all([sink.store(batch), rival.store(batch)]), [2, 2]);
+    const events = await reader.events({ ...ALWAYS, key: "job" });
+    assert.equal(
+      events.map((e) => [
+        e.kind,
+        e.timeMs - START_MS,
+        e.token,
+        e.leaseMs,
+        e.client,
+        e.actor,
+        e.detail,
+      ]),
+      [
+        ["broken", 7, "1", null, ALICE, BOB, "stuck"],
+        ["granted", 0, "1", 500, ALICE, null, ""],
+      ],
+    );
+    assert.equal(await reader.events(ALWAYS), events.slice(0, 1));
+    assert.equal(
+      await reader.events({ ...ALWAYS, owner: "a", before: events[0] }),
+      events.slice(1),
+    );
+  },
+
+  async "a batch that fails leaves the cursor and the tables unchanged"({ sink, reader }) {
+    const failure = await append(sink, "s", [{ token: "1" }, { token: "no number" }]).catch(String);
+    assert.match(String(failure), "invalid input");
+    assert.is(await cursorOf(sink, "s"), 0);
+    assert.equal(await reader.events({ ...ALWAYS, key: "job" }), []);
+  },
+
+  async "the locks table has the current holds"({ postgres, url, sink }) {
+    const current = async (): Promise<unknown[]> =>
+      postgres.query("SELECT token, status, expires_at FROM paxlock.locks ORDER BY token", url);
+    const forever = { token: "2", key: "other", leaseMs: Number.MAX_SAFE_INTEGER };
+    await append(sink, "s", [{ token: "1", leaseMs: 100 }, forever]);
+    await append(sink, "s", [{ kind: "revoked", token: "1", atMs: 10, leaseMs: 90 }]);
+    await append(sink, "s", [{ kind: "renewed", token: "1", atMs: 50, leaseMs: 100 }]);
+    const second = { token: "2", status: "held", expires_at: null };
+    const first = { token: "1", status: "revoked", expires_at: new Date(START_MS + 150) };
+    assert.equal(await current(), [first, second]);
+    await append(sink, "s", [{ kind: "expired", token: "1", atMs: 150 }]);
+    assert.equal(await current(), [second]);
+  },
+
+  async "the holders at any time are right, in whatever order streams arrive"(world) {
+    const length = fc.tuple(fc.nat(7), fc.nat(15)).map(([power, n]) => 16 ** power + n - 1);
+    const hold = fc.tuple(fc.nat(100_000), length, fc.nat(2), fc.nat(2));
+    const holds = fc.sample(hold, { numRuns: 300, seed: 1 });
+    const streams: EventFields[][] = [[], [], []];
+    for (const [index, [atMs, lengthMs, grantStream, endStream]] of holds.entries()) {
+      const fields = { token: String(index + 1), mode: "shared" };
+      streams[grantStream]?.push({ ...fields, atMs });
+      streams[endStream]?.push({ ...fields, kind: "released", atMs: atMs + lengthMs });
+    }
+    await Promise.all(
+      streams.map(async (events, index) => {
+        const sink = index === 0 ? world.sink : world.rival;
+        // Like an exporter, this retries a batch that conflicted with another stream's.
+        for (let cursor = 0, failures = 0; cursor < events.length;) {
+          cursor = await append(sink, `s${index}`, events.slice(cursor, cursor + 40)).catch(
+            async (error: unknown) => {
+              if ((failures += 1) > 10) throw error;
+              return cursorOf(sink, `s${index}`);
+            },
+          );
+        }
+      }),
+    );
+    const times = holds.slice(0, 25).flatMap(([at, ms]) => [at - 1, at, at + ms, at + ms + 1]);
+    for (const time of times) {
+      const expected = holds.flatMap(([at, ms], index) =>
+        at <= time && time <= at + ms ? [`${index + 1} released`] : [],
+      );
+      assert.equal(await world.holdsAt(time), expected, `at ${time}`);
+    }
+  },
+
+  async "a gap is recorded, and holds that it affects are uncertain"({ sink, reader, holdsAt }) {
+    await append(sink, "s", [{ token: "1" }, { token: "2", key: "other", atMs: 10 }]);
+    await append(sink, "s", [
+      { sequence: 10, kind: "released", token: "7", atMs: 1_000 },
+      { token: "8", atMs: 2_000 },
+    ]);
+    const gap = { fromMs: START_MS + 10, toMs: START_MS + 1_000, missing: 7 };
+    assert.equal(await reader.gaps(ALWAYS), [gap]);
+    assert.equal(await holdsAt(-1), []);
+    assert.equal(await holdsAt(500), ["1 unknown", "7 released"]);
+    assert.equal(await holdsAt(3_000), ["8 held"]);
+    assert.equal(await holdsAt(3_000, "other"), ["2 unknown"]);
+  },
+
+  async "awkward keys stay distinct, and clusters and tenants stay apart"({ sink, reader }) {
+    const grants = AWKWARD_TEXTS.map((key) => ({ key, owner: key, token: "1" }));
+    await append(sink, "s", [...grants, ...grants.map((grant) => ({ ...grant, tenant: "t" }))]);
+    await append(sink, "other", grants, "c2");
+    for (const key of AWKWARD_TEXTS) {
+      const query = { ...ALWAYS, key, tenant: "" };
+      const found = [...(await reader.holds(query)), ...(await reader.events(query))];
+      assert.equal(
+        found.map(({ owner }) => owner),
+        [storedText(key), storedText(key)],
+      );
+    }
+  },
+
+  async "a day is dropped when no cluster keeps it"({ sink, reader, holdsAt }) {
+    const days = [-10, -4, 0].flatMap((day, index): EventFields[] => [
+      { token: String(index), atMs: day * DAY_MS },
+      { token: String(index), atMs: day * DAY_MS, kind: "released" },
+    ]);
+    await append(sink, "s", days);
+    const kept = async (): Promise<number> =>
+      (await reader.events({ ...ALWAYS, key: "job" })).length;
+    await sink.expire("c2", null);
+    await sink.expire("c1", DAY_MS);
+    assert.is(await kept(), 6);
+    await sink.expire("c2", 7 * DAY_MS);
+    assert.is(await kept(), 4);
+    assert.equal([await holdsAt(-10 * DAY_MS), await holdsAt(-4 * DAY_MS)], [[], ["1 released"]]);
+  },
+
+  async "a newer schema is neither written nor read"({ postgres, url, sink, reader }) {
+    await append(sink, "s", [{}]);
+    await postgres.query("INSERT INTO paxlock.migrations (version) VALUES (99)", url);
+    assert.match(await sink.store(batchOf("s", 1, [{}])).catch(String), "schema version 99");
+    assert.match(String(await reader.gaps(ALWAYS).catch(String)), "schema version 99");
+    assert.equal(await postgres.query("SELECT sequence FROM paxlock.streams", url), [
+      { sequence: "1" },
+    ]);
+  },
+
+  async "a wrong password is reported but not shown"({ postgres, url }) {
+    const rules = join(postgres.directory, "data", "pg_hba.conf");
+    writeFileSync(rules, `local all guest scram-sha-256\n${readFileSync(rules, "utf8")}`);
+    await postgres.query("CREATE ROLE guest LOGIN PASSWORD 'right'");
+    await postgres.crash();
+    await postgres.start();
+    const sink = new PostgresSink(url.replace("reader@", "guest:s3cret@"));
+    const message = String(await cursorOf(sink, "s").catch(String));
+    await sink.close();
+    assert.match(message, "password authentication failed");
+    assert.not.match(message, "s3cret");
+  },
+
+  async "exports resume after the database crashes"({ postgres, sink }) {
+    await append(sink, "s", [{}]);
+    await postgres.crash();
+    assert.type(await append(sink, "s", [{}]).catch(String), "string");
+    await postgres.start();
+    assert.is(await append(sink, "s", [{}]), 2);
+  },
+};
+
+async function runCase(postgres: Postgres, body: (world: World) => Promise<void>): Promise<void> {
+  const url = await postgres.createDatabase();
+  const [sink, rival, reader] = [
+    new PostgresSink(url),
+    new PostgresSink(url),
+    new HistoryReader(url),
+  ];
+  const holdsAt = async (atMs: number, key = "job"): Promise<string[]> => {
+    const period = { fromMs: START_MS + atMs, toMs: START_MS + atMs };
+    const holds = await reader.holds({ ...ALWAYS, ...period, tenant: "", key });
+    return holds.map(({ token, status }) => `${token} ${status}`);
+  };
+  try {
+    await body({ postgres, url, sink, rival, reader, holdsAt });
+  } finally {
+    await Promise.all([sink.close(), rival.close(), reader.close()]);
+  }
+}
+
+suite(
+  "history/postgres",
+  (test) => {
+    test("released migrations never change", () => {
+      const digests = MIGRATIONS.map((sql) => createHash("sha1").update(sql).digest("hex"));
+      assert.equal(digests, ["39ef1d8b732c0da61bf5f321a7800bb295ae7ef4"]);
+    });
+
+    // The cases share a server, because creating one takes a second.
+    test("the sink stores each event once, and the reader finds it", async () => {
+      await withPostgres(async (postgres) => {
+        const failures: string[] = [];
+        for (const [title, body] of Object.entries(CASES)) {
+          await runCase(postgres, body).catch((error: unknown) => {
+            failures.push(
+              `${title}: ${String(error)} ${(error as { details?: string }).details ?? ""}`,
+            );
+          });
+        }
+        assert.is(failures.join("\n"), "");
+      });
+    });
+  },
+  { needs: "initdb", timeoutMs: 180_000 },
+);
