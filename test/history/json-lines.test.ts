@@ -34,7 +34,7 @@ suite("history/json-lines", (test) => {
     await withTemporaryDirectory(async (directory) => {
       const path = join(directory, "later", "history.jsonl");
       const sink = new JsonLinesSink(appendToFile(path));
-      assert.match(await append(sink, "s", [{}]).catch(String), "ENOENT");
+      assert.match(String(await append(sink, "s", [{}]).catch(String)), "ENOENT");
       mkdirSync(join(directory, "later"));
       writeFileSync(path, '{"time":');
       assert.is(await append(sink, "s", [{}]), 1);

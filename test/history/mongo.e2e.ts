@@ -51,7 +51,10 @@ suite(
           await mongo.use(async (db) =>
             db.collection("schema").updateMany({}, { $set: { version: 99 } }),
           );
-          assert.match(await sink.store(batchOf("a", 4, [{}])).catch(String), "schema version 99");
+          assert.match(
+            String(await sink.store(batchOf("a", 4, [{}])).catch(String)),
+            "schema version 99",
+          );
         } finally {
           await sink.close();
         }

@@ -160,7 +160,10 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
   async "a newer schema is neither written nor read"({ postgres, url, sink, reader }) {
     await append(sink, "s", [{}]);
     await postgres.query("INSERT INTO paxlock.migrations (version) VALUES (99)", url);
-    assert.match(await sink.store(batchOf("s", 1, [{}])).catch(String), "schema version 99");
+    assert.match(
+      String(await sink.store(batchOf("s", 1, [{}])).catch(String)),
+      "schema version 99",
+    );
     assert.match(String(await reader.gaps(ALWAYS).catch(String)), "schema version 99");
     assert.equal(await postgres.query("SELECT sequence FROM paxlock.streams", url), [
       { sequence: "1" },
