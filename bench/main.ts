@@ -15,6 +15,7 @@ import { missingPrograms, type Program } from "../test/support/programs.ts";
 import { measureBuilds } from "./builds.ts";
 import { fairnessText, measureFairness, type FairnessRow } from "./fairness/fairness.ts";
 import { measureFigures } from "./figures.ts";
+import { measureHistoryQueries } from "./history/queries.ts";
 import { buildPaxlock, paxlockSystem, redisSystem } from "./lock-server.ts";
 import { describeMachine, type Machine } from "./machine.ts";
 import { measureLocks } from "./locks/locks.ts";
@@ -63,6 +64,7 @@ interface Report {
   tenants: readonly LoadRow[] | null;
   fairness: readonly FairnessRow[] | null;
   peers: PeersReport | null;
+  queries: readonly LoadRow[] | null;
   readonly micro: MicroResult[];
 }
 
@@ -126,6 +128,7 @@ async function run(options: BenchOptions): Promise<void> {
     tenants: null,
     fairness: null,
     peers: null,
+    queries: null,
     micro: [],
   };
   printHead(report);
@@ -177,6 +180,10 @@ async function runSection(
       report.scale = await measureScale({ directory, rounds, short, progress });
       console.log(`## Scale-out\n\n${scaleTable(report.scale)}\n`);
       break;
+    case "queries":
+      report.queries = await measureHistoryQueries({ short, progress });
+      console.log(`## History queries\n\n${loadTable(report.queries)}\n`);
+      break;
     case "tenants":
       report.tenants = await measureTenants({ directory, short, progress });
       console.log(`## Tenant isolation\n\n${loadTable(report.tenants)}\n`);
@@ -215,6 +222,7 @@ async function runSection(
 function programsFor(sections: readonly Section[]): Program[] {
   const needs: Partial<Record<Section, readonly Program[]>> = {
     redis: ["redis-server", "redis-benchmark"],
+    queries: ["initdb"],
     profile: ["redis-benchmark"],
     builds: ["redis-benchmark"],
     fairness: ["redis-server", "python3", "go"],

@@ -12,6 +12,7 @@ const NAMED_SECTIONS = [
   "fairness",
   "peers",
   "profile",
+  "queries",
 ] as const;
 export type Section = (typeof SECTIONS)[number] | (typeof NAMED_SECTIONS)[number];
 
@@ -34,7 +35,7 @@ export interface BenchOptions {
 const ROUNDS_MIN = 3;
 const ROUNDS_MAX = 99;
 
-export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|moves|scale|tenants|fairness|peers|profile] [options]
+export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|moves|scale|tenants|fairness|peers|profile|queries] [options]
 
   redis          Paxlock beside redis-server --appendonly yes --appendfsync always
   memory         memory for each held lock, time of a restart with all of them
@@ -49,6 +50,8 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|
                  about 2 minutes, and needs Python and Go
   peers          Paxlock beside etcd, ZooKeeper, redlock over five Redis, and one Redis;
                  some 20 minutes
+  queries        who held a lock at a given time, on ten million events in PostgreSQL;
+                 about 6 minutes and 6 GB of disk
   profile        where the server's time goes, with 50 clients and with 50 × pipeline 16
                  (the first four without one of these words)
 
