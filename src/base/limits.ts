@@ -1113,3 +1113,21 @@ assert(
 );
 assert(PEER_REPLY_BYTES_MAX + PEER_BODY_SPLIT_BYTES < PEER_BODY_BYTES_MAX, "a reply fits");
 assert(REPLY_BYTES_MAX < CONNECTION_REPLY_BYTES_MAX, "a single reply never closes the connection");
+
+/** History sinks that one node may name. Each has its own connections and encodes every event. */
+export const HISTORY_SINKS_MAX = 8;
+
+/** Length of the key pattern for history. Every replica matches it against the key of every lock event. */
+export const HISTORY_PATTERN_BYTES_MAX = 256;
+
+/** Bytes of an owner or a reason that history keeps. Any string value is an owner, and may be very large. */
+export const HISTORY_TEXT_BYTES_MAX = 1024;
+
+/** Size at which a chunk of the history outbox is closed. Chunks are stored, trimmed and dropped as a whole. */
+export const HISTORY_CHUNK_BYTES = 16 * 1024;
+
+/** Events in one batch for a history sink. Decoding and encoding them blocks the event loop for a few milliseconds. */
+export const HISTORY_BATCH_EVENTS = 2_000;
+
+/** Encoded size at which a batch for a history sink is closed, which matters only for very long keys. */
+export const HISTORY_BATCH_BYTES = 1024 * 1024;

@@ -4,6 +4,8 @@ import { parseEndpoint, type Endpoint } from "../base/address.ts";
 import { assert } from "../base/assert.ts";
 import type { PeerAddress } from "../base/ports.ts";
 import type { TlsFiles, TlsPolicy } from "../base/tls-settings.ts";
+import type { HistoryTarget } from "./history-targets.ts";
+import { parseHistoryTarget } from "./history-targets.ts";
 import {
   DEFAULT_CLUSTER_ID,
   type LOG_FORMATS,
@@ -134,6 +136,14 @@ export interface Configuration extends RuntimeValues {
   /** Empty: no traces. */
   readonly otlpEndpoint: string;
   readonly traceSlowCommands: boolean;
+  /** Empty if this node names no history sink. Never log a target's `location`. */
+  readonly history: readonly HistoryTarget[];
+  /** 0 keeps history forever. */
+  readonly historyKeepMs: number;
+  /** A glob pattern (latin-1) of the keys that history records. Empty for all keys. */
+  readonly historyKeys: string;
+  readonly historyRenewals: boolean;
+  readonly historyBufferBytes: number;
   /** Absolute path, or empty when there is no configuration file. */
   readonly configFile: string;
   /** The redis.conf directives that do not apply to Paxlock, formatted like `save (line 12)`. */
@@ -238,6 +248,15 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     logFormat: text(values, "log-format") as LogFormat,
     otlpEndpoint: text(values, "otlp-endpoint"),
     traceSlowCommands: boolean(values, "trace-slow-commands"),
+    history: list(values, "history").map((sink) => {
+      const target = parseHistoryTarget(sink, workingDirectory);
+      assert(typeof target !== "string", "the history sinks have been checked");
+      return target;
+    }),
+    historyKeepMs: number(values, "history-keep") * 1000,
+    historyKeys: text(values, "history-keys"),
+    historyRenewals: boolean(values, "history-renewals"),
+    historyBufferBytes: number(values, "history-buffer"),
     configFile: configFile === "" ? "" : resolve(workingDirectory, configFile),
     ignoredLines,
     given,

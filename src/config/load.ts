@@ -114,8 +114,10 @@ class Loader {
     const found = new Map<OptionName, Setting>();
     for (const token of tokens) {
       if (token.kind === "positional") {
+        // A second database URL after --history may contain a password.
+        const shown = token.value.replace(/:\/\/.*/s, "://...");
         return new Problem(
-          `unexpected argument ${quote(token.value)}: options are written --name value; ${HELP}`,
+          `unexpected argument ${quote(shown)}: options are written --name value; ${HELP}`,
         );
       }
       if (token.kind === "option-terminator") continue;
@@ -236,7 +238,7 @@ function parseAll(found: Iterable<Setting>): Settings | Problem {
   for (const { option, text, place } of found) {
     const parsed = parseValue(option, text);
     if (!parsed.ok) {
-      const shown = option.kind === "secret" ? "its value" : quote(text);
+      const shown = option.kind === "secret" || option.kind === "sinks" ? "its value" : quote(text);
       return new Problem(`${place}: ${shown} ${parsed.problem}`);
     }
     settings.set(option.name, { value: parsed.value, place });
@@ -404,7 +406,7 @@ function checkTimes(values: ReadonlyMap<OptionName, OptionValue>): Problem | nul
 
 /** Options whose values add up when they are given several times. */
 function isList(option: Option): boolean {
-  return option.kind === "addresses" || option.kind === "peers";
+  return option.kind === "addresses" || option.kind === "peers" || option.kind === "sinks";
 }
 
 function unknown(what: string, name: string, names: Iterable<string>): Problem {

@@ -17,6 +17,7 @@ import {
   REDLOCK_DATABASES,
   DEFAULT_NODE_CAPACITY,
   GROUPS_MAX,
+  HISTORY_PATTERN_BYTES_MAX,
   NODE_ID_MAX,
   NX_WAIT_MS_MAX,
   NX_WAIT_PATTERN_BYTES_MAX,
@@ -38,6 +39,7 @@ export const SECTIONS = [
   "Access",
   "Limits",
   "Logs",
+  "History",
   "Configuration file",
 ] as const;
 
@@ -153,6 +155,12 @@ export interface SecretOption extends OptionBase {
   readonly bytesMax: number;
 }
 
+/** Database URLs and files, with spaces between them. They may contain passwords, and are never printed or logged. */
+export interface SinksOption extends OptionBase {
+  readonly kind: "sinks";
+  readonly default: readonly string[];
+}
+
 /** A path; a relative path starts at the working directory. */
 export interface PathOption extends OptionBase {
   readonly kind: "path";
@@ -173,6 +181,7 @@ export type Option =
   | KeyEventsOption
   | UrlOption
   | SecretOption
+  | SinksOption
   | PathOption;
 
 const KB = 1024;
@@ -1088,6 +1097,70 @@ export const OPTIONS = [
     meaning:
       "Sends an OpenTelemetry span for each Redis command slower than slowlog-log-slower-than, up to 100 per second.",
     danger: "Tracing many commands slows the node.",
+  },
+  {
+    name: "history",
+    section: "History",
+    kind: "sinks",
+    placeholder: "url",
+    default: [],
+    meaning:
+      "Records lock events and administrative actions in PostgreSQL, in MongoDB, or as JSON lines in a file or on standard output. Repeat the option for several sinks. A sink is in use for as long as any node of the cluster names it.",
+    zero: "empty: no history",
+    danger:
+      "Use the same value on all nodes. Other users of the machine can read a command line, so put a URL with a password in the environment or the configuration file.",
+  },
+  {
+    name: "history-keep",
+    section: "History",
+    ...SECONDS,
+    default: 90 * 86_400,
+    min: 0,
+    max: SECONDS_MAX,
+    meaning:
+      "How long PostgreSQL and MongoDB keep history, such as 30d. If nodes disagree, the longest time applies.",
+    zero: "forever",
+    danger: "Older events are deleted permanently. A number without a unit means seconds.",
+  },
+  {
+    name: "history-keys",
+    section: "History",
+    kind: "syntax",
+    syntax: {
+      description: `a glob pattern of up to ${HISTORY_PATTERN_BYTES_MAX} bytes`,
+      example: "lock:*",
+      parse: (text) =>
+        text.length <= HISTORY_PATTERN_BYTES_MAX
+          ? text
+          : { problem: `is longer than ${HISTORY_PATTERN_BYTES_MAX} bytes` },
+    },
+    placeholder: "pattern",
+    default: "",
+    meaning:
+      "Limits history to the keys that match this pattern. If nodes disagree, a key that matches any node's pattern is recorded.",
+    zero: "empty: all keys",
+    danger:
+      "The value of a recorded string key is stored as its owner, so exclude keys that hold secrets.",
+  },
+  {
+    name: "history-renewals",
+    section: "History",
+    ...YES_OR_NO,
+    default: false,
+    meaning: "Also records each renewal of a lease. It applies if any node enables it.",
+    danger: "Renewals can far outnumber all other events.",
+  },
+  {
+    name: "history-buffer",
+    section: "History",
+    ...SIZE,
+    default: 64 * MB,
+    min: 64 * KB,
+    max: 4 * GB,
+    meaning:
+      "Memory for events that a sink has not stored yet, divided evenly among the groups. An event takes about 100 bytes. When the buffer is full, the oldest events are dropped and the sink records a gap. If nodes disagree, the smallest size applies.",
+    danger:
+      "It limits the database outage that history survives, and adds to the memory that each node needs.",
   },
   {
     name: "config",

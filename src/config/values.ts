@@ -10,6 +10,7 @@ import { unreachable } from "../base/assert.ts";
 import { NODE_ID_MAX } from "../base/limits.ts";
 import type { PeerAddress } from "../base/ports.ts";
 import { parseKeyEvents } from "../machine/keyspace/key-events.ts";
+import { HISTORY_SYNTAX, splitHistoryTargets } from "./history-targets.ts";
 import type { DurationOption, DurationUnit, Option } from "./options.ts";
 
 export type OptionValue = number | boolean | string | readonly string[] | readonly PeerAddress[];
@@ -60,6 +61,11 @@ export function parseValue(option: Option, bytes: string): Parsed {
       return bytes.length <= option.bytesMax
         ? good(bytes)
         : bad(`is longer than ${option.bytesMax} bytes`);
+    case "sinks": {
+      const text = fromBytes(bytes);
+      const sinks = text === null ? "is not valid UTF-8" : splitHistoryTargets(text);
+      return typeof sinks === "string" ? bad(sinks) : good(sinks);
+    }
     case "path":
       return bytes === "" && option.default !== ""
         ? bad("is empty; give a path")
@@ -98,6 +104,8 @@ export function describeBounds(option: Option): string {
       return "http:// or https://, a host, and an optional port and path";
     case "secret":
       return `up to ${option.bytesMax} bytes`;
+    case "sinks":
+      return HISTORY_SYNTAX;
     case "path":
       return "a path";
     default:
@@ -125,6 +133,7 @@ export function describeDefault(option: Option): string | null {
     case "choice":
       return option.default;
     case "addresses":
+    case "sinks":
       return option.default.length === 0 ? null : option.default.join(" ");
     case "peers":
       return option.default.length === 0 ? null : formatPeers(option.default);
@@ -205,6 +214,8 @@ export function parseDuration(text: string, unit: DurationUnit): number | null {
 export function showDuration(amount: number, unit: DurationUnit): string {
   if (amount <= 0) return String(amount);
   const microseconds = amount * (MICROSECONDS.get(UNIT_SUFFIX[unit]) ?? 1);
+  const days = microseconds / (MICROSECONDS.get("d") ?? 1);
+  if (days > 7 && Number.isInteger(days)) return `${days}d`;
   for (const suffix of ["h", "m", "s", "ms"]) {
     const factor = MICROSECONDS.get(suffix) ?? 1;
     // Use the largest unit that divides the value exactly.

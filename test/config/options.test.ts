@@ -146,6 +146,8 @@ function other(option: Option): string {
       return "xE";
     case "url":
       return "http://collector:4318";
+    case "sinks":
+      return "stdout";
     case "path":
       return option.name === "config" ? "other.conf" : "other";
   }

@@ -1,0 +1,62 @@
+/** Parses the values of `--history`. They may contain passwords, so no error message repeats them. */
+import { resolve } from "node:path";
+import { HISTORY_SINKS_MAX } from "../base/limits.ts";
+
+export interface HistoryTarget {
+  readonly kind: "postgres" | "mongodb" | "file" | "stdout";
+  /** Identifies the sink in the replicated log, in metrics and in messages. It contains no credentials. */
+  readonly name: string;
+  /** The connection URL with its credentials, or the absolute path of a file. */
+  readonly location: string;
+}
+
+export const HISTORY_SYNTAX = `up to ${HISTORY_SINKS_MAX} of postgres://…, mongodb://…, file:PATH and stdout, separated by spaces`;
+
+/** An `@` anywhere but after the credentials means that a password was not percent-encoded. */
+const DATABASE_URL =
+  /^(postgres(?:ql)?|mongodb(?:\+srv)?):\/\/(?:[^@/?#]*@)?([^@/?#]*)(\/[^@?#]*)?(?:\?([^@#]*))?$/i;
+
+/** Returns the target, or a problem that can follow "its value" in a message. */
+export function parseHistoryTarget(text: string, directory: string): HistoryTarget | string {
+  if (text === "stdout" || text === "-") return { kind: "stdout", name: "stdout", location: "" };
+  if (/^(?:postgres|mongodb)[\w+]*:/i.test(text)) return parseDatabaseUrl(text);
+  const isPath = /^[^:=@]*[./][^:=@]*$/.test(text);
+  const path = isPath ? text : /^file:(?:\/\/)?(.+)$/i.exec(text)?.[1];
+  if (path === undefined) return `is not a history sink; give ${HISTORY_SYNTAX}`;
+  const location = resolve(directory, path.replaceAll("%20", " "));
+  return { kind: "file", name: `file:${asciiOnly(location)}`, location };
+}
+
+function parseDatabaseUrl(location: string): HistoryTarget | string {
+  const [, scheme, hosts = "", path = "", query = ""] = DATABASE_URL.exec(location) ?? [];
+  if (scheme === undefined || !hosts.split(",").every(isHost)) {
+    return "is not a valid database URL; write scheme://user:password@host:port/database, and percent-encode any of @ / ? # and spaces in the password";
+  }
+  const kind = /^postgres/i.test(scheme) ? "postgres" : "mongodb";
+  // These two parameters can replace the host of a PostgreSQL URL. Any other one may be a secret.
+  const place = query.split("&").filter((pair) => /^(?:host|port)=/.test(pair));
+  const name = `${kind}://${hosts.toLowerCase()}${path}${place.length > 0 ? "?" : ""}${place.join("&")}`;
+  return { kind, name: asciiOnly(name), location };
+}
+
+function isHost(text: string): boolean {
+  return /^(?:\[[\da-f:.]+\]|[^:]*)(?::\d{1,5})?$/i.test(text);
+}
+
+function asciiOnly(text: string): string {
+  return text.replace(/[^\x21-\x7e]+/g, (run) => encodeURIComponent(run));
+}
+
+/** Splits the option's value into its targets. Returns the problem if one is invalid. */
+export function splitHistoryTargets(text: string): readonly string[] | string {
+  const texts = text.split(/\s+/).filter((part) => part !== "");
+  if (texts.length > HISTORY_SINKS_MAX) return `names more than ${HISTORY_SINKS_MAX} sinks`;
+  const names = new Set<string>();
+  for (const part of texts) {
+    const target = parseHistoryTarget(part, "/");
+    if (typeof target === "string") return target;
+    if (names.has(target.name)) return `names ${target.name} twice`;
+    names.add(target.name);
+  }
+  return texts;
+}
