@@ -70,3 +70,26 @@ groups:
         annotations:
           summary: "Tenant {{ $labels.tenant }} uses {{ $value | humanizePercentage }} of its {{ $labels.resource }} limit; at the limit, its requests fail with QUOTA"
           action: "Ask the tenant whether this usage is expected. If so, raise the limit: TENANT SET {{ $labels.tenant }} {{ $labels.resource }} NEW_LIMIT"
+
+      - alert: PaxlockHistorySinkDown
+        expr: paxlock_history_sink_up == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot write to the history sink {{ $labels.sink }}; locks are not affected"
+          action: "Read the error in INFO history. Repair the sink before --history-buffer is full."
+
+      - alert: PaxlockHistoryLag
+        expr: max by (sink) (paxlock_history_lag_seconds) > 120
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The history sink {{ $labels.sink }} is {{ $value | humanizeDuration }} behind"
+          action: "Check the load of the database, and that all nodes have the same --history."
+
+      - alert: PaxlockHistoryGap
+        expr: max by (sink) (delta(paxlock_history_dropped_events[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The history buffer was full, so the sink {{ $labels.sink }} has a gap"
+          action: "Repair the sink. To survive longer outages, raise --history-buffer or narrow --history-keys."

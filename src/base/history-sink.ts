@@ -43,7 +43,7 @@ export interface HistoryEvent {
   /** Orders the events of a key, also across streams. Events with the same version are ordered by `sequence`. */
   readonly version: number;
   readonly tenant: string;
-  /** The database number that clients see, so 0 for a tenant. */
+  /** The database number that clients see, so 0 for a tenant. Redlock votes form their locks in database 234. */
   readonly db: number;
   readonly key: string;
   readonly owner: string;
@@ -61,6 +61,11 @@ export interface HistoryEvent {
   readonly client: HistoryClient | null;
   /** The client that broke or revoked the lock, or performed the administrative action. */
   readonly actor: HistoryClient | null;
+  /**
+   * Set on an `admin` event after which the ends of earlier holds may be missing: those of the event's tenant, or those
+   * of the whole cluster. Such an event is always the first of its batch.
+   */
+  readonly untracked?: "tenant" | "cluster";
 }
 
 export interface HistoryBatch {
@@ -97,4 +102,53 @@ export interface HistorySink {
   /** Deletes events that are older than `keepMs`; null keeps them forever. Call it at startup and then hourly. */
   expire(cluster: string, keepMs: Millis | null): Promise<void>;
   close(): Promise<void>;
+}
+
+/** A {@link HistorySink} for code without promises. A string result is an error message. Callbacks run later. */
+export interface HistoryPort {
+  cursor(progress: StreamProgress, done: (result: number | string) => void): void;
+  store(batch: HistoryBatch, done: (result: number | string) => void): void;
+  expire(cluster: string, keepMs: Millis | null, done: (error: string | null) => void): void;
+}
+
+/** What a group's log knows about one sink. */
+export interface SinkProgress extends Omit<StreamProgress, "stream"> {
+  readonly name: string;
+  /** The events that a full outbox has dropped before the sink confirmed them. */
+  readonly dropped: number;
+}
+
+/** Read access to the outbox of a local replica. */
+export interface OutboxView {
+  /** The version of the group's history settings; 0 if it has none. */
+  readonly version: number;
+  readonly stream: string;
+  /** The number of the newest event. */
+  readonly sequence: number;
+  readonly sinks: readonly SinkProgress[];
+  readonly bytes: number;
+  /** Returns the oldest events above the sequence number `after`, or null if the outbox has none. */
+  read(after: number, eventsMax: number): HistoryBatch | null;
+}
+
+export interface HistoryStatus {
+  readonly isOn: boolean;
+  /** A problem with the nodes' options, or an empty string. */
+  readonly problem: string;
+  /** The size of the outboxes on this node. */
+  readonly bytes: number;
+  readonly sinks: readonly SinkStatus[];
+}
+
+/** The state of one sink, for the groups that a node hosts. */
+export interface SinkStatus {
+  readonly name: string;
+  /** The events in the outboxes that the sink has not confirmed, and the age of the oldest one. */
+  readonly pending: number;
+  readonly lagMs: Millis;
+  readonly dropped: number;
+  /** The events that this node has stored since it started. */
+  readonly exported: number;
+  /** Empty if the sink works. Null if only other nodes name it. */
+  readonly error: string | null;
 }

@@ -61,7 +61,7 @@ async function run(configuration: Configuration, log: Logger, sink: LogSink): Pr
   // Imported late, so that an invalid option is reported without delay.
   const { startNode } = await import("../node/node.ts");
   try {
-    const starting = startNode(configuration, log);
+    const starting = startNode(configuration, log, process.stdout);
     // Nothing has been acknowledged yet, so a signal can simply abandon a slow or stuck startup.
     const signal = await Promise.race([asked, starting.then(() => null)]);
     if (signal !== null) {

@@ -57,6 +57,10 @@ function setUser(keyspace: Keyspace, [, , name = "", ...rules]: readonly string[
   if (bytes > USER_BYTES_MAX) return errors.overLimit("a user", bytes, USER_BYTES_MAX);
   if (record === null && userNames(keyspace).length >= USERS_MAX) return errors.TOO_MANY_USERS;
   writeUser(keyspace, name, fields);
+  const shown = rules
+    .filter((rule) => rule !== FIRST_ARGUMENT_DENIALS)
+    .map((rule) => (/^[#!<>]/.test(rule) ? `${rule.charAt(0)}(redacted)` : rule));
+  keyspace.history.recordAction(["ACL SETUSER", name, ...shown].join(" "));
   return OK;
 }
 
@@ -96,6 +100,12 @@ function joinTenant(
   if (tenant !== "" && name === DEFAULT_USER) return "defaultTenant";
   user.tenant = record === null ? null : { name: tenant, db: databaseOf(record) };
   return null;
+}
+
+function deleteUsers(keyspace: Keyspace, names: readonly string[]): number {
+  const deleted = names.filter((name) => removeUser(keyspace, name));
+  for (const name of deleted) keyspace.history.recordAction(`ACL DELUSER ${name}`);
+  return deleted.length;
 }
 
 function newUser(name: string): User {
@@ -348,8 +358,7 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         complexity: "O(N) in the number of users given",
         arguments: [{ ...USER_NAME, multiple: true }],
         run: (keyspace, [, , ...names]) =>
-          foreignError(keyspace, names, []) ??
-          names.filter((name) => removeUser(keyspace, name)).length,
+          foreignError(keyspace, names, []) ?? deleteUsers(keyspace, names),
         plan: (args) =>
           args.includes(DEFAULT_USER, 2)
             ? answer(errors.KEEPS_DEFAULT_USER)

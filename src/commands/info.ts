@@ -38,6 +38,7 @@ const SECTIONS: readonly Section[] = [
   },
   { title: "Keyspace", fields: keyspaceFields },
   { title: "Paxlock", fields: paxlockFields },
+  { title: "History", fields: historyFields },
 ];
 
 /** The sections that a tenant's users see: those that client libraries need, and the tenant's own keyspace. */
@@ -86,6 +87,20 @@ function serverFields(server: ServerPort, session: Session): readonly Field[] {
     ["uptime_in_days", Math.floor(uptime / SECONDS_PER_DAY)],
     ["config_file", isTenantDatabase(session.db) ? "" : server.configFile],
   ];
+}
+
+function historyFields(server: ServerPort): readonly Field[] {
+  const { isOn, problem, bytes, sinks } = server.history();
+  const fields: Field[] = [["history_enabled", Number(isOn)]];
+  if (sinks.length > 0) fields.push(["history_buffer_bytes", bytes]);
+  if (problem !== "") fields.push(["history_problem", problem]);
+  for (const [index, { name, error, pending, lagMs, dropped, exported }] of sinks.entries()) {
+    const status = error === null ? "elsewhere" : error === "" ? "ok" : "failing";
+    const counts = `pending=${pending},lag_ms=${Math.round(lagMs)},dropped=${dropped},exported=${exported}`;
+    fields.push([`history_sink${index}_name`, name], [`history_sink${index}`, `status=${status},${counts}`]);
+    if (error) fields.push([`history_sink${index}_error`, error.replace(/[^\x20-\x7e]+/g, " ")]);
+  }
+  return fields;
 }
 
 function clientFields(server: ServerPort): readonly Field[] {

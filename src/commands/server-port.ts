@@ -1,5 +1,6 @@
 /** The interface through which commands such as INFO, CONFIG and CLIENT use the running node. `server/` implements it. */
 import type { SlotRange } from "../base/hash-slot.ts";
+import type { HistoryStatus } from "../base/history-sink.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
 import type { KeySlots } from "../base/key-slots.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
@@ -58,6 +59,7 @@ export interface ServerPort {
   statistics(): ServerStatistics;
   /** The node count that the load needs. Null unless this node runs the balancer and has measured the load. */
   desiredNodes(): number | null;
+  history(): HistoryStatus;
   groupStatistics(): readonly GroupStatistics[];
   resetStatistics(): void;
   /** Memory usage in bytes. `state` is the size of all keys and values, and `stateMax` is its limit. */

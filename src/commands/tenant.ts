@@ -69,6 +69,8 @@ function note(keyspace: Keyspace, name: string, changes: TenantRecord): Reply {
     else fields.set(field, value);
   }
   writeTenant(keyspace, name, fields);
+  const options = [...changes].filter(([field]) => field !== "groups").flat();
+  keyspace.history.recordAction(["TENANT SET", name, ...options].join(" "));
   return recordReply(fields);
 }
 
@@ -107,7 +109,9 @@ function runDelete(keyspace: Keyspace, [, , name = "", step]: readonly string[])
     forgetTenant(keyspace, name);
     return OK;
   }
-  return findTenant(keyspace, name) === null ? 0 : setOpen(keyspace, name, false);
+  if (findTenant(keyspace, name) === null) return 0;
+  keyspace.history.recordAction(`TENANT DEL ${name}`);
+  return setOpen(keyspace, name, false);
 }
 
 // --- on the node ---

@@ -19,6 +19,7 @@ const DATABASE_URL =
 /** Returns the target, or a problem that can follow "its value" in a message. */
 export function parseHistoryTarget(text: string, directory: string): HistoryTarget | string {
   if (text === "stdout" || text === "-") return { kind: "stdout", name: "stdout", location: "" };
+  if (text === "embedded") return "names the embedded database, which only paxlock local can run";
   if (/^(?:postgres|mongodb)[\w+]*:/i.test(text)) return parseDatabaseUrl(text);
   const isPath = /^[^:=@]*[./][^:=@]*$/.test(text);
   const path = isPath ? text : /^file:(?:\/\/)?(.+)$/i.exec(text)?.[1];

@@ -24,6 +24,7 @@ import { Balancer } from "../cluster/balance/balancer.ts";
 import { BareMajority } from "../cluster/bare-majority.ts";
 import { Deadlocks } from "../cluster/deadlocks.ts";
 import { Drains } from "../cluster/drains.ts";
+import { Exporter } from "../cluster/history/exporter.ts";
 import { LeadershipPolicy } from "../cluster/leadership-policy.ts";
 import { LostNodes } from "../cluster/lost-nodes.ts";
 import { MembershipPolicy } from "../cluster/membership-policy.ts";
@@ -120,6 +121,7 @@ export class NodeCore implements NodeContext {
   readonly admin: Admin;
   readonly balancer = new Balancer(this);
   readonly deadlocks: Deadlocks;
+  readonly history: Exporter;
   readonly lostNodes: LostNodes;
   readonly outages = new Outages(this);
   readonly broadcast: Broadcast;
@@ -154,7 +156,11 @@ export class NodeCore implements NodeContext {
     this.timings = { ...DEFAULT_TIMINGS, ...options.timings };
     this.requestTicks = Math.max(1, Math.ceil(this.timings.requestTimeoutMs / this.timings.tickMs));
     this.traces = options.traces ?? false;
-    this.onEvent = options.onEvent ?? (() => undefined);
+    this.history = new Exporter(this, options.history);
+    this.onEvent = (event) => {
+      if (event.kind === "balance") this.history.recordAction(`balancer: ${event.action} (${event.reason})`, "");
+      options.onEvent?.(event);
+    };
     this.outbound = new Outbound(options.transport, (to, messages) => this.#dropped(to, messages));
     this.replica = new Replica(this, options, this.#replicaHooks());
     this.hosted = this.replica.groups;
@@ -325,6 +331,7 @@ export class NodeCore implements NodeContext {
   stop(done: Ended): void {
     this.isStopping = true;
     this.#handoverSinceTick = this.tick;
+    this.history.stop();
     this.router.stop();
     this.#stopHousekeeping?.();
     this.replica.stop((failure) => {
@@ -433,6 +440,7 @@ export class NodeCore implements NodeContext {
     if (!this.isStopping) this.#mover.tick();
     this.locks.tick();
     this.deadlocks.tick();
+    if (!this.isStopping) this.history.tick();
     if (this.tick % this.#sessionCheckTicks === 0) {
       this.lostNodes.run();
       this.locks.sweep();

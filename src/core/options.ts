@@ -2,6 +2,7 @@
 import type { NodeId } from "../base/ids.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
+import type { NodeHistory } from "../cluster/history/exporter.ts";
 import type { NodeEvent } from "../group/node-event.ts";
 import type { Timings } from "../group/timings.ts";
 import type { GroupSeed, RecoveredGroup, ReplicaOptions } from "../replica/options.ts";
@@ -19,6 +20,8 @@ export interface CoreOptions extends ReplicaOptions, RouterOptions {
   readonly stateBytesMax?: number;
   /** The number of Redlock votes that make a lock. Absent or 0 for a majority of the nodes. */
   readonly redlockQuorum?: number;
+  /** Absent if this node names no history sink. */
+  readonly history?: NodeHistory | undefined;
   /** Creates a replica while this node is running. */
   readonly newGroup: (seed: GroupSeed) => RecoveredGroup;
   /** Reports the progress of requests that have a trace. @default false */

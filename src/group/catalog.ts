@@ -11,6 +11,8 @@ export interface Catalog {
   tenantNames(): readonly string[];
   /** The encoded cluster map. `Routes.map` caches the decoded form. */
   readonly clusterMap: string;
+  /** The encoded history options of all nodes; empty if history was never on. */
+  readonly historyOptions: string;
   /** Its identity changes when SCRIPT FLUSH is applied, or may have been applied. */
   readonly scriptGeneration: object;
   /** The number of groups with which the cluster was bootstrapped. */

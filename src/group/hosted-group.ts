@@ -1,4 +1,5 @@
 /** The part of a group's interface that needs a replica on this node: mainly the duties of a leader. */
+import type { OutboxView } from "../base/history-sink.ts";
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
 import type { Role } from "../paxos/effects.ts";
 import type { MemberChange } from "../paxos/members.ts";
@@ -11,6 +12,8 @@ export interface HostedGroup {
   /** Runs queries synchronously. Use `Group.query` instead if the answer is also needed without a local replica. */
   readonly queries: GroupQueries;
   readonly progress: LogProgress;
+  /** A snapshot replaces the outbox, so do not keep it. */
+  readonly outbox: OutboxView;
   /** True if this node has won the election. It may still be applying the entries that it recovered. */
   readonly isLeader: boolean;
   /** True if this node is the leader and has applied the entries that it recovered. */

@@ -14,6 +14,12 @@ export type NodeEvent =
   | { readonly kind: "replicas-ignored"; readonly replicas: number; readonly reason: string }
   /** The balancer on this node has changed the cluster map. */
   | { readonly kind: "balance"; readonly action: string; readonly reason: string }
+  /** The cluster's history settings have changed. */
+  | { readonly kind: "history-settings"; readonly settings: string }
+  /** The history options of the nodes need attention. */
+  | { readonly kind: "history-problem"; readonly problem: string }
+  /** A history sink has begun to fail or, if `error` is empty, works again. */
+  | { readonly kind: "history-sink"; readonly sink: string; readonly error: string }
   /** A peer has sent a message that cannot be decoded. */
   | { readonly kind: "bad-body"; readonly from: NodeId; readonly reason: string }
   /** A Redlock client treats the nodes of this cluster as independent servers, so it can never get a majority. */

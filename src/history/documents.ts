@@ -21,6 +21,7 @@ export function eventDocument({ cluster, stream }: HistoryBatch, event: HistoryE
   if (waitedMs !== null) document["waitedMs"] = waitedMs;
   if (event.request !== "") document["request"] = storedText(event.request);
   if (event.detail !== "") document["detail"] = storedText(event.detail);
+  if (event.untracked !== undefined) document["untracked"] = event.untracked;
   if (client !== null) document["client"] = storedClient(client);
   if (actor !== null) document["actor"] = storedClient(actor);
   return document;

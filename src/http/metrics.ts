@@ -5,6 +5,7 @@
  * with the first scrape. Labels are limited to groups, databases, tenants and known command names, which
  * keeps cardinality low.
  */
+import type { SinkStatus } from "../base/history-sink.ts";
 import { collectDefaultMetrics, Counter, Gauge, Registry } from "prom-client";
 import type { GroupId } from "../base/ids.ts";
 import type { ServerPort } from "../commands/server-port.ts";
@@ -29,7 +30,7 @@ export interface MetricsSource {
 export type CommandListener = (name: string, seconds: number) => void;
 
 /** The label names of the metrics in {@link ROWS}. */
-const LABELS = ["version", "node", "cluster", "group", "db", "tenant", "resource"] as const;
+const LABELS = ["version", "node", "cluster", "group", "db", "tenant", "resource", "sink"] as const;
 type Labels = Readonly<Partial<Record<(typeof LABELS)[number], string | number>>>;
 type Sample = readonly [value: number, labels?: Labels];
 
@@ -123,6 +124,31 @@ const ROWS: readonly Row[] = [
     name: "paxlock_disk_commit_seconds_total",
     help: "Total time spent writing and fsyncing commits, in seconds",
     read: (server) => [[server.statistics().commitMicroseconds / 1e6]],
+  },
+  {
+    name: "paxlock_history_sink_up",
+    help: "0 if this node's last attempt to use the history sink failed, otherwise 1; absent if only other nodes name the sink",
+    read: sinks(({ error }) => (error === null ? null : Number(error === ""))),
+  },
+  {
+    name: "paxlock_history_pending_events",
+    help: "Buffered events that the history sink has not confirmed, in the groups that this node hosts",
+    read: sinks(({ pending }) => pending),
+  },
+  {
+    name: "paxlock_history_lag_seconds",
+    help: "Age of the oldest buffered event that the history sink has not confirmed, in seconds",
+    read: sinks(({ lagMs }) => lagMs / 1000),
+  },
+  {
+    name: "paxlock_history_dropped_events",
+    help: "Events that a full buffer has dropped since the history sink was added, in the groups that this node hosts",
+    read: sinks(({ dropped }) => dropped),
+  },
+  {
+    name: "paxlock_history_exported_events_total",
+    help: "Events that this node has stored in the history sink",
+    read: sinks(({ error, exported }) => (error === null ? null : exported)),
   },
   {
     name: "paxlock_state_bytes",
@@ -347,6 +373,15 @@ function groups(measure: (group: GroupStatistics) => number | null): Row["read"]
     server.groupStatistics().flatMap((group): Sample[] => {
       const value = measure(group);
       return value === null ? [] : [[value, { group: group.group }]];
+    });
+}
+
+/** Produces one sample per history sink. A null result omits the sample. */
+function sinks(measure: (sink: SinkStatus) => number | null): Row["read"] {
+  return (server) =>
+    server.history().sinks.flatMap((sink): Sample[] => {
+      const value = measure(sink);
+      return value === null ? [] : [[value, { sink: sink.name }]];
     });
 }
 

@@ -29,6 +29,7 @@ export class Checkpoints {
       keyspace.locks.ledger.dirtySize +
       scripts.dirtySize +
       keyspace.documents.dirtySize +
+      keyspace.history.chunks.dirtySize +
       replyWindows.dirtySize +
       rows.removedSize +
       Math.min(keyspace.leftoversSize, CHECKPOINT_LEFTOVERS_MAX)
@@ -50,6 +51,7 @@ export class Checkpoints {
     const changed: StateRow[] = keyspace.takeChanged(leftoversMax);
     for (const script of scripts.takeChanged()) changed.push(script);
     for (const document of keyspace.documents.takeChanged()) changed.push(document);
+    for (const chunk of keyspace.history.chunks.takeChanged()) changed.push(chunk);
     for (const window of replyWindows.takeChanged()) changed.push(window);
     for (const record of keyspace.locks.ledger.takeDirty()) {
       const mark = markOfRecord(record);
@@ -99,6 +101,8 @@ export class Checkpoints {
         return replyWindows.restoreRow(row);
       case "document":
         return keyspace.documents.restoreRow(row);
+      case "history":
+        return keyspace.history.chunks.restoreRow(row);
       case "lock":
       case "holder":
       case "waiter":
@@ -124,6 +128,7 @@ export class Checkpoints {
     this.#state.appliedSlot = appliedSlot;
     keyspace.events.index = appliedSlot;
     keyspace.ownership.restored();
+    keyspace.history.restored();
     if (meta.stateBytesMax > 0) keyspace.limits.setEntryBytesMax(meta.stateBytesMax);
     if (rows.storedRows !== meta.storedRows) {
       return `${meta.storedRows} rows were written, ${rows.storedRows} are there`;

@@ -16,6 +16,8 @@ const NAMES = [
   "cluster-nodes",
   "redlock-quorum",
   "split-seed",
+  "history-options",
+  "history",
 ] as const;
 
 export type DocumentName = (typeof NAMES)[number];

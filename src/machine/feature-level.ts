@@ -133,6 +133,8 @@ export const FEATURES = {
   nxWait: 7,
   /** A cluster can split in two. Groups then log seals, and the cluster map lists what the other cluster has. */
   split: 7,
+  /** Groups may store their lock events in an outbox, see `history/outbox.ts`. */
+  history: 7,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -1,4 +1,5 @@
 /** Read access to a machine's state for its own node: statistics, routing, cleanup and deadlock detection. */
+import type { OutboxView } from "../base/history-sink.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
 import type { KeySlot } from "../base/key-slots.ts";
 import type { ClusterNodes } from "./cluster-nodes.ts";
@@ -139,6 +140,10 @@ export class Inspector {
       this.#clusterNodes = { text, list: clusterNodesOf(this.#keyspace.documents) };
     }
     return this.#clusterNodes.list;
+  }
+
+  get outbox(): OutboxView {
+    return this.#keyspace.history;
   }
 
   get hasVotes(): boolean {

@@ -77,6 +77,7 @@ export class MachineState {
     this.tenantWork.digest(digest);
     this.replyWindows.digest(digest);
     keyspace.documents.digest(digest);
+    keyspace.history.chunks.digest(digest);
     return digest.toString();
   }
 }

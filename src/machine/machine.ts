@@ -152,6 +152,7 @@ export class Machine {
     assert(nextOrigin === origins.length, "every origin is that of an operation");
     nextRead = this.#runReads(reads, nextRead, entry, replies.length);
     assert(nextRead === reads.length, "every read has a place in the entry");
+    if (this.#keyspace.history.isOn) this.#keyspace.history.endEntry();
     return replies;
   }
 

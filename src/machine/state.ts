@@ -8,6 +8,7 @@
 import type { Millis } from "../base/ids.ts";
 import { DOCUMENT_ROW } from "./documents.ts";
 import type { ProposalName } from "./entry.ts";
+import { HISTORY_ROW } from "./history/chunks.ts";
 import { COLLECTION_LOCK_ROW, CONTENT_ROW, STRING_ROW } from "./keyspace/item.ts";
 import type { DeadlockRecord } from "./locks/lock-records.ts";
 import {
@@ -44,6 +45,7 @@ export const ROW_FORMATS = {
   "lost-session": LOST_SESSION_ROW,
   "tenant-script": TENANT_SCRIPT_ROW,
   "collection-lock": COLLECTION_LOCK_ROW,
+  history: HISTORY_ROW,
 } as const;
 
 export type StateRow = ReturnType<(typeof ROW_FORMATS)[keyof typeof ROW_FORMATS]>;

@@ -169,6 +169,19 @@ export function logEvent(log: Logger, event: NodeEvent): void {
     case "balance":
       log.info({ reason: event.reason }, `balancer: ${event.action}`);
       return;
+    case "history-settings":
+      if (event.settings !== "history off") log.info(event.settings);
+      else log.warn("history is off, because no node has --history any more");
+      return;
+    case "history-problem":
+      log.warn(`history: ${event.problem}`);
+      return;
+    case "history-sink": {
+      const { sink, error } = event;
+      if (error === "") log.info({ sink }, "the history sink works again");
+      else log.error({ sink, error }, "the history sink fails; events are buffered until it works again");
+      return;
+    }
     case "bad-body":
       log.warn(
         { from: event.from, reason: event.reason },

@@ -3,10 +3,12 @@
  * then serves clients (`serve-clients.ts`). Shutdown closes these parts in the reverse order.
  */
 import { randomBytes } from "node:crypto";
+import type { Writable } from "node:stream";
 import type { Configuration } from "../config/configuration.ts";
 import { Settings } from "../config/settings.ts";
 import { VERSION } from "../config/version.ts";
 import type { NodeCore } from "../core/node-core.ts";
+import type { OpenSinks } from "../history/sinks.ts";
 import { seedKeyMaps } from "../machine/keyspace/key-map.ts";
 import { missingHeapMb, nodeStateBytesMax } from "../machine/state-bytes.ts";
 import { LockLog } from "../server/lock-log.ts";
@@ -47,7 +49,7 @@ export interface RunningNode {
  *
  * Rejects with a `StartError` for problems that an operator can fix. No port or file is left open in that case.
  */
-export async function startNode(configuration: Configuration, log: Logger): Promise<RunningNode> {
+export async function startNode(configuration: Configuration, log: Logger, stdout: Writable): Promise<RunningNode> {
   const settings = new Settings(configuration);
   settings.onChange((values) => {
     log.level = values.logLevel;
@@ -63,6 +65,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     memoryBytes: memory.memoryBytes,
   });
   checkDirectory(configuration);
+  const sinks = await openHistorySinks(configuration, stdout);
   // Bind the ports first, so that a port conflict leaves the data directory untouched.
   const tls = loadTls(configuration, log);
   const { address, port, ports, http } = await listenToAll(server, configuration, {
@@ -93,6 +96,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
       server,
       ports,
       peerListener,
+      historySinks: sinks?.ports ?? new Map(),
     });
   } catch (thrown) {
     await server.stopAccepting();
@@ -129,6 +133,9 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     await new Promise<void>((resolve) => {
       core.locks.stop(resolve);
     });
+    await new Promise<void>((resolve) => {
+      core.history.flush(resolve);
+    });
     const failure = await new Promise<Error | null>((resolve) => {
       core.stop(resolve);
     });
@@ -140,6 +147,7 @@ export async function startNode(configuration: Configuration, log: Logger): Prom
     server.destroyConnections();
     await http?.close();
     await traces?.close();
+    await sinks?.close();
     if (failure !== null) throw failure;
   };
   const traces = await openTraces(configuration, { meta, log });
@@ -192,6 +200,16 @@ function openLockLog(
       logLock(log, line);
     },
   });
+}
+
+/** Returns null if the node names no sink. */
+async function openHistorySinks(
+  { history, historyKeepMs: keepMs }: Configuration,
+  stdout: Writable,
+): Promise<OpenSinks | null> {
+  if (history.length === 0) return null;
+  const { openSinks } = await import("../history/sinks.ts");
+  return openSinks(history, { keepMs, stdout });
 }
 
 /** Returns null if no collector is configured. The OpenTelemetry packages are loaded only when needed. */

@@ -30,6 +30,8 @@ import type { Traces } from "./traces.ts";
 /** How long a starting node delays its clients to confirm its users. It then serves them with restrictions. */
 const USERS_WAIT_MS = 3_000;
 
+const HISTORY_POLL_MS = 10;
+
 interface ServingParts extends StartedCore {
   readonly settings: Settings;
   readonly log: Logger;
@@ -132,7 +134,10 @@ export async function serveClients(parts: ServingParts): Promise<void> {
     server.applyUserChanges();
     users.confirm();
   });
-  await Promise.race([confirmed, sleep(USERS_WAIT_MS, null, { ref: false })]);
+  await Promise.all([
+    Promise.race([confirmed, sleep(USERS_WAIT_MS, null, { ref: false })]),
+    configuration.history.length > 0 && historyStarted(core),
+  ]);
   server.serve(core.self, dispatch, () => core.alone, users);
   http?.serve({
     server: serverPort,
@@ -147,4 +152,11 @@ export async function serveClients(parts: ServingParts): Promise<void> {
     traces,
   });
   if (ports.has("redlock")) raiseRedlockLevel(core);
+}
+
+/** Delays the first clients until the groups record their locks. This needs a leader, but no database. */
+async function historyStarted({ history }: StartedCore["core"]): Promise<void> {
+  for (let waitedMs = 0; waitedMs < USERS_WAIT_MS && !history.isSettled; waitedMs += HISTORY_POLL_MS) {
+    await sleep(HISTORY_POLL_MS);
+  }
 }

@@ -1,5 +1,6 @@
 /** Builds a node's groups from its data directory, connects them to the other nodes, and starts them. */
 import { randomBytes } from "node:crypto";
+import type { HistoryPort } from "../base/history-sink.ts";
 import { Prng } from "../base/prng.ts";
 import { machineCommands } from "../commands/machine-commands.ts";
 import { subscriptionsReply } from "../commands/pubsub.ts";
@@ -35,6 +36,8 @@ interface CoreParts {
   readonly ports: ReadonlyMap<ListenerKind, number>;
   /** Null for a single node. */
   readonly peerListener: PeerListener | null;
+  /** By name. */
+  readonly historySinks: ReadonlyMap<string, HistoryPort>;
 }
 
 export interface StartedCore {
@@ -96,6 +99,13 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
         replaceAfterMs: configuration.replaceAfterMs,
       },
       redlockQuorum: configuration.redlockQuorum,
+      history: {
+        sinks: parts.historySinks,
+        keys: configuration.historyKeys,
+        renewals: configuration.historyRenewals,
+        keepMs: configuration.historyKeepMs,
+        bytesMax: configuration.historyBufferBytes,
+      },
       nodeCapacity: configuration.nodeCapacity,
       newMachine: (group) => newMachine(machine, group),
       newGroup: (seed) => newGroup(groupParts, seed),

@@ -160,6 +160,9 @@ export function localCatalog(first: () => Machine): Catalog {
     get clusterMap() {
       return first().inspect.document("cluster-map");
     },
+    get historyOptions() {
+      return first().inspect.document("history-options");
+    },
     get scriptGeneration() {
       return first().inspect.scriptGeneration;
     },

@@ -8,6 +8,7 @@
  * `ReplicaLoop` drives it, and orders the disk writes, messages and applies of all groups.
  */
 import { assert, present } from "../base/assert.ts";
+import type { OutboxView } from "../base/history-sink.ts";
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { PeerContext } from "../group/context.ts";
@@ -257,6 +258,10 @@ export class GroupReplica implements ReplicaPort, GroupState {
 
   openEntry(): void {
     this.proposer.openEntry();
+  }
+
+  get outbox(): OutboxView {
+    return this.#machine.inspect.outbox;
   }
 
   outgoingPacket(): string {

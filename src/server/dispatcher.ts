@@ -6,6 +6,7 @@
  * commands for different groups may take effect in any order, but their replies keep the order of the pipeline.
  */
 import { unreachable } from "../base/assert.ts";
+import { encodeClient } from "../base/client-identity.ts";
 import type { GroupId } from "../base/ids.ts";
 import { LOCK_SHOWN_BYTES } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
@@ -25,6 +26,7 @@ import type { RoutedSink } from "../router/lane.ts";
 import type { Router } from "../router/router.ts";
 import type { Routes } from "../router/routes.ts";
 import { NO_GROUP } from "../router/routes.ts";
+import { audited, describeAction } from "./audit.ts";
 import { recheckBlockedCommand } from "./blocked-permissions.ts";
 import { kindsToPrepare } from "./subscribing-commands.ts";
 import { CatchUp } from "./catch-up.ts";
@@ -140,10 +142,25 @@ export class Dispatcher {
     const { tracking } = session;
     if (tracking !== null) connection.tracked = tracking.command(this.#tracking);
     const plan = connection.hasLeft ? CLIENT_LEFT : this.#plan(args, connection);
-    this.#execute(plan, args, connection);
+    // The check for an operation keeps lock commands from paying for the lookup.
+    const mayAdminister = plan.kind !== "operation" && plan !== CLIENT_LEFT;
+    this.#execute(mayAdminister ? this.#audited(plan, args, connection) : plan, args, connection);
     if (tracking === null) return;
     connection.tracked = null;
     tracking.commandEnds(session);
+  }
+
+  #audited(plan: Plan, args: readonly string[], { session }: Connection): Plan {
+    const detail = describeAction(session.lastCommand, args);
+    // A queued command may never run.
+    if (detail === null || session.transaction !== null) return plan;
+    const { history, self } = this.#node;
+    const record = (): void => history.recordAction(detail, encodeClient(session));
+    // A node cannot write to the log after its own removal.
+    const removesSelf = plan.kind === "paxos" && detail === `PAXOS.REMOVENODE ${self}`;
+    if (!removesSelf) return audited(plan, record);
+    history.recordAction(`${detail} (requested)`, encodeClient(session));
+    return plan;
   }
 
   /** Plans a command or, if `rest` is given, the part of it that was deferred behind a pipeline barrier. */
@@ -240,7 +257,7 @@ export class Dispatcher {
         return;
       }
       case "paxos":
-        this.#node.admin.request(plan.args, connection.defer(args, undefined, true));
+        this.#node.admin.request(plan.args, connection.defer(args, plan.finish, true));
         return;
       case "lock-wait":
       case "element-wait":

@@ -106,6 +106,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
       server.connection(id)?.kill();
     }),
     desiredNodes: () => node.balancer.desiredNodes,
+    history: () => node.history.status(),
     statistics: () => {
       const storage = options.storage.statistics();
       const counters = server.counters;

@@ -80,6 +80,7 @@ export function fakeServer(
     sentinelAuth: true,
     rememberMasterName: () => undefined,
     nodes: () => 3,
+    history: () => ({ isOn: false, problem: "", bytes: 0, sinks: [] }),
     desiredNodes: () => null,
     foreign: { databaseError: () => null, userError: () => null, tenantError: () => null },
     runId: "ab".repeat(20),

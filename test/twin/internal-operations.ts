@@ -6,6 +6,7 @@ export const INTERNAL_KINDS = [
   ...(["lock-give-up", "lock-requests", "lock-ticket-slot", "lock-session-clear"] as const),
   ...(["map-change", "map-read", "placement-change", "cluster-nodes"] as const),
   ...(["split-change", "split-seal", "split-found"] as const),
+  ...(["history-options", "history-configure", "history-confirm", "history-action"] as const),
 ];
 
 export type InternalOperation = OperationOf<(typeof INTERNAL_KINDS)[number]>;

@@ -2,10 +2,11 @@
 import { present } from "../../base/assert.ts";
 import type { HistoryBatch, HistorySink, StreamProgress } from "../../base/history-sink.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
+import { storedText } from "../stored-text.ts";
 import { PostgresConnection } from "./connection.ts";
 import { migrationStatement, SCHEMA_VERSION } from "./migrations.ts";
 import { createPartitionsStatement, DAY_MS, EXPIRE } from "./partitions.ts";
-import { encodeBatch, STORE_EVENTS, STORE_GAP } from "./store.ts";
+import { encodeBatch, MARK_UNTRACKED, STORE_EVENTS, STORE_GAP } from "./store.ts";
 
 /** The SQLSTATEs of a unique violation, a serialisation failure and a deadlock: another exporter got there first. */
 const CONFLICTS: readonly unknown[] = ["23505", "40001", "40P01"];
@@ -36,6 +37,10 @@ export class PostgresSink implements HistorySink {
     const last = events.at(-1) ?? first;
     await this.#addCluster(cluster);
     await this.#addPartitions(batch);
+    if (first.untracked !== undefined) {
+      const tenant = first.untracked === "cluster" ? null : storedText(first.tenant);
+      await this.#connection.query(MARK_UNTRACKED, [cluster, stream, after, first.wallMs, tenant]);
+    }
     const before = first.sequence - 1;
     const isStored =
       (before === after ||

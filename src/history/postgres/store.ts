@@ -47,6 +47,16 @@ export const STORE_GAP = `
   ${COMMIT_DURABLY}`;
 
 /**
+ * Marks the holds whose end may never be recorded. $1 to $3 are as above, $4 is the time, and $5 the tenant or null for
+ * all. It runs before the batch that starts with the event, and may be repeated until that batch is stored.
+ */
+export const MARK_UNTRACKED = `
+  UPDATE paxlock.locks SET status = 'unknown' FROM paxlock.clusters
+  WHERE clusters.id = $1 AND locks.cluster = clusters.number AND status IN ('held', 'revoked')
+    AND acquired_at <= ${fromMs("$4")} AND ($5::text IS NULL OR tenant = $5)
+    AND (SELECT sequence FROM paxlock.streams WHERE id = $2) = $3`;
+
+/**
  * $6 and $7 are the results of {@link encodeBatch}.
  *
  * A hold's grant and end can arrive in either order, because a slot move puts them in different streams. The first to

@@ -18,6 +18,7 @@ import {
   DATABASES,
   REDLOCK_LOCKS_DATABASE,
   STATE_DATABASES,
+  TENANTS_DATABASE,
   TOKEN_EPOCH_MAX,
   VALUE_BYTES_MAX,
 } from "../../base/limits.ts";
@@ -27,6 +28,7 @@ import { EventRecorder } from "../event-recorder.ts";
 import type { NotificationClass } from "../events.ts";
 import { Documents } from "../documents.ts";
 import { FEATURES } from "../feature-level.ts";
+import { Outbox } from "../history/outbox.ts";
 import { Ownership } from "../moves/ownership.ts";
 import { ticketId } from "../locks/ticket-id.ts";
 import { COPY } from "../row-fields.ts";
@@ -44,6 +46,7 @@ import { Holder } from "../locks/lock-records.ts";
 import type { MachineMeta } from "../state.ts";
 import { bytesOf } from "../state-bytes.ts";
 import { Database } from "./database.ts";
+import { Hash } from "./hash.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 import { CONTENTS } from "./value-decoder.ts";
 import type { ItemRow } from "./item.ts";
@@ -102,6 +105,7 @@ export class Keyspace implements KeyspacePort {
   /** The holders of hashes and sorted sets. */
   readonly collections: CollectionLocks;
   readonly documents: Documents;
+  readonly history: Outbox;
   readonly ownership: Ownership;
   readonly limits: WriteLimits;
   readonly votes: VoteTally = new VoteTally(this);
@@ -114,6 +118,7 @@ export class Keyspace implements KeyspacePort {
   #tokenEpoch: number;
   #tokenCounter = 0;
   #reading = false;
+  #tenantsByDatabase: Map<number, string> | null = null;
   #journal: UndoJournal | null = null;
   /** The random number generator for writes, and the log index for which it was seeded. */
   #writeRandom: Prng | null = null;
@@ -134,7 +139,11 @@ export class Keyspace implements KeyspacePort {
     this.#rows = rows;
     this.limits = new WriteLimits(this, options);
     this.events = new EventRecorder(options.group);
-    this.documents = new Documents(rows, (name) => this.metadataChanged("document", name));
+    this.documents = new Documents(rows, (name) => {
+      // The progress of the history sinks changes often, and no subscriber needs it.
+      if (name !== "history") this.metadataChanged("document", name);
+    });
+    this.history = new Outbox(rows, this);
     this.ownership = new Ownership(this.documents, options.group, options.groups);
     this.locks = new LockTable(rows, this);
     this.collections = new CollectionLocks(this, this.locks.notifier);
@@ -253,7 +262,24 @@ export class Keyspace implements KeyspacePort {
   /** Must be called after each change of a document, a user or a tenant. */
   metadataChanged(kind: "document" | "record", name: string): void {
     this.limits.invalidateTenants();
+    this.#tenantsByDatabase = null;
     this.events.metadata(kind, name);
+  }
+
+  /** The names of the tenants, in the order of their rows. */
+  tenantsByDatabase(): ReadonlyMap<number, string> {
+    if (this.#tenantsByDatabase !== null) return this.#tenantsByDatabase;
+    const names = new Map<number, string>();
+    this.databaseIfInUse(TENANTS_DATABASE)?.rows.visitAfter(0, ({ key, content }) => {
+      if (content instanceof Hash) names.set(Number(content.fields.get("database")), key);
+      return true;
+    });
+    this.#tenantsByDatabase = names;
+    return names;
+  }
+
+  ownsPartOf(db: number): boolean {
+    return this.ownership.partOf(db) > 0;
   }
 
   /** The size of the group's keys and lock records, as counted against the memory limit [K5]. */
@@ -586,6 +612,7 @@ export class Keyspace implements KeyspacePort {
       expired: this.expired,
     };
     this.events.beginUndo();
+    if (this.history.isOn) this.history.chunks.beginUndo();
   }
 
   /** Null outside a script or transaction. */
@@ -615,6 +642,7 @@ export class Keyspace implements KeyspacePort {
     this.#tokenCounter = journal.tokenCounter;
     this.expired = journal.expired;
     this.events.undo();
+    if (this.history.isOn) this.history.chunks.undo();
     this.votes.undone();
     this.collections.forget();
   }

@@ -1,4 +1,5 @@
 /** The apply functions of SCAN, KEYS, DBSIZE, RANDOMKEY, FLUSHDB and FLUSHALL, which work on whole databases. */
+import { keySlot } from "../../base/key-slots.ts";
 import { DATABASES } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
@@ -54,6 +55,11 @@ export function randomKey(keyspace: Keyspace, operation: OperationOf<"randomkey"
 }
 
 export function flush(keyspace: Keyspace, operation: OperationOf<"flush">): Reply {
+  const { history, ownership, journal } = keyspace;
+  // A command is sent to every group, and the owner of one fixed slot records it. A script or transaction runs in one group.
+  if (history.isOn && (journal !== null || ownership.slots.has(keySlot(operation.db ?? 0, "")))) {
+    history.recordAction(operation.db === null ? "FLUSHALL" : "FLUSHDB", operation.db ?? 0);
+  }
   if (operation.db !== null) keyspace.flush(operation.db);
   else for (let db = 0; db < DATABASES; db += 1) keyspace.flush(db);
   return OK;

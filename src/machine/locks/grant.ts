@@ -193,13 +193,18 @@ export function grantLock(keyspace: Keyspace, db: number, key: string, terms: Te
       : grantShared(keyspace, { db, key, item }, terms);
   }
   assert(item !== null, "a held lock has an item");
-  if (lock === null || lock.mode === terms.mode) return grantAgain(keyspace, own, terms);
+  if (lock === null || lock.mode === terms.mode) {
+    const grant = grantAgain(keyspace, own, terms);
+    locks.notifier.recordRegrant(item, grant.holder);
+    return grant;
+  }
   const suspendedSharedHold = present(own.holder, "a shared hold has a holder record");
   if (suspendedSharedHold.ticket === null) {
     // The client may miss the reply and keep relying on its shared hold, so that hold is only suspended.
     locks.holders.suspend(suspendedSharedHold);
   } else {
     locks.tickets.end(suspendedSharedHold.ticket, "lost");
+    locks.notifier.recordOfHolder("released", suspendedSharedHold, "upgraded");
     locks.holders.detach(suspendedSharedHold);
   }
   // Drop the shared hold's extra records, such as its additional session bindings.
@@ -389,7 +394,7 @@ export function downgrade(keyspace: Keyspace, grant: Grant, terms: Terms): Grant
     locks.claimTicket(old);
     locks.holders.detach(old);
   }
-  if (lock.suspendedSharedHold !== null) locks.holders.detach(lock.suspendedSharedHold);
+  locks.endSuspendedHold(lock, "released");
   // Drop the exclusive hold's extra records, such as its additional session bindings.
   locks.holders.dropAuxiliaries({ lock, owner: "" });
   locks.change(lock);
@@ -400,5 +405,6 @@ export function downgrade(keyspace: Keyspace, grant: Grant, terms: Terms): Grant
   holder.tokenCounter = tokenCounter;
   holder.sinceMs = sinceMs;
   locks.holders.setLease(holder, keyspace.locks.leaseEnd(lock, terms.ttlMs));
+  locks.notifier.recordOfHolder("renewed", holder, "downgraded");
   return { key: item.key, item, holder };
 }

@@ -2,6 +2,7 @@
 import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import type { EventRecorder } from "../event-recorder.ts";
+import type { Outbox } from "../history/outbox.ts";
 import type { Database } from "../keyspace/database.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { UndoRecord } from "../keyspace/undo-journal.ts";
@@ -18,6 +19,7 @@ export interface KeyspacePort {
   readonly client: ClientIdentity;
   readonly lockVersion: number;
   readonly events: EventRecorder;
+  readonly history: Outbox;
   readonly reading: boolean;
   /** The memory limit of the group for this entry. */
   readonly limits: { readonly entryBytesMax: number };

@@ -5,6 +5,7 @@ import type { Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
 import type { EventRecorder } from "../event-recorder.ts";
 import type { DenialKind, LockEventKind } from "../events.ts";
+import type { Outbox } from "../history/outbox.ts";
 import type { Item } from "../keyspace/item.ts";
 import { NO_TOKEN_EPOCH } from "../keyspace/item.ts";
 import type { SetOperation } from "../operation.ts";
@@ -44,17 +45,23 @@ interface Details {
   readonly reason: string;
   readonly queuePosition: number;
   readonly waitedMs: Millis | null;
+  /** The request whose wait the event begins or ends. */
+  readonly waiter: Waiter | null;
 }
 
 export class LockNotifier {
   readonly #host: KeyspacePort;
   readonly #events: EventRecorder;
+  readonly #history: Outbox;
+  /** False while an event is built that only the history records. */
+  #isPublished = true;
   /** The waiter that is being granted its locks, if any. */
   granting: Waiter | null = null;
 
   constructor(host: KeyspacePort) {
     this.#host = host;
     this.#events = host.events;
+    this.#history = host.history;
   }
 
   /** Reports that `LOCK.WATCH` may show another state. A null key means the whole database. */
@@ -77,7 +84,7 @@ export class LockNotifier {
     if (holder === null && this.#host.votes.counts(item.db)) return;
     this.changed(item.db, item.key);
     if (item.content !== null || !isLock(item)) return;
-    if (this.#events.next(kind)) this.#addHold(kind, item, holder, reason);
+    if (this.#next(kind)) this.#addHold(kind, item, holder, reason);
   }
 
   /** Records an event about a holder of a hash or sorted set. */
@@ -88,7 +95,7 @@ export class LockNotifier {
     reason: string,
   ): void {
     this.changed(key.db, key.key);
-    if (!this.#events.next(kind)) return;
+    if (!this.#next(kind)) return;
     const deadlineMs = earlier(hold.deadlineMs, key.deadlineMs);
     this.#add(kind, key, plainClient(hold.client), {
       owner: hold.owner,
@@ -98,6 +105,7 @@ export class LockNotifier {
       reason,
       queuePosition: 0,
       waitedMs: null,
+      waiter: null,
     });
   }
 
@@ -108,7 +116,34 @@ export class LockNotifier {
       return;
     }
     this.changed(lock.db, lock.key);
-    if (this.#events.next(kind)) this.#addHold(kind, holder, holder, reason);
+    if (this.#next(kind)) this.#addHold(kind, holder, holder, reason);
+  }
+
+  /**
+   * Records a change of a hold that has no published event: the end of a shared hold that an upgrade suspended, or a
+   * downgrade. The history needs these to give every token one end.
+   */
+  recordOfHolder(kind: LockEventKind, holder: Holder, reason = ""): void {
+    this.#recordOnly(kind, holder, holder, reason);
+  }
+
+  /** Gives a wait its outcome in the history if its owner already holds the lock, so that nothing is granted. */
+  recordRegrant(item: Item, holder: Holder | null): void {
+    if (this.granting === null) return;
+    const hold = holder !== null && holder.tokenCounter !== 0 ? holder : item;
+    this.#recordOnly("renewed", hold, holder, "the owner already held the lock");
+  }
+
+  #recordOnly(kind: LockEventKind, hold: Item | Holder, holder: Holder | null, reason: string): void {
+    if (!this.#history.isOn) return;
+    this.#isPublished = false;
+    this.#addHold(kind, hold, holder, reason);
+    this.#isPublished = true;
+  }
+
+  /** Numbers an event, and returns true if a subscriber or the history wants it. */
+  #next(kind: LockEventKind): boolean {
+    return this.#events.next(kind) || this.#history.wants(kind);
   }
 
   /** Reports the first `limit` holds of a database as released, before a flush drops them. */
@@ -118,7 +153,7 @@ export class LockNotifier {
     // Reserve the maximum number of event positions, so that later positions do not depend on who subscribes
     // [E1].
     const end = events.position + limit;
-    if (events.demand.released > 0) {
+    if (events.demand.released > 0 || this.#history.isOn) {
       this.#host.database(db).rows.visitAfter(0, (item) => {
         if (item.content?.holds) {
           for (const hold of holdsInOrder(item.content.holds).slice(0, end - events.position)) {
@@ -131,24 +166,25 @@ export class LockNotifier {
         return events.position < end;
       });
     }
+    if (events.position >= end) this.#history.recordUntracked(db, `over ${limit} locks were flushed`);
     events.position = end;
   }
 
   queued(waiter: Waiter, lock: Lock): void {
     this.changed(lock.db, lock.key);
-    if (!this.#events.next("queued")) return;
+    if (!this.#next("queued")) return;
     const queuePosition = (lock.queue?.placeOf(waiter) ?? 0) + 1;
-    this.#add("queued", lock, waiter, requestDetails(waiter, null, queuePosition, null));
+    this.#add("queued", lock, waiter, requestDetails(waiter, null, { queuePosition, waitedMs: null, waiter }));
   }
 
   /** Reports a request that was neither granted nor queued. `reply` is an error, or nil for a busy lock. */
   rejected(request: Acquisition, key: string, reply: Reply): void {
-    if (!this.#events.next("rejected")) return;
+    if (!this.#next("rejected")) return;
     this.#add(
       "rejected",
       { db: request.db, key },
       request,
-      requestDetails(request, reply, 0, null),
+      requestDetails(request, reply, NO_WAIT),
     );
   }
 
@@ -163,8 +199,8 @@ export class LockNotifier {
   /** Like {@link rejected}, for a Redis command or script. Setting a counter only if it is missing is no such attempt. */
   rejectedAttempt(key: Key, request: Request, reply: Reply): void {
     if (this.#host.database(key.db).get(key.key)?.tokenEpoch === NO_TOKEN_EPOCH) return;
-    if (this.#host.votes.counts(key.db) || !this.#events.next("rejected")) return;
-    const details = requestDetails(request, reply, 0, null);
+    if (this.#host.votes.counts(key.db) || !this.#next("rejected")) return;
+    const details = requestDetails(request, reply, NO_WAIT);
     this.#add("rejected", key, plainClient(this.#host.client), details);
   }
 
@@ -172,8 +208,9 @@ export class LockNotifier {
   denied(kind: DenialKind, waiter: Waiter, reply: Reply): void {
     if (waiter.lock instanceof ElementQueue) return;
     for (const lock of locksOf(waiter)) {
-      if (!this.#events.next(kind)) continue;
-      this.#add(kind, lock, waiter, requestDetails(waiter, reply, 0, this.#waitedMs(waiter)));
+      if (!this.#next(kind)) continue;
+      const wait = { queuePosition: 0, waitedMs: this.#waitedMs(waiter), waiter };
+      this.#add(kind, lock, waiter, requestDetails(waiter, reply, wait));
     }
   }
 
@@ -208,7 +245,8 @@ export class LockNotifier {
    */
   #addHold(kind: LockEventKind, hold: Item | Holder, holder: Holder | null, reason: string): void {
     const isItem = "value" in hold;
-    const { granting } = this;
+    const isOutcome = kind === "acquired" || (kind === "renewed" && !this.#isPublished);
+    const waiter = isOutcome ? this.granting : null;
     const address = isItem ? clientOfHold(hold, holder) : hold.address;
     const { session, node, boot } = holder ?? plainClient(address);
     this.#add(
@@ -222,7 +260,8 @@ export class LockNotifier {
         leaseMs: hold.deadlineMs === 0 ? null : Math.max(0, hold.deadlineMs - this.#host.nowMs),
         reason,
         queuePosition: 0,
-        waitedMs: kind === "acquired" && granting !== null ? this.#waitedMs(granting) : null,
+        waitedMs: waiter === null ? null : this.#waitedMs(waiter),
+        waiter,
       },
     );
   }
@@ -231,6 +270,27 @@ export class LockNotifier {
     const { list, group, index, position, sender, senderAddress } = this.#events;
     // An operation that finds an overdue hold ends it, but its client is not the cause.
     const isOverdue = kind === "expired" || kind === "lost" || kind === "timed-out";
+    const senderClient = isOverdue ? "" : this.#host.client || senderAddress;
+    if (!this.#isPublished || this.#history.wants(kind)) {
+      const { waiter } = details;
+      const isOthers = kind === "released" && senderClient !== client.address;
+      this.#history.record({
+        kind,
+        db,
+        key,
+        owner: details.owner,
+        token: details.token,
+        mode: details.mode,
+        leaseMs: details.leaseMs,
+        waitedMs: details.waitedMs,
+        // A move keeps these three numbers, and a node never uses them twice.
+        request: waiter === null ? "" : `${waiter.node}.${waiter.boot}.${waiter.request}`,
+        detail: details.reason,
+        client: client.address,
+        actor: isOthers || kind === "broken" || kind === "revoked" ? senderClient : "",
+      });
+      if (!this.#isPublished || this.#events.demand[kind] === 0) return;
+    }
     list.push({
       kind,
       group,
@@ -250,7 +310,7 @@ export class LockNotifier {
       client: client.address,
       senderNode: sender.node,
       senderBoot: sender.boot,
-      senderClient: isOverdue ? "" : this.#host.client || senderAddress,
+      senderClient,
       reason: details.reason,
       queuePosition: details.queuePosition,
       waitedMs: details.waitedMs,
@@ -258,13 +318,14 @@ export class LockNotifier {
   }
 }
 
+const NO_WAIT = { queuePosition: 0, waitedMs: null, waiter: null };
+
 function requestDetails(
   { owner, mode, ttlMs }: Request,
   reply: Reply,
-  queuePosition: number,
-  waitedMs: Millis | null,
+  { queuePosition, waitedMs, waiter }: Pick<Details, keyof typeof NO_WAIT>,
 ): Details {
   const reason = isError(reply) ? reply.text : "";
   const leaseMs = ttlMs === 0 ? null : ttlMs;
-  return { owner, token: "", mode, leaseMs, reason, queuePosition, waitedMs };
+  return { owner, token: "", mode, leaseMs, reason, queuePosition, waitedMs, waiter };
 }

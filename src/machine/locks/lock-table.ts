@@ -288,7 +288,7 @@ export class LockTable {
     if (lock.mode !== "exclusive") return;
     this.notifier.notifyOfItem(ending, item, exclusiveHolder, reason);
     this.#startDelay(lock, exclusiveHolder, ending);
-    if (lock.suspendedSharedHold !== null) this.holders.detach(lock.suspendedSharedHold);
+    this.endSuspendedHold(lock, ending, reason);
     if (exclusiveHolder === null) return;
     if (exclusiveHolder.ticket !== null) this.tickets.end(exclusiveHolder.ticket, "lost");
     this.holders.detach(exclusiveHolder);
@@ -326,6 +326,13 @@ export class LockTable {
     return false;
   }
 
+  /** Ends the shared hold that an upgrade has suspended, if there is one. */
+  endSuspendedHold({ suspendedSharedHold }: Lock, ending: Ending, reason = ""): void {
+    if (suspendedSharedHold === null) return;
+    this.notifier.recordOfHolder(ending, suspendedSharedHold, reason);
+    this.holders.detach(suspendedSharedHold);
+  }
+
   #resumeSharedHold(lock: Lock, item: Item, suspendedSharedHold: Holder): void {
     this.change(lock);
     lock.mode = "shared";
@@ -352,7 +359,8 @@ export class LockTable {
   endHolder(holder: Holder, ending: Ending, reason = ""): void {
     const item = present(holder.lock.item, "a held lock has an item");
     if (holder.auxiliary || holder.lock.suspendedSharedHold === holder) {
-      this.holders.detach(holder);
+      if (holder.auxiliary) this.holders.detach(holder);
+      else this.endSuspendedHold(holder.lock, ending, reason);
       this.touch(holder.lock);
       return;
     }

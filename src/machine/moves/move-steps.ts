@@ -165,6 +165,7 @@ function leave(keyspace: Keyspace, step: Leave): Reply {
     tiedFor,
     voteFence: fenceForPacket(keyspace),
     redlockQuorum: keyspace.votes.quorum || undefined,
+    history: keyspace.history.version === 0 ? undefined : keyspace.history.settings,
     tenants: tenantNames(keyspace).map(
       (name) => [name, [...(findTenant(keyspace, name) ?? [])]] as const,
     ),

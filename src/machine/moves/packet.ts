@@ -4,6 +4,7 @@
  */
 import type { Millis } from "../../base/ids.ts";
 import type { EncodedSlots } from "../../base/key-slots.ts";
+import type { HistorySettings } from "../history/settings.ts";
 import type { RowFields, RowFormat } from "../row-fields.ts";
 import type { StateRow } from "../state.ts";
 import { ROW_FORMATS } from "../state.ts";
@@ -18,6 +19,7 @@ export type PacketRow = Exclude<
       | "reply-window"
       | "element-answer"
       | "document"
+      | "history"
       | "lost-session";
   }
 >;
@@ -41,6 +43,8 @@ export interface PacketHead {
   readonly voteFence?: string | undefined;
   /** See `vote-tally.ts`. Absent if the source does not count votes. */
   readonly redlockQuorum?: number | undefined;
+  /** Absent if history was never on. A new group must record the moved locks before its leader has configured it. */
+  readonly history?: HistorySettings | undefined;
   /** The names and fields of all tenants. A group without slots may have missed changes to them. */
   readonly tenants: readonly (readonly [string, readonly (readonly [string, string])[]])[];
 }

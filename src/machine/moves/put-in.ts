@@ -24,6 +24,7 @@ export function importPacket(keyspace: Keyspace, packet: Packet): void {
   const { ownership } = keyspace;
   if (ownership.slots.size === 0 && ownership.group !== 0) replaceTenants(keyspace, packet);
   keyspace.advanceCountersPast(packet);
+  if (packet.history !== undefined) keyspace.history.configure(packet.history);
   const shiftMs = keyspace.nowMs - packet.nowMs + ROUNDING_MS;
   const rows = [...packet.rows].sort((a, b) => a.row - b.row);
   const firstVoteRow = rows.find(isVote)?.row ?? Infinity;

@@ -27,6 +27,7 @@ import {
   text,
   varint,
 } from "./fields.ts";
+import * as history from "./history.ts";
 import * as internal from "./internal.ts";
 import * as keys from "./keys.ts";
 import * as lockReads from "./lock-reads.ts";
@@ -125,6 +126,7 @@ const TABLE = {
   ...command,
   ...internal,
   ...split,
+  ...history,
   TRANSACTION,
   GUARD,
 };

@@ -10,6 +10,7 @@ import type { ClusterMap, FoundingMember } from "../cluster-map.ts";
 import type { Entry } from "../entry.ts";
 import { NO_ORIGINS } from "../entry.ts";
 import { mapRefusal } from "../error-replies.ts";
+import { historyAfterSplit } from "../history/settings.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { OwnershipFacts } from "../moves/ownership.ts";
 import type { OperationHost } from "../operations/definition.ts";
@@ -40,6 +41,8 @@ interface Seed {
   readonly tenants: readonly NamedRecord[];
   readonly users: readonly NamedRecord[];
   readonly scripts: readonly Pick<Script, "sha" | "body" | "owner">[];
+  /** The document `history-options`, if there is one. */
+  readonly history?: string | undefined;
 }
 
 /** `map` is the new cluster's. The seed has everything of group 0 that this map does not call foreign. */
@@ -52,6 +55,7 @@ export function encodeSeed(
   const seed: Seed = {
     ...{ index: keyspace.events.index + SPLIT_INDEX_GAP, level, nowMs, wallMs, members, map },
     ownership: keyspace.ownership.facts,
+    history: keyspace.documents.get("history-options") || undefined,
     counters: { tokenEpoch, tokenCounter, nextRow },
     tenants: tenantNames(keyspace)
       .filter((name) => foreignNameError(map, "tenant", name) === null)
@@ -80,6 +84,10 @@ export function applySeed(keyspace: Keyspace, text: string, host: OperationHost)
   const seed = JSON.parse(text) as Seed;
   keyspace.advanceCountersPast(seed.counters);
   documents.set("cluster-map", JSON.stringify(seed.map));
+  if (seed.history !== undefined) {
+    const cluster = seed.map.origin?.cluster ?? "";
+    documents.set("history-options", historyAfterSplit(seed.history, cluster, seed.index));
+  }
   ownership.change(level, seed.ownership, KeySlots.NONE);
   for (const [name, fields] of seed.tenants) writeTenant(keyspace, name, new Map(fields));
   for (const [name, fields] of seed.users) writeUser(keyspace, name, new Map(fields));

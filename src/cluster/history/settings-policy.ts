@@ -1,0 +1,159 @@
+/** Logs this node's history options in group 0, and copies the cluster's settings into the groups that it leads. */
+import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
+import { NO_OP } from "../../group/no-op.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import type { ClusterHistory, HistoryOptions } from "../../machine/history/settings.ts";
+import {
+  decodeClusterHistory,
+  describeSettings,
+  NO_HISTORY_OPTIONS,
+  plainOptions,
+} from "../../machine/history/settings.ts";
+import type { Operation } from "../../machine/operation.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+import { clusterIdOf } from "../status.ts";
+
+/** The pause before the same write is repeated, which lets the local replica apply the first one. */
+const REPEAT_MS = 1_000;
+
+/** A rolling restart makes nodes disagree for a while, which needs no warning. */
+const WARN_AFTER_MS = 60_000;
+
+const ID_LENGTH = 16;
+
+export class SettingsPolicy {
+  readonly #context: NodeContext;
+  readonly #own: HistoryOptions;
+  #text = "";
+  #cluster: ClusterHistory = decodeClusterHistory("");
+  /** The last write to each group. `untilMs` is infinite while it is in flight. */
+  readonly #writes = new Map<GroupId, { readonly name: string; untilMs: Millis }>();
+  #described = describeSettings(this.#cluster.settings);
+  #problem = { text: "", warnAtMs: Infinity };
+  /** The inputs for which this node's options were last found to be stored. */
+  #checked: { readonly cluster: ClusterHistory; readonly groups: number } | null = null;
+
+  /** `own.bytesMax` is the limit for all groups together. */
+  constructor(context: NodeContext, own: HistoryOptions) {
+    this.#context = context;
+    this.#own = own;
+  }
+
+  get cluster(): ClusterHistory {
+    const text = this.#context.catalog.historyOptions;
+    if (text !== this.#text) {
+      this.#text = text;
+      this.#cluster = decodeClusterHistory(text);
+    }
+    return this.#cluster;
+  }
+
+  /** True if this node's options are stored, and its replicas have the resulting settings. */
+  get isSettled(): boolean {
+    const { version } = this.cluster.settings;
+    const { hosted } = this.#context;
+    return this.#unstoredOptions() === null && hosted.every(({ outbox }) => outbox.version >= version);
+  }
+
+  run(nowMs: Millis): void {
+    const { self, members, membership, hosted } = this.#context;
+    const { nodes, settings } = this.cluster;
+    if (membership !== "member") return;
+    const options = this.#unstoredOptions();
+    if (options !== null) this.#setOptions(self, options, nowMs);
+    else if (hosted[0]?.leads === true) {
+      const removed = nodes.find(({ node }) => !members.some(({ id }) => id === node));
+      if (removed !== undefined) this.#setOptions(removed.node, NO_HISTORY_OPTIONS, nowMs);
+    }
+    for (const { id, leads, outbox } of hosted) {
+      if (!leads || outbox.version >= settings.version) continue;
+      this.#write(id, `settings ${settings.version}`, nowMs, () => ({
+        kind: "history-configure",
+        ...settings,
+      }));
+    }
+    this.#report(nowMs);
+  }
+
+  #unstoredOptions(): HistoryOptions | null {
+    const { cluster } = this;
+    const { self, groups } = this.#context;
+    if (this.#checked?.cluster === cluster && this.#checked.groups === groups.length) return null;
+    const bytesMax = Math.floor(this.#own.bytesMax / groups.length);
+    const wanted = plainOptions({ ...this.#own, bytesMax });
+    const stored = cluster.nodes.find(({ node }) => node === self) ?? NO_HISTORY_OPTIONS;
+    if (JSON.stringify(wanted) !== JSON.stringify(plainOptions(stored))) return wanted;
+    this.#checked = { cluster, groups: groups.length };
+    return null;
+  }
+
+  #setOptions(node: NodeId, options: HistoryOptions, nowMs: Millis): void {
+    const context = this.#context;
+    this.#write(0, `options ${node}`, nowMs, () => {
+      const id = context.options.newSessionId().slice(0, ID_LENGTH);
+      return { kind: "history-options", node, id, cluster: clusterIdOf(context), ...options };
+    });
+  }
+
+  /** An idle group needs an entry to raise its feature level, which works only once all nodes support it. */
+  #write(id: GroupId, subject: string, nowMs: Millis, build: () => Operation): void {
+    const group = this.#context.group(id);
+    const isSupported = group.summary.level >= FEATURES.history;
+    if (group.summary.leader === 0 || (!isSupported && this.#outdatedNode() !== null)) return;
+    const name = isSupported ? subject : "level";
+    const last = this.#writes.get(id);
+    if (last?.untilMs === Infinity || (last?.name === name && nowMs < last.untilMs)) return;
+    const write = { name, untilMs: Infinity };
+    this.#writes.set(id, write);
+    group.write(isSupported ? build() : NO_OP, {
+      resolve: () => {
+        write.untilMs = this.#context.clock.monotonicMs() + REPEAT_MS;
+      },
+    });
+  }
+
+  /** Returns a member that is not known to support history. */
+  #outdatedNode(): NodeId | null {
+    const { self, members, outbound, catalog } = this.#context;
+    const levelOf = (id: NodeId): number => {
+      if (id === self) return catalog.supportedLevel;
+      return outbound.isConnected(id) ? outbound.featureLevelOf(id) : 0;
+    };
+    return members.find(({ id }) => levelOf(id) < FEATURES.history)?.id ?? null;
+  }
+
+  #report(nowMs: Millis): void {
+    const { onEvent } = this.#context;
+    const settings = describeSettings(this.cluster.settings);
+    if (settings !== this.#described) onEvent({ kind: "history-settings", settings });
+    this.#described = settings;
+    const text = this.problem();
+    if (text !== this.#problem.text) this.#problem = { text, warnAtMs: nowMs + WARN_AFTER_MS };
+    if (text === "" || nowMs < this.#problem.warnAtMs) return;
+    this.#problem.warnAtMs = Infinity;
+    onEvent({ kind: "history-problem", problem: text });
+  }
+
+  /** Explains why history does not work as this node's options say, or returns an empty string. */
+  problem(): string {
+    const { members, hosted } = this.#context;
+    const { nodes, settings } = this.cluster;
+    if (this.#own.sinks.length > 0 && (hosted[0]?.summary.level ?? 0) < FEATURES.history) {
+      return "nothing is recorded until all nodes are connected and run a release with history";
+    }
+    for (const { id, summary, leads } of hosted) {
+      const hosts = nodes.filter(({ node }) => summary.members.some((host) => host.id === node));
+      const unserved = settings.sinks.find((name) => !hosts.some(({ sinks }) => sinks.includes(name)));
+      if (!leads || unserved === undefined) continue;
+      return `no host of group ${id} names the sink ${unserved}, so its events wait and may be dropped; give all nodes the same --history`;
+    }
+    const optionsOf = (id: NodeId): string => {
+      const options = nodes.find(({ node }) => node === id) ?? NO_HISTORY_OPTIONS;
+      return JSON.stringify({ ...plainOptions(options), bytesMax: 0 });
+    };
+    const own = optionsOf(this.#context.self);
+    const other = members.find(({ id }) => optionsOf(id) !== own);
+    if (other === undefined) return "";
+    return `node ${other.id} has other history options than this node, so the cluster applies both; give all nodes the same options`;
+  }
+}

@@ -1,0 +1,140 @@
+/**
+ * The encoding of an event in the outbox. Checkpoints contain it, so it never changes.
+ *
+ * ```
+ * event = kind:u8  flags:u8  db:u8  wallMs:number  version:varint  key:text  owner:text  token:text  client:text
+ *         [tenant:text] [leaseMs:number] [waitedMs:number] [request:text] [detail:text] [actor:text]
+ * ```
+ * The low six bits of `flags` say which optional fields follow, and the high two bits are the mode.
+ */
+import type { ByteReader, ByteWriter } from "../../base/bytes.ts";
+import type { ClientIdentity } from "../../base/client-identity.ts";
+import { describeClient } from "../../base/client-identity.ts";
+import type { HistoryClient, HistoryEvent } from "../../base/history-sink.ts";
+import type { Millis, WallMillis } from "../../base/ids.ts";
+import { HISTORY_TEXT_BYTES_MAX } from "../../base/limits.ts";
+import type { LockMode } from "../locks/lock-operation.ts";
+
+/** The stored code of each kind. The last two are administrative events that end the tracking of holds. */
+export const KIND_CODES = {
+  acquired: 0,
+  queued: 1,
+  renewed: 2,
+  revoked: 3,
+  released: 4,
+  expired: 5,
+  broken: 6,
+  lost: 7,
+  rejected: 8,
+  "timed-out": 9,
+  cancelled: 10,
+  deadlock: 11,
+  admin: 12,
+  "untracked-tenant": 13,
+  "untracked-cluster": 14,
+} as const;
+
+export type RecordedKind = keyof typeof KIND_CODES;
+
+const KINDS = Object.keys(KIND_CODES).map((kind, code) =>
+  code >= KIND_CODES.admin ? "admin" : kind === "acquired" ? "granted" : kind,
+) as readonly HistoryEvent["kind"][];
+
+const MODES = ["exclusive", "shared", "permits"] as const;
+const MODE_SHIFT = 6;
+const [TENANT, LEASE, WAITED, REQUEST, DETAIL, ACTOR] = [1, 2, 4, 8, 16, 32];
+
+export interface RecordedEvent {
+  readonly kind: RecordedKind;
+  readonly db: number;
+  readonly key: string;
+  readonly owner: string;
+  readonly token: string;
+  readonly mode: LockMode;
+  readonly leaseMs: Millis | null;
+  readonly waitedMs: Millis | null;
+  readonly request: string;
+  readonly detail: string;
+  readonly client: ClientIdentity;
+  readonly actor: ClientIdentity;
+}
+
+export function writeEvent(
+  writer: ByteWriter,
+  event: RecordedEvent,
+  tenant: string,
+  clock: { readonly wallMs: WallMillis; readonly lockVersion: number },
+): void {
+  const { mode, leaseMs, waitedMs, request, detail, actor } = event;
+  writer.u8(KIND_CODES[event.kind]);
+  writer.u8(
+    (tenant === "" ? 0 : TENANT) |
+      (leaseMs === null ? 0 : LEASE) |
+      (waitedMs === null ? 0 : WAITED) |
+      (request === "" ? 0 : REQUEST) |
+      (detail === "" ? 0 : DETAIL) |
+      (actor === "" ? 0 : ACTOR) |
+      (mode === "exclusive" ? 0 : MODES.indexOf(mode) << MODE_SHIFT),
+  );
+  writer.u8(tenant === "" ? event.db : 0);
+  writer.number(clock.wallMs);
+  writer.varint(clock.lockVersion);
+  writer.text(event.key);
+  writer.text(shortened(event.owner));
+  writer.text(event.token);
+  writer.text(event.client);
+  if (tenant !== "") writer.text(tenant);
+  if (leaseMs !== null) writer.number(leaseMs);
+  if (waitedMs !== null) writer.number(waitedMs);
+  if (request !== "") writer.text(request);
+  // Error messages may contain characters that are not bytes.
+  if (detail !== "") writer.text(shortened(detail).replace(/[\u0100-\uffff]/g, "?"));
+  if (actor !== "") writer.text(actor);
+}
+
+function shortened(text: string): string {
+  if (text.length <= HISTORY_TEXT_BYTES_MAX) return text;
+  return `${text.slice(0, HISTORY_TEXT_BYTES_MAX)}... (${text.length} bytes)`;
+}
+
+/** Events that share `clients` get the same object for the same client. */
+export function readEvent(
+  reader: ByteReader,
+  sequence: number,
+  clients: Map<ClientIdentity, HistoryClient>,
+): HistoryEvent {
+  const code = reader.u8();
+  const flags = reader.u8();
+  const kind = KINDS[code] ?? "admin";
+  // The properties are in the order of the bytes.
+  const event: HistoryEvent = {
+    sequence,
+    kind,
+    mode: kind === "admin" ? "" : (MODES[flags >> MODE_SHIFT] ?? ""),
+    db: reader.u8(),
+    wallMs: reader.number(),
+    version: reader.varint(),
+    key: reader.text(),
+    owner: reader.text(),
+    token: reader.text(),
+    client: clientOf(reader.text(), clients),
+    tenant: flags & TENANT ? reader.text() : "",
+    leaseMs: flags & LEASE ? reader.number() : null,
+    waitedMs: flags & WAITED ? reader.number() : null,
+    request: flags & REQUEST ? reader.text() : "",
+    detail: flags & DETAIL ? reader.text() : "",
+    actor: flags & ACTOR ? clientOf(reader.text(), clients) : null,
+  };
+  if (code <= KIND_CODES.admin) return event;
+  return { ...event, untracked: code === KIND_CODES["untracked-cluster"] ? "cluster" : "tenant" };
+}
+
+function clientOf(
+  identity: ClientIdentity,
+  clients: Map<ClientIdentity, HistoryClient>,
+): HistoryClient | null {
+  if (identity === "") return null;
+  let client = clients.get(identity);
+  if (client === undefined) clients.set(identity, (client = describeClient(identity)));
+  return client;
+}

@@ -1,0 +1,70 @@
+/** The operations of the lock history, see `machine/history/`. */
+import { OK } from "../../base/reply.ts";
+import { FEATURES } from "../feature-level.ts";
+import { setNodeOptions } from "../history/settings.ts";
+import { defineOperation } from "./definition.ts";
+import { flag, node, text, texts, varint } from "./fields.ts";
+
+const level = FEATURES.history;
+
+/** Stores the history options of one node in group 0. No sinks means that the node has none. */
+export const HISTORY_OPTIONS = defineOperation({
+  kind: "history-options",
+  code: 100,
+  fields: {
+    ...{ node, id: text, cluster: text },
+    ...{ sinks: texts, keys: text, renewals: flag, keepMs: varint, bytesMax: varint },
+  },
+}).implement({
+  level,
+  isWrite: true,
+  apply: ({ documents, events }, change) => {
+    setNodeOptions(documents, change, events.index);
+    return OK;
+  },
+});
+
+/** Copies the cluster's history settings into a group. */
+export const HISTORY_CONFIGURE = defineOperation({
+  kind: "history-configure",
+  code: 101,
+  fields: {
+    ...{ version: varint, id: text, cluster: text },
+    ...{ sinks: texts, keys: texts, renewals: flag, keepMs: varint, bytesMax: varint },
+  },
+}).implement({
+  level,
+  isWrite: true,
+  apply: ({ history }, settings) => {
+    history.configure(settings);
+    return OK;
+  },
+});
+
+/** Reports the last event that a sink has stored. */
+export const HISTORY_CONFIRM = defineOperation({
+  kind: "history-confirm",
+  code: 102,
+  fields: { stream: text, sink: text, sequence: varint },
+}).implement({
+  level,
+  isWrite: true,
+  apply: ({ history }, { stream, sink, sequence }) => {
+    history.confirm(stream, sink, sequence);
+    return OK;
+  },
+});
+
+/** Records an administrative action that is not itself one operation, such as a membership change. */
+export const HISTORY_ACTION = defineOperation({
+  kind: "history-action",
+  code: 103,
+  fields: { detail: text, actor: text },
+}).implement({
+  level,
+  isWrite: true,
+  apply: ({ history }, { detail, actor }) => {
+    history.recordAction(detail, 0, actor);
+    return OK;
+  },
+});

@@ -1,0 +1,40 @@
+/**
+ * Records the commands that administer the cluster in the history, once they have succeeded. Changes of users and
+ * tenants, and flushes, are recorded by the state machine instead.
+ */
+import type { Reply } from "../base/reply.ts";
+import { isError } from "../base/reply.ts";
+import type { Plan } from "../commands/plan.ts";
+
+/** For each command, whether these arguments change anything. */
+const CHANGES: ReadonlyMap<string, (args: readonly string[]) => boolean> = new Map([
+  ...["addnode", "removenode", "handover", "move", "cancel", "groups", "replicas", "balance"].map(
+    (name) => [`paxos.${name}`, (args: readonly string[]) => args.length > 1] as const,
+  ),
+  ["paxos.split", ([, word = "check"]) => word.toLowerCase() !== "check"],
+  ["config|set", () => true],
+]);
+
+/** Returns the text to record for a command, or null if it is not recorded. */
+export function describeAction(command: string, args: readonly string[]): string | null {
+  if (CHANGES.get(command)?.(args) !== true) return null;
+  if (command !== "config|set") return [command.toUpperCase(), ...args.slice(1)].join(" ");
+  // A value may be a password.
+  const names = args.filter((_, index) => index > 0 && index % 2 === 0);
+  return `CONFIG SET ${names.join(" ")}`;
+}
+
+/** Returns a plan that also calls `record` if its reply is not an error. */
+export function audited(plan: Plan, record: () => void): Plan {
+  const observe = (reply: Reply): Reply => {
+    if (!isError(reply)) record();
+    return reply;
+  };
+  if (plan.kind === "reply") observe(plan.reply);
+  if (plan.kind === "paxos") return { ...plan, finish: observe };
+  if (plan.kind === "alone") return { ...plan, plan: () => audited(plan.plan(), record) };
+  if (plan.kind === "steps") return { ...plan, next: (reply) => audited(plan.next(reply), record) };
+  if (plan.kind !== "group") return plan;
+  const { finish = (reply) => reply } = plan;
+  return { ...plan, finish: (reply) => observe(finish(reply)) };
+}
