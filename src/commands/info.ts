@@ -97,7 +97,10 @@ function historyFields(server: ServerPort): readonly Field[] {
   for (const [index, { name, error, pending, lagMs, dropped, exported }] of sinks.entries()) {
     const status = error === null ? "elsewhere" : error === "" ? "ok" : "failing";
     const counts = `pending=${pending},lag_ms=${Math.round(lagMs)},dropped=${dropped},exported=${exported}`;
-    fields.push([`history_sink${index}_name`, name], [`history_sink${index}`, `status=${status},${counts}`]);
+    fields.push(
+      [`history_sink${index}_name`, name],
+      [`history_sink${index}`, `status=${status},${counts}`],
+    );
     if (error) fields.push([`history_sink${index}_error`, error.replace(/[^\x20-\x7e]+/g, " ")]);
   }
   return fields;

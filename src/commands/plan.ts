@@ -70,7 +70,11 @@ export type Plan =
   /** Builds the reply from the list of reachable nodes, which is sorted by node id. */
   | { readonly kind: "nodes"; readonly merge: (nodes: readonly ClientNode[]) => Reply }
   /** Passes a PAXOS.* command to the cluster layer, which may contact other nodes. `args[0]` is the command name. */
-  | { readonly kind: "paxos"; readonly args: readonly string[]; readonly finish?: (reply: Reply) => Reply }
+  | {
+      readonly kind: "paxos";
+      readonly args: readonly string[];
+      readonly finish?: (reply: Reply) => Reply;
+    }
   | LockPlan;
 
 /** Runs a script (EVAL, EVALSHA). The server adds the script's source if the group has not cached it. */

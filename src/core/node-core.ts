@@ -158,7 +158,8 @@ export class NodeCore implements NodeContext {
     this.traces = options.traces ?? false;
     this.history = new Exporter(this, options.history);
     this.onEvent = (event) => {
-      if (event.kind === "balance") this.history.recordAction(`balancer: ${event.action} (${event.reason})`, "");
+      if (event.kind === "balance")
+        this.history.recordAction(`balancer: ${event.action} (${event.reason})`, "");
       options.onEvent?.(event);
     };
     this.outbound = new Outbound(options.transport, (to, messages) => this.#dropped(to, messages));

@@ -65,7 +65,8 @@ export class MongoSink implements HistorySink {
     if (gap !== null) others.push(insertOnce(`${stream}:gap:${after}`, this.#expiring(gap)));
     for (const event of events) {
       const document = this.#expiring(eventDocument(batch, event));
-      if (REQUEST_KINDS.includes(event.kind) || event.request !== "") requests.push(requestWrite(event, document));
+      if (REQUEST_KINDS.includes(event.kind) || event.request !== "")
+        requests.push(requestWrite(event, document));
       else others.push(insertOnce(`${stream}:${event.sequence}`, document));
     }
     if (requests.length > 0) await database.collection<Stored>("lock_requests").bulkWrite(requests);

@@ -179,7 +179,11 @@ export function logEvent(log: Logger, event: NodeEvent): void {
     case "history-sink": {
       const { sink, error } = event;
       if (error === "") log.info({ sink }, "the history sink works again");
-      else log.error({ sink, error }, "the history sink fails; events are buffered until it works again");
+      else
+        log.error(
+          { sink, error },
+          "the history sink fails; events are buffered until it works again",
+        );
       return;
     }
     case "bad-body":

@@ -49,7 +49,11 @@ export interface RunningNode {
  *
  * Rejects with a `StartError` for problems that an operator can fix. No port or file is left open in that case.
  */
-export async function startNode(configuration: Configuration, log: Logger, stdout: Writable): Promise<RunningNode> {
+export async function startNode(
+  configuration: Configuration,
+  log: Logger,
+  stdout: Writable,
+): Promise<RunningNode> {
   const settings = new Settings(configuration);
   settings.onChange((values) => {
     log.level = values.logLevel;

@@ -156,7 +156,11 @@ export async function serveClients(parts: ServingParts): Promise<void> {
 
 /** Delays the first clients until the groups record their locks. This needs a leader, but no database. */
 async function historyStarted({ history }: StartedCore["core"]): Promise<void> {
-  for (let waitedMs = 0; waitedMs < USERS_WAIT_MS && !history.isSettled; waitedMs += HISTORY_POLL_MS) {
+  for (
+    let waitedMs = 0;
+    waitedMs < USERS_WAIT_MS && !history.isSettled;
+    waitedMs += HISTORY_POLL_MS
+  ) {
     await sleep(HISTORY_POLL_MS);
   }
 }

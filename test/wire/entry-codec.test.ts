@@ -18,7 +18,7 @@ import {
 import { golden, released } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
 import { truncations } from "./damage.ts";
-import { internalEntry, placementEntry, splitEntry } from "./internal-samples.ts";
+import { internalEntry, placementEntry, splitEntry, historyEntry } from "./internal-samples.ts";
 import {
   chainedEntry,
   entry,
@@ -387,6 +387,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(splitEntry), bytes);
   });
 
+  test("history operations have their golden bytes", () => {
+    const bytes = golden("log-v2/history", () => encodeEntry(historyEntry));
+
+    assert.equal(decodeEntry(bytes), historyEntry);
+    assert.equal(encodeEntry(historyEntry), bytes);
+  });
+
   test("a guard or transaction inside a guard is rejected", () => {
     const transaction = { kind: "transaction", watched: [], operations: [] } as const;
     for (const inner of [transaction, guarded({ kind: "map-read" }, { slot: 1 })]) {
@@ -405,6 +412,7 @@ suite("wire/entry-codec", (test) => {
         internalEntry,
         placementEntry,
         splitEntry,
+        historyEntry,
       ),
       new Set(kinds),
     );

@@ -125,3 +125,16 @@ export const splitEntry: Entry = {
     { kind: "split-found", seed: "{}" },
   ],
 };
+
+const historyFields = { id: "a1", cluster: "p", sinks: ["postgres://db/h", "stdout"] };
+const historyLimits = { renewals: true, keepMs: 7_776_000_000, bytesMax: 65_536 };
+
+export const historyEntry: Entry = {
+  ...internalEntry,
+  operations: [
+    { kind: "history-options", node: 2, ...historyFields, keys: "lock:*", ...historyLimits },
+    { kind: "history-configure", version: 9, ...historyFields, keys: ["a*"], ...historyLimits },
+    { kind: "history-confirm", stream: "a1-0-x", sink: "stdout", sequence: 300 },
+    { kind: "history-action", detail: "PAXOS.GROUPS 2", actor: "10.0.0.1:5000 cli admin" },
+  ],
+};

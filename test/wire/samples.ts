@@ -60,6 +60,11 @@ const moveFields = {
 const scanFields = { kind: tag("scan"), db, cursor: row, count: row, match: text, type: text };
 const requestFields = { session: text, ...startFields, request: row };
 
+const historyFields = {
+  ...{ id: text, cluster: text, sinks: texts },
+  ...{ renewals: fc.boolean(), keepMs: row, bytesMax: row },
+};
+
 const nodeList = fc.array(fc.integer({ min: 1, max: 255 }), { maxLength: 5 });
 
 /** The fields of each kind; a kind without a generator does not compile. */
@@ -240,6 +245,10 @@ const fields: {
   },
   "split-seal": { version: row, closed: fc.array(row, { maxLength: 3 }) },
   "split-found": { seed: text },
+  "history-options": { node: startFields.node, ...historyFields, keys: text },
+  "history-configure": { version: row, ...historyFields, keys: texts },
+  "history-confirm": { stream: text, sink: text, sequence: row },
+  "history-action": { detail: text, actor: text },
   guard: {
     expected: fc.oneof(recordOf({ slot: row }), recordOf({ version: row })),
     operation: fc.oneof(
@@ -397,6 +406,7 @@ const rowFields: {
   },
   content: contentFields,
   "collection-lock": { ...contentFields, holds: texts },
+  history: { row, first: row, last: row, isClosed: fc.boolean(), cluster: text, events: text },
   script: { row, sha: text, body: text, loaded: fc.boolean() },
   "tenant-script": { row, sha: text, body: text, loaded: fc.boolean(), owner: db },
   lock: {

@@ -97,7 +97,10 @@ export class Exporter {
         const key = `${id} ${sink.name}`;
         const known = this.#exports.get(key);
         const isSame = known?.stream === outbox.stream;
-        next.set(key, isSame ? known : new StreamExport(context, context.group(id), sink, outbox.stream));
+        next.set(
+          key,
+          isSame ? known : new StreamExport(context, context.group(id), sink, outbox.stream),
+        );
       }
     }
     for (const [key, running] of this.#exports) if (next.get(key) !== running) running.close();
@@ -142,6 +145,13 @@ export class Exporter {
       pending += outbox.sequence - oldest.sequence + 1;
       lagMs = Math.max(lagMs, clock.wallMs() - oldest.wallMs);
     }
-    return { name, pending, dropped, lagMs, exported: link?.exported ?? 0, error: link?.error ?? null };
+    return {
+      name,
+      pending,
+      dropped,
+      lagMs,
+      exported: link?.exported ?? 0,
+      error: link?.error ?? null,
+    };
   }
 }

@@ -52,7 +52,9 @@ export class SettingsPolicy {
   get isSettled(): boolean {
     const { version } = this.cluster.settings;
     const { hosted } = this.#context;
-    return this.#unstoredOptions() === null && hosted.every(({ outbox }) => outbox.version >= version);
+    return (
+      this.#unstoredOptions() === null && hosted.every(({ outbox }) => outbox.version >= version)
+    );
   }
 
   run(nowMs: Millis): void {
@@ -143,7 +145,9 @@ export class SettingsPolicy {
     }
     for (const { id, summary, leads } of hosted) {
       const hosts = nodes.filter(({ node }) => summary.members.some((host) => host.id === node));
-      const unserved = settings.sinks.find((name) => !hosts.some(({ sinks }) => sinks.includes(name)));
+      const unserved = settings.sinks.find(
+        (name) => !hosts.some(({ sinks }) => sinks.includes(name)),
+      );
       if (!leads || unserved === undefined) continue;
       return `no host of group ${id} names the sink ${unserved}, so its events wait and may be dropped; give all nodes the same --history`;
     }

@@ -9,7 +9,7 @@ import { rowFormat } from "../row-fields.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { markOf, NOT_STORED } from "../row-ledger.ts";
 
-interface ChunkFields {
+export interface ChunkFields {
   readonly row: number;
   /** The sequence numbers of its first and last event. */
   readonly first: number;

@@ -115,7 +115,9 @@ export class Outbox implements OutboxView {
   #append(event: RecordedEvent): void {
     const host = this.#host;
     const { db } = event;
-    const tenant = isTenantDatabase(db) ? (host.tenantsByDatabase().get(db) ?? `(deleted ${db})`) : "";
+    const tenant = isTenantDatabase(db)
+      ? (host.tenantsByDatabase().get(db) ?? `(deleted ${db})`)
+      : "";
     writeEvent(this.chunks.append(this.settings.cluster, this.#chunkBytes), event, tenant, host);
   }
 

@@ -134,7 +134,12 @@ export class LockNotifier {
     this.#recordOnly("renewed", hold, holder, "the owner already held the lock");
   }
 
-  #recordOnly(kind: LockEventKind, hold: Item | Holder, holder: Holder | null, reason: string): void {
+  #recordOnly(
+    kind: LockEventKind,
+    hold: Item | Holder,
+    holder: Holder | null,
+    reason: string,
+  ): void {
     if (!this.#history.isOn) return;
     this.#isPublished = false;
     this.#addHold(kind, hold, holder, reason);
@@ -166,7 +171,8 @@ export class LockNotifier {
         return events.position < end;
       });
     }
-    if (events.position >= end) this.#history.recordUntracked(db, `over ${limit} locks were flushed`);
+    if (events.position >= end)
+      this.#history.recordUntracked(db, `over ${limit} locks were flushed`);
     events.position = end;
   }
 
@@ -174,7 +180,12 @@ export class LockNotifier {
     this.changed(lock.db, lock.key);
     if (!this.#next("queued")) return;
     const queuePosition = (lock.queue?.placeOf(waiter) ?? 0) + 1;
-    this.#add("queued", lock, waiter, requestDetails(waiter, null, { queuePosition, waitedMs: null, waiter }));
+    this.#add(
+      "queued",
+      lock,
+      waiter,
+      requestDetails(waiter, null, { queuePosition, waitedMs: null, waiter }),
+    );
   }
 
   /** Reports a request that was neither granted nor queued. `reply` is an error, or nil for a busy lock. */
