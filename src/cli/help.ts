@@ -5,6 +5,7 @@ import { describeBounds, describeDefault, describeUnit } from "../config/values.
 import {
   BREAK_COMMAND,
   EXEC_COMMAND,
+  HISTORY_COMMAND,
   IMPORT_COMMAND,
   INFO_COMMAND,
   LOCAL_COMMAND,
@@ -32,6 +33,7 @@ export const COMMANDS: ReadonlyMap<string, string> = new Map([
   ["locks", "Lists locks with their holders and waiters, once or as a live table."],
   ["info", "Shows the details of one lock: paxlock info nightly."],
   ["break", "Releases a lock by force, after confirmation: paxlock break nightly."],
+  ["history", "Shows who held a lock, and when: paxlock history nightly --at 03:12."],
   ["tenants", "Shows the usage and limits of each tenant."],
   ["move", "Moves a key, hash slots or a tenant to another group while clients use them."],
   ["import", "Moves live locks from Redis: paxlock import redis://old-host:6379."],
@@ -86,7 +88,7 @@ export const PAGES: readonly Page[] = [
     does: "starts a cluster on this machine, with one process per node.",
     usage: "paxlock local [--nodes number] [--serve-option value]...",
     paragraphs: [
-      "Node 1 listens for clients on --port (6379), node 2 on the next port, and so on. Each node's peer port is 10000 higher. The data is stored under --dir (./paxlock-data) in node-1, node-2 and so on, next to each node's log file. The number of nodes and the first port cannot change once the directory exists. Options of paxlock serve are passed to every node, except those that must differ between nodes.",
+      "Node 1 listens for clients on --port (6379), node 2 on the next port, and so on. Each node's peer port is 10000 higher. The data is stored under --dir (./paxlock-data) in node-1, node-2 and so on, next to each node's log file. The number of nodes and the first port cannot change once the directory exists. Options of paxlock serve are passed to every node, except those that must differ between nodes. With --history embedded, this process also runs a database for the lock history, in the subdirectory embedded-history.",
       "On a terminal, a live screen shows the nodes, their addresses and process ids, and the group leaders. Otherwise, each change is printed as a line. A node that exits is shown as down while the others keep running. To restart it, press Enter, or restart the whole cluster.",
       "SIGTERM, SIGINT (Ctrl-C) and closing the terminal stop all nodes gracefully. A second signal stops them immediately, without losing acknowledged writes. Under nohup, they keep running without the terminal. The nodes also stop if this process is killed.",
       "Exit codes: 0 graceful stop; 1 a node could not start, or all nodes exited; 2 invalid option.",
@@ -196,6 +198,19 @@ export const PAGES: readonly Page[] = [
       "Prints the lock's holders with their token, lease, address, session and data. It also prints the first twenty waiters, any recent revoke or break, and the lock's options.",
       WHERE,
       "Exit codes: 0 success, even if the lock is free; 1 the server returned an error; 2 invalid option; 69 no node replied or had a majority.",
+    ],
+  },
+  {
+    command: HISTORY_COMMAND,
+    does: "shows the recorded history of locks.",
+    usage:
+      "paxlock history [KEY] [--owner owner] [--from time] [--to time] [--json | --csv]\n" +
+      "       paxlock history KEY --at time [--json | --csv]",
+    paragraphs: [
+      "Prints the events of a lock or an owner, oldest first. Without either, it prints expiries, breaks, revocations, lost sessions, deadlocks and administrative actions. The node must store its history in PostgreSQL (--history), and shows only what your user may read. Lines that start with ! say why an answer may be incomplete.",
+      'A time is written as "2026-03-03 03:12", 2026-03-03T03:12:00+01:00, 03:12 (the latest one), "yesterday 03:12", "last tuesday 03:12", "2h ago", now, or a Unix time.',
+      WHERE,
+      "Exit codes: 0 success, even if nothing was found; 1 history is off, or the server returned an error; 2 invalid option; 69 no node replied, or the database is unavailable.",
     ],
   },
   {

@@ -22,6 +22,7 @@ const LOADERS = new Map<string, () => Promise<Run>>([
   ["locks", async () => (await import("./locks.ts")).locks],
   ["info", async () => (await import("./lock-info.ts")).info],
   ["break", async () => (await import("./lock-break.ts")).breakLock],
+  ["history", async () => (await import("./history.ts")).history],
   ["tenants", async () => (await import("./tenants.ts")).tenants],
   ["split", async () => (await import("./split.ts")).split],
   ["move", async () => (await import("./move.ts")).move],

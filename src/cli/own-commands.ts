@@ -23,6 +23,8 @@ export interface OwnCommand {
   readonly rejectsServeOptions?: true;
   /** The names of the required positional arguments, such as `KEY`. */
   readonly operands?: readonly string[];
+  /** True if the positional arguments may be omitted. */
+  readonly hasOptionalOperands?: true;
   /** True if a command line to run follows. It must come after `--` if it has options of its own. */
   readonly takesCommand?: boolean;
 }
@@ -279,6 +281,66 @@ export const BREAK_COMMAND = {
       meaning: "Reason for breaking the lock. paxlock info shows it for an hour.",
     },
     { name: "yes", meaning: "Skips the confirmation. Required without a terminal." },
+  ],
+} as const satisfies OwnCommand;
+
+export const HISTORY_COMMAND = {
+  name: "history",
+  operands: ["KEY"],
+  hasOptionalOperands: true,
+  options: [
+    { name: "owner", placeholder: "owner", meaning: "Shows only this owner.", default: "all" },
+    { name: "from", placeholder: "time", meaning: "Start of the period.", default: "no limit" },
+    {
+      name: "to",
+      placeholder: "time",
+      meaning: "End of the period. A time without a day is its first occurrence after --from.",
+      default: "no limit",
+    },
+    {
+      name: "at",
+      placeholder: "time",
+      meaning: "Shows the holders and waiters of KEY at this time, instead of events.",
+    },
+    {
+      name: "time-zone",
+      placeholder: "name",
+      meaning: "Time zone of the output and of times without an offset, such as Europe/Berlin.",
+      default: "the zone of this machine",
+    },
+    {
+      name: "limit",
+      placeholder: "number",
+      meaning: `Maximum number of events, up to ${LOCKS_SHOWN.max}. The newest are shown.`,
+      default: String(LOCKS_SHOWN.default),
+    },
+    { name: "json", meaning: "Prints one line of JSON, in the format of the HTTP API." },
+    { name: "csv", meaning: "Prints CSV. Warnings go to standard error." },
+    {
+      name: "escaped",
+      meaning:
+        "Reads KEY and --owner as this command prints them, with \\xNN for a byte. Use it for names that are not UTF-8.",
+    },
+    ...NODE_OPTIONS,
+    {
+      name: "db",
+      placeholder: "number",
+      meaning: "Shows only this database, 0 to 15.",
+      default: "the database in the --address URL, otherwise 0 with a KEY and all without",
+    },
+    {
+      name: "tenant",
+      placeholder: "name",
+      meaning: "Shows the history of this tenant. For administrators.",
+      default: "the user's tenant; without a KEY, administrators see all tenants",
+    },
+    {
+      name: "cluster",
+      placeholder: "id",
+      meaning:
+        "Shows the history of another cluster in the same database, such as the cluster from which this one was split. For administrators.",
+      default: "this cluster",
+    },
   ],
 } as const satisfies OwnCommand;
 

@@ -75,7 +75,9 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
   const operands = words.slice(0, names.length);
   const run = dashes < 0 ? words.slice(names.length) : argv.slice(dashes + 1);
   const missing = names[operands.length] ?? (takesCommand && run.length === 0 ? "command" : null);
-  if (missing !== null) throw new UsageError(`the ${missing} is missing; ${seeHelp(command)}`);
+  if (missing !== null && !command.hasOptionalOperands) {
+    throw new UsageError(`the ${missing} is missing; ${seeHelp(command)}`);
+  }
   return { own, serve, operands, command: run };
 }
 

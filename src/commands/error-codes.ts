@@ -159,6 +159,13 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     advice: "Free disk space or repair the disk. The node recovers automatically.",
   },
   {
+    code: "NOHISTORY",
+    meaning:
+      "LOCK.HISTORY has nothing to read: history is off, it is not stored in PostgreSQL, or the database does not know the cluster.",
+    retry: "after-change",
+    advice: "Check the node's --history option.",
+  },
+  {
     code: "TRYAGAIN",
     meaning:
       "A temporary condition, such as overload or a slot move, prevented the command from running.",

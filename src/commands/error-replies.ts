@@ -568,6 +568,34 @@ export function notAnAddress(text: string, problem: string): ErrorReply {
   return quoting("ERR the address '", text, `' ${problem}`);
 }
 
+// --- history ------------------------------------------------------------------------------------------
+
+export const HISTORY_AT_WITH_PERIOD = errorReply(
+  "ERR AT cannot be combined with FROM, TO or CURSOR",
+);
+export const HISTORY_NEEDS_KEY = errorReply("ERR AT and HOLDS need a KEY");
+export const HISTORY_ENDS_FIRST = errorReply("ERR the period ends before it starts");
+export const HISTORY_INVALID_CURSOR = errorReply(
+  "ERR invalid history cursor; use the cursor of the previous page",
+);
+
+export const HISTORY_UNAVAILABLE = {
+  off: errorReply(
+    "NOHISTORY history is off on this node; start the nodes with --history postgres://... or, with paxlock local, --history embedded",
+  ),
+  "no-postgres": errorReply(
+    "NOHISTORY queries need PostgreSQL, and this node has no such --history sink; read the other sinks directly",
+  ),
+  "unknown-cluster": errorReply(
+    "NOHISTORY the history database has no record of this cluster; check the cluster's ID, and check the sink with INFO history",
+  ),
+  busy: errorReply("TRYAGAIN too many history queries are waiting for the database"),
+} as const;
+
+export function historyFailed(cause: string): ErrorReply {
+  return errorReply(`TRYAGAIN cannot read the history database: ${cause}`);
+}
+
 // --- arguments in texts -------------------------------------------------------------------------------
 
 /** The maximum number of bytes of an invalid argument that an error message quotes. */

@@ -48,6 +48,8 @@ export type Plan =
       /** The plan to use in a transaction, which is executed by a group. */
       readonly inTransaction: EveryGroupPlan;
     }
+  /** Gets its reply from a service outside the cluster. */
+  | { readonly kind: "external"; readonly run: (done: (reply: Reply) => void) => void }
   /** Sends no reply (CLIENT REPLY SKIP or OFF). */
   | { readonly kind: "silent" }
   /** Writes the reply and then closes the connection (QUIT, or CLIENT KILL of the caller's own connection). */

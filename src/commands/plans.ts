@@ -66,6 +66,7 @@ export function inScript(plan: Plan): ScriptCommand {
     case "script":
     case "alone":
     case "local-read":
+    case "external":
     case "silent":
     case "close":
     case "shutdown":

@@ -1,6 +1,7 @@
 /** The interface through which commands such as INFO, CONFIG and CLIENT use the running node. `server/` implements it. */
 import type { SlotRange } from "../base/hash-slot.ts";
 import type { HistoryStatus } from "../base/history-sink.ts";
+import type { HistoryQueryPort } from "../base/history-query.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
 import type { KeySlots } from "../base/key-slots.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
@@ -86,6 +87,7 @@ export interface ServerPort {
   usersState(user: string): UsersState;
   readonly aclLog: AclLogPort;
   readonly tenants: TenantPort;
+  readonly historyQueries: HistoryQueryPort;
   /** The parameters for CONFIG GET, named and formatted as in Redis. */
   config(): ReadonlyMap<string, string>;
   /** Sets all parameters or none. Returns null on success, or the complete error text for the client. */

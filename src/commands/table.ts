@@ -51,6 +51,7 @@ import { lockAcquireSpec } from "./lock-acquire.ts";
 import { lockBreakSpecs } from "./lock-break.ts";
 import { lockDeadlocksSpec } from "./lock-deadlocks.ts";
 import { lockHelpSpec } from "./lock-help.ts";
+import { lockHistorySpec } from "./lock-history.ts";
 import { lockListSpec } from "./lock-list.ts";
 import { lockReadSpecs } from "./lock-look.ts";
 import { lockOptionsSpecs } from "./lock-options.ts";
@@ -127,6 +128,7 @@ export const ALL: readonly CommandSpec[] = [
   lockDeadlocksSpec,
   lockHelpSpec,
   ...lockReadSpecs,
+  lockHistorySpec(CATALOG),
   lockListSpec,
   ...lockReleaseSpecs,
   ...lockBreakSpecs,

@@ -14,7 +14,7 @@ const OWN: ReadonlySet<string> = new Set([
   ...["blmove", "blmpop", "blpop", "brpop", "brpoplpush", "bzmpop", "bzpopmax", "bzpopmin"],
   ...["lock.acquire", "lock.acquireall", "lock.break", "lock.cancel", "lock.help", "lock.list"],
   ...["lock.queue", "lock.revoke", "lock.session", "lock.ticket", "lock.token", "lock.watch"],
-  "lock.routes",
+  ...["lock.history", "lock.routes"],
   ...["eval", "evalsha", "eval_ro", "evalsha_ro", "script|load", "script|exists", "script|help"],
   ...["psubscribe", "publish", "punsubscribe", "subscribe", "unsubscribe"],
   ...["spublish", "ssubscribe", "sunsubscribe"],

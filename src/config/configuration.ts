@@ -138,6 +138,8 @@ export interface Configuration extends RuntimeValues {
   readonly traceSlowCommands: boolean;
   /** Empty if this node names no history sink. Never log a target's `location`. */
   readonly history: readonly HistoryTarget[];
+  /** Null if queries use a sink. */
+  readonly historyReplica: HistoryTarget | null;
   /** 0 keeps history forever. */
   readonly historyKeepMs: number;
   /** A glob pattern (latin-1) of the keys that history records. Empty for all keys. */
@@ -248,11 +250,8 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     logFormat: text(values, "log-format") as LogFormat,
     otlpEndpoint: text(values, "otlp-endpoint"),
     traceSlowCommands: boolean(values, "trace-slow-commands"),
-    history: list(values, "history").map((sink) => {
-      const target = parseHistoryTarget(sink, workingDirectory);
-      assert(typeof target !== "string", "the history sinks have been checked");
-      return target;
-    }),
+    history: historyTargets(list(values, "history"), workingDirectory),
+    historyReplica: historyTargets(list(values, "history-read-url"), workingDirectory)[0] ?? null,
     historyKeepMs: number(values, "history-keep") * 1000,
     historyKeys: text(values, "history-keys"),
     historyRenewals: boolean(values, "history-renewals"),
@@ -360,4 +359,12 @@ function list(values: Values, name: OptionName): readonly string[] {
   const value = values.get(name);
   assert(Array.isArray(value), `option ${name} is a list`);
   return value as readonly string[];
+}
+
+function historyTargets(sinks: readonly string[], workingDirectory: string): HistoryTarget[] {
+  return sinks.map((sink) => {
+    const target = parseHistoryTarget(sink, workingDirectory);
+    assert(typeof target !== "string", "the history sinks have been checked");
+    return target;
+  });
 }

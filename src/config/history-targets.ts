@@ -10,7 +10,9 @@ export interface HistoryTarget {
   readonly location: string;
 }
 
-export const HISTORY_SYNTAX = `up to ${HISTORY_SINKS_MAX} of postgres://…, mongodb://…, file:PATH and stdout, separated by spaces`;
+export const HISTORY_SYNTAX = `up to ${HISTORY_SINKS_MAX} of postgres://…, mongodb://…, file:PATH, stdout and embedded, separated by spaces`;
+
+export const POSTGRES_SYNTAX = "one postgres://… URL";
 
 /** An `@` anywhere but after the credentials means that a password was not percent-encoded. */
 const DATABASE_URL =
@@ -19,13 +21,24 @@ const DATABASE_URL =
 /** Returns the target, or a problem that can follow "its value" in a message. */
 export function parseHistoryTarget(text: string, directory: string): HistoryTarget | string {
   if (text === "stdout" || text === "-") return { kind: "stdout", name: "stdout", location: "" };
-  if (text === "embedded") return "names the embedded database, which only paxlock local can run";
+  if (/^embedded(?::[^\s&#@]+)?$/.test(text)) return embeddedTarget(text.slice("embedded:".length));
   if (/^(?:postgres|mongodb)[\w+]*:/i.test(text)) return parseDatabaseUrl(text);
   const isPath = /^[^:=@]*[./][^:=@]*$/.test(text);
   const path = isPath ? text : /^file:(?:\/\/)?(.+)$/i.exec(text)?.[1];
   if (path === undefined) return `is not a history sink; give ${HISTORY_SYNTAX}`;
   const location = resolve(directory, path.replaceAll("%20", " "));
   return { kind: "file", name: `file:${asciiOnly(location)}`, location };
+}
+
+/** `paxlock local` adds the percent-encoded directory of its socket. The name stays the same if that directory changes. */
+function embeddedTarget(socketDirectory: string): HistoryTarget {
+  const url = `postgres://postgres@localhost:5432/postgres?sslmode=disable&host=${socketDirectory}`;
+  return { kind: "postgres", name: "embedded", location: socketDirectory === "" ? "" : url };
+}
+
+/** True for `--history embedded` as users write it, which only `paxlock local` can start. */
+export function needsLauncher({ name, location }: HistoryTarget): boolean {
+  return name === "embedded" && location === "";
 }
 
 function parseDatabaseUrl(location: string): HistoryTarget | string {

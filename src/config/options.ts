@@ -158,6 +158,8 @@ export interface SecretOption extends OptionBase {
 /** Database URLs and files, with spaces between them. They may contain passwords, and are never printed or logged. */
 export interface SinksOption extends OptionBase {
   readonly kind: "sinks";
+  /** Limits the value to one PostgreSQL URL. */
+  readonly onlyPostgres?: true;
   readonly default: readonly string[];
 }
 
@@ -1105,10 +1107,21 @@ export const OPTIONS = [
     placeholder: "url",
     default: [],
     meaning:
-      "Records lock events and administrative actions in PostgreSQL, in MongoDB, or as JSON lines in a file or on standard output. Repeat the option for several sinks. A sink is in use for as long as any node of the cluster names it.",
+      "Records lock events and administrative actions in PostgreSQL, in MongoDB, or as JSON lines in a file or on standard output. With paxlock local, embedded needs no database server. Repeat the option for several sinks. A sink is in use for as long as any node of the cluster names it.",
     zero: "empty: no history",
     danger:
       "Use the same value on all nodes. Other users of the machine can read a command line, so put a URL with a password in the environment or the configuration file.",
+  },
+  {
+    name: "history-read-url",
+    section: "History",
+    kind: "sinks",
+    onlyPostgres: true,
+    placeholder: "url",
+    default: [],
+    meaning: "PostgreSQL database that answers history queries, such as a read replica.",
+    zero: "empty: the first PostgreSQL sink of --history",
+    danger: "A replica that lags returns incomplete answers.",
   },
   {
     name: "history-keep",

@@ -10,7 +10,7 @@ import { unreachable } from "../base/assert.ts";
 import { NODE_ID_MAX } from "../base/limits.ts";
 import type { PeerAddress } from "../base/ports.ts";
 import { parseKeyEvents } from "../machine/keyspace/key-events.ts";
-import { HISTORY_SYNTAX, splitHistoryTargets } from "./history-targets.ts";
+import { HISTORY_SYNTAX, POSTGRES_SYNTAX, splitHistoryTargets } from "./history-targets.ts";
 import type { DurationOption, DurationUnit, Option } from "./options.ts";
 
 export type OptionValue = number | boolean | string | readonly string[] | readonly PeerAddress[];
@@ -64,6 +64,9 @@ export function parseValue(option: Option, bytes: string): Parsed {
     case "sinks": {
       const text = fromBytes(bytes);
       const sinks = text === null ? "is not valid UTF-8" : splitHistoryTargets(text);
+      if (option.onlyPostgres && !/^\s*(?:postgres(?:ql)?:\S+\s*)?$/i.test(text ?? "?")) {
+        return bad(`is not ${POSTGRES_SYNTAX}`);
+      }
       return typeof sinks === "string" ? bad(sinks) : good(sinks);
     }
     case "path":
@@ -105,7 +108,7 @@ export function describeBounds(option: Option): string {
     case "secret":
       return `up to ${option.bytesMax} bytes`;
     case "sinks":
-      return HISTORY_SYNTAX;
+      return option.onlyPostgres ? POSTGRES_SYNTAX : HISTORY_SYNTAX;
     case "path":
       return "a path";
     default:

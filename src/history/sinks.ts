@@ -62,7 +62,7 @@ function portOf(sink: HistorySink, target: HistoryTarget): HistoryPort {
 }
 
 /** A failed connection to a host with several addresses is an `AggregateError` without a message. */
-function causeOf(thrown: unknown): string {
+export function causeOf(thrown: unknown): string {
   if (thrown instanceof AggregateError && thrown.message === "") return causeOf(thrown.errors[0]);
   return (thrown instanceof Error ? thrown.message : String(thrown)) || "unknown error";
 }

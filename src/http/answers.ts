@@ -1,4 +1,6 @@
 /** Response schemas for `/openapi.json`. A test validates real responses against them. */
+import { HISTORY_WARNINGS } from "../base/history-query.ts";
+import { HISTORY_KINDS } from "../base/history-sink.ts";
 import { TICKET_STATES } from "../machine/locks/lock-records.ts";
 
 type Schema = Readonly<Record<string, unknown>>;
@@ -283,3 +285,62 @@ export const metrics = {
   403: refusals[403],
   503: refusals[503],
 };
+
+const unixMs = { ...number, description: "A Unix time in milliseconds" } as const;
+const period = { fromMs: orNull(unixMs), toMs: orNull(unixMs) };
+const pastClient = orNull(object({ address: text, name: text, user: text }));
+const pastLock = {
+  tenant: text,
+  db: number,
+  key: text,
+  owner: text,
+  mode: text,
+  client: pastClient,
+};
+
+const pastEvent = object({
+  timeMs: unixMs,
+  kind: { ...text, enum: HISTORY_KINDS },
+  ...pastLock,
+  token: orNull(text),
+  leaseMs: orNull(number),
+  waitedMs: orNull(number),
+  request: { ...text, description: "Links a `queued` event to the event that ends the wait" },
+  detail: text,
+  actor: { ...pastClient, description: "The client that intervened or performed the action" },
+  version: { ...number, description: "Orders the events of one lock" },
+  stream: number,
+  sequence: number,
+});
+
+const pastHold = object({
+  ...pastLock,
+  token: text,
+  acquiredMs: orNull({ ...number, description: "Null if the grant was not recorded" }),
+  endedMs: orNull(unixMs),
+  status: {
+    ...text,
+    description: "`held`, `revoked`, `unknown`, or the event that ended the hold",
+  },
+});
+
+const historyPage = object({
+  zone: { ...text, description: "The time zone in which the times of the query were read" },
+  cluster: text,
+  ...period,
+  events: list(pastEvent),
+  holds: list(pastHold),
+  waiters: list(pastEvent),
+  cursor: orNull({ ...text, description: "Leads to older events; null on the last page" }),
+  warnings: list(
+    object({ code: { ...text, enum: Object.keys(HISTORY_WARNINGS) }, message: text, ...period }),
+  ),
+});
+
+export const history = ofCommand({
+  200: {
+    description:
+      "The newest matching events, oldest first. A page may be empty and have a cursor. With CSV, any cursor and warning codes are in the headers Paxlock-Cursor and Paxlock-Warnings.",
+    content: { "application/json": { schema: historyPage }, "text/csv": { schema: text } },
+  },
+});

@@ -102,6 +102,8 @@ export function answering(serving: () => ServingNode | null, connections: HttpCo
       if (db !== 0) await call("SELECT", String(db));
       const found = await body(call, node, visits ?? own?.db ?? db);
       if (isProblem(found)) return await sendProblem(reply, found);
+      // A body that has set its own media type returns the text to send.
+      if (reply.hasHeader("content-type")) return await reply.send(found);
       return await reply.type("application/json").send(JSON.stringify(found));
     } catch (thrown) {
       if (thrown instanceof ProblemError) return await sendProblem(reply, thrown.problem);

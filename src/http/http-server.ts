@@ -15,8 +15,9 @@ import { listenerOptions, secureListener, type ClientTls } from "../transport/tl
 import { readiness, type Phase } from "./health.ts";
 import * as answers from "./answers.ts";
 import { crossSiteProblem, hostProblem } from "./browser-guard.ts";
-import { STARTING, type ServingNode } from "./command-client.ts";
+import { answering, STARTING, type ServingNode } from "./command-client.ts";
 import { dashboard } from "./dashboard-files.ts";
+import { historyRoutes } from "./history-routes.ts";
 import { HttpConnections } from "./http-connections.ts";
 import { parseBodies, unsupportedMediaType } from "./json-body.ts";
 import { lockRoutes } from "./lock-routes.ts";
@@ -54,7 +55,7 @@ const PROTECTED_MODE: Problem = {
 const NEEDS_INFO: ReadonlySet<string> = new Set(["/metrics", "/v1/activity"]);
 
 /** The routes that tenants may use. The others show data of the whole cluster. */
-const FOR_TENANTS = /^\/(v1\/(locks|tickets)(\/|$)|openapi\.json$)/;
+const FOR_TENANTS = /^\/(v1\/(locks|tickets|history)(\/|$)|openapi\.json$)/;
 
 /** For the OpenAPI document. */
 const LOGINS = {
@@ -202,6 +203,10 @@ export class HttpServer {
     // The OpenAPI document lists only routes that are registered after the plugin.
     await routes.register(async (inner) => {
       lockRoutes(inner, () => this.#serving, this.#connections);
+      historyRoutes(
+        inner,
+        answering(() => this.#serving, this.#connections),
+      );
       nodeRoutes(inner, () => this.#serving);
     });
     dashboard(routes);

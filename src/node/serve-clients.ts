@@ -22,6 +22,7 @@ import { UserWatch } from "../server/user-watch.ts";
 import { systemClock } from "./clock.ts";
 import { confirmUsers, hearsLeader } from "./confirm-users.ts";
 import type { DataFolder } from "./data-folder.ts";
+import { openHistoryQueries } from "./history-queries.ts";
 import type { Logger } from "./log.ts";
 import { logRedlockConflicts } from "./redlock-conflicts.ts";
 import type { StartedCore } from "./start-core.ts";
@@ -67,6 +68,7 @@ export async function serveClients(parts: ServingParts): Promise<void> {
     storage,
     locks,
     routes,
+    historyQueries: openHistoryQueries(configuration, core),
     tenantRates: parts.tenantRates,
     port,
   });

@@ -217,6 +217,11 @@ export class Dispatcher {
           });
         });
         return;
+      case "external": {
+        const pending = connection.defer(args, undefined, true);
+        plan.run((reply) => pending.resolve(reply));
+        return;
+      }
       case "silent":
         return;
       case "close":

@@ -27,6 +27,7 @@ export interface ServerPortOptions {
   readonly storage: { statistics(): { readonly commits: number; readonly totalCommitUs: number } };
   readonly locks: LockPlans;
   readonly routes: ServerPort["routes"];
+  readonly historyQueries: ServerPort["historyQueries"];
   readonly tenantRates: TenantRates;
   /** The actual client port, which differs from the option with `--port 0`. */
   readonly port: number;
@@ -175,6 +176,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     user: (name) => server.user(name),
     usersState: (user) => server.usersState(user),
     aclLog: new AclLog(),
+    historyQueries: options.historyQueries,
     tenants: new Tenants(node.catalog, {
       events: node.events,
       rates: options.tenantRates,

@@ -221,6 +221,7 @@ export function fakeServer(
       records: () => [],
     },
     aclLog: new AclLog(),
+    historyQueries: { query: (_, done) => done({ kind: "off" }) },
     config: () => settings,
     setConfig: (pairs) => {
       for (const [name, value] of pairs) settings.set(name, value);

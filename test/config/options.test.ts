@@ -147,7 +147,7 @@ function other(option: Option): string {
     case "url":
       return "http://collector:4318";
     case "sinks":
-      return "stdout";
+      return option.onlyPostgres ? "postgres://replica/history" : "stdout";
     case "path":
       return option.name === "config" ? "other.conf" : "other";
   }

@@ -2,8 +2,11 @@
 import { Ajv2020, type AnySchema } from "ajv/dist/2020.js";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
-import { withPaxlock } from "../support/paxlock-process.ts";
+import { PostgresSink } from "../../src/history/postgres/sink.ts";
+import { append, BOB, START_MS } from "../history/events.ts";
+import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
+import { withPostgres } from "../support/postgres.ts";
 import { suite } from "../support/suite.ts";
 
 interface Described {
@@ -77,12 +80,27 @@ class Reader {
   }
 }
 
+/** Runs a node that reads a small history. */
+async function withHistory(port: number, body: (paxlock: Paxlock) => Promise<void>): Promise<void> {
+  await withPostgres(async (postgres) => {
+    const sink = new PostgresSink(postgres.url());
+    await append(sink, "s", [
+      { token: "1", leaseMs: 5 },
+      { kind: "queued", request: "r", client: null },
+      { kind: "broken", token: "1", actor: BOB, atMs: 1 },
+    ]);
+    await sink.close();
+    const history = ["--history-read-url", postgres.url(), "--cluster-id", "c1"];
+    await withPaxlock({ args: ["--http-port", String(port), ...history] }, body);
+  });
+}
+
 suite(
   "http/openapi",
   (test) => {
     test("the answers of all routes are as the document says, and so are refusals", async () => {
       const port = await freePort();
-      await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
+      await withHistory(port, async (paxlock) => {
         const redis = await paxlock.client();
         const origin = `http://127.0.0.1:${port}`;
         const document = (await (await fetch(`${origin}/openapi.json`)).json()) as Document;
@@ -131,6 +149,9 @@ suite(
         await ask(403, `get ${lock}`, "job", { headers: { authorization: "Bearer ann:x" } });
         await ask(403, "get /v1/hottest", "", { headers: { authorization: "Bearer ann:x" } });
         await ask(200, "get /v1/hottest");
+        await ask(200, "get /v1/history", "", { query: "?key=job&holds=true&count=2" });
+        await ask(200, "get /v1/history", "", { query: `?key=job&at=${START_MS}` });
+        await ask(409, "get /v1/history", "", { query: "?cluster=other" });
         for (const route of ["/v1/cluster", "/v1/activity", "/livez", "/readyz", "/metrics"]) {
           await ask(200, `get ${route}`);
         }
@@ -157,5 +178,5 @@ suite(
       });
     });
   },
-  { timeoutMs: 120_000 },
+  { needs: "initdb", timeoutMs: 120_000 },
 );

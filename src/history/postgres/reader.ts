@@ -4,8 +4,10 @@
  * Queries take byte strings, and results contain stored text (see `stored-text.ts`). The caller must check that the
  * user may see the tenant and the keys.
  */
-import type { HistoryClient, HistoryKind } from "../../base/history-sink.ts";
-import type { Millis, WallMillis } from "../../base/ids.ts";
+import type { StoredEvent, StoredHold } from "../../base/history-query.ts";
+import type { HistoryKind } from "../../base/history-sink.ts";
+import type { WallMillis } from "../../base/ids.ts";
+import { REDLOCK_LOCKS_DATABASE } from "../../base/limits.ts";
 import { storedText } from "../stored-text.ts";
 import { PostgresConnection } from "./connection.ts";
 import { SPAN_MAX } from "./store.ts";
@@ -40,36 +42,11 @@ export interface EventQuery extends Period {
   readonly limit: number;
 }
 
-interface StoredLock {
-  readonly tenant: string;
-  readonly db: number;
-  readonly key: string;
-  readonly owner: string;
-  readonly mode: string;
-  readonly client: HistoryClient | null;
-}
-
-export interface StoredEvent extends StoredLock {
-  readonly timeMs: WallMillis;
-  readonly kind: HistoryKind;
-  readonly stream: number;
-  readonly sequence: number;
-  readonly version: number;
-  readonly token: string | null;
-  readonly leaseMs: Millis | null;
-  readonly waitedMs: Millis | null;
-  readonly request: string;
-  readonly detail: string;
-  readonly actor: HistoryClient | null;
-}
-
-export interface StoredHold extends StoredLock {
-  readonly token: string;
-  /** Null if the grant was not recorded, so the hold may have begun after the period. */
-  readonly acquiredMs: WallMillis | null;
-  readonly endedMs: WallMillis | null;
-  /** `held`, `revoked`, the kind of the event that ended the hold, or `unknown` if its end may be in a gap. */
-  readonly status: string;
+export interface Coverage {
+  /** The history is complete from this time, apart from gaps. */
+  readonly startMs: WallMillis;
+  /** The time of the newest event of any cluster. Null if there is none. */
+  readonly newestMs: WallMillis | null;
 }
 
 export interface StoredGap {
@@ -90,10 +67,11 @@ const CLUSTER = "(SELECT number FROM paxlock.clusters WHERE id = $1)";
 const FROM = "$2::timestamptz";
 const TO = "$3::timestamptz";
 
-const HOLD_COLUMNS = "tenant, db, resource, owner, mode, client, token, acquired_at, ended_at, status";
+const HOLD_COLUMNS =
+  "tenant, db, resource, owner, mode, client, token, acquired_at, ended_at, status";
 
 const OF_LOCK = `resource = $4 AND tenant = $5 AND cluster = ${CLUSTER}
-  AND ($6::smallint IS NULL OR db = $6) AND ($7::text IS NULL OR owner = $7)`;
+  AND ($6::smallint[] IS NULL OR db = ANY ($6)) AND ($7::text IS NULL OR owner = $7)`;
 
 const OTHER_EXCLUSIVE_EVENT = `SELECT FROM paxlock.lock_events AS e
   WHERE (e.resource, e.tenant, e.cluster, e.db) = (l.resource, l.tenant, l.cluster, l.db) AND e.mode = 'exclusive'`;
@@ -135,6 +113,16 @@ const GAPS = `
     AND (from_time IS NULL OR least(from_time, to_time) <= ${TO})
   ORDER BY to_time DESC LIMIT 100`;
 
+const COVERAGE = `
+  SELECT round(${toMs("greatest(first_seen, now() - keep)")}) AS "startMs",
+    (SELECT ${toMs("max(last_time)")} FROM paxlock.streams) AS "newestMs"
+  FROM paxlock.clusters WHERE id = $1`;
+
+/** As in LOCK.LIST, the locks that Redlock votes form are listed with database 0. */
+function databasesOf(db: number): number[] {
+  return db === 0 ? [db, REDLOCK_LOCKS_DATABASE] : [db];
+}
+
 export class HistoryReader {
   readonly #connection: PostgresConnection;
 
@@ -151,7 +139,7 @@ export class HistoryReader {
     for (const [column, bytes] of Object.entries({ tenant, resource: key, owner })) {
       if (bytes !== undefined) conditions.push(`${column} = ${bind(storedText(bytes))}`);
     }
-    if (db !== undefined) conditions.push(`db = ${bind(db)}`);
+    if (db !== undefined) conditions.push(`db = ANY (${bind(databasesOf(db))})`);
     if (kinds !== undefined) conditions.push(`kind = ANY (${bind(kinds)})`);
     if (key === undefined && owner === undefined) {
       conditions.push(`kind IN (${NOTABLE_KINDS.map((kind) => `'${kind}'`).join(", ")})`);
@@ -174,14 +162,27 @@ export class HistoryReader {
 
   /** Returns the holds that overlap the period, in order of token. Above the limit, it drops those that ended first. */
   async holds(query: HoldQuery): Promise<StoredHold[]> {
-    const { key, tenant, db = null, owner, limit } = query;
+    const { key, tenant, db, owner, limit } = query;
     const storedOwner = owner === undefined ? null : storedText(owner);
-    return this.#select(HOLDS, query, [storedText(key), storedText(tenant), db, storedOwner, limit]);
+    return this.#select(HOLDS, query, [
+      storedText(key),
+      storedText(tenant),
+      db === undefined ? null : databasesOf(db),
+      storedOwner,
+      limit,
+    ]);
   }
 
   /** Returns the latest gaps that overlap the period. */
   async gaps(period: Period): Promise<StoredGap[]> {
     return this.#select(GAPS, period, []);
+  }
+
+  /** Returns null if the cluster has never written to the database. */
+  async coverage(cluster: string): Promise<Coverage | null> {
+    if ((await this.#connection.schemaVersion()) === 0) return null;
+    const [coverage = null] = await this.#connection.query<Coverage>(COVERAGE, [cluster]);
+    return coverage;
   }
 
   async close(): Promise<void> {

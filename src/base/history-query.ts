@@ -1,0 +1,115 @@
+/**
+ * The question that LOCK.HISTORY asks the history database, and its answer.
+ *
+ * Questions contain byte strings. Answers contain stored text (see `history/stored-text.ts`), and are sent to clients
+ * as JSON, so their fields are a public interface.
+ */
+import type { HistoryClient, HistoryKind } from "./history-sink.ts";
+import type { Millis, WallMillis } from "./ids.ts";
+
+/** The events of one page, and the holds of one answer. */
+export const HISTORY_COUNT = { default: 100, max: 1_000 } as const;
+
+/** The end of the year 9999. */
+export const HISTORY_TIME_MAX = 253_402_300_799_999;
+
+export interface StoredLock {
+  readonly tenant: string;
+  readonly db: number;
+  readonly key: string;
+  readonly owner: string;
+  readonly mode: string;
+  readonly client: HistoryClient | null;
+}
+
+export interface StoredEvent extends StoredLock {
+  readonly timeMs: WallMillis;
+  readonly kind: HistoryKind;
+  readonly stream: number;
+  readonly sequence: number;
+  readonly version: number;
+  readonly token: string | null;
+  readonly leaseMs: Millis | null;
+  readonly waitedMs: Millis | null;
+  readonly request: string;
+  readonly detail: string;
+  readonly actor: HistoryClient | null;
+}
+
+export interface StoredHold extends StoredLock {
+  readonly token: string;
+  /** Null if the grant was not recorded, so the hold may have begun after the period. */
+  readonly acquiredMs: WallMillis | null;
+  readonly endedMs: WallMillis | null;
+  /** `held`, `revoked`, the kind of the event that ended the hold, or `unknown` if its end may be in a gap. */
+  readonly status: string;
+}
+
+export interface HistoryQuestion {
+  /** Undefined for this cluster. */
+  readonly cluster: string | undefined;
+  /** An undefined filter matches everything. A question with a key also has a tenant and a database. */
+  readonly tenant: string | undefined;
+  readonly db: number | undefined;
+  readonly key: string | undefined;
+  readonly owner: string | undefined;
+  /** Both ends are included. Null for no limit. */
+  readonly fromMs: WallMillis | null;
+  readonly toMs: WallMillis | null;
+  /** `state` asks for the holds and waiters at `toMs`. All but `events` need a key. */
+  readonly wants: "events" | "events-and-holds" | "state";
+  /** The oldest event of the previous page. */
+  readonly before: Pick<StoredEvent, "timeMs" | "stream" | "sequence"> | undefined;
+  readonly count: number;
+  /** The user's own tenant, or an empty string. Queries in progress are limited per tenant. */
+  readonly askedBy: string;
+  readonly mayReadAdmin: boolean;
+  /** `key` is null if it was too long to be stored in full. */
+  readonly mayRead: (db: number, key: string | null) => boolean;
+}
+
+/** The reasons why an answer may be incomplete or ambiguous. */
+export const HISTORY_WARNINGS = {
+  gap: "Events were lost before they could be stored",
+  "before-start": "The history does not reach back this far; it is complete only from this time",
+  "not-exported": "Events after this time may not have reached the database yet",
+  "grant-missing": "The grant of a hold was not recorded, so it may have begun later",
+  "end-missing": "The end of a hold may have been lost, so it may have ended earlier",
+  clock: "A clock went backwards, so trust the order of events and tokens rather than their times",
+  "holds-truncated": "There are too many holds, and the earliest are left out",
+  "waiters-truncated": "Requests that were queued before this time are left out",
+} as const;
+
+export interface HistoryWarning {
+  readonly code: keyof typeof HISTORY_WARNINGS;
+  readonly message: string;
+  /** The period that the warning concerns. An end is null if it is open or unknown. */
+  readonly fromMs: WallMillis | null;
+  readonly toMs: WallMillis | null;
+}
+
+export interface HistoryAnswer {
+  readonly cluster: string;
+  readonly fromMs: WallMillis | null;
+  readonly toMs: WallMillis | null;
+  /** Oldest first. The events of one lock are in the order in which they happened, whatever their times. */
+  readonly events: readonly StoredEvent[];
+  /** In order of token. */
+  readonly holds: readonly StoredHold[];
+  /** The `queued` events of the requests that were waiting. */
+  readonly waiters: readonly StoredEvent[];
+  /** Leads to older events. Null on the last page. */
+  readonly cursor: string | null;
+  readonly warnings: readonly HistoryWarning[];
+}
+
+export type HistoryResult =
+  /** A {@link HistoryAnswer} as the bytes of its JSON. */
+  | { readonly kind: "answer"; readonly json: string }
+  | { readonly kind: "off" | "no-postgres" | "unknown-cluster" | "busy" }
+  /** `cause` is a byte string. */
+  | { readonly kind: "failed"; readonly cause: string };
+
+export interface HistoryQueryPort {
+  query(question: HistoryQuestion, done: (result: HistoryResult) => void): void;
+}

@@ -1,0 +1,163 @@
+/** Answers a history question from the database, with warnings where the answer may be incomplete or ambiguous. */
+import type {
+  HistoryAnswer,
+  HistoryQuestion,
+  HistoryWarning,
+  StoredEvent,
+  StoredHold,
+} from "../base/history-query.ts";
+import { HISTORY_COUNT, HISTORY_TIME_MAX, HISTORY_WARNINGS } from "../base/history-query.ts";
+import type { WallMillis } from "../base/ids.ts";
+import { findClockStep, inOrder } from "./event-order.ts";
+import type { HistoryReader, Period } from "./postgres/reader.ts";
+import { NOTABLE_KINDS } from "./postgres/reader.ts";
+import { originalBytes } from "./stored-text.ts";
+
+/** The numbers of earlier events that are searched for waiters. The first is enough unless the queue is long. */
+const WAITER_SEARCHES = [50, HISTORY_COUNT.max];
+
+const LOCK_KINDS = NOTABLE_KINDS.filter((kind) => kind !== "admin");
+
+type Part<Field extends keyof HistoryAnswer> = Pick<HistoryAnswer, Field | "warnings">;
+
+/** What the node knows about the export to the database that is being read. */
+export interface ExportProgress {
+  readonly nowMs: WallMillis;
+  /** The time of the oldest event that the node has not seen stored. Null if there is none. */
+  readonly pendingFromMs: WallMillis | null;
+  /** False if other events may be missing too. The newest stored event is then the only evidence. */
+  readonly isComplete: boolean;
+}
+
+/** Returns null if the database does not know the cluster. `progress` must be from before the call. */
+export async function answerQuestion(
+  reader: HistoryReader,
+  cluster: string,
+  question: HistoryQuestion,
+  progress: ExportProgress,
+): Promise<HistoryAnswer | null> {
+  const { fromMs, toMs, wants, before } = question;
+  const period = { cluster, fromMs: fromMs ?? 0, toMs: toMs ?? HISTORY_TIME_MAX };
+  // Read first, so that the other statements see at least the events that it reports as stored.
+  const coverage = await reader.coverage(cluster);
+  if (coverage === null) return null;
+  const asked = { reader, period, question };
+  const page = wants === "state" ? null : await readEvents(asked);
+  const held = wants === "events" || before !== undefined ? null : await readHolds(asked);
+  const queue = wants === "state" ? await readWaiters(asked) : null;
+
+  const warnings = (await reader.gaps(period)).map((gap) => warning("gap", gap.fromMs, gap.toMs));
+  const { startMs, newestMs } = coverage;
+  if ((fromMs ?? period.toMs) < startMs) warnings.push(warning("before-start", null, startMs));
+  const { nowMs, pendingFromMs, isComplete } = progress;
+  const exportedMs = Math.min(
+    isComplete ? Math.max(nowMs, newestMs ?? 0) : (newestMs ?? startMs),
+    (pendingFromMs ?? Infinity) - 1,
+  );
+  if ((toMs ?? nowMs) > exportedMs) warnings.push(warning("not-exported", exportedMs, null));
+  for (const found of [page, held, queue].flatMap((part) => part?.warnings ?? [])) {
+    if (!warnings.some(({ code }) => code === found.code)) warnings.push(found);
+  }
+  return {
+    cluster,
+    fromMs,
+    toMs,
+    events: page?.events ?? [],
+    holds: held?.holds ?? [],
+    waiters: queue?.waiters ?? [],
+    cursor: page?.cursor ?? null,
+    warnings,
+  };
+}
+
+interface Asked {
+  readonly reader: HistoryReader;
+  readonly period: Period;
+  readonly question: HistoryQuestion;
+}
+
+async function readEvents({ reader, period, question }: Asked): Promise<Part<"events" | "cursor">> {
+  const { tenant, db, key, owner, before, count, mayRead, mayReadAdmin } = question;
+  const kinds = mayReadAdmin || key !== undefined || owner !== undefined ? undefined : LOCK_KINDS;
+  const filter = { tenant, db, key, owner, kinds };
+  const found = await reader.events({ ...period, ...filter, before, limit: count + 1 });
+  const last = found.length > count ? found[count - 1] : undefined;
+  const events = inOrder(
+    found
+      .slice(0, count)
+      .filter((event) =>
+        event.kind === "admin" ? mayReadAdmin : mayRead(event.db, originalBytes(event.key)),
+      ),
+  );
+  const cursor = last === undefined ? null : `${last.timeMs}-${last.stream}-${last.sequence}`;
+  return { events, cursor, warnings: clockWarnings(events) };
+}
+
+async function readHolds({ reader, period, question }: Asked): Promise<Part<"holds">> {
+  const { tenant = "", key = "", db, owner } = question;
+  const limit = HISTORY_COUNT.max;
+  const holds = await reader.holds({ ...period, tenant, key, db, owner, limit });
+  const warnings: HistoryWarning[] = [];
+  if (holds.length === limit) warnings.push(warning("holds-truncated", null, null));
+  const ungranted = holds.find(({ acquiredMs }) => acquiredMs === null);
+  if (ungranted !== undefined) warnings.push(warning("grant-missing", null, ungranted.endedMs));
+  const unended = holds.find(
+    (hold, index) =>
+      hold.status === "unknown" || (hold.endedMs === null && excludes(hold, holds[index + 1])),
+  );
+  if (unended !== undefined) warnings.push(warning("end-missing", unended.acquiredMs, null));
+  for (const [index, hold] of holds.entries()) {
+    const next = holds[index + 1];
+    const nextMs = next?.acquiredMs ?? Infinity;
+    if (hold.endedMs === null || hold.endedMs <= nextMs || !excludes(hold, next)) continue;
+    warnings.push(warning("clock", nextMs, hold.endedMs));
+    break;
+  }
+  return { holds, warnings };
+}
+
+/** True if the two holds cannot have existed at the same time. */
+function excludes(one: StoredHold, other: StoredHold | undefined): boolean {
+  if (other === undefined || one.db !== other.db || one.owner === other.owner) return false;
+  return one.mode === "exclusive" || other.mode === "exclusive";
+}
+
+/** Replays the latest events before the end of the period. */
+async function readWaiters({ reader, period, question }: Asked): Promise<Part<"waiters">> {
+  const { tenant, db, key, owner } = question;
+  const waiting = new Map<string, StoredEvent>();
+  let events: StoredEvent[] = [];
+  let isComplete = false;
+  for (const limit of WAITER_SEARCHES) {
+    events = inOrder(await reader.events({ ...period, fromMs: 0, tenant, db, key, limit }));
+    isComplete = events.length < limit;
+    waiting.clear();
+    for (const event of events) {
+      const { kind, request } = event;
+      // The queue is fair, so a grant shows that the requests before it have left the queue.
+      if (kind === "granted" && (request === "" || waiting.has(request))) isComplete = true;
+      if (kind === "queued") waiting.set(request, event);
+      else waiting.delete(request);
+    }
+    if (isComplete) break;
+  }
+  const warnings = waiting.size === 0 ? [] : clockWarnings(events);
+  if (!isComplete) warnings.push(warning("waiters-truncated", null, events[0]?.timeMs ?? null));
+  const waiters = [...waiting.values()].filter(
+    (event) => owner === undefined || originalBytes(event.owner) === owner,
+  );
+  return { waiters, warnings };
+}
+
+export function clockWarnings(events: readonly StoredEvent[]): HistoryWarning[] {
+  const step = findClockStep(events);
+  return step === null ? [] : [warning("clock", step[1].timeMs, step[0].timeMs)];
+}
+
+function warning(
+  code: HistoryWarning["code"],
+  fromMs: WallMillis | null,
+  toMs: WallMillis | null,
+): HistoryWarning {
+  return { code, message: HISTORY_WARNINGS[code], fromMs, toMs };
+}

@@ -1,0 +1,67 @@
+/**
+ * Runs the history queries of a node's clients, and limits how many wait for the database. Idle connections close by
+ * themselves and do not keep the process alive.
+ */
+import type { HistoryQueryPort, HistoryQuestion, HistoryResult } from "../base/history-query.ts";
+import type { HistoryTarget } from "../config/history-targets.ts";
+import { toBytes } from "../config/values.ts";
+import { answerQuestion, type ExportProgress } from "./answers.ts";
+import { HistoryReader } from "./postgres/reader.ts";
+import { causeOf, withoutSecrets } from "./sinks.ts";
+import { storedText } from "./stored-text.ts";
+
+/** The queries in progress on one node. A tenant has a lower limit, so that it cannot lock administrators out. */
+const QUERIES_MAX = { all: 32, ofTenant: 4 } as const;
+
+export interface QueryOptions {
+  /** The PostgreSQL database to read, or null if there is none. */
+  readonly target: HistoryTarget | null;
+  /** True if history is stored in any sink. */
+  readonly isOn: boolean;
+  /** Returns the ID under which this cluster stores its history. */
+  readonly cluster: () => string;
+  readonly progress: () => ExportProgress;
+}
+
+export class HistoryQueries implements HistoryQueryPort {
+  readonly #options: QueryOptions;
+  readonly #reader: HistoryReader | null;
+  readonly #running = new Set<HistoryQuestion>();
+
+  constructor(options: QueryOptions) {
+    this.#options = options;
+    this.#reader = options.target === null ? null : new HistoryReader(options.target.location);
+  }
+
+  query(question: HistoryQuestion, done: (result: HistoryResult) => void): void {
+    void this.#run(question).then(done);
+  }
+
+  async #run(question: HistoryQuestion): Promise<HistoryResult> {
+    const { target, isOn } = this.#options;
+    if (target === null || this.#reader === null) return { kind: isOn ? "no-postgres" : "off" };
+    if (!this.#hasRoomFor(question.askedBy)) return { kind: "busy" };
+    this.#running.add(question);
+    try {
+      const own = this.#options.cluster();
+      const cluster = question.cluster === undefined ? own : storedText(question.cluster);
+      const known = this.#options.progress();
+      const progress =
+        cluster === own ? known : { ...known, pendingFromMs: null, isComplete: false };
+      const answer = await answerQuestion(this.#reader, cluster, question, progress);
+      if (answer === null) return { kind: "unknown-cluster" };
+      return { kind: "answer", json: toBytes(JSON.stringify(answer)) };
+    } catch (thrown) {
+      const cause = withoutSecrets(causeOf(thrown), target);
+      return { kind: "failed", cause: toBytes(cause.replace(/\p{Cc}+/gu, " ")) };
+    } finally {
+      this.#running.delete(question);
+    }
+  }
+
+  #hasRoomFor(tenant: string): boolean {
+    if (this.#running.size >= QUERIES_MAX.all) return false;
+    const ofTenant = [...this.#running].filter(({ askedBy }) => askedBy === tenant);
+    return tenant === "" || ofTenant.length < QUERIES_MAX.ofTenant;
+  }
+}

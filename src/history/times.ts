@@ -1,0 +1,171 @@
+/**
+ * Reads times as people type them, and formats times in a time zone.
+ *
+ * The grammar is strict: an answer for a wrongly guessed time is worse than an error. A *local time* is the reading of
+ * a zone's clocks, represented as the Unix time at which clocks in UTC show the same.
+ */
+import { HISTORY_TIME_MAX } from "../base/history-query.ts";
+import type { WallMillis } from "../base/ids.ts";
+
+/** An invalid time, zone or other part of a query. The message is for the user. */
+export class QueryError extends Error {}
+
+const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
+const DAY_MS = 24 * HOUR_MS;
+
+const UNITS: readonly (readonly [RegExp, number])[] = [
+  [/^ms$/, 1],
+  [/^(s|secs?|seconds?)$/, 1_000],
+  [/^(m|mins?|minutes?)$/, MINUTE_MS],
+  [/^(h|hrs?|hours?)$/, HOUR_MS],
+  [/^(d|days?)$/, DAY_MS],
+  [/^(w|weeks?)$/, 7 * DAY_MS],
+];
+
+const WEEKDAYS = ["sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday"];
+
+const DAY = /^(?:(\d{4}-\d\d-\d\d)t?|(?:last )?([a-z]+))? ?(?:at )?(.*)$/;
+const CLOCK =
+  /^(\d\d?):([0-5]\d)(?::([0-5]\d)(?:[.,](\d+))?)? ?([ap]m)? ?(?:(z|utc|gmt)|([+-])([01]\d):?([0-5]\d)?)?$/;
+
+export class TimeZone {
+  readonly name: string;
+  readonly #format: Intl.DateTimeFormat;
+
+  /** Takes a name such as `Europe/Berlin`, or undefined for the zone of this machine. */
+  constructor(name: string | undefined) {
+    try {
+      this.#format = new Intl.DateTimeFormat("en-US", {
+        timeZone: name,
+        timeZoneName: "longOffset",
+      });
+    } catch {
+      throw new QueryError(
+        `${JSON.stringify(name)} is not a time zone; use a name such as Europe/Berlin or UTC`,
+      );
+    }
+    // The name is undefined if the TZ variable is not a zone's name.
+    this.name = this.#format.resolvedOptions().timeZone || "local time";
+  }
+
+  /** Returns the offset from UTC at a time, such as `+01:00`. */
+  offsetText(timeMs: WallMillis): string {
+    return /[+-]\d\d:\d\d/.exec(this.#format.format(timeMs))?.[0] ?? "+00:00";
+  }
+
+  offsetMs(timeMs: WallMillis): number {
+    const text = this.offsetText(timeMs);
+    return offsetOf(text.charAt(0), text.slice(1, 3), text.slice(4));
+  }
+
+  /** Formats a time in ISO 8601, such as `2026-03-03T03:12:00.000+01:00`. */
+  iso(timeMs: WallMillis): string {
+    const local = new Date(timeMs + this.offsetMs(timeMs));
+    return local.toISOString().slice(0, -1) + this.offsetText(timeMs);
+  }
+
+  /** Returns the times at which clocks show a local time: none or two around a daylight saving change, otherwise one. */
+  timesOf(localMs: number): WallMillis[] {
+    const offsets = new Set([this.offsetMs(localMs - DAY_MS), this.offsetMs(localMs + DAY_MS)]);
+    return [...offsets]
+      .filter((offsetMs) => this.offsetMs(localMs - offsetMs) === offsetMs)
+      .map((offsetMs) => localMs - offsetMs);
+  }
+}
+
+function offsetOf(sign: string, hours: string, minutes: string): number {
+  return (sign === "-" ? -1 : 1) * (Number(hours) * HOUR_MS + Number(minutes) * MINUTE_MS);
+}
+
+export interface TimeContext {
+  readonly zone: TimeZone;
+  readonly nowMs: WallMillis;
+  /** A time without a day is its first occurrence after this. By default, it is its latest occurrence until now. */
+  readonly afterMs?: WallMillis | undefined;
+}
+
+/** Throws a {@link QueryError} if the text is not a time, or is ambiguous. */
+export function parseTime(typed: string, context: TimeContext): WallMillis {
+  const text = typed.trim().toLowerCase().replace(/\s+/g, " ");
+  const timeMs = parseUnixTime(text) ?? parseAgo(text, context) ?? parseCalendar(text, context);
+  if (timeMs !== null && timeMs >= 0 && timeMs <= HISTORY_TIME_MAX) return timeMs;
+  throw new QueryError(
+    `${JSON.stringify(typed)} is not a time; examples are "2026-03-03 03:12", "2026-03-03T03:12:00+01:00", "03:12", "last tuesday 03:12" and "2h ago"`,
+  );
+}
+
+function parseUnixTime(text: string): WallMillis | null {
+  if (/^\d{10}(\.\d+)?$/.test(text)) return Math.round(Number(text) * 1_000);
+  return /^\d{13}$/.test(text) ? Number(text) : null;
+}
+
+function parseAgo(text: string, { nowMs }: TimeContext): WallMillis | null {
+  if (text === "now") return nowMs;
+  if (!text.endsWith(" ago")) return null;
+  let agoMs = 0;
+  const rest = text.slice(0, -4).replace(/(\d{1,9}(?:\.\d{1,9})?) ?([a-z]+) ?/gy, (_, n, unit) => {
+    agoMs += Number(n) * (UNITS.find(([name]) => name.test(String(unit)))?.[1] ?? Number.NaN);
+    return "";
+  });
+  return rest === "" ? Math.round(nowMs - agoMs) : null;
+}
+
+function parseCalendar(text: string, { zone, nowMs, afterMs }: TimeContext): WallMillis | null {
+  const [, date, word, rest = ""] = DAY.exec(text) ?? [];
+  const hasDay = date !== undefined || word !== undefined;
+  const clock = parseClock(hasDay && rest === "" ? "0:00" : rest);
+  if (clock === null) return null;
+  const localOf = (timeMs: WallMillis): number =>
+    timeMs + (clock.offsetMs ?? zone.offsetMs(timeMs));
+  let dayMs: number | null;
+  if (date !== undefined) dayMs = parseDate(date);
+  else if (word !== undefined) dayMs = parseDayName(word, startOfDay(localOf(nowMs)));
+  else if (afterMs === undefined) dayMs = startOfDay(localOf(nowMs) - clock.ms);
+  else dayMs = startOfDay(localOf(afterMs) - clock.ms - 1) + DAY_MS;
+  if (dayMs === null) return null;
+  if (clock.offsetMs !== null) return dayMs + clock.ms - clock.offsetMs;
+
+  const [timeMs, other] = zone.timesOf(dayMs + clock.ms);
+  if (timeMs !== undefined && other === undefined) return timeMs;
+  throw new QueryError(
+    timeMs === undefined || other === undefined
+      ? `"${text}" does not exist in ${zone.name}, because the clocks were set forward`
+      : `"${text}" occurs twice in ${zone.name}; write ${zone.iso(timeMs)} or ${zone.iso(other)}`,
+  );
+}
+
+function parseClock(
+  text: string,
+): { readonly ms: number; readonly offsetMs: number | null } | null {
+  const found = CLOCK.exec(text);
+  if (found === null) return null;
+  const [, hour, minute, second = "0", fraction = "", half, utc, sign, hours = "", minutes = ""] =
+    found;
+  if (Number(hour) > (half === undefined ? 23 : 12)) return null;
+  const hour24 = half === undefined ? Number(hour) : (Number(hour) % 12) + (half === "pm" ? 12 : 0);
+  const seconds = (hour24 * 60 + Number(minute)) * 60 + Number(second);
+  return {
+    ms: seconds * 1_000 + Number(fraction.padEnd(3, "0").slice(0, 3)),
+    offsetMs: sign === undefined ? (utc === undefined ? null : 0) : offsetOf(sign, hours, minutes),
+  };
+}
+
+/** `Date.parse` alone would accept the 30th of February. */
+function parseDate(date: string): number | null {
+  const dayMs = Date.parse(date);
+  return !Number.isNaN(dayMs) && new Date(dayMs).toISOString().startsWith(date) ? dayMs : null;
+}
+
+/** A weekday is the latest one before today. */
+function parseDayName(word: string, todayMs: number): number | null {
+  if (word === "today") return todayMs;
+  if (word === "yesterday") return todayMs - DAY_MS;
+  const weekday = WEEKDAYS.findIndex((name) => word.length >= 3 && name.startsWith(word));
+  if (weekday < 0) return null;
+  return todayMs - (((new Date(todayMs).getUTCDay() - weekday + 6) % 7) + 1) * DAY_MS;
+}
+
+function startOfDay(localMs: number): number {
+  return Math.floor(localMs / DAY_MS) * DAY_MS;
+}

@@ -1,0 +1,184 @@
+/** `paxlock history`, LOCK.HISTORY and the HTTP route, on a node whose PostgreSQL database the test fills. */
+import * as assert from "uvu/assert";
+import type { HistoryAnswer } from "../../src/base/history-query.ts";
+import { PostgresSink } from "../../src/history/postgres/sink.ts";
+import { readAnswer } from "../../src/history/typed-query.ts";
+import { runPaxlock, withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
+import { freePort } from "../support/ports.ts";
+import { withPostgres } from "../support/postgres.ts";
+import type { RespClient } from "../support/resp-client.ts";
+import { suite } from "../support/suite.ts";
+import { append, AWKWARD_TEXTS, BOB, START_MS, type EventFields } from "./events.ts";
+
+/** Events lie in the future, so that they are after the start of the history. */
+const HOUR_MS = 3_600_000;
+const timeOf = (seconds: number): number => START_MS + HOUR_MS + seconds * 1_000;
+const at = (seconds: number, fields: EventFields): EventFields => ({
+  ...fields,
+  wallMs: timeOf(seconds),
+});
+
+const FORMULA = "=cmd|' /C calc'!A0";
+
+const EVENTS = [
+  at(1, { token: "1" }),
+  at(2, { kind: "queued", owner: "b", request: "r1", client: BOB }),
+  at(4, { kind: "broken", token: "1", actor: BOB, detail: "stuck" }),
+  at(4, { owner: "b", token: "2", request: "r1", waitedMs: 2_000, client: BOB }),
+  at(6, { kind: "released", owner: "b", token: "2" }),
+  // After a failover, the new leader's clock is behind.
+  at(12, { key: "skewed", token: "3" }),
+  at(15, { key: "skewed", kind: "released", token: "3" }),
+  at(11, { key: "skewed", owner: "b", token: "4" }),
+  at(14, { key: "skewed", kind: "released", owner: "b", token: "4" }),
+  at(20, { key: "secret", kind: "expired", token: "5" }),
+  at(21, { kind: "expired", token: "6", tenant: "shop" }),
+  at(22, { kind: "expired", token: "7", db: 3 }),
+  at(23, { kind: "admin", key: "", owner: "", mode: "", detail: "FLUSHALL", actor: BOB }),
+  at(24, { key: "\xff\x1b[2J", kind: "rejected", owner: FORMULA, detail: 'a;=1,"b"' }),
+  ...AWKWARD_TEXTS.map((key) => at(25, { key, kind: "rejected", owner: "awkward" })),
+];
+
+async function ask(
+  client: RespClient,
+  ...args: readonly (string | number)[]
+): Promise<HistoryAnswer> {
+  const reply = await client.call("LOCK.HISTORY", ...args);
+  assert.type(reply, "string", JSON.stringify(reply));
+  return readAnswer(reply as string);
+}
+
+async function errorOf(client: RespClient, ...args: readonly (string | number)[]): Promise<string> {
+  return JSON.stringify(await client.call("LOCK.HISTORY", ...args));
+}
+
+const codesOf = ({ warnings }: HistoryAnswer): string[] => warnings.map(({ code }) => code);
+const tokensOf = ({ events }: HistoryAnswer): unknown[] => events.map(({ token }) => token);
+
+async function checkAnswers(client: RespClient): Promise<void> {
+  const state = await ask(client, "KEY", "job", "AT", timeOf(3));
+  const owners = [state.holds, state.waiters].map((list) => list.map(({ owner }) => owner));
+  assert.equal([owners, state.warnings], [[["a"], ["b"]], []]);
+  assert.equal((await ask(client, "KEY", "job", "AT", timeOf(5))).waiters, []);
+  assert.equal((await ask(client, "KEY", "job", "AT", timeOf(7))).holds, []);
+
+  const skewed = await ask(client, "KEY", "skewed", "TO", timeOf(20));
+  assert.equal([tokensOf(skewed), codesOf(skewed)], [["3", "3", "4", "4"], ["clock"]]);
+  for (const [key, timeMs, code] of [
+    ["skewed", timeOf(13), "clock"],
+    ["secret", timeOf(19), "grant-missing"],
+    ["job", START_MS - HOUR_MS, "before-start"],
+    ["job", timeOf(99), "not-exported"],
+  ] as const) {
+    assert.equal(codesOf(await ask(client, "KEY", key, "AT", timeMs)), [code]);
+  }
+  for (const key of AWKWARD_TEXTS) assert.is((await ask(client, "KEY", key)).events.length, 1);
+  assert.match(await errorOf(client, "AT", 1), "need a KEY");
+  assert.match(await errorOf(client, "FROM", 2, "TO", 1), "ends before it starts");
+  assert.match(await errorOf(client, "CURSOR", "1; DROP"), "invalid history cursor");
+  assert.match(await errorOf(client, "CLUSTER", "\0'"), "NOHISTORY");
+}
+
+async function checkPermissions(node: Paxlock, admin: RespClient): Promise<void> {
+  await admin.call("TENANT", "SET", "shop");
+  const logIn = async (name: string, ...rules: readonly string[]): Promise<RespClient> => {
+    assert.is(await admin.call("ACL", "SETUSER", name, "on", ">pw", ...rules), "OK");
+    const client = await node.client();
+    await client.call("AUTH", name, "pw");
+    return client;
+  };
+  const notable = async (client: RespClient): Promise<unknown[]> =>
+    tokensOf(await ask(client, "FROM", timeOf(0)));
+  assert.equal(await notable(admin), ["1", "5", "6", "7", null]);
+  assert.equal(tokensOf(await ask(admin, "KEY", "job", "TENANT", "shop")), ["6"]);
+
+  const limited = await logIn("limited", "~job", "%W~secret", "+@read");
+  assert.equal(await notable(limited), ["1"]);
+  assert.equal((await ask(limited, "OWNER", "awkward")).events, []);
+  const tenant = await logIn("clerk", "~*", "+@all", "tenant=shop");
+  assert.equal(await notable(tenant), ["6"]);
+  assert.equal(tokensOf(await ask(tenant, "KEY", "job")), ["6"]);
+  for (const [client, ...args] of [
+    [limited, "KEY", "secret"],
+    [limited, "KEY", "job", "DB", "3"],
+    [limited, "TENANT", "shop"],
+    [limited, "CLUSTER", "old"],
+    [tenant, "TENANT", ""],
+    [tenant, "CLUSTER", "old"],
+  ] as const) {
+    assert.match(await errorOf(client, ...args), "NOPERM", args.join(" "));
+  }
+}
+
+async function checkCommandLine({ port }: Paxlock): Promise<void> {
+  const run = async (...args: readonly string[]) =>
+    runPaxlock(["history", "--port", String(port), ...args], { env: { TZ: "Asia/Kolkata" } });
+  const state = await run("job", "--at", new Date(timeOf(3)).toISOString());
+  assert.match(state.stdout, /\+05:30 \(time zone: Asia\/(Kolkata|Calcutta)\)/);
+  assert.match(state.stdout, /a +held +exclusive +1 .*\(broken\) +billing \(alice@10.0.0.1:4000\)/);
+  assert.match(state.stdout, /b +waited /);
+  const csv = await run("--escaped", "\\xff\\x1b[2J", "--csv");
+  assert.match(csv.stdout, `,rejected,,0,\\xff\\x1b[2J,'${FORMULA},`);
+  assert.match(csv.stdout, ',"a\\x3b=1,""b""",');
+  const old = await run("job", "--cluster", "old", "--limit", "1001", "--json");
+  const { events, cursor } = JSON.parse(old.stdout) as HistoryAnswer;
+  assert.equal([events.length, events[0]?.sequence, cursor !== null], [1_001, 2, true]);
+}
+
+async function checkHttp(port: number): Promise<void> {
+  const get = async (query: string): Promise<Response> =>
+    fetch(`http://127.0.0.1:${port}/v1/history?${query}`);
+  const page = async (query: string) => (await (await get(query)).json()) as HistoryAnswer;
+  const first = await page("key=job&holds=true&count=3&from=1h+ago");
+  const second = await page(`key=job&holds=true&count=3&cursor=${first.cursor}`);
+  const kinds = [...second.events, ...first.events].map(({ kind }) => kind);
+  assert.equal(kinds, ["granted", "queued", "broken", "granted", "released"]);
+  assert.equal([first.holds.length, second.holds.length, second.cursor], [2, 0, null]);
+  assert.equal(tokensOf(await page("key=job&tenant=shop")), ["6"]);
+  const csv = await get("key=job&format=csv&count=1&zone=Asia/Tokyo");
+  assert.match(await csv.text(), /^time,event,.*\r\n\S+\+09:00,released,.*\r\n$/);
+  assert.ok(csv.headers.has("paxlock-cursor"));
+  assert.is((await get("from=soon")).status, 400);
+}
+
+suite(
+  "history/queries",
+  (test) => {
+    test("users get the recorded answers that they may read, with warnings", async () => {
+      await withPostgres(async (postgres) => {
+        const httpPort = await freePort();
+        const args = ["--history-read-url", postgres.url(), "--cluster-id", "c1"];
+        await withPaxlock({ args: [...args, "--http-port", String(httpPort)] }, async (node) => {
+          const client = await node.client();
+          assert.match(await errorOf(client), "NOHISTORY");
+          const sink = new PostgresSink(postgres.url());
+          await append(sink, "s", EVENTS);
+          const rejections = Array.from({ length: 1_002 }, () => at(1, { kind: "rejected" }));
+          await append(sink, "old", rejections, "old");
+
+          await checkAnswers(client);
+          await checkPermissions(node, client);
+          await Promise.all([checkCommandLine(node), checkHttp(httpPort)]);
+
+          await append(sink, "s", [at(30, { key: "open", token: "8" })]);
+          await append(sink, "s", [at(40, { sequence: 100, kind: "rejected" })]);
+          await sink.close();
+          const doubted = await ask(client, "KEY", "open", "AT", timeOf(35));
+          assert.equal(codesOf(doubted), ["gap", "end-missing"]);
+
+          await postgres.crash();
+          assert.match(await errorOf(client), "TRYAGAIN cannot read the history database");
+        });
+      });
+    });
+
+    test("a node without a PostgreSQL sink says why it cannot answer", async () => {
+      await withPaxlock({ args: ["--history", "file:events.jsonl"] }, async (node) => {
+        const { code, stderr } = await runPaxlock(["history", "--port", String(node.port)]);
+        assert.is(code, 1);
+        assert.match(stderr, "NOHISTORY queries need PostgreSQL");
+      });
+    });
+  },
+  { needs: ["initdb"], timeoutMs: 180_000 },
+);
