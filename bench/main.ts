@@ -15,6 +15,7 @@ import { missingPrograms, type Program } from "../test/support/programs.ts";
 import { measureBuilds } from "./builds.ts";
 import { fairnessText, measureFairness, type FairnessRow } from "./fairness/fairness.ts";
 import { measureFigures } from "./figures.ts";
+import { measureEmbedded } from "./history/embedded.ts";
 import { measureHistoryQueries } from "./history/queries.ts";
 import { buildPaxlock, paxlockSystem, redisSystem } from "./lock-server.ts";
 import { describeMachine, type Machine } from "./machine.ts";
@@ -65,6 +66,7 @@ interface Report {
   fairness: readonly FairnessRow[] | null;
   peers: PeersReport | null;
   queries: readonly LoadRow[] | null;
+  embedded: readonly LoadRow[] | null;
   readonly micro: MicroResult[];
 }
 
@@ -129,6 +131,7 @@ async function run(options: BenchOptions): Promise<void> {
     fairness: null,
     peers: null,
     queries: null,
+    embedded: null,
     micro: [],
   };
   printHead(report);
@@ -183,6 +186,10 @@ async function runSection(
     case "queries":
       report.queries = await measureHistoryQueries({ short, progress });
       console.log(`## History queries\n\n${loadTable(report.queries)}\n`);
+      break;
+    case "embedded":
+      report.embedded = await measureEmbedded(short);
+      console.log(`## Embedded history database\n\n${loadTable(report.embedded)}\n`);
       break;
     case "tenants":
       report.tenants = await measureTenants({ directory, short, progress });

@@ -13,6 +13,7 @@ const NAMED_SECTIONS = [
   "peers",
   "profile",
   "queries",
+  "embedded",
 ] as const;
 export type Section = (typeof SECTIONS)[number] | (typeof NAMED_SECTIONS)[number];
 

@@ -27,7 +27,7 @@ interface Hold {
 }
 
 /** Holds start at regular intervals, so the expected answers can be calculated. */
-class Schedule {
+export class Schedule {
   readonly #startMs: number;
   readonly #stepMs: number;
 
@@ -120,7 +120,7 @@ export async function measureHistoryQueries(run: {
   return rows;
 }
 
-async function ask(
+export async function ask(
   reader: HistoryReader,
   schedule: Schedule,
   { holds, questions }: typeof FULL,

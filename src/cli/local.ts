@@ -25,6 +25,7 @@ import {
   refuseCluster,
   refuseLoneNode,
 } from "./local-folder.ts";
+import { openLocalHistory } from "./local-history.ts";
 import { LocalNode } from "./local-node.ts";
 import type { Shown, ShownNode } from "./local-text.ts";
 import { changes, isWhole, localScreen, tryLines } from "./local-text.ts";
@@ -73,8 +74,9 @@ export async function local(argv: readonly string[]): Promise<void> {
   try {
     if (nodes === 1) {
       refuseCluster(configuration.directory);
+      const history = await openLocalHistory(configuration, split.serve);
       // Imported late, because the supervisor of a cluster needs neither the logger nor the storage engine.
-      await (await import("./serve.ts")).serve(split.serve);
+      await (await import("./serve.ts")).serve(history.serve, history.close);
       return;
     }
     const problem = clusterProblem(configuration, nodes);
@@ -120,7 +122,7 @@ function clusterProblem({ port, given }: Configuration, nodes: number): string |
 }
 
 async function runCluster(options: ClusterOptions): Promise<void> {
-  const { configuration, nodes: count, serve } = options;
+  const { configuration, nodes: count } = options;
   const { port, bind, directory, password } = configuration;
   refuseLoneNode(directory);
   const ids = Array.from({ length: count }, (_, index) => index + 1);
@@ -134,6 +136,7 @@ async function runCluster(options: ClusterOptions): Promise<void> {
   }
   const placed = count === LOCAL_NODES.placed && options.replicas === null ? { replicas: 3 } : {};
   openLocalFolder(directory, { nodes: count, port, ...placed });
+  const { serve, close } = await openLocalHistory(configuration, options.serve);
   // An existing cluster keeps the setting with which it was created.
   const replicas = options.replicas ?? readLocalCluster(directory)?.replicas;
   const peers = ids.map((id) => `${id}=127.0.0.1:${port + id - 1 + PEER_PORT_DISTANCE}`).join(",");
@@ -161,7 +164,9 @@ async function runCluster(options: ClusterOptions): Promise<void> {
     }),
     { directory, password: password !== "" },
   );
-  process.exit(await supervisor.run());
+  const exitCode = await supervisor.run();
+  await close();
+  process.exit(exitCode);
 }
 
 /** Starts the nodes, displays their status and stops them. */

@@ -12,12 +12,13 @@
 import type { Logger } from "pino";
 import { BugError } from "../base/assert.ts";
 import type { Configuration } from "../config/configuration.ts";
+import { needsLauncher } from "../config/history-targets.ts";
 import type { LogSink } from "../node/log.ts";
 import { slackenSmallHeap } from "../node/memory.ts";
 import { createLog, isPretty, streamSink } from "../node/log.ts";
 import type { RunningNode } from "../node/node.ts";
 import { StartError } from "../node/start-error.ts";
-import { EXIT, warn } from "./complain.ts";
+import { EXIT, UsageError, warn } from "./complain.ts";
 import { loadProcessConfiguration } from "./own-options.ts";
 import { readyText, tryLine } from "./ready.ts";
 import { onHangup } from "./terminal.ts";
@@ -33,8 +34,16 @@ type StopSignal = keyof typeof STOP_SIGNALS;
 const ORPHAN_LIMIT_MS = 20_000;
 
 /** Runs a node until it is stopped, then ends the process. */
-export async function serve(argv: readonly string[]): Promise<void> {
+export async function serve(
+  argv: readonly string[],
+  beforeExit?: () => Promise<void>,
+): Promise<void> {
   const configuration = loadProcessConfiguration(argv);
+  if (configuration.history.some(needsLauncher)) {
+    throw new UsageError(
+      "--history embedded works only with paxlock local (for one node, add --nodes 1); otherwise give a postgres:// URL",
+    );
+  }
   const output = { format: configuration.logFormat, terminal: onTerminal() };
   const sink = streamSink(process.stdout);
   const log = createLog({ ...output, level: configuration.logLevel, sink });
@@ -47,6 +56,7 @@ export async function serve(argv: readonly string[]): Promise<void> {
   });
   try {
     const exitCode = await run(configuration, log, sink);
+    await beforeExit?.();
     await sink.drained(LOG_DRAIN_MS);
     process.exit(exitCode);
   } catch (thrown) {

@@ -287,9 +287,9 @@ function unwritable(directory: string, thrown: unknown): StorageOpenError {
 /** The file of the state before its first write, and while it is merged. */
 const NEW_DATA_FILE = `${DATA_FILE}.new`;
 
-/** Files of a folder besides the segments of its log. */
+/** Files of a folder besides the segments of its log. `paxlock local --nodes 1` creates `embedded-history` first. */
 const OWN_FILES = new RegExp(
-  `^(${DATA_FILE}(\\.new)?|${LMDB_FILE}|${LMDB_LOCK_FILE}|owner(-[0-9a-f]+|-next)?\\.(json|sock)(\\.new)?|lost\\+found)$`,
+  `^(${DATA_FILE}(\\.new)?|${LMDB_FILE}|${LMDB_LOCK_FILE}|owner(-[0-9a-f]+|-next)?\\.(json|sock)(\\.new)?|embedded-history|lost\\+found)$`,
 );
 
 /** Rights of a file's owner, and of everybody else. */

@@ -49,6 +49,7 @@ type Output =
 /** Sources that start what lies beside them, as a thread or a process: that is built beside them, too. */
 const STARTING: Readonly<Record<string, readonly string[]>> = {
   "src/storage/work-thread.ts": ["src/storage/log-thread.ts", "src/storage/state-thread.ts"],
+  "src/history/embedded/database.ts": ["src/history/embedded/history-thread.ts"],
   "src/cli/job-guard.ts": ["src/cli/end-job.ts"],
 };
 

@@ -20,6 +20,10 @@ export const DEPENDENCY_REASONS: ReadonlyMap<string, string> = new Map([
 
 /** Packages for builds, tests and benchmarks. */
 export const DEV_DEPENDENCY_REASONS: ReadonlyMap<string, string> = new Map([
+  [
+    "@electric-sql/pglite",
+    "the embedded history database; users of the package install it themselves",
+  ],
   ["@grpc/grpc-js", "benchmarks etcd's Lock RPC"],
   ["@grpc/proto-loader", "loads etcd's service definition"],
   ["@prometheus-io/lezer-promql", "checks PromQL queries"],
