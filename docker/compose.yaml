@@ -4,6 +4,8 @@
 # To start only the nodes, append: node1 node2 node3
 # To set a password, put it in a world-readable file, because the containers run as other users:
 #   PAXLOCK_PASSWORD_FILE=$PWD/password docker compose -f docker/compose.yaml up --build
+# To record the lock history in PostgreSQL:
+#   PAXLOCK_HISTORY=postgres://paxlock@postgres/paxlock docker compose -f docker/compose.yaml --profile history up --build
 # In production, run each node on its own machine and set a password. After the first start, also put
 # PAXLOCK_BOOTSTRAP=no in docker/.env and run `up` again, so that lost volumes can never produce a second cluster.
 x-node: &node
@@ -21,6 +23,7 @@ x-environment: &environment
   PAXLOCK_PEER_BIND: "*:16379"
   PAXLOCK_BOOTSTRAP: ${PAXLOCK_BOOTSTRAP:-yes}
   PAXLOCK_HTTP_PORT: 8080
+  PAXLOCK_HISTORY: ${PAXLOCK_HISTORY:-}
   PAXLOCK_REQUIREPASS_FILE: ${PAXLOCK_PASSWORD_FILE:-}
   # Ports are published on the loopback interface only. If others can reach them, set a password and remove this.
   PAXLOCK_PROTECTED_MODE: "no"
@@ -83,8 +86,18 @@ services:
       - ./grafana/dashboards.yaml:/etc/grafana/provisioning/dashboards/paxlock.yaml:ro
       - ./grafana/dashboard.json:/etc/paxlock-dashboards/dashboard.json:ro
     depends_on: [prometheus]
+  postgres:
+    image: postgres:17-alpine
+    profiles: [history]
+    restart: unless-stopped
+    environment:
+      POSTGRES_USER: paxlock
+      # No password is needed. The port is not published, but this machine can reach the container's address.
+      POSTGRES_HOST_AUTH_METHOD: trust
+    volumes: ["postgres:/var/lib/postgresql/data"]
 
 volumes:
+  postgres:
   node1:
   node2:
   node3:

@@ -224,7 +224,7 @@ suite(
         >;
       };
       assert.equal(Object.keys(services), [
-        ...["node1", "node2", "node3", "haproxy", "prometheus", "grafana"],
+        ...["node1", "node2", "node3", "haproxy", "prometheus", "grafana", "postgres"],
       ]);
       for (const [service, { volumes = [], environment = {} }] of Object.entries(services)) {
         for (const volume of volumes.filter((each) => each.startsWith("."))) {
