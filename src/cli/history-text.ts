@@ -1,6 +1,7 @@
 /** The tables of `paxlock history`. Stored text has no control characters, so it is safe to print. */
 import type { HistoryAnswer, StoredEvent } from "../base/history-query.ts";
 import type { HistoryClient } from "../base/history-sink.ts";
+import { HISTORY_END_KINDS } from "../base/history-sink.ts";
 import type { WallMillis } from "../base/ids.ts";
 import type { TimeZone } from "../history/times.ts";
 import { table } from "./columns.ts";
@@ -90,9 +91,14 @@ function clientText(client: HistoryClient | null): string {
   return name === "" ? who : `${shown(name)} (${who})`;
 }
 
-function detailText({ leaseMs, waitedMs, actor, detail }: StoredEvent): string {
+function detailText({ kind, leaseMs, waitedMs, actor, detail }: StoredEvent): string {
+  const isEnd = HISTORY_END_KINDS.some((end) => end === kind);
   return [
-    leaseMs === null ? "" : `lease ${time(leaseMs)}`,
+    leaseMs === null || leaseMs === 0
+      ? ""
+      : isEnd
+        ? `${time(leaseMs)} left`
+        : `lease ${time(leaseMs)}`,
     waitedMs === null ? "" : `waited ${time(waitedMs)}`,
     actor === null ? "" : `by ${clientText(actor)}`,
     detail,
