@@ -17,6 +17,7 @@ import { fairnessText, measureFairness, type FairnessRow } from "./fairness/fair
 import { measureFigures } from "./figures.ts";
 import { measureEmbedded } from "./history/embedded.ts";
 import { measureHistoryQueries } from "./history/queries.ts";
+import { measureHistoryRecording } from "./history/recording.ts";
 import { buildPaxlock, paxlockSystem, redisSystem } from "./lock-server.ts";
 import { describeMachine, type Machine } from "./machine.ts";
 import { measureLocks } from "./locks/locks.ts";
@@ -67,6 +68,7 @@ interface Report {
   peers: PeersReport | null;
   queries: readonly LoadRow[] | null;
   embedded: readonly LoadRow[] | null;
+  history: readonly LoadRow[] | null;
   readonly micro: MicroResult[];
 }
 
@@ -132,6 +134,7 @@ async function run(options: BenchOptions): Promise<void> {
     peers: null,
     queries: null,
     embedded: null,
+    history: null,
     micro: [],
   };
   printHead(report);
@@ -183,6 +186,10 @@ async function runSection(
       report.scale = await measureScale({ directory, rounds, short, progress });
       console.log(`## Scale-out\n\n${scaleTable(report.scale)}\n`);
       break;
+    case "history":
+      report.history = await measureHistoryRecording({ rounds, short, progress });
+      console.log(`## Cost of history\n\n${loadTable(report.history)}\n`);
+      break;
     case "queries":
       report.queries = await measureHistoryQueries({ short, progress });
       console.log(`## History queries\n\n${loadTable(report.queries)}\n`);
@@ -230,6 +237,7 @@ function programsFor(sections: readonly Section[]): Program[] {
   const needs: Partial<Record<Section, readonly Program[]>> = {
     redis: ["redis-server", "redis-benchmark"],
     queries: ["initdb"],
+    history: ["initdb"],
     profile: ["redis-benchmark"],
     builds: ["redis-benchmark"],
     fairness: ["redis-server", "python3", "go"],

@@ -14,6 +14,7 @@ const NAMED_SECTIONS = [
   "profile",
   "queries",
   "embedded",
+  "history",
 ] as const;
 export type Section = (typeof SECTIONS)[number] | (typeof NAMED_SECTIONS)[number];
 
@@ -36,7 +37,7 @@ export interface BenchOptions {
 const ROUNDS_MIN = 3;
 const ROUNDS_MAX = 99;
 
-export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|moves|scale|tenants|fairness|peers|profile|queries] [options]
+export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|moves|scale|tenants|fairness|peers|profile|queries|history] [options]
 
   redis          Paxlock beside redis-server --appendonly yes --appendfsync always
   memory         memory for each held lock, time of a restart with all of them
@@ -53,6 +54,8 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|
                  some 20 minutes
   queries        who held a lock at a given time, on ten million events in PostgreSQL;
                  about 6 minutes and 6 GB of disk
+  history        the CPU time of three nodes per lock/unlock pair, with and without history;
+                 about 40 seconds per round
   profile        where the server's time goes, with 50 clients and with 50 × pipeline 16
                  (the first four without one of these words)
 

@@ -66,6 +66,20 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
     assert.equal(await reader.events({ ...ALWAYS, key: "job" }), []);
   },
 
+  async "holds that are no longer tracked get the status unknown"({ postgres, url, sink }) {
+    const statuses = async (): Promise<unknown[]> => {
+      const rows = await postgres.query("SELECT status FROM paxlock.locks ORDER BY token", url);
+      return rows.map(({ status }) => status);
+    };
+    const notice = { kind: "admin", key: "", atMs: 10 } as const;
+    await append(sink, "s", [{ token: "1" }, { token: "2", tenant: "shop" }]);
+    await append(sink, "other", [{ token: "3", atMs: 20 }]);
+    await append(sink, "s", [{ ...notice, tenant: "shop", untracked: "tenant" }]);
+    assert.equal(await statuses(), ["held", "unknown", "held"]);
+    await append(sink, "s", [{ ...notice, untracked: "cluster" }]);
+    assert.equal(await statuses(), ["unknown", "unknown", "held"]);
+  },
+
   async "the locks table has the current holds"({ postgres, url, sink }) {
     const current = async (): Promise<unknown[]> =>
       postgres.query("SELECT token, status, expires_at FROM paxlock.locks ORDER BY token", url);

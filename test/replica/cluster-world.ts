@@ -3,6 +3,7 @@
  * that take a millisecond, can fail, and survive their node.
  */
 import { present } from "../../src/base/assert.ts";
+import type { NodeHistory } from "../../src/cluster/history/exporter.ts";
 import type { ScriptEngine } from "../../src/machine/script/port.ts";
 import type { GroupId, NodeId, Slot } from "../../src/base/ids.ts";
 import type {
@@ -296,6 +297,8 @@ function sorted(rows: ReadonlyMap<number, Uint8Array>): StoredRow[] {
 }
 
 export interface ClusterOptions {
+  /** Called at each start of a node. */
+  readonly history?: (node: NodeId, scheduler: Scheduler) => NodeHistory | undefined;
   /** The values of `--zone` and `--replicas`, by node. */
   readonly zones?: Readonly<Record<NodeId, string>>;
   readonly replicas?: Readonly<Record<NodeId, number>>;
@@ -387,6 +390,7 @@ export class TestNode {
       zone: options.zones?.[this.id] ?? "",
       replicas: options.replicas?.[this.id] ?? 0,
       ties: options.ties ?? true,
+      history: options.history?.(this.id, own),
       newSessionId: sessionIds(1 + this.id * 0x10000 + this.boot * 0x1000),
       onAnswered: () => undefined,
       onStorage: () => undefined,

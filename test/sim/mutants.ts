@@ -58,6 +58,15 @@ const REDLOCK = ["--redlock", "--clients=1", "--groups=1", "--nodes=3", "--fault
 
 export const MUTANTS: readonly Mutant[] = [
   {
+    title: "a history event is skipped on resume",
+    file: "cluster/history/stream-export.ts",
+    find: "outbox.read(cursor, HISTORY_BATCH_EVENTS) : null;",
+    replace:
+      "outbox.read(cursor + Number(this.#retryMs > RETRY_MIN_MS), HISTORY_BATCH_EVENTS) : null;\n" +
+      "    if (batch !== null) Object.assign(batch, { after: cursor });",
+    flags: ["--history", "--short", "--clients=2", "--faults=none"],
+  },
+  {
     title: "a slot move gives the holders of a collection new tokens",
     file: "machine/moves/take-out.ts",
     find: "if (record instanceof Item) return toItemRow(record);",

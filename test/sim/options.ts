@@ -59,6 +59,7 @@ export const USAGE = `npm run sim -- [flags]
   --scripts          pipelines have scripts that use undeclared keys
   --tenant           a tenant runs into its limits, as in an eighth of all runs
   --collections      clients keep locks in hashes and sorted sets
+  --history          nodes export their history to two sinks that fail
   --polling          SET NX clients use --nx-wait; combine it with --lock-clients
   --short            a second under faults, with few clients
   --faults=A,B       of network, disk, clock, crash, pause, handover, members; or none
@@ -105,6 +106,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         scripts: { type: "boolean" },
         tenant: { type: "boolean" },
         collections: { type: "boolean" },
+        history: { type: "boolean" },
         polling: { type: "boolean" },
         short: { type: "boolean" },
         faults: { type: "string" },
@@ -155,7 +157,15 @@ class Reader {
       const value = numbers[name];
       if (value !== null) given[name] = value;
     }
-    for (const flag of ["split", "cycles", "scripts", "polling", "collections", "short"] as const) {
+    for (const flag of [
+      "split",
+      "cycles",
+      "scripts",
+      "polling",
+      "history",
+      "collections",
+      "short",
+    ] as const) {
       if (this.#values[flag] !== true) continue;
       given[flag] = true;
       this.#overrides.push(`--${flag}`);

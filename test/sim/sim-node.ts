@@ -23,6 +23,7 @@ import type { SimDisk } from "./disk.ts";
 import type { Ask } from "./dispatch.ts";
 import { dispatch } from "./dispatch.ts";
 import type { EventQueue } from "./event-queue.ts";
+import type { HistoryRun } from "./history-run.ts";
 import type { ConnectionUser } from "./lock-connection.ts";
 import { SimConnection } from "./lock-connection.ts";
 import type { EmptiedEndpoint, Network } from "./network.ts";
@@ -70,6 +71,7 @@ export interface World {
   readonly network: Network;
   readonly cluster: ClusterOptions;
   readonly tally: Tally;
+  readonly historyRun?: HistoryRun | null;
 }
 
 export const addressOf = (id: NodeId): string => `node-${id}:7000`;
@@ -217,6 +219,7 @@ export class SimNode {
           if (core.routes.databaseError(0) === null) return;
           for (const connection of this.#connections) connection.kill();
         },
+        history: this.#world.historyRun?.optionsOf(this.id, scheduler, cluster.founders.length),
         newSessionId: () => sessionId(random),
         onAnswered: () => undefined,
         onStorage: () => undefined,

@@ -58,6 +58,7 @@ import { FaultInjector } from "./fault-injector.ts";
 import type { Fault } from "./faults.ts";
 import { aimedFault, planFaults } from "./faults.ts";
 import { ElementClients, elementKeysOf } from "./element-clients.ts";
+import { HistoryRun } from "./history-run.ts";
 import { LOCK_KEYS, LockClients } from "./lock-clients.ts";
 import { claimOf } from "./lock-history.ts";
 import { Network } from "./network.ts";
@@ -135,6 +136,7 @@ export class Simulation implements World, FaultyWorld {
   readonly #soleClient: SoleClient;
   readonly #tenantClient: TenantClient;
   readonly #redlock: RedlockClients;
+  readonly historyRun: HistoryRun | null;
   readonly #operator: Operator;
   /** Null in a run without placement. */
   readonly #placement: PlacementRun | null;
@@ -312,6 +314,8 @@ export class Simulation implements World, FaultyWorld {
         })
       : null;
     if (this.#split !== null) this.#checkers.push(this.#split.sides);
+    this.historyRun = swarm.history ? new HistoryRun(events, this.#root.split("history")) : null;
+    if (this.historyRun !== null) this.#checkers.push(this.historyRun.checker);
     this.#aim = this.#root.split("aim");
     this.#aimHoles = this.#root.split("holes");
   }
@@ -435,6 +439,7 @@ export class Simulation implements World, FaultyWorld {
     this.#split?.inspect();
     this.#endSessions();
     if (this.#placement !== null && this.swarm.endsQuietly) holdQuietly(this);
+    this.historyRun?.finish(this.tally);
     this.#judge();
     return this.tally;
   }
@@ -511,6 +516,7 @@ export class Simulation implements World, FaultyWorld {
         this.#split?.observe(node(), core);
       },
       needsAllEvents: (group, slot) =>
+        this.historyRun?.checker.isNew(group, slot) === true ||
         this.#placement?.feeds.isNew(group, slot) === true ||
         (this.swarm.redlock && this.#redlock.tokens.isNew(group, slot)),
       proposed: (group, slot, value) => {
@@ -797,6 +803,7 @@ export class Simulation implements World, FaultyWorld {
     this.line("heal", NONE, NONE, NONE, NONE);
     this.network.heal();
     this.#redlock.healed = true;
+    this.historyRun?.heal();
     this.#emptyDisks.heal();
     this.#placement?.heal();
     if (this.#split !== null) this.#split.isHealed = true;

@@ -55,6 +55,12 @@ suite(
       for (const kind of ["rolled back", "over rate"] as const) assert.ok(tally.of(kind) > 0, kind);
     });
 
+    test("history sinks hold every event or a gap, under faults and moves", () => {
+      const given = { history: true, faults: FAULT_KINDS, moves: true, short: true };
+      const { tally } = passed("history", { ...given, ticks: 1_500, clients: 1, lockClients: 3 });
+      assert.ok(tally.of("history events") > 0);
+    });
+
     test("SET NX clients share the queues of lock clients, under faults and moves", () => {
       const { tally } = passed("polling", {
         polling: true,

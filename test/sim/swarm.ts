@@ -53,6 +53,8 @@ export interface Swarm {
   readonly tenant: boolean;
   /** SET NX clients wait in the queues of the lock clients, see `polling-clients.ts`. */
   readonly polling: boolean;
+  /** Nodes export their history, see `history-run.ts`. */
+  readonly history: boolean;
   /** Clients keep locks in hashes and sorted sets, see `collection-clients.ts`. */
   readonly collections: boolean;
   /** The client with a database of its own also sends scripts that use keys which they do not declare. */
@@ -295,6 +297,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     scripts: given.moves === undefined && moves && random.split("scripts").chance(1, 2),
     tenant: given.moves === undefined && random.split("tenant").chance(1, 8),
     polling: false,
+    history: false,
     collections: false,
     short: false,
     moveEveryMs: moving.pick([30, 100, 300]),

@@ -65,6 +65,8 @@ const KINDS = [
   "flushes",
   "scans",
   "collection grants",
+  "history events",
+  "history events lost",
   "Redlock grants",
   "Redlock lists changed",
   "Redlock tokens",

@@ -154,9 +154,10 @@ export class Outbox implements OutboxView {
           ...{ name, start: sequence, confirmed: sequence, dropped: 0 },
         },
     );
-    // After a split, both clusters may open a group with this id. The time tells their streams apart.
-    const stream =
-      old.stream || `${settings.id}-${events.group}-${Math.floor(wallMs).toString(36)}`;
+    // After a split, both clusters have a group 0 and may open groups with equal ids. The version tells their streams
+    // apart, and so does the time if a group still has the settings from before the split.
+    const birth = [settings.version, Math.floor(wallMs)].map((number) => number.toString(36));
+    const stream = old.stream || [settings.id, events.group, ...birth].join("-");
     this.#setState({ settings, stream, removed: old.removed, sinks });
     this.#trim();
     const description = describeSettings(settings);

@@ -1,0 +1,155 @@
+/** The export of history in virtual time: nodes that disagree, sinks that hang, upgrades and splits. */
+import * as assert from "uvu/assert";
+import type { HistoryEvent, HistoryPort } from "../../src/base/history-sink.ts";
+import type { NodeId } from "../../src/base/ids.ts";
+import type { Scheduler } from "../../src/base/ports.ts";
+import { OK } from "../../src/base/reply.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
+import type { ClusterOptions } from "../replica/cluster-world.ts";
+import { ClusterWorld } from "../replica/cluster-world.ts";
+import { setNx } from "../replica/world.ts";
+import { suite } from "../support/suite.ts";
+import { placedWorld, restart } from "./placed-world.ts";
+import { SplitWorld } from "./split-world.ts";
+
+/** The sinks of a test. The one named `hung` never answers. */
+class Sinks {
+  readonly stored: (HistoryEvent & { readonly sink: string; readonly cluster: string })[] = [];
+  readonly #cursors = new Map<string, number>();
+  namesOf: (node: NodeId) => readonly string[];
+
+  constructor(namesOf: (node: NodeId) => readonly string[]) {
+    this.namesOf = namesOf;
+  }
+
+  readonly history: NonNullable<ClusterOptions["history"]> = (node, scheduler) => ({
+    sinks: new Map(this.namesOf(node).map((name) => [name, this.#port(name, scheduler)])),
+    ...{ keys: "", renewals: false, keepMs: 0, bytesMax: 1_000_000 },
+  });
+
+  grants(name: string): string[] {
+    return this.stored.flatMap(({ sink, kind, key }) =>
+      sink === name && kind === "granted" ? [key] : [],
+    );
+  }
+
+  #port(sink: string, scheduler: Scheduler): HistoryPort {
+    const reply = <Result>(done: (result: Result) => void, result: Result): void => {
+      if (sink !== "hung") scheduler.after(1, () => done(result));
+    };
+    return {
+      cursor: ({ stream, start }, done) => reply(done, this.#cursors.get(sink + stream) ?? start),
+      store: ({ stream, cluster, after, events }, done) => {
+        if ((this.#cursors.get(sink + stream) ?? after) === after) {
+          this.stored.push(...events.map((event) => ({ ...event, sink, cluster })));
+          this.#cursors.set(sink + stream, events.at(-1)?.sequence ?? after);
+        }
+        reply(done, this.#cursors.get(sink + stream) ?? after);
+      },
+      expire: (_cluster, _keepMs, done) => reply(done, null),
+    };
+  }
+}
+
+function lock(world: ClusterWorld, key: string): void {
+  assert.is(
+    world.answered(
+      world.node(1).write(0, { ...setNx(key, "owner"), expireMode: "none", expireMs: 0 }),
+    ),
+    OK,
+  );
+  world.pass(2_000);
+}
+
+function started(options: ClusterOptions): ClusterWorld {
+  const world = new ClusterWorld(options);
+  world.pass(3_000);
+  return world;
+}
+
+suite("cluster/history", (test) => {
+  test("a sink that hangs delays no other, and an idle cluster writes no entries", () => {
+    const sinks = new Sinks(() => ["good", "hung"]);
+    const world = started({ history: sinks.history });
+    lock(world, "k");
+    const { appliedSlot } = world.node(1).group(0).summary;
+    world.pass(10_000);
+
+    assert.equal(sinks.grants("good"), ["k"]);
+    assert.is(world.node(1).group(0).summary.appliedSlot, appliedSlot);
+    assert.equal(
+      world
+        .node(2)
+        .core.history.status()
+        .sinks.map(({ pending }) => pending > 0),
+      [false, true],
+    );
+  });
+
+  test("recording continues under every leader until the last node has lost the option", () => {
+    const sinks = new Sinks(() => ["db"]);
+    const world = started({ history: sinks.history });
+    sinks.namesOf = () => [];
+    for (const id of [1, 2, 3]) {
+      lock(world, `before ${id}`);
+      restart(world.node(id));
+      world.pass(3_000);
+      assert.is(world.node(1).core.history.isOn, id < 3);
+      assert.is(/other history options/.test(world.node(1).core.history.status().problem), id < 3);
+    }
+    lock(world, "unrecorded");
+
+    assert.equal(sinks.grants("db"), ["before 1", "before 2", "before 3"]);
+    assert.is(sinks.stored.filter(({ kind }) => kind === "admin").length, 1);
+    assert.is(world.node(1).core.history.status().bytes, 0);
+  });
+
+  test("history waits for a node of an older release, and writes nothing meanwhile", () => {
+    const sinks = new Sinks((node) => (node === 3 ? [] : ["db"]));
+    const world = started({ history: sinks.history, featureLevels: { 3: FEATURES.history - 1 } });
+    lock(world, "k");
+    const { appliedSlot } = world.node(1).group(0).summary;
+    world.pass(5_000);
+
+    assert.is(world.node(1).group(0).summary.appliedSlot, appliedSlot);
+    assert.match(world.node(1).core.history.status().problem, "nothing is recorded until");
+  });
+
+  test("the leader of a group reports a sink that none of its hosts names", () => {
+    const world = placedWorld({ history: new Sinks((node) => (node === 1 ? ["db"] : [])).history });
+    world.pass(3_000);
+    const problems = world.up.map(({ core }) => core.history.status().problem);
+
+    assert.ok(problems.some((problem) => /^no host of group \d+ names the sink db/.test(problem)));
+  });
+
+  test("after a split, each cluster records under its own id, and the old one stops tracking the tenant", () => {
+    const sinks = new Sinks(() => ["db"]);
+    const rig = new SplitWorld({ history: sinks.history });
+    rig.complete(1);
+    rig.assertServes([1], ["b"]);
+    rig.assertServes([4], ["a"]);
+    rig.world.pass(3_000);
+    const shown = (wanted: (event: HistoryEvent) => boolean): string[] => [
+      ...new Set(
+        sinks.stored
+          .filter(wanted)
+          .map(({ cluster, tenant }) => `${cluster} ${tenant}`)
+          .sort(),
+      ),
+    ];
+
+    assert.equal(
+      shown(({ key }) => key.startsWith("new ")),
+      ["test b", "test-split1 a"],
+    );
+    assert.equal(
+      shown(({ untracked }) => untracked !== undefined),
+      ["test a"],
+    );
+    for (const { core } of rig.world.up) {
+      const { problem, bytes, isOn } = core.history.status();
+      assert.equal({ problem, bytes, isOn }, { problem: "", bytes: 0, isOn: true });
+    }
+  });
+});

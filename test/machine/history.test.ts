@@ -1,0 +1,239 @@
+/** The history outbox of one group, and the settings that the options of several nodes result in. */
+import * as assert from "uvu/assert";
+import type { HistoryEvent } from "../../src/base/history-sink.ts";
+import { LOCK_FLUSH_EVENTS_MAX } from "../../src/base/limits.ts";
+import type { HistoryOptions, HistorySettings } from "../../src/machine/history/settings.ts";
+import { decodeClusterHistory, NO_HISTORY_OPTIONS } from "../../src/machine/history/settings.ts";
+import type { Operation } from "../../src/machine/operation.ts";
+import { golden } from "../support/golden.ts";
+import { suite } from "../support/suite.ts";
+import { asking, LockRig, releasing, renewing, SHARED, WAIT } from "./locks/lock-rig.ts";
+import type { Rig } from "./machine-fixture.ts";
+import { Disk, lock, many } from "./machine-fixture.ts";
+import { Group } from "./moves/move-rig.ts";
+
+const OPTIONS: HistoryOptions = {
+  sinks: ["a"],
+  keys: "",
+  renewals: false,
+  keepMs: 5,
+  bytesMax: 1e8,
+};
+
+function configure(version: number, changes: Partial<HistorySettings> = {}): Operation {
+  return {
+    kind: "history-configure",
+    version,
+    id: "id",
+    cluster: "c",
+    ...OPTIONS,
+    keys: [],
+    ...changes,
+  };
+}
+
+function recording(changes: Partial<HistorySettings> = {}): LockRig {
+  const rig = new LockRig();
+  rig.apply(configure(1, changes));
+  return rig;
+}
+
+function eventsOf({ machine }: Pick<Rig, "machine">): HistoryEvent[] {
+  const events: HistoryEvent[] = [];
+  for (;;) {
+    const batch = machine.inspect.outbox.read(events.at(-1)?.sequence ?? 0, 1_000);
+    if (batch === null) return events;
+    events.push(...batch.events);
+  }
+}
+
+function locksOf(rig: Rig): string[] {
+  const events = eventsOf(rig).filter(({ kind }) => kind !== "admin");
+  return events.map(({ kind, key, owner, token }) => `${kind} ${key} ${owner} ${token}`.trim());
+}
+
+function confirm(rig: Rig, sink: string, sequence = rig.machine.inspect.outbox.sequence): void {
+  rig.apply({ kind: "history-confirm", stream: rig.machine.inspect.outbox.stream, sink, sequence });
+}
+
+const locks = (count: number): ReturnType<typeof lock>[] =>
+  Array.from({ length: count }, (_, at) => lock(`key${at}`, "owner", 1_000));
+
+suite("machine/history", (test) => {
+  test("nothing is recorded until a log entry switches history on", () => {
+    const rig = new LockRig();
+    rig.acquire("k", "a");
+    rig.apply(configure(1), releasing("k", "a"));
+
+    assert.equal(locksOf(rig), ["released k a 1"]);
+  });
+
+  test("the stored form of events has its golden bytes", () => {
+    const rig = recording();
+    rig.from(
+      "10.0.0.1:5 web ann",
+      asking("k", "a"),
+      asking("k", "b", { ...WAIT, ...SHARED, request: 7 }),
+    );
+    rig.pass(5).from("10.0.0.2:6 cli", {
+      kind: "lock-break",
+      db: 0,
+      key: "k",
+      reason: "stuck",
+      address: "",
+    });
+    const [row] = rig.machine.checkpoints.take().changed.filter((one) => one.kind === "history");
+    const bytes = Uint8Array.from(Buffer.from(row?.events ?? "", "latin1"));
+
+    assert.equal(
+      bytes,
+      golden("state-history/events", () => bytes),
+    );
+    const [, , queued, broken, granted] = eventsOf(rig);
+    assert.equal([queued?.request, granted?.request, granted?.waitedMs], ["1.1.7", "1.1.7", 5]);
+    assert.equal(
+      [broken?.client?.user, broken?.actor?.name, broken?.detail],
+      ["ann", "cli", "stuck"],
+    );
+  });
+
+  test("re-entry is no second grant, and both tokens of an upgrade end", () => {
+    const rig = recording();
+    rig.acquire("k", "a", SHARED);
+    rig.acquire("k", "a", SHARED);
+    rig.acquire("k", "a");
+    rig.release("k", "a");
+
+    assert.equal(locksOf(rig), [
+      "granted k a 1",
+      "granted k a 2",
+      "released k a 2",
+      "released k a 1",
+    ]);
+  });
+
+  test("the key pattern and the option for renewals select events", () => {
+    for (const renewals of [false, true]) {
+      const rig = recording({ keys: ["job:*"], renewals });
+      rig.apply(asking("job:1", "a"), asking("other", "a"), renewing("job:1", "a", 500));
+
+      assert.equal(locksOf(rig), ["granted job:1 a 1", ...(renewals ? ["renewed job:1 a 1"] : [])]);
+    }
+  });
+
+  test("a script that is rolled back leaves no event, even if it filled several chunks", () => {
+    const rig = recording({ bytesMax: 1_000 });
+    const before = eventsOf(rig);
+    rig.evaluate(locks(50), { end: "aborted" });
+    assert.equal(eventsOf(rig), before);
+    rig.acquire("k", "a");
+
+    assert.equal(locksOf(rig), ["granted k a 1"]);
+  });
+
+  test("events are trimmed once every sink has confirmed them", () => {
+    const rig = recording({ sinks: ["a", "b"] });
+    rig.acquire("k", "a");
+    confirm(rig, "a");
+    assert.is(locksOf(rig).length, 1);
+    confirm(rig, "b");
+
+    assert.is(rig.machine.inspect.outbox.bytes, 0);
+  });
+
+  test("a full outbox drops its oldest events, counts them for each sink, and rejects no lock", () => {
+    const rig = recording({ sinks: ["a", "b"], bytesMax: 2_000 });
+    for (const operation of locks(300)) {
+      assert.equal(rig.apply(operation), { kind: "status", text: "OK" });
+      confirm(rig, "a");
+    }
+    const { bytes, sinks } = rig.machine.inspect.outbox;
+
+    assert.ok(bytes <= 2_000);
+    assert.equal(
+      sinks.map(({ dropped }) => dropped),
+      [0, (eventsOf(rig)[0]?.sequence ?? 0) - 1],
+    );
+  });
+
+  test("a restored replica has the same outbox, and continues it identically", () => {
+    const rig = recording({ bytesMax: 2_000 });
+    const disk = new Disk();
+    for (const [at, operation] of locks(200).entries()) {
+      disk.write(rig.machine);
+      const machine = disk.restore();
+      const { nowMs, wallMs, level } = rig;
+      rig.apply(operation);
+      const entry = { level, nowMs, wallMs, operations: [operation], proposal: null, origins: [] };
+      machine.apply(entry, rig.machine.appliedSlot);
+      assert.is(machine.digest(), rig.machine.digest());
+      if (at % 90 === 0) confirm(rig, "a");
+    }
+  });
+
+  test("a new group records from the moment that slots arrive, and a wait keeps its id", () => {
+    const [from, to] = [new Group(0), new Group(1)];
+    from.apply(configure(1), asking("k", "a"), asking("k", "b", WAIT));
+    from.move(to);
+    to.release("k", "a");
+    const [queued, granted] = [eventsOf(from).at(-1), eventsOf(to).at(-1)];
+
+    assert.equal(
+      [queued?.kind, granted?.kind, granted?.request],
+      ["queued", "granted", queued?.request],
+    );
+    assert.ok((granted?.version ?? 0) > (queued?.version ?? Infinity));
+    assert.is.not(from.machine.inspect.outbox.stream, to.machine.inspect.outbox.stream);
+  });
+
+  test("a batch starts with a notice whenever the ends of holds may be missing", () => {
+    const cases: readonly (readonly [string, readonly Operation[]])[] = [
+      ["cluster", [configure(2, { keys: ["x"] })]],
+      ["cluster", [configure(2, { sinks: [] }), many("delete", "k"), configure(3)]],
+      ["tenant", [configure(2, { cluster: "after-split" })]],
+      ["tenant", [...locks(LOCK_FLUSH_EVENTS_MAX), { kind: "flush", db: 0 }]],
+    ];
+    for (const [scope, operations] of cases) {
+      const rig = recording();
+      rig.apply(lock("k", "a", 1_000), ...operations);
+      const notices = eventsOf(rig).filter(({ untracked }) => untracked !== undefined);
+      const sequence = notices[0]?.sequence ?? 0;
+      const { outbox } = rig.machine.inspect;
+
+      assert.equal(
+        notices.map(({ untracked }) => untracked),
+        [scope],
+      );
+      assert.is(outbox.read(sequence - 2, 10)?.events.length, 1);
+      assert.is(outbox.read(sequence - 1, 10)?.cluster, "c");
+    }
+  });
+
+  test("a group ignores settings that are older than its own", () => {
+    const rig = recording();
+    rig.apply(configure(5, { sinks: ["b"] }), configure(4, { sinks: [] }));
+
+    assert.equal(
+      rig.machine.inspect.outbox.sinks.map(({ name }) => name),
+      ["b"],
+    );
+  });
+
+  test("the settings are the union of the nodes' options, and end with the last node's", () => {
+    const rig = new LockRig();
+    const set = (node: number, options: HistoryOptions): HistorySettings => {
+      rig.apply({ kind: "history-options", node, id: `id${node}`, cluster: "c", ...options });
+      return decodeClusterHistory(rig.machine.inspect.document("history-options")).settings;
+    };
+    const first = set(1, { ...OPTIONS, keys: "a*" });
+    assert.equal(set(2, { ...OPTIONS, keys: "a*" }), first);
+    assert.equal(set(3, NO_HISTORY_OPTIONS), first);
+
+    assert.equal(set(2, { sinks: ["b"], keys: "b*", renewals: true, keepMs: 9, bytesMax: 7 }), {
+      ...{ version: 4, id: "id1", cluster: "c", sinks: ["a", "b"], keys: ["a*", "b*"] },
+      ...{ renewals: true, keepMs: 9, bytesMax: 7 },
+    });
+    assert.equal(set(1, NO_HISTORY_OPTIONS).sinks, ["b"]);
+    assert.equal(set(2, NO_HISTORY_OPTIONS).sinks, []);
+  });
+});

@@ -1,0 +1,217 @@
+/**
+ * Each sink holds exactly the lock events that the groups published, apart from gaps that a full outbox caused [H1].
+ * Without gaps, every hold has one grant and one end, and every wait has one outcome.
+ */
+import { describeClient } from "../../../src/base/client-identity.ts";
+import type { HistoryEvent, OutboxView } from "../../../src/base/history-sink.ts";
+import { HISTORY_END_KINDS } from "../../../src/base/history-sink.ts";
+import type { GroupId, Slot } from "../../../src/base/ids.ts";
+import type { LockEvent } from "../../../src/machine/events.ts";
+import type { Machine } from "../../../src/machine/machine.ts";
+import { isTenantDatabase } from "../../../src/machine/namespace.ts";
+import type { MemorySink, StoredStream } from "../memory-sink.ts";
+import type { Checker, Step } from "./checker.ts";
+import { Violation } from "./checker.ts";
+
+const ENDS: readonly string[] = HISTORY_END_KINDS;
+
+/** The events of one log entry, which have the sequence numbers above `after` and up to `last`. */
+interface Recorded {
+  readonly after: number;
+  readonly last: number;
+  readonly published: readonly string[];
+}
+
+interface GroupModel extends Pick<OutboxView, "stream" | "sequence" | "sinks" | "bytes"> {
+  readonly slot: Slot;
+  /** The replica that applied the last entry first. */
+  readonly machine: Machine;
+  readonly entries: Recorded[];
+}
+
+export class StoredHistory implements Checker {
+  readonly name = "history holds every event once, or a gap [H1]";
+  readonly #groups = new Map<GroupId, GroupModel>();
+  readonly #sinks: ReadonlyMap<string, MemorySink>;
+
+  constructor(sinks: ReadonlyMap<string, MemorySink>) {
+    this.#sinks = sinks;
+  }
+
+  isNew(group: GroupId, slot: Slot): boolean {
+    return slot > (this.#groups.get(group)?.slot ?? 0);
+  }
+
+  onStep(step: Step): void {
+    if (step.kind !== "applied" || !this.isNew(step.group, step.slot)) return;
+    const machine = step.machine as Machine;
+    const { stream, sequence, sinks, bytes } = machine.inspect.outbox;
+    const before = this.#groups.get(step.group);
+    const entries = before?.entries ?? [];
+    const published = (step.events?.list ?? []).flatMap((event) =>
+      "client" in event ? [showPublished(event)] : [],
+    );
+    if (before !== undefined && before.sinks.length > 0 && sinks.length > 0) {
+      entries.push({ after: before.sequence, last: sequence, published });
+    } else if (sinks.length === 0 && hasMovedInFromHistory(step)) {
+      throw new Violation(this.name, `group ${step.group} took over locks without recording them`);
+    }
+    this.#groups.set(step.group, {
+      slot: step.slot,
+      machine,
+      stream,
+      sequence,
+      sinks,
+      bytes,
+      entries,
+    });
+  }
+
+  /** Says what has not been exported or trimmed yet, or returns null. */
+  unrest(): string | null {
+    for (const [id, { sinks, bytes }] of this.#groups) {
+      if (sinks.length < this.#sinks.size) return `group ${id} has ${sinks.length} history sinks`;
+      if (bytes > 0) return `the outbox of group ${id} holds ${bytes} bytes`;
+    }
+    return null;
+  }
+
+  /** Call this once {@link unrest} returns null. Returns the number of stored and of lost events. */
+  judge(): { readonly stored: number; readonly lost: number } {
+    const total = { stored: 0, lost: 0 };
+    for (const [name, sink] of this.#sinks) {
+      const streams = [...this.#groups].map(([id, group]) => {
+        const stored = sink.streams.get(group.stream) ?? {
+          start: 0,
+          cursor: 0,
+          events: [],
+          lost: 0,
+        };
+        this.#judgeStream(`sink ${name}, group ${id}`, name, group, stored);
+        total.stored += stored.events.length;
+        total.lost += stored.lost;
+        return stored;
+      });
+      if (streams.some(({ lost, start }) => lost > 0 || start > 0)) continue;
+      this.#judgePairs(streams.flatMap(({ events }) => events));
+    }
+    return total;
+  }
+
+  #judgeStream(place: string, name: string, group: GroupModel, stored: StoredStream): void {
+    const fail = (what: string): never => {
+      throw new Violation(this.name, `${place}: ${what}`);
+    };
+    const { start, events, lost } = stored;
+    const bySequence = new Map(events.map((event) => [event.sequence, event]));
+    const { dropped = 0 } = group.sinks.find((sink) => sink.name === name) ?? {};
+    if (lost > dropped) fail(`${lost} events are in gaps, but the outbox dropped ${dropped}`);
+    if (bySequence.size !== events.length || start + events.length + lost !== group.sequence) {
+      fail(`${events.length} events and ${lost} lost ones after ${start}, of ${group.sequence}`);
+    }
+    for (const { after, last, published } of group.entries) {
+      const found = Array.from({ length: last - after }, (_, at) => bySequence.get(after + 1 + at));
+      if (found.includes(undefined)) continue;
+      let next = 0;
+      for (const event of found as HistoryEvent[]) {
+        if (showStored(event) === published[next]) next += 1;
+        else if (!isUnpublished(event))
+          fail(`has ${showStored(event)} instead of ${published[next]}`);
+      }
+      if (next < published.length) fail(`lacks ${published[next]}`);
+    }
+  }
+
+  #judgePairs(events: readonly HistoryEvent[]): void {
+    const open = new Map<string, HistoryEvent>();
+    const waits = new Map<string, number>();
+    const seen = new Set<string>();
+    for (const event of events.toSorted(
+      (a, b) => a.version - b.version || a.sequence - b.sequence,
+    )) {
+      const { kind, tenant, db, key, token, request } = event;
+      const lock = `${tenant} ${db} ${key}`;
+      if (request !== "") waits.set(`${lock} ${request}`, kind === "queued" ? 1 : 0);
+      if (kind !== "granted" && !ENDS.includes(kind)) continue;
+      const hold = `${lock} ${token}`;
+      // Ordering by version must also put the grant first [H2].
+      if (seen.has(hold) && !(kind !== "granted" && open.has(hold))) {
+        throw new Violation(this.name, `${showStored(event)} repeats or is out of order [H2]`);
+      }
+      seen.add(hold);
+      if (kind === "granted") open.set(hold, event);
+      else open.delete(hold);
+    }
+    const machines = [...this.#groups.values()].map(({ machine }) => machine);
+    for (const event of open.values()) {
+      if (event.tenant !== "" || machines.some((machine) => holds(machine, event))) continue;
+      throw new Violation(this.name, `${showStored(event)} has no end, but is not held`);
+    }
+    const unfinished = [...waits].filter(([, isOpen]) => isOpen === 1).map(([wait]) => wait);
+    if (unfinished.length > 0 && machines.every(({ inspect }) => inspect.waiterCount === 0)) {
+      throw new Violation(this.name, `the wait ${unfinished[0]} has no outcome`);
+    }
+  }
+}
+
+function hasMovedInFromHistory({ transfers }: Extract<Step, { kind: "applied" }>): boolean {
+  const arrived = [...(transfers?.values() ?? [])].filter(({ way }) => way === "in");
+  return arrived.some(({ packet }) => (packet.history?.sinks.length ?? 0) > 0);
+}
+
+function holds(machine: Machine, { db, key, token }: HistoryEvent): boolean {
+  const info = machine.read({ kind: "lock-info", db, key }, { nowMs: 0, wallMs: 0 });
+  return JSON.stringify(info).includes(`"${token}"`);
+}
+
+/** Only the history has administrative actions, downgrades, repeated grants and the ends of suspended shared holds. */
+function isUnpublished({ kind, mode, detail }: HistoryEvent): boolean {
+  if (kind === "renewed") return detail !== "";
+  return kind === "admin" || (mode === "shared" && ENDS.includes(kind));
+}
+
+function showPublished(event: LockEvent): string {
+  const kind = event.kind === "acquired" ? "granted" : event.kind;
+  const { address } = describeClient(event.client);
+  return show(
+    { ...event, kind, detail: event.reason },
+    isTenantDatabase(event.db) ? -1 : event.db,
+    address,
+  );
+}
+
+function showStored(event: HistoryEvent): string {
+  return show(event, event.tenant === "" ? event.db : -1, event.client?.address ?? "");
+}
+
+type Shown = Pick<
+  HistoryEvent,
+  | "kind"
+  | "key"
+  | "owner"
+  | "token"
+  | "mode"
+  | "leaseMs"
+  | "waitedMs"
+  | "version"
+  | "wallMs"
+  | "detail"
+>;
+
+function show(event: Shown, db: number, address: string): string {
+  const { kind, key, owner, token, mode, leaseMs, waitedMs, version, wallMs, detail } = event;
+  return JSON.stringify([
+    kind,
+    db,
+    key,
+    owner.slice(0, 100),
+    token,
+    mode,
+    leaseMs,
+    waitedMs,
+    version,
+    wallMs,
+    detail,
+    address,
+  ]);
+}

@@ -1,0 +1,72 @@
+/** A history database in memory. Requests are delayed, outages reject them, and replies get lost after a commit. */
+import type { HistoryBatch, HistoryEvent, HistoryPort } from "../../src/base/history-sink.ts";
+import type { Scheduler } from "../../src/base/ports.ts";
+import type { Prng } from "../../src/base/prng.ts";
+import type { EventQueue } from "./event-queue.ts";
+
+const DELAY_US_MAX = 30_000;
+const OUTAGE_US_MAX = 1_000_000;
+
+export interface StoredStream {
+  readonly start: number;
+  cursor: number;
+  readonly events: HistoryEvent[];
+  /** The number of events in recorded gaps. */
+  lost: number;
+}
+
+export class MemorySink {
+  readonly streams = new Map<string, StoredStream>();
+  isHealed = false;
+  readonly #events: EventQueue;
+  readonly #random: Prng;
+  #downUntilUs = 0;
+
+  constructor(events: EventQueue, random: Prng) {
+    this.#events = events;
+    this.#random = random;
+  }
+
+  /** A request takes effect even if its process dies meanwhile. */
+  port(scheduler: Scheduler): HistoryPort {
+    const request = <Result>(act: () => Result, done: (result: Result | string) => void): void => {
+      let result: Result | string = "timed out";
+      const delayUs = this.#random.below(DELAY_US_MAX);
+      this.#events.in(delayUs, () => {
+        result = this.#attempt(act);
+      });
+      // Now and then the caller gives up first, and the request arrives after its successor.
+      const isEarly = !this.isHealed && this.#random.chance(1, 20);
+      scheduler.after(isEarly ? 0 : 2 + (2 * delayUs) / 1000, () => done(result));
+    };
+    return {
+      cursor: ({ stream, start }, done) =>
+        request(() => {
+          const known = this.streams.get(stream) ?? { start, cursor: start, events: [], lost: 0 };
+          this.streams.set(stream, known);
+          return known.cursor;
+        }, done),
+      store: (batch, done) => request<number | string>(() => this.#store(batch), done),
+      expire: (_cluster, _keepMs, done) => request(() => null, done),
+    };
+  }
+
+  #attempt<Result>(act: () => Result): Result | string {
+    if (this.isHealed) return act();
+    const { nowUs } = this.#events;
+    if (this.#random.chance(1, 15)) this.#downUntilUs = nowUs + this.#random.below(OUTAGE_US_MAX);
+    if (nowUs < this.#downUntilUs) return "connection refused";
+    const result = act();
+    return this.#random.chance(1, 10) ? "connection lost" : result;
+  }
+
+  #store({ stream, after, events }: HistoryBatch): number | string {
+    const stored = this.streams.get(stream);
+    if (stored === undefined) return "no cursor";
+    if (stored.cursor !== after) return stored.cursor;
+    stored.lost += (events[0]?.sequence ?? 0) - after - 1;
+    stored.events.push(...events);
+    stored.cursor = events.at(-1)?.sequence ?? after;
+    return stored.cursor;
+  }
+}
