@@ -363,6 +363,19 @@ function split(log: Recorder): void {
   log.run({ kind: "split-found", seed }, 1);
 }
 
+function history(log: Recorder): void {
+  const options = { id: "a1", cluster: "paxlock", renewals: false, keepMs: 9_000, bytesMax: 800 };
+  log.run({ kind: "history-options", node: 2, sinks: ["stdout"], keys: "k*", ...options });
+  log.run({ kind: "history-configure", version: 1, sinks: ["stdout"], keys: ["k*"], ...options });
+  const { stream } = present(log.groups[0], "there is group 0").inspect.outbox;
+  log.run({ kind: "history-confirm", stream, sink: "stdout", sequence: 1 });
+  log.run(asking("k", "a", asker(1)));
+  log.run(asking("k", "b", { ...asker(2), ...WAIT }));
+  log.run({ kind: "history-action", detail: "PAXOS.GROUPS 2", actor: "10.0.0.1:4000 cli admin" });
+  move(log, KeySlots.ALL);
+  log.run(releasing("k", "a"), 1);
+}
+
 function placement(log: Recorder): void {
   const note = { action: "replace node 3", reason: "it is unreachable" };
   const { text: slots } = slotOf("a");
@@ -421,4 +434,5 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "placement", level: 6, run: placement },
   { name: "cluster-nodes", level: 6, run: clusterNodes },
   { name: "split", level: 7, run: split },
+  { name: "history", level: 7, run: history },
 ];

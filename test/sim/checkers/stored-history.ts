@@ -159,9 +159,12 @@ function hasMovedInFromHistory({ transfers }: Extract<Step, { kind: "applied" }>
   return arrived.some(({ packet }) => (packet.history?.sinks.length ?? 0) > 0);
 }
 
-function holds(machine: Machine, { db, key, token }: HistoryEvent): boolean {
+/** LOCK.INFO does not list the shared hold of an owner that has upgraded. */
+function holds(machine: Machine, { db, key, token, owner, mode }: HistoryEvent): boolean {
   const info = machine.read({ kind: "lock-info", db, key }, { nowMs: 0, wallMs: 0 });
-  return JSON.stringify(info).includes(`"${token}"`);
+  const text = JSON.stringify(info);
+  const isUpgraded = mode === "shared" && text.includes('["mode","exclusive"]');
+  return text.includes(isUpgraded ? `["owner","${owner}"]` : `["token","${token}"]`);
 }
 
 /** Only the history has administrative actions, downgrades, repeated grants and the ends of suspended shared holds. */
