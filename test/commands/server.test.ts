@@ -282,6 +282,7 @@ suite("commands/server", (test) => {
       "Cluster",
       "Keyspace",
       "Paxlock",
+      "History",
     ]);
     assert.equal(sectionsOf(String(textOf(replyOf("info everything")))), all);
     assert.equal(sectionsOf(String(textOf(replyOf("info CPU nosuch server")))), ["Server", "CPU"]);

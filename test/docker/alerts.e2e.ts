@@ -35,6 +35,33 @@ suite(
         execFileSync(findProgram("promtool") ?? "", ["test", "rules", file]);
       });
     });
+
+    test("a history sink that fails, lags and loses events raises three alerts, and an old gap raises none", async () => {
+      const series = {
+        'paxlock_history_sink_up{sink="bad"}': "0+0x20",
+        'paxlock_history_lag_seconds{sink="bad"}': "0+30x20",
+        'paxlock_history_dropped_events{sink="bad"}': "0+100x20",
+        'paxlock_history_sink_up{sink="good"}': "1+0x20",
+        'paxlock_history_lag_seconds{sink="good"}': "1+0x20",
+        'paxlock_history_dropped_events{sink="good"}': "500+0x20",
+      };
+      const story = {
+        interval: "30s",
+        input_series: Object.entries(series).map(([name, values]) => ({ series: name, values })),
+        promql_expr_test: [
+          {
+            expr: 'count by (sink) (ALERTS{alertstate="firing",sink!=""})',
+            eval_time: "10m",
+            exp_samples: [{ labels: '{sink="bad"}', value: 3 }],
+          },
+        ],
+      };
+      await withTemporaryDirectory((folder) => {
+        const file = join(folder, "test.yaml");
+        writeFileSync(file, JSON.stringify({ rule_files: [rules], tests: [story] }));
+        execFileSync(findProgram("promtool") ?? "", ["test", "rules", file]);
+      });
+    });
   },
   { needs: "promtool", timeoutMs: 60_000 },
 );

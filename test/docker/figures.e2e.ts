@@ -138,7 +138,14 @@ suite(
   (test) => {
     test("each query of dashboard and alerts selects what a live node has", async () => {
       const port = await freePort();
-      const args = ["--http-port", String(port), "--session-grace", "0"];
+      const args = [
+        "--http-port",
+        String(port),
+        "--session-grace",
+        "0",
+        "--history",
+        "history.jsonl",
+      ];
       await withPaxlock({ args }, async (paxlock) => {
         const figures = async (): Promise<string> =>
           (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
