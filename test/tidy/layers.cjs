@@ -168,17 +168,29 @@ function cruiserRules(statefulMachineFiles) {
     },
     {
       name: "not-to-dev-dependency",
-      comment: "what src imports must be there after npm install --omit=dev",
+      comment:
+        "src imports only dependencies, and the optional peer dependencies that users install themselves",
       severity,
       from: { path: "^src/" },
-      to: { dependencyTypes: ["npm-dev"] },
+      to: { dependencyTypes: ["npm-dev"], dependencyTypesNot: ["npm-peer"] },
+    },
+    {
+      name: "optional-packages-on-demand",
+      comment: "an optional package may be missing, so load it with import()",
+      severity,
+      from: { path: "^src/" },
+      to: { dependencyTypes: ["npm-peer"], dependencyTypesNot: ["dynamic-import", "type-only"] },
     },
     {
       name: "not-to-undeclared",
       comment: "an import must resolve, and its package must stand in package.json",
       severity,
       from: {},
-      to: { dependencyTypes: ["unknown", "undetermined", "npm-no-pkg", "npm-unknown"] },
+      to: {
+        dependencyTypes: ["unknown", "undetermined", "npm-no-pkg", "npm-unknown"],
+        // dependency-cruiser also labels a package in `peerDependenciesMeta` as "npm-no-pkg".
+        dependencyTypesNot: ["npm-peer"],
+      },
     },
     {
       name: "no-circular",
