@@ -292,6 +292,18 @@ suite("machine/vote-tally", (test) => {
     assert.equal(next.news(), ["released alice", "acquired bob"]);
   });
 
+  test("a move does not shorten a lease that was counted with a lower quorum [M4]", () => {
+    for (const next of [new Ports(1), new Ports(1).quorum(3)]) {
+      const rig = cluster();
+      rig.vote("alice", 1);
+      rig.pass(1_000).vote("alice", 2, 3);
+      const remainingMs = Number(rig.quorum(3).holder("remaining-ms"));
+      rig.move(next);
+
+      assert.ok(Number(next.holder("remaining-ms")) >= remainingMs);
+    }
+  });
+
   test("votes that move from a group of a lower level are counted on arrival", () => {
     const old = new Ports(0, { level: FEATURES.redlockLocks - 1 });
     old.vote("alice", 1, 2);

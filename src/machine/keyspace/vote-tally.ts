@@ -109,6 +109,16 @@ export class VoteTally {
     this.#changed.set(key, { heldVotes, ending: ending ?? "released" });
   }
 
+  /**
+   * Call this for each key of a slot move, after all have been added. A source of a lower feature level sends votes
+   * without their lock. A lock that has arrived is not counted again, because a higher quorum would shorten it [M4].
+   */
+  arrived(item: Pick<Item, "db" | "key">): void {
+    if (!this.counts(item.db)) return;
+    if (this.#keyspace.database(REDLOCK_LOCKS_DATABASE).get(item.key) === undefined)
+      this.changing(item);
+  }
+
   /** Call this before a key is added to its database. */
   creating(item: Item): void {
     const { db, key } = item;

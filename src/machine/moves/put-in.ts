@@ -21,9 +21,11 @@ import type { Packet, PacketRow } from "./packet.ts";
 const ROUNDING_MS = 1;
 
 export function importPacket(keyspace: Keyspace, packet: Packet): void {
-  const { ownership } = keyspace;
+  const { ownership, votes } = keyspace;
   if (ownership.slots.size === 0 && ownership.group !== 0) replaceTenants(keyspace, packet);
   keyspace.advanceCountersPast(packet);
+  // Without a quorum, the Redlock locks that arrive would not end with their votes.
+  if (votes.quorum === 0) votes.setQuorum(packet.redlockQuorum ?? 0);
   if (packet.history !== undefined) keyspace.history.configure(packet.history);
   const shiftMs = keyspace.nowMs - packet.nowMs + ROUNDING_MS;
   const rows = [...packet.rows].sort((a, b) => a.row - b.row);
@@ -40,10 +42,7 @@ export function importPacket(keyspace: Keyspace, packet: Packet): void {
   assert(restore.finish() === null, "the rows of a packet are consistent");
   bindAllToLongest(keyspace, sessions);
   fenceMovedVotes(keyspace, packet.voteFence, firstVoteRow);
-  // Redlock locks that have arrived must end with their votes, and a source of a lower level sends only the votes.
-  const { votes } = keyspace;
-  if (votes.quorum === 0) votes.setQuorum(packet.redlockQuorum ?? 0);
-  for (const row of rows) if (row.kind === "string") votes.changing(row);
+  for (const row of rows) if (row.kind === "string") votes.arrived(row);
   const { version, versionBase } = ownership.facts;
   const facts = {
     version: version + 1,
