@@ -2,13 +2,40 @@
  * A small pool of PostgreSQL connections. Callers send only self-contained statements and keep no session state, so
  * the pool also works through a connection pooler and with the embedded database, which has a single session.
  */
-import type { Pool } from "pg";
+import type { Client, ClientConfig, Pool } from "pg";
 import { loadPostgres, newerSchemaError } from "../drivers.ts";
 import { SCHEMA_VERSION } from "./migrations.ts";
 
 const CONNECT_MS = 5_000;
 const STATEMENT_MS = 30_000;
 const CONNECTIONS = 2;
+
+/**
+ * The driver throws if, for example, a certificate file in the URL is missing. The pool also opens connections from
+ * its own callbacks, where that would crash the node, so this class passes such errors to the callback of `connect`.
+ */
+function reportingErrors(Base: typeof Client): typeof Client {
+  return class extends Base {
+    constructor(config?: string | ClientConfig) {
+      let failure: Error | null = null;
+      try {
+        super(config);
+      } catch (thrown) {
+        super({ ssl: false });
+        failure = thrown as Error;
+      }
+      const connect = this.connect.bind(this);
+      this.connect = ((done: (error: Error) => void): void => {
+        try {
+          if (failure !== null) throw failure;
+          connect(done);
+        } catch (thrown) {
+          setImmediate(done, thrown as Error);
+        }
+      }) as Client["connect"];
+    }
+  };
+}
 
 export class PostgresConnection {
   readonly #url: string;
@@ -49,8 +76,9 @@ export class PostgresConnection {
   }
 
   async #open(): Promise<Pool> {
-    const { Pool } = await loadPostgres();
+    const { Client, Pool } = await loadPostgres();
     const pool = new Pool({
+      Client: reportingErrors(Client),
       connectionString: this.#url,
       application_name: "paxlock",
       max: CONNECTIONS,
