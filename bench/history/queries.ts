@@ -62,6 +62,7 @@ export class Schedule {
         wallMs: fromMs,
         version: index,
         tenant: "",
+        tenantId: "",
         db: 0,
       },
       ...{ key, owner: uniqueOwner(index), token: String(index + 1), mode: "exclusive" },

@@ -46,7 +46,7 @@ export interface StoredHold extends StoredLock {
 }
 
 export interface HistoryQuestion {
-  /** Undefined for this cluster. */
+  /** A history ID or a cluster ID. Undefined for this cluster. */
   readonly cluster: string | undefined;
   /** An undefined filter matches everything. A question with a key also has a tenant and a database. */
   readonly tenant: string | undefined;
@@ -72,6 +72,8 @@ export interface HistoryQuestion {
 export const HISTORY_WARNINGS = {
   gap: "Events were lost before they could be stored",
   "before-start": "The history does not reach back this far; it is complete only from this time",
+  "history-off": "Nothing was recorded while history was off",
+  "keys-excluded": "Keys that this query asks about were not recorded, because of --history-keys",
   "not-exported": "Events after this time may not have reached the database yet",
   "grant-missing": "The grant of a hold was not recorded, so it may have begun later",
   "end-missing": "The end of a hold may have been lost, so it may have ended earlier",
@@ -107,6 +109,8 @@ export type HistoryResult =
   /** A {@link HistoryAnswer} as the bytes of its JSON. */
   | { readonly kind: "answer"; readonly json: string }
   | { readonly kind: "off" | "no-postgres" | "unknown-cluster" | "busy" }
+  /** Several clusters have had the cluster ID. `ids` are their history IDs as byte strings, oldest first. */
+  | { readonly kind: "ambiguous-cluster"; readonly ids: readonly string[] }
   /** `cause` is a byte string. */
   | { readonly kind: "failed"; readonly cause: string };
 

@@ -43,6 +43,8 @@ export interface HistoryEvent {
   /** Orders the events of a key, also across streams. Events with the same version are ordered by `sequence`. */
   readonly version: number;
   readonly tenant: string;
+  /** Tells a tenant from a deleted one with the same name. */
+  readonly tenantId: string;
   /** The database number that clients see, so 0 for a tenant. Redlock votes form their locks in database 234. */
   readonly db: number;
   readonly key: string;
@@ -66,10 +68,20 @@ export interface HistoryEvent {
    * of the whole cluster. Such an event is always the first of its batch.
    */
   readonly untracked?: "tenant" | "cluster";
+  /** Set on the `admin` event of group 0 that reports new settings. */
+  readonly recording?: Recording;
+}
+
+/** What a cluster records from some time on. */
+export interface Recording {
+  /** Glob patterns, of which a key must match one. Empty for all keys. */
+  readonly keys: readonly string[];
+  /** The time at which history was switched off, if it has been off until now. */
+  readonly offSinceMs: WallMillis | null;
 }
 
 export interface HistoryBatch {
-  /** The ID of the cluster that exports the events. */
+  /** The history ID of the cluster in which the events happened: its cluster ID, `@` and a random string. */
   readonly cluster: string;
   /** Unique among all streams of all clusters. It stays the same when the cluster is split. */
   readonly stream: string;

@@ -338,7 +338,7 @@ export const HISTORY_COMMAND = {
       name: "cluster",
       placeholder: "id",
       meaning:
-        "Shows the history of another cluster in the same database, such as the cluster from which this one was split. For administrators.",
+        "Shows the history of another cluster in the same database, such as the cluster from which this one was split. Give its cluster ID or history ID. For administrators.",
       default: "this cluster",
     },
   ],

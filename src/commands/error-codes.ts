@@ -161,7 +161,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "NOHISTORY",
     meaning:
-      "LOCK.HISTORY has nothing to read: history is off, it is not stored in PostgreSQL, or the database does not know the cluster.",
+      "LOCK.HISTORY has nothing to read: history is off, it is not stored in PostgreSQL, or the database has no cluster, or several, with that ID.",
     retry: "after-change",
     advice: "Check the node's --history option.",
   },

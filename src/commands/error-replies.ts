@@ -592,6 +592,12 @@ export const HISTORY_UNAVAILABLE = {
   busy: errorReply("TRYAGAIN too many history queries are waiting for the database"),
 } as const;
 
+export function historyAmbiguous(ids: readonly string[]): ErrorReply {
+  return errorReply(
+    `NOHISTORY several clusters have had this ID; name one of these, listed oldest first: ${ids.join(" ")}`,
+  );
+}
+
 export function historyFailed(cause: string): ErrorReply {
   return errorReply(`TRYAGAIN cannot read the history database: ${cause}`);
 }

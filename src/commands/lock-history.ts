@@ -168,6 +168,7 @@ function authorize(
 
 function replyOf(result: HistoryResult, { mayReadAdmin }: HistoryQuestion): Reply {
   if (result.kind === "answer") return result.json;
+  if (result.kind === "ambiguous-cluster") return errors.historyAmbiguous(result.ids);
   if (result.kind !== "failed") return errors.HISTORY_UNAVAILABLE[result.kind];
   // The cause can name the database's address and user.
   return errors.historyFailed(mayReadAdmin ? result.cause : "an administrator can see the cause");

@@ -7,7 +7,9 @@ import type {
   StoredHold,
 } from "../base/history-query.ts";
 import { HISTORY_COUNT, HISTORY_TIME_MAX, HISTORY_WARNINGS } from "../base/history-query.ts";
+import { HISTORY_END_KINDS } from "../base/history-sink.ts";
 import type { WallMillis } from "../base/ids.ts";
+import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { findClockStep, inOrder } from "./event-order.ts";
 import type { HistoryReader, Period } from "./postgres/reader.ts";
 import { NOTABLE_KINDS } from "./postgres/reader.ts";
@@ -29,15 +31,21 @@ export interface ExportProgress {
   readonly isComplete: boolean;
 }
 
+/** Whose history is read. */
+export interface Scope extends Pick<Period, "cluster" | "tenantId"> {
+  /** The key patterns that the cluster is known to have now. Their event may be in a gap, or not exported yet. */
+  readonly keys: readonly string[];
+}
+
 /** Returns null if the database does not know the cluster. `progress` must be from before the call. */
 export async function answerQuestion(
   reader: HistoryReader,
-  cluster: string,
+  { cluster, tenantId, keys }: Scope,
   question: HistoryQuestion,
   progress: ExportProgress,
 ): Promise<HistoryAnswer | null> {
   const { fromMs, toMs, wants, before } = question;
-  const period = { cluster, fromMs: fromMs ?? 0, toMs: toMs ?? HISTORY_TIME_MAX };
+  const period = { cluster, tenantId, fromMs: fromMs ?? 0, toMs: toMs ?? HISTORY_TIME_MAX };
   // Read first, so that the other statements see at least the events that it reports as stored.
   const coverage = await reader.coverage(cluster);
   if (coverage === null) return null;
@@ -47,6 +55,8 @@ export async function answerQuestion(
   const queue = wants === "state" ? await readWaiters(asked) : null;
 
   const warnings = (await reader.gaps(period)).map((gap) => warning("gap", gap.fromMs, gap.toMs));
+  warnings.push(...(await unrecordedWarnings(asked, keys)));
+  if (held?.holds.length === 0) warnings.push(...(await lostGrantWarnings(asked)));
   const { startMs, newestMs } = coverage;
   if ((fromMs ?? period.toMs) < startMs) warnings.push(warning("before-start", null, startMs));
   const { nowMs, pendingFromMs, isComplete } = progress;
@@ -74,6 +84,42 @@ interface Asked {
   readonly reader: HistoryReader;
   readonly period: Period;
   readonly question: HistoryQuestion;
+}
+
+/** Reports the parts of the period in which history was off, or left out a key that the question covers. */
+async function unrecordedWarnings(
+  { reader, period, question: { key } }: Asked,
+  currentKeys: readonly string[],
+): Promise<HistoryWarning[]> {
+  const leavesOut = (patterns: readonly string[]): boolean =>
+    patterns.length > 0 &&
+    !patterns.some((one) => (key === undefined ? one === "*" : matchesGlob(one, key)));
+  const changes = await reader.settings(period.cluster);
+  const warnings: HistoryWarning[] = [];
+  let wasLeftOut = false;
+  for (const [index, { timeMs, offSinceMs, keys }] of changes.entries()) {
+    if (offSinceMs !== null) warnings.push(warning("history-off", offSinceMs, timeMs));
+    wasLeftOut = leavesOut(keys.map((pattern) => originalBytes(pattern) ?? ""));
+    if (wasLeftOut)
+      warnings.push(warning("keys-excluded", timeMs, changes[index + 1]?.timeMs ?? null));
+  }
+  if (!wasLeftOut && leavesOut(currentKeys)) {
+    warnings.push(warning("keys-excluded", changes.at(-1)?.timeMs ?? null, null));
+  }
+  return warnings.filter(
+    ({ fromMs, toMs }) => (fromMs ?? 0) <= period.toMs && (toMs ?? Infinity) >= period.fromMs,
+  );
+}
+
+/** A grant in an earlier gap leaves no trace until its hold ends, so an empty list of holds proves nothing. */
+async function lostGrantWarnings({ reader, period, question }: Asked): Promise<HistoryWarning[]> {
+  const [gap] = await reader.gaps({ ...period, fromMs: 0 });
+  if (gap === undefined || gap.toMs >= period.fromMs) return [];
+  const { tenant, db, key } = question;
+  const kinds = ["granted", ...HISTORY_END_KINDS] as const;
+  const since = { ...period, fromMs: gap.toMs, toMs: HISTORY_TIME_MAX };
+  const later = await reader.events({ ...since, tenant, db, key, kinds, limit: 1 });
+  return later.length > 0 ? [] : [warning("gap", gap.fromMs, gap.toMs)];
 }
 
 async function readEvents({ reader, period, question }: Asked): Promise<Part<"events" | "cursor">> {

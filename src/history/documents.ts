@@ -9,6 +9,7 @@ export function eventDocument({ cluster, stream }: HistoryBatch, event: HistoryE
   const { sequence, kind, version, db, leaseMs, waitedMs, client, actor } = event;
   const document: Document = { time: new Date(event.wallMs), kind, cluster, stream, sequence };
   document["tenant"] = storedText(event.tenant);
+  if (event.tenantId !== "") document["tenantId"] = storedText(event.tenantId);
   if (kind !== "admin") {
     document["db"] = db;
     document["key"] = storedText(event.key);

@@ -5,6 +5,7 @@
 import type { HistoryQueryPort, HistoryQuestion, HistoryResult } from "../base/history-query.ts";
 import type { HistoryTarget } from "../config/history-targets.ts";
 import { toBytes } from "../config/values.ts";
+import type { HistorySettings } from "../machine/history/settings.ts";
 import { answerQuestion, type ExportProgress } from "./answers.ts";
 import { HistoryReader } from "./postgres/reader.ts";
 import { causeOf, withoutSecrets } from "./sinks.ts";
@@ -18,8 +19,11 @@ export interface QueryOptions {
   readonly target: HistoryTarget | null;
   /** True if history is stored in any sink. */
   readonly isOn: boolean;
-  /** Returns the ID under which this cluster stores its history. */
-  readonly cluster: () => string;
+  readonly clusterId: () => string;
+  /** `cluster` is empty if history has never been on. */
+  readonly settings: () => Pick<HistorySettings, "cluster" | "keys">;
+  /** Returns the ID of the tenant that has this name now. */
+  readonly tenantId: (name: string) => string;
   readonly progress: () => ExportProgress;
 }
 
@@ -43,12 +47,22 @@ export class HistoryQueries implements HistoryQueryPort {
     if (!this.#hasRoomFor(question.askedBy)) return { kind: "busy" };
     this.#running.add(question);
     try {
-      const own = this.#options.cluster();
-      const cluster = question.cluster === undefined ? own : storedText(question.cluster);
+      const { askedBy } = question;
+      const tenantId = askedBy === "" ? undefined : this.#options.tenantId(askedBy);
+      const settings = this.#options.settings();
+      const own = storedText(settings.cluster);
       const known = this.#options.progress();
+      // Until this cluster has a history ID, any history under its cluster ID is that of another cluster.
+      const isOwn = question.cluster === undefined && (isOn || own !== "");
+      const ids = isOwn
+        ? [own]
+        : await this.#reader.historyIds(question.cluster ?? this.#options.clusterId());
+      const [cluster = ""] = ids;
+      if (ids.length > 1) return { kind: "ambiguous-cluster", ids: ids.map(toBytes) };
+      const scope = { cluster, tenantId, keys: cluster === own ? settings.keys : [] };
       const progress =
         cluster === own ? known : { ...known, pendingFromMs: null, isComplete: false };
-      const answer = await answerQuestion(this.#reader, cluster, question, progress);
+      const answer = await answerQuestion(this.#reader, scope, question, progress);
       if (answer === null) return { kind: "unknown-cluster" };
       return { kind: "answer", json: toBytes(JSON.stringify(answer)) };
     } catch (thrown) {

@@ -13,7 +13,9 @@ export function openHistoryQueries(
   return new HistoryQueries({
     target: historyReplica ?? sink ?? null,
     isOn: history.length > 0,
-    cluster: () => clusterIdOf(core),
+    clusterId: () => clusterIdOf(core),
+    settings: () => core.history.settings,
+    tenantId: (name) => core.catalog.tenant(name)?.get("id") ?? "",
     progress: () => {
       const nowMs = systemClock.wallMs();
       const { isOn, sinks } = core.history.status();

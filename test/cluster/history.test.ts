@@ -134,18 +134,18 @@ suite("cluster/history", (test) => {
       ...new Set(
         sinks.stored
           .filter(wanted)
-          .map(({ cluster, tenant }) => `${cluster} ${tenant}`)
+          .map(({ cluster, tenant }) => `${cluster.replace(/@\w+$/, "@id")} ${tenant}`)
           .sort(),
       ),
     ];
 
     assert.equal(
       shown(({ key }) => key.startsWith("new ")),
-      ["test b", "test-split1 a"],
+      ["test-split1@id a", "test@id b"],
     );
     assert.equal(
       shown(({ untracked }) => untracked !== undefined),
-      ["test a"],
+      ["test@id a"],
     );
     for (const { core } of rig.world.up) {
       const { problem, bytes, isOn } = core.history.status();

@@ -23,6 +23,7 @@ export function batchOf(
       wallMs: START_MS + atMs,
       version: first + index,
       tenant: "",
+      tenantId: "",
       db: 0,
       key: "job",
       owner: "a",

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import type { HistoryAnswer } from "../../src/base/history-query.ts";
 import { PostgresSink } from "../../src/history/postgres/sink.ts";
 import { readAnswer } from "../../src/history/typed-query.ts";
+import { eventually } from "../support/moves.ts";
 import { runPaxlock, withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { withPostgres } from "../support/postgres.ts";
@@ -32,7 +33,7 @@ const EVENTS = [
   at(11, { key: "skewed", owner: "b", token: "4" }),
   at(14, { key: "skewed", kind: "released", owner: "b", token: "4" }),
   at(20, { key: "secret", kind: "expired", token: "5" }),
-  at(21, { kind: "expired", token: "6", tenant: "shop" }),
+  at(21, { kind: "expired", token: "6", tenant: "shop", tenantId: "deleted" }),
   at(22, { kind: "expired", token: "7", db: 3 }),
   at(23, { kind: "admin", key: "", owner: "", mode: "", detail: "FLUSHALL", actor: BOB }),
   at(24, { key: "\xff\x1b[2J", kind: "rejected", owner: FORMULA, detail: 'a;=1,"b"' }),
@@ -96,8 +97,9 @@ async function checkPermissions(node: Paxlock, admin: RespClient): Promise<void>
   assert.equal(await notable(limited), ["1"]);
   assert.equal((await ask(limited, "OWNER", "awkward")).events, []);
   const tenant = await logIn("clerk", "~*", "+@all", "tenant=shop");
-  assert.equal(await notable(tenant), ["6"]);
-  assert.equal(tokensOf(await ask(tenant, "KEY", "job")), ["6"]);
+  // Token 6 belongs to an earlier tenant with the same name.
+  const earlier = await ask(tenant, "KEY", "job", "HOLDS");
+  assert.equal([await notable(tenant), earlier.events, earlier.holds], [[], [], []]);
   for (const [client, ...args] of [
     [limited, "KEY", "secret"],
     [limited, "KEY", "job", "DB", "3"],
@@ -168,6 +170,34 @@ suite(
 
           await postgres.crash();
           assert.match(await errorOf(client), "TRYAGAIN cannot read the history database");
+        });
+      });
+    });
+
+    test("a tenant reads its own history, but not that of a deleted tenant with its name", async () => {
+      await withPostgres(async (postgres) => {
+        const args = ["--history", postgres.url(), "--history-keys", "job*"];
+        await withPaxlock({ args }, async (node) => {
+          const admin = await node.client();
+          for (const owner of ["first", "second"]) {
+            await admin.call("TENANT", "SET", "shop");
+            await admin.call("ACL", "SETUSER", "clerk", "on", ">pw", "~*", "+@all", "tenant=shop");
+            const clerk = await node.client();
+            await clerk.call("AUTH", "clerk", "pw");
+            await clerk.call("SET", "job", owner, "NX", "PX", 600_000);
+            const { events, holds } = await eventually("the grant is stored", async () => {
+              const reply = await clerk.call("LOCK.HISTORY", "KEY", "job", "HOLDS");
+              const answer = typeof reply === "string" ? readAnswer(reply) : null;
+              return answer?.events.some((event) => event.owner === owner) === true ? answer : null;
+            });
+            assert.equal(
+              [...events, ...holds].map((one) => one.owner),
+              [owner, owner],
+            );
+            assert.ok(codesOf(await ask(clerk, "KEY", "other")).includes("keys-excluded"));
+            await admin.call("ACL", "DELUSER", "clerk");
+            assert.is(await admin.call("TENANT", "DEL", "shop"), 1);
+          }
         });
       });
     });

@@ -209,6 +209,21 @@ suite("machine/history", (test) => {
     }
   });
 
+  test("the event for new settings has the key patterns, and the time since which history was off", () => {
+    const rig = recording({ keys: ["a b"] });
+    rig.apply(configure(2, { keys: ["a", "b"] }));
+    const recordings = (): unknown[] => eventsOf(rig).flatMap((event) => event.recording ?? []);
+    assert.equal(recordings(), [
+      { keys: ["a b"], offSinceMs: null },
+      { keys: ["a", "b"], offSinceMs: null },
+    ]);
+    rig.apply(configure(3, { sinks: [] }));
+    const offSinceMs = rig.wallMs;
+    rig.pass(5).apply(configure(4));
+
+    assert.equal(recordings(), [{ keys: [], offSinceMs }]);
+  });
+
   test("a group ignores settings that are older than its own", () => {
     const rig = recording();
     rig.apply(configure(5, { sinks: ["b"] }), configure(4, { sinks: [] }));
@@ -230,7 +245,7 @@ suite("machine/history", (test) => {
     assert.equal(set(3, NO_HISTORY_OPTIONS), first);
 
     assert.equal(set(2, { sinks: ["b"], keys: "b*", renewals: true, keepMs: 9, bytesMax: 7 }), {
-      ...{ version: 4, id: "id1", cluster: "c", sinks: ["a", "b"], keys: ["a*", "b*"] },
+      ...{ version: 4, id: "id1", cluster: "c@id1", sinks: ["a", "b"], keys: ["a*", "b*"] },
       ...{ renewals: true, keepMs: 9, bytesMax: 7 },
     });
     assert.equal(set(1, NO_HISTORY_OPTIONS).sinks, ["b"]);

@@ -5,7 +5,7 @@ import type { Millis, NodeId } from "../../base/ids.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
 import { IGNORE_REPLY } from "../../group/request.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
-import type { HistoryOptions } from "../../machine/history/settings.ts";
+import type { HistoryOptions, HistorySettings } from "../../machine/history/settings.ts";
 import { NO_HISTORY_OPTIONS } from "../../machine/history/settings.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { SettingsPolicy } from "./settings-policy.ts";
@@ -39,8 +39,12 @@ export class Exporter {
     this.#policy = new SettingsPolicy(context, { ...NO_HISTORY_OPTIONS, ...own, sinks });
   }
 
+  get settings(): HistorySettings {
+    return this.#policy.cluster.settings;
+  }
+
   get isOn(): boolean {
-    return this.#policy.cluster.settings.sinks.length > 0;
+    return this.settings.sinks.length > 0;
   }
 
   /** True if this node's options are in force in all of its replicas. */

@@ -31,6 +31,15 @@ const INITIAL_SCHEMA = `
     PRIMARY KEY (stream, first_sequence)
   );
 
+  CREATE TABLE paxlock.settings (
+    cluster integer NOT NULL,
+    sequence bigint NOT NULL,
+    time timestamptz NOT NULL,
+    off_since timestamptz,
+    keys text[] NOT NULL,
+    PRIMARY KEY (cluster, sequence)
+  );
+
   CREATE TABLE paxlock.clients (
     id uuid PRIMARY KEY,
     address text COLLATE "C" NOT NULL,
@@ -54,6 +63,7 @@ const INITIAL_SCHEMA = `
     db smallint NOT NULL,
     kind text COLLATE "C" NOT NULL,
     tenant text COLLATE "C" NOT NULL,
+    tenant_id text COLLATE "C" NOT NULL,
     resource text COLLATE "C" NOT NULL,
     owner text COLLATE "C" NOT NULL,
     mode text COLLATE "C" NOT NULL,
@@ -68,6 +78,7 @@ const INITIAL_SCHEMA = `
   CREATE TABLE paxlock.locks (
     cluster integer NOT NULL,
     tenant text COLLATE "C" NOT NULL,
+    tenant_id text COLLATE "C" NOT NULL,
     db smallint NOT NULL,
     resource text COLLATE "C" NOT NULL,
     token bigint NOT NULL,
@@ -78,7 +89,7 @@ const INITIAL_SCHEMA = `
     expires_at timestamptz,
     ended_at timestamptz,
     status text COLLATE "C" NOT NULL,
-    PRIMARY KEY (resource, tenant, cluster, db, token)
+    PRIMARY KEY (resource, tenant, cluster, db, token, tenant_id)
   );
 
   CREATE TABLE paxlock.lock_holds (
@@ -90,6 +101,7 @@ const INITIAL_SCHEMA = `
     db smallint NOT NULL,
     span smallint NOT NULL,
     tenant text COLLATE "C" NOT NULL,
+    tenant_id text COLLATE "C" NOT NULL,
     resource text COLLATE "C" NOT NULL,
     owner text COLLATE "C" NOT NULL,
     mode text COLLATE "C" NOT NULL,
@@ -100,6 +112,7 @@ const INITIAL_SCHEMA = `
   COMMENT ON TABLE paxlock.clusters IS 'The Paxlock clusters that write to this database.';
   COMMENT ON TABLE paxlock.streams IS 'The last stored event of each Paxos group.';
   COMMENT ON TABLE paxlock.gaps IS 'Events that were lost before they could be stored.';
+  COMMENT ON TABLE paxlock.settings IS 'The key patterns in force from each time; empty for all keys.';
   COMMENT ON TABLE paxlock.clients IS 'Client connections. last_seen is updated at most once per hour.';
   COMMENT ON TABLE paxlock.lock_events IS 'All events. Order the events of one lock by version and sequence.';
   COMMENT ON TABLE paxlock.locks IS 'Current holds, and ended holds whose grant has not been stored.';

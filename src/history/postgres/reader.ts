@@ -5,7 +5,7 @@
  * user may see the tenant and the keys.
  */
 import type { StoredEvent, StoredHold } from "../../base/history-query.ts";
-import type { HistoryKind } from "../../base/history-sink.ts";
+import type { HistoryKind, Recording } from "../../base/history-sink.ts";
 import type { WallMillis } from "../../base/ids.ts";
 import { REDLOCK_LOCKS_DATABASE } from "../../base/limits.ts";
 import { storedText } from "../stored-text.ts";
@@ -20,6 +20,8 @@ export interface Period {
   readonly cluster: string;
   readonly fromMs: WallMillis;
   readonly toMs: WallMillis;
+  /** Limits holds and events to one of the tenants that have had the same name. */
+  readonly tenantId?: string | undefined;
 }
 
 export interface HoldQuery extends Period {
@@ -49,6 +51,10 @@ export interface Coverage {
   readonly newestMs: WallMillis | null;
 }
 
+export interface StoredSettings extends Recording {
+  readonly timeMs: WallMillis;
+}
+
 export interface StoredGap {
   /** Null if the gap is at the start of its stream. */
   readonly fromMs: WallMillis | null;
@@ -71,10 +77,12 @@ const HOLD_COLUMNS =
   "tenant, db, resource, owner, mode, client, token, acquired_at, ended_at, status";
 
 const OF_LOCK = `resource = $4 AND tenant = $5 AND cluster = ${CLUSTER}
-  AND ($6::smallint[] IS NULL OR db = ANY ($6)) AND ($7::text IS NULL OR owner = $7)`;
+  AND ($6::smallint[] IS NULL OR db = ANY ($6)) AND ($7::text IS NULL OR owner = $7)
+  AND ($9::text IS NULL OR tenant_id = $9)`;
 
 const OTHER_EXCLUSIVE_EVENT = `SELECT FROM paxlock.lock_events AS e
-  WHERE (e.resource, e.tenant, e.cluster, e.db) = (l.resource, l.tenant, l.cluster, l.db) AND e.mode = 'exclusive'`;
+  WHERE (e.resource, e.tenant, e.cluster, e.db, e.tenant_id) = (l.resource, l.tenant, l.cluster, l.db, l.tenant_id)
+    AND e.mode = 'exclusive'`;
 
 /**
  * A hold that overlaps the period ended at most 16^span ms after it. Searching each span separately therefore reads
@@ -118,6 +126,13 @@ const COVERAGE = `
     (SELECT ${toMs("max(last_time)")} FROM paxlock.streams) AS "newestMs"
   FROM paxlock.clusters WHERE id = $1`;
 
+const SETTINGS = `
+  SELECT ${toMs("time")} AS "timeMs", ${toMs("off_since")} AS "offSinceMs", to_json(keys) AS keys
+  FROM paxlock.settings WHERE cluster = ${CLUSTER} ORDER BY sequence`;
+
+const HISTORY_IDS = `
+  SELECT id FROM paxlock.clusters WHERE $1 IN (id, regexp_replace(id, '@[^@]*$', '')) ORDER BY number`;
+
 /** As in LOCK.LIST, the locks that Redlock votes form are listed with database 0. */
 function databasesOf(db: number): number[] {
   return db === 0 ? [db, REDLOCK_LOCKS_DATABASE] : [db];
@@ -132,11 +147,16 @@ export class HistoryReader {
 
   /** Returns the newest matching events, newest first by wall time. */
   async events(query: EventQuery): Promise<StoredEvent[]> {
-    const { tenant, key, db, owner, kinds, before, limit } = query;
+    const { tenant, tenantId, key, db, owner, kinds, before, limit } = query;
     const values: unknown[] = [];
     const bind = (value: unknown): string => `$${3 + values.push(value)}`;
     const conditions = [`cluster = ${CLUSTER}`, `time BETWEEN ${FROM} AND ${TO}`];
-    for (const [column, bytes] of Object.entries({ tenant, resource: key, owner })) {
+    for (const [column, bytes] of Object.entries({
+      tenant,
+      tenant_id: tenantId,
+      resource: key,
+      owner,
+    })) {
       if (bytes !== undefined) conditions.push(`${column} = ${bind(storedText(bytes))}`);
     }
     if (db !== undefined) conditions.push(`db = ANY (${bind(databasesOf(db))})`);
@@ -162,7 +182,7 @@ export class HistoryReader {
 
   /** Returns the holds that overlap the period, in order of token. Above the limit, it drops those that ended first. */
   async holds(query: HoldQuery): Promise<StoredHold[]> {
-    const { key, tenant, db, owner, limit } = query;
+    const { key, tenant, tenantId, db, owner, limit } = query;
     const storedOwner = owner === undefined ? null : storedText(owner);
     return this.#select(HOLDS, query, [
       storedText(key),
@@ -170,12 +190,25 @@ export class HistoryReader {
       db === undefined ? null : databasesOf(db),
       storedOwner,
       limit,
+      tenantId === undefined ? null : storedText(tenantId),
     ]);
   }
 
   /** Returns the latest gaps that overlap the period. */
   async gaps(period: Period): Promise<StoredGap[]> {
     return this.#select(GAPS, period, []);
+  }
+
+  /** Returns every change of a cluster's settings, oldest first. Call {@link coverage} first to check the schema. */
+  async settings(cluster: string): Promise<StoredSettings[]> {
+    return this.#connection.query<StoredSettings>(SETTINGS, [cluster]);
+  }
+
+  /** Returns the history IDs that are `id` or have it as their cluster ID, oldest first. */
+  async historyIds(id: string): Promise<string[]> {
+    if ((await this.#connection.schemaVersion()) === 0) return [];
+    const rows = await this.#connection.query<{ id: string }>(HISTORY_IDS, [storedText(id)]);
+    return rows.map((row) => row.id);
   }
 
   /** Returns null if the cluster has never written to the database. */

@@ -6,7 +6,7 @@ import { storedText } from "../stored-text.ts";
 import { PostgresConnection } from "./connection.ts";
 import { migrationStatement, SCHEMA_VERSION } from "./migrations.ts";
 import { createPartitionsStatement, DAY_MS, EXPIRE } from "./partitions.ts";
-import { encodeBatch, MARK_UNTRACKED, STORE_EVENTS, STORE_GAP } from "./store.ts";
+import { encodeBatch, MARK_UNTRACKED, STORE_EVENTS, STORE_GAP, STORE_SETTINGS } from "./store.ts";
 
 /** The SQLSTATEs of a unique violation, a serialisation failure and a deadlock: another exporter got there first. */
 const CONFLICTS: readonly unknown[] = ["23505", "40001", "40P01"];
@@ -32,7 +32,8 @@ export class PostgresSink implements HistorySink {
   }
 
   async store(batch: HistoryBatch): Promise<number> {
-    const { cluster, stream, after, events } = batch;
+    const { stream, after, events } = batch;
+    const cluster = storedText(batch.cluster);
     const first = present(events[0], "a batch has events");
     const last = events.at(-1) ?? first;
     await this.#addCluster(cluster);
@@ -40,6 +41,17 @@ export class PostgresSink implements HistorySink {
     if (first.untracked !== undefined) {
       const tenant = first.untracked === "cluster" ? null : storedText(first.tenant);
       await this.#connection.query(MARK_UNTRACKED, [cluster, stream, after, first.wallMs, tenant]);
+    }
+    for (const { sequence, wallMs, recording } of events) {
+      if (recording === undefined) continue;
+      const keys = JSON.stringify(recording.keys.map(storedText));
+      await this.#connection.query(STORE_SETTINGS, [
+        cluster,
+        sequence,
+        wallMs,
+        recording.offSinceMs,
+        keys,
+      ]);
     }
     const before = first.sequence - 1;
     const isStored =
@@ -54,7 +66,8 @@ export class PostgresSink implements HistorySink {
     return this.#readCursor(stream);
   }
 
-  async expire(cluster: string, keepMs: Millis | null): Promise<void> {
+  async expire(historyId: string, keepMs: Millis | null): Promise<void> {
+    const cluster = storedText(historyId);
     await this.#migrate();
     await this.#addCluster(cluster);
     await this.#connection.query(

@@ -56,6 +56,14 @@ export const MARK_UNTRACKED = `
     AND acquired_at <= ${fromMs("$4")} AND ($5::text IS NULL OR tenant = $5)
     AND (SELECT sequence FROM paxlock.streams WHERE id = $2) = $3`;
 
+/** $1 is the cluster, $2 the event's sequence number, $3 its time, and $4 and $5 its `recording`. It may be repeated. */
+export const STORE_SETTINGS = `
+  INSERT INTO paxlock.settings (cluster, sequence, time, off_since, keys)
+  SELECT number, $2, ${fromMs("$3")}, ${fromMs("$4")}, ARRAY(SELECT jsonb_array_elements_text($5::jsonb))
+  FROM paxlock.clusters
+  WHERE id = $1 AND (SELECT max(version) FROM paxlock.migrations) = ${SCHEMA_VERSION}
+  ON CONFLICT DO NOTHING`;
+
 /**
  * $6 and $7 are the results of {@link encodeBatch}.
  *
@@ -80,16 +88,16 @@ export const STORE_EVENTS = `
   ),
   events AS (
     INSERT INTO paxlock.lock_events (cluster, stream, sequence, time, kind, version, tenant, db, resource, owner,
-      token, mode, lease_ms, waited_ms, request, detail, client, actor)
+      token, mode, lease_ms, waited_ms, request, detail, client, actor, tenant_id)
     SELECT cluster, stream, $3 + n, ${fromMs("e->0")}, e->>1, (e->2)::bigint, e->>3, (e->4)::smallint, e->>5, e->>6,
       nullif(e->>7, '')::bigint, e->>8, (e->>9)::numeric, (e->>10)::numeric, e->>11, e->>12,
-      ids[(e->13)::integer], ids[(e->14)::integer]
+      ids[(e->13)::integer], ids[(e->14)::integer], e->>15
     FROM advanced, (SELECT array_agg(id ORDER BY n) AS ids FROM batch_clients) AS known,
       jsonb_array_elements($7::jsonb) WITH ORDINALITY AS list (e, n)
-    RETURNING cluster, tenant, db, resource, token, owner, mode, client, time, kind, lease_ms, sequence
+    RETURNING cluster, tenant, tenant_id, db, resource, token, owner, mode, client, time, kind, lease_ms, sequence
   ),
   changes AS MATERIALIZED (
-    SELECT cluster, tenant, db, resource, token, owner, mode, client,
+    SELECT cluster, tenant, tenant_id, db, resource, token, owner, mode, client,
       CASE WHEN kind = 'granted' THEN time END AS acquired_at,
       CASE WHEN lease_ms < ${LEASE_MS_MAX} THEN time + lease_ms * interval '1 ms' END AS expires_at,
       CASE WHEN kind IN (${ENDS}) THEN time END AS ended_at,
@@ -99,29 +107,31 @@ export const STORE_EVENTS = `
   earlier AS (
     DELETE FROM paxlock.locks WHERE ctid = ANY (ARRAY(
       SELECT (SELECT ctid FROM paxlock.locks AS l
-        WHERE (l.resource, l.tenant, l.cluster, l.db, l.token) = (c.resource, c.tenant, c.cluster, c.db, c.token))
+        WHERE (l.resource, l.tenant, l.cluster, l.db, l.token, l.tenant_id)
+          = (c.resource, c.tenant, c.cluster, c.db, c.token, c.tenant_id))
       FROM changes AS c))
-    RETURNING cluster, tenant, db, resource, token, owner, mode, client, acquired_at, expires_at, ended_at, status, 0
+    RETURNING cluster, tenant, tenant_id, db, resource, token, owner, mode, client, acquired_at, expires_at,
+      ended_at, status, 0
   ),
   holds AS MATERIALIZED (
-    SELECT cluster, tenant, db, resource, token, min(owner) AS owner,
+    SELECT cluster, tenant, tenant_id, db, resource, token, min(owner) AS owner,
       (array_agg(mode ORDER BY acquired_at))[1] AS mode, (array_agg(client ORDER BY acquired_at))[1] AS client,
       min(acquired_at) AS acquired_at, (array_agg(expires_at ORDER BY sequence DESC))[1] AS expires_at,
       max(ended_at) AS ended_at,
       (array_agg(status ORDER BY ended_at IS NULL, status <> 'revoked', sequence DESC))[1] AS status
     FROM (SELECT * FROM changes UNION ALL SELECT * FROM earlier) AS parts
-    GROUP BY cluster, tenant, db, resource, token
+    GROUP BY cluster, tenant, tenant_id, db, resource, token
   ),
   incomplete AS (
-    INSERT INTO paxlock.locks (cluster, tenant, db, resource, token, owner, mode, client, acquired_at, expires_at,
-      ended_at, status)
+    INSERT INTO paxlock.locks (cluster, tenant, tenant_id, db, resource, token, owner, mode, client, acquired_at,
+      expires_at, ended_at, status)
     SELECT * FROM holds WHERE (acquired_at IS NULL) <> (ended_at IS NULL)
   ),
   complete AS (
-    INSERT INTO paxlock.lock_holds (cluster, tenant, db, resource, token, owner, mode, client, acquired_at, ended_at,
-      status, span)
-    SELECT cluster, tenant, db, resource, token, owner, mode, client, least(acquired_at, ended_at), ended_at, status,
-      length(to_hex(greatest(0, extract(epoch FROM ended_at - acquired_at) * 1000)::bigint))
+    INSERT INTO paxlock.lock_holds (cluster, tenant, tenant_id, db, resource, token, owner, mode, client, acquired_at,
+      ended_at, status, span)
+    SELECT cluster, tenant, tenant_id, db, resource, token, owner, mode, client, least(acquired_at, ended_at),
+      ended_at, status, length(to_hex(greatest(0, extract(epoch FROM ended_at - acquired_at) * 1000)::bigint))
     FROM holds WHERE acquired_at IS NOT NULL AND ended_at IS NOT NULL
   )
   ${COMMIT_DURABLY}`;
@@ -150,6 +160,7 @@ export function encodeBatch({ events }: HistoryBatch): [clients: string, events:
     storedText(event.detail),
     positionOf(event.client),
     positionOf(event.actor),
+    storedText(event.tenantId),
   ]);
   const clients = [...positions.keys()].map(({ address, name, user }) =>
     [address, name, user].map(storedText),

@@ -3,19 +3,20 @@
  *
  * ```
  * event = kind:u8  flags:u8  db:u8  wallMs:number  version:varint  key:text  owner:text  token:text  client:text
- *         [tenant:text] [leaseMs:number] [waitedMs:number] [request:text] [detail:text] [actor:text]
+ *         [tenant:text tenantId:text] [leaseMs:number] [waitedMs:number] [request:text] [detail:text] [actor:text]
  * ```
- * The low six bits of `flags` say which optional fields follow, and the high two bits are the mode.
+ * The low six bits of `flags` say which optional fields follow, and the high two bits are the mode. The `key` of a
+ * `settings` event is a {@link Recording} as JSON.
  */
 import type { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import type { ClientIdentity } from "../../base/client-identity.ts";
 import { describeClient } from "../../base/client-identity.ts";
-import type { HistoryClient, HistoryEvent } from "../../base/history-sink.ts";
+import type { HistoryClient, HistoryEvent, Recording } from "../../base/history-sink.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import { HISTORY_TEXT_BYTES_MAX } from "../../base/limits.ts";
 import type { LockMode } from "../locks/lock-operation.ts";
 
-/** The stored code of each kind. The last two are administrative events that end the tracking of holds. */
+/** The stored code of each kind. Those after `admin` are administrative events with a meaning for the sinks. */
 export const KIND_CODES = {
   acquired: 0,
   queued: 1,
@@ -32,6 +33,7 @@ export const KIND_CODES = {
   admin: 12,
   "untracked-tenant": 13,
   "untracked-cluster": 14,
+  settings: 15,
 } as const;
 
 export type RecordedKind = keyof typeof KIND_CODES;
@@ -59,16 +61,21 @@ export interface RecordedEvent {
   readonly actor: ClientIdentity;
 }
 
+export interface RecordedTenant {
+  readonly name: string;
+  readonly id: string;
+}
+
 export function writeEvent(
   writer: ByteWriter,
   event: RecordedEvent,
-  tenant: string,
+  tenant: RecordedTenant | null,
   clock: { readonly wallMs: WallMillis; readonly lockVersion: number },
 ): void {
   const { mode, leaseMs, waitedMs, request, detail, actor } = event;
   writer.u8(KIND_CODES[event.kind]);
   writer.u8(
-    (tenant === "" ? 0 : TENANT) |
+    (tenant === null ? 0 : TENANT) |
       (leaseMs === null ? 0 : LEASE) |
       (waitedMs === null ? 0 : WAITED) |
       (request === "" ? 0 : REQUEST) |
@@ -76,14 +83,17 @@ export function writeEvent(
       (actor === "" ? 0 : ACTOR) |
       (mode === "exclusive" ? 0 : MODES.indexOf(mode) << MODE_SHIFT),
   );
-  writer.u8(tenant === "" ? event.db : 0);
+  writer.u8(tenant === null ? event.db : 0);
   writer.number(clock.wallMs);
   writer.varint(clock.lockVersion);
   writer.text(event.key);
   writer.text(shortened(event.owner));
   writer.text(event.token);
   writer.text(event.client);
-  if (tenant !== "") writer.text(tenant);
+  if (tenant !== null) {
+    writer.text(tenant.name);
+    writer.text(tenant.id);
+  }
   if (leaseMs !== null) writer.number(leaseMs);
   if (waitedMs !== null) writer.number(waitedMs);
   if (request !== "") writer.text(request);
@@ -119,6 +129,7 @@ export function readEvent(
     token: reader.text(),
     client: clientOf(reader.text(), clients),
     tenant: flags & TENANT ? reader.text() : "",
+    tenantId: flags & TENANT ? reader.text() : "",
     leaseMs: flags & LEASE ? reader.number() : null,
     waitedMs: flags & WAITED ? reader.number() : null,
     request: flags & REQUEST ? reader.text() : "",
@@ -126,6 +137,9 @@ export function readEvent(
     actor: flags & ACTOR ? clientOf(reader.text(), clients) : null,
   };
   if (code <= KIND_CODES.admin) return event;
+  if (code === KIND_CODES.settings) {
+    return { ...event, key: "", recording: JSON.parse(event.key) as Recording };
+  }
   return { ...event, untracked: code === KIND_CODES["untracked-cluster"] ? "cluster" : "tenant" };
 }
 

@@ -5,6 +5,7 @@ import type {
   HistoryClient,
   HistoryEvent,
   OutboxView,
+  Recording,
   SinkProgress,
 } from "../../base/history-sink.ts";
 import { HISTORY_BATCH_BYTES, HISTORY_CHUNK_BYTES } from "../../base/limits.ts";
@@ -14,7 +15,7 @@ import { isTenantDatabase } from "../namespace.ts";
 import type { Documents } from "../documents.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { Chunks } from "./chunks.ts";
-import type { RecordedEvent, RecordedKind } from "./event-bytes.ts";
+import type { RecordedEvent, RecordedKind, RecordedTenant } from "./event-bytes.ts";
 import { readEvent, writeEvent } from "./event-bytes.ts";
 import type { HistorySettings } from "./settings.ts";
 import { describeSettings, NO_HISTORY, plainSettings } from "./settings.ts";
@@ -30,8 +31,7 @@ interface OutboxHost {
   readonly client: string;
   readonly documents: Documents;
   readonly events: { readonly group: number };
-  /** The names of the tenants, by database. */
-  tenantsByDatabase(): ReadonlyMap<number, string>;
+  tenantsByDatabase(): ReadonlyMap<number, RecordedTenant>;
   /** True if the group owns any slot of the database. */
   ownsPartOf(db: number): boolean;
 }
@@ -44,13 +44,21 @@ interface OutboxState {
   /** The last sequence number that has been trimmed or dropped. */
   readonly removed: number;
   readonly sinks: readonly SinkProgress[];
+  /** Null unless history has been on and is off now. */
+  readonly offSinceMs: number | null;
 }
 
 export class Outbox implements OutboxView {
   isOn = false;
   readonly chunks: Chunks;
   readonly #host: OutboxHost;
-  #state: OutboxState = { settings: NO_HISTORY, stream: "", removed: 0, sinks: [] };
+  #state: OutboxState = {
+    settings: NO_HISTORY,
+    stream: "",
+    removed: 0,
+    sinks: [],
+    offSinceMs: null,
+  };
   #chunkBytes = 0;
 
   constructor(rows: RowLedger, host: OutboxHost) {
@@ -116,8 +124,8 @@ export class Outbox implements OutboxView {
     const host = this.#host;
     const { db } = event;
     const tenant = isTenantDatabase(db)
-      ? (host.tenantsByDatabase().get(db) ?? `(deleted ${db})`)
-      : "";
+      ? (host.tenantsByDatabase().get(db) ?? { name: `(deleted ${db})`, id: "" })
+      : null;
     writeEvent(this.chunks.append(this.settings.cluster, this.#chunkBytes), event, tenant, host);
   }
 
@@ -158,11 +166,19 @@ export class Outbox implements OutboxView {
     // apart, and so does the time if a group still has the settings from before the split.
     const birth = [settings.version, Math.floor(wallMs)].map((number) => number.toString(36));
     const stream = old.stream || [settings.id, events.group, ...birth].join("-");
-    this.#setState({ settings, stream, removed: old.removed, sinks });
+    const offSinceMs = sinks.length > 0 ? null : wasOn ? wallMs : old.offSinceMs;
+    this.#setState({ settings, stream, removed: old.removed, sinks, offSinceMs });
     this.#trim();
     const description = describeSettings(settings);
-    if (events.group === 0 && description !== describeSettings(old.settings)) {
-      this.recordAction(description, 0, "");
+    const isChanged =
+      description !== describeSettings(old.settings) ||
+      settings.keys.length !== old.settings.keys.length;
+    if (events.group === 0 && this.isOn && isChanged) {
+      const recording: Recording = { keys: settings.keys, offSinceMs: old.offSinceMs };
+      this.#append({
+        ...adminEvent("settings", 0, description, ""),
+        key: JSON.stringify(recording),
+      });
     }
     if (events.group === 0 && !wasOn && old.stream !== "") {
       this.recordUntracked(null, "history was off");

@@ -25,6 +25,7 @@ export interface HistorySettings {
   readonly version: number;
   /** A random string that tells this cluster's streams from those of other clusters. */
   readonly id: string;
+  /** The cluster's {@link historyIdOf history ID}. */
   readonly cluster: string;
   /** Empty if history is off. */
   readonly sinks: readonly string[];
@@ -66,6 +67,14 @@ export function plainSettings(settings: HistorySettings): HistorySettings {
   return { version, id, cluster, sinks, keys, renewals, keepMs, bytesMax };
 }
 
+/**
+ * Names a cluster in the sinks. The cluster ID alone is not enough: it has a default, and a cluster that is wiped and
+ * started again keeps it but repeats its tokens.
+ */
+function historyIdOf(clusterId: string, id: string): string {
+  return `${clusterId}@${id}`;
+}
+
 /** Replaces the options of one node. `id` and `cluster` are used only by the first call. */
 export function setNodeOptions(
   documents: Documents,
@@ -76,7 +85,8 @@ export function setNodeOptions(
   const nodes = before.filter(({ node }) => node !== change.node);
   if (change.sinks.length > 0) nodes.push({ node: change.node, ...plainOptions(change) });
   nodes.sort((a, b) => a.node - b.node);
-  const { id, cluster } = old.version === 0 ? change : old;
+  const { id, cluster } =
+    old.version === 0 ? { id: change.id, cluster: historyIdOf(change.cluster, change.id) } : old;
   const merged = plainSettings({ version: old.version, id, cluster, ...unionOf(nodes) });
   const isSame = JSON.stringify(merged) === JSON.stringify(old);
   const settings = isSame ? old : { ...merged, version: index };
@@ -84,8 +94,9 @@ export function setNodeOptions(
 }
 
 /** Returns the document for the new cluster of a split, whose log starts at `index`. */
-export function historyAfterSplit(text: string, cluster: string, index: number): string {
+export function historyAfterSplit(text: string, clusterId: string, index: number): string {
   const { nodes, settings } = decodeClusterHistory(text);
+  const cluster = historyIdOf(clusterId, settings.id);
   return JSON.stringify({ nodes, settings: { ...settings, cluster, version: index } });
 }
 

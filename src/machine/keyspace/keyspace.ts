@@ -28,6 +28,7 @@ import { EventRecorder } from "../event-recorder.ts";
 import type { NotificationClass } from "../events.ts";
 import { Documents } from "../documents.ts";
 import { FEATURES } from "../feature-level.ts";
+import type { RecordedTenant } from "../history/event-bytes.ts";
 import { Outbox } from "../history/outbox.ts";
 import { Ownership } from "../moves/ownership.ts";
 import { ticketId } from "../locks/ticket-id.ts";
@@ -118,7 +119,7 @@ export class Keyspace implements KeyspacePort {
   #tokenEpoch: number;
   #tokenCounter = 0;
   #reading = false;
-  #tenantsByDatabase: Map<number, string> | null = null;
+  #tenantsByDatabase: Map<number, RecordedTenant> | null = null;
   #journal: UndoJournal | null = null;
   /** The random number generator for writes, and the log index for which it was seeded. */
   #writeRandom: Prng | null = null;
@@ -266,16 +267,18 @@ export class Keyspace implements KeyspacePort {
     this.events.metadata(kind, name);
   }
 
-  /** The names of the tenants, in the order of their rows. */
-  tenantsByDatabase(): ReadonlyMap<number, string> {
+  /** The tenants, in the order of their rows. */
+  tenantsByDatabase(): ReadonlyMap<number, RecordedTenant> {
     if (this.#tenantsByDatabase !== null) return this.#tenantsByDatabase;
-    const names = new Map<number, string>();
+    const tenants = new Map<number, RecordedTenant>();
     this.databaseIfInUse(TENANTS_DATABASE)?.rows.visitAfter(0, ({ key, content }) => {
-      if (content instanceof Hash) names.set(Number(content.fields.get("database")), key);
+      if (!(content instanceof Hash)) return true;
+      const { fields } = content;
+      tenants.set(Number(fields.get("database")), { name: key, id: fields.get("id") ?? "" });
       return true;
     });
-    this.#tenantsByDatabase = names;
-    return names;
+    this.#tenantsByDatabase = tenants;
+    return tenants;
   }
 
   ownsPartOf(db: number): boolean {
