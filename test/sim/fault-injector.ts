@@ -250,7 +250,7 @@ export class FaultInjector {
     });
   }
 
-  /** Repeats an admin command until it succeeds, after all earlier ones have. */
+  /** Queues an admin command, which is repeated until it succeeds. */
   runCommand(args: readonly string[], finished: () => void = () => undefined): void {
     this.#errands.push({ args, done: false, finished });
     this.#runErrands();
@@ -398,12 +398,22 @@ export class FaultInjector {
     this.runCommand(["PAXOS.ADDNODE", String(id), addressOf(id)]);
   }
 
+  /** With placement, a lost node is replaced first, because a drain or PAXOS.REPLICAS may have to wait for that. */
+  #nextErrand(): Errand | undefined {
+    const open = this.#errands.filter(({ done }) => !done);
+    if (this.#world.swarm.placement === "off") return open[0];
+    const named = (name: string): Errand[] => open.filter(({ args }) => args[0] === name);
+    const removals = named("PAXOS.REMOVENODE");
+    const lost = removals.filter(({ args }) =>
+      this.#world.nodes.some(({ id, retired }) => retired && String(id) === args[1]),
+    );
+    return [...named("PAXOS.ADDNODE"), ...lost, ...removals, ...open][0];
+  }
+
   /** Asks some node to do the next errand, again and again until one says that it is done. */
   #runErrands(): void {
     if (this.#runningErrands) return;
-    // Turning placement on needs a report from every member, so a lost node must be removed first.
-    const open = this.#errands.filter(({ done }) => !done);
-    const errand = open.find(({ args }) => args[0] !== "PAXOS.REPLICAS") ?? open[0];
+    const errand = this.#nextErrand();
     if (errand === undefined) return;
     this.#runningErrands = true;
     const { nodes, swarm } = this.#world;

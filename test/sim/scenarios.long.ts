@@ -163,6 +163,15 @@ suite(
       });
     }
 
+    // The operator waited for the drain before it added the node that the drain needed.
+    test("a node is drained although another one loses its disk meanwhile", () => {
+      const cluster = { nodes: 4, groups: 2, nodeBytesMax: SMALL_NODE_BYTES, balanceLeases: 2 };
+      const pace = { short: true, placeEveryMs: 25, faultEveryMs: 250 };
+      const tally = passed("c-139", { placement: "bootstrap", ...cluster, ...pace });
+      assert.ok(tally.of("disks wiped") > 0, "no disk was lost");
+      assert.ok(tally.of("nodes drained") > 0, "no node was drained");
+    });
+
     test("a cluster that grows to six nodes reaches balance, and even load causes no move", () => {
       new SteadyCluster({ seed: "steady", nodes: 6, minutes: 1, write: () => undefined }).run();
     });

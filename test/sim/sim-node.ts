@@ -428,7 +428,7 @@ export class SimNode {
       snapshotPatienceMs: 4 * swarm.leaseMs,
       adminTimeoutMs: swarm.requestTimeoutMs,
       drainTimeoutMs: swarm.requestTimeoutMs,
-      balanceMs: (swarm.split ? 0.5 : 2) * swarm.leaseMs,
+      balanceMs: swarm.balanceLeases * swarm.leaseMs,
       replaceAfterMs: 3 * swarm.leaseMs,
       sessionGraceMs: swarm.sessionGraceMs,
       sessionTimeoutMs: swarm.sessionTimeoutMs,

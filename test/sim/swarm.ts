@@ -102,6 +102,8 @@ export interface Swarm {
   readonly linkPatienceMs: number;
   /** The time until the operator repeats a membership change. */
   readonly errandRetryMs: number;
+  /** The balancing interval, as a multiple of the leader lease. */
+  readonly balanceLeases: number;
   readonly delayUsMost: number;
   /** One body in so many is late, lost, doubled; 0 is never. */
   readonly lateOdds: number;
@@ -136,7 +138,7 @@ export const SMALL_NODE_BYTES = 1_500_000;
 export const SMALL_NODE_CAPACITY = 100;
 
 /** The balancer may create this many groups in addition to the operator's. */
-const BALANCER_GROUPS_MAX = 4;
+const BALANCER_GROUPS_MAX = 14;
 
 /** A leader lease lasts about so many ticks, and nobody seeks to lead before. */
 export const ELECTION_TICKS = 12;
@@ -226,7 +228,7 @@ function withPlacement(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
 
 /** Some runs have erased disks, a memory limit or load-based balancing. A seed that is run with `--moves` has none. */
 function drawTheme(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
-  const drawn = given.moves === undefined && given.split !== true ? random.below(24) : Infinity;
+  const drawn = given.moves === undefined && given.split !== true ? random.below(48) : Infinity;
   if (given.nodeBytesMax !== undefined || drawn === 0) {
     // The other clients have no model of a write that is logged and then rejected.
     const clients = { clients: 0, elementClients: 0, lockClients: 0, cycles: false };
@@ -235,16 +237,16 @@ function drawTheme(random: Prng, given: Partial<Swarm>): Partial<Swarm> {
   }
   if (given.nodeCapacity !== undefined || drawn === 1 || drawn === 2) {
     // The balancer moves slots by load only after the hosts have been stable for several intervals.
-    const load = { clients: 3, thinkMs: 20, lockClients: 0, moves: false, aftermathMs: 2_000 };
+    const load = { clients: 3, thinkMs: 20, lockClients: 0, moves: false, aftermathMs: 1_000 };
     return { ...load, nodeCapacity: SMALL_NODE_CAPACITY, nodes: random.pick([4, 5, 6, 6]) };
   }
-  return drawn < 7 ? { emptyDisks: true } : {};
+  return drawn < 11 ? { emptyDisks: true } : {};
 }
 
 /** Heartbeats and summaries are most of the cost of a run, so these runs have short timeouts and dense faults. */
 function shortenedWithPlacement(random: Prng): Partial<Swarm> {
   return {
-    nodes: random.pick([3, 4, 4, 4, 4, 4, 4, 4, 5, 5, 5, 5, 6, 6, 7, 9]),
+    nodes: random.chance(1, 5) ? random.pick([3, 6, 6, 6, 7, 9]) : random.pick([4, 4, 4, 5]),
     groups: random.pick([1, 2, 2, 2, 2, 3]),
     ticks: 1_000,
     aftermathMs: 100,
@@ -253,6 +255,7 @@ function shortenedWithPlacement(random: Prng): Partial<Swarm> {
     lockClients: random.pick([0, 3, 3, 5]),
     linkPatienceMs: 300,
     errandRetryMs: 150,
+    balanceLeases: 0.5,
     requestTimeoutMs: 500,
     endsQuietly: random.chance(1, 5),
   };
@@ -325,6 +328,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     mode: network ? mode : "stream",
     linkPatienceMs: 1_500,
     errandRetryMs: 300,
+    balanceLeases: given.split === true ? 0.5 : 2,
     delayUsMost: random.pick([300, 1_000, 8_000]),
     lateOdds: network ? random.pick([0, 15, 100]) : 0,
     lossOdds: network ? random.pick([0, 12, 100]) : 0,

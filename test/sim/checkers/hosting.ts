@@ -18,7 +18,7 @@ interface Membership {
 
 /** What is known about one group on one node. */
 interface ReplicaFacts {
-  /** The highest ballot and log index on the node's disk. */
+  /** The highest ballot that the node has promised, and the highest log index on its disk. */
   ballot: Ballot;
   accepted: Slot;
   /** The log index that the node's current process has reached. */
@@ -33,6 +33,8 @@ export class Hosting implements Checker {
   readonly name = "replicas are dropped and joined safely [G1 G2]";
   readonly #founders: readonly NodeId[];
   readonly #memberships = new Map<GroupId, Membership[]>();
+  /** By group: the highest log index that any node has committed. */
+  readonly #chosen = new Map<GroupId, Slot>();
   readonly #replicas = new Map<string, ReplicaFacts>();
 
   constructor(founders: readonly NodeId[]) {
@@ -57,6 +59,7 @@ export class Hosting implements Checker {
   #committed({ node, group, slot, members = null }: Extract<Step, { kind: "committed" }>): void {
     const facts = this.#factsOf(node, group);
     facts.reached = Math.max(facts.reached, slot);
+    this.#chosen.set(group, Math.max(this.#chosen.get(group) ?? 0, slot));
     const history = this.#historyOf(group);
     if (members !== null && history.every(({ index }) => index < slot)) {
       history.push({ index: slot, ids: members });
@@ -67,7 +70,9 @@ export class Hosting implements Checker {
     const promises = commit.promises.map((promise) => ({ ...promise, slot: 0 }));
     for (const { group, slot, ballot } of [...commit.log, ...promises]) {
       const facts = this.#factsOf(node, group);
-      facts.ballot = Math.max(facts.ballot, ballot);
+      // A value that is already chosen is learned without a promise.
+      const isLearned = slot > 0 && slot <= (this.#chosen.get(group) ?? 0);
+      if (!isLearned) facts.ballot = Math.max(facts.ballot, ballot);
       facts.accepted = Math.max(facts.accepted, slot);
       // A write that began before the drop may end after it.
       if (facts.isAbsent) this.#checkMark(node, facts);
