@@ -4,6 +4,7 @@ import type { HistoryQuestion, HistoryResult } from "../base/history-query.ts";
 import { HISTORY_COUNT, HISTORY_TIME_MAX } from "../base/history-query.ts";
 import { DATABASES } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import { isTenantDatabase, listingDatabase } from "../machine/namespace.ts";
 import type { Catalog } from "./command.ts";
 import * as errors from "./error-replies.ts";
@@ -194,6 +195,7 @@ function planHistory(args: readonly string[], caller: Caller): Plan {
 export function lockHistorySpec(catalog: Catalog): CommandSpec {
   return {
     ...METADATA,
+    level: FEATURES.history,
     // The barrier limits a connection to one query at a time.
     plan: (args, session, server) => ({
       kind: "alone",
