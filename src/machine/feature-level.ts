@@ -135,6 +135,8 @@ export const FEATURES = {
   split: 7,
   /** Groups may store their lock events in an outbox, see `history/outbox.ts`. */
   history: 7,
+  /** With placement, a group is created only with as many members as the current replica count. */
+  checkedFounding: 7,
 } as const;
 
 /** The highest feature level that this build supports. */
