@@ -306,7 +306,8 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
    * age is unknown.
    */
   confirmGrant(grant: HeldBackGrant | null): void {
-    this.#markQueued();
+    // Otherwise the failure of an earlier status check would withdraw the grant.
+    this.#markArrived();
     if (grant !== null) this.#holdBack(grant);
     this.#host.lookUp([this]);
   }
@@ -317,8 +318,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
       this.#notFound();
       return;
     }
-    const progress = this.#progress;
-    this.#setProgress(progress?.kind === "queued" ? { ...progress, error: null } : QUEUED);
+    this.#markArrived();
     if (found === "waiting") return;
     if (!this.isGrant(found.reply)) {
       this.ended(found);
@@ -554,6 +554,12 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     const state = this.#state;
     if ("progress" in state) this.#state = { ...state, progress };
     else if (!this.isFinished) this.#state = progress;
+  }
+
+  /** Marks the request as queued, and forgets the error of its command, which is now known to have run. */
+  #markArrived(): void {
+    const progress = this.#progress;
+    this.#setProgress(progress?.kind === "queued" ? { ...progress, error: null } : QUEUED);
   }
 
   #markQueued(): void {

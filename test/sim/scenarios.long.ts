@@ -172,6 +172,15 @@ suite(
       assert.ok(tally.of("nodes drained") > 0, "no node was drained");
     });
 
+    // The command had timed out, and the status check that followed failed just after the node applied the grant.
+    test("a failed status check does not withdraw a grant that the node has seen", () => {
+      const outcome = runOnce({
+        ...{ seed: "e-149", given: { isPlaced: true, short: true }, without: new Set<number>() },
+        ...{ trace: "off", write: () => undefined },
+      });
+      if (outcome.kind === "failed") throw new Error(outcome.reason);
+    });
+
     test("a cluster that grows to six nodes reaches balance, and even load causes no move", () => {
       new SteadyCluster({ seed: "steady", nodes: 6, minutes: 1, write: () => undefined }).run();
     });
