@@ -178,6 +178,8 @@ const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
   ...OF_SPLITS,
   "SET NX granted in turn",
   "collection grants",
+  "history events",
+  "history events lost",
   "keys left unjudged",
   "remote boots cleaned up",
   "moves for the load",
