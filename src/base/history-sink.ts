@@ -72,7 +72,7 @@ export interface HistoryEvent {
   readonly recording?: Recording;
 }
 
-/** What a cluster records from some time on. */
+/** The recording settings that apply from a given time. */
 export interface Recording {
   /** Glob patterns, of which a key must match one. Empty for all keys. */
   readonly keys: readonly string[];
@@ -123,7 +123,7 @@ export interface HistoryPort {
   expire(cluster: string, keepMs: Millis | null, done: (error: string | null) => void): void;
 }
 
-/** What a group's log knows about one sink. */
+/** The state of one sink, as recorded in a group's log. */
 export interface SinkProgress extends Omit<StreamProgress, "stream"> {
   readonly name: string;
   /** The events that a full outbox has dropped before the sink confirmed them. */

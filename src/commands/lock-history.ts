@@ -74,7 +74,7 @@ const METADATA: CommandMetadata = {
   ],
 };
 
-/** These stand for the command when ACL key patterns are checked, because its keys come from the results. */
+/** Command metadata for checking ACL key patterns against the keys in the results. */
 const READS_KEY: CommandMetadata = { ...METADATA, keySpecs: [keyAt(1, ["RO", "access"])] };
 const READS_ANY_KEY: CommandMetadata = { ...METADATA, revealedKeys: () => "*" };
 

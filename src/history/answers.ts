@@ -22,7 +22,7 @@ const LOCK_KINDS = NOTABLE_KINDS.filter((kind) => kind !== "admin");
 
 type Part<Field extends keyof HistoryAnswer> = Pick<HistoryAnswer, Field | "warnings">;
 
-/** What the node knows about the export to the database that is being read. */
+/** The progress of the export to the queried database, as seen by this node. */
 export interface ExportProgress {
   readonly nowMs: WallMillis;
   /** The time of the oldest event that the node has not seen stored. Null if there is none. */
@@ -31,7 +31,7 @@ export interface ExportProgress {
   readonly isComplete: boolean;
 }
 
-/** Whose history is read. */
+/** The cluster and tenant whose history is queried. */
 export interface Scope extends Pick<Period, "cluster" | "tenantId"> {
   /** The key patterns that the cluster is known to have now. Their event may be in a gap, or not exported yet. */
   readonly keys: readonly string[];

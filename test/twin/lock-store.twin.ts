@@ -214,7 +214,7 @@ export class LockStoreTwin {
     for (const holder of [...key.holders]) this.end(key, holder, ending, reason);
   }
 
-  /** A plain write: whoever held the key holds it no more, unless it is the same owner. `regrant` may name the ending. */
+  /** A plain write. It ends the current hold, unless the owner is the same. `regrant` may specify how the hold ends. */
   write(
     db: number,
     name: string,
