@@ -48,6 +48,7 @@ export const DEV_DEPENDENCY_REASONS: ReadonlyMap<string, string> = new Map([
   ["oxlint", "linter"],
   ["oxlint-tsgolint", "type-aware lint rules"],
   ["playwright-core", "dashboard tests"],
+  ["preact", "renders the dashboard; bundled"],
   ["redis", "Redis client for compatibility tests"],
   ["redis-parser", "reference RESP decoder"],
   ["redis-semaphore", "lock library for compatibility tests"],
@@ -57,6 +58,7 @@ export const DEV_DEPENDENCY_REASONS: ReadonlyMap<string, string> = new Map([
   ["tsx", "runs TypeScript"],
   ["typescript", "provides the compiler API that TypeScript 7 lacks"],
   ["typescript7", "builds and checks types"],
+  ["uplot", "draws the dashboard's charts; bundled"],
   ["uvu", "test runner"],
   ["yaml", "parses deployment files"],
 ]);
