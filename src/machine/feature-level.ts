@@ -137,6 +137,8 @@ export const FEATURES = {
   history: 7,
   /** With placement, a group is created only with as many members as the current replica count. */
   checkedFounding: 7,
+
+  // Level 8.
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -13,4 +13,5 @@ export const RELEASES: readonly Release[] = [
   { version: "0.2.0", featureLevel: 5, directoryFormat: 4 },
   { version: "0.3.0", featureLevel: 6, directoryFormat: 5 },
   { version: "0.4.0", featureLevel: 7, directoryFormat: 5 },
+  { version: "0.5.0", featureLevel: 8, directoryFormat: 5 },
 ];
