@@ -22,3 +22,26 @@ export interface TlsFiles {
   /** The trusted certificate authorities. Empty: Node's built-in list. */
   readonly ca: string;
 }
+
+/** The option that names each kind of certificate. */
+export const CERTIFICATE_OPTIONS = {
+  client: "tls-cert-file",
+  "client-ca": "tls-ca-cert-file",
+  peer: "peer-tls-cert",
+  "peer-ca": "peer-tls-ca",
+} as const;
+
+export const CERTIFICATE_STATES = ["valid", "expiring", "expired"] as const;
+
+/** The certificate that expires first among those that a node has loaded from one file. */
+export interface CertificateStatus {
+  readonly kind: keyof typeof CERTIFICATE_OPTIONS;
+  readonly subject: string;
+  /** Unix time. */
+  readonly validFromMs: number;
+  readonly validToMs: number;
+  /** 0 once it has expired. */
+  readonly remainingMs: number;
+  /** By the node's clock. `expiring`: less than 14 days and less than a quarter of the lifetime are left. */
+  readonly state: (typeof CERTIFICATE_STATES)[number];
+}

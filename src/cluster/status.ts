@@ -23,6 +23,7 @@ export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatu
     featureLevel: supportedLevel(context, id),
     ...(map.placement === undefined ? {} : { zone: zoneOf(map, id) }),
   }));
+  const certificates = options.certificates?.() ?? [];
   return {
     node: self,
     cluster: clusterIdOf(context),
@@ -31,6 +32,7 @@ export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatu
     uptimeMs: clock.monotonicMs() - startedAtMs,
     diskFailure: context.diskFailure,
     rescuesDefaultUser: options.rescuesDefaultUser ?? false,
+    ...(certificates.length === 0 ? {} : { certificates }),
     nodes,
     groups: groups.map((group) => groupStatus(context, group)),
     ...(map.placement === undefined ? {} : { replicas: map.placement.replicas }),

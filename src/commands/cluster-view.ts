@@ -5,6 +5,7 @@
  * a node itself knows how much it has applied.
  */
 import type { GroupId, NodeId } from "../base/ids.ts";
+import { CERTIFICATE_OPTIONS, type CertificateStatus } from "../base/tls-settings.ts";
 import type { GroupStatus, NodeStatus } from "./paxos-status.ts";
 
 export interface ViewNode {
@@ -22,6 +23,8 @@ export interface ViewNode {
   readonly leads: readonly GroupId[];
   /** Absent while placement is off. */
   readonly zone?: string;
+  /** Absent if the node does not use TLS or did not reply. */
+  readonly certificates?: readonly CertificateStatus[];
 }
 
 export interface ViewMember {
@@ -94,6 +97,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       diskFailure: status?.diskFailure ?? null,
       leads: groups.filter(({ leader }) => leader === node).map(({ group }) => group),
       ...(zone === undefined ? {} : { zone }),
+      ...(status?.certificates === undefined ? {} : { certificates: status.certificates }),
     };
   });
   return {
@@ -105,12 +109,15 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
     mixed:
       differ(nodes.map((each) => each.version)) || differ(nodes.map((each) => each.featureLevel)),
     changes: memberChanges(asked.nodes, groups),
-    warnings: statuses
-      .filter(({ rescuesDefaultUser }) => rescuesDefaultUser)
-      .map(
-        ({ node }) =>
-          `node ${node} runs with --rescue-default-user, so the default user has all permissions there; restart it without the option`,
-      ),
+    warnings: [
+      ...statuses
+        .filter(({ rescuesDefaultUser }) => rescuesDefaultUser)
+        .map(
+          ({ node }) =>
+            `node ${node} runs with --rescue-default-user, so the default user has all permissions there; restart it without the option`,
+        ),
+      ...certificateWarnings(nodes),
+    ],
     problems: [
       ...nodeProblems(nodes),
       ...diskProblems(nodes, groups),
@@ -118,6 +125,20 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       ...behindProblems(nodes, groups),
     ],
   };
+}
+
+/** An expired certificate is not a problem by itself: open connections stay, and a file may list an unused authority. */
+function certificateWarnings(nodes: readonly ViewNode[]): string[] {
+  return nodes.flatMap(({ node, certificates = [] }) =>
+    certificates
+      .filter(({ state }) => state !== "valid")
+      .map(({ kind, subject, state, remainingMs }) => {
+        const hours = Math.ceil(remainingMs / 3_600_000);
+        const left = hours > 48 ? `${Math.ceil(hours / 24)} days` : `${hours} h`;
+        const when = state === "expired" ? "has expired" : `expires within ${left}`;
+        return `node ${node}: the certificate "${subject}" in --${CERTIFICATE_OPTIONS[kind]} ${when}; renew the file`;
+      }),
+  );
 }
 
 /** Null if no report has a level. */

@@ -6,6 +6,8 @@
  */
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
 import type { MapReply, Reply } from "../base/reply.ts";
+import type { CertificateStatus } from "../base/tls-settings.ts";
+import { CERTIFICATE_OPTIONS, CERTIFICATE_STATES } from "../base/tls-settings.ts";
 
 /** The cluster as one node sees it. */
 export interface NodeStatus {
@@ -27,6 +29,8 @@ export interface NodeStatus {
   readonly groups: readonly GroupStatus[];
   /** The replica count. Absent while placement is off, like `zone`, `hosts` and `hosted`. */
   readonly replicas?: number;
+  /** Absent if the node does not use TLS. */
+  readonly certificates?: readonly CertificateStatus[];
 }
 
 /** The ports of a node for clients, by kind. */
@@ -101,6 +105,18 @@ export function statusReply(status: NodeStatus): Reply {
     ["groups", status.groups.map(groupReply)],
     ["rescue-default-user", status.rescuesDefaultUser ? 1 : 0],
     ...optional("replicas", status.replicas),
+    ...optional("certificates", status.certificates?.map(certificateReply)),
+  ]);
+}
+
+function certificateReply(certificate: CertificateStatus): Reply {
+  return map([
+    ["kind", certificate.kind],
+    ["subject", certificate.subject],
+    ["valid-from-ms", certificate.validFromMs],
+    ["valid-to-ms", certificate.validToMs],
+    ["remaining-ms", certificate.remainingMs],
+    ["state", certificate.state],
   ]);
 }
 
@@ -159,6 +175,7 @@ export function readStatus(reply: unknown): NodeStatus | null {
   if (fields === null) return null;
   const nodes = itemsOf(fields.get("nodes"), readNode);
   const groups = itemsOf(fields.get("groups"), readGroup);
+  const certificates = itemsOf(fields.get("certificates"), readCertificate);
   const node = fields.get("node");
   if (nodes === null || groups === null || !isCount(node)) return null;
   return {
@@ -172,6 +189,23 @@ export function readStatus(reply: unknown): NodeStatus | null {
     nodes,
     groups,
     ...(fields.has("replicas") ? { replicas: count(fields.get("replicas")) } : {}),
+    ...(certificates === null ? {} : { certificates }),
+  };
+}
+
+function readCertificate(reply: unknown): CertificateStatus | null {
+  const fields = fieldsOf(reply);
+  const kind = text(fields?.get("kind"));
+  const state = CERTIFICATE_STATES.find((known) => known === fields?.get("state"));
+  if (fields === null || state === undefined || !Object.hasOwn(CERTIFICATE_OPTIONS, kind))
+    return null;
+  return {
+    kind: kind as CertificateStatus["kind"],
+    subject: text(fields.get("subject")),
+    validFromMs: count(fields.get("valid-from-ms")),
+    validToMs: count(fields.get("valid-to-ms")),
+    remainingMs: count(fields.get("remaining-ms")),
+    state,
   };
 }
 

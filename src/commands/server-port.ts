@@ -8,6 +8,7 @@ import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { KeyCounts } from "../machine/keyspace/slot-counts.ts";
 import type { TenantRecord } from "../machine/tenants.ts";
 import type { UserRecord } from "../machine/users.ts";
+import type { NodeStatus } from "./paxos-status.ts";
 import type { ClientNode } from "./plan.ts";
 import type { Denial, Session, TrackingOptions } from "./session.ts";
 import type {
@@ -61,6 +62,8 @@ export interface ServerPort {
   /** The node count that the load needs. Null unless this node runs the balancer and has measured the load. */
   desiredNodes(): number | null;
   history(): HistoryStatus;
+  /** What PAXOS.STATUS reports. */
+  status(): NodeStatus;
   groupStatistics(): readonly GroupStatistics[];
   resetStatistics(): void;
   /** Memory usage in bytes. `state` is the size of all keys and values, and `stateMax` is its limit. */

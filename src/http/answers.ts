@@ -1,6 +1,7 @@
 /** Response schemas for `/openapi.json`. A test validates real responses against them. */
 import { HISTORY_WARNINGS } from "../base/history-query.ts";
 import { HISTORY_KINDS } from "../base/history-sink.ts";
+import { CERTIFICATE_OPTIONS, CERTIFICATE_STATES } from "../base/tls-settings.ts";
 import { TICKET_STATES } from "../machine/locks/lock-records.ts";
 
 type Schema = Readonly<Record<string, unknown>>;
@@ -205,6 +206,15 @@ const member = object({
   behind: orNull(number),
 });
 
+const certificate = object({
+  kind: { ...text, enum: Object.keys(CERTIFICATE_OPTIONS) },
+  subject: text,
+  validFromMs: number,
+  validToMs: number,
+  remainingMs: number,
+  state: { ...text, enum: CERTIFICATE_STATES },
+});
+
 export const cluster = ofCommand({
   200: said(
     "The cluster status, from the nodes that responded",
@@ -223,7 +233,7 @@ export const cluster = ofCommand({
             diskFailure: orNull(text),
             leads: list(number),
           },
-          { zone: text },
+          { zone: text, certificates: list(certificate) },
         ),
       ),
       groups: list(

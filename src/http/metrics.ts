@@ -8,6 +8,8 @@
 import type { SinkStatus } from "../base/history-sink.ts";
 import { collectDefaultMetrics, Counter, Gauge, Registry } from "prom-client";
 import type { GroupId } from "../base/ids.ts";
+import type { CertificateStatus } from "../base/tls-settings.ts";
+import type { MemberNode } from "../commands/paxos-status.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import type { GroupStatistics } from "../commands/statistics.ts";
 import { totalKeys } from "../commands/statistics.ts";
@@ -30,7 +32,19 @@ export interface MetricsSource {
 export type CommandListener = (name: string, seconds: number) => void;
 
 /** The label names of the metrics in {@link ROWS}. */
-const LABELS = ["version", "node", "cluster", "group", "db", "tenant", "resource", "sink"] as const;
+const LABELS = [
+  "version",
+  "node",
+  "cluster",
+  "group",
+  "db",
+  "tenant",
+  "resource",
+  "sink",
+  "peer",
+  "certificate",
+  "reason",
+] as const;
 type Labels = Readonly<Partial<Record<(typeof LABELS)[number], string | number>>>;
 type Sample = readonly [value: number, labels?: Labels];
 
@@ -73,6 +87,21 @@ const ROWS: readonly Row[] = [
       const nodes = server.desiredNodes();
       return nodes === null ? [] : [[nodes]];
     },
+  },
+  {
+    name: "paxlock_peer_connected",
+    help: "1 if this node has a link to the other member, otherwise 0",
+    read: peers(({ connected }) => Number(connected)),
+  },
+  {
+    name: "paxlock_certificate_expiry_timestamp_seconds",
+    help: "Unix time at which the first certificate of a loaded file expires; the label is client, client-ca, peer or peer-ca",
+    read: certificates(({ validToMs }) => validToMs / 1000),
+  },
+  {
+    name: "paxlock_certificate_lifetime_seconds",
+    help: "Total validity period of that certificate, in seconds",
+    read: certificates(({ validFromMs, validToMs }) => (validToMs - validFromMs) / 1000),
   },
   {
     name: "paxlock_group_leaderless",
@@ -374,6 +403,20 @@ function groups(measure: (group: GroupStatistics) => number | null): Row["read"]
       const value = measure(group);
       return value === null ? [] : [[value, { group: group.group }]];
     });
+}
+
+/** Produces one sample per member other than this node. */
+function peers(measure: (peer: MemberNode) => number): Row["read"] {
+  return (server) =>
+    server
+      .status()
+      .nodes.filter(({ node }) => node !== server.nodeId)
+      .map((peer) => [measure(peer), { peer: peer.node }]);
+}
+
+function certificates(measure: (certificate: CertificateStatus) => number): Row["read"] {
+  return (server) =>
+    (server.status().certificates ?? []).map((each) => [measure(each), { certificate: each.kind }]);
 }
 
 /** Produces one sample per history sink. A null result omits the sample. */

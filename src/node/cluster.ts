@@ -12,7 +12,7 @@ import type { NodeEvent } from "../group/node-event.ts";
 import type { PeerListener } from "../transport/listener.ts";
 import { listenForPeers } from "../transport/listener.ts";
 import { PeerTransport } from "../transport/peer-transport.ts";
-import { loadPeerTls } from "../transport/tls.ts";
+import { loadPeerTls, type TlsIdentity } from "../transport/tls.ts";
 import { decodeGroupMeta } from "../wire/state-codec.ts";
 import type { Bootstrap } from "./bootstrap.ts";
 import type { DataFolder } from "./data-folder.ts";
@@ -39,11 +39,19 @@ export async function listenToPeers(
   }
 }
 
+/** Returns null if the links between nodes are not encrypted. */
+export function loadPeerIdentity({ peerTls, tlsPolicy }: Configuration): TlsIdentity | null {
+  const loaded = peerTls === null ? null : loadPeerTls(peerTls, tlsPolicy);
+  if (loaded?.ok === false) throw new StartError("bad-option", loaded.message);
+  return loaded?.tls ?? null;
+}
+
 /** Creates the peer transport, which makes no connections until it is started. */
 export function createTransport(parts: {
   readonly configuration: Configuration;
   readonly folder: DataFolder;
   readonly listener: PeerListener;
+  readonly tls: TlsIdentity | null;
   readonly bootstrap: Bootstrap;
   readonly log: Logger;
   /** See {@link PeerTransportOptions.levelInUse}. */
@@ -51,9 +59,6 @@ export function createTransport(parts: {
 }): PeerTransport {
   const { configuration, folder, listener, bootstrap, log, levelInUse } = parts;
   const { meta, storage, boot } = folder;
-  const { peerTls, tlsPolicy } = configuration;
-  const loaded = peerTls === null ? null : loadPeerTls(peerTls, tlsPolicy);
-  if (loaded?.ok === false) throw new StartError("bad-option", loaded.message);
   return new PeerTransport({
     listener,
     identity: {
@@ -78,7 +83,7 @@ export function createTransport(parts: {
         storage.rememberPeer(node, start, done);
       },
     },
-    tls: loaded?.tls ?? null,
+    tls: parts.tls,
     queueBytesMax: configuration.peerQueueBytesMax,
     log: {
       info: (line) => {

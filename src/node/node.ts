@@ -100,6 +100,7 @@ export async function startNode(
       server,
       ports,
       peerListener,
+      clientTls: tls?.identity ?? null,
       historySinks: sinks?.ports ?? new Map(),
     });
   } catch (thrown) {

@@ -15,10 +15,11 @@ import type { Server } from "../server/server.ts";
 import { TenantRates } from "../server/tenant-rates.ts";
 import type { PeerListener } from "../transport/listener.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
+import type { TlsIdentity } from "../transport/tls.ts";
 import type { Bootstrap } from "./bootstrap.ts";
 import { prepareBootstrap, startPeers } from "./bootstrap.ts";
 import { systemClock, systemScheduler } from "./clock.ts";
-import { createTransport, foundingMembers, logEvent } from "./cluster.ts";
+import { createTransport, foundingMembers, loadPeerIdentity, logEvent } from "./cluster.ts";
 import type { DataFolder } from "./data-folder.ts";
 import { loadLua } from "./load-lua.ts";
 import type { Logger } from "./log.ts";
@@ -36,6 +37,7 @@ interface CoreParts {
   readonly ports: ReadonlyMap<ListenerKind, number>;
   /** Null for a single node. */
   readonly peerListener: PeerListener | null;
+  readonly clientTls: TlsIdentity | null;
   /** By name. */
   readonly historySinks: ReadonlyMap<string, HistoryPort>;
 }
@@ -67,9 +69,10 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
   try {
     const members = foundingMembers(configuration, folder);
     const bootstrap = prepareBootstrap(configuration, folder, members, log);
+    const tls = peerListener === null ? null : loadPeerIdentity(configuration);
     if (peerListener !== null) {
       transport = createTransport({
-        ...{ configuration, folder, listener: peerListener, bootstrap, log },
+        ...{ configuration, folder, listener: peerListener, tls, bootstrap, log },
         levelInUse: () => Math.max(...core.groups.map((group) => group.summary.level)),
       });
     }
@@ -113,6 +116,10 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       replicas: configuration.replicas,
       ties: configuration.ties,
       rescuesDefaultUser: configuration.rescueDefaultUser,
+      certificates: () =>
+        [parts.clientTls, tls].flatMap(
+          (each) => each?.certificates((line) => log.warn(line)) ?? [],
+        ),
       traces: configuration.otlpEndpoint !== "",
       newSessionId: () => randomBytes(16).toString("hex"),
       onAnswered: () => {

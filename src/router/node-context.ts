@@ -1,5 +1,6 @@
 /** The view of a node that `router/` and `cluster/` have. `NodeCore` implements it. */
 import type { GroupId } from "../base/ids.ts";
+import type { CertificateStatus } from "../base/tls-settings.ts";
 import type { ClientPorts, NodeStatus } from "../commands/paxos-status.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { PeerContext } from "../group/context.ts";
@@ -35,6 +36,7 @@ export interface RouterOptions {
   readonly version?: string;
   readonly clients?: ClientPorts;
   readonly rescuesDefaultUser?: boolean;
+  readonly certificates?: () => readonly CertificateStatus[];
 }
 
 export interface NodeContext extends PeerContext {

@@ -108,6 +108,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     }),
     desiredNodes: () => node.balancer.desiredNodes,
     history: () => node.history.status(),
+    status: () => node.status(),
     statistics: () => {
       const storage = options.storage.statistics();
       const counters = server.counters;

@@ -1,8 +1,9 @@
 /** The TLS identity of a node for peers and for clients: loaded at startup, and reloaded when its files change. */
 import { statSync } from "node:fs";
 import { createSecureContext, type Server as TlsServer, type TLSSocket } from "node:tls";
-import type { TlsFiles, TlsPolicy } from "../base/tls-settings.ts";
+import type { CertificateStatus, TlsFiles, TlsPolicy } from "../base/tls-settings.ts";
 import { callerCertificateError, NO_CERTIFICATE } from "./caller-certificate.ts";
+import { expiryState, firstToExpire, type Validity } from "./certificate-expiry.ts";
 import type { OptionFile, Usage } from "./tls-files.ts";
 import {
   certificateProblem,
@@ -24,6 +25,7 @@ export const CLIENT_OPTIONS: TlsFiles = {
 
 /** Everything that an identity is loaded from. */
 interface Source {
+  readonly kind: "client" | "peer";
   readonly files: TlsFiles;
   readonly options: TlsFiles;
   readonly policy: TlsPolicy;
@@ -39,7 +41,8 @@ export type LoadedTls =
 
 /** Loads the identity for peer links. A node both accepts and opens links, so it needs both key usages. */
 export function loadPeerTls(files: TlsFiles, policy = DEFAULT_TLS_POLICY): LoadedTls {
-  return load({ files, options: PEER_OPTIONS, policy, usages: ["serverAuth", "clientAuth"] });
+  const usages = ["serverAuth", "clientAuth"] as const;
+  return load({ kind: "peer", files, options: PEER_OPTIONS, policy, usages });
 }
 
 /** Loads the identity for the client ports. */
@@ -48,7 +51,7 @@ export function loadClientTls(
   policy = DEFAULT_TLS_POLICY,
   passphrase = "",
 ): LoadedTls {
-  return load({ files, options: CLIENT_OPTIONS, policy, usages: [], passphrase });
+  return load({ kind: "client", files, options: CLIENT_OPTIONS, policy, usages: [], passphrase });
 }
 
 function load(source: Source): LoadedTls {
@@ -90,6 +93,16 @@ export class TlsIdentity {
       this.#next = null;
     }
     return this.#read.material;
+  }
+
+  /** Reports the expiry of the certificates that the next connection would use. Reloads like {@link current}. */
+  certificates(warn: (line: string) => void, nowMs = Date.now()): CertificateStatus[] {
+    this.current(warn);
+    return this.#read.expiries.map((each) => ({
+      ...each,
+      remainingMs: Math.max(0, each.validToMs - nowMs),
+      state: expiryState(each, nowMs),
+    }));
   }
 
   /**
@@ -200,13 +213,14 @@ interface ReadFiles {
   readonly ok: true;
   readonly material: TlsMaterial;
   readonly validFromMs: number;
+  readonly expiries: readonly (Validity & Pick<CertificateStatus, "kind">)[];
   /** A version stamp that changes whenever one of the files changes. */
   readonly stamp: string;
 }
 
 function readFiles(source: Source): ReadFiles | { readonly ok: false; readonly message: string } {
   const stamp = stampOf(source);
-  const { files, options, policy, usages, passphrase } = source;
+  const { kind, files, options, policy, usages, passphrase } = source;
   const file = (name: keyof TlsFiles): OptionFile => ({ option: options[name], path: files[name] });
   try {
     const { cert, key, leaf } = readKeyPair(file("cert"), { ...file("key"), passphrase });
@@ -216,7 +230,11 @@ function readFiles(source: Source): ReadFiles | { readonly ok: false; readonly m
     const base = { cert, key, ...ca, ...policyOptions(policy) };
     checkContext(base, file("cert"));
     const material = { ...base, ...dhParameters(policy) };
-    return { ok: true, material, validFromMs: Date.parse(leaf.validFrom), stamp };
+    const expiries = [
+      { kind, ...firstToExpire(cert) },
+      ...(ca.ca === undefined ? [] : [{ kind: `${kind}-ca` as const, ...firstToExpire(ca.ca) }]),
+    ];
+    return { ok: true, material, validFromMs: Date.parse(leaf.validFrom), expiries, stamp };
   } catch (thrown) {
     if (!(thrown instanceof TlsFileError)) throw thrown;
     return { ok: false, message: thrown.message };

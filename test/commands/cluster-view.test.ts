@@ -85,6 +85,25 @@ suite("cli/cluster-view", (test) => {
     );
   });
 
+  test("a certificate that is about to expire is a warning, and a valid one is not", () => {
+    const certificate = {
+      subject: "CN=two",
+      validFromMs: 0,
+      validToMs: 1,
+      remainingMs: 300_000_000,
+    };
+    const certificates = [
+      { ...certificate, kind: "client", state: "valid" },
+      { ...certificate, kind: "peer", state: "expiring" },
+    ] as const;
+    const view = viewCluster(said(1), [{ ...said(2), certificates }, said(3)]);
+
+    assert.equal(view.nodes[1]?.certificates, certificates);
+    assert.equal(view.warnings, [
+      'node 2: the certificate "CN=two" in --peer-tls-cert expires within 4 days; renew the file',
+    ]);
+  });
+
   test("a node that votes and lacks hundreds of slots is no help yet", () => {
     const members = [1, 2, 3].map((node) => ({
       node,

@@ -81,6 +81,9 @@ export function fakeServer(
     rememberMasterName: () => undefined,
     nodes: () => 3,
     history: () => ({ isOn: false, problem: "", bytes: 0, sinks: [] }),
+    status: () => {
+      throw new Error("commands ask the cluster for the status");
+    },
     desiredNodes: () => null,
     foreign: { databaseError: () => null, userError: () => null, tenantError: () => null },
     runId: "ab".repeat(20),

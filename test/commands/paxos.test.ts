@@ -30,6 +30,16 @@ const STATUS: NodeStatus = {
   uptimeMs: 1_234,
   diskFailure: "no space left on device",
   rescuesDefaultUser: true,
+  certificates: [
+    {
+      kind: "peer-ca",
+      subject: "CN=ca",
+      validFromMs: 1,
+      validToMs: 2,
+      remainingMs: 3,
+      state: "expired",
+    },
+  ],
   nodes: [
     { node: 1, address: "10.0.0.1:16379", connected: false, voter: true, featureLevel: 5 },
     { node: 2, address: "10.0.0.2:16379", connected: true, voter: true, featureLevel: 5 },

@@ -1,5 +1,5 @@
 /** Mutual TLS between nodes, with certificates of the system's openssl. */
-import { copyFile, readFile, utimes, writeFile } from "node:fs/promises";
+import { appendFile, copyFile, readFile, utimes, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import type { TlsFiles } from "../../src/base/tls-settings.ts";
@@ -180,6 +180,30 @@ suite(
             await eventually(() => allLinked(nodes), "linked");
           },
         );
+      });
+    });
+
+    test("the reported expiry is the earliest in each file, and follows a renewal", async () => {
+      await withAuthority(async (authority) => {
+        const files = await authority.sign("one", { days: 1 });
+        const tls = load(files);
+        const after = (hours: number): string[] =>
+          tls
+            .certificates(() => undefined, Date.now() + hours * 3_600_000)
+            .map(({ kind, subject, state }) => `${kind} ${subject} ${state}`);
+        assert.equal(after(17), ["peer CN=one valid", "peer-ca CN=ours valid"]);
+        assert.equal(after(19), ["peer CN=one expiring", "peer-ca CN=ours valid"]);
+        assert.equal(after(37), ["peer CN=one expired", "peer-ca CN=ours expiring"]);
+
+        const old = await readFile(files.cert, "utf8");
+        await authority.sign("one", { days: 400 });
+        assert.is(after(385 * 24)[0], "peer CN=one valid");
+        assert.is(after(387 * 24)[0], "peer CN=one expiring");
+
+        // The chain expires with its authority. A certificate with a successor does not count.
+        await appendFile(files.cert, await readFile(files.ca));
+        await appendFile(files.ca, old + (await readFile(files.cert, "utf8")));
+        assert.equal(after(49), ["peer CN=ours expired", "peer-ca CN=ours expired"]);
       });
     });
 
