@@ -429,13 +429,15 @@ export class Replica implements GroupHost {
 
   /**
    * Connects to the members of all groups, because a node that was removed from group 0 still votes in the others for a
-   * moment. A node that has not been added yet knows no members, and keeps its configured peers.
+   * moment. A new node keeps its configured peers until it has received group 0: another group may lack some of the
+   * nodes, and the transport would reject those as removed.
    */
   #updatePeers(): void {
+    if ((this.find(0)?.members.length ?? 0) === 0) return;
     const peers = new Map<NodeId, PeerAddress>();
     for (const { members } of this.#groups) {
       for (const { id, address } of members) if (!peers.has(id)) peers.set(id, { id, address });
     }
-    if (peers.size > 0) this.options.transport?.setPeers([...peers.values()]);
+    this.options.transport?.setPeers([...peers.values()]);
   }
 }

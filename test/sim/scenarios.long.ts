@@ -25,6 +25,16 @@ function passed(seed: string, given: Partial<Swarm>): Tally {
   throw new Error(`seed ${seed}: ${outcome.reason}`);
 }
 
+/** Runs a seed of the series `--placement=any --short`. */
+function replayPlaced(seed: string): Tally {
+  const outcome = runOnce({
+    ...{ seed, given: { isPlaced: true, short: true }, without: new Set<number>() },
+    ...{ trace: "off", write: () => undefined },
+  });
+  if (outcome.kind === "passed") return outcome.tally;
+  throw new Error(`seed ${seed}: ${outcome.reason}`);
+}
+
 /** A small run in which replicas move while nodes crash. */
 const PLACED: Partial<Swarm> = {
   ...({ placement: "bootstrap", faults: ["crash"] } as const),
@@ -174,11 +184,12 @@ suite(
 
     // The command had timed out, and the status check that followed failed just after the node applied the grant.
     test("a failed status check does not withdraw a grant that the node has seen", () => {
-      const outcome = runOnce({
-        ...{ seed: "e-149", given: { isPlaced: true, short: true }, without: new Set<number>() },
-        ...{ trace: "off", write: () => undefined },
-      });
-      if (outcome.kind === "failed") throw new Error(outcome.reason);
+      replayPlaced("e-149");
+    });
+
+    // The new node took the members of group 1 for the whole cluster, and rejected the leader of group 0 as removed.
+    test("a new node that receives another group before group 0 still joins", () => {
+      assert.ok(replayPlaced("scale-321").of("nodes drained") > 0, "no node was drained");
     });
 
     test("a cluster that grows to six nodes reaches balance, and even load causes no move", () => {
