@@ -136,6 +136,11 @@ export function decodeStateRow(bytes: Uint8Array): StateRow | null {
   return kind === undefined ? null : reader.read(FORMATS[kind]);
 }
 
+/** Tells from the first byte alone whether a row is a string key. */
+export function isStringRow(bytes: Uint8Array): boolean {
+  return KINDS[(bytes[0] ?? 0) - 1] === "string";
+}
+
 /** The group-wide part of a checkpoint. */
 export interface GroupMeta {
   readonly machine: MachineMeta;

@@ -28,6 +28,13 @@ const layers = [
   { folder: "commands", rank: 2, pure: true, holds: "command definitions" },
   { folder: "transport", rank: 2, pure: false, holds: "peer connections, TLS" },
   { folder: "config", rank: 2, pure: false, holds: "configuration options" },
+  {
+    folder: "backup",
+    rank: 3,
+    pure: false,
+    ports: true,
+    holds: "backup file format, copies of a cluster",
+  },
   { folder: "storage", rank: 3, pure: false, holds: "log and checkpoint files" },
   {
     folder: "history",

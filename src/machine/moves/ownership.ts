@@ -73,6 +73,13 @@ export function foundingOwnership(
   return { facts, slots };
 }
 
+/** Decodes the document `ownership`. Returns null if it was never written. */
+export function decodeOwnership(text: string): ReturnType<typeof foundingOwnership> | null {
+  if (text === "") return null;
+  const { slots, ...facts } = JSON.parse(text) as StoredOwnership;
+  return { facts, slots: new KeySlots(slots) };
+}
+
 export class Ownership {
   readonly group: GroupId;
   /** The number of groups that the cluster was created with. Groups added later start without slots. */
@@ -129,10 +136,9 @@ export class Ownership {
 
   /** Call this when all rows of a checkpoint have been restored. */
   restored(): void {
-    const text = this.#documents.get("ownership");
-    if (text === "") return;
-    const { slots, ...facts } = JSON.parse(text) as StoredOwnership;
-    this.#facts = facts;
-    this.#slots = new KeySlots(slots);
+    const stored = decodeOwnership(this.#documents.get("ownership"));
+    if (stored === null) return;
+    this.#facts = stored.facts;
+    this.#slots = stored.slots;
   }
 }

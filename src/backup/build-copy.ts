@@ -1,0 +1,141 @@
+/**
+ * Combines the snapshots of a cluster's groups into one copy, in which each slot appears at most once.
+ *
+ * Snapshots from different times may both claim a slot, and a slot in transit is only in its source's packet. A group's
+ * lock version exceeds that of every earlier owner of its slots [M4], so the claim with the highest version is the newest.
+ */
+import type { GroupId } from "../base/ids.ts";
+import { keySlot, KeySlots } from "../base/key-slots.ts";
+import type { ClusterMap } from "../machine/cluster-map.ts";
+import { decodeMap, foundedGroups } from "../machine/cluster-map.ts";
+import type { PacketRow } from "../machine/moves/packet.ts";
+import { decodePacket } from "../machine/moves/packet.ts";
+import { isTenantDatabase } from "../machine/namespace.ts";
+import type { ClusterRecord } from "../machine/records.ts";
+import { ownGroups, ownSlots } from "../machine/split/sides.ts";
+import { databaseOf } from "../machine/tenants.ts";
+import type { ClusterCopy, CopyPart, GroupSnapshot } from "./copy.ts";
+import { CopyError } from "./copy.ts";
+import { countContents } from "./count-contents.ts";
+import { GroupContents } from "./group-contents.ts";
+
+export interface CopySource {
+  /** The id in the data directories. After a split, the id in the cluster map replaces it. */
+  readonly clusterId: string;
+  /** The number of groups that the cluster was created with. */
+  readonly foundingGroups: number;
+  /** At most one per group. Group 0 is required. */
+  readonly snapshots: readonly GroupSnapshot[];
+}
+
+/** Slots as one group or packet has them, and the tenants that their rows belong to. */
+interface Claim extends CopyPart {
+  readonly tenants: ReadonlyMap<string, ClusterRecord>;
+}
+
+/** Decodes every row once, so the rows of the result can be read without errors. Throws {@link CopyError}. */
+export function buildCopy({ clusterId, foundingGroups, snapshots }: CopySource): ClusterCopy {
+  const all = [...snapshots]
+    .sort((a, b) => a.id - b.id)
+    .map((snapshot) => new GroupContents(snapshot, foundingGroups));
+  const [first] = all;
+  if (first?.head.id !== 0) throw new CopyError("the data of group 0 is missing");
+  const map = decodeMap(first.documents.get("cluster-map") ?? "", foundingGroups);
+  const groups = all.filter(({ head }) => belongsTo(map, head.id));
+  const heads = groups.map(({ head }) => head);
+  const parts: CopyPart[] = [];
+  let unclaimed = ownSlots(map);
+  for (const claim of groups.flatMap(claimsOf).sort((a, b) => b.lockVersion - a.lockVersion)) {
+    const slots = claim.slots.intersection(unclaimed);
+    if (slots.size > 0) parts.push(partOf(claim, slots, first.tenants));
+    unclaimed = unclaimed.without(slots);
+  }
+  const level = Math.max(...heads.map((head) => head.level));
+  const contents = countContents(parts, Math.min(...heads.map((head) => head.level)));
+  return {
+    clusterId: map.origin?.cluster ?? clusterId,
+    wallMs: Math.min(...heads.map(({ wallMs }) => wallMs)),
+    level,
+    groups: heads,
+    missingGroups: ownGroups(map).filter((id) => !heads.some((head) => head.id === id)),
+    missingSlots: unclaimed,
+    map,
+    documents: first.documents,
+    users: first.users,
+    tenants: first.tenants,
+    scripts: scriptsOf(groups, first.tenants),
+    contents,
+    longestLeaseMs: Math.max(0, ...[...contents.values()].map((one) => one.longestLeaseMs)),
+    parts: parts.sort((a, b) => a.group - b.group),
+  };
+}
+
+/** The copy of group 0 may be older than the newest groups. */
+function belongsTo(map: ClusterMap, group: GroupId): boolean {
+  return group >= foundedGroups(map) || ownGroups(map).includes(group);
+}
+
+function claimsOf(contents: GroupContents): Claim[] {
+  const { head, meta, slots, documents, tenants } = contents;
+  const { id: group, nextRow, tokenEpoch, tokenCounter, lockVersion } = head;
+  const owned: Claim = {
+    ...{ group, slots, tenants, nextRow, tokenEpoch, tokenCounter, lockVersion },
+    nowMs: meta.nowMs,
+    redlockQuorum: Number(documents.get("redlock-quorum")) || undefined,
+    rows: () => contents.rows(),
+  };
+  const text = documents.get("packet") ?? "";
+  if (text === "") return [owned];
+  const packet = decodePacket(text);
+  const inTransit: Claim = {
+    ...owned,
+    slots: new KeySlots(packet.slots),
+    tenants: new Map(packet.tenants.map(([name, fields]) => [name, new Map(fields)])),
+    nowMs: packet.nowMs,
+    lockVersion: packet.lockVersion,
+    rows: () => [...decodePacket(text).rows].sort((a, b) => a.row - b.row),
+  };
+  return [owned, inTransit];
+}
+
+/** Restricts a claim to some of its slots, and to the tenants that group 0 lists. */
+function partOf(
+  { tenants: known, ...claim }: Claim,
+  slots: KeySlots,
+  tenants: ClusterCopy["tenants"],
+): CopyPart {
+  // A database may have passed to another tenant between the two snapshots.
+  const tenantDatabases = new Set(
+    [...tenants]
+      .filter(([name, record]) => known.get(name)?.get("id") === record.get("id"))
+      .map(([, record]) => databaseOf(record)),
+  );
+  const hasAllSlots = slots.size === claim.slots.size;
+  const isKept = (row: PacketRow): boolean => {
+    if (row.kind === "session") return true;
+    if (isTenantDatabase(row.db) && !tenantDatabases.has(row.db)) return false;
+    if (hasAllSlots) return true;
+    return ("keys" in row ? row.keys : [row.key]).every((key) => slots.has(keySlot(row.db, key)));
+  };
+  return {
+    ...claim,
+    slots,
+    *rows() {
+      for (const row of claim.rows()) if (isKept(row)) yield row;
+    },
+  };
+}
+
+function scriptsOf(
+  groups: readonly GroupContents[],
+  tenants: ClusterCopy["tenants"],
+): ClusterCopy["scripts"] {
+  const databases = [...tenants.values()].map(databaseOf);
+  const scripts = new Map<string, ClusterCopy["scripts"][number]>();
+  for (const script of groups.flatMap((group) => group.scripts)) {
+    if (isTenantDatabase(script.owner) && !databases.includes(script.owner)) continue;
+    const key = `${script.owner} ${script.sha}`;
+    if (scripts.get(key)?.loaded !== true) scripts.set(key, script);
+  }
+  return [...scripts.values()];
+}

@@ -1,0 +1,93 @@
+/**
+ * A *copy* is the state of a cluster as recovery reads it, from a backup file or from the data directories of
+ * surviving nodes. It never contains the latest grants, and its groups were copied at slightly different times.
+ */
+import type { GroupId, Millis, Slot, WallMillis } from "../base/ids.ts";
+import type { KeySlots } from "../base/key-slots.ts";
+import type { RowWrite } from "../base/ports.ts";
+import type { ClusterMap } from "../machine/cluster-map.ts";
+import type { DocumentName } from "../machine/documents.ts";
+import type { PacketHead, PacketRow } from "../machine/moves/packet.ts";
+import type { ClusterRecord } from "../machine/records.ts";
+import type { Script } from "../machine/script-cache.ts";
+
+/** The checkpoint of one group, from which a copy is built. */
+export interface GroupSnapshot {
+  readonly id: GroupId;
+  readonly appliedSlot: Slot;
+  /** The snapshot has every write that was acknowledged before this time. 0 if no such time is known. */
+  readonly wallMs: WallMillis;
+  /** See `wire/state-codec.ts`. */
+  readonly meta: Uint8Array;
+  /** By ascending row id. It is iterated several times. */
+  readonly rows: Iterable<RowWrite>;
+}
+
+export interface CopiedGroup {
+  readonly id: GroupId;
+  readonly appliedSlot: Slot;
+  /** See {@link GroupSnapshot.wallMs}. */
+  readonly wallMs: WallMillis;
+  readonly level: number;
+  readonly tokenEpoch: number;
+  readonly tokenCounter: number;
+  readonly nextRow: number;
+  /** The version that LOCK.WATCH reported. */
+  readonly lockVersion: number;
+}
+
+/** The slots of one group, or of one packet that was in transit. Row ids and times are comparable only within a part. */
+export interface CopyPart extends Pick<
+  PacketHead,
+  "nowMs" | "nextRow" | "tokenEpoch" | "tokenCounter" | "lockVersion" | "redlockQuorum"
+> {
+  /** The group that owned or sent the slots. */
+  readonly group: GroupId;
+  readonly slots: KeySlots;
+  /**
+   * Decodes the rows of these slots and all sessions of the part, by ascending row id. Each call returns new objects.
+   * Keys that were flushed, or belong to a deleted tenant, are left out. Overdue keys are not.
+   */
+  rows(): Iterable<PacketRow>;
+}
+
+/** The contents of one namespace: that of a tenant, or namespace 0. */
+export interface NamespaceContents {
+  readonly keys: number;
+  readonly locks: number;
+  /** The longest lease that was granted or requested, plus the longest lock delay. Later leases may have been longer. */
+  readonly longestLeaseMs: Millis;
+}
+
+export interface ClusterCopy {
+  readonly clusterId: string;
+  /** The earliest {@link CopiedGroup.wallMs}. Any later write may be missing. 0 if the time is unknown. */
+  readonly wallMs: WallMillis;
+  /** The highest feature level of all groups. */
+  readonly level: number;
+  /** By ascending id. It includes groups without slots, because their token counters matter too. */
+  readonly groups: readonly CopiedGroup[];
+  /** The groups that no survivor hosted. Their token counters are unknown. Empty for a backup. */
+  readonly missingGroups: readonly GroupId[];
+  /** The slots of the cluster that are in no part. Empty for a backup. */
+  readonly missingSlots: KeySlots;
+  readonly map: ClusterMap;
+  /** The documents of group 0, which include the replicated settings. */
+  readonly documents: ReadonlyMap<DocumentName, string>;
+  readonly users: ReadonlyMap<string, ClusterRecord>;
+  /** The fields, which include the limits, are listed in `commands/tenant.ts`. */
+  readonly tenants: ReadonlyMap<string, ClusterRecord>;
+  /** The cached scripts of all groups, once per owner. */
+  readonly scripts: readonly Pick<Script, "sha" | "body" | "owner" | "loaded">[];
+  /** By namespace. Empty namespaces are left out. */
+  readonly contents: ReadonlyMap<number, NamespaceContents>;
+  /** The highest {@link NamespaceContents.longestLeaseMs}. */
+  readonly longestLeaseMs: Millis;
+  /** No slot is in two parts. */
+  readonly parts: readonly CopyPart[];
+}
+
+/** A copy cannot be read. The message is one line for an operator, and does not name the file. */
+export class CopyError extends Error {
+  override readonly name = "CopyError";
+}

@@ -1,0 +1,63 @@
+/** Counts the keys and locks of a copy, and finds the longest lease of each namespace. */
+import type { Millis } from "../base/ids.ts";
+import { namespaceOf } from "../base/key-slots.ts";
+import { FEATURES } from "../machine/feature-level.ts";
+import type { ItemRow } from "../machine/keyspace/item.ts";
+import { isItemRow, NO_TOKEN_EPOCH } from "../machine/keyspace/item.ts";
+import type { PacketRow } from "../machine/moves/packet.ts";
+import { isRedlockDatabase } from "../machine/namespace.ts";
+import type { CopyPart, NamespaceContents } from "./copy.ts";
+
+interface Counts {
+  keys: number;
+  locks: number;
+  leaseMs: Millis;
+  delayMs: Millis;
+}
+
+export function countContents(
+  parts: readonly CopyPart[],
+  level: number,
+): ReadonlyMap<number, NamespaceContents> {
+  const byNamespace = new Map<number, Counts>();
+  for (const part of parts) {
+    for (const row of part.rows()) {
+      if (row.kind === "session") continue;
+      const namespace = namespaceOf(row.db);
+      const counts = byNamespace.get(namespace) ?? { keys: 0, locks: 0, leaseMs: 0, delayMs: 0 };
+      byNamespace.set(namespace, counts);
+      if (isItemRow(row)) {
+        counts.keys += 1;
+        if (!isLock(row, level)) continue;
+        // Redlock votes are counted once, as the lock that they form.
+        if (!isRedlockDatabase(row.db)) counts.locks += 1;
+      }
+      counts.leaseMs = Math.max(counts.leaseMs, leaseOf(row, part.nowMs));
+      counts.delayMs = Math.max(counts.delayMs, delayOf(row));
+    }
+  }
+  return new Map(
+    [...byNamespace].map(([namespace, { keys, locks, leaseMs, delayMs }]) => [
+      namespace,
+      { keys, locks, longestLeaseMs: leaseMs + delayMs },
+    ]),
+  );
+}
+
+function isLock(row: ItemRow, level: number): boolean {
+  if (row.kind === "string") return row.tokenEpoch !== NO_TOKEN_EPOCH;
+  // Lower levels do not mark the collections that are locks.
+  return row.kind === "collection-lock" || (level < FEATURES.lockView && row.deadlineMs !== 0);
+}
+
+function leaseOf(row: PacketRow, nowMs: Millis): Millis {
+  if (isItemRow(row)) return row.deadlineMs === 0 ? 0 : row.deadlineMs - row.writtenMs;
+  // The time of a shared holder's last renewal is not stored, so only the rest of its lease is known.
+  if (row.kind === "holder") return row.deadlineMs === 0 ? 0 : row.deadlineMs - nowMs;
+  return "ttlMs" in row ? row.ttlMs : 0;
+}
+
+function delayOf(row: PacketRow): Millis {
+  if (row.kind === "lock") return row.options.delayMs;
+  return "delayMs" in row ? row.delayMs : 0;
+}
