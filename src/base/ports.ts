@@ -214,6 +214,20 @@ export interface PeerAddress {
   readonly address: string;
 }
 
+/** Why there is no link to a node. */
+export interface LinkProblem {
+  /** True if the node was reached but the handshake failed. False if it is down or cut off. */
+  readonly rejected: boolean;
+  /** The cause of a rejection: a refusal code of the handshake, or `protocol`. Otherwise empty. */
+  readonly code: string;
+  readonly reason: string;
+}
+
+/** The result of a handshake that only checks whether a node could be linked at an address. */
+export type ProbeResult =
+  | { readonly kind: "reached" }
+  | { readonly kind: "unreachable" | "rejected"; readonly reason: string };
+
 /**
  * Bodies to and from the other nodes. Delivery is not promised: a body arrives whole, once and in
  * the order sent, or not at all, and everybody who needs an answer asks again.
@@ -234,6 +248,12 @@ export interface Transport {
    * no longer named are closed, those to new ones are opened, a changed address is dialled anew.
    */
   setPeers(peers: readonly PeerAddress[]): void;
+  /** Returns null while there is a link to `node`, or if it is not a peer. */
+  problemOf?(node: NodeId): LinkProblem | null;
+  /** Returns the address that a linked node lists for itself, if other nodes could dial it. Otherwise null. */
+  announcedAddressOf?(node: NodeId): string | null;
+  /** Checks that `node` answers at `address` and is acceptable as a member. Neither node stores anything. */
+  probe?(node: NodeId, address: string, done: (result: ProbeResult) => void): void;
   /** True while a peer rejects this node as removed. Its links may close before the log tells it so. */
   readonly isRemoved?: boolean;
   /** Changes this node's cluster id and the peers that it accepts, after a split. */

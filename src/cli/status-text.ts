@@ -84,14 +84,14 @@ function layoutChanges({ groups, moves, balance, split }: Layout): string[] {
 
 /** `voters` lists the nodes that should vote in group 0. Without placement, all nodes should. */
 function nodeRow(
-  { node, address, state, voter, leads, version, featureLevel, zone }: ViewNode,
+  { node, address, state, rejected, voter, leads, version, featureLevel, zone }: ViewNode,
   asked: number,
   voters: readonly number[] | undefined,
 ): string[] {
   return [
     String(node),
     address === "" ? "-" : address,
-    node === asked ? `${state}, asked` : state,
+    node === asked ? `${state}, asked` : rejected === true ? "rejected" : state,
     voter ? "yes" : voters?.includes(node) === false ? "no" : "not yet",
     leads.length === 0 ? "-" : ranges(leads),
     version ?? "-",

@@ -19,6 +19,7 @@ export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatu
     node: id,
     address,
     connected: id === self || outbound.isConnected(id),
+    ...linkProblem(context, id),
     voter,
     featureLevel: supportedLevel(context, id),
     ...(map.placement === undefined ? {} : { zone: zoneOf(map, id) }),
@@ -37,6 +38,11 @@ export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatu
     groups: groups.map((group) => groupStatus(context, group)),
     ...(map.placement === undefined ? {} : { replicas: map.placement.replicas }),
   };
+}
+
+function linkProblem({ outbound }: NodeContext, node: NodeId): Pick<MemberNode, "problem"> {
+  const problem = outbound.problemOf(node);
+  return problem === null ? {} : { problem };
 }
 
 /** Returns the highest feature level that a node supports, as sent in its handshake, or 0 if it is disconnected. */

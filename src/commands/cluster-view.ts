@@ -13,6 +13,10 @@ export interface ViewNode {
   /** Where its peers reach it; empty for a node alone. */
   readonly address: string;
   readonly state: "up" | "down";
+  /** For a node that is down: true if it was reached but the handshake failed. Absent if no node reports a cause. */
+  readonly rejected?: boolean;
+  /** Why the node is down or rejected. */
+  readonly reason?: string;
   readonly voter: boolean;
   /** Null where it did not answer. */
   readonly version: string | null;
@@ -90,6 +94,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       address,
       voter,
       state: status === undefined ? "down" : "up",
+      ...(status === undefined ? causeOfOutage(node, statuses) : {}),
       version: status?.version ?? null,
       featureLevel: highestLevel(
         statuses.map((each) => each.nodes.find((one) => one.node === node)),
@@ -139,6 +144,18 @@ function certificateWarnings(nodes: readonly ViewNode[]): string[] {
         return `node ${node}: the certificate "${subject}" in --${CERTIFICATE_OPTIONS[kind]} ${when}; renew the file`;
       }),
   );
+}
+
+/** Prefers a rejection, because a rejected node may have contacted only some of its peers. */
+function causeOfOutage(
+  node: NodeId,
+  statuses: readonly NodeStatus[],
+): Pick<ViewNode, "rejected" | "reason"> {
+  const problems = statuses.flatMap(
+    ({ nodes }) => nodes.find((each) => each.node === node)?.problem ?? [],
+  );
+  const problem = problems.find(({ rejected }) => rejected) ?? problems[0];
+  return problem === undefined ? {} : { rejected: problem.rejected, reason: problem.reason };
 }
 
 /** Null if no report has a level. */
@@ -218,10 +235,10 @@ function rank({ status }: Said): number {
 function nodeProblems(nodes: readonly ViewNode[]): string[] {
   return nodes
     .filter(({ state }) => state === "down")
-    .map(
-      ({ node, address }) =>
-        `node ${node}${address === "" ? "" : ` (${address})`} is down or cut off`,
-    );
+    .map(({ node, address, rejected, reason }) => {
+      const name = `node ${node}${address === "" ? "" : ` (${address})`}`;
+      return rejected === true ? `${name} is rejected: ${reason}` : `${name} is down or cut off`;
+    });
 }
 
 function diskProblems(nodes: readonly ViewNode[], groups: readonly ViewGroup[]): string[] {

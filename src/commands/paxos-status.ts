@@ -5,6 +5,7 @@
  * Users' scripts depend on the fields: add new ones freely, but never rename one or change its meaning.
  */
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
+import type { LinkProblem } from "../base/ports.ts";
 import type { MapReply, Reply } from "../base/reply.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
 import { CERTIFICATE_OPTIONS, CERTIFICATE_STATES } from "../base/tls-settings.ts";
@@ -47,6 +48,8 @@ export interface MemberNode {
   readonly address: string;
   /** True when the node that says so has a link to it; true of itself. */
   readonly connected: boolean;
+  /** Why there is no link. Absent while there is one, and in replies of versions before 0.5.0. */
+  readonly problem?: LinkProblem;
   /** True if it votes in group 0. With placement, most nodes are permanent learners there. */
   readonly voter: boolean;
   readonly zone?: string;
@@ -120,7 +123,8 @@ function certificateReply(certificate: CertificateStatus): Reply {
   ]);
 }
 
-function nodeReply({ node, address, connected, voter, featureLevel, zone }: MemberNode): Reply {
+function nodeReply(member: MemberNode): Reply {
+  const { node, address, connected, voter, featureLevel, zone, problem } = member;
   return map([
     ["node", node],
     ["address", address],
@@ -128,6 +132,9 @@ function nodeReply({ node, address, connected, voter, featureLevel, zone }: Memb
     ["voter", voter ? 1 : 0],
     ["feature-level", featureLevel],
     ...optional("zone", zone),
+    ...optional("rejected", problem && Number(problem.rejected)),
+    ...optional("rejection-code", problem?.code),
+    ...optional("reason", problem?.reason),
   ]);
 }
 
@@ -223,6 +230,11 @@ function readNode(reply: unknown): MemberNode | null {
   const fields = fieldsOf(reply);
   const node = fields?.get("node");
   if (fields === null || !isCount(node)) return null;
+  const problem = {
+    rejected: fields.get("rejected") === 1,
+    code: text(fields.get("rejection-code")),
+    reason: text(fields.get("reason")),
+  };
   return {
     node,
     address: text(fields.get("address")),
@@ -230,6 +242,7 @@ function readNode(reply: unknown): MemberNode | null {
     voter: fields.get("voter") === 1,
     featureLevel: count(fields.get("feature-level")),
     ...(fields.has("zone") ? { zone: text(fields.get("zone")) } : {}),
+    ...(fields.has("rejected") ? { problem } : {}),
   };
 }
 

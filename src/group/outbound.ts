@@ -8,7 +8,7 @@ import { unreachable } from "../base/assert.ts";
 import { ByteWriter } from "../base/bytes.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
 import { PEER_BODY_MESSAGES_MAX, PEER_BODY_SPLIT_BYTES } from "../base/limits.ts";
-import type { Transport } from "../base/ports.ts";
+import type { LinkProblem, ProbeResult, Transport } from "../base/ports.ts";
 import { LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
 import type { AcceptedEntry } from "../paxos/records.ts";
 import type { PaxosMessage } from "../paxos/messages.ts";
@@ -62,6 +62,22 @@ export class Outbound {
 
   isConnected(to: NodeId): boolean {
     return this.#transport !== null && this.#transport.isConnected(to);
+  }
+
+  /** See `Transport.problemOf`. */
+  problemOf(node: NodeId): LinkProblem | null {
+    return this.#transport?.problemOf?.(node) ?? null;
+  }
+
+  /** See `Transport.announcedAddressOf`. */
+  announcedAddressOf(node: NodeId): string | null {
+    return this.#transport?.announcedAddressOf?.(node) ?? null;
+  }
+
+  /** See `Transport.probe`. If the transport cannot probe, `done` is called at once with null. */
+  probe(node: NodeId, address: string, done: (result: ProbeResult | null) => void): void {
+    if (this.#transport?.probe === undefined) done(null);
+    else this.#transport.probe(node, address, done);
   }
 
   /** See `Transport.isRemoved`. */

@@ -233,7 +233,7 @@ export const cluster = ofCommand({
             diskFailure: orNull(text),
             leads: list(number),
           },
-          { zone: text, certificates: list(certificate) },
+          { zone: text, certificates: list(certificate), rejected: flag, reason: text },
         ),
       ),
       groups: list(
