@@ -98,6 +98,11 @@ export const STATUS_COMMAND = {
         "Runs a health check: exits with 0 and prints nothing if this node can serve requests. Needs no valid login.",
     },
     {
+      name: "before-stop",
+      meaning:
+        "Waits until this node can stop without costing a group its majority, and then exits with 0.",
+    },
+    {
       name: "wait",
       placeholder: "milliseconds",
       meaning: "How long to wait for each reply.",

@@ -13,6 +13,7 @@ import type { Logger } from "pino";
 import { BugError } from "../base/assert.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { needsLauncher } from "../config/history-targets.ts";
+import type { AutoJoin } from "../node/auto-join.ts";
 import type { LogSink } from "../node/log.ts";
 import { slackenSmallHeap } from "../node/memory.ts";
 import { createLog, isPretty, streamSink } from "../node/log.ts";
@@ -51,11 +52,12 @@ export async function serve(
     const { configFile: file, ignoredLines: lines } = configuration;
     log.warn({ file, lines }, "ignoring redis.conf directives that do not apply to Paxlock");
   }
+  const autoJoin = await openAutoJoin(configuration, argv, log);
   process.on("uncaughtException", (thrown) => {
     endByBug(thrown, log);
   });
   try {
-    const exitCode = await run(configuration, log, sink);
+    const exitCode = await run(configuration, log, sink, autoJoin);
     await beforeExit?.();
     await sink.drained(LOG_DRAIN_MS);
     process.exit(exitCode);
@@ -64,14 +66,30 @@ export async function serve(
   }
 }
 
-async function run(configuration: Configuration, log: Logger, sink: LogSink): Promise<number> {
+async function openAutoJoin(
+  configuration: Configuration,
+  argv: readonly string[],
+  log: Logger,
+): Promise<AutoJoin | null> {
+  if (configuration.autoJoin === "") return null;
+  const { clusterConnector } = await import("./auto-join.ts");
+  const { AutoJoin: Joiner } = await import("../node/auto-join.ts");
+  return new Joiner(configuration, clusterConnector(configuration.autoJoin, argv), log);
+}
+
+async function run(
+  configuration: Configuration,
+  log: Logger,
+  sink: LogSink,
+  autoJoin: AutoJoin | null,
+): Promise<number> {
   const asked = stopSignal();
   slackenSmallHeap();
   let node: RunningNode;
   // Imported late, so that an invalid option is reported without delay.
   const { startNode } = await import("../node/node.ts");
   try {
-    const starting = startNode(configuration, log, process.stdout);
+    const starting = startNode(configuration, log, process.stdout, autoJoin);
     // Nothing has been acknowledged yet, so a signal can simply abandon a slow or stuck startup.
     const signal = await Promise.race([asked, starting.then(() => null)]);
     if (signal !== null) {

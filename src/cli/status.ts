@@ -11,6 +11,7 @@ import { readStatus } from "../commands/paxos-status.ts";
 import { isErrorReply } from "../resp/reply-parser.ts";
 import type { ClusterView } from "../commands/cluster-view.ts";
 import { viewCluster } from "../commands/cluster-view.ts";
+import { stopObstacle } from "../commands/stop-check.ts";
 import { complain, EXIT } from "./complain.ts";
 import type { Layout } from "./layout.ts";
 import { askLayout } from "./layout.ts";
@@ -42,6 +43,7 @@ export async function status(argv: readonly string[]): Promise<void> {
   });
   const asked = { address, timeoutMs, json: split.own.has("json") };
   if (split.own.has("quick")) await quick(asked);
+  else if (split.own.has("before-stop")) await beforeStop(asked).catch(failed);
   else if (split.own.has("watch")) await watch(asked);
   else await once(asked);
 }
@@ -87,6 +89,15 @@ export function cannotServe({ node, diskFailure, groups }: NodeStatus): string |
     `node ${node} cannot reach a leader of group ${list(leaderless)}: it is cut off, or too ` +
     "few nodes are running"
   );
+}
+
+async function beforeStop({ address, timeoutMs }: Asked): Promise<void> {
+  for (let shown = ""; ; await sleep(WATCH_INTERVAL_MS)) {
+    const obstacle = stopObstacle((await askCluster(address, timeoutMs)).view);
+    if (obstacle === null) return;
+    if (obstacle !== shown) process.stdout.write(`waiting: ${obstacle}\n`);
+    shown = obstacle;
+  }
 }
 
 async function once(asked: Asked): Promise<void> {

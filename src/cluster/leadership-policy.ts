@@ -18,7 +18,7 @@ import { spreadLeaders } from "./spread-leaders.ts";
  * A follower counts as caught up if it lags by at most this many log entries. The leader learns a follower's progress
  * only from heartbeats, and a busy group commits hundreds of entries between two heartbeats.
  */
-const CAUGHT_UP_LAG_MAX = 1_024;
+export const CAUGHT_UP_LAG_MAX = 1_024;
 
 const HANDBACK_WAIT_MS_MAX = 60_000;
 

@@ -296,7 +296,7 @@ function behindProblems(nodes: readonly ViewNode[], groups: readonly ViewGroup[]
     });
 }
 
-function isBehind({ behind }: ViewMember): boolean {
+export function isBehind({ behind }: ViewMember): boolean {
   return behind !== null && behind > BEHIND_SLOTS;
 }
 

@@ -10,6 +10,7 @@ import { OK, type ErrorReply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
+import { newIdSpec } from "./paxos-new-id.ts";
 import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import { requiredGroups } from "./server-state.ts";
@@ -113,6 +114,7 @@ export const paxosSpecs: readonly CommandSpec[] = [
     arguments: [{ name: "count", type: "integer", optional: true }],
     plan: (args) => planUnless(replicasError(args), args),
   },
+  newIdSpec,
   {
     ...shape,
     name: "paxos.addnode",

@@ -40,6 +40,10 @@ export interface ServerPort {
   rememberMasterName(db: number, name: string): void;
   /** The number of cluster members, including this node. */
   nodes(): number;
+  /** The IDs of all members that this node has ever been linked with, including removed ones. */
+  metNodes(): Iterable<NodeId>;
+  /** Returns the reason why this node does not count towards majorities, or null. */
+  votingProblem(): string | null;
   readonly startedAtMs: number;
   monotonicMs(): number;
   wallMicroseconds(): bigint;

@@ -104,6 +104,10 @@ export interface Configuration extends RuntimeValues {
   readonly peers: readonly PeerAddress[];
   /** True if this node joins a running cluster instead of bootstrapping one. */
   readonly join: boolean;
+  /** A byte string that may contain a password. If it is not empty, `AutoJoin` determines `nodeId` and `join`. */
+  readonly autoJoin: string;
+  /** Canonical. Empty without `autoJoin`. */
+  readonly peerAddress: string;
   /** False: an empty data directory is an error, unless the node joins. */
   readonly bootstrap: boolean;
   readonly bootstrapWaitMs: number;
@@ -211,6 +215,8 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     clusterId: clusterId === "" && peers.length > 0 ? DEFAULT_CLUSTER_ID : clusterId,
     peers,
     join: boolean(values, "join"),
+    autoJoin: text(values, "auto-join"),
+    peerAddress: text(values, "peer-address"),
     bootstrap: boolean(values, "bootstrap"),
     bootstrapWaitMs: number(values, "bootstrap-wait"),
     ties: boolean(values, "ties"),
@@ -283,9 +289,10 @@ function peerBind(values: Values, peers: readonly PeerAddress[]): Endpoint | nul
   if (peers.length === 0) return null;
   const given = text(values, "peer-bind");
   if (given.startsWith("*:")) return { host: "*", port: Number(given.slice(2)) };
-  const own = peers.find(({ id }) => id === number(values, "node-id"));
+  const listed = peers.find(({ id }) => id === number(values, "node-id"));
+  const own = text(values, "peer-address") || listed?.address;
   assert(own !== undefined, "this node is among its peers");
-  const parsed = parseEndpoint(given === "" ? own.address : given);
+  const parsed = parseEndpoint(given === "" ? own : given);
   assert(parsed.ok, "addresses were checked when they were parsed");
   return parsed.endpoint;
 }

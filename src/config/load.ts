@@ -312,12 +312,21 @@ function checkPeers(
   settings: Settings,
 ): Problem | null {
   if (peers.length === 0) {
-    for (const name of ["join", "peer-bind", "peer-tls-cert"] as const) {
+    for (const name of [
+      "join",
+      "auto-join",
+      "peer-address",
+      "peer-bind",
+      "peer-tls-cert",
+    ] as const) {
       const value = values.get(name);
       if (value === "" || value === false) continue;
       return new Problem(`${name} has no effect without peers; set peers, or remove ${name}`);
     }
     return null;
+  }
+  if (values.get("auto-join") !== "" || values.get("peer-address") !== "") {
+    return checkAutoJoin(values, settings);
   }
   if (!settings.has("node-id")) {
     return new Problem("peers needs node-id to identify this node in the list: --node-id <number>");
@@ -334,6 +343,17 @@ function checkPeers(
     );
   }
   return null;
+}
+
+function checkAutoJoin(
+  values: ReadonlyMap<OptionName, OptionValue>,
+  settings: Settings,
+): Problem | null {
+  if (values.get("auto-join") === "" || values.get("peer-address") === "") {
+    return new Problem("auto-join and peer-address must be set together");
+  }
+  if (!settings.has("node-id") && values.get("join") === false) return null;
+  return new Problem("auto-join replaces node-id and join; remove them");
 }
 
 function checkReplicas(

@@ -1,6 +1,6 @@
 /** Validates option values that name a host, TLS versions or TLS ciphers. The caller handles empty values. */
 import { createSecureContext, getCiphers } from "node:tls";
-import { isHostName, isIpv4, isIpv6 } from "../base/address.ts";
+import { formatEndpoint, isHostName, isIpv4, isIpv6, parseEndpoint } from "../base/address.ts";
 
 /** The syntax of a text option. */
 export interface Syntax {
@@ -23,6 +23,15 @@ export const HOST: Syntax = {
     return /^(\[.*\]|[^:]+):[0-9]+$/.test(text)
       ? { problem: "includes a port; give the host alone, and the port with announce-port" }
       : { problem: "is neither a host name nor an IP address" };
+  },
+};
+
+export const PEER_ADDRESS: Syntax = {
+  description: "host:port",
+  example: "10.0.0.4:16379",
+  parse: (text) => {
+    const parsed = parseEndpoint(text);
+    return parsed.ok ? formatEndpoint(parsed.endpoint) : parsed;
   },
 };
 

@@ -29,7 +29,13 @@ import {
 } from "../base/limits.ts";
 import type { PeerAddress } from "../base/ports.ts";
 import type { Syntax } from "./network-values.ts";
-import { HOST, TLS_CIPHERS, TLS_CIPHERSUITES, TLS_PROTOCOLS } from "./network-values.ts";
+import {
+  HOST,
+  PEER_ADDRESS,
+  TLS_CIPHERS,
+  TLS_CIPHERSUITES,
+  TLS_PROTOCOLS,
+} from "./network-values.ts";
 
 /** The headings under which help lists the options. */
 export const SECTIONS = [
@@ -613,7 +619,7 @@ export const OPTIONS = [
     min: 1,
     max: NODE_ID_MAX,
     meaning:
-      "ID of this node, required if --peers is set. The ID is stored in the data directory and cannot change.",
+      "ID of this node, required if --peers is set without --auto-join. The ID is stored in the data directory and cannot change.",
     danger: "Two nodes with the same ID break all guarantees.",
   },
   {
@@ -650,6 +656,29 @@ export const OPTIONS = [
       "Makes a node with an empty data directory wait for PAXOS.ADDNODE instead of bootstrapping a cluster. In --peers, list the running nodes and this node.",
     danger:
       "A node that has lost its data must join under a new ID, because it has forgotten its Paxos votes.",
+  },
+  {
+    name: "auto-join",
+    section: "Cluster",
+    kind: "secret",
+    placeholder: "addresses",
+    default: "",
+    bytesMax: 4_096,
+    meaning:
+      "Client addresses or redis:// URLs of the cluster, separated by commas. Replaces --node-id and --join. An empty node that may not bootstrap, or that --peers does not list, obtains a new ID there. A starting node that is not a member adds itself, and removes a lost member that has its --peer-address. The node logs in with its own password, or with the login in a URL.",
+    zero: "empty: an operator adds and removes nodes",
+    danger: "A removed node adds itself again when it restarts, so stop it after its removal.",
+  },
+  {
+    name: "peer-address",
+    section: "Cluster",
+    kind: "syntax",
+    syntax: PEER_ADDRESS,
+    placeholder: "address",
+    default: "",
+    meaning: "Address at which other nodes reach this node. Required with --auto-join.",
+    zero: "empty: this node's address in --peers",
+    danger: "Each node needs its own address. For an initial member, write it as in --peers.",
   },
   {
     name: "replicas",

@@ -52,6 +52,8 @@ export interface LogProgress {
   readonly role: Role;
   /** The log index of the next proposal. */
   readonly nextSlot: Slot;
+  /** The number of entries that this node knows to be committed, but does not have. */
+  readonly missingEntries: number;
   /** The monotonic time at which this node's lease as leader ends. */
   readonly leaseValidUntil: Millis;
   /** Returns the commit index of a member. Only the leader knows it for other nodes. */

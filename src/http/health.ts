@@ -37,3 +37,22 @@ export function readiness(
     text: `${what} no leader known to this node: an election is in progress, this node is cut off, or a majority of nodes is down`,
   };
 }
+
+export const READINESS_QUERY = {
+  type: "object",
+  properties: {
+    voting: {
+      type: "boolean",
+      description: "Also requires that the node has caught up and votes in its groups",
+    },
+  },
+} as const;
+
+/** The stricter readiness for orchestrators, which stop the next node as soon as this one is ready. */
+export function voting(
+  serving: Readiness,
+  node: Pick<ServerPort, "votingProblem"> | null,
+): Readiness {
+  const problem = serving.isReady ? (node?.votingProblem() ?? null) : null;
+  return problem === null ? serving : { isReady: false, text: problem };
+}

@@ -12,7 +12,7 @@ import { mayRun } from "../commands/unconfirmed-users.ts";
 import type { Settings } from "../config/settings.ts";
 import { VERSION } from "../config/version.ts";
 import { listenerOptions, secureListener, type ClientTls } from "../transport/tls.ts";
-import { readiness, type Phase } from "./health.ts";
+import { readiness, READINESS_QUERY, voting, type Phase } from "./health.ts";
 import * as answers from "./answers.ts";
 import { crossSiteProblem, hostProblem } from "./browser-guard.ts";
 import { answering, STARTING, type ServingNode } from "./command-client.ts";
@@ -216,16 +216,21 @@ export class HttpServer {
       { schema: { summary: "Liveness probe", response: answers.alive, ...OPEN } },
       async (_, reply) => reply.type("text/plain").send("ok\n"),
     );
-    routes.get(
+    routes.get<{ Querystring: { voting?: boolean } }>(
       "/readyz",
-      { schema: { summary: "Readiness probe", response: answers.ready, ...OPEN } },
-      async (_, reply) => {
-        const { isReady, text } = readiness(
-          this.#phase,
-          this.#serving?.server ?? null,
-          this.#wasReady,
-        );
-        this.#wasReady ||= isReady;
+      {
+        schema: {
+          summary: "Readiness probe",
+          querystring: READINESS_QUERY,
+          response: answers.ready,
+          ...OPEN,
+        },
+      },
+      async (request, reply) => {
+        const server = this.#serving?.server ?? null;
+        const serving = readiness(this.#phase, server, this.#wasReady);
+        this.#wasReady ||= serving.isReady;
+        const { isReady, text } = request.query.voting === true ? voting(serving, server) : serving;
         return reply
           .code(isReady ? 200 : 503)
           .header("cache-control", "no-store")

@@ -18,6 +18,7 @@ const NAMES = [
   "split-seed",
   "history-options",
   "history",
+  "node-ids",
 ] as const;
 
 export type DocumentName = (typeof NAMES)[number];

@@ -4,6 +4,7 @@ import {
   KEY_BYTES_MAX,
   LIST_ELEMENTS_MAX,
   LIST_SCANNED_MAX,
+  NODE_ID_MAX,
   SCRIPT_MESSAGES_BYTES_MAX,
   SCRIPT_MESSAGES_MAX,
   SCRIPT_REPLACED_BYTES_MAX,
@@ -15,6 +16,9 @@ import type { LockMode } from "./locks/lock-operation.ts";
 
 export const NOT_AN_INTEGER = errorReply("ERR value is not an integer or out of range");
 export const INCREMENT_OVERFLOW = errorReply("ERR increment or decrement would overflow");
+export const NO_NODE_ID_LEFT = errorReply(
+  `ERR the cluster has used all node IDs up to ${NODE_ID_MAX}; restore a backup into a new cluster`,
+);
 export const NO_SUCH_KEY = errorReply("ERR no such key");
 export const SAME_OBJECT = errorReply("ERR source and destination objects are the same");
 export const VALUE_TOO_LONG = limitReply(

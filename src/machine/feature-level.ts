@@ -139,6 +139,8 @@ export const FEATURES = {
   checkedFounding: 7,
 
   // Level 8.
+  /** Group 0 assigns IDs to new nodes, see `node-ids.ts`. */
+  newNodeIds: 8,
 } as const;
 
 /** The highest feature level that this build supports. */

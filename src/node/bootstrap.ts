@@ -22,7 +22,8 @@ const EMPTIED_FILE = "emptied.txt";
 
 /** Throws a {@link StartError} if the node must not open its directory. Changes nothing. */
 export function checkDirectory(configuration: Configuration): void {
-  const { directory, bootstrap, join: joins } = configuration;
+  const { directory, bootstrap } = configuration;
+  const joins = configuration.join || configuration.autoJoin !== "";
   const has = (name: string): boolean => existsSync(join(directory, name));
   if (has(EMPTIED_FILE)) {
     throw new StartError(
@@ -134,15 +135,19 @@ function markEmptied(configuration: Configuration, peer: NodeId, log: Logger): S
   return new StartError("folder-emptied", message);
 }
 
-function remedy({ directory }: Configuration): string {
-  return `Serving could grant a lock twice. If this is the original directory of this node, keep it: the other node belongs to a second or an earlier cluster, so stop that node and delete ${EMPTIED_FILE}. If the original directory is elsewhere, mount it or correct --dir. If it is lost, ${REPLACE}, after deleting ${directory}`;
+function remedy({ directory, autoJoin }: Configuration): string {
+  const replace = autoJoin === "" ? REPLACE : REJOIN;
+  return `Serving could grant a lock twice. If this is the original directory of this node, keep it: the other node belongs to a second or an earlier cluster, so stop that node and delete ${EMPTIED_FILE}. If the original directory is elsewhere, mount it or correct --dir. If it is lost, ${replace}, after deleting ${directory}`;
 }
 
 const REPLACE =
   "replace the node: start it with a new --node-id and --join yes, add it with PAXOS.ADDNODE and remove the old id with PAXOS.REMOVENODE";
 
-function forbidden({ directory, peers }: Configuration): StartError {
-  const lost = peers.length === 0 ? "" : ` If the data is lost, ${REPLACE}.`;
+const REJOIN = "start the node with --bootstrap no, so that it joins under a new id";
+
+function forbidden({ directory, peers, autoJoin }: Configuration): StartError {
+  const replace = autoJoin === "" ? REPLACE : `${REJOIN}, after deleting ${directory}`;
+  const lost = peers.length === 0 ? "" : ` If the data is lost, ${replace}.`;
   return new StartError(
     "bootstrap-forbidden",
     `the data directory ${directory} holds no data, and --bootstrap no forbids starting a new cluster. Check --dir and that the volume is mounted.${lost} For the first start of a new cluster, use --bootstrap yes`,

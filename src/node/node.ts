@@ -14,6 +14,7 @@ import { missingHeapMb, nodeStateBytesMax } from "../machine/state-bytes.ts";
 import { LockLog } from "../server/lock-log.ts";
 import { Server } from "../server/server.ts";
 import type { PeerListener } from "../transport/listener.ts";
+import type { AutoJoin } from "./auto-join.ts";
 import { checkDirectory } from "./bootstrap.ts";
 import { listenToAll, loadTls } from "./client-ports.ts";
 import { systemClock, systemScheduler } from "./clock.ts";
@@ -53,6 +54,7 @@ export async function startNode(
   configuration: Configuration,
   log: Logger,
   stdout: Writable,
+  autoJoin: AutoJoin | null = null,
 ): Promise<RunningNode> {
   const settings = new Settings(configuration);
   settings.onChange((values) => {
@@ -83,9 +85,11 @@ export async function startNode(
   let folder: DataFolder | null = null;
   let started: StartedCore;
   try {
+    // The HTTP port is open by now, so a node that waits for its ID passes liveness probes.
+    const opening = (await autoJoin?.beforeOpen()) ?? configuration;
     peerListener = await listenToPeers(configuration, log);
     // If a storage thread dies, no write can succeed until the process restarts, so the node stops.
-    folder = await openDataFolder(configuration, {
+    folder = await openDataFolder(opening, {
       onFatal: rejectStopped,
       onKill: (reason) => {
         log.fatal(reason);
@@ -93,7 +97,7 @@ export async function startNode(
     });
     const stateBytesMax = checkMemory(memory, folder, log);
     started = await startCore({
-      configuration,
+      configuration: autoJoin?.afterOpen(folder.meta) ?? configuration,
       log,
       folder,
       stateBytesMax,
@@ -155,6 +159,10 @@ export async function startNode(
     await sinks?.close();
     if (failure !== null) throw failure;
   };
+  // An empty initial member may have lost its data, so it must never add itself under its old ID.
+  if (transport !== null && !(bootstrap.isEmpty && meta.initialMembers !== "")) {
+    autoJoin?.becomeMember(core, transport).catch(rejectStopped);
+  }
   const traces = await openTraces(configuration, { meta, log });
   await serveClients({
     ...started,

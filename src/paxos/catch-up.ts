@@ -43,6 +43,11 @@ export class CatchUp {
     return this.#known > this.#log.chosen;
   }
 
+  /** The number of chosen entries that this node knows of, but does not have. */
+  get missingEntries(): number {
+    return Math.max(0, this.#known - this.#log.chosen);
+  }
+
   /** True when it is behind and gets on: seeking to lead now would only disturb who tells it. */
   get getsOn(): boolean {
     if (!this.behind) return false;

@@ -153,6 +153,10 @@ export class PaxosGroup {
     return this.#acceptor.promised;
   }
 
+  get missingEntries(): number {
+    return this.#catchUp.missingEntries;
+  }
+
   /** The commit index: all entries up to this one are chosen and have been emitted as `commit` effects. */
   get chosenSlot(): Slot {
     return this.#log.chosen;

@@ -1,8 +1,10 @@
 /** Implements `ServerPort`, through which commands such as INFO, CONFIG and CLIENT access the running node. */
 import { createHash, randomBytes, randomInt } from "node:crypto";
+import type { NodeId } from "../base/ids.ts";
 import { DATABASES } from "../base/limits.ts";
 import type { Clock } from "../base/ports.ts";
 import { clusterIdOf } from "../cluster/status.ts";
+import { Voting } from "../cluster/voting.ts";
 import { AclLog } from "../commands/acl-log.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import type { GroupStatistics, TenantUsage } from "../commands/statistics.ts";
@@ -24,7 +26,10 @@ export interface ServerPortOptions {
   readonly settings: Settings;
   readonly server: Server;
   readonly node: NodeCore;
-  readonly storage: { statistics(): { readonly commits: number; readonly totalCommitUs: number } };
+  readonly storage: {
+    statistics(): { readonly commits: number; readonly totalCommitUs: number };
+    peerStarts(): ReadonlyMap<NodeId, unknown>;
+  };
   readonly locks: LockPlans;
   readonly routes: ServerPort["routes"];
   readonly historyQueries: ServerPort["historyQueries"];
@@ -40,6 +45,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
   const wallMicroseconds = (): bigint =>
     BigInt(clock.wallMs()) * 1000n + BigInt(Math.floor((clock.monotonicMs() % 1) * 1000));
   const keyCounters = new KeyCounters(node.hosted);
+  const voting = new Voting(node);
   const locks = lockPort(node, {
     connection: (id) => server.connection(id),
     plans: options.locks,
@@ -61,6 +67,8 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
       server.masterNames.remember(db, name);
     },
     nodes: () => Math.max(1, node.members.length),
+    metNodes: () => options.storage.peerStarts().keys(),
+    votingProblem: () => voting.problem(),
     startedAtMs: clock.monotonicMs(),
     monotonicMs: () => clock.monotonicMs(),
     wallMicroseconds,

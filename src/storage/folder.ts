@@ -29,6 +29,7 @@ import {
   encodeFolderMeta,
   encodeLogHead,
   FOLDER_FORMAT,
+  JOIN_FILE,
   LMDB_FILE,
   LMDB_LOCK_FILE,
   LOG_ROW,
@@ -289,7 +290,7 @@ const NEW_DATA_FILE = `${DATA_FILE}.new`;
 
 /** Files of a folder besides the segments of its log. `paxlock local --nodes 1` creates `embedded-history` first. */
 const OWN_FILES = new RegExp(
-  `^(${DATA_FILE}(\\.new)?|${LMDB_FILE}|${LMDB_LOCK_FILE}|owner(-[0-9a-f]+|-next)?\\.(json|sock)(\\.new)?|embedded-history|lost\\+found)$`,
+  `^(${DATA_FILE}(\\.new)?|${LMDB_FILE}|${LMDB_LOCK_FILE}|owner(-[0-9a-f]+|-next)?\\.(json|sock)(\\.new)?|${JOIN_FILE}|embedded-history|lost\\+found)$`,
 );
 
 /** Rights of a file's owner, and of everybody else. */

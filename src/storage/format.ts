@@ -46,6 +46,8 @@ const CHECKPOINT_VERSION = 2;
 const CHECK_BYTES = 4;
 
 export const DATA_FILE = "state.plx";
+/** Exists while a new node waits for its ID, see `node/auto-join.ts`. */
+export const JOIN_FILE = "join-request";
 /** Files of formats 2 and 3. */
 export const LMDB_FILE = "data.mdb";
 export const LMDB_LOCK_FILE = "lock.mdb";

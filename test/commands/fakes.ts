@@ -80,6 +80,8 @@ export function fakeServer(
     sentinelAuth: true,
     rememberMasterName: () => undefined,
     nodes: () => 3,
+    metNodes: () => [2, 3],
+    votingProblem: () => null,
     history: () => ({ isOn: false, problem: "", bytes: 0, sinks: [] }),
     status: () => {
       throw new Error("commands ask the cluster for the status");

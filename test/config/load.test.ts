@@ -405,6 +405,14 @@ suite("config/load", (test) => {
         ["--replicas", "3", "--node-id", "1", "--peers", "1=a:1,2=b:2"],
         "replicas is 3, but peers lists 2 nodes; list at least 3 nodes, or remove replicas",
       ],
+      [
+        ["--peers", "1=a:1", "--auto-join", "a:2"],
+        "auto-join and peer-address must be set together",
+      ],
+      [
+        ["--peers", "1=a:1", "--auto-join", "a:2", "--peer-address", "a:1", "--node-id", "1"],
+        "auto-join replaces node-id and join; remove them",
+      ],
       [["--join", "yes"], "join has no effect without peers; set peers, or remove join"],
       [
         ["--peer-bind", "*:1"],

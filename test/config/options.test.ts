@@ -86,12 +86,15 @@ suite("config/options", (test) => {
 });
 
 const PEERS = ["--node-id", "1", "--peers", "1=a:1,2=b:2"];
+const AUTO_JOIN = ["--peers", "1=a:1,2=b:2", "--auto-join", "a:3", "--peer-address", "a:1"];
 const TLS = ["--peer-tls-cert", "c", "--peer-tls-key", "k", "--peer-tls-ca", "a"];
 
 /** What must be given beside an option that cannot stand alone. */
 const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
   ["peers", ["--node-id", "1"]],
   ["join", PEERS],
+  ["auto-join", AUTO_JOIN],
+  ["peer-address", AUTO_JOIN],
   ["replicas", [...PEERS, "--join", "yes"]],
   ["peer-bind", PEERS],
   ["peer-tls-cert", [...PEERS, ...TLS]],

@@ -5,6 +5,7 @@ export const INTERNAL_KINDS = [
   ...(["element-pop", "element-put-back", "script-exists", "guard", "move-step"] as const),
   ...(["lock-give-up", "lock-requests", "lock-ticket-slot", "lock-session-clear"] as const),
   ...(["map-change", "map-read", "placement-change", "cluster-nodes"] as const),
+  "new-node-id" as const,
   ...(["split-change", "split-seal", "split-found"] as const),
   ...(["history-options", "history-configure", "history-confirm", "history-action"] as const),
 ];

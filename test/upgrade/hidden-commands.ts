@@ -376,6 +376,12 @@ function history(log: Recorder): void {
   log.run(releasing("k", "a"), 1);
 }
 
+function nodeIds(log: Recorder): void {
+  for (const request of ["a", "b", "a"]) {
+    log.run({ kind: "new-node-id", requestId: request, above: 15, members: [1, 2, 15] });
+  }
+}
+
 function placement(log: Recorder): void {
   const note = { action: "replace node 3", reason: "it is unreachable" };
   const { text: slots } = slotOf("a");
@@ -435,4 +441,5 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "cluster-nodes", level: 6, run: clusterNodes },
   { name: "split", level: 7, run: split },
   { name: "history", level: 7, run: history },
+  { name: "node-ids", level: 8, run: nodeIds },
 ];

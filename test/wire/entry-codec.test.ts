@@ -18,7 +18,13 @@ import {
 import { golden, released } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
 import { truncations } from "./damage.ts";
-import { internalEntry, placementEntry, splitEntry, historyEntry } from "./internal-samples.ts";
+import {
+  internalEntry,
+  nodeIdEntry,
+  placementEntry,
+  splitEntry,
+  historyEntry,
+} from "./internal-samples.ts";
 import {
   chainedEntry,
   entry,
@@ -387,6 +393,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(splitEntry), bytes);
   });
 
+  test("the request for a node ID has its golden bytes", () => {
+    const bytes = golden("log-v2/new-node-id", () => encodeEntry(nodeIdEntry));
+
+    assert.equal(decodeEntry(bytes), nodeIdEntry);
+    assert.equal(encodeEntry(nodeIdEntry), bytes);
+  });
+
   test("history operations have their golden bytes", () => {
     const bytes = golden("log-v2/history", () => encodeEntry(historyEntry));
 
@@ -410,6 +423,7 @@ suite("wire/entry-codec", (test) => {
         commandEntry,
         transactionEntry,
         internalEntry,
+        nodeIdEntry,
         placementEntry,
         splitEntry,
         historyEntry,

@@ -126,6 +126,11 @@ export const splitEntry: Entry = {
   ],
 };
 
+export const nodeIdEntry: Entry = {
+  ...internalEntry,
+  operations: [{ kind: "new-node-id", requestId: "a1", above: 200, members: [1, 2, 130] }],
+};
+
 const historyFields = { id: "a1", cluster: "p", sinks: ["postgres://db/h", "stdout"] };
 const historyLimits = { renewals: true, keepMs: 7_776_000_000, bytesMax: 65_536 };
 

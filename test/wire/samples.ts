@@ -243,6 +243,7 @@ const fields: {
     ),
     note: recordOf({ action: text, reason: text }),
   },
+  "new-node-id": { requestId: text, above: startFields.node, members: nodeList },
   "split-seal": { version: row, closed: fc.array(row, { maxLength: 3 }) },
   "split-found": { seed: text },
   "history-options": { node: startFields.node, ...historyFields, keys: text },

@@ -32,6 +32,7 @@ import * as internal from "./internal.ts";
 import * as keys from "./keys.ts";
 import * as lockReads from "./lock-reads.ts";
 import * as locks from "./locks.ts";
+import * as nodeIds from "./node-ids.ts";
 import { oneOfProperties, recordOf } from "./record.ts";
 import * as scripts from "./scripts.ts";
 import * as split from "./split.ts";
@@ -125,6 +126,7 @@ const TABLE = {
   ...scripts,
   ...command,
   ...internal,
+  ...nodeIds,
   ...split,
   ...history,
   TRANSACTION,
