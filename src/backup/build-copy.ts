@@ -19,6 +19,8 @@ import { CopyError } from "./copy.ts";
 import { countContents } from "./count-contents.ts";
 import { GroupContents } from "./group-contents.ts";
 
+const NO_GROUP_0 = "the data of group 0 is missing";
+
 export interface CopySource {
   /** The id in the data directories. After a split, the id in the cluster map replaces it. */
   readonly clusterId: string;
@@ -39,7 +41,7 @@ export function buildCopy({ clusterId, foundingGroups, snapshots }: CopySource):
     .sort((a, b) => a.id - b.id)
     .map((snapshot) => new GroupContents(snapshot, foundingGroups));
   const [first] = all;
-  if (first?.head.id !== 0) throw new CopyError("the data of group 0 is missing");
+  if (first?.head.id !== 0) throw new CopyError(NO_GROUP_0);
   const map = decodeMap(first.documents.get("cluster-map") ?? "", foundingGroups);
   const groups = all.filter(({ head }) => belongsTo(map, head.id));
   const heads = groups.map(({ head }) => head);
@@ -68,6 +70,14 @@ export function buildCopy({ clusterId, foundingGroups, snapshots }: CopySource):
     longestLeaseMs: Math.max(0, ...[...contents.values()].map((one) => one.longestLeaseMs)),
     parts: parts.sort((a, b) => a.group - b.group),
   };
+}
+
+/** Returns the {@link ClusterCopy.clusterId} without reading all groups. Throws {@link CopyError}. */
+export function clusterIdOf({ clusterId, foundingGroups, snapshots }: CopySource): string {
+  const first = snapshots.find(({ id }) => id === 0);
+  if (first === undefined) throw new CopyError(NO_GROUP_0);
+  const { documents } = new GroupContents(first, foundingGroups);
+  return decodeMap(documents.get("cluster-map") ?? "", foundingGroups).origin?.cluster ?? clusterId;
 }
 
 /** The copy of group 0 may be older than the newest groups. */

@@ -18,6 +18,7 @@ import { EXPIRED_PER_ENTRY_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { Checkpoints } from "./checkpoints.ts";
 import type { Entry, OperationOrigin } from "./entry.ts";
+import { NO_ORIGINS } from "./entry.ts";
 import { SCRIPT_BODY_NEEDED } from "./error-replies.ts";
 import type { EventDemand, GroupEvent } from "./events.ts";
 import { Executor } from "./executor.ts";
@@ -105,6 +106,14 @@ export class Machine {
     const last = this.#state.lastProposal;
     if (last?.number !== proposal.after) return true;
     return last.node !== proposal.node || last.boot !== proposal.boot;
+  }
+
+  /** Returns the entry for an empty log value, with which a new leader fills a gap. It does not advance the time. */
+  gapEntry(): Entry {
+    const { entryBytesMax } = this.inspect;
+    const limit = this.level < FEATURES.keptStateBytesMax ? {} : { stateBytesMax: entryBytesMax };
+    const empty = { operations: [], proposal: null, origins: NO_ORIGINS };
+    return { level: 0, nowMs: this.nowMs, wallMs: 0, ...empty, ...limit };
   }
 
   /**

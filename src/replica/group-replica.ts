@@ -21,7 +21,6 @@ import type { ReplySink } from "../group/request.ts";
 import type { GroupSummary } from "../group/summary.ts";
 import type { Entry } from "../machine/entry.ts";
 import { NO_ORIGINS } from "../machine/entry.ts";
-import { FEATURES } from "../machine/feature-level.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { Effect } from "../paxos/effects.ts";
@@ -436,14 +435,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   }
 
   #decode(value: Uint8Array): Entry {
-    // A new leader fills gaps in the log with empty values, which have no operations and do not advance the time.
-    if (value.length === 0) {
-      const { nowMs, level } = this.#machine;
-      const { entryBytesMax } = this.#machine.inspect;
-      const limit = level < FEATURES.keptStateBytesMax ? {} : { stateBytesMax: entryBytesMax };
-      const empty = { operations: [], proposal: null, origins: NO_ORIGINS };
-      return { level: 0, nowMs, wallMs: 0, ...empty, ...limit };
-    }
+    if (value.length === 0) return this.#machine.gapEntry();
     const entry = decodeEntry(value);
     return present(entry, entry === null ? `a chosen value is no entry: ${entryFault(value)}` : "");
   }

@@ -158,6 +158,12 @@ function readOwner(file: string): OwnerRecord | null {
   }
 }
 
+/** Returns the id of the process that uses the directory, or null. It changes nothing in the directory. */
+export async function liveOwnerOf(directory: string): Promise<number | null> {
+  const owner = readOwner(join(directory, newestRecord(directory)));
+  return owner !== null && (await lives(directory, owner)) ? owner.pid : null;
+}
+
 async function refuseLiveOwner(directory: string, record: string): Promise<void> {
   const owner = readOwner(join(directory, record));
   if (owner === null || !(await lives(directory, owner))) return;

@@ -149,7 +149,7 @@ async function openOwned(options: StorageOptions): Promise<OpenFolder> {
     rmSync(newPath, { force: true });
     const opened = (state = openState(options));
     const values = opened.values();
-    const meta = check(values.get(META_ROW), options);
+    const meta = checkIdentity(values.get(META_ROW), options);
     const nameState = (): void => {
       opened.rename(path);
       syncFolder(directory);
@@ -206,7 +206,10 @@ function restrict(directory: string): void {
 }
 
 /** The identity of the folder. */
-function check(bytes: Uint8Array | undefined, options: StorageOptions): FolderMeta {
+export function checkIdentity(
+  bytes: Uint8Array | undefined,
+  options: Pick<StorageOptions, "directory" | "expect">,
+): FolderMeta {
   const { directory } = options;
   if (bytes === undefined) {
     throw notOurs(
@@ -235,7 +238,10 @@ function check(bytes: Uint8Array | undefined, options: StorageOptions): FolderMe
   return decoded.meta;
 }
 
-function checkExpected(meta: FolderMeta, { directory, expect = {} }: StorageOptions): void {
+function checkExpected(
+  meta: FolderMeta,
+  { directory, expect = {} }: Pick<StorageOptions, "directory" | "expect">,
+): void {
   const { clusterId = meta.clusterId, nodeId = meta.nodeId, groups = meta.groups } = expect;
   // A split changes the id in group 0, but not here. The node starts with the old or the new id.
   if (clusterId !== meta.clusterId && !isDescendantOf(clusterId, meta.clusterId)) {

@@ -30,6 +30,8 @@ import { corrupt, type StorageOpenError } from "./open-error.ts";
 import type { StateFile } from "./state-file.ts";
 import { StateDamage } from "./state-rows.ts";
 
+type ReadableFolder = Pick<OpenFolder, "directory" | "meta" | "state" | "values">;
+
 type Checkpoint = { readonly head: CheckpointHead; readonly meta: Uint8Array } | null;
 
 interface RecoveredGroup {
@@ -122,7 +124,7 @@ export interface Scan {
 }
 
 /** Reads everything but the rows. Throws {@link StorageOpenError} `corrupt`; changes nothing. */
-export function scan(folder: OpenFolder): Scan {
+export function scan(folder: ReadableFolder): Scan {
   const { state, meta, directory } = folder;
   const { boot, logHead, peers } = readFolderValues(folder);
   const groups = Array.from({ length: GROUPS_MAX }, (_, group) =>
@@ -178,7 +180,7 @@ function storedGroup(checkpoint: Checkpoint, dropped: DropMark | null): Recovere
 function readFolderValues({
   values,
   directory,
-}: OpenFolder): Pick<Scan, "boot" | "logHead" | "peers"> {
+}: ReadableFolder): Pick<Scan, "boot" | "logHead" | "peers"> {
   const read = <T>(row: number, place: string, decode: (bytes: Uint8Array) => T | null): T => {
     const bytes = values.get(row);
     const value = bytes === undefined ? null : decode(bytes);
@@ -194,7 +196,7 @@ function readFolderValues({
   return { boot, logHead: read(LOG_ROW, "the record of the log's extent", decodeLogHead), peers };
 }
 
-function readCheckpoint({ values, directory }: OpenFolder, group: GroupId): Checkpoint {
+function readCheckpoint({ values, directory }: ReadableFolder, group: GroupId): Checkpoint {
   const bytes = values.get(checkpointRow(group));
   if (bytes === undefined) return null;
   const checkpoint = decodeCheckpoint(bytes);
@@ -205,7 +207,7 @@ function readCheckpoint({ values, directory }: OpenFolder, group: GroupId): Chec
   return checkpoint;
 }
 
-function readDropMark({ values, directory }: OpenFolder, group: GroupId): DropMark | null {
+function readDropMark({ values, directory }: ReadableFolder, group: GroupId): DropMark | null {
   const bytes = values.get(dropRow(group));
   if (bytes === undefined) return null;
   const mark = decodeDropMark(bytes);

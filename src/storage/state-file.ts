@@ -110,6 +110,13 @@ export class StateFile {
     });
   }
 
+  /** Like {@link open}, for a caller that only reads and may lack write permission. */
+  static openReadOnly(path: string): StateFile {
+    return StateFile.#opened(path, "r", (state) => {
+      state.#read(null);
+    });
+  }
+
   static #opened(path: string, flags: string, prepare: (state: StateFile) => void): StateFile {
     const state = new StateFile(path, flags);
     try {

@@ -8,9 +8,8 @@
  * Blocks avoid one buffer per row. Those buffers would use more memory than the locks themselves, and would
  * live long enough to need a full garbage collection.
  */
-import type { ByteWriter } from "../base/bytes.ts";
-import { ByteReader } from "../base/bytes.ts";
-import type { RowWrite } from "../base/ports.ts";
+import { ByteReader, ByteWriter } from "../base/bytes.ts";
+import type { RowWrite, StoredRow } from "../base/ports.ts";
 
 /** Rows that are checked and read at once. */
 export const BLOCK_BYTES = 16 * 1024;
@@ -111,13 +110,33 @@ export class RowBlocks implements Iterable<RowWrite> {
 
   /** The bytes are views. */
   *[Symbol.iterator](): Generator<RowWrite> {
-    for (const { first, bytes } of this.finish()) {
-      const reader = new ByteReader(bytes);
-      for (let row = first; reader.remaining > 0;) {
-        row += reader.varint();
-        const size = reader.varint();
-        yield { row, bytes: size === 0 ? null : reader.bytes(size) };
-      }
+    yield* rowsOfBlocks(this.finish());
+  }
+}
+
+/** Decodes blocks. The bytes are views. A malformed block ends with a row that has no valid checksum. */
+export function* rowsOfBlocks(
+  blocks: Iterable<Pick<RowBlock, "first" | "bytes">>,
+): Generator<RowWrite> {
+  for (const { first, bytes } of blocks) {
+    const reader = new ByteReader(bytes);
+    for (let row = first; reader.remaining > 0 && !reader.failed();) {
+      row += reader.varint();
+      const size = reader.varint();
+      yield { row, bytes: size === 0 ? null : reader.bytes(size) };
     }
   }
+}
+
+/** Encodes rows, which must ascend by id, as one block whose first id counts from 0. */
+export function encodeBlock(rows: readonly StoredRow[]): Uint8Array {
+  const writer = new ByteWriter();
+  let last = 0;
+  for (const { row, bytes } of rows) {
+    writer.varint(row - last);
+    writer.varint(bytes.length);
+    writer.bytes(bytes);
+    last = row;
+  }
+  return writer.written();
 }

@@ -1,0 +1,176 @@
+/**
+ * Builds group snapshots from the stored data of a stopped node: each group's checkpoint, plus the log after it.
+ *
+ * The log does not say which entries were committed, so all accepted entries up to the first gap are applied. An entry
+ * that was never committed holds only requests whose outcome no client learned, and recovery never resumes this log.
+ */
+import { BugError } from "../base/assert.ts";
+import { ByteWriter } from "../base/bytes.ts";
+import type { GroupId, Slot, WallMillis } from "../base/ids.ts";
+import { WINDOW_SLOTS } from "../base/limits.ts";
+import type { AcceptedRecord, Recovery, RowWrite } from "../base/ports.ts";
+import type { Machine } from "../machine/machine.ts";
+import type { Member } from "../paxos/members.ts";
+import { decodeMembers, isMembersValue } from "../paxos/members.ts";
+import { decodeEntry, featureLevelOf } from "../wire/entry-codec.ts";
+import { RowBlocks } from "../wire/row-blocks.ts";
+import {
+  decodeGroupMeta,
+  decodeStateRow,
+  encodeGroupMeta,
+  encodeRows,
+} from "../wire/state-codec.ts";
+import type { GroupSnapshot } from "./copy.ts";
+import { CopyError } from "./copy.ts";
+import { checkLevel } from "./group-contents.ts";
+
+type Checkpoint = Pick<GroupSnapshot, "appliedSlot" | "meta" | "rows">;
+
+/** The accepted records of one group by log index. */
+type Log = ReadonlyMap<Slot, AcceptedRecord>;
+
+/**
+ * Returns a snapshot of each group that the node hosted. `obsolete` may list records that checkpoints have replaced,
+ * which serve only to date a snapshot. Throws {@link CopyError}, or the storage's error for damaged data.
+ */
+export function survivorSnapshots(
+  recovery: Recovery,
+  newMachine: (group: GroupId) => Machine,
+  obsolete: readonly AcceptedRecord[] = [],
+): GroupSnapshot[] {
+  const snapshots: GroupSnapshot[] = [];
+  let isAlone = true;
+  for (let id = 0; id < recovery.groups; id += 1) {
+    const log = new Map<Slot, AcceptedRecord>();
+    for (const record of obsolete) if (record.group === id) log.set(record.slot, record);
+    recovery.log(id, (record) => log.set(record.slot, record));
+    const stored = readCheckpoint(recovery, id);
+    const hasBegun = recovery.dropped(id) === null && (log.has(1) || recovery.promise(id) > 0);
+    if (stored === null && !hasBegun) continue;
+    const storedSlot = stored?.appliedSlot ?? 0;
+    let last = storedSlot;
+    while (log.has(last + 1)) last += 1;
+    const state =
+      stored !== null && last === storedSlot
+        ? stored
+        : replay(() => newMachine(id), { id, stored, log, last });
+    const hasOnlyItself = decodeGroupMeta(state.meta)?.members.length === 1;
+    const committed = hasOnlyItself ? last : committedThrough(log, storedSlot, state.appliedSlot);
+    snapshots.push({ id, ...state, wallMs: timeOf(log, committed, state.appliedSlot) });
+    isAlone &&= hasOnlyItself;
+  }
+  if (!isAlone) return snapshots;
+  // A single node misses no entry, so its idle groups are as recent as its busiest one.
+  const wallMs = Math.max(...snapshots.map((snapshot) => snapshot.wallMs));
+  return snapshots.map((snapshot) => ({ ...snapshot, wallMs }));
+}
+
+function readCheckpoint(recovery: Recovery, id: GroupId): Checkpoint | null {
+  const checkpoint = recovery.checkpoint(id);
+  if (checkpoint === null) return null;
+  const scratch = new ByteWriter();
+  const rows = new RowBlocks(scratch);
+  recovery.rows(id, (row, bytes) => {
+    rows.beginRow(row);
+    scratch.bytes(bytes);
+    rows.endRow();
+  });
+  return { appliedSlot: checkpoint.appliedSlot, meta: Uint8Array.from(checkpoint.meta), rows };
+}
+
+/** A leader proposes an entry only after its own entry one window earlier has been committed. */
+function committedThrough(log: Log, storedSlot: Slot, last: Slot): Slot {
+  for (let slot = last - WINDOW_SLOTS; slot > storedSlot; slot -= 1) {
+    if (log.get(slot)?.ballot === log.get(slot + WINDOW_SLOTS)?.ballot) return slot;
+  }
+  return storedSlot;
+}
+
+/**
+ * Returns the wall time of the last committed entry. A later entry proves nothing, because a deposed leader may have
+ * stamped it long after its successor took over. If the log has no committed entry, the oldest entry is used.
+ */
+function timeOf(log: Log, committed: Slot, last: Slot): WallMillis {
+  const slots = [...log.keys()].sort((a, b) => a - b);
+  const earlier = slots.filter((slot) => slot <= committed).reverse();
+  for (const slot of [...earlier, ...slots.filter((one) => one > committed && one <= last)]) {
+    const wallMs = decodeEntry(log.get(slot)?.value ?? new Uint8Array())?.wallMs ?? 0;
+    if (wallMs > 0) return wallMs;
+  }
+  return 0;
+}
+
+interface Replay {
+  readonly id: GroupId;
+  readonly stored: Checkpoint | null;
+  readonly log: Log;
+  /** The last log index to apply. The log has no gap before it. */
+  readonly last: Slot;
+}
+
+function replay(newMachine: () => Machine, job: Replay): Checkpoint {
+  const { id, stored, log, last } = job;
+  const machine = newMachine();
+  let members = stored === null ? [] : restore(machine, id, stored);
+  for (let slot = machine.appliedSlot + 1; slot <= last; slot += 1) {
+    const value = log.get(slot)?.value ?? new Uint8Array();
+    checkLevel(featureLevelOf(value));
+    const changed = isMembersValue(value) ? decodeMembers(value) : null;
+    const entry = value.length === 0 || changed !== null ? machine.gapEntry() : decodeEntry(value);
+    if (entry === null) throw new CopyError(`log index ${slot} of group ${id} cannot be read`);
+    try {
+      machine.apply(entry, slot);
+    } catch (thrown) {
+      if (!(thrown instanceof BugError)) throw thrown;
+      // Entries of different leaders may contradict each other if one of them was never committed.
+      return replay(newMachine, { ...job, last: slot - 1 });
+    }
+    if (changed === null) continue;
+    const before = members.length > 0 ? members : changed.filter(({ voter }) => voter);
+    machine.changeMembers(idsOf(before), idsOf(changed));
+    members = changed;
+  }
+  const { meta, changed, removed } = machine.checkpoints.take(Infinity);
+  const rows = merged(stored?.rows ?? [], encodeRows(changed, removed));
+  return {
+    appliedSlot: machine.appliedSlot,
+    meta: encodeGroupMeta({ machine: meta, members }),
+    rows: RowBlocks.of(rows, new ByteWriter()),
+  };
+}
+
+function idsOf(members: readonly Member[]): number[] {
+  return members.map(({ id }) => id);
+}
+
+/** Loads a checkpoint into a new machine, and returns its members. */
+function restore(machine: Machine, id: GroupId, stored: Checkpoint): readonly Member[] {
+  const damaged = (reason: string): CopyError =>
+    new CopyError(`the data of group ${id} is damaged: ${reason}`);
+  const meta = decodeGroupMeta(stored.meta);
+  if (meta === null) throw damaged("its metadata cannot be read");
+  checkLevel(meta.machine.level);
+  machine.checkpoints.restoreMeta(meta.machine);
+  for (const { row, bytes } of stored.rows) {
+    const decoded = bytes === null ? null : decodeStateRow(bytes);
+    if (decoded === null || !machine.checkpoints.restoreRow(decoded)) {
+      throw damaged(`row ${row} cannot be loaded`);
+    }
+  }
+  const fault = machine.checkpoints.finishRestore(stored.appliedSlot);
+  if (fault !== null) throw damaged(fault);
+  return meta.members;
+}
+
+/** Applies changes to rows. Both ascend by id, and so does the result. */
+function* merged(rows: Iterable<RowWrite>, changes: Iterable<RowWrite>): Generator<RowWrite> {
+  const iterator = rows[Symbol.iterator]();
+  let next = iterator.next();
+  for (const change of changes) {
+    for (; next.done !== true && next.value.row <= change.row; next = iterator.next()) {
+      if (next.value.row < change.row) yield next.value;
+    }
+    if (change.bytes !== null) yield change;
+  }
+  for (; next.done !== true; next = iterator.next()) yield next.value;
+}
