@@ -129,6 +129,7 @@ export class Checkpoints {
     keyspace.events.index = appliedSlot;
     keyspace.ownership.restored();
     keyspace.history.restored();
+    keyspace.recovery.restored();
     if (meta.stateBytesMax > 0) keyspace.limits.setEntryBytesMax(meta.stateBytesMax);
     if (rows.storedRows !== meta.storedRows) {
       return `${meta.storedRows} rows were written, ${rows.storedRows} are there`;

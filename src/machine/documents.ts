@@ -19,6 +19,7 @@ const NAMES = [
   "history-options",
   "history",
   "node-ids",
+  "recovery",
 ] as const;
 
 export type DocumentName = (typeof NAMES)[number];

@@ -381,3 +381,33 @@ export function overLimit(what: string, bytes: number, bytesMax: number): ErrorR
     `LIMIT ${what} of ${bytes} bytes is longer than the ${bytesMax} bytes this server takes`,
   );
 }
+
+// These two are limit errors, so that they roll back a script or transaction.
+
+export const SLOTS_LOADING = limitReply(
+  "TRYAGAIN the keys are being restored; if paxlock restore was interrupted, run it again",
+);
+
+export function slotsHeld(remainingMs: number): ErrorReply {
+  return limitReply(
+    `TRYAGAIN the keys were recovered, and are unavailable for another ${remainingMs} ms until all earlier leases have ended`,
+  );
+}
+
+export const GROUP_NOT_EMPTY = errorReply(
+  "ERR the cluster has data, and a restore never overwrites data; restore into a new cluster",
+);
+
+export const OTHER_RESTORE = errorReply(
+  "ERR the cluster contains part of a different backup; complete that restore, or start a new cluster",
+);
+
+export const RESTORE_NOT_BEGUN = errorReply("ERR this restore has not begun in the group");
+
+export const NOT_A_LOADED_RECORD = errorReply(
+  "ERR a restored record is invalid, or belongs to another group",
+);
+
+export const COPY_TOO_LARGE = errorReply(
+  "OOM the restored keys exceed the memory limit of the cluster; restart its nodes with more memory, and run the restore again",
+);

@@ -30,6 +30,7 @@ import type {
 import type { OperationHost } from "./operations/definition.ts";
 import { NO_TEXTS } from "./operations/fields.ts";
 import { applyOperation, databaseOf, isOverAllKeys, reportRead } from "./operations/table.ts";
+import { closedError } from "./recovery/closed-error.ts";
 import type { ReplyWindows } from "./reply-window.ts";
 import { escapeScriptReply } from "./result-encoding.ts";
 import { scriptNeeds } from "./results.ts";
@@ -125,6 +126,8 @@ export class Executor implements OperationHost {
   }
 
   #executeMetered(operation: Operation, sent = operation): Reply {
+    const closed = this.keyspace.recovery.isActive ? closedError(this.keyspace, operation) : null;
+    if (closed !== null) return closed;
     const payer = payerOf(operation);
     if (payer === null) return this.#apply(operation);
     return this.#tenantWork.run(payer, { operation, sent }, () => {
@@ -189,6 +192,7 @@ export class Executor implements OperationHost {
     else if (script.limitError !== null && !readOnly && level >= FEATURES.limitRollback) {
       outcome = { kind: "aborted", reply: scriptRolledBack(script.limitError) };
     }
+    if (script.closedError !== null) outcome = { kind: "aborted", reply: script.closedError };
     if (mayRetry || operation.confinedTo !== undefined) {
       outcome = withoutForeignKeys(outcome, script.foreignSlot);
     }

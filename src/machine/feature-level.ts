@@ -141,6 +141,8 @@ export const FEATURES = {
   // Level 8.
   /** Group 0 assigns IDs to new nodes, see `node-ids.ts`. */
   newNodeIds: 8,
+  /** A copy of a lost cluster can be loaded, with a token floor and a hold on the recovered slots. */
+  recovery: 8,
 } as const;
 
 /** The highest feature level that this build supports. */

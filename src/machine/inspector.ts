@@ -15,6 +15,7 @@ import type { OwnerVisitor, WaiterVisitor } from "./locks/wait-parties.ts";
 import { visitFronts, visitWaiting } from "./locks/wait-parties.ts";
 import type { MachineState } from "./machine-state.ts";
 import type { Ownership } from "./moves/ownership.ts";
+import type { RecoveryState } from "./recovery/recovery-state.ts";
 import type { TenantRecord } from "./tenants.ts";
 import { findTenant, tenantNames } from "./tenants.ts";
 import type { UserRecord } from "./users.ts";
@@ -116,7 +117,15 @@ export class Inspector {
    * the past while many keys expire at once.
    */
   nextDeadlineMs(): Millis | null {
-    return this.#keyspace.nextDeadlineMs();
+    const keyspace = this.#keyspace;
+    const deadlineMs = keyspace.nextDeadlineMs();
+    if (!keyspace.recovery.isActive) return deadlineMs;
+    const earliestMs = Math.min(deadlineMs ?? Infinity, keyspace.recovery.nextDeadlineMs);
+    return earliestMs === Infinity ? null : earliestMs;
+  }
+
+  get recovery(): RecoveryState {
+    return this.#keyspace.recovery;
   }
 
   get ownership(): Ownership {

@@ -132,6 +132,7 @@ export class Machine {
       return [];
     }
     this.#begin(entry);
+    this.#keyspace.recovery.expire();
     expireDue(this.#keyspace, this.#expiredPerEntryMax);
     this.#serveWaiters();
     const { operations, origins } = entry;

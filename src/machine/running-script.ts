@@ -20,6 +20,7 @@ import type { EvalOperation, Operation } from "./operation.ts";
 import type { OperationHost } from "./operations/definition.ts";
 import { applyOperation, isWrite, operationKeys, reportRead } from "./operations/table.ts";
 import type { MessageBudget } from "./message-budget.ts";
+import { closedError } from "./recovery/closed-error.ts";
 import { EVERY_SLOT } from "./results.ts";
 import type { DirectCommands, ScriptHost } from "./script/port.ts";
 import { isAffordableInDebt } from "./tenant-work.ts";
@@ -42,6 +43,8 @@ export class RunningScript implements ScriptHost, DirectCommands {
   foreignSlot: KeySlot | null = null;
   /** The first limit error that one of the script's commands returned, even if the script caught it. */
   limitError: ErrorReply | null = null;
+  /** Set if the script accessed a slot that a recovery has closed [R1]. The script must then be rolled back. */
+  closedError: ErrorReply | null = null;
 
   constructor(
     host: OperationHost & { readonly keyspace: Keyspace; readonly messages: MessageBudget },
@@ -186,7 +189,11 @@ export class RunningScript implements ScriptHost, DirectCommands {
 
   #owns(key: string): boolean {
     const isAllowed = this.#allowedSlots?.has(keySlot(this.#db, key)) !== false;
-    if (isAllowed && this.#keyspace.ownership.owns(this.#db, key)) return true;
+    const { ownership, recovery } = this.#keyspace;
+    if (isAllowed && ownership.owns(this.#db, key)) {
+      if (recovery.isActive) this.closedError ??= recovery.slotsError([keySlot(this.#db, key)]);
+      return this.closedError === null;
+    }
     this.foreignSlot ??= keySlot(this.#db, key);
     this.limitError ??= FOREIGN_KEY;
     return false;
@@ -199,7 +206,9 @@ export class RunningScript implements ScriptHost, DirectCommands {
   #run(operation: Operation): Reply {
     const keys = operationKeys(operation);
     for (const key of keys) if (!this.#owns(key)) return FOREIGN_KEY;
-    const { work } = this.#keyspace;
+    const { work, recovery } = this.#keyspace;
+    if (recovery.isActive) this.closedError ??= closedError(this.#keyspace, operation);
+    if (this.closedError !== null) return this.closedError;
     if (work.isForDebtor && !isAffordableInDebt(this.#keyspace, this.#db, { operation, keys })) {
       work.cutShort();
       return TOO_MUCH_WORK;

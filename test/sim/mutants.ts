@@ -793,8 +793,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a group lets a confined script touch any of its keys",
     file: "machine/running-script.ts",
-    find: "if (isAllowed && this.#keyspace.ownership.owns(this.#db, key)) return true;",
-    replace: "if (this.#keyspace.ownership.owns(this.#db, key)) return true;",
+    find: "if (isAllowed && ownership.owns(this.#db, key)) {",
+    replace: "if (ownership.owns(this.#db, key)) {",
     flags: SCRIPTS,
   },
   {

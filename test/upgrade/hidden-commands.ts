@@ -39,6 +39,7 @@ import {
   withOptions,
 } from "../machine/locks/lock-rig.ts";
 import { bodyOf, database, lock, scan } from "../machine/machine-fixture.ts";
+import { recoveryEntry } from "../wire/internal-samples.ts";
 import type { Recorder } from "./transcript.ts";
 
 export interface Scenario {
@@ -382,6 +383,14 @@ function nodeIds(log: Recorder): void {
   }
 }
 
+/** A restore, and a move that carries the hold to the second group. */
+function recovery(log: Recorder): void {
+  for (const operation of recoveryEntry.operations) log.run(operation);
+  log.run(asking("k", "a", asker(1)));
+  move(log, KeySlots.ALL);
+  log.run(asking("k", "a", asker(1)), 1);
+}
+
 function placement(log: Recorder): void {
   const note = { action: "replace node 3", reason: "it is unreachable" };
   const { text: slots } = slotOf("a");
@@ -442,4 +451,5 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "split", level: 7, run: split },
   { name: "history", level: 7, run: history },
   { name: "node-ids", level: 8, run: nodeIds },
+  { name: "recovery", level: 8, run: recovery },
 ];

@@ -21,6 +21,7 @@ import { truncations } from "./damage.ts";
 import {
   internalEntry,
   nodeIdEntry,
+  recoveryEntry,
   placementEntry,
   splitEntry,
   historyEntry,
@@ -407,6 +408,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(historyEntry), bytes);
   });
 
+  test("recovery operations have their golden bytes", () => {
+    const bytes = golden("log-v2/recovery", () => encodeEntry(recoveryEntry));
+
+    assert.equal(decodeEntry(bytes), recoveryEntry);
+    assert.equal(encodeEntry(recoveryEntry), bytes);
+  });
+
   test("a guard or transaction inside a guard is rejected", () => {
     const transaction = { kind: "transaction", watched: [], operations: [] } as const;
     for (const inner of [transaction, guarded({ kind: "map-read" }, { slot: 1 })]) {
@@ -427,6 +435,7 @@ suite("wire/entry-codec", (test) => {
         placementEntry,
         splitEntry,
         historyEntry,
+        recoveryEntry,
       ),
       new Set(kinds),
     );

@@ -7,6 +7,7 @@ import { changeMapOperation, placementOperation } from "../../src/machine/moves/
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import type { SplitEdit } from "../../src/machine/split/steps.ts";
 import { splitOperation } from "../../src/machine/split/steps.ts";
+import type { LoadedRecord } from "../../src/machine/recovery/fields.ts";
 
 const request = { session: "session", node: 2, boot: 3, request: 300 };
 const asker = { ...request, address: "10.0.0.1:4000" };
@@ -141,5 +142,42 @@ export const historyEntry: Entry = {
     { kind: "history-configure", version: 9, ...historyFields, keys: ["a*"], ...historyLimits },
     { kind: "history-confirm", stream: "a1-0-x", sink: "stdout", sequence: 300 },
     { kind: "history-action", detail: "PAXOS.GROUPS 2", actor: "10.0.0.1:5000 cli admin" },
+  ],
+};
+
+const holder = {
+  owner: "o",
+  ttlMs: 9_000,
+  permits: 2,
+  holds: 3,
+  delayMs: 50,
+  data: "d",
+  client: "",
+};
+
+/** One record of each type. */
+export const loadedRecords: readonly LoadedRecord[] = [
+  { type: "lock", db: 0, key: "a", value: "o", ttlMs: 9_000, client: "10.0.0.1:5000 app default" },
+  { type: "data", db: 1, key: "count", value: "7", ttlMs: 0 },
+  { type: "collection", db: 0, key: "h", content: "hash", texts: ["o", "1"], ttlMs: 9_000 },
+  { type: "holders", db: 0, key: "s", mode: "permits", limit: 5, holders: [holder] },
+  {
+    ...{ type: "options", db: 0, key: "s", limit: 5, policy: "priority" },
+    ...{ maxTtlMs: 60_000, delayMs: 10, maxWaiters: 4 },
+  },
+  { type: "user", name: "app", fields: ["state", "on"] },
+  { type: "tenant", name: "shop", fields: ["database", "34", "id", "0.0"] },
+  { type: "script", owner: 0, body: "{}" },
+];
+
+const floor = { tokenCounter: 2 ** 40, nextRow: 2 ** 30, lockVersion: 2 ** 41 };
+
+export const recoveryEntry: Entry = {
+  ...internalEntry,
+  operations: [
+    { kind: "recovery-step", id: "old@1f", step: { name: "begin", floor } },
+    { kind: "recovery-step", id: "old@1f", step: { name: "load", records: loadedRecords } },
+    { kind: "recovery-step", id: "old@1f", step: { name: "finish", holdMs: 5_000, records: [] } },
+    { kind: "recovery-read" },
   ],
 };

@@ -250,6 +250,27 @@ const fields: {
   "history-configure": { version: row, ...historyFields, keys: texts },
   "history-confirm": { stream: text, sink: text, sequence: row },
   "history-action": { detail: text, actor: text },
+  "recovery-step": {
+    id: text,
+    step: fc.oneof(
+      recordOf({
+        name: tag("begin"),
+        floor: recordOf({ tokenCounter: fc.nat(), nextRow: fc.nat(), lockVersion: fc.nat() }),
+      }),
+      recordOf({ name: tag("finish"), holdMs: fc.nat(), records: fc.constant([]) }),
+      recordOf({
+        name: tag("load"),
+        records: fc.array(
+          fc.oneof(
+            recordOf({ type: tag("lock"), ...keyFields, value: text, ttlMs: row, client: text }),
+            recordOf({ type: tag("user"), name: text, fields: texts }),
+          ),
+          { maxLength: 3 },
+        ),
+      }),
+    ),
+  },
+  "recovery-read": {},
   guard: {
     expected: fc.oneof(recordOf({ slot: row }), recordOf({ version: row })),
     operation: fc.oneof(

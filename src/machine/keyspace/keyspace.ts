@@ -32,6 +32,8 @@ import type { RecordedTenant } from "../history/event-bytes.ts";
 import { Outbox } from "../history/outbox.ts";
 import { Ownership } from "../moves/ownership.ts";
 import { ticketId } from "../locks/ticket-id.ts";
+import type { CounterFloor } from "../recovery/fields.ts";
+import { RecoveryState } from "../recovery/recovery-state.ts";
 import { COPY } from "../row-fields.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { markOf, NOT_STORED } from "../row-ledger.ts";
@@ -110,6 +112,7 @@ export class Keyspace implements KeyspacePort {
   readonly ownership: Ownership;
   readonly limits: WriteLimits;
   readonly votes: VoteTally = new VoteTally(this);
+  readonly recovery: RecoveryState = new RecoveryState(this);
   readonly #rows: RowLedger;
   /** The total size of all databases, kept as a running sum because every write checks it. */
   readonly #total = { bytes: 0 };
@@ -586,6 +589,13 @@ export class Keyspace implements KeyspacePort {
     this.#tokenEpoch = Math.max(this.#tokenEpoch, above);
     this.#tokenCounter = Math.max(this.#tokenCounter, other.tokenCounter);
     this.#rows.next = Math.max(this.#rows.next, other.nextRow);
+  }
+
+  /** [R2] Ensures that future tokens, row ids and lock versions are larger than any that a lost cluster has issued. */
+  raiseCounters({ tokenCounter, nextRow, lockVersion }: CounterFloor): void {
+    this.advanceCountersPast({ tokenEpoch: TOKEN_EPOCH_MAX, tokenCounter, nextRow });
+    if (lockVersion <= this.lockVersion) return;
+    this.ownership.change(this.level, { versionBase: lockVersion - this.events.index });
   }
 
   /** Adds up to `limit` rows to the hash slot index and returns their number. Indexing in steps avoids a long pause. */

@@ -147,6 +147,8 @@ function leave(keyspace: Keyspace, step: Leave): Reply {
   const { version, sent, outgoing, pausedUntilMs } = ownership.facts;
   if (outgoing !== null || nowMs < pausedUntilMs || to === ownership.group) return null;
   if (isStale(ownership, step.view)) return null;
+  // The keys of loading slots are incomplete, and the rest will be sent to this group.
+  if (keyspace.recovery.loading !== null) return null;
   // [X2]
   if (ownership.facts.seal?.closed.includes(to) === true) return null;
   const bytesBefore = keyspace.stateBytes;
@@ -166,6 +168,7 @@ function leave(keyspace: Keyspace, step: Leave): Reply {
     voteFence: fenceForPacket(keyspace),
     redlockQuorum: keyspace.votes.quorum || undefined,
     history: keyspace.history.version === 0 ? undefined : keyspace.history.settings,
+    holds: keyspace.recovery.holdsOf(slots),
     tenants: tenantNames(keyspace).map(
       (name) => [name, [...(findTenant(keyspace, name) ?? [])]] as const,
     ),

@@ -34,6 +34,7 @@ import * as lockReads from "./lock-reads.ts";
 import * as locks from "./locks.ts";
 import * as nodeIds from "./node-ids.ts";
 import { oneOfProperties, recordOf } from "./record.ts";
+import * as recovery from "./recovery.ts";
 import * as scripts from "./scripts.ts";
 import * as split from "./split.ts";
 import * as strings from "./strings.ts";
@@ -129,6 +130,7 @@ const TABLE = {
   ...nodeIds,
   ...split,
   ...history,
+  ...recovery,
   TRANSACTION,
   GUARD,
 };

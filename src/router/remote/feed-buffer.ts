@@ -45,12 +45,12 @@ export class FeedBuffer {
   readonly #since = new Map<EventKind, Slot>();
   #entries: BufferedEntry[] = [];
   #bytes = 0;
-  #ownershipVersion: number;
+  #ownership: GroupSummary["ownership"];
 
   constructor(summary: GroupSummary, kinds: Iterable<EventKind>) {
     this.summary = summary;
     this.start = summary.appliedSlot;
-    this.#ownershipVersion = summary.ownership.version;
+    this.#ownership = summary.ownership;
     for (const kind of kinds) this.startKind(kind);
   }
 
@@ -75,9 +75,12 @@ export class FeedBuffer {
       (event) => this.#since.has(event.kind) && (event.kind !== "wait-ended" || event.ticket !== 0),
     );
     const origins = this.#since.has("keys-read") ? allOrigins : [];
-    const hasMoved = summary.ownership.version !== this.#ownershipVersion;
+    const { version, versionBase } = summary.ownership;
+    // A recovery raises the lock versions without moving any slot.
+    const hasMoved =
+      version !== this.#ownership.version || versionBase !== this.#ownership.versionBase;
     if (events.length + origins.length === 0 && !hasMoved) return;
-    this.#ownershipVersion = summary.ownership.version;
+    this.#ownership = summary.ownership;
     const ownership = hasMoved ? feedOwnershipOf(summary) : null;
     let bytes = EVENT_BYTES + SMALL_BYTES * origins.length + (ownership?.slots.length ?? 0);
     for (const event of events) bytes += EVENT_BYTES + (eventField.size?.(event) ?? 0);

@@ -1,0 +1,43 @@
+/** Determines how long recovered slots must stay closed [R1]. */
+import type { Millis } from "../base/ids.ts";
+import { DEFAULT_USER, userOf } from "../commands/acl-user.ts";
+import type { ClusterCopy } from "./copy.ts";
+
+type Leases = Pick<ClusterCopy, "tenants" | "users" | "longestLeaseMs">;
+
+/** Matches an ACL key pattern that allows writes. */
+const WRITABLE_KEYS = /(?:^| )(?:%R?W)?~/;
+
+/** Returns the operator's time if there is one, and otherwise the longest possible lease or an error message. */
+export function holdFor(copy: Leases, givenMs: Millis | null): Millis | string {
+  if (givenMs !== null) return givenMs;
+  const reason = whyUnlimited(copy);
+  if (reason === null) return longestKnownLease(copy);
+  const seconds = Math.ceil(longestKnownLease(copy) / 1000);
+  const hint =
+    seconds === 0
+      ? "The copy contains no lease to go by. Example: --hold 60s"
+      : `Judging by the leases and limits in the copy, use at least --hold ${seconds}s`;
+  return `${reason}, so the longest lease is unknown. Pass --hold with the longest lease that any client uses. ${hint}`;
+}
+
+/** The longest lease that the copy contains or that a tenant's limit allows. */
+export function longestKnownLease({ tenants, longestLeaseMs }: Leases): Millis {
+  const limits = [...tenants.values()].map((fields) => Number(fields.get("lease") ?? 0));
+  return Math.ceil(Math.max(longestLeaseMs, ...limits));
+}
+
+/** Returns null if every client that can take a lock belongs to a tenant with a lease limit. */
+function whyUnlimited({ tenants, users }: Leases): string | null {
+  if (tenants.size === 0) return "leases are limited only for tenants";
+  for (const [name, fields] of tenants) {
+    if (!fields.has("lease")) return `tenant ${name} has no LEASE limit`;
+  }
+  const unlimited = [DEFAULT_USER, ...users.keys()].find((name) => {
+    const record = users.get(name);
+    if (record === undefined) return true;
+    const { isOn, tenant, access } = userOf(record);
+    return isOn && tenant === null && WRITABLE_KEYS.test(access.keys);
+  });
+  return unlimited === undefined ? null : `user ${unlimited} may take locks outside the tenants`;
+}

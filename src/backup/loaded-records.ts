@@ -1,0 +1,98 @@
+/**
+ * Selects what a recovery loads from the rows of a copy. It leaves out:
+ *
+ * - waiters, tickets, sessions and BIND holders, which belong to connections of the lost cluster;
+ * - Redlock votes and locks, whose majorities refer to the nodes of the lost cluster;
+ * - keys and holders that expire within the hold, because no client could ever see them.
+ */
+import type { Millis } from "../base/ids.ts";
+import { REDLOCK_LOCKS_DATABASE } from "../base/limits.ts";
+import type { ItemRow } from "../machine/keyspace/item.ts";
+import { isItemRow, NO_TOKEN_EPOCH } from "../machine/keyspace/item.ts";
+import type { HolderRow } from "../machine/locks/lock-rows.ts";
+import { isRedlockDatabase } from "../machine/namespace.ts";
+import type { LoadedKey } from "../machine/recovery/fields.ts";
+import { TTL_MS_MAX } from "../machine/recovery/fields.ts";
+import type { CopyPart } from "./copy.ts";
+
+type Part = Pick<CopyPart, "nowMs" | "rows">;
+
+/** The lock state of a key that its item does not hold. */
+interface LockState {
+  /** The limit of a semaphore. */
+  limit: number;
+  readonly holders: HolderRow[];
+}
+
+/** Yields the records of one part. Leases continue with the time that they had left in the copy. */
+export function* recordsOf(part: Part, holdMs: Millis): Generator<LoadedKey> {
+  const locks = lockStates(part);
+  /** Returns null for a deadline that passes within the hold. */
+  const ttlOf = (deadlineMs: Millis): Millis | null => {
+    if (deadlineMs === 0) return 0;
+    const leftMs = Math.min(Math.ceil(deadlineMs - part.nowMs), TTL_MS_MAX);
+    return leftMs > holdMs ? leftMs : null;
+  };
+  for (const row of part.rows()) {
+    if (row.kind === "session" || row.db === REDLOCK_LOCKS_DATABASE) continue;
+    if (row.kind === "lock") {
+      const { db, key, options } = row;
+      const { policy, ...numbers } = options;
+      const hasOptions = policy !== "fifo" || Object.values(numbers).some((value) => value !== 0);
+      if (hasOptions) yield { type: "options", db, key, ...options };
+    } else if (isItemRow(row) && !(isRedlockDatabase(row.db) && row.deadlineMs !== 0)) {
+      const record = recordOf(row, locks.size === 0 ? undefined : locks.get(nameOf(row)), ttlOf);
+      if (record !== null) yield record;
+    }
+  }
+}
+
+function recordOf(
+  row: ItemRow,
+  lock: LockState | undefined,
+  ttlOf: (deadlineMs: Millis) => Millis | null,
+): LoadedKey | null {
+  const { db, key } = row;
+  if (row.kind === "string" && lock !== undefined && lock.holders.length > 0) {
+    // A shared holder next to an exclusive one was suspended by an upgrade.
+    const exclusive = lock.holders.filter(({ mode }) => mode === "exclusive");
+    const rows = exclusive.length > 0 ? exclusive : lock.holders;
+    const mode = rows[0]?.mode ?? "exclusive";
+    const holders = rows.flatMap((holder) => {
+      const { permits, holds, delayMs, data, address: client } = holder;
+      const [owner, deadlineMs] =
+        mode === "exclusive" ? [row.value, row.deadlineMs] : [holder.owner, holder.deadlineMs];
+      const ttlMs = holder.bind || holder.provisional ? null : ttlOf(deadlineMs);
+      return ttlMs === null ? [] : [{ owner, ttlMs, permits, holds, delayMs, data, client }];
+    });
+    const limit = mode === "permits" ? lock.limit : 0;
+    return holders.length === 0 ? null : { type: "holders", db, key, mode, limit, holders };
+  }
+  const ttlMs = ttlOf(row.deadlineMs);
+  if (ttlMs === null) return null;
+  if (row.kind !== "string") {
+    return { type: "collection", db, key, content: row.type, texts: row.texts, ttlMs };
+  }
+  const { value, client } = row;
+  if (row.tokenEpoch === NO_TOKEN_EPOCH) return { type: "data", db, key, value, ttlMs };
+  return { type: "lock", db, key, value, ttlMs, client };
+}
+
+/** Collects the holder and lock rows by key, because they may come before or after their item. */
+function lockStates(part: Part): ReadonlyMap<string, LockState> {
+  const locks = new Map<string, LockState>();
+  const stateOf = (name: string): LockState => {
+    const state = locks.get(name) ?? { limit: 0, holders: [] };
+    locks.set(name, state);
+    return state;
+  };
+  for (const row of part.rows()) {
+    if (row.kind === "holder" && !row.auxiliary) stateOf(nameOf(row)).holders.push(row);
+    if (row.kind === "lock") stateOf(nameOf(row)).limit = row.options.limit || row.limit;
+  }
+  return locks;
+}
+
+function nameOf({ db, key }: { readonly db: number; readonly key: string }): string {
+  return `${db} ${key}`;
+}

@@ -1,0 +1,22 @@
+/** Decides which operations a recovery rejects [R1]. */
+import type { ErrorReply } from "../../base/reply.ts";
+import type { Keyspace } from "../keyspace/keyspace.ts";
+import type { Operation } from "../operation.ts";
+import { slotsOf } from "../operations/table.ts";
+
+/**
+ * Returns an error if the operation names a key in a loading or held slot, or lists the holders of such keys. No
+ * request is queued in those slots, so no operation without a key can be granted a lock there.
+ */
+export function closedError(keyspace: Keyspace, operation: Operation): ErrorReply | null {
+  const { recovery } = keyspace;
+  if (operation.kind === "lock-list") return recovery.databaseError(operation.db);
+  // A flush would remove part of the keys that are being loaded.
+  if (operation.kind === "flush" && recovery.loading !== null) {
+    return recovery.slotsError([recovery.loading.slots.first ?? 0]);
+  }
+  let error = recovery.slotsError(slotsOf(operation));
+  if (operation.kind !== "transaction") return error;
+  for (const part of operation.operations) error ??= closedError(keyspace, part);
+  return error;
+}
