@@ -28,7 +28,7 @@ export function statusText(view: ClusterView, layout: Layout | null = null): str
     "",
     ...table(nodeHead, nodes),
     "",
-    ...(view.featureLevel === null ? [] : [`  feature level in use: ${view.featureLevel}`, ""]),
+    ...settingLines(view),
     ...table(layout === null ? head : [...head, "state", "hash slots"], groups),
     "",
     ...(layout?.balance === undefined ? [] : balanceLines(layout.balance)),
@@ -45,6 +45,30 @@ export function statusJson(view: ClusterView, layout: Layout | null = null): str
   return `${JSON.stringify(layout === null ? view : { ...view, layout })}\n`;
 }
 
+function settingLines({ featureLevel, upgrade, preferredLeaders, groups }: ClusterView): string[] {
+  const supported =
+    upgrade === undefined ? "" : `, supported by all nodes: ${upgrade.supportedLevel}`;
+  const kept = groups.filter(({ handedOver }) => handedOver).map(({ group }) => group);
+  const lines = [
+    ...(featureLevel === null ? [] : [`feature level in use: ${featureLevel}${supported}`]),
+    ...(preferredLeaders === undefined
+      ? []
+      : [`preferred leaders: ${preferenceText(preferredLeaders)}`]),
+    ...(kept.length === 0 ? [] : [`leader chosen by PAXOS.HANDOVER: ${named("group", kept)}`]),
+  ];
+  return lines.length === 0 ? [] : [...lines.map((line) => `  ${line}`), ""];
+}
+
+/** `nodes 1, 2` or `zone east (node 3)`. */
+function preferenceText({ nodes, zones }: NonNullable<ClusterView["preferredLeaders"]>): string {
+  const listed = nodes.length === 0 ? "no nodes" : named("node", nodes);
+  return zones.length === 0 ? listed : `${named("zone", zones)} (${listed})`;
+}
+
+function named(noun: string, names: readonly (string | number)[]): string {
+  return `${noun}${names.length === 1 ? "" : "s"} ${names.join(", ")}`;
+}
+
 /** Of ranges and of tenants, a row names so many. */
 const NAMED_MAX = 3;
 
@@ -58,10 +82,10 @@ function slotCells(group: GroupSlots | undefined): string[] {
   // Tenants that were not moved by themselves have the slots of everybody.
   const apart = Object.entries(tenantSlots).filter(([, size]) => size !== slots);
   if (apart.length === 0) return [state, own];
-  const named = apart.map(([name, size]) => `tenant ${name} ${count(size)}`);
+  const shares = apart.map(([name, size]) => `tenant ${name} ${count(size)}`);
   return [
     state,
-    `${own}; ${apart.length > NAMED_MAX ? `${apart.length} tenants` : named.join(", ")}`,
+    `${own}; ${apart.length > NAMED_MAX ? `${apart.length} tenants` : shares.join(", ")}`,
   ];
 }
 

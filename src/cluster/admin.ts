@@ -11,6 +11,7 @@ import type { Reply } from "../base/reply.ts";
 import type { NodeId } from "../base/ids.ts";
 import { ADMIN_REQUESTS_MAX } from "../base/limits.ts";
 import { balanceReply } from "../commands/paxos-balance.ts";
+import { parsePrefer } from "../commands/paxos-prefer.ts";
 import { parseSplit } from "../commands/paxos-split.ts";
 import { statusReply } from "../commands/paxos-status.ts";
 import { FEATURES } from "../machine/feature-level.ts";
@@ -27,8 +28,11 @@ import { SPLIT_IN_PROGRESS } from "../machine/split/rules.ts";
 import { partOfNode } from "../machine/split/sides.ts";
 import type { Balancer } from "./balance/balancer.ts";
 import type { Drains } from "./drains.ts";
+import type { FeatureLevels } from "./feature-levels.ts";
 import type { LeadershipPolicy } from "./leadership-policy.ts";
+import { KEEP_GROUP } from "./manual-handovers.ts";
 import type { PlacementPolicy } from "./placement-policy.ts";
+import type { PreferencePolicy } from "./preference-policy.ts";
 import { RecentRemovals } from "./recent-removals.ts";
 import { SplitCommand } from "./split/split-command.ts";
 import type { AskNode } from "./split/survey.ts";
@@ -64,6 +68,8 @@ interface AdminParts {
   readonly placement: PlacementPolicy;
   readonly balancer: Balancer;
   readonly drains: Drains;
+  readonly levels: FeatureLevels;
+  readonly preference: PreferencePolicy;
 }
 
 function reject(text: string): Step {
@@ -76,11 +82,18 @@ export class Admin {
   readonly #placement: PlacementPolicy;
   readonly #balancer: Balancer;
   readonly #drains: Drains;
+  readonly #levels: FeatureLevels;
+  readonly #preference: PreferencePolicy;
   readonly #removals: RecentRemovals;
   readonly #tasks = new Map<number, Task>();
   #nextId = 1;
 
-  constructor(context: NodeContext, { leadership, placement, balancer, drains }: AdminParts) {
+  constructor(
+    context: NodeContext,
+    { leadership, placement, balancer, drains, ...parts }: AdminParts,
+  ) {
+    this.#levels = parts.levels;
+    this.#preference = parts.preference;
     this.#placement = placement;
     this.#context = context;
     this.#leadership = leadership;
@@ -130,6 +143,8 @@ export class Admin {
     if (task?.forwardedTo !== from) return;
     // The peer is not the leader. Retry on the next tick, when this node may know the new leader.
     if (causeOf(reply)?.type === "leader-changed") task.forwardedTo = 0;
+    // The client may use a new feature at once, so this node must have applied the confirmation too.
+    else if (task.name === "paxos.upgrade" && !isError(reply)) task.forwardedTo = 0;
     else this.#finish(task, isRepeatedRemoval(task, reply) ? OK : reply);
   }
 
@@ -186,6 +201,13 @@ export class Admin {
         return this.#statusOf(first === "" ? this.#context.self : Number(first), task);
       case "paxos.handover":
         return this.#handOver(task, Number(first), Number(second));
+      case KEEP_GROUP:
+        this.#leadership.manual.completed(Number(first), this.#context.self);
+        return OK;
+      case "paxos.prefer":
+        return this.#prefer(task);
+      case "paxos.upgrade":
+        return this.#confirmUpgrade(task);
       case "paxos.replicas":
         return this.#replicas(task, first === "" ? null : Number(first));
       case "paxos.balance":
@@ -228,7 +250,10 @@ export class Admin {
       );
     }
     // Without a replica, this node may not know yet that the leader has changed.
-    if (summary.leader === node && (hosted !== null || task.isStarted)) return OK;
+    if (summary.leader === node && (hosted !== null || task.isStarted)) {
+      this.#leadership.manual.completed(groupId, node);
+      return OK;
+    }
     if (task.isStarted) return WAIT;
     if (hosted?.isLeader !== true) return this.#forwardToLeader(task, group);
     if (this.#leadership.mayHaveJustStarted(node, hosted)) return WAIT;
@@ -239,6 +264,35 @@ export class Admin {
       );
     }
     return this.#markStarted(task, group);
+  }
+
+  #prefer(task: Task): Step {
+    if (task.isStarted) return WAIT;
+    if (!this.#isMember(this.#context.self)) return errors.NO_MEMBER;
+    const request = parsePrefer(task.args);
+    if (request.kind === "error") return request;
+    task.isStarted = this.#preference.request(request, {
+      context: onBehalfOf(task.sink),
+      resolve: (reply) => {
+        if (this.#tasks.has(task.id)) this.#finish(task, reply);
+      },
+    });
+    return WAIT;
+  }
+
+  /** The leader of group 0 logs the new level there, which ends the hold on the leaders of the other groups. */
+  #confirmUpgrade(task: Task): Step {
+    const { self, groups, outbound } = this.#context;
+    const { releaseLevel } = this.#context.catalog;
+    const group = this.#context.group(0);
+    if (!this.#isMember(self)) return errors.NO_MEMBER;
+    if (group.summary.level < releaseLevel) {
+      const error = task.isStarted ? null : this.#levels.confirmationError();
+      if (error !== null) return error;
+      if (group.hosted?.isLeader !== true) return this.#forwardToLeader(task, group);
+      outbound.hold.release(releaseLevel);
+    }
+    return this.#levels.raise(groups, releaseLevel) ? OK : this.#markStarted(task, group);
   }
 
   /** Sets the replica count, or returns it if `count` is null. */

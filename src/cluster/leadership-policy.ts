@@ -1,8 +1,8 @@
 /**
  * Decides when this node transfers the leadership of a group.
  *
- * Each group has a preferred leader, which spreads the leaders evenly over the nodes. A node that is shutting down or
- * has a failing disk transfers all its groups to other nodes.
+ * Each group has a preferred leader, which spreads the leaders evenly over the nodes that PAXOS.PREFER has named, or
+ * otherwise over all nodes. A node that is shutting down or has a failing disk transfers all its groups to other nodes.
  *
  * Groups return to their preferred leader one at a time (a _handback_). The preferred node must be caught up and must
  * have been connected for `steadyMs`. The current leader must also have led for `steadyMs`, because the preferred node
@@ -12,6 +12,8 @@
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
+import { isPreferred, preferenceOf } from "../machine/leader-preference.ts";
+import { ManualHandovers } from "./manual-handovers.ts";
 import { spreadLeaders } from "./spread-leaders.ts";
 
 /**
@@ -32,12 +34,19 @@ interface Handback {
 
 /** Returns a group's voters, rotated by the group id so that the preferred leader comes first. */
 function votersByPreference(group: HostedGroup): readonly NodeId[] {
-  const voters = group.summary.members.filter(({ voter }) => voter).map(({ id }) => id);
-  const first = group.id % Math.max(1, voters.length);
-  return [...voters.slice(first), ...voters.slice(0, first)];
+  return rotated(votersOf(group), group.id);
 }
 
-/** Returns the node that should lead a group, or 0 if the group has no voters. */
+function votersOf({ summary }: HostedGroup): readonly NodeId[] {
+  return summary.members.filter(({ voter }) => voter).map(({ id }) => id);
+}
+
+function rotated(nodes: readonly NodeId[], by: number): readonly NodeId[] {
+  const first = by % Math.max(1, nodes.length);
+  return [...nodes.slice(first), ...nodes.slice(0, first)];
+}
+
+/** Returns the node that should lead a group if the operator prefers none, or 0 if the group has no voters. */
 export function preferredLeader(group: HostedGroup): NodeId {
   return votersByPreference(group)[0] ?? 0;
 }
@@ -52,6 +61,7 @@ function lagOf({ summary, progress }: HostedGroup, node: NodeId): number {
 }
 
 export class LeadershipPolicy {
+  readonly manual: ManualHandovers;
   readonly #context: NodeContext;
   /** The tick at which each peer connected. */
   readonly #connectedSince = new Map<NodeId, number>();
@@ -61,6 +71,8 @@ export class LeadershipPolicy {
   /** For each group that this node leads, the tick at which this policy first saw it as the leader. */
   readonly #leaderSince = new Map<GroupId, number>();
   #lastHandbackTick = 0;
+  /** The version of the leader preference to which {@link #handbacks} refers. */
+  #preferenceVersion = 0;
   /** The tick at which this node's disk started failing, or null while the disk works. */
   #diskFailedTick: number | null = null;
   /** For each group, the log index whose commit proves that a majority can write without this node's disk. */
@@ -68,6 +80,7 @@ export class LeadershipPolicy {
 
   constructor(context: NodeContext) {
     this.#context = context;
+    this.manual = new ManualHandovers(context);
   }
 
   connected(peer: NodeId): void {
@@ -145,12 +158,54 @@ export class LeadershipPolicy {
     const spread = this.#spreadLeaders();
     for (const group of this.#context.hosted) {
       if (!group.leads || group.alone) continue;
-      const preferred = spread?.get(group.id) ?? preferredLeader(group);
-      if (!this.#isHandbackDue(group, preferred) || !group.handOver(preferred)) continue;
+      const targets = this.#handbackTargets(group, spread);
+      if (targets.length === 0) this.manual.settle(group.id);
+      if (this.manual.isKept(group)) continue;
+      if (!targets.some((node) => this.#isHandbackDue(group, node) && group.handOver(node)))
+        continue;
       this.#recordHandback(group.id);
       this.#context.wake(group.id);
       return;
     }
+  }
+
+  /** Lists the groups that this node keeps only because of PAXOS.HANDOVER. */
+  handedOverGroups(): readonly GroupId[] {
+    const kept = this.#context.hosted.filter((group) => this.manual.isKept(group));
+    const spread = kept.length === 0 ? null : this.#spreadLeaders();
+    return kept
+      .filter((group) => this.#handbackTargets(group, spread).length > 0)
+      .map(({ id }) => id);
+  }
+
+  /**
+   * Lists the nodes that should lead a group rather than this one, best first. The first choice depends only on
+   * replicated state, and a named node yields to no other. Nodes with different links thus cannot pass a group in a circle.
+   */
+  #handbackTargets(
+    group: HostedGroup,
+    spread: ReadonlyMap<GroupId, NodeId> | null,
+  ): readonly NodeId[] {
+    const { self, reports } = this.#context;
+    const named = this.#namedVoters(group);
+    const first = spread?.get(group.id) ?? named[0] ?? preferredLeader(group);
+    if (first === self) return [];
+    if (named.length === 0 || named.includes(self)) return [first];
+    const working = named.filter(
+      (node) => this.#connectedSince.has(node) && reports.diskFailureOf(node) === "",
+    );
+    if (working.length > 0) return [first, ...working];
+    return [preferredLeader(group)].filter((node) => node !== self);
+  }
+
+  /** Lists the voters that PAXOS.PREFER has named, best first. The groups of one node have different second choices. */
+  #namedVoters(group: HostedGroup): readonly NodeId[] {
+    const { map } = this.#context.routes;
+    const named = votersOf(group).filter((node) => isPreferred(map, group.id, node));
+    const [first, ...others] = rotated(named, group.id);
+    return first === undefined
+      ? []
+      : [first, ...rotated(others, Math.floor(group.id / named.length))];
   }
 
   /** With placement, rotating by the group id would give some nodes several busy groups and others none. */
@@ -165,6 +220,10 @@ export class LeadershipPolicy {
   }
 
   #trackLeadership(): void {
+    const { version } = preferenceOf(this.#context.routes.map);
+    // Transfers that followed an earlier preference say nothing about the stability of a node.
+    if (version !== this.#preferenceVersion) this.#handbacks.clear();
+    this.#preferenceVersion = version;
     for (const { id, leads } of this.#context.hosted) {
       if (!leads) this.#leaderSince.delete(id);
       else if (!this.#leaderSince.has(id)) this.#leaderSince.set(id, this.#context.tick);
@@ -197,7 +256,7 @@ export class LeadershipPolicy {
   #successors(group: HostedGroup): readonly NodeId[] {
     const { self, reports } = this.#context;
     const lag = (node: NodeId): number => (isCaughtUp(group, node) ? 0 : lagOf(group, node));
-    return votersByPreference(group)
+    return [...new Set([...this.#namedVoters(group), ...votersByPreference(group)])]
       .filter((node) => node !== self && this.#connectedSince.has(node))
       .filter((node) => !this.mayHaveJustStarted(node, group) && reports.diskFailureOf(node) === "")
       .sort((one, other) => lag(one) - lag(other));

@@ -1,5 +1,5 @@
 /** Builds the reply to PAXOS.STATUS from this node's view of the cluster. */
-import type { NodeId } from "../base/ids.ts";
+import type { GroupId, NodeId } from "../base/ids.ts";
 import type { GroupStatus, MemberNode, NodeStatus } from "../commands/paxos-status.ts";
 import { hostsOf, zoneOf } from "../machine/placement.ts";
 import { describeBallot } from "../paxos/ballot.ts";
@@ -11,7 +11,11 @@ export function clusterIdOf({ routes, options }: NodeContext): string {
   return routes.map.origin?.cluster ?? options.cluster ?? "";
 }
 
-export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatus {
+export function nodeStatus(
+  context: NodeContext,
+  startedAtMs: number,
+  handedOver: readonly GroupId[],
+): NodeStatus {
   const { self, members, groups, outbound, clock, options } = context;
   const { map } = context.routes;
   const { version = "", clients = { host: "", ports: new Map() } } = options;
@@ -21,7 +25,7 @@ export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatu
     connected: id === self || outbound.isConnected(id),
     ...linkProblem(context, id),
     voter,
-    featureLevel: supportedLevel(context, id),
+    ...levelsOf(context, id),
     ...(map.placement === undefined ? {} : { zone: zoneOf(map, id) }),
   }));
   const certificates = options.certificates?.() ?? [];
@@ -35,7 +39,11 @@ export function nodeStatus(context: NodeContext, startedAtMs: number): NodeStatu
     rescuesDefaultUser: options.rescuesDefaultUser ?? false,
     ...(certificates.length === 0 ? {} : { certificates }),
     nodes,
-    groups: groups.map((group) => groupStatus(context, group)),
+    groups: groups.map((group) => ({
+      ...groupStatus(context, group),
+      ...(handedOver.includes(group.id) ? { handedOver: true } : {}),
+    })),
+    ...(map.leaders === undefined ? {} : { preference: map.leaders }),
     ...(map.placement === undefined ? {} : { replicas: map.placement.replicas }),
   };
 }
@@ -45,10 +53,15 @@ function linkProblem({ outbound }: NodeContext, node: NodeId): Pick<MemberNode, 
   return problem === null ? {} : { problem };
 }
 
-/** Returns the highest feature level that a node supports, as sent in its handshake, or 0 if it is disconnected. */
-function supportedLevel({ self, catalog, outbound }: NodeContext, node: NodeId): number {
-  if (node === self) return catalog.supportedLevel;
-  return outbound.isConnected(node) ? outbound.featureLevelOf(node) : 0;
+function levelsOf(
+  { self, catalog, outbound }: NodeContext,
+  node: NodeId,
+): Pick<MemberNode, "featureLevel" | "heldLevel"> {
+  if (node !== self && !outbound.isConnected(node)) return { featureLevel: 0 };
+  const featureLevel = node === self ? catalog.releaseLevel : outbound.releaseLevelOf(node);
+  const hold = node === self ? outbound.hold.level : outbound.heldLevelOf(node);
+  const heldLevel = outbound.hold.levelUnder(hold, featureLevel);
+  return heldLevel < featureLevel ? { featureLevel, heldLevel } : { featureLevel };
 }
 
 function groupStatus({ self, clock, routes: { map } }: NodeContext, group: Group): GroupStatus {

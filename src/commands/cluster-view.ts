@@ -54,6 +54,8 @@ export interface ViewGroup {
   readonly members: readonly ViewMember[];
   /** The nodes that should vote in the group. Absent while placement is off. */
   readonly hosts?: readonly NodeId[];
+  /** Set if the leader keeps the group only because of PAXOS.HANDOVER. */
+  readonly handedOver?: boolean;
 }
 
 /** Under load a group decides some hundred slots between two reports of a node that is well. */
@@ -67,6 +69,13 @@ export interface ClusterView {
   readonly groups: readonly ViewGroup[];
   /** The feature level that all groups use; null if only nodes of version 0.1.0 answered. */
   readonly featureLevel: number | null;
+  /** Present while `--hold-feature-level` holds back an upgrade. `supportedLevel` is the level that all nodes support. */
+  readonly upgrade?: { readonly supportedLevel: number; readonly heldBy: readonly NodeId[] };
+  /** Absent if all nodes are equally preferred. `nodes` includes the nodes of the zones. */
+  readonly preferredLeaders?: {
+    readonly nodes: readonly NodeId[];
+    readonly zones: readonly string[];
+  };
   /** True when nodes differ in version or feature level. That is normal during a rolling upgrade. */
   readonly mixed: boolean;
   /** Changes of members that are not through in every group, one sentence each. */
@@ -105,12 +114,15 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       ...(status?.certificates === undefined ? {} : { certificates: status.certificates }),
     };
   });
+  const upgrade = heldUpgrade(statuses, nodes);
   return {
     cluster: asked.cluster,
     asked: asked.node,
     nodes,
     groups,
     featureLevel: levelInUse(statuses, groups),
+    ...(upgrade === null ? {} : { upgrade }),
+    ...preferredLeaders(statuses),
     mixed:
       differ(nodes.map((each) => each.version)) || differ(nodes.map((each) => each.featureLevel)),
     changes: memberChanges(asked.nodes, groups),
@@ -122,6 +134,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
             `node ${node} runs with --rescue-default-user, so the default user has all permissions there; restart it without the option`,
         ),
       ...certificateWarnings(nodes),
+      ...(upgrade === null ? [] : [upgradeWarning(upgrade, nodes)]),
     ],
     problems: [
       ...nodeProblems(nodes),
@@ -130,6 +143,39 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       ...behindProblems(nodes, groups),
     ],
   };
+}
+
+type HeldUpgrade = NonNullable<ClusterView["upgrade"]>;
+
+function heldUpgrade(
+  statuses: readonly NodeStatus[],
+  nodes: readonly ViewNode[],
+): HeldUpgrade | null {
+  const heldBy = statuses
+    .filter((status) =>
+      status.nodes.some((each) => each.node === status.node && each.heldLevel !== undefined),
+    )
+    .map(({ node }) => node)
+    .sort((a, b) => a - b);
+  const supportedLevel = Math.min(...nodes.map(({ featureLevel }) => featureLevel ?? Infinity));
+  return heldBy.length === 0 ? null : { supportedLevel, heldBy };
+}
+
+function upgradeWarning(
+  { heldBy, supportedLevel }: HeldUpgrade,
+  nodes: readonly ViewNode[],
+): string {
+  const isReady = nodes.every(({ featureLevel }) => featureLevel === supportedLevel);
+  const held = `held by ${heldBy.length === 1 ? "node" : "nodes"} ${heldBy.join(", ")}`;
+  const when = isReady ? "" : " once all nodes run the new release";
+  return `an upgrade awaits confirmation (${held}); run PAXOS.UPGRADE CONFIRM${when}, or roll back`;
+}
+
+/** A follower may not have applied the latest change yet. */
+function preferredLeaders(statuses: readonly NodeStatus[]): Pick<ClusterView, "preferredLeaders"> {
+  const known = statuses.flatMap(({ preference }) => preference ?? []);
+  const { nodes = [], zones = [] } = known.sort((a, b) => b.version - a.version)[0] ?? {};
+  return nodes.length + zones.length === 0 ? {} : { preferredLeaders: { nodes, zones } };
 }
 
 /** An expired certificate is not a problem by itself: open connections stay, and a file may list an unused authority. */
@@ -207,6 +253,7 @@ function viewGroup(group: GroupId, statuses: readonly NodeStatus[]): ViewGroup {
     appliedSlot: status.appliedSlot,
     leaseMs: leads(newest) ? status.leaseMs : null,
     refusesWrites: status.refusesWrites,
+    ...(status.handedOver === true ? { handedOver: true } : {}),
     members: status.members.map(({ node, voter, chosenSlot }) => {
       const own =
         said.find((each) => each.node === node && each.status.hosted !== false)?.status

@@ -9,6 +9,7 @@ import type { LinkProblem } from "../base/ports.ts";
 import type { MapReply, Reply } from "../base/reply.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
 import { CERTIFICATE_OPTIONS, CERTIFICATE_STATES } from "../base/tls-settings.ts";
+import type { LeaderPreference } from "../machine/cluster-map.ts";
 
 /** The cluster as one node sees it. */
 export interface NodeStatus {
@@ -30,6 +31,8 @@ export interface NodeStatus {
   readonly groups: readonly GroupStatus[];
   /** The replica count. Absent while placement is off, like `zone`, `hosts` and `hosted`. */
   readonly replicas?: number;
+  /** Absent until PAXOS.PREFER has first been used. */
+  readonly preference?: LeaderPreference;
   /** Absent if the node does not use TLS. */
   readonly certificates?: readonly CertificateStatus[];
 }
@@ -55,6 +58,8 @@ export interface MemberNode {
   readonly zone?: string;
   /** The highest feature level that the member supports; 0 without a link, and in replies of version 0.1.0. */
   readonly featureLevel: number;
+  /** The lower level at which the member holds the cluster until an upgrade is confirmed. */
+  readonly heldLevel?: number;
 }
 
 /** One group as one node sees it. */
@@ -81,6 +86,8 @@ export interface GroupStatus {
   readonly hosts?: readonly NodeId[];
   /** False if the node has no replica. It then reports the role `follower` and the log indexes of the leader. */
   readonly hosted?: boolean;
+  /** Set by a leader that keeps the group only because of PAXOS.HANDOVER. */
+  readonly handedOver?: boolean;
 }
 
 /** A member of one group. */
@@ -108,6 +115,7 @@ export function statusReply(status: NodeStatus): Reply {
     ["groups", status.groups.map(groupReply)],
     ["rescue-default-user", status.rescuesDefaultUser ? 1 : 0],
     ...optional("replicas", status.replicas),
+    ...optional("preferred-leaders", status.preference && map(Object.entries(status.preference))),
     ...optional("certificates", status.certificates?.map(certificateReply)),
   ]);
 }
@@ -124,7 +132,7 @@ function certificateReply(certificate: CertificateStatus): Reply {
 }
 
 function nodeReply(member: MemberNode): Reply {
-  const { node, address, connected, voter, featureLevel, zone, problem } = member;
+  const { node, address, connected, voter, featureLevel, heldLevel, zone, problem } = member;
   return map([
     ["node", node],
     ["address", address],
@@ -132,6 +140,7 @@ function nodeReply(member: MemberNode): Reply {
     ["voter", voter ? 1 : 0],
     ["feature-level", featureLevel],
     ...optional("zone", zone),
+    ...optional("held-level", heldLevel),
     ...optional("rejected", problem && Number(problem.rejected)),
     ...optional("rejection-code", problem?.code),
     ...optional("reason", problem?.reason),
@@ -162,6 +171,7 @@ function groupReply(group: GroupStatus): Reply {
     ["feature-level", group.featureLevel],
     ...optional("hosts", group.hosts),
     ...optional("hosted", group.hosted === undefined ? undefined : Number(group.hosted)),
+    ...optional("handed-over", group.handedOver === true ? 1 : undefined),
   ]);
 }
 
@@ -182,6 +192,7 @@ export function readStatus(reply: unknown): NodeStatus | null {
   if (fields === null) return null;
   const nodes = itemsOf(fields.get("nodes"), readNode);
   const groups = itemsOf(fields.get("groups"), readGroup);
+  const preference = fieldsOf(fields.get("preferred-leaders"));
   const certificates = itemsOf(fields.get("certificates"), readCertificate);
   const node = fields.get("node");
   if (nodes === null || groups === null || !isCount(node)) return null;
@@ -197,6 +208,15 @@ export function readStatus(reply: unknown): NodeStatus | null {
     groups,
     ...(fields.has("replicas") ? { replicas: count(fields.get("replicas")) } : {}),
     ...(certificates === null ? {} : { certificates }),
+    ...(preference === null ? {} : { preference: readPreference(preference) }),
+  };
+}
+
+function readPreference(fields: ReadonlyMap<unknown, unknown>): LeaderPreference {
+  return {
+    version: count(fields.get("version")),
+    nodes: itemsOf(fields.get("nodes"), count) ?? [],
+    zones: itemsOf(fields.get("zones"), text) ?? [],
   };
 }
 
@@ -242,6 +262,7 @@ function readNode(reply: unknown): MemberNode | null {
     voter: fields.get("voter") === 1,
     featureLevel: count(fields.get("feature-level")),
     ...(fields.has("zone") ? { zone: text(fields.get("zone")) } : {}),
+    ...(fields.has("held-level") ? { heldLevel: count(fields.get("held-level")) } : {}),
     ...(fields.has("rejected") ? { problem } : {}),
   };
 }
@@ -269,6 +290,7 @@ function readGroup(reply: unknown): GroupStatus | null {
     featureLevel: count(fields.get("feature-level")),
     members,
     ...(hosts === null ? {} : { hosts, hosted: fields.get("hosted") === 1 }),
+    ...(fields.get("handed-over") === 1 ? { handedOver: true } : {}),
   };
 }
 

@@ -1,5 +1,5 @@
 /**
- * PAXOS.STATUS, PAXOS.HEALTH, PAXOS.HANDOVER, PAXOS.REPLICAS, PAXOS.ADDNODE and PAXOS.REMOVENODE.
+ * PAXOS.STATUS, PAXOS.HEALTH, PAXOS.HANDOVER, PAXOS.UPGRADE, PAXOS.REPLICAS, PAXOS.ADDNODE and PAXOS.REMOVENODE.
  *
  * This file validates the arguments, and `cluster/admin.ts` executes the commands.
  */
@@ -8,13 +8,15 @@ import { GROUPS_MAX, NODE_ID_MAX } from "../base/limits.ts";
 import { REPLICA_COUNTS } from "../base/replica-counts.ts";
 import { OK, type ErrorReply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
-import { parseInteger } from "./arguments.ts";
+import { isWord, parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import { newIdSpec } from "./paxos-new-id.ts";
+import { preferSpec } from "./paxos-prefer.ts";
 import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import { requiredGroups } from "./server-state.ts";
 import type { CommandSpec } from "./spec.ts";
+import { token } from "./spec.ts";
 
 /** Returns an error if the text is not a valid node id, or null. */
 function nodeIdError(text: string): ErrorReply | null {
@@ -98,10 +100,26 @@ export const paxosSpecs: readonly CommandSpec[] = [
     name: "paxos.handover",
     arity: 3,
     summary:
-      "Transfers the leadership of a group to another node without waiting for an election timeout",
+      "Transfers the leadership of a group to another node without waiting for an election timeout. The group stays there until its next change of leader, or until PAXOS.PREFER",
     arguments: [{ name: "group", type: "integer" }, NODE_ID],
     plan: (args, _session, server) =>
       planUnless(groupError(args[1] ?? "", server.groups) ?? nodeIdError(args[2] ?? ""), args),
+  },
+  preferSpec,
+  {
+    ...shape,
+    name: "paxos.upgrade",
+    arity: -1,
+    summary:
+      "Confirms an upgrade that --hold-feature-level holds back, and raises all groups to the new feature level. This cannot be undone",
+    complexity: "O(N) in the number of groups",
+    since: "0.5.0",
+    level: FEATURES.upgradeCommand,
+    arguments: [token("CONFIRM")],
+    plan: (args) => {
+      const isValid = args.length === 2 && isWord(args[1] ?? "", "confirm");
+      return planUnless(isValid ? null : errors.UPGRADE_USAGE, args);
+    },
   },
   {
     ...shape,

@@ -27,6 +27,7 @@ import {
   VALUE_BYTES_MAX,
   CLUSTER_ID_LENGTH_MAX,
 } from "../base/limits.ts";
+import { FEATURE_LEVEL } from "../machine/feature-level.ts";
 import type { PeerAddress } from "../base/ports.ts";
 import type { Syntax } from "./network-values.ts";
 import {
@@ -702,9 +703,22 @@ export const OPTIONS = [
     default: "",
     lengthMax: 64,
     meaning:
-      "The node's failure domain, such as a rack. Placement spreads each group's replicas across zones.",
+      "The node's failure domain, such as a rack. Placement spreads each group's replicas across zones, and PAXOS.PREFER can choose the zone of the leaders.",
     zero: "empty: the node shares a zone with no other node",
     danger: "Use at least three zones.",
+  },
+  {
+    name: "hold-feature-level",
+    section: "Cluster",
+    kind: "integer",
+    placeholder: "level",
+    default: 0,
+    min: 0,
+    max: FEATURE_LEVEL - 1,
+    meaning:
+      "Keeps the cluster at this feature level until PAXOS.UPGRADE CONFIRM, so that an upgrade can be rolled back. Use the level that paxlock status shows before the upgrade.",
+    zero: "the level rises as soon as all nodes are upgraded",
+    danger: "Features of higher levels are unavailable until you confirm.",
   },
   {
     name: "bootstrap",

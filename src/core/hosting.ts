@@ -80,7 +80,7 @@ export class Hosting {
     const slot = Math.max(oldest, message.kind === "heartbeat" ? message.chosen : 0);
     this.#replica.fetchSnapshot(from, slot, {
       id: group,
-      machine: { appliedSlot: oldest - 1, featureLevel: catalog.supportedLevel },
+      machine: { appliedSlot: oldest - 1, featureLevel: catalog.releaseLevel },
       requiredMember: self,
       pauseApplying: () => undefined,
       resumeApplying: () => undefined,

@@ -24,6 +24,7 @@ import { Balancer } from "../cluster/balance/balancer.ts";
 import { BareMajority } from "../cluster/bare-majority.ts";
 import { Deadlocks } from "../cluster/deadlocks.ts";
 import { Drains } from "../cluster/drains.ts";
+import { FeatureLevels } from "../cluster/feature-levels.ts";
 import { Exporter } from "../cluster/history/exporter.ts";
 import { LeadershipPolicy } from "../cluster/leadership-policy.ts";
 import { LostNodes } from "../cluster/lost-nodes.ts";
@@ -32,6 +33,7 @@ import { groupBytesMax } from "../cluster/memory-limit.ts";
 import { Mover } from "../cluster/mover.ts";
 import { Outages } from "../cluster/outages.ts";
 import { PlacementPolicy } from "../cluster/placement-policy.ts";
+import { PreferencePolicy } from "../cluster/preference-policy.ts";
 import { RedlockWatch } from "../cluster/redlock-watch.ts";
 import { SplitPolicy } from "../cluster/split/split-policy.ts";
 import { nodeStatus } from "../cluster/status.ts";
@@ -48,6 +50,7 @@ import type { ReplicaPort } from "../group/ports.ts";
 import { Subscriptions } from "../group/subscriptions.ts";
 import type { Timings } from "../group/timings.ts";
 import { DEFAULT_TIMINGS } from "../group/timings.ts";
+import { UpgradeHold } from "../group/upgrade-hold.ts";
 import type { ForeignPart } from "../machine/cluster-map.ts";
 import type { Member } from "../paxos/members.ts";
 import type { AbsentGroup, Ended, RecoveredGroup, ReplicaHooks } from "../replica/options.ts";
@@ -137,6 +140,8 @@ export class NodeCore implements NodeContext {
   readonly #memberships: MembershipPolicy;
   readonly #bareMajority = new BareMajority(this);
   readonly #placement: PlacementPolicy;
+  readonly #levels = new FeatureLevels(this);
+  readonly #preference = new PreferencePolicy(this, this.#levels);
   readonly #drains = new Drains(this, this.balancer);
   readonly #splits = new SplitPolicy(this);
   readonly #mover: Mover;
@@ -162,7 +167,12 @@ export class NodeCore implements NodeContext {
         this.history.recordAction(`balancer: ${event.action} (${event.reason})`, "");
       options.onEvent?.(event);
     };
-    this.outbound = new Outbound(options.transport, (to, messages) => this.#dropped(to, messages));
+    const hold = new UpgradeHold(options.heldLevel ?? 0, () =>
+      this.#groups.reduce((level, { summary }) => Math.max(level, summary.level), 0),
+    );
+    this.outbound = new Outbound(options.transport, hold, (to, messages) =>
+      this.#dropped(to, messages),
+    );
     this.replica = new Replica(this, options, this.#replicaHooks());
     this.hosted = this.replica.groups;
     this.catalog = this.replica.catalog;
@@ -177,6 +187,8 @@ export class NodeCore implements NodeContext {
       placement: this.#placement,
       balancer: this.balancer,
       drains: this.#drains,
+      levels: this.#levels,
+      preference: this.#preference,
     });
     this.broadcast = new Broadcast(this, options.onPublished ?? (() => undefined));
     this.subscriptions = new SubscriptionQueries(
@@ -307,7 +319,7 @@ export class NodeCore implements NodeContext {
   }
 
   status(): NodeStatus {
-    return nodeStatus(this, this.#startedAtMs);
+    return nodeStatus(this, this.#startedAtMs, this.#leadership.handedOverGroups());
   }
 
   // ── start and stop ────────────────────────────────────────────────────────────────────────────
@@ -482,6 +494,7 @@ export class NodeCore implements NodeContext {
     this.#drains.run();
     this.#bareMajority.run();
     this.#memberships.run();
+    this.#preference.run();
     this.#leadership.giveBack();
   }
 

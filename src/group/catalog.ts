@@ -17,8 +17,10 @@ export interface Catalog {
   readonly scriptGeneration: object;
   /** The number of groups with which the cluster was bootstrapped. */
   readonly foundingGroups: number;
-  /** The highest feature level that this node supports. */
+  /** The highest feature level that this node may use. It is below {@link releaseLevel} while an upgrade is held. */
   readonly supportedLevel: number;
+  /** The highest feature level that this node can apply. */
+  readonly releaseLevel: number;
   /** The memory limit of a group whose log entries specify none. */
   readonly defaultBytesMax: number;
 }

@@ -249,3 +249,26 @@ export function otherSplit(subject: string): ErrorReply {
 export function splitNotReady(reason: string): ErrorReply {
   return errorReply(`TRYAGAIN the split must wait: ${reason}`);
 }
+
+export function releaseUnknown(subject: string, node: NodeId): ErrorReply {
+  return errorReply(
+    `TRYAGAIN ${subject} needs the release of node ${node}, which cannot be reached; start that node or remove it first`,
+  );
+}
+
+export function releaseTooOld(subject: string, node: NodeId, level: number): ErrorReply {
+  return errorReply(
+    `ERR ${subject} needs feature level ${level}, which the release of node ${node} does not support; upgrade all nodes first`,
+  );
+}
+
+export function upgradeHeld(subject: string, level: number): ErrorReply {
+  return errorReply(
+    `ERR ${subject} needs feature level ${level}, but the upgrade awaits confirmation; run PAXOS.UPGRADE CONFIRM first`,
+  );
+}
+
+export function unknownZone(known: readonly string[]): ErrorReply {
+  const zones = known.length === 0 ? "no node has --zone" : `the zones are ${known.join(", ")}`;
+  return errorReply(`ERR no known node is in such a zone; ${zones}`);
+}

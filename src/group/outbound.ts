@@ -17,6 +17,7 @@ import { encodePeerBody } from "../wire/peer-codec.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
 import { remoteMessageBytes } from "../wire/remote-codec.ts";
 import { sizeOf } from "../machine/operations/table.ts";
+import type { UpgradeHold } from "./upgrade-hold.ts";
 
 /** Called with messages that the transport did not accept. */
 export type Dropped = (to: NodeId, messages: readonly PeerMessage[]) => void;
@@ -38,6 +39,7 @@ const MESSAGES_MAX = PEER_BODY_MESSAGES_MAX / 4;
 const BODIES_BYTES = 64 * 1024;
 
 export class Outbound {
+  readonly hold: UpgradeHold;
   readonly #transport: Transport | null;
   readonly #onDropped: Dropped;
   /**
@@ -50,14 +52,25 @@ export class Outbound {
   readonly #delayed = new Map<GroupId, Delayed[]>();
   readonly #stored = new Map<GroupId, number>();
 
-  constructor(transport: Transport | null, onDropped: Dropped) {
+  constructor(transport: Transport | null, hold: UpgradeHold, onDropped: Dropped) {
+    this.hold = hold;
     this.#transport = transport;
     this.#onDropped = onDropped;
   }
 
-  /** Returns the highest feature level that the node has announced: see `feature-level.ts`. */
+  /** Returns the highest feature level that may be used with the node: see `feature-level.ts`. */
   featureLevelOf(node: NodeId): number {
+    return this.hold.limit(this.releaseLevelOf(node), this.heldLevelOf(node));
+  }
+
+  /** Returns the highest feature level of the node's release. Features must use {@link featureLevelOf} instead. */
+  releaseLevelOf(node: NodeId): number {
     return this.#transport?.featureLevelOf(node) ?? LEAST_FEATURE_LEVEL;
+  }
+
+  /** Returns the node's `--hold-feature-level`, or Infinity. */
+  heldLevelOf(node: NodeId): number {
+    return this.#transport?.heldLevelOf?.(node) ?? Infinity;
   }
 
   isConnected(to: NodeId): boolean {

@@ -218,45 +218,51 @@ const certificate = object({
 export const cluster = ofCommand({
   200: said(
     "The cluster status, from the nodes that responded",
-    object({
-      cluster: text,
-      asked: number,
-      nodes: list(
-        object(
-          {
-            node: number,
-            address: text,
-            state: { ...text, enum: ["up", "down"] },
-            voter: flag,
-            version: orNull(text),
-            featureLevel: orNull(number),
-            diskFailure: orNull(text),
-            leads: list(number),
-          },
-          { zone: text, certificates: list(certificate), rejected: flag, reason: text },
+    object(
+      {
+        cluster: text,
+        asked: number,
+        nodes: list(
+          object(
+            {
+              node: number,
+              address: text,
+              state: { ...text, enum: ["up", "down"] },
+              voter: flag,
+              version: orNull(text),
+              featureLevel: orNull(number),
+              diskFailure: orNull(text),
+              leads: list(number),
+            },
+            { zone: text, certificates: list(certificate), rejected: flag, reason: text },
+          ),
         ),
-      ),
-      groups: list(
-        object(
-          {
-            group: number,
-            leader: number,
-            ballot: text,
-            chosenSlot: number,
-            appliedSlot: number,
-            leaseMs: orNull(number),
-            refusesWrites: flag,
-            members: list(member),
-          },
-          { hosts: list(number) },
+        groups: list(
+          object(
+            {
+              group: number,
+              leader: number,
+              ballot: text,
+              chosenSlot: number,
+              appliedSlot: number,
+              leaseMs: orNull(number),
+              refusesWrites: flag,
+              members: list(member),
+            },
+            { hosts: list(number), handedOver: flag },
+          ),
         ),
-      ),
-      featureLevel: orNull(number),
-      mixed: flag,
-      changes: list(text),
-      warnings: list(text),
-      problems: list(text),
-    }),
+        featureLevel: orNull(number),
+        mixed: flag,
+        changes: list(text),
+        warnings: list(text),
+        problems: list(text),
+      },
+      {
+        upgrade: object({ supportedLevel: number, heldBy: list(number) }),
+        preferredLeaders: object({ nodes: list(number), zones: list(text) }),
+      },
+    ),
   ),
 });
 

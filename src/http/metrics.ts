@@ -89,6 +89,19 @@ const ROWS: readonly Row[] = [
     },
   },
   {
+    name: "paxlock_feature_level",
+    help: "Lowest feature level that any group uses",
+    read: (server) => [[server.featureLevel()]],
+  },
+  {
+    name: "paxlock_upgrade_held",
+    help: "1 while this node's --hold-feature-level holds back an upgrade, otherwise 0",
+    read: (server) => {
+      const own = server.status().nodes.find(({ node }) => node === server.nodeId);
+      return [[Number(own?.heldLevel !== undefined)]];
+    },
+  },
+  {
     name: "paxlock_peer_connected",
     help: "1 if this node has a link to the other member, otherwise 0",
     read: peers(({ connected }) => Number(connected)),

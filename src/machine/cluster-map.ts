@@ -114,6 +114,16 @@ export interface ForeignPart {
   readonly users: readonly string[];
 }
 
+/** The nodes that should lead the groups, see `leader-preference.ts`. */
+export interface LeaderPreference {
+  /** Increases with each change. */
+  readonly version: number;
+  /** In ascending order. Empty if all nodes are equally preferred. */
+  readonly nodes: readonly NodeId[];
+  /** If there are any, `nodes` follows the nodes of these zones. */
+  readonly zones: readonly string[];
+}
+
 export interface ClusterMap {
   /** Increases with each change. */
   readonly version: number;
@@ -131,6 +141,7 @@ export interface ClusterMap {
   readonly stateBytesMax?: number;
   /** Absent while every node hosts every group. */
   readonly placement?: Placement;
+  readonly leaders?: LeaderPreference;
   readonly split?: Split;
   /** The placement version at which the groups were last sealed or unsealed, see `split/seal.ts`. */
   readonly sealVersion?: number;

@@ -14,6 +14,9 @@
  *
  * A new kind of operation or peer message is a feature too. A node sends it only to peers that support it (see
  * `Outbound.featureLevelOf`), and rejects the client's command until then.
+ *
+ * An operator may hold back a new level and return to the previous release (`group/upgrade-hold.ts`). Everything that a
+ * node stores or sends must therefore depend on a level, never only on the release that it runs.
  */
 
 export const FEATURES = {
@@ -143,6 +146,10 @@ export const FEATURES = {
   newNodeIds: 8,
   /** A copy of a lost cluster can be loaded, with a token floor and a hold on the recovered slots. */
   recovery: 8,
+  /** PAXOS.UPGRADE exists. The hold that it ends works at any level, see `group/upgrade-hold.ts`. */
+  upgradeCommand: 8,
+  /** The cluster map may name preferred leaders, and a group stays where PAXOS.HANDOVER has put it. */
+  leaderPreference: 8,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -72,6 +72,7 @@ export function createTransport(parts: {
       release: VERSION,
       featureLevel: FEATURE_LEVEL,
       isEmpty: bootstrap.isEmpty,
+      ...(configuration.heldLevel === 0 ? {} : { heldLevel: configuration.heldLevel }),
     },
     onVerdict: (peer, verdict) => {
       bootstrap.check.heard(peer, verdict);

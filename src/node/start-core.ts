@@ -114,6 +114,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       newGroup: (seed) => newGroup(groupParts, seed),
       zone: configuration.zone,
       replicas: configuration.replicas,
+      heldLevel: configuration.heldLevel,
       ties: configuration.ties,
       rescuesDefaultUser: configuration.rescueDefaultUser,
       certificates: () =>

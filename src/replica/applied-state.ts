@@ -4,6 +4,7 @@ import type { KeySlots } from "../base/key-slots.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { GroupCounts, GroupSummary } from "../group/summary.ts";
 import type { GroupQueries } from "../group/queries.ts";
+import type { UpgradeHold } from "../group/upgrade-hold.ts";
 import { countFronts, findSuspects } from "../group/wait-suspects.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { OwnershipFacts } from "../machine/moves/ownership.ts";
@@ -151,7 +152,7 @@ export function localQueries(group: GroupState): GroupQueries {
 }
 
 /** `first` returns the state machine of group 0. */
-export function localCatalog(first: () => Machine): Catalog {
+export function localCatalog(first: () => Machine, hold: () => UpgradeHold): Catalog {
   return {
     user: (name) => first().inspect.user(name),
     userNames: () => first().inspect.userNames(),
@@ -170,6 +171,9 @@ export function localCatalog(first: () => Machine): Catalog {
       return first().inspect.ownership.foundingGroups;
     },
     get supportedLevel() {
+      return hold().limit(first().featureLevel);
+    },
+    get releaseLevel() {
       return first().featureLevel;
     },
     get defaultBytesMax() {

@@ -58,7 +58,10 @@ export class Replica implements GroupHost {
   readonly #byId: (GroupReplica | undefined)[] = [];
   /** Ordered by id. With placement some ids are missing, so use {@link find} to look up a group. */
   readonly groups: readonly GroupReplica[] = this.#groups;
-  readonly catalog: Catalog = localCatalog(() => this.group(0).machine);
+  readonly catalog: Catalog = localCatalog(
+    () => this.group(0).machine,
+    () => this.context.outbound.hold,
+  );
   readonly disk: DiskQueue;
   /** The wall time of the last durable checkpoint, or of the start if there has been none. */
   lastCheckpointWallMs: number;

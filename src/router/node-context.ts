@@ -24,6 +24,8 @@ export interface RouterOptions {
   readonly zone?: string;
   /** Turns placement on with this replica count, once all nodes have the same value. @default 0, which does not */
   readonly replicas?: number;
+  /** If false, a group returns to its preferred leader after PAXOS.HANDOVER, which simulations use. @default true */
+  readonly keepsHandovers?: boolean;
   /** Lists the client connections that a split may put on the wrong side. */
   readonly dataConnections?: () => readonly {
     readonly db: number;

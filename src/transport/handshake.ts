@@ -57,6 +57,8 @@ export interface Identity {
   readonly featureLevel: number;
   /** Set until a node with an empty data directory has passed its check. Older releases skip it. */
   readonly isEmpty?: boolean;
+  /** Its `--hold-feature-level`, if set. Older releases skip it. */
+  readonly heldLevel?: number;
 }
 
 /** Why two nodes do not talk. Texts name both nodes by number, so that they read well on either. */
@@ -229,7 +231,9 @@ function writeIdentity(writer: ByteWriter, identity: Identity): void {
   writer.number(identity.leaseMs);
   writer.text(identity.release);
   writer.varint(identity.featureLevel);
-  if (identity.isEmpty === true) writer.u8(EMPTY_MARK);
+  const { isEmpty = false, heldLevel } = identity;
+  if (isEmpty || heldLevel !== undefined) writer.u8(isEmpty ? EMPTY_MARK : 0);
+  if (heldLevel !== undefined) writer.varint(heldLevel);
 }
 
 function readIdentity(reader: ByteReader): Identity {
@@ -245,7 +249,13 @@ function readIdentity(reader: ByteReader): Identity {
     release: printable(reader.text()),
     featureLevel: reader.varint(),
     ...(reader.remaining > 0 && reader.u8() === EMPTY_MARK ? { isEmpty: true } : {}),
+    ...(reader.remaining > 0 ? readHold(reader) : {}),
   };
+}
+
+function readHold(reader: ByteReader): Pick<Identity, "heldLevel"> {
+  const heldLevel = reader.varint();
+  return heldLevel === 0 ? {} : { heldLevel };
 }
 
 /** Text of another node, fit for a line of a log. */

@@ -112,7 +112,7 @@ export class PeerTransport implements Transport {
   readonly #seceded = new Set<NodeId>();
   #lineage: Lineage | null = null;
   /** Feature levels that nodes named when they were linked last. */
-  readonly #featureLevels = new Map<NodeId, number>();
+  readonly #featureLevels = new Map<NodeId, Pick<Identity, "featureLevel" | "heldLevel">>();
   /** Nodes whose start is being made durable. */
   readonly #remembering = new Map<NodeId, Remembering>();
   /** Nodes for which that has failed: what {@link Acquaintances.get} says may not be durable. */
@@ -177,7 +177,11 @@ export class PeerTransport implements Transport {
   }
 
   featureLevelOf(node: NodeId): number | undefined {
-    return this.#featureLevels.get(node);
+    return this.#featureLevels.get(node)?.featureLevel;
+  }
+
+  heldLevelOf(node: NodeId): number | undefined {
+    return this.#featureLevels.get(node)?.heldLevel;
   }
 
   get isRemoved(): boolean {
@@ -357,7 +361,7 @@ export class PeerTransport implements Transport {
     });
     peer.link = link;
     this.#removedBy.delete(peer.id);
-    this.#featureLevels.set(peer.id, other.featureLevel);
+    this.#featureLevels.set(peer.id, other);
     peer.calls = 0;
     peer.full = false;
     peer.problem = "";

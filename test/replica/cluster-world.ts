@@ -314,6 +314,8 @@ export interface ClusterOptions {
   readonly featureLevel?: number;
   /** The feature levels of single nodes, for a cluster with mixed releases. */
   readonly featureLevels?: Readonly<Record<NodeId, number>>;
+  /** The values of `--hold-feature-level`, by node. */
+  readonly heldLevels?: Readonly<Record<NodeId, number>>;
 }
 
 /** One node: its disk outlives its process. */
@@ -389,6 +391,7 @@ export class TestNode {
       newGroup: (seed) => newGroup(parts, seed),
       zone: options.zones?.[this.id] ?? "",
       replicas: options.replicas?.[this.id] ?? 0,
+      heldLevel: options.heldLevels?.[this.id] ?? 0,
       ties: options.ties ?? true,
       history: options.history?.(this.id, own),
       newSessionId: sessionIds(1 + this.id * 0x10000 + this.boot * 0x1000),
@@ -644,6 +647,7 @@ export class ClusterWorld {
         return true;
       },
       featureLevelOf: (id) => this.featureLevelOf(id),
+      heldLevelOf: (id) => this.options.heldLevels?.[id],
       setLineage: (lineage) => {
         from.lineage = lineage;
       },

@@ -362,7 +362,9 @@ suite("replica/leadership", (test) => {
     world.pass(5_000);
     const other = world.follower(0);
 
-    world.answered(preferred.admin("PAXOS.HANDOVER", "0", String(other.id)));
+    assert.ok(preferred.group(0).handOver(other.id));
+    preferred.core.wake(0);
+    world.until("the other node leads", () => other.leads(0));
     const atMs = world.clock.monotonic;
     world.until("group 0 is back", () => preferred.group(0).leads, 10_000);
 

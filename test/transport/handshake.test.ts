@@ -86,7 +86,11 @@ suite("transport/handshake", (test) => {
   });
 
   test("what a later release adds to an identity is skipped", () => {
-    const message = { kind: "hello", to: 1, identity: identity({ node: 2 }) } as const;
+    const message = {
+      kind: "hello",
+      to: 1,
+      identity: identity({ node: 2, heldLevel: 6 }),
+    } as const;
     const bytes = encode(message);
     const body = Buffer.concat([bytes.subarray(0, -4), Uint8Array.of(7, 7)]);
     body.writeUInt32LE(body.readUInt32LE(12) + 2, 12);

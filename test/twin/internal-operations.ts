@@ -7,6 +7,7 @@ export const INTERNAL_KINDS = [
   ...(["map-change", "map-read", "placement-change", "cluster-nodes"] as const),
   "new-node-id" as const,
   ...(["split-change", "split-seal", "split-found"] as const),
+  "leader-preference" as const,
   ...(["history-options", "history-configure", "history-confirm", "history-action"] as const),
   ...(["recovery-step", "recovery-read"] as const),
 ];

@@ -410,6 +410,14 @@ function placement(log: Recorder): void {
   log.run(READ_MAP);
 }
 
+/** A zone, an outdated update of its nodes, a current one, and no preference. */
+function leaderPreference(log: Recorder): void {
+  const zone = { kind: "leader-preference", zones: ["east"] } as const;
+  log.run({ ...zone, expected: null, nodes: [2, 1, 2] });
+  for (const expected of [0, 1]) log.run({ ...zone, expected, nodes: [1] });
+  log.run({ kind: "leader-preference", expected: null, nodes: [], zones: [] });
+}
+
 /** The first list, a list without node 2, an outdated list, and a list that has node 2 again. */
 function clusterNodes(log: Recorder): void {
   log.run({ kind: "cluster-nodes", asOf: 10, nodes: [1, 2, 3, 4] });
@@ -452,4 +460,5 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "history", level: 7, run: history },
   { name: "node-ids", level: 8, run: nodeIds },
   { name: "recovery", level: 8, run: recovery },
+  { name: "leader-preference", level: 8, run: leaderPreference },
 ];

@@ -23,6 +23,7 @@ import {
   nodeIdEntry,
   recoveryEntry,
   placementEntry,
+  preferenceEntry,
   splitEntry,
   historyEntry,
 } from "./internal-samples.ts";
@@ -415,6 +416,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(recoveryEntry), bytes);
   });
 
+  test("the leader preference has its golden bytes", () => {
+    const bytes = golden("log-v2/leader-preference", () => encodeEntry(preferenceEntry));
+
+    assert.equal(decodeEntry(bytes), preferenceEntry);
+    assert.equal(encodeEntry(preferenceEntry), bytes);
+  });
+
   test("a guard or transaction inside a guard is rejected", () => {
     const transaction = { kind: "transaction", watched: [], operations: [] } as const;
     for (const inner of [transaction, guarded({ kind: "map-read" }, { slot: 1 })]) {
@@ -436,6 +444,7 @@ suite("wire/entry-codec", (test) => {
         splitEntry,
         historyEntry,
         recoveryEntry,
+        preferenceEntry,
       ),
       new Set(kinds),
     );

@@ -181,3 +181,11 @@ export const recoveryEntry: Entry = {
     { kind: "recovery-read" },
   ],
 };
+
+export const preferenceEntry: Entry = {
+  ...internalEntry,
+  operations: [
+    { kind: "leader-preference", expected: null, nodes: [1, 200], zones: [] },
+    { kind: "leader-preference", expected: 300, nodes: [2], zones: ["east", "west"] },
+  ],
+};

@@ -249,6 +249,11 @@ const fields: {
   "history-options": { node: startFields.node, ...historyFields, keys: text },
   "history-configure": { version: row, ...historyFields, keys: texts },
   "history-confirm": { stream: text, sink: text, sequence: row },
+  "leader-preference": {
+    expected: fc.option(row),
+    nodes: fc.array(fc.integer({ min: 1, max: 255 }), { maxLength: 3 }),
+    zones: fc.array(text, { maxLength: 2 }),
+  },
   "history-action": { detail: text, actor: text },
   "recovery-step": {
     id: text,

@@ -4,6 +4,8 @@ import type { ActionNote, ClusterMap, MapChange } from "../cluster-map.ts";
 import { changedMap, decodeMap } from "../cluster-map.ts";
 import { mapRefusal } from "../error-replies.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
+import type { PreferenceChange } from "../leader-preference.ts";
+import { changedPreference, preferenceOf } from "../leader-preference.ts";
 import type { Operation } from "../operation.ts";
 import type { PlacementChange, PlacementEdit } from "../placement.ts";
 import { changedPlacement, placementVersion } from "../placement.ts";
@@ -55,6 +57,13 @@ export function changePlacement(keyspace: Keyspace, change: PlacementChange): Re
   if (typeof next === "string") return mapRefusal(next);
   keyspace.documents.set("cluster-map", JSON.stringify(next));
   return placementVersion(next);
+}
+
+export function changePreference(keyspace: Keyspace, change: PreferenceChange): Reply {
+  const next = changedPreference(storedMap(keyspace), change);
+  if (typeof next === "string") return mapRefusal(next);
+  keyspace.documents.set("cluster-map", JSON.stringify(next));
+  return preferenceOf(next).version;
 }
 
 export function storedMap({ documents, ownership }: Keyspace): ClusterMap {

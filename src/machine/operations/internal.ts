@@ -11,7 +11,7 @@ import { lookUp } from "../locks/find-request.ts";
 import { giveUp } from "../locks/release.ts";
 import { destinationOf } from "../locks/pop-command.ts";
 import { slotOfTicket } from "../locks/tickets.ts";
-import { changeMap, changePlacement, readMap } from "../moves/map-operations.ts";
+import { changeMap, changePlacement, changePreference, readMap } from "../moves/map-operations.ts";
 import { executeMoveStep } from "../moves/move-steps.ts";
 import { defineOperation } from "./definition.ts";
 import {
@@ -233,6 +233,13 @@ export const PLACEMENT_CHANGE = defineOperation({
   isWrite: true,
   apply: (keyspace, change) => changePlacement(keyspace, change),
 });
+
+/** Replaces the leader preference in group 0. Returns its new version, or an error. */
+export const LEADER_PREFERENCE = defineOperation({
+  kind: "leader-preference",
+  code: 136,
+  fields: { expected: nullable(varint), nodes: listOf(node), zones: texts },
+}).implement({ level: FEATURES.leaderPreference, isWrite: true, apply: changePreference });
 
 /** Stores the cluster's node list in a group, see `cluster-nodes.ts`. */
 export const CLUSTER_NODES = defineOperation({

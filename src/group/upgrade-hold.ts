@@ -1,0 +1,41 @@
+/**
+ * `--hold-feature-level`: keeps the cluster at the previous release's level until the operator confirms an upgrade.
+ *
+ * A node announces its hold in the handshake, and the other nodes then treat it like a node of the older release. The
+ * hold applies where levels are looked up (`Outbound.featureLevelOf`, `Catalog.supportedLevel`), so a feature needs no
+ * code for it.
+ *
+ * No hold is lower than the level in use. A confirmation is therefore just a log entry with the new level, which ends
+ * the hold on every node that applies it, also after a restart with the same option.
+ */
+
+export class UpgradeHold {
+  /** This node's option, or Infinity. */
+  readonly level: number;
+  readonly #levelInUse: () => number;
+  /** The highest level that is known to be in use or confirmed. */
+  #released = 0;
+
+  /** `option` is 0 for no hold. `levelInUse` returns the highest level of any group. */
+  constructor(option: number, levelInUse: () => number) {
+    this.level = option === 0 ? Infinity : option;
+    this.#levelInUse = levelInUse;
+  }
+
+  /** Returns the level that may be used, given what a release supports, this node's hold and that of a peer. */
+  limit(releaseLevel: number, peerHold = Infinity): number {
+    return this.levelUnder(Math.min(this.level, peerHold), releaseLevel);
+  }
+
+  /** Returns the level that one hold allows. */
+  levelUnder(hold: number, releaseLevel: number): number {
+    if (releaseLevel <= hold || releaseLevel <= this.#released) return releaseLevel;
+    this.release(this.#levelInUse());
+    return Math.min(releaseLevel, Math.max(hold, this.#released));
+  }
+
+  /** Lets this node's next log entries carry `level`, whatever any node holds. */
+  release(level: number): void {
+    this.#released = Math.max(this.#released, level);
+  }
+}

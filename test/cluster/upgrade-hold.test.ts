@@ -1,0 +1,132 @@
+/** `--hold-feature-level` and PAXOS.UPGRADE CONFIRM. `upgrade/rolling.e2e.ts` rolls back to a real earlier release. */
+import * as assert from "uvu/assert";
+import type { NodeId } from "../../src/base/ids.ts";
+import { OK } from "../../src/base/reply.ts";
+import { statusText } from "../../src/cli/status-text.ts";
+import { viewCluster } from "../../src/commands/cluster-view.ts";
+import { readStatus, statusReply } from "../../src/commands/paxos-status.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
+import { get, setNx } from "../replica/world.ts";
+import { suite } from "../support/suite.ts";
+import { placedWorld, restart } from "./placed-world.ts";
+
+const OLD = FEATURE_LEVEL - 1;
+const ALL_HELD = { 1: OLD, 2: OLD, 3: OLD };
+
+/** The distinct levels that the running nodes see in their groups. */
+function levels(world: ClusterWorld): number[] {
+  return [
+    ...new Set(world.up.flatMap(({ core }) => core.groups.map(({ summary }) => summary.level))),
+  ];
+}
+
+function writeEverywhere(world: ClusterWorld): void {
+  for (const node of world.up) {
+    for (const { id } of node.core.groups) world.answered(node.write(id, setNx(`${node.id}`, "v")));
+  }
+  world.pass(1_000);
+}
+
+function run(world: ClusterWorld, node: NodeId, line: string): string {
+  const reply = world.answered(world.node(node).admin(...line.split(" ")));
+  return reply === OK ? "OK" : textOf(reply);
+}
+
+function status(world: ClusterWorld): string {
+  const [first, ...others] = world.up.flatMap(
+    ({ core }) => readStatus(statusReply(core.status())) ?? [],
+  );
+  assert.ok(first);
+  return statusText(viewCluster(first, others));
+}
+
+suite("cluster/upgrade-hold", (test) => {
+  test("one node's hold keeps every group at its level, whichever node leads", () => {
+    const world = ClusterWorld.ready({ heldLevels: { 3: OLD } });
+    for (const leader of [1, 2, 3]) {
+      assert.is(run(world, 1, `paxos.handover 0 ${leader}`), "OK");
+      writeEverywhere(world);
+    }
+    assert.match(
+      status(world),
+      `feature level in use: ${OLD}, supported by all nodes: ${FEATURE_LEVEL}`,
+    );
+    assert.match(
+      status(world),
+      "awaits confirmation (held by node 3); run PAXOS.UPGRADE CONFIRM, or",
+    );
+    assert.match(run(world, 1, "paxos.prefer node 1"), "the upgrade awaits confirmation");
+    assert.equal(
+      [world.node(3).core.outbound.featureLevelOf(1), world.node(3).core.catalog.supportedLevel],
+      [OLD, OLD],
+    );
+
+    world.node(3).kill();
+    writeEverywhere(world);
+
+    assert.equal(levels(world), [OLD]);
+    assert.match(
+      run(world, 1, "paxos.upgrade confirm"),
+      /^TRYAGAIN .* node 3, which cannot be reached/,
+    );
+  });
+
+  test("a confirmation raises idle groups at once, and outlasts restarts with the option", () => {
+    for (const nodes of [1, 3]) {
+      const world = ClusterWorld.ready({ nodes, heldLevels: ALL_HELD });
+      writeEverywhere(world);
+      const asked = nodes === 1 ? world.node(1) : world.follower(0);
+
+      assert.is(run(world, asked.id, "paxos.upgrade confirm"), "OK");
+
+      assert.ok(asked.core.groups.every(({ summary }) => summary.level === FEATURE_LEVEL));
+      for (const node of world.nodes) node.kill();
+      for (const node of world.nodes) node.start();
+      world.until("every group has a leader", () => world.allLed());
+      world.pass(1_000);
+      assert.equal(levels(world), [FEATURE_LEVEL]);
+      assert.not.match(status(world), "confirmation");
+      for (const line of ["paxos.prefer node 1", "paxos.upgrade confirm"])
+        assert.is(run(world, 1, line), "OK");
+    }
+  });
+
+  test("an upgrade cannot be confirmed while a node runs the old release", () => {
+    const world = ClusterWorld.ready({ featureLevels: { 2: OLD }, heldLevels: { 1: OLD, 3: OLD } });
+    writeEverywhere(world);
+
+    assert.match(run(world, 1, "paxos.upgrade confirm"), "the release of node 2 does not support");
+    assert.match(
+      status(world),
+      "(held by nodes 1, 3); run PAXOS.UPGRADE CONFIRM once all nodes run",
+    );
+  });
+
+  test("a hold does not lower a level that is in use, also on a node that joins", () => {
+    const heldLevels: Record<NodeId, number> = {};
+    const world = ClusterWorld.ready({ heldLevels });
+    writeEverywhere(world);
+    Object.assign(heldLevels, ALL_HELD, { 4: OLD });
+    restart(world.node(2));
+    const joined = world.join(4);
+    assert.is(run(world, 1, "paxos.addnode 4 host:4"), "OK");
+    world.pass(5_000);
+
+    assert.is(world.answered(joined.read(1, get("1"))), "v");
+    assert.equal(levels(world), [FEATURE_LEVEL]);
+    assert.is(joined.core.catalog.supportedLevel, FEATURE_LEVEL);
+    assert.not.match(status(world), "confirmation");
+  });
+
+  test("with placement, a node holds back the groups that it does not host", () => {
+    const world = placedWorld({ heldLevels: { 3: OLD } });
+    writeEverywhere(world);
+    assert.equal(levels(world), [OLD]);
+
+    assert.is(run(world, 6, "paxos.upgrade confirm"), "OK");
+
+    world.pass(1_000);
+    assert.equal(levels(world), [FEATURE_LEVEL]);
+  });
+});
