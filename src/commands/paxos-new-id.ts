@@ -23,11 +23,8 @@ function planNewId(request: string, server: ServerPort): Plan {
       }
       const members = nodes.map(({ node }) => node);
       const above = Math.max(server.nodeId, ...members, ...server.metNodes());
-      return {
-        kind: "group",
-        group: 0,
-        operation: { kind: "new-node-id", requestId: request, above, members },
-      };
+      const operation = { kind: "new-node-id", requestId: request, above, members } as const;
+      return { kind: "steps", first: { kind: "group", group: 0, operation }, next: answer };
     },
   };
 }
