@@ -29,6 +29,7 @@ FROM ${BASE}
 # A numeric user id lets an orchestrator verify that the container does not run as root.
 RUN mkdir -p /var/lib/paxlock && chown 10001:10001 /var/lib/paxlock && chmod 700 /var/lib/paxlock
 COPY --from=app /opt/paxlock /opt/paxlock
+RUN mkdir -p /usr/local/bin && ln -s /opt/paxlock/dist/cli/main.js /usr/local/bin/paxlock
 USER 10001:10001
 WORKDIR /var/lib/paxlock
 # Options for paxlock serve. Without a password, the node accepts only clients in the same container.

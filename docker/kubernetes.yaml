@@ -1,12 +1,14 @@
 # Three nodes on Kubernetes 1.31 or later: kubectl apply -f docker/kubernetes.yaml
 # First build the image from docker/Dockerfile, push it to your registry and set `image` below.
 #
-# Nodes refuse to start on an empty volume, so that lost volumes can never produce a second cluster. Allow it for the
-# first start only. Deleting the ConfigMap restarts nothing, and every later container start is protected:
+# A pod with an empty volume waits to join the running cluster, so lost volumes can never produce a second cluster.
+# Allow bootstrapping for the first start only. Deleting the ConfigMap restarts nothing:
 #   kubectl create configmap paxlock-bootstrap --from-literal=PAXLOCK_BOOTSTRAP=yes
 #   kubectl apply -f docker/kubernetes.yaml
 #   kubectl rollout status statefulset/paxlock
 #   kubectl delete configmap paxlock-bootstrap
+#
+# See docs/kubernetes.md for scaling, updates, backup and restore.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -66,7 +68,7 @@ kind: PodDisruptionBudget
 metadata:
   name: paxlock
 spec:
-  # Keeps a majority of two nodes running.
+  # Evictions keep a majority running. A pod counts as available only once it has caught up and votes.
   maxUnavailable: 1
   selector:
     matchLabels: { app: paxlock }
@@ -78,12 +80,12 @@ metadata:
   labels: { app: paxlock }
 spec:
   serviceName: paxlock-nodes
+  # Before you lower this number, remove the members: see docs/kubernetes.md.
   replicas: 3
-  # Node ids start at 1.
   ordinals: { start: 1 }
   # Start all pods together, because a single node never becomes ready.
   podManagementPolicy: Parallel
-  # During a rolling update, gives a restarted node time to catch up before the next one stops.
+  # During a rolling update, gives clients time to reconnect before the next node stops.
   minReadySeconds: 10
   selector:
     matchLabels: { app: paxlock }
@@ -91,8 +93,8 @@ spec:
     metadata:
       labels: { app: paxlock }
     spec:
-      # Enough time to drain clients, transfer leadership and send the last replies.
-      terminationGracePeriodSeconds: 30
+      # A node normally stops within seconds. This is how long preStop can protect the majority.
+      terminationGracePeriodSeconds: 600
       # One node per machine, so that a machine failure stops only one node.
       affinity:
         podAntiAffinity:
@@ -112,9 +114,13 @@ spec:
             - configMapRef: { name: paxlock }
             - configMapRef: { name: paxlock-bootstrap, optional: true }
           env:
-            - name: PAXLOCK_NODE_ID
+            - name: POD_NAME
               valueFrom:
-                fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" }
+                fieldRef: { fieldPath: metadata.name }
+            - { name: PAXLOCK_PEER_ADDRESS, value: "$(POD_NAME).paxlock-nodes:16379" }
+            # The node ID is stored in the volume. A pod with an empty volume obtains a new ID through the Service.
+            - { name: PAXLOCK_AUTO_JOIN, value: "paxlock:6379" }
+            # The pods that bootstrap the cluster. Do not change this list when you scale or replace a volume.
             - name: PAXLOCK_PEERS
               value: 1=paxlock-1.paxlock-nodes:16379,2=paxlock-2.paxlock-nodes:16379,3=paxlock-3.paxlock-nodes:16379
             - { name: PAXLOCK_PEER_BIND, value: "*:16379" }
@@ -125,8 +131,11 @@ spec:
             - { name: peers, containerPort: 16379 }
             - { name: http, containerPort: 8080 }
           lifecycle:
-            # Lets the Service remove this pod before the node stops accepting connections.
-            preStop: { sleep: { seconds: 5 } }
+            # A rolling update ignores the disruption budget, and may stop this pod while another one is down. The node
+            # therefore keeps voting until the others form a majority. The sleep lets the Service remove this pod.
+            preStop:
+              exec:
+                command: [sh, -c, "paxlock status --before-stop; sleep 5"]
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 2
@@ -135,8 +144,9 @@ spec:
             httpGet: { path: /livez, port: http }
             periodSeconds: 10
             failureThreshold: 6
+            terminationGracePeriodSeconds: 30
           readinessProbe:
-            httpGet: { path: /readyz, port: http }
+            httpGet: { path: "/readyz?voting=true", port: http }
             periodSeconds: 2
             failureThreshold: 2
           resources:

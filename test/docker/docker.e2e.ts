@@ -179,7 +179,7 @@ suite(
 
 /** The base of the image, and the other projects' images that the compose file names; for Grafana there is none. */
 async function importStandIns(engine: Engine): Promise<void> {
-  const ofShell = ["sh", "mkdir", "chown", "chmod"].map((name) => `/bin/${name}`);
+  const ofShell = ["sh", "mkdir", "chown", "chmod", "ln"].map((name) => `/bin/${name}`);
   await engine.importStandIn("stand-in", { programs: [process.execPath, ...ofShell] });
   await engine.importStandIn("haproxy:lts-alpine", {
     programs: [findProgram("haproxy") ?? ""],

@@ -2,7 +2,7 @@
  * What Kubernetes, Docker Compose and Grafana are given: fields that they know, and settings that fit one
  * another, the options of a node and how it stops.
  */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { PodDisruptionBudget } from "kubernetes-types/policy/v1.d.ts";
 import type { StatefulSet } from "kubernetes-types/apps/v1.d.ts";
@@ -10,40 +10,22 @@ import type { ConfigMap, Probe, Service } from "kubernetes-types/core/v1.d.ts";
 import type { NetworkPolicy } from "kubernetes-types/networking/v1.d.ts";
 import ts from "typescript";
 import * as assert from "uvu/assert";
-import { parse, parseAllDocuments } from "yaml";
+import { parse } from "yaml";
 import { present } from "../../src/base/assert.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
 import { suite } from "../support/suite.ts";
-
-interface Resource {
-  readonly apiVersion: string;
-  readonly kind: string;
-}
-
-type Labels = Readonly<Record<string, string>>;
-
-const folder = new URL("../../docker/", import.meta.url);
-
-function read(name: string): string {
-  return readFileSync(new URL(name, folder), "utf8");
-}
-
-function resources(text = read("kubernetes.yaml")): Resource[] {
-  return parseAllDocuments(text).map((document) => document.toJS() as Resource);
-}
-
-function only<T>(kind: string, name?: string): T {
-  const found = resources().filter(
-    (each) =>
-      each.kind === kind &&
-      (name === undefined ||
-        (each as { readonly metadata?: { readonly name?: string } }).metadata?.name === name),
-  );
-  assert.is(found.length, 1, `${kind} ${name ?? ""}`);
-  return found[0] as T;
-}
+import type { Labels, Resource } from "./manifest.ts";
+import {
+  backupPod,
+  folder,
+  imageVariables,
+  only,
+  podVariables,
+  read,
+  resources,
+} from "./manifest.ts";
 
 /**
  * What is wrong by the types of the Kubernetes API: unknown fields, missing ones, values of another kind.
@@ -94,16 +76,11 @@ function configurationOf(env: Labels): Configuration {
   return loaded.configuration;
 }
 
-function imageVariables(): Labels {
-  const line = present(/^ENV (.+)$/m.exec(read("Dockerfile"))?.[1], "the image has variables");
-  return Object.fromEntries(line.split(" ").map((pair) => pair.split("=") as [string, string]));
-}
-
 suite(
   "docker/manifests",
   (test) => {
     test("the Kubernetes API knows every field of the manifest", () => {
-      assert.equal(typeErrors(resources()), []);
+      assert.equal(typeErrors([...resources(), ...resources(read("kubernetes-backup.yaml"))]), []);
       const misspelt = read("kubernetes.yaml")
         .replace("readinessProbe:", "readynessProbe:")
         .replace("replicas: 3", 'replicas: "3"');
@@ -145,15 +122,12 @@ suite(
       const { metadata, spec } = only<StatefulSet>("StatefulSet");
       const { template, volumeClaimTemplates = [], serviceName, ordinals } = present(spec, "spec");
       const container = present(template.spec?.containers[0], "there is a container");
-      const env = Object.fromEntries(
-        (container.env ?? []).map(({ name, value = "" }) => [name, value]),
-      );
       for (let index = 0; index < (spec?.replicas ?? 1); index += 1) {
         const id = index + (ordinals?.start ?? 0);
-        const { peers, directory, httpPort, port, password } = configurationOf({
-          ...env,
-          PAXLOCK_NODE_ID: String(id),
-        });
+        const { peers, peerAddress, autoJoin, directory, httpPort, port, password } =
+          configurationOf(podVariables(`${metadata?.name}-${id}`));
+        assert.is(peerAddress, peers[index]?.address);
+        assert.is(autoJoin, `${only<Service>("Service", "paxlock").metadata?.name}:${port}`);
         assert.equal(peers[index], {
           id,
           address: `${metadata?.name}-${id}.${serviceName}:16379`,
@@ -182,6 +156,11 @@ suite(
       assert.match(read("kubernetes.yaml"), create);
     });
 
+    test("the backup job is not taken for a node", () => {
+      const labels = backupPod().metadata?.labels;
+      assert.not.ok(matches(only<Service>("Service", "paxlock").spec?.selector, labels));
+    });
+
     test("only the nodes' own pods may connect to the peer port", () => {
       const { template } = present(only<StatefulSet>("StatefulSet").spec, "there is a spec");
       const labels = template.metadata?.labels;
@@ -203,13 +182,15 @@ suite(
       const { startupProbe, livenessProbe, readinessProbe, lifecycle } = container;
       const path = (probe: Probe | undefined): string | undefined => probe?.httpGet?.path;
       assert.equal([startupProbe, livenessProbe, readinessProbe].map(path), [
-        ...["/livez", "/livez", "/readyz"],
+        ...["/livez", "/livez", "/readyz?voting=true"],
       ]);
       for (const probe of [startupProbe, livenessProbe, readinessProbe]) {
         assert.is(probe?.httpGet?.port, "http");
       }
       // Clients are led elsewhere first, and then leaders and requests have their time.
-      const leadAwaySeconds = lifecycle?.preStop?.sleep?.seconds ?? 0;
+      const leadAwaySeconds = Number(
+        /; sleep (\d+)$/.exec(lifecycle?.preStop?.exec?.command?.at(-1) ?? "")?.[1],
+      );
       const { periodSeconds = 10 } = readinessProbe ?? {};
       assert.ok(leadAwaySeconds > periodSeconds);
       const { stopHandoverMs, requestTimeoutMs } = DEFAULT_TIMINGS;

@@ -1,0 +1,60 @@
+# Hourly backups of the cluster in kubernetes.yaml, kept for seven days. Set `image` as in that file.
+# Backups contain keys, values and password hashes. Copy them to storage that does not fail with the cluster.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: paxlock-backups
+spec:
+  accessModes: [ReadWriteOnce]
+  resources:
+    requests: { storage: 20Gi }
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: paxlock-backup
+spec:
+  schedule: "17 * * * *"
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      activeDeadlineSeconds: 1800
+      template:
+        metadata:
+          # With the label of the nodes, the Service would send clients to this pod.
+          labels: { app: paxlock-backup }
+        spec:
+          restartPolicy: Never
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 10001
+            fsGroup: 10001
+          containers:
+            - name: backup
+              image: paxlock
+              workingDir: /backups
+              # Old backups are deleted only after a new one has been written and verified.
+              command:
+                - sh
+                - -ec
+                - |
+                  file="paxlock-$(date -u +%Y%m%dT%H%M%SZ).backup"
+                  paxlock backup "$file" --address paxlock:6379
+                  paxlock backup --verify "$file"
+                  for old in paxlock-*.backup; do
+                    find "$old" -mtime +6 -delete
+                  done
+              env:
+                - { name: PAXLOCK_REQUIREPASS_FILE, value: /etc/paxlock/password }
+              resources:
+                requests: { cpu: 500m, memory: 2Gi }
+                limits: { memory: 2Gi }
+              volumeMounts:
+                - { name: backups, mountPath: /backups }
+                - { name: password, mountPath: /etc/paxlock, readOnly: true }
+          volumes:
+            - name: backups
+              persistentVolumeClaim: { claimName: paxlock-backups }
+            - name: password
+              secret: { secretName: paxlock }
