@@ -15,7 +15,10 @@ export class Voting {
   /** Returns the reason why the node does not count, or null. Ask only while the node hears its leaders. */
   problem(): string | null {
     const { self, members, groups, diskFailure } = this.#context;
-    if (!members.some(({ id }) => id === self)) return "this node is not a member of the cluster";
+    const own = members.find(({ id }) => id === self);
+    if (own === undefined) return "this node is not a member of the cluster";
+    const lost = members.find(({ id, address }) => id !== self && address === own.address);
+    if (lost !== undefined) return `this node has not yet replaced node ${lost.id}`;
     // When too many disks have failed, no node is better than this one, and reads still work.
     if (diskFailure !== "" && !groups.some(({ summary }) => summary.refusesWrites)) {
       return `the disk of this node does not accept writes (${diskFailure})`;

@@ -559,7 +559,7 @@ export const NOT_A_REQUEST_ID = errorReply(
   "ERR a request ID has 1 to 64 letters, digits, dashes or underscores",
 );
 export const NEW_ID_NEEDS_UPGRADE = errorReply(
-  "TRYAGAIN assigning node IDs needs release 0.5.0 on every member; finish the upgrade, and remove any member that was lost before it",
+  "TRYAGAIN assigning node IDs needs release 0.5.0 on every member; finish and confirm the upgrade, and remove any member that was lost before it",
 );
 export const PLACEMENT_STAYS_ON = errorReply(
   "ERR placement cannot be turned off; the replica count must be 3 or 5",

@@ -62,11 +62,11 @@ export class AutoJoin {
     const { directory, bootstrap, peers, peerAddress } = configuration;
     if (hasData(directory)) return configuration;
     const listed = peers.find(({ address }) => address === peerAddress);
-    if (bootstrap && listed !== undefined && !existsSync(join(directory, JOIN_FILE))) {
-      return { ...configuration, nodeId: listed.id };
-    }
+    if (bootstrap && listed !== undefined) return { ...configuration, nodeId: listed.id };
     const request = requestId(configuration);
-    this.#log.info("the data directory is empty: asking the running cluster for a node ID");
+    this.#log.info(
+      "the data directory is empty: asking the running cluster for a node ID (for the first start of a new cluster, use --bootstrap yes)",
+    );
     for (;;) {
       const nodeId = await this.#attempt("waiting for a node ID", async (cluster) => {
         await this.#status(cluster);

@@ -46,6 +46,18 @@ function releasedVariables(ordinal: number, bootstrapMap: Labels): Labels {
   return { ...Object.fromEntries(kept), PAXLOCK_NODE_ID: String(ordinal) };
 }
 
+/** A majority of the initial members has empty volumes, and must not form a cluster. */
+async function startWithoutBootstrap(pods: Pods): Promise<void> {
+  for (const ordinal of [1, 2]) pods.start(ordinal);
+  for (const ordinal of [1, 2]) {
+    const pod = pods.pod(ordinal);
+    await pod.until(() => pod.stdout.includes("waiting for a node ID") || null);
+    assert.ok(await pods.passes(ordinal, "livenessProbe"));
+    assert.not.ok(await pods.passes(ordinal, "readinessProbe"));
+  }
+  for (const ordinal of [1, 2]) await pods.stop(ordinal, "SIGTERM");
+}
+
 async function bootstrap(pods: Pods): Promise<void> {
   pods.bootstrapMap = { PAXLOCK_BOOTSTRAP: "yes", PAXLOCK_BOOTSTRAP_WAIT: "0" };
   pods.start(3, releasedVariables(3, pods.bootstrapMap));
@@ -83,27 +95,12 @@ async function scaleUpAndDown(pods: Pods): Promise<number[]> {
   return added;
 }
 
-/** Node 8 is unknown to the leftover volumes, and has an address that they know as that of node 2. */
-async function scaleUpOnLeftovers(pods: Pods, added: readonly number[]): Promise<void> {
+/** All pods start at once. Pod 2 has an empty volume, and pods 4 and 5 have the volumes of removed nodes. */
+async function scaleUpAfterOutage(pods: Pods, added: readonly number[]): Promise<void> {
   await pods.loseVolume(2);
-  pods.start(2);
-  await pods.untilReady(2);
-  for (const ordinal of [4, 5]) pods.start(ordinal);
+  for (const ordinal of [1, 3]) await pods.stop(ordinal);
+  for (const ordinal of [1, 2, 3, 4, 5]) pods.start(ordinal);
   assert.equal(await settled(pods, [1, 2, 3, 4, 5]), [4, 8, 3, ...added.slice(0, 2)]);
-}
-
-async function outageWithEmptyVolumes(pods: Pods): Promise<void> {
-  for (const ordinal of [3, 4, 5]) await pods.stop(ordinal);
-  for (const ordinal of [1, 2]) await pods.loseVolume(ordinal);
-  for (const ordinal of [1, 2]) pods.start(ordinal);
-  for (const ordinal of [1, 2]) {
-    const pod = pods.pod(ordinal);
-    await pod.until(() => pod.stdout.includes("waiting for a node ID") || null);
-    assert.ok(await pods.passes(ordinal, "livenessProbe"));
-    assert.not.ok(await pods.passes(ordinal, "readinessProbe"));
-  }
-  for (const ordinal of [3, 4, 5]) pods.start(ordinal);
-  assert.equal(new Set((await settled(pods, [1, 2, 3, 4, 5])).slice(0, 2)), new Set([9, 10]));
 }
 
 suite(
@@ -113,10 +110,10 @@ suite(
       withTemporaryDirectory(async (directory) => {
         const pods = await Pods.create(directory);
         try {
+          await startWithoutBootstrap(pods);
           await bootstrap(pods);
           await loseVolumeDuringRollout(pods);
-          await scaleUpOnLeftovers(pods, await scaleUpAndDown(pods));
-          await outageWithEmptyVolumes(pods);
+          await scaleUpAfterOutage(pods, await scaleUpAndDown(pods));
         } catch (thrown) {
           console.error(pods.describe());
           throw thrown;

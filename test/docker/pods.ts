@@ -18,6 +18,7 @@ import { imageVariables, nodeContainer, podVariables } from "./manifest.ts";
 
 const PODS_MAX = 6;
 const PASSWORD = "secret";
+const CONTAINER = nodeContainer();
 
 type Ports = Readonly<Record<"client" | "http" | "peer", number>>;
 
@@ -55,7 +56,7 @@ export class Pods {
   }
 
   start(ordinal: number, variables = podVariables(`paxlock-${ordinal}`, this.bootstrapMap)): void {
-    const { args = ["serve"] } = nodeContainer();
+    const { args = ["serve"] } = CONTAINER;
     mkdirSync(this.#volume(ordinal), { recursive: true });
     const env = this.#localise(ordinal, variables);
     this.#running.set(ordinal, new ManagedProcess(paxlockCommand(args, env)));
@@ -82,7 +83,7 @@ export class Pods {
   }
 
   preStop(ordinal: number): ManagedProcess {
-    return this.exec(ordinal, nodeContainer().lifecycle?.preStop?.exec?.command ?? []);
+    return this.exec(ordinal, CONTAINER.lifecycle?.preStop?.exec?.command ?? []);
   }
 
   async stop(ordinal: number, signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
@@ -96,7 +97,7 @@ export class Pods {
   }
 
   async passes(ordinal: number, probe: "livenessProbe" | "readinessProbe"): Promise<boolean> {
-    const path = nodeContainer()[probe]?.httpGet?.path;
+    const path = CONTAINER[probe]?.httpGet?.path;
     const response = await fetch(`http://127.0.0.1:${this.#portsOf(ordinal).http}${path}`).catch(
       () => null,
     );
@@ -107,7 +108,7 @@ export class Pods {
   async untilReady(...ordinals: readonly number[]): Promise<void> {
     for (const ordinal of ordinals) {
       await this.pod(ordinal).until(async () => {
-        await sleep(50);
+        await sleep(100);
         return (await this.passes(ordinal, "readinessProbe")) || null;
       });
     }
