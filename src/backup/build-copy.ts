@@ -26,6 +26,8 @@ export interface CopySource {
   readonly clusterId: string;
   /** The number of groups that the cluster was created with. */
   readonly foundingGroups: number;
+  /** See {@link ClusterCopy.address}. */
+  readonly address?: string;
   /** At most one per group. Group 0 is required. */
   readonly snapshots: readonly GroupSnapshot[];
 }
@@ -36,7 +38,8 @@ interface Claim extends CopyPart {
 }
 
 /** Decodes every row once, so the rows of the result can be read without errors. Throws {@link CopyError}. */
-export function buildCopy({ clusterId, foundingGroups, snapshots }: CopySource): ClusterCopy {
+export function buildCopy(source: CopySource): ClusterCopy {
+  const { clusterId, foundingGroups, address = "", snapshots } = source;
   const all = [...snapshots]
     .sort((a, b) => a.id - b.id)
     .map((snapshot) => new GroupContents(snapshot, foundingGroups));
@@ -61,6 +64,8 @@ export function buildCopy({ clusterId, foundingGroups, snapshots }: CopySource):
     groups: heads,
     missingGroups: ownGroups(map).filter((id) => !heads.some((head) => head.id === id)),
     missingSlots: unclaimed,
+    members: first.members,
+    address,
     map,
     documents: first.documents,
     users: first.users,

@@ -10,6 +10,7 @@ import type { DocumentName } from "../machine/documents.ts";
 import type { PacketHead, PacketRow } from "../machine/moves/packet.ts";
 import type { ClusterRecord } from "../machine/records.ts";
 import type { Script } from "../machine/script-cache.ts";
+import type { Member } from "../paxos/members.ts";
 
 /** The checkpoint of one group, from which a copy is built. */
 export interface GroupSnapshot {
@@ -71,6 +72,10 @@ export interface ClusterCopy {
   readonly missingGroups: readonly GroupId[];
   /** The slots of the cluster that are in no part. Empty for a backup. */
   readonly missingSlots: KeySlots;
+  /** The nodes and their peer addresses. Empty if the copy does not know them. */
+  readonly members: readonly Member[];
+  /** The client address from which a backup was taken. Empty for other copies. */
+  readonly address: string;
   readonly map: ClusterMap;
   /** The documents of group 0, which include the replicated settings. */
   readonly documents: ReadonlyMap<DocumentName, string>;

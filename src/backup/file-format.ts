@@ -4,7 +4,7 @@
  * ```
  * file    = "PAXLOCKB"  version:u32 (1)  check:u32  header  (group | rows) …  trailer
  * frame   = kind:u8  size:u32  check:u32  payload  check:u32
- * header  = frame 1:  clusterId:text  foundingGroups:varint  level:varint  createdBy:text
+ * header  = frame 1:  clusterId:text  foundingGroups:varint  level:varint  createdBy:text  address:text
  * group   = frame 2:  id:varint  appliedSlot:varint  wallMs:number  meta
  * rows    = frame 3:  id:varint  block
  * trailer = frame 4:  the number of earlier frames:varint
@@ -36,6 +36,8 @@ export interface BackupHeader {
   readonly level: number;
   /** The version of Paxlock that wrote the file. */
   readonly createdBy: string;
+  /** The client address of the node from which the backup was taken. */
+  readonly address: string;
 }
 
 export type BackupGroup = Omit<GroupSnapshot, "rows">;
@@ -45,7 +47,7 @@ export class BackupEncoder {
   #check = 0;
   #frames = 0;
 
-  begin({ clusterId, foundingGroups, level, createdBy }: BackupHeader): Uint8Array {
+  begin({ clusterId, foundingGroups, level, createdBy, address }: BackupHeader): Uint8Array {
     const file = new ByteWriter();
     file.bytes(Uint8Array.from(MAGIC, (letter) => letter.charCodeAt(0)));
     file.u32(BACKUP_VERSION);
@@ -55,6 +57,7 @@ export class BackupEncoder {
       writer.varint(foundingGroups);
       writer.varint(level);
       writer.text(createdBy);
+      writer.text(address);
     });
     file.bytes(header);
     return file.written();
@@ -112,8 +115,9 @@ export function decodeHeader(payload: Uint8Array): BackupHeader | null {
   const foundingGroups = reader.varint();
   const level = reader.varint();
   const createdBy = reader.text();
+  const address = reader.text();
   const isValid = reader.finished() && foundingGroups >= 1 && foundingGroups <= GROUPS_MAX;
-  return isValid ? { clusterId, foundingGroups, level, createdBy } : null;
+  return isValid ? { clusterId, foundingGroups, level, createdBy, address } : null;
 }
 
 /** Returns null if the payload is malformed. */

@@ -17,6 +17,7 @@ import { CopyError } from "./copy.ts";
 
 export class GroupContents {
   readonly meta: MachineMeta;
+  readonly members: ClusterCopy["members"];
   readonly head: CopiedGroup;
   readonly slots: KeySlots;
   readonly documents = new Map<DocumentName, string>();
@@ -29,8 +30,10 @@ export class GroupContents {
   constructor(snapshot: GroupSnapshot, foundingGroups: number) {
     const { id, appliedSlot, wallMs } = snapshot;
     this.#snapshot = snapshot;
-    const meta = decodeGroupMeta(snapshot.meta)?.machine;
-    if (meta === undefined) throw this.#damaged("its metadata cannot be read");
+    const decoded = decodeGroupMeta(snapshot.meta);
+    if (decoded === null) throw this.#damaged("its metadata cannot be read");
+    const { machine: meta, members } = decoded;
+    this.members = members;
     checkLevel(meta.level);
     this.meta = meta;
     let count = 0;

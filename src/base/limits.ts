@@ -255,6 +255,12 @@ export const SNAPSHOT_CHUNKS_IN_FLIGHT = 4;
 /** Snapshots that a node sends at once. Each keeps a read view of the storage open. */
 export const SNAPSHOTS_SENT_MAX = 4;
 
+/** Backups that can read a group at once. Each keeps a replaced state file on disk until it ends. */
+export const BACKUPS_OPEN_MAX = 4;
+
+/** How long a node keeps a snapshot that no backup reads. A backup may have to wait for a slow upload. */
+export const BACKUP_IDLE_MS = 5 * 60_000;
+
 /** Snapshots that a node receives at once. Each holds a second copy of a group's state in memory. */
 export const SNAPSHOTS_RECEIVED_MAX = 2;
 

@@ -3,6 +3,7 @@ import type { Option } from "../config/options.ts";
 import { environmentName, OPTIONS, SECTIONS } from "../config/options.ts";
 import { describeBounds, describeDefault, describeUnit } from "../config/values.ts";
 import {
+  BACKUP_COMMAND,
   BREAK_COMMAND,
   EXEC_COMMAND,
   HISTORY_COMMAND,
@@ -36,6 +37,7 @@ export const COMMANDS: ReadonlyMap<string, string> = new Map([
   ["history", "Shows who held a lock, and when: paxlock history nightly --at 03:12."],
   ["tenants", "Shows the usage and limits of each tenant."],
   ["move", "Moves a key, hash slots or a tenant to another group while clients use them."],
+  ["backup", "Backs up a running cluster to a file, or verifies a backup."],
   ["import", "Moves live locks from Redis: paxlock import redis://old-host:6379."],
   ["split", "Splits a cluster in two: some nodes leave with some tenants."],
   ["help", "Explains a command and its options: paxlock help serve."],
@@ -147,6 +149,18 @@ export const PAGES: readonly Page[] = [
       "You can repeat the command, for example after an interruption. It never overwrites a key in Paxlock, and never brings back a lock that was released there. To import into a tenant, log in to Paxlock as one of its users.",
       WHERE,
       "Exit codes: 0 the import is complete, or the dry run found no problem; 1 writes cannot be blocked, some keys cannot be copied, or you declined; 2 invalid option; 69 Redis or Paxlock is unreachable; 130 interrupted. If the copy fails or is interrupted, Redis keeps rejecting writes.",
+    ],
+  },
+  {
+    command: BACKUP_COMMAND,
+    does: "backs up a running cluster to a file, or verifies a backup.",
+    usage: "paxlock backup [--address host:port] FILE\n       paxlock backup --verify FILE",
+    paragraphs: [
+      "The backup has all keys, locks, users, tenants and cached scripts, and every write that was acknowledged before the command started. The cluster keeps serving. The user needs permission for PAXOS.BACKUP, which is in @admin, and must not belong to a tenant.",
+      "FILE must not exist. It appears only when it is complete, and only its owner can read it, because it contains password hashes. With - as FILE, the backup goes to standard output; check the exit code, because a failure leaves the output incomplete. Messages go to standard error. After a leader failure, a backup to a file starts again.",
+      "--verify contacts no node. It also accepts - for standard input, a file compressed with gzip, and the data directory of a stopped node.",
+      WHERE,
+      "Exit codes: 0 the backup is complete, or valid; 1 the file cannot be written or is invalid, or the server returned an error; 2 invalid option; 69 a node or a group is unavailable; 130 interrupted.",
     ],
   },
   {

@@ -25,6 +25,7 @@ const LOADERS = new Map<string, () => Promise<Run>>([
   ["history", async () => (await import("./history.ts")).history],
   ["tenants", async () => (await import("./tenants.ts")).tenants],
   ["split", async () => (await import("./split.ts")).split],
+  ["backup", async () => (await import("./backup/backup.ts")).backup],
   ["move", async () => (await import("./move.ts")).move],
   ["import", async () => (await import("./import/import.ts")).importLocks],
 ]);

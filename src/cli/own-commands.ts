@@ -467,6 +467,18 @@ export const IMPORT_COMMAND = {
   ],
 } as const satisfies OwnCommand;
 
+export const BACKUP_COMMAND = {
+  name: "backup",
+  operands: ["FILE"],
+  options: [
+    {
+      name: "verify",
+      meaning: "Checks an existing backup and prints a summary of its contents.",
+    },
+    ...NODE_OPTIONS,
+  ],
+} as const satisfies OwnCommand;
+
 export const SPLIT_COMMAND = {
   name: "split",
   options: [

@@ -26,6 +26,8 @@ import type { Group } from "../group/group.ts";
 import { findGroup } from "../group/group.ts";
 import { SPLIT_IN_PROGRESS } from "../machine/split/rules.ts";
 import { partOfNode } from "../machine/split/sides.ts";
+import { Backups } from "./backup/backups.ts";
+import { OPEN_SNAPSHOT } from "./backup/begin-backup.ts";
 import type { Balancer } from "./balance/balancer.ts";
 import type { Drains } from "./drains.ts";
 import type { FeatureLevels } from "./feature-levels.ts";
@@ -85,6 +87,7 @@ export class Admin {
   readonly #levels: FeatureLevels;
   readonly #preference: PreferencePolicy;
   readonly #removals: RecentRemovals;
+  readonly #backups: Backups;
   readonly #tasks = new Map<number, Task>();
   #nextId = 1;
 
@@ -100,6 +103,7 @@ export class Admin {
     this.#balancer = balancer;
     this.#drains = drains;
     this.#removals = new RecentRemovals(context);
+    this.#backups = new Backups(context, parts.levels, (args, sink) => this.request(args, sink));
   }
 
   /** Runs a command. `args[0]` is the command name. */
@@ -166,6 +170,7 @@ export class Admin {
   tick(): void {
     const { tick, timings } = this.#context;
     this.#removals.observe();
+    this.#backups.tick();
     for (const task of [...this.#tasks.values()]) {
       this.#noteDrain(task);
       if (task.forwardedTo === 0) this.#step(task);
@@ -214,6 +219,9 @@ export class Admin {
         return this.#balance(task, first.toLowerCase());
       case "paxos.split":
         return this.#split(task);
+      case "paxos.backup":
+      case OPEN_SNAPSHOT:
+        return this.#backup(task);
       case SURVEY:
         return this.#survey(task, Number(first));
       case "paxos.addnode":
@@ -360,6 +368,22 @@ export class Admin {
     };
     const ask: AskNode = (args, sink) => this.request(args, sink);
     new SplitCommand(this.#context, cluster, { ask, done }).run(order);
+    return WAIT;
+  }
+
+  #backup(task: Task): Step {
+    const { self, outbound, tick } = this.#context;
+    if (task.isStarted) {
+      task.sinceTick = tick;
+      return WAIT;
+    }
+    const node = this.#backups.nodeFor(task.args);
+    if (node === 0) return WAIT;
+    if (node !== self) {
+      return outbound.isConnected(node) ? this.#forward(task, node) : errors.linkBroke(node);
+    }
+    task.isStarted = true;
+    this.#backups.run(task.args, (reply) => this.#finish(task, reply));
     return WAIT;
   }
 
@@ -563,6 +587,9 @@ function timeoutReply({
 }: Task): Reply {
   if (hasSeenDrain) return errors.stillDraining(args[1] ?? "");
   if (!isStarted && forwardedTo === 0 && !mayHaveRun) return errors.NO_LEADER_FOR_CHANGE;
-  const isQuery = name === "paxos.status" || (name === "paxos.balance" && args.length === 1);
+  const isQuery =
+    name === "paxos.status" ||
+    name === "paxos.backup" ||
+    (name === "paxos.balance" && args.length === 1);
   return isQuery ? errors.noAnswerInTime(forwardedTo) : errors.CHANGE_UNFINISHED;
 }

@@ -38,6 +38,7 @@ export function nodeStatus(
     diskFailure: context.diskFailure,
     rescuesDefaultUser: options.rescuesDefaultUser ?? false,
     ...(certificates.length === 0 ? {} : { certificates }),
+    ...(context.catalog.lastBackupMs === 0 ? {} : { lastBackupMs: context.catalog.lastBackupMs }),
     nodes,
     groups: groups.map((group) => ({
       ...groupStatus(context, group),

@@ -151,6 +151,7 @@ function persistenceFields(server: ServerPort): readonly Field[] {
     ["rdb_last_save_time", server.lastCheckpointSeconds()],
     ["aof_enabled", 1],
     ["aof_last_write_status", server.statistics().diskWorks ? "ok" : "err"],
+    ["paxlock_last_backup_time", server.lastBackupSeconds()],
   ];
 }
 

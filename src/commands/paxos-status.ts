@@ -33,6 +33,8 @@ export interface NodeStatus {
   readonly replicas?: number;
   /** Absent until PAXOS.PREFER has first been used. */
   readonly preference?: LeaderPreference;
+  /** The wall time of the last completed backup. Absent if there has been none. */
+  readonly lastBackupMs?: number;
   /** Absent if the node does not use TLS. */
   readonly certificates?: readonly CertificateStatus[];
 }
@@ -116,6 +118,7 @@ export function statusReply(status: NodeStatus): Reply {
     ["rescue-default-user", status.rescuesDefaultUser ? 1 : 0],
     ...optional("replicas", status.replicas),
     ...optional("preferred-leaders", status.preference && map(Object.entries(status.preference))),
+    ...optional("last-backup-ms", status.lastBackupMs),
     ...optional("certificates", status.certificates?.map(certificateReply)),
   ]);
 }
@@ -207,6 +210,7 @@ export function readStatus(reply: unknown): NodeStatus | null {
     nodes,
     groups,
     ...(fields.has("replicas") ? { replicas: count(fields.get("replicas")) } : {}),
+    ...(fields.has("last-backup-ms") ? { lastBackupMs: count(fields.get("last-backup-ms")) } : {}),
     ...(certificates === null ? {} : { certificates }),
     ...(preference === null ? {} : { preference: readPreference(preference) }),
   };

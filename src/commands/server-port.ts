@@ -108,6 +108,8 @@ export interface ServerPort {
   sha256(text: string): string;
   /** The time of the last durable checkpoint, in Unix seconds. */
   lastCheckpointSeconds(): number;
+  /** The time of the last completed backup in Unix seconds, or 0. */
+  lastBackupSeconds(): number;
 }
 
 /** Returns the error for what a split has given to another cluster, or null. */

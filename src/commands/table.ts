@@ -70,6 +70,7 @@ import { limitError } from "../machine/operations/table.ts";
 import { paxosSpecs } from "./paxos.ts";
 import { balanceSpec } from "./paxos-balance.ts";
 import { moveSpecs } from "./paxos-moves.ts";
+import { backupSpec } from "./paxos-backup.ts";
 import { splitSpec } from "./paxos-split.ts";
 import { answer } from "./plans.ts";
 import { isRestricted, pubsubSpecs, WHILE_SUBSCRIBED } from "./pubsub.ts";
@@ -160,6 +161,7 @@ export const ALL: readonly CommandSpec[] = [
   ...moveSpecs,
   balanceSpec,
   splitSpec,
+  backupSpec,
   ...paxosSpecs,
   ...clusterSpecs,
   sentinelSpec,

@@ -13,6 +13,8 @@ export interface Catalog {
   readonly clusterMap: string;
   /** The encoded history options of all nodes; empty if history was never on. */
   readonly historyOptions: string;
+  /** The wall time of the last completed backup, or 0. */
+  readonly lastBackupMs: number;
   /** Its identity changes when SCRIPT FLUSH is applied, or may have been applied. */
   readonly scriptGeneration: object;
   /** The number of groups with which the cluster was bootstrapped. */

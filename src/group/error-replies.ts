@@ -218,6 +218,24 @@ export function noAnswerInTime(node: NodeId): ErrorReply {
   return errorReply(`ERR node ${node} did not reply in time`);
 }
 
+export function cannotBackUp(group: number, reason: string): ErrorReply {
+  return errorReply(`TRYAGAIN group ${group} cannot be backed up: ${reason}`);
+}
+
+export function tooOldForBackup(node: NodeId): ErrorReply {
+  return errorReply(
+    `ERR node ${node} leads a group and runs a release before 0.5.0, which cannot take backups; upgrade it first`,
+  );
+}
+
+export const BACKUP_SLOTS_MOVING = errorReply("TRYAGAIN hash slots are in transit between groups");
+
+export const BACKUP_SNAPSHOT_CLOSED = errorReply(
+  "TRYAGAIN the snapshot is closed: its node has restarted, it was not read for five minutes, or too many backups are running",
+);
+
+export const RAISING_LEVEL = errorReply("TRYAGAIN group 0 is raising its feature level");
+
 export const SPLIT_INTERRUPTED = errorReply(
   "TRYAGAIN the cluster was split while this command was waiting; retry in a moment",
 );

@@ -1,6 +1,7 @@
 /** The part of a group's interface that needs a replica on this node: mainly the duties of a leader. */
 import type { OutboxView } from "../base/history-sink.ts";
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
+import type { SnapshotView } from "../base/ports.ts";
 import type { Role } from "../paxos/effects.ts";
 import type { MemberChange } from "../paxos/members.ts";
 import type { GroupSummary } from "./summary.ts";
@@ -43,6 +44,10 @@ export interface HostedGroup {
   openEntry(): void;
   /** Returns the encoded data of the slots that are being moved out of the group; see `OwnershipFacts.outgoing`. */
   outgoingPacket(): string;
+  /** Writes a checkpoint soon, unless the last one has every applied entry. */
+  requestCheckpoint(): void;
+  /** Returns null unless a durable checkpoint includes log index `slot`. See `Storage.openSnapshot`. */
+  openSnapshot(slot: Slot): SnapshotView | null;
   /** Adds up to `limit` rows to the index by hash slot that moves need. Returns the number of rows added. */
   indexSlots(limit: number): number;
 }

@@ -20,6 +20,7 @@ const NAMES = [
   "history",
   "node-ids",
   "recovery",
+  "last-backup",
 ] as const;
 
 export type DocumentName = (typeof NAMES)[number];

@@ -150,6 +150,8 @@ export const FEATURES = {
   upgradeCommand: 8,
   /** The cluster map may name preferred leaders, and a group stays where PAXOS.HANDOVER has put it. */
   leaderPreference: 8,
+  /** PAXOS.BACKUP exists, and group 0 records the time of the last backup. Reading the cluster works at any level. */
+  backup: 8,
 } as const;
 
 /** The highest feature level that this build supports. */

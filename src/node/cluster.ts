@@ -130,7 +130,8 @@ export function foundingMembers(
 }
 
 /** Parses one element of `1=host:port,2=host:port`, the format of {@link formatPeers}. */
-function foundingMember(text: string): Member {
+/** Parses one item of `FolderMeta.initialMembers`. */
+export function foundingMember(text: string): Member {
   const equals = text.indexOf("=");
   const id = Number(text.slice(0, equals));
   assert(equals > 0 && Number.isInteger(id), "the folder names the nodes it was founded with");

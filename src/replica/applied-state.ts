@@ -164,6 +164,9 @@ export function localCatalog(first: () => Machine, hold: () => UpgradeHold): Cat
     get historyOptions() {
       return first().inspect.document("history-options");
     },
+    get lastBackupMs() {
+      return Number(first().inspect.document("last-backup"));
+    },
     get scriptGeneration() {
       return first().inspect.scriptGeneration;
     },

@@ -10,6 +10,7 @@
 import { assert, present } from "../base/assert.ts";
 import type { OutboxView } from "../base/history-sink.ts";
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
+import type { SnapshotView } from "../base/ports.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
@@ -60,6 +61,7 @@ export interface GroupHost {
   /** Returns a proposal number that is unique within this run of the node. */
   nextProposal(): number;
   membersChanged(group: GroupReplica): void;
+  wantCheckpoint(id: GroupId): void;
 }
 
 /** A failover takes at most two lease periods, including the rest of the old leader's lease. One more is the margin. */
@@ -265,6 +267,18 @@ export class GroupReplica implements ReplicaPort, GroupState {
 
   outgoingPacket(): string {
     return this.#machine.inspect.document("packet");
+  }
+
+  requestCheckpoint(): void {
+    const { durableSlot } = this.checkpoints;
+    if (durableSlot === 0 || durableSlot < this.#machine.appliedSlot) {
+      this.#host.wantCheckpoint(this.id);
+    }
+  }
+
+  openSnapshot(slot: Slot): SnapshotView | null {
+    if (this.checkpoints.durableSlot < slot) return null;
+    return this.#host.options.storage.openSnapshot(this.id);
   }
 
   indexSlots(limit: number): number {

@@ -200,6 +200,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     script: (sha) => node.scripts.body(sha),
     sha1: createSha1(),
     sha256: (text) => createHash("sha256").update(text, "latin1").digest("hex"),
+    lastBackupSeconds: () => Math.floor(node.catalog.lastBackupMs / 1000),
     lastCheckpointSeconds: () => Math.floor(node.lastCheckpointWallMs / 1000),
   };
 }

@@ -239,6 +239,7 @@ export function fakeServer(
     script: (sha) => (sha === "a".repeat(40) ? "return 1" : null),
     sha1: (text) => text.length.toString(16).padStart(40, "0"),
     sha256: (text) => createHash("sha256").update(text, "latin1").digest("hex"),
+    lastBackupSeconds: () => 0,
     lastCheckpointSeconds: () => 1_700_000_000,
     killed,
     settings,

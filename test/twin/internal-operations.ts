@@ -8,6 +8,7 @@ export const INTERNAL_KINDS = [
   "new-node-id" as const,
   ...(["split-change", "split-seal", "split-found"] as const),
   "leader-preference" as const,
+  "backup-done" as const,
   ...(["history-options", "history-configure", "history-confirm", "history-action"] as const),
   ...(["recovery-step", "recovery-read"] as const),
 ];

@@ -377,6 +377,10 @@ function history(log: Recorder): void {
   log.run(releasing("k", "a"), 1);
 }
 
+function backup(log: Recorder): void {
+  for (const wallMs of [1_000, Number.MAX_SAFE_INTEGER]) log.run({ kind: "backup-done", wallMs });
+}
+
 function nodeIds(log: Recorder): void {
   for (const request of ["a", "b", "a"]) {
     log.run({ kind: "new-node-id", requestId: request, above: 15, members: [1, 2, 15] });
@@ -459,6 +463,7 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "split", level: 7, run: split },
   { name: "history", level: 7, run: history },
   { name: "node-ids", level: 8, run: nodeIds },
+  { name: "backup", level: 8, run: backup },
   { name: "recovery", level: 8, run: recovery },
   { name: "leader-preference", level: 8, run: leaderPreference },
 ];

@@ -20,6 +20,7 @@ import { suite } from "../support/suite.ts";
 import { truncations } from "./damage.ts";
 import {
   internalEntry,
+  backupEntry,
   nodeIdEntry,
   recoveryEntry,
   placementEntry,
@@ -402,6 +403,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(nodeIdEntry), bytes);
   });
 
+  test("the record of a backup has its golden bytes", () => {
+    const bytes = golden("log-v2/backup-done", () => encodeEntry(backupEntry));
+
+    assert.equal(decodeEntry(bytes), backupEntry);
+    assert.equal(encodeEntry(backupEntry), bytes);
+  });
+
   test("history operations have their golden bytes", () => {
     const bytes = golden("log-v2/history", () => encodeEntry(historyEntry));
 
@@ -439,6 +447,7 @@ suite("wire/entry-codec", (test) => {
         commandEntry,
         transactionEntry,
         internalEntry,
+        backupEntry,
         nodeIdEntry,
         placementEntry,
         splitEntry,

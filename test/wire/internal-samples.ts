@@ -132,6 +132,11 @@ export const nodeIdEntry: Entry = {
   operations: [{ kind: "new-node-id", requestId: "a1", above: 200, members: [1, 2, 130] }],
 };
 
+export const backupEntry: Entry = {
+  ...internalEntry,
+  operations: [{ kind: "backup-done", wallMs: 1_800_000_000_000 }],
+};
+
 const historyFields = { id: "a1", cluster: "p", sinks: ["postgres://db/h", "stdout"] };
 const historyLimits = { renewals: true, keepMs: 7_776_000_000, bytesMax: 65_536 };
 

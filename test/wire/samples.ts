@@ -254,6 +254,7 @@ const fields: {
     nodes: fc.array(fc.integer({ min: 1, max: 255 }), { maxLength: 3 }),
     zones: fc.array(text, { maxLength: 2 }),
   },
+  "backup-done": { wallMs: row },
   "history-action": { detail: text, actor: text },
   "recovery-step": {
     id: text,

@@ -9,6 +9,7 @@ import type { AcceptedRecord } from "../../base/ports.ts";
 import { machineCommands } from "../../commands/machine-commands.ts";
 import { REDIS_VERSION } from "../../commands/redis-version.ts";
 import { createLuaEngine } from "../../machine/script/engine.ts";
+import { foundingMember } from "../../node/cluster.ts";
 import { loadLua } from "../../node/load-lua.ts";
 import { newMachine } from "../../node/recovery.ts";
 import { isMembersValue } from "../../paxos/members.ts";
@@ -22,8 +23,10 @@ export async function readDirectories(
   naming: Naming,
 ): Promise<ClusterCopy> {
   const scripts = createLuaEngine(await loadLua(), { redisVersion: REDIS_VERSION });
+  let founders: ClusterCopy["members"] = [];
   const read = (folder: StoppedFolder): CopySource => {
-    const { clusterId, groups } = folder.meta;
+    const { clusterId, groups, initialMembers } = folder.meta;
+    if (initialMembers !== "") founders = initialMembers.split(",").map(foundingMember);
     const parts = { groups, scripts, commands: machineCommands };
     const snapshots = survivorSnapshots(
       folder.recovery,
@@ -49,7 +52,9 @@ export async function readDirectories(
     }
   }
   const combined = { ...present(first, "a path is given"), snapshots: [...newest.values()] };
-  return naming(paths.join(", "), () => buildCopy(combined));
+  const copy = await naming(paths.join(", "), () => buildCopy(combined));
+  // Only a checkpoint or a membership change lists the members.
+  return copy.members.length > 0 ? copy : { ...copy, members: founders };
 }
 
 /** A checkpoint has no wall time. The entries that it replaced have one, and usually are still in a log file. */

@@ -12,6 +12,7 @@ import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { nameIn, namesIn } from "../namespace.ts";
 import type { GuardOperation, Operation, OperationOf, TransactionOperation } from "../operation.ts";
+import * as backup from "./backup.ts";
 import * as command from "./command.ts";
 import type { Definition, OperationHost } from "./definition.ts";
 import { defineOperation } from "./definition.ts";
@@ -130,6 +131,7 @@ const TABLE = {
   ...nodeIds,
   ...split,
   ...history,
+  ...backup,
   ...recovery,
   TRANSACTION,
   GUARD,

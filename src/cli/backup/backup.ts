@@ -1,0 +1,147 @@
+/** `paxlock backup`: writes a backup of a running cluster, or verifies one. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { CopyError } from "../../backup/copy.ts";
+import { type ClientReply, isErrorReply } from "../../resp/reply-parser.ts";
+import { complain, EXIT, UsageError, warn } from "../complain.ts";
+import type { NodeAddress } from "../node-client.ts";
+import { NodeClient, NodeUnreachable } from "../node-client.ts";
+import { BACKUP_COMMAND } from "../own-commands.ts";
+import { splitOptions } from "../own-options.ts";
+import { PatientClient, RETRY_LIMIT_MS } from "../patient-client.ts";
+import { addressOf } from "../target.ts";
+import { unlessStopped } from "../unless-stopped.ts";
+import type { Progress } from "./download.ts";
+import { BackupFailure, download } from "./download.ts";
+import type { Output } from "./output.ts";
+import { FileOutput, OutputError, standardOutput } from "./output.ts";
+import { ProgressLine, sizeText } from "./progress-line.ts";
+import { readCopy } from "./read-copy.ts";
+import { copySummary } from "./summary.ts";
+
+/** Opening the snapshots may take a node twice its timeout for administrative commands. */
+const REPLY_TIMEOUT_MS = 30_000;
+
+const RETRY_DELAY_MS = 250;
+
+/** Recording the time is retried for the length of a failover. */
+const RECORD_ATTEMPTS = 8;
+
+export async function backup(argv: readonly string[]): Promise<void> {
+  const options = splitOptions(argv, BACKUP_COMMAND);
+  const [path = ""] = options.operands;
+  if (path === "") throw new UsageError('the FILE is missing; see "paxlock help backup"');
+  try {
+    if (options.own.has("verify")) await verify(path);
+    else await take(path, addressOf(options));
+  } catch (thrown) {
+    const exitCode = exitCodeOf(thrown);
+    if (exitCode === null) throw thrown;
+    complain((thrown as Error).message, exitCode);
+  }
+}
+
+function exitCodeOf(thrown: unknown): number | null {
+  if (isTransient(thrown)) return EXIT.unavailable;
+  const isKnown = [BackupFailure, OutputError, CopyError].some((type) => thrown instanceof type);
+  return isKnown ? EXIT.failed : null;
+}
+
+function isTransient(thrown: unknown): thrown is Error {
+  return (
+    thrown instanceof NodeUnreachable || (thrown instanceof BackupFailure && thrown.isTransient)
+  );
+}
+
+async function verify(path: string): Promise<void> {
+  const copy = await readCopy([path]);
+  const verdict =
+    copy.missingGroups.length + copy.missingSlots.size === 0
+      ? "The data is complete and intact."
+      : "The data is intact, but some groups or hash slots were on other nodes.";
+  process.stdout.write(`${copySummary(copy)}${verdict}\n`);
+}
+
+async function take(path: string, address: NodeAddress): Promise<void> {
+  if (path === "-" && process.stdout.isTTY) {
+    throw new UsageError("standard output is a terminal; redirect it, or give a file name");
+  }
+  const stop = new AbortController();
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => stop.abort());
+  const output = path === "-" ? standardOutput() : await FileOutput.create(path);
+  let result: Progress | null;
+  try {
+    result = await unlessStopped(downloadWithRetries(address, output, stop.signal), stop.signal);
+    if (result !== null) await output.commit();
+  } finally {
+    await output.close();
+  }
+  if (result === null) {
+    complain("interrupted; no backup was written", EXIT.interrupted);
+    // A write to a full pipe cannot be cancelled.
+    process.exit();
+  }
+  const { clusterId, bytes, wallMs } = result;
+  const name = path === "-" ? "standard output" : path;
+  process.stderr.write(`Backed up cluster ${clusterId} to ${name} (${sizeText(bytes)}).\n`);
+  await unlessStopped(recordTime(address, wallMs, stop.signal), stop.signal);
+}
+
+/** Starts again after a failure, such as the death of a leader, unless bytes have gone to standard output. */
+async function downloadWithRetries(
+  address: NodeAddress,
+  output: Output,
+  stop: AbortSignal,
+): Promise<Progress | null> {
+  const line = new ProgressLine();
+  stop.addEventListener("abort", () => line.clear());
+  // A wrong address or password fails without retries.
+  let client = await NodeClient.open(address, REPLY_TIMEOUT_MS);
+  let deadlineMs = Infinity;
+  let reported = "";
+  try {
+    while (!stop.aborted) {
+      try {
+        if (!client.isOpen) client = await NodeClient.open(address, REPLY_TIMEOUT_MS);
+        return await download(client, output, (progress) => line.show(progress));
+      } catch (thrown) {
+        line.clear();
+        deadlineMs = Math.min(deadlineMs, performance.now() + RETRY_LIMIT_MS);
+        if (!isTransient(thrown) || performance.now() > deadlineMs) throw thrown;
+        if (!(await output.rewind())) {
+          throw new BackupFailure(`${thrown.message}; the output is incomplete, discard it`, true);
+        }
+        if (thrown.message !== reported) warn(`${thrown.message}; starting again`);
+        reported = thrown.message;
+        await sleep(RETRY_DELAY_MS);
+      }
+    }
+    return null;
+  } finally {
+    line.clear();
+    client.close();
+  }
+}
+
+/** The backup is valid even if this fails. */
+async function recordTime(address: NodeAddress, wallMs: number, stop: AbortSignal): Promise<void> {
+  const client = new PatientClient(address);
+  const done = (): ReturnType<PatientClient["call"]> =>
+    client.call("PAXOS.BACKUP", "DONE", String(wallMs));
+  let outcome = await done();
+  for (
+    let left = RECORD_ATTEMPTS;
+    typeof outcome === "string" && left > 0 && !stop.aborted;
+    left--
+  ) {
+    await sleep(RETRY_DELAY_MS);
+    outcome = await done();
+  }
+  client.close();
+  const failure = typeof outcome === "string" ? outcome : errorText(outcome.reply);
+  if (failure === null) return;
+  warn(`the backup is complete, but the cluster has not recorded its time: ${failure}`);
+}
+
+function errorText(reply: ClientReply): string | null {
+  return isErrorReply(reply) ? reply.text : null;
+}

@@ -1,0 +1,173 @@
+/**
+ * The snapshots that backups are reading from this node. Each is a view of a checkpoint on disk, so a backup holds no
+ * copy of the state in memory, and client requests run between two blocks.
+ */
+import type { GroupId, Millis, Slot, WallMillis } from "../../base/ids.ts";
+import { BACKUP_IDLE_MS, BACKUPS_OPEN_MAX, SNAPSHOT_CHUNK_BYTES } from "../../base/limits.ts";
+import { ReadFailure, type SnapshotView } from "../../base/ports.ts";
+import type { Reply } from "../../base/reply.ts";
+import type { SnapshotReply } from "../../commands/paxos-backup.ts";
+import * as errors from "../../group/error-replies.ts";
+import { findGroup } from "../../group/group.ts";
+import type { HostedGroup } from "../../group/hosted-group.ts";
+import { nativeLatin1 } from "../../resp/latin-buffer.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+import { encodeBlock } from "../../wire/row-blocks.ts";
+
+/** A snapshot, followed by the slots that its group owns in it, see `KeySlots.text`. */
+export type OpenReply = readonly [snapshot: SnapshotReply, slots: string];
+
+/** The snapshot, or null if slots moved while it was being opened, or the reason for another failure. */
+export type OpenResult = OpenReply | null | string;
+
+/** How often a request checks whether its checkpoint is on disk. Slot moves may be paused meanwhile. */
+const POLL_MS: Millis = 5;
+
+/** The state of a leader at a moment when it had a lease, and so had applied every acknowledged write. */
+interface Barrier {
+  readonly slot: Slot;
+  readonly wallMs: WallMillis;
+  readonly ownershipVersion: number;
+}
+
+interface Request {
+  readonly group: GroupId;
+  readonly done: (result: OpenResult) => void;
+  readonly deadlineMs: Millis;
+  barrier: Barrier | null;
+}
+
+interface OpenSnapshot {
+  readonly group: GroupId;
+  readonly view: SnapshotView;
+  nextBlock: number;
+  usedMs: Millis;
+}
+
+export class OpenSnapshots {
+  readonly #context: NodeContext;
+  readonly #open = new Map<string, OpenSnapshot>();
+  readonly #requests = new Set<Request>();
+  #lastNumber = 0;
+  #isPolling = false;
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+  }
+
+  /** On a group's leader: opens a snapshot that has every write acknowledged so far. */
+  open(group: GroupId, done: (result: OpenResult) => void): void {
+    const { clock, timings } = this.#context;
+    const deadlineMs = clock.monotonicMs() + timings.adminTimeoutMs;
+    this.#requests.add({ group, done, deadlineMs, barrier: null });
+    this.#pollSoon();
+  }
+
+  read(id: string, block: number): Reply {
+    const snapshot = this.#open.get(id);
+    // A block is read only once, so a reader that missed a reply must start again.
+    if (snapshot?.nextBlock !== block) return errors.BACKUP_SNAPSHOT_CLOSED;
+    snapshot.nextBlock += 1;
+    snapshot.usedMs = this.#context.clock.monotonicMs();
+    const reply = this.#reading(() => {
+      const rows = snapshot.view.next(SNAPSHOT_CHUNK_BYTES);
+      return rows.length === 0 ? null : [rows.length, byteString(encodeBlock(rows))];
+    });
+    if (!Array.isArray(reply)) this.close(id);
+    return typeof reply === "string" ? errors.cannotBackUp(snapshot.group, reply) : reply;
+  }
+
+  close(id: string): void {
+    this.#open.get(id)?.view.close();
+    this.#open.delete(id);
+  }
+
+  /** Closes the snapshots of backups that have died. */
+  expire(): void {
+    const { clock, isStopping } = this.#context;
+    for (const [id, { usedMs }] of this.#open) {
+      if (isStopping || clock.monotonicMs() - usedMs > BACKUP_IDLE_MS) this.close(id);
+    }
+  }
+
+  #pollSoon(delayMs: Millis = 0): void {
+    if (this.#isPolling || this.#requests.size === 0) return;
+    this.#isPolling = true;
+    this.#context.scheduler.after(delayMs, () => {
+      this.#isPolling = false;
+      this.#pollSoon(this.#finishOneRequest() ? 0 : POLL_MS);
+    });
+  }
+
+  /** Opening a view reads the index of the state file, so client requests run between two of them. */
+  #finishOneRequest(): boolean {
+    for (const request of this.#requests) {
+      const reply = this.#reading(() => this.#attempt(request));
+      if (reply === undefined) continue;
+      this.#requests.delete(request);
+      request.done(reply);
+      return true;
+    }
+    return false;
+  }
+
+  /** Returns undefined while the request must wait. */
+  #attempt(request: Request): OpenResult | undefined {
+    const { self, groups, clock, isStopping, diskFailure } = this.#context;
+    const hosted = findGroup(groups, request.group)?.hosted ?? null;
+    if (isStopping || hosted === null || (request.barrier === null && !hosted.isLeader)) {
+      return `node ${self} is no longer its leader`;
+    }
+    if (clock.monotonicMs() > request.deadlineMs) {
+      const reason =
+        request.barrier === null
+          ? "cannot reach a majority"
+          : `cannot write a checkpoint: ${diskFailure || "its disk is too slow"}`;
+      return `node ${self} ${reason}`;
+    }
+    const barrier = (request.barrier ??= this.#barrier(hosted));
+    if (barrier === null) return undefined;
+    const { ownership, slots } = hosted.summary;
+    // The checkpoint lies between the barrier and now. If no slots moved in that time, it has today's slots.
+    if (ownership.version !== barrier.ownershipVersion) return null;
+    const view = hosted.openSnapshot(barrier.slot);
+    if (view === null) return undefined;
+    const id = this.#add(hosted.id, view);
+    return [[hosted.id, id, view.appliedSlot, barrier.wallMs, byteString(view.meta)], slots.text];
+  }
+
+  #barrier(hosted: HostedGroup): Barrier | null {
+    const wallMs = this.#context.clock.wallMs();
+    const { appliedSlot: slot, ownership } = hosted.summary;
+    if (hosted.ageMs === null) return null;
+    hosted.requestCheckpoint();
+    return { slot, wallMs, ownershipVersion: ownership.version };
+  }
+
+  /** Evicts the least recently used snapshot of the group if necessary, so dead backups never block a new one. */
+  #add(group: GroupId, view: SnapshotView): string {
+    const { self, boot, clock } = this.#context;
+    const others = [...this.#open].filter(([, snapshot]) => snapshot.group === group);
+    others.sort(([, a], [, b]) => b.usedMs - a.usedMs);
+    for (const [id] of others.slice(BACKUPS_OPEN_MAX - 1)) this.close(id);
+    this.#lastNumber += 1;
+    const id = `${self}.${boot}.${this.#lastNumber}`;
+    this.#open.set(id, { group, view, nextBlock: 0, usedMs: clock.monotonicMs() });
+    return id;
+  }
+
+  /** Returns the reason if the disk fails. */
+  #reading<T>(read: () => T): T | string {
+    try {
+      return read();
+    } catch (thrown) {
+      if (!(thrown instanceof ReadFailure)) throw thrown;
+      const { self } = this.#context;
+      return `node ${self} cannot read its checkpoint: ${thrown.message}`;
+    }
+  }
+}
+
+function byteString(bytes: Uint8Array): string {
+  return nativeLatin1(bytes, 0, bytes.length);
+}

@@ -1,0 +1,19 @@
+/** The operation that records a completed backup. */
+import { OK } from "../../base/reply.ts";
+import { FEATURES } from "../feature-level.ts";
+import { defineOperation } from "./definition.ts";
+import { varint } from "./fields.ts";
+
+/** Stores the time of a backup in group 0. A time in the future would suppress the alert for old backups. */
+export const BACKUP_DONE = defineOperation({
+  kind: "backup-done",
+  code: 111,
+  fields: { wallMs: varint },
+}).implement({
+  level: FEATURES.backup,
+  isWrite: true,
+  apply: (keyspace, { wallMs }) => {
+    keyspace.documents.set("last-backup", String(Math.min(wallMs, keyspace.wallMs)));
+    return OK;
+  },
+});
