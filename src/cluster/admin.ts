@@ -10,6 +10,7 @@ import { causeOf, errorReply, isError, OK } from "../base/reply.ts";
 import type { Reply } from "../base/reply.ts";
 import type { NodeId } from "../base/ids.ts";
 import { ADMIN_REQUESTS_MAX } from "../base/limits.ts";
+import { parseAbandon } from "../commands/paxos-abandon.ts";
 import { balanceReply } from "../commands/paxos-balance.ts";
 import { parsePrefer } from "../commands/paxos-prefer.ts";
 import { parseSplit } from "../commands/paxos-split.ts";
@@ -28,6 +29,9 @@ import { SPLIT_IN_PROGRESS } from "../machine/split/rules.ts";
 import { partOfNode } from "../machine/split/sides.ts";
 import { Backups } from "./backup/backups.ts";
 import { OPEN_SNAPSHOT } from "./backup/begin-backup.ts";
+import type { AbandonCommand } from "./abandon/abandon-command.ts";
+import type { Survivors } from "./abandon/survivors.ts";
+import { SURVIVOR, survivorReply } from "./abandon/survivors.ts";
 import type { Balancer } from "./balance/balancer.ts";
 import type { Drains } from "./drains.ts";
 import type { FeatureLevels } from "./feature-levels.ts";
@@ -70,6 +74,8 @@ interface AdminParts {
   readonly placement: PlacementPolicy;
   readonly balancer: Balancer;
   readonly drains: Drains;
+  readonly abandon: AbandonCommand;
+  readonly survivors: Survivors;
   readonly levels: FeatureLevels;
   readonly preference: PreferencePolicy;
 }
@@ -84,6 +90,8 @@ export class Admin {
   readonly #placement: PlacementPolicy;
   readonly #balancer: Balancer;
   readonly #drains: Drains;
+  readonly #abandon: AbandonCommand;
+  readonly #survivors: Survivors;
   readonly #levels: FeatureLevels;
   readonly #preference: PreferencePolicy;
   readonly #removals: RecentRemovals;
@@ -102,6 +110,8 @@ export class Admin {
     this.#leadership = leadership;
     this.#balancer = balancer;
     this.#drains = drains;
+    this.#abandon = parts.abandon;
+    this.#survivors = parts.survivors;
     this.#removals = new RecentRemovals(context);
     this.#backups = new Backups(context, parts.levels, (args, sink) => this.request(args, sink));
   }
@@ -157,7 +167,7 @@ export class Admin {
     for (const task of [...this.#tasks.values()].filter(
       ({ forwardedTo }) => forwardedTo === peer,
     )) {
-      if (task.name === "paxos.status" || task.name === SURVEY) {
+      if (task.name === "paxos.status" || task.name === SURVEY || task.name === SURVIVOR) {
         this.#finish(task, errors.linkBroke(peer));
       } else {
         task.forwardedTo = 0;
@@ -222,7 +232,10 @@ export class Admin {
       case "paxos.backup":
       case OPEN_SNAPSHOT:
         return this.#backup(task);
+      case "paxos.abandon":
+        return this.#abandonGroup(task);
       case SURVEY:
+      case SURVIVOR:
         return this.#survey(task, Number(first));
       case "paxos.addnode":
         return this.#addNode(task, Number(first), second);
@@ -387,9 +400,32 @@ export class Admin {
     return WAIT;
   }
 
+  #abandonGroup(task: Task): Step {
+    const group = this.#context.group(0);
+    const request = parseAbandon(task.args);
+    if (task.isStarted) return WAIT;
+    if (request?.kind === "error") return request;
+    if (!this.#isMember(this.#context.self)) return errors.NO_MEMBER;
+    const early = this.#abandon.localReply(request);
+    if (early !== undefined) return early;
+    if (group.hosted?.isLeader !== true) return this.#forwardToLeader(task, group);
+    if (!group.hosted.leads) return WAIT;
+    if (request === null) return this.#abandon.list();
+    task.isStarted = true;
+    this.#abandon.run(request, {
+      resolve: (reply) => {
+        if (this.#tasks.has(task.id)) this.#finish(task, reply);
+      },
+    });
+    return WAIT;
+  }
+
   #survey(task: Task, node: NodeId): Step {
     const { self, outbound } = this.#context;
-    if (node === self || task.isFromPeer) return surveyReply(this.#context, task.args);
+    if (node === self || task.isFromPeer) {
+      if (task.name === SURVEY) return surveyReply(this.#context, task.args);
+      return survivorReply(this.#context, this.#survivors, task.args);
+    }
     return outbound.isConnected(node) ? this.#forward(task, node) : errors.linkBroke(node);
   }
 

@@ -12,7 +12,7 @@ import { HASH_SLOTS } from "../base/hash-slot.ts";
 import type { GroupId } from "../base/ids.ts";
 import { KeySlots } from "../base/key-slots.ts";
 import type { MapChange, Move } from "../machine/cluster-map.ts";
-import { destinationOf, foundedGroups, leftFor, openMoves } from "../machine/cluster-map.ts";
+import { destinationOf, foundedGroups, isAbandoned, leftFor, openMoves } from "../machine/cluster-map.ts";
 import { changeMapOperation } from "../machine/moves/map-operations.ts";
 import { moveOperation, REFUSED, TAKEN } from "../machine/moves/move-steps.ts";
 import type { Outgoing } from "../machine/moves/ownership.ts";
@@ -202,7 +202,8 @@ export class Mover {
       return { from, to, slots: misplaced.intersection(leftFor(move, to)), move: move.id };
     }
     if (from < map.openGroups || owned.size === 0) return null;
-    return { from, to: from % map.openGroups, slots: owned, move: 0 };
+    const to = from % map.openGroups;
+    return { from, to: isAbandoned(map, to) ? 0 : to, slots: owned, move: 0 };
   }
 
   #backOff(group: GroupId): void {

@@ -6,14 +6,12 @@
  */
 import type { GroupId } from "../base/ids.ts";
 import type { Group } from "../group/group.ts";
+import { hasLeader } from "../group/group.ts";
 import type { NodeContext } from "../router/node-context.ts";
 
 /** Nodes notice the loss of a leader at different times. A peer's report counts only if it is this much later. */
 const REPORT_DELAY_LEASES = 3;
 
-function hasLeader({ summary }: Group): boolean {
-  return summary.leader !== 0 && !summary.leaderless;
-}
 
 export class Outages {
   readonly #context: NodeContext;

@@ -14,7 +14,7 @@ import { FEATURES } from "../machine/feature-level.ts";
 import { placementOperation } from "../machine/moves/map-operations.ts";
 import type { Operation } from "../machine/operation.ts";
 import { hostsOf, isDraining, placementVersion, zoneOf } from "../machine/placement.ts";
-import { isForeignGroup, ownGroups, partOfNode } from "../machine/split/sides.ts";
+import { isRetiredGroup, ownGroups, partOfNode } from "../machine/split/sides.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import { chooseHosts } from "./choose-hosts.ts";
 
@@ -67,7 +67,7 @@ export class PlacementPolicy {
       .map(({ id }) => ({ id, zone: this.#optionsOf(id)?.zone ?? zoneOf(map, id) }));
     const hosts: (readonly NodeId[])[] = [];
     for (let id = 0; id < foundedGroups(map); id += 1) {
-      const wanted = isForeignGroup(map, id) ? 0 : count;
+      const wanted = isRetiredGroup(map, id) ? 0 : count;
       hosts.push(chooseHosts(candidates, wanted, { others: hosts, current: hostsOf(map, id) }));
     }
     const note = { action: `keep ${count} replicas of each group`, reason: "set by an operator" };

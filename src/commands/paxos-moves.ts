@@ -15,7 +15,7 @@ import { changeMapOperation, mapOfReply, READ_MAP } from "../machine/moves/map-o
 import type { Operation } from "../machine/operation.ts";
 import { hostsOf } from "../machine/placement.ts";
 import { destinationError } from "../machine/split/rules.ts";
-import { isForeignGroup } from "../machine/split/sides.ts";
+import { isRetiredGroup } from "../machine/split/sides.ts";
 import { isWord, parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
 import type { GroupPlan, Plan } from "./plan.ts";
@@ -84,7 +84,7 @@ function groupsReply(map: ClusterMap, server: ServerPort): Reply {
   const length = Math.max(map.openGroups, foundedGroups(map));
   const ids = Array.from({ length }, (_, group) => group);
   return ids
-    .filter((group) => !isForeignGroup(map, group))
+    .filter((group) => !isRetiredGroup(map, group))
     .map((group): MapReply => {
       const owned = server.slots.ownedBy(group);
       const shared = owned.inNamespace(0);

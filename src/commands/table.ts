@@ -71,6 +71,7 @@ import { paxosSpecs } from "./paxos.ts";
 import { balanceSpec } from "./paxos-balance.ts";
 import { moveSpecs } from "./paxos-moves.ts";
 import { backupSpec } from "./paxos-backup.ts";
+import { abandonSpec } from "./paxos-abandon.ts";
 import { splitSpec } from "./paxos-split.ts";
 import { answer } from "./plans.ts";
 import { isRestricted, pubsubSpecs, WHILE_SUBSCRIBED } from "./pubsub.ts";
@@ -162,6 +163,7 @@ export const ALL: readonly CommandSpec[] = [
   balanceSpec,
   splitSpec,
   backupSpec,
+  abandonSpec,
   ...paxosSpecs,
   ...clusterSpecs,
   sentinelSpec,

@@ -57,6 +57,8 @@ export class Hosting {
   tick(): void {
     if (this.#context.routes.map.placement === undefined) return;
     for (const group of this.#replica.groups.slice(1)) {
+      // `AbandonedReplicas` keeps such a replica until its slots have been recovered.
+      if (this.#context.routes.abandoned.includes(group.id)) continue;
       const isOurs = this.#context.routes.knows(group.id);
       const isNeeded = isOurs && !this.#isRemoved(group) && !this.#isUnused(group);
       if (!isNeeded && this.#replica.mayRemove(group)) this.#drop(group);
@@ -87,7 +89,7 @@ export class Hosting {
       install: (machine, members) => {
         this.#absent.delete(group);
         // A stopping node finds the snapshot on its disk at the next start.
-        if (this.#context.isStopping) return;
+        if (this.#context.isStopping || !routes.knows(group)) return;
         this.#hooks.attach({ id: group, members, snapshot: { machine, promised: mark.promised } });
       },
     });

@@ -10,6 +10,7 @@ import type { Broadcast } from "../router/broadcast.ts";
 import type { GroupClient } from "../router/group-client.ts";
 import type { LockService } from "../router/lock-service.ts";
 import type { RemoteAccess } from "../router/remote/remote-access.ts";
+import type { Routes } from "../router/routes.ts";
 import type { SubscriptionQueries } from "../router/subscription-queries.ts";
 import { decodePeerBody } from "../wire/peer-codec.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
@@ -19,6 +20,7 @@ import type { Separation } from "./separation.ts";
 export interface Recipients extends PeerContext {
   readonly replica: Replica;
   readonly groups: readonly GroupClient[];
+  readonly routes: Routes;
   readonly remote: RemoteAccess;
   readonly hosting: Hosting;
   readonly separation: Separation;
@@ -42,7 +44,12 @@ export function receiveBody(node: Recipients, from: NodeId, body: Uint8Array): v
     node.locks.heard(from);
     node.lostNodes.heard(from);
   }
-  for (const message of messages) dispatch(node, from, message);
+  const { abandoned } = node.routes;
+  for (const message of messages) {
+    // Lost replicas may come back, and even form a majority among themselves [A1].
+    if (abandoned.length > 0 && "group" in message && abandoned.includes(message.group)) continue;
+    dispatch(node, from, message);
+  }
   node.wake();
 }
 

@@ -19,6 +19,9 @@ import type { Lineage } from "../base/lineage.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
 import { startTicker } from "../base/ticker.ts";
+import { AbandonCommand } from "../cluster/abandon/abandon-command.ts";
+import { CounterMarks } from "../cluster/abandon/counter-marks.ts";
+import { SlotRecovery } from "../cluster/abandon/slot-recovery.ts";
 import { Admin } from "../cluster/admin.ts";
 import { Balancer } from "../cluster/balance/balancer.ts";
 import { BareMajority } from "../cluster/bare-majority.ts";
@@ -35,12 +38,14 @@ import { Outages } from "../cluster/outages.ts";
 import { PlacementPolicy } from "../cluster/placement-policy.ts";
 import { PreferencePolicy } from "../cluster/preference-policy.ts";
 import { RedlockWatch } from "../cluster/redlock-watch.ts";
+import type { AskNode } from "../cluster/split/survey.ts";
 import { SplitPolicy } from "../cluster/split/split-policy.ts";
 import { nodeStatus } from "../cluster/status.ts";
 import type { NodeStatus } from "../commands/paxos-status.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { MembershipState } from "../group/context.ts";
 import { SPLIT_INTERRUPTED } from "../group/error-replies.ts";
+import { findGroup } from "../group/group.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
 import { InFlightLimit } from "../group/in-flight-limit.ts";
 import type { NodeEvent } from "../group/node-event.ts";
@@ -72,6 +77,7 @@ import { Scripts } from "../router/scripts.ts";
 import { isSplittable } from "../router/split.ts";
 import { SubscriptionQueries } from "../router/subscription-queries.ts";
 import type { PeerMessage } from "../wire/peer-messages.ts";
+import { AbandonedReplicas } from "./abandoned-replicas.ts";
 import { GroupFounder } from "./group-founder.ts";
 import type { HostingHooks } from "./hosting.ts";
 import { Hosting } from "./hosting.ts";
@@ -110,7 +116,7 @@ export class NodeCore implements NodeContext {
    * hosted}.
    */
   readonly replica: Replica;
-  /** Indexed by id. Unlike {@link groups}, it keeps the groups that splits have given to other clusters. */
+  /** Indexed by id. Unlike {@link groups}, it keeps abandoned groups and those of other clusters. */
   readonly #byId: GroupClient[] = [];
   readonly #groups: GroupClient[] = [];
   readonly groups: readonly GroupClient[] = this.#groups;
@@ -132,6 +138,9 @@ export class NodeCore implements NodeContext {
   readonly remote: RemoteAccess;
   readonly hosting: Hosting;
   readonly separation: Separation;
+  readonly slotRecovery: SlotRecovery;
+  readonly #abandoned: AbandonedReplicas;
+  readonly #counterMarks = new CounterMarks(this);
   readonly #forwardLoad = new InFlightLimit({
     operations: FORWARDED_NODE_OPERATIONS_MAX,
     bytes: FORWARDED_BYTES_MAX,
@@ -182,11 +191,24 @@ export class NodeCore implements NodeContext {
     this.#leadership = new LeadershipPolicy(this);
     this.#memberships = new MembershipPolicy(this, this.#leadership);
     this.#placement = new PlacementPolicy(this);
+    this.#abandoned = new AbandonedReplicas(this, this.replica, {
+      close: (id) => this.#closeAbandoned(id),
+      detach: (id) => {
+        this.setReplica(id, null);
+        // A replica that was the leader may have put its requests in the forward queue.
+        this.group(id).close("abandoned");
+      },
+      closeSessions: () => options.onSessionsLost?.(),
+    });
+    const ask: AskNode = (args, sink) => this.admin.request(args, sink);
+    this.slotRecovery = new SlotRecovery(this, ask);
     this.admin = new Admin(this, {
       leadership: this.#leadership,
       placement: this.#placement,
       balancer: this.balancer,
       drains: this.#drains,
+      abandon: new AbandonCommand(this, ask, this.slotRecovery),
+      survivors: this.#abandoned,
       levels: this.#levels,
       preference: this.#preference,
     });
@@ -244,12 +266,27 @@ export class NodeCore implements NodeContext {
     const client = new GroupClient(this, id, hosted, { forwards, scripts: this.scripts, remote });
     this.#byId.push(client);
     if (this.routes.foreign.some(({ groups }) => groups.includes(id))) {
-      client.close();
+      client.close("split");
+      return;
+    }
+    if (this.routes.abandoned.includes(id)) {
+      client.close("abandoned");
+      this.routes.abandon(id, client);
       return;
     }
     this.#groups.push(client);
     this.routes.refresh();
     this.remote.groupAdded(client);
+  }
+
+  #closeAbandoned(id: GroupId): void {
+    const group = findGroup(this.#groups, id);
+    if (group !== undefined) this.#groups.splice(this.#groups.indexOf(group), 1);
+    this.routes.abandon(id, group);
+    if (group === undefined) return;
+    group.close("abandoned");
+    this.locks.requests.groupAbandoned(id);
+    this.events.deliverRemoteGap(id, group.summary.appliedSlot, null);
   }
 
   #separate(parts: readonly ForeignPart[], lineage: Lineage, hasSwitched: boolean): void {
@@ -261,7 +298,7 @@ export class NodeCore implements NodeContext {
     this.options.transport?.setLineage?.(lineage);
     this.onEvent({ kind: "split", cluster: lineage.clusterId, other: parts.at(-1)?.cluster ?? "" });
     this.options.onSplit?.();
-    for (const group of foreign) group.close();
+    for (const group of foreign) group.close("split");
     // The new group 0 has no stored replies, so it would run a resent write a second time.
     if (hasSwitched) this.group(0).forwards.abandon(SPLIT_INTERRUPTED);
   }
@@ -327,6 +364,7 @@ export class NodeCore implements NodeContext {
   /** Starts the groups and the timers. `Replica.start` describes when `ready` is called. */
   start(ready: Ended): void {
     this.separation.follow();
+    this.#abandoned.follow();
     this.replica.start((failure) => {
       if (failure !== null) this.#stopTimers();
       ready(failure);
@@ -446,7 +484,11 @@ export class NodeCore implements NodeContext {
     this.tick += 1;
     this.replica.tick();
     this.remote.tick();
-    if (!this.isStopping) this.hosting.tick();
+    if (!this.isStopping) {
+      this.hosting.tick();
+      this.#abandoned.tick();
+      this.slotRecovery.tick();
+    }
     this.admin.tick();
     this.subscriptions.expire();
     this.router.tick();
@@ -492,6 +534,7 @@ export class NodeCore implements NodeContext {
     this.#splits.run();
     this.balancer.run();
     this.#drains.run();
+    this.#counterMarks.run();
     this.#bareMajority.run();
     this.#memberships.run();
     this.#preference.run();
@@ -554,6 +597,7 @@ export class NodeCore implements NodeContext {
     this.events.subscribe({ ...filter, stage: "invalidate" }, () => this.routes.refresh());
     this.events.subscribe({ ...filter, stage: "resume" }, ([{ group }]) => {
       if (group === 0) this.separation.follow();
+      if (group === 0) this.#abandoned.follow();
       if (this.isStopping) return;
       const { hosted } = this.group(group);
       if (hosted !== null) this.#mover.deliver(hosted);

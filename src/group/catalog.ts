@@ -15,6 +15,8 @@ export interface Catalog {
   readonly historyOptions: string;
   /** The wall time of the last completed backup, or 0. */
   readonly lastBackupMs: number;
+  /** The encoded counter mark, see `machine/abandon/counter-mark.ts`. */
+  readonly counterMark: string;
   /** Its identity changes when SCRIPT FLUSH is applied, or may have been applied. */
   readonly scriptGeneration: object;
   /** The number of groups with which the cluster was bootstrapped. */

@@ -248,6 +248,22 @@ export const FOREIGN_GROUP = errorReply(
   "WRONGCLUSTER after a split, another cluster has the group of this command; paxlock status shows its addresses",
 );
 
+export const ABANDON_INTERRUPTED = errorReply(
+  "TRYAGAIN the group of this command was abandoned; retry when its hash slots have been recovered",
+);
+
+export const ABANDON_UNDECIDED = errorReply(
+  "UNKNOWN the group of this command was abandoned while the command was in progress, so it may have taken effect",
+);
+
+export const ABANDONED_GROUP = errorReply("ERR the group of this command was abandoned");
+
+export function abandonUnsupported(level: number): ErrorReply {
+  return errorReply(
+    `ERR PAXOS.ABANDON needs feature level ${level}; upgrade all nodes and confirm the upgrade or, if nodes are lost for good, build a new cluster with paxlock restore`,
+  );
+}
+
 export const SPLIT_NEEDS_PLACEMENT = errorReply(
   "ERR a split needs placement; turn it on with PAXOS.REPLICAS 3",
 );

@@ -53,6 +53,10 @@ export function findGroup<Item extends Pick<Group, "id">>(
   return group?.id === id ? group : groups.find((other) => other.id === id);
 }
 
+export function hasLeader({ summary }: Pick<Group, "summary">): boolean {
+  return summary.leader !== 0 && !summary.leaderless;
+}
+
 /** Runs a query on several groups. `done` receives the results that arrived, and whether every group returned one. */
 export function queryAll<Name extends QueryName>(
   groups: readonly Group[],

@@ -37,6 +37,8 @@ export const DEFAULT_TIMINGS = {
   balanceMs: 10_000,
   /** The replicas of a node are replaced once it has failed for this long. */
   replaceAfterMs: 600_000,
+  /** The interval at which group 0 records the counters of all groups, from which PAXOS.ABANDON computes safe tokens. */
+  counterMarkMs: 60_000,
 } as const;
 
 /** The load is averaged over this many balancing intervals. */

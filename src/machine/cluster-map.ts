@@ -124,6 +124,27 @@ export interface LeaderPreference {
   readonly zones: readonly string[];
 }
 
+/** A group that has lost its majority for good, see `abandon/records.ts`. It is kept for ever. */
+export interface AbandonedGroup {
+  readonly group: GroupId;
+  readonly stage: "surveying" | "loading" | "done";
+  /** The node whose replica is loaded, and the last log index of that replica. Both are 0 if there is none. */
+  readonly survivor: NodeId;
+  readonly survivorIndex: number;
+  /** The highest log index that any reachable node knew to be committed. */
+  readonly knownIndex: number;
+  /** How long the recovered slots stay closed [R1]. */
+  readonly holdMs: Millis;
+  /** The counters with which the recovered slots continue [R2]. */
+  readonly floor: {
+    readonly tokenCounter: number;
+    readonly nextRow: number;
+    readonly lockVersion: number;
+  };
+  /** It is 0 until the stage is `done`. */
+  readonly endedMs: WallMillis;
+}
+
 export interface ClusterMap {
   /** Increases with each change. */
   readonly version: number;
@@ -147,6 +168,9 @@ export interface ClusterMap {
   readonly sealVersion?: number;
   /** One part for each split, oldest first. */
   readonly foreign?: readonly ForeignPart[];
+  readonly abandoned?: readonly AbandonedGroup[];
+  /** Increases with each attempt to recover the slots of abandoned groups [A3]. */
+  readonly recoveryRound?: number;
   /** Set in a cluster that a split has created: its id, which overrides that of the data directories, and its first nodes. */
   readonly origin?: { readonly cluster: string; readonly founders: readonly NodeId[] };
 }
@@ -189,6 +213,10 @@ export function foundedGroups({ foundings }: ClusterMap): number {
 /** Returns the initial members of a group, or an empty list for a group that was created with the cluster. */
 export function foundersOf({ foundings }: ClusterMap, group: GroupId): readonly FoundingMember[] {
   return foundings.find(({ groups }) => group < groups)?.members ?? [];
+}
+
+export function isAbandoned({ abandoned }: ClusterMap, id: GroupId): boolean {
+  return abandoned?.some(({ group }) => group === id) ?? false;
 }
 
 export function openMoves({ moves }: ClusterMap): readonly Move[] {

@@ -21,6 +21,7 @@ const NAMES = [
   "node-ids",
   "recovery",
   "last-backup",
+  "counter-mark",
 ] as const;
 
 export type DocumentName = (typeof NAMES)[number];

@@ -152,6 +152,8 @@ export const FEATURES = {
   leaderPreference: 8,
   /** PAXOS.BACKUP exists, and group 0 records the time of the last backup. Reading the cluster works at any level. */
   backup: 8,
+  /** A group that has lost its majority can be abandoned, and group 0 records the counters of all groups. */
+  abandon: 8,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -1,7 +1,10 @@
 /** Read access to a machine's state for its own node: statistics, routing, cleanup and deadlock detection. */
 import type { OutboxView } from "../base/history-sink.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
-import type { KeySlot } from "../base/key-slots.ts";
+import type { KeySlot, KeySlots } from "../base/key-slots.ts";
+import { countersOf } from "./abandon/counter-mark.ts";
+import type { SlotCopy } from "./abandon/slot-copy.ts";
+import { copySlots } from "./abandon/slot-copy.ts";
 import type { ClusterNodes } from "./cluster-nodes.ts";
 import { clusterNodesOf } from "./cluster-nodes.ts";
 import type { DocumentName } from "./documents.ts";
@@ -15,6 +18,7 @@ import type { OwnerVisitor, WaiterVisitor } from "./locks/wait-parties.ts";
 import { visitFronts, visitWaiting } from "./locks/wait-parties.ts";
 import type { MachineState } from "./machine-state.ts";
 import type { Ownership } from "./moves/ownership.ts";
+import type { CounterFloor } from "./recovery/fields.ts";
 import type { RecoveryState } from "./recovery/recovery-state.ts";
 import type { TenantRecord } from "./tenants.ts";
 import { findTenant, tenantNames } from "./tenants.ts";
@@ -126,6 +130,14 @@ export class Inspector {
 
   get recovery(): RecoveryState {
     return this.#keyspace.recovery;
+  }
+
+  get counters(): CounterFloor {
+    return countersOf(this.#keyspace);
+  }
+
+  copySlots(wanted: KeySlots): SlotCopy {
+    return copySlots(this.#keyspace, wanted);
   }
 
   get ownership(): Ownership {

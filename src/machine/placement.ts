@@ -8,8 +8,8 @@ import type { GroupId, NodeId, WallMillis } from "../base/ids.ts";
 import { GROUPS_MAX, PLACEMENT_ACTIONS_KEPT_MAX } from "../base/limits.ts";
 import { REPLICA_COUNTS } from "../base/replica-counts.ts";
 import type { Action, ActionNote, ClusterMap, MoveRequest, Placement } from "./cluster-map.ts";
-import { foundedGroups, foundersOf } from "./cluster-map.ts";
-import { isForeignGroup } from "./split/sides.ts";
+import { foundedGroups, foundersOf, isAbandoned } from "./cluster-map.ts";
+import { isRetiredGroup } from "./split/sides.ts";
 
 export type PlacementEdit =
   /** Turns placement on, or changes the replica count. `hosts` has one list for every group. */
@@ -140,7 +140,7 @@ function withReplicas(
   if (!REPLICA_COUNTS.includes(replicas)) return "the replica count must be 3 or 5";
   if (lists.length !== foundedGroups(map)) return "a group was created at the same time; retry";
   for (const [group, hosts] of lists.entries()) {
-    const error = countError(hosts, isForeignGroup(map, group) ? 0 : replicas);
+    const error = countError(hosts, isRetiredGroup(map, group) ? 0 : replicas);
     if (error !== null) return error;
   }
   return { ...map, placement: { ...map.placement, replicas, hosts: lists.map(ascending) } };
@@ -162,7 +162,8 @@ function withOpenGroup(
   map: PlacedMap,
   { hosts }: Extract<PlacementEdit, { kind: "open" }>,
 ): PlacedMap | string {
-  const group = map.openGroups;
+  let group = map.openGroups;
+  while (isAbandoned(map, group)) group += 1;
   const nodes = hosts.map(({ id }) => id);
   if (group >= GROUPS_MAX) return `a cluster has at most ${GROUPS_MAX} groups`;
   if (group > foundedGroups(map)) return "other groups are being created; retry";

@@ -162,6 +162,14 @@ export function logEvent(log: Logger, event: NodeEvent): void {
         "deleted the local replica of a group that runs on other nodes",
       );
       return;
+    case "abandoned":
+      log.warn(
+        { group: event.group },
+        event.isRecovered
+          ? "the hash slots of an abandoned group have been recovered; they open when their hold ends"
+          : "a group has been abandoned; its hash slots are unavailable until they are recovered",
+      );
+      return;
     case "split":
       log.info(
         { cluster: event.cluster, other: event.other },

@@ -144,6 +144,11 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
           if (core.routes.databaseError(connection.session.db) !== null) connection.kill();
         }
       },
+      onSessionsLost: () => {
+        for (const connection of server.dataConnections()) {
+          if ((connection.session.lockSession?.touched.size ?? 0) > 0) connection.kill();
+        }
+      },
       onPublished: (channel, message, sharded) => {
         server.pubsub.deliver(channel, message, sharded);
       },

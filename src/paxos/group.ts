@@ -332,6 +332,11 @@ export class PaxosGroup {
     this.#takeOwn();
   }
 
+  /** Returns the value that this node has accepted at a log index, whether or not it is chosen. */
+  acceptedAt(slot: Slot): Uint8Array | undefined {
+    return this.#log.get(slot)?.value;
+  }
+
   /** True if this node is the leader and the proposal window has room. Check this before calling {@link propose}. */
   canPropose(): boolean {
     return this.#state.kind === "leader" && this.#state.leadership.canPropose();

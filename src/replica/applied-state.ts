@@ -167,6 +167,9 @@ export function localCatalog(first: () => Machine, hold: () => UpgradeHold): Cat
     get lastBackupMs() {
       return Number(first().inspect.document("last-backup"));
     },
+    get counterMark() {
+      return first().inspect.document("counter-mark");
+    },
     get scriptGeneration() {
       return first().inspect.scriptGeneration;
     },

@@ -154,7 +154,12 @@ export class Replica implements GroupHost {
 
   /** Deletes a closed replica for which {@link mayRemove} is true. Calls `done` once the deletion is durable. */
   removeGroup(mark: DropMark, done: () => void): void {
-    const group = this.group(mark.group);
+    this.stopGroup(this.group(mark.group));
+    this.disk.drop(mark, done);
+  }
+
+  /** Like {@link removeGroup}, but the replica stays on the disk. */
+  stopGroup(group: GroupReplica): void {
     assert(group.isClosed, "a replica is closed before it is deleted");
     this.#byId[group.id] = undefined;
     this.#groups.splice(this.#groups.indexOf(group), 1);
@@ -163,7 +168,6 @@ export class Replica implements GroupHost {
     this.#earlyRequests.delete(group);
     this.context.outbound.forget(group.id);
     this.#updatePeers();
-    this.disk.drop(mark, done);
   }
 
   /** Requests a snapshot that includes log index `slot`, for a group that is not hosted here or starts a new log. */

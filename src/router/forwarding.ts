@@ -336,11 +336,11 @@ export class ForwardQueue implements ForwardPort {
    * Ends all requests, because a split has cut this node off from the log that they were meant for. A request that cannot
    * have taken effect gets `error`.
    */
-  abandon(error: Reply): void {
+  abandon(error: Reply, undecided = errors.SPLIT_UNDECIDED): void {
     const unsent = this.#unsent;
     this.#unsent = [];
     for (const item of [...this.#sentInOrder()]) {
-      this.settle(item, !item.read && item.exposures > 0 ? errors.SPLIT_UNDECIDED : error);
+      this.settle(item, !item.read && item.exposures > 0 ? undecided : error);
     }
     for (const item of unsent) {
       this.#load.remove(1, item.bytes);

@@ -29,7 +29,8 @@ export class GroupClient implements Group {
   readonly remote: RemoteGroup;
   readonly #context: PeerContext;
   readonly #scripts: Scripts;
-  #isForeign = false;
+  /** The reply to all requests once the group has left the cluster. */
+  #closedError: ErrorReply | null = null;
   /** The ballot of the leader that {@link followSummary} last saw. */
   #ballot: Ballot = 0;
 
@@ -89,10 +90,11 @@ export class GroupClient implements Group {
     return true;
   }
 
-  /** Ends the requests to a group that a split has given to another cluster, and rejects all later ones. */
-  close(): void {
-    this.#isForeign = true;
-    this.forwards.abandon(errors.SPLIT_INTERRUPTED);
+  /** Ends the requests to a group that was abandoned or given to another cluster, and rejects all later ones. */
+  close(cause: "split" | "abandoned"): void {
+    this.#closedError = cause === "split" ? errors.FOREIGN_GROUP : errors.ABANDONED_GROUP;
+    if (cause === "split") this.forwards.abandon(errors.SPLIT_INTERRUPTED);
+    else this.forwards.abandon(errors.ABANDON_INTERRUPTED, errors.ABANDON_UNDECIDED);
     this.remote.queries.abandon();
   }
 
@@ -100,7 +102,7 @@ export class GroupClient implements Group {
   get writeError(): ErrorReply | null {
     const { isStopping, load } = this.#context;
     if (isStopping) return errors.STOPPING;
-    if (this.#isForeign) return errors.FOREIGN_GROUP;
+    if (this.#closedError !== null) return this.#closedError;
     if (load.full || this.forwards.full) return errors.TOO_MANY_IN_FLIGHT;
     return this.hosted?.isLeader === true ? this.hosted.diskRefusal : null;
   }
@@ -143,7 +145,7 @@ export class GroupClient implements Group {
     // A follower does not know the load. The remote path asks the leader first.
     const local = name === "load" && this.hosted?.isLeader !== true ? null : this.hosted;
     if (local !== null) done(runQuery(local.queries, name, args));
-    else if (this.#isForeign) done(undefined);
+    else if (this.#closedError !== null) done(undefined);
     else this.remote.queries.send(name, args, done as (result: unknown) => void);
   }
 
@@ -162,7 +164,7 @@ export class GroupClient implements Group {
   /** The leader runs a forwarded read after all writes that this node has forwarded before it. */
   #forwardRead(operation: Operation, sink: ReplySink): void {
     if (this.#context.isStopping) sink.resolve(errors.STOPPING);
-    else if (this.#isForeign) sink.resolve(errors.FOREIGN_GROUP);
+    else if (this.#closedError !== null) sink.resolve(this.#closedError);
     else if (this.forwards.full) sink.resolve(errors.TOO_MANY_IN_FLIGHT);
     else {
       this.forwards.add(operation, true, sink);

@@ -159,6 +159,12 @@ export class LockRequestTracker implements RequestHost {
     }
   }
 
+  /** Redirects the status checks of an abandoned group's waits. They end once the new owner of their keys is asked. */
+  groupAbandoned(group: GroupId): void {
+    for (const request of this.table.waits.values()) if (request.group === group) request.group = 0;
+    this.lookUpAll();
+  }
+
   /** Returns the blocked request that a group's message refers to, and records that the group owns its keys. */
   #find(group: GroupId, end: WaitEndedEvent | WaitAnswerMessage): LockRequest | null {
     // Request numbers start again with each boot.
@@ -304,14 +310,14 @@ export class LockRequestTracker implements RequestHost {
       resolve: (replies) => {
         if (request.isFinished || replies.some(isError)) return;
         const states = replies.flatMap(requestStates);
-        const group = states.findIndex((state) => state !== "unknown");
-        const state = states[group];
+        const index = states.findIndex((state) => state !== "unknown");
+        const state = states[index];
         // A lookup without a hash slot never returns "moved".
         if (state === undefined || state === "moved") {
           request.elementLost();
           return;
         }
-        request.group = group;
+        request.group = this.context.groups[index]?.id ?? request.group;
         request.lookedUp(state, askedMs);
       },
     });

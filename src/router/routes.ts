@@ -25,8 +25,10 @@ const UNRESOLVED = -2;
 export class Routes {
   /** The splits that this node has carried out. The map can be ahead of this list. */
   foreign: readonly ForeignPart[] = [];
+  /** The abandoned groups that this node has stopped using. */
+  abandoned: readonly GroupId[] = [];
   #foreignByNamespace: readonly (ForeignPart | undefined)[] = [];
-  /** The versions of the groups that splits have taken away, so that {@link version} keeps increasing. */
+  /** The versions of the groups that were abandoned or taken away by splits, so that {@link version} keeps increasing. */
   #foreignVersion = 0;
   readonly #groups: readonly Group[];
   readonly #catalog: Catalog;
@@ -91,7 +93,17 @@ export class Routes {
     this.#foreignByNamespace = Array.from({ length: NAMESPACES }, (_, namespace) =>
       parts.find(({ namespaces }) => namespaces.includes(namespace)),
     );
-    for (const { summary } of removed) this.#foreignVersion += summary.ownership.version + 1;
+    this.#remove(removed);
+  }
+
+  /** Call this after the group has been taken out of the list of groups. It is absent if this node has not added it yet. */
+  abandon(id: GroupId, removed: Group | undefined): void {
+    this.abandoned = [...new Set([...this.abandoned, id])];
+    this.#remove(removed === undefined ? [] : [removed]);
+  }
+
+  #remove(groups: readonly Group[]): void {
+    for (const { summary } of groups) this.#foreignVersion += summary.ownership.version + 1;
     this.refresh();
   }
 
@@ -117,7 +129,7 @@ export class Routes {
     return part === undefined ? null : wrongCluster(`tenant ${name}`, part);
   }
 
-  /** Returns false for {@link NO_GROUP}, for a group of another cluster, and for one that this node has not added yet. */
+  /** Returns false for {@link NO_GROUP}, for an abandoned or foreign group, and for one that this node has not added yet. */
   knows(group: GroupId): boolean {
     return group !== NO_GROUP && findGroup(this.#groups, group) !== undefined;
   }

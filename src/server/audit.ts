@@ -11,6 +11,7 @@ const CHANGES: ReadonlyMap<string, (args: readonly string[]) => boolean> = new M
   ...["addnode", "removenode", "handover", "move", "cancel", "groups", "replicas", "balance"].map(
     (name) => [`paxos.${name}`, (args: readonly string[]) => args.length > 1] as const,
   ),
+  ["paxos.abandon", (args) => args.length > 1],
   ["paxos.prefer", (args) => args.length > 1],
   ["paxos.upgrade", () => true],
   ["paxos.split", ([, word = "check"]) => word.toLowerCase() !== "check"],

@@ -19,6 +19,7 @@ import type { RoutedSink } from "../router/lane.ts";
 import type { LockService } from "../router/lock-service.ts";
 import type { NxAttempt } from "../router/nx-wait.ts";
 import { nxOperation, NxWait } from "../router/nx-wait.ts";
+import { NO_GROUP } from "../router/routes.ts";
 import type { Connection } from "./connection.ts";
 import type { LockLog } from "./lock-log.ts";
 import { AcquireScripts, attemptOfSet } from "./nx-attempts.ts";
@@ -103,7 +104,8 @@ export class NxWaits {
   /** Only the level of the keys' own group counts, because an idle group keeps its old level until its next write. */
   #isAvailable({ db, keys }: NxAttempt, nowMs: Millis): boolean {
     const { context } = this.#parts.locks;
-    const { level } = context.group(context.routes.groupOf(db, keys[0] ?? "")).summary;
+    const group = context.routes.groupOf(db, keys[0] ?? "");
+    const { level } = context.group(group === NO_GROUP ? 0 : group).summary;
     if (level >= FEATURES.nxWait) return true;
     if (nowMs - this.#warnedAtMs < WARNING_INTERVAL_MS) return false;
     this.#warnedAtMs = nowMs;

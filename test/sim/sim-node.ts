@@ -79,7 +79,7 @@ export const addressOf = (id: NodeId): string => `node-${id}:7000`;
 /** The release after this one, as far as it is simulated: it knows one feature more. */
 const NEWER_LEVEL = FEATURE_LEVEL + 1;
 
-const WALL_START_MS = 1_800_000_000_000;
+export const WALL_START_MS = 1_800_000_000_000;
 
 export class SimNode {
   readonly id: NodeId;
@@ -219,6 +219,11 @@ export class SimNode {
           // These clients use the default databases, so the server closes their connections.
           if (core.routes.databaseError(0) === null) return;
           for (const connection of this.#connections) connection.kill();
+        },
+        onSessionsLost: () => {
+          for (const connection of this.#connections) {
+            if ((connection.session.lockSession?.touched.size ?? 0) > 0) connection.kill();
+          }
         },
         history: this.#world.historyRun?.optionsOf(this.id, scheduler, cluster.founders.length),
         newSessionId: () => sessionId(random),
@@ -431,6 +436,7 @@ export class SimNode {
       drainTimeoutMs: swarm.requestTimeoutMs,
       balanceMs: swarm.balanceLeases * swarm.leaseMs,
       replaceAfterMs: 3 * swarm.leaseMs,
+      counterMarkMs: swarm.recovery === "abandon" ? 5 * swarm.leaseMs : Infinity,
       sessionGraceMs: swarm.sessionGraceMs,
       sessionTimeoutMs: swarm.sessionTimeoutMs,
     };

@@ -39,6 +39,8 @@ export interface Swarm {
   readonly placeEveryMs: number;
   /** Three nodes split off with a tenant, see `split/split-run.ts`. */
   readonly split: boolean;
+  /** Nodes are destroyed and their locks recovered, see `recovery/recovery-run.ts`. */
+  readonly recovery: "off" | "abandon" | "restore";
   /** Nodes restart with an empty disk, see `empty-disks.ts`. */
   readonly emptyDisks: boolean;
   /** Redlock clients vote while members change, see `redlock-clients.ts`. */
@@ -290,6 +292,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     replicas: 0,
     zones: 0,
     placeEveryMs: 0,
+    recovery: "off",
     split: false,
     emptyDisks: false,
     identities: false,

@@ -11,6 +11,7 @@ export const INTERNAL_KINDS = [
   "backup-done" as const,
   ...(["history-options", "history-configure", "history-confirm", "history-action"] as const),
   ...(["recovery-step", "recovery-read"] as const),
+  ...(["abandon-change", "abandon-seal", "abandon-load", "abandon-read", "counter-mark"] as const),
 ];
 
 export type InternalOperation = OperationOf<(typeof INTERNAL_KINDS)[number]>;

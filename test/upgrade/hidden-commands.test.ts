@@ -31,6 +31,7 @@ const ADVICE = "add a scenario to test/upgrade/hidden-commands.ts";
 
 /** Files that turn objects into JSON for the log or the state. The scenarios cover each of them. */
 const JSON_WRITERS = [
+  ...["counter-mark", "records"].map((name) => `machine/abandon/${name}.ts`),
   ...["outbox", "settings"].map((name) => `machine/history/${name}.ts`),
   ...["json-commands", "pop-arguments"].map((name) => `machine/legacy/${name}.ts`),
   "machine/locks/elements.ts",

@@ -39,7 +39,7 @@ import {
   withOptions,
 } from "../machine/locks/lock-rig.ts";
 import { bodyOf, database, lock, scan } from "../machine/machine-fixture.ts";
-import { recoveryEntry } from "../wire/internal-samples.ts";
+import { abandonEntry, recoveryEntry } from "../wire/internal-samples.ts";
 import type { Recorder } from "./transcript.ts";
 
 export interface Scenario {
@@ -395,6 +395,16 @@ function recovery(log: Recorder): void {
   log.run(asking("k", "a", asker(1)), 1);
 }
 
+function abandon(log: Recorder): void {
+  const hosts = [4, 5, 6].map((id) => ({ id, address: `host:${id}` }));
+  log.run(placementOperation({ kind: "replicas", count: 3, hosts: [[1, 2, 3]] }));
+  log.run(placementOperation({ kind: "open", hosts }));
+  const { text: slots } = KeySlots.ofHashSlots(8_192, 16_383);
+  log.run(moveOperation({ step: "leave", slots, to: 1, move: 0, groups: 2 }));
+  for (const operation of abandonEntry.operations) log.run(operation);
+  log.run(asking("a", "a", asker(1)));
+}
+
 function placement(log: Recorder): void {
   const note = { action: "replace node 3", reason: "it is unreachable" };
   const { text: slots } = slotOf("a");
@@ -465,5 +475,6 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "node-ids", level: 8, run: nodeIds },
   { name: "backup", level: 8, run: backup },
   { name: "recovery", level: 8, run: recovery },
+  { name: "abandon", level: 8, run: abandon },
   { name: "leader-preference", level: 8, run: leaderPreference },
 ];

@@ -23,6 +23,7 @@ import {
   backupEntry,
   nodeIdEntry,
   recoveryEntry,
+  abandonEntry,
   placementEntry,
   preferenceEntry,
   splitEntry,
@@ -431,6 +432,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(preferenceEntry), bytes);
   });
 
+  test("the operations that abandon a group have their golden bytes", () => {
+    const bytes = golden("log-v2/abandon", () => encodeEntry(abandonEntry));
+
+    assert.equal(decodeEntry(bytes), abandonEntry);
+    assert.equal(encodeEntry(abandonEntry), bytes);
+  });
+
   test("a guard or transaction inside a guard is rejected", () => {
     const transaction = { kind: "transaction", watched: [], operations: [] } as const;
     for (const inner of [transaction, guarded({ kind: "map-read" }, { slot: 1 })]) {
@@ -453,6 +461,7 @@ suite("wire/entry-codec", (test) => {
         splitEntry,
         historyEntry,
         recoveryEntry,
+        abandonEntry,
         preferenceEntry,
       ),
       new Set(kinds),

@@ -1,4 +1,5 @@
 /** The golden entry of the internal operations: each kind, each case of a union, and each optional field. */
+import { KeySlots } from "../../src/base/key-slots.ts";
 import type { MapChange } from "../../src/machine/cluster-map.ts";
 import type { Entry } from "../../src/machine/entry.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
@@ -192,5 +193,28 @@ export const preferenceEntry: Entry = {
   operations: [
     { kind: "leader-preference", expected: null, nodes: [1, 200], zones: [] },
     { kind: "leader-preference", expected: 300, nodes: [2], zones: ["east", "west"] },
+  ],
+};
+
+const terms = { holdMs: 5_000, floor };
+const lost = { group: 1, survivor: 4, survivorIndex: 70, knownIndex: 72 };
+
+/** Group 1 is lost while a packet from group 0 is on its way there. */
+export const abandonEntry: Entry = {
+  ...internalEntry,
+  operations: [
+    { kind: "counter-mark", counters: floor, wallMs: 1_700_000_000_000, silent: [1] },
+    { kind: "abandon-change", edit: { kind: "start", ...lost, ...terms } },
+    { kind: "abandon-change", edit: { kind: "round" } },
+    { kind: "abandon-seal", round: 2, groups: [1] },
+    { kind: "abandon-change", edit: { kind: "load", round: 2, groups: 2 } },
+    {
+      ...{ kind: "abandon-load", round: 2, slots: KeySlots.ofHashSlots(8_192, 16_383).text },
+      ...{ records: loadedRecords.slice(0, 1), replacesPacket: 1, groups: 2, ...terms },
+      tenants: [{ name: "shop", fields: [{ field: "database", value: "34" }] }],
+    },
+    { kind: "abandon-change", edit: { kind: "finish", round: 2 } },
+    { kind: "abandon-read", subject: "counters" },
+    { kind: "abandon-read", subject: "packet" },
   ],
 };

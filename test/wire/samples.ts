@@ -68,6 +68,8 @@ const historyFields = {
 const nodeList = fc.array(fc.integer({ min: 1, max: 255 }), { maxLength: 5 });
 
 /** The fields of each kind; a kind without a generator does not compile. */
+const counters = recordOf({ tokenCounter: row, nextRow: row, lockVersion: row });
+
 const fields: {
   readonly [Kind in Operation["kind"]]: Readonly<Record<string, fc.Arbitrary<unknown>>>;
 } = {
@@ -277,6 +279,28 @@ const fields: {
     ),
   },
   "recovery-read": {},
+  "abandon-change": {
+    edit: fc.oneof(
+      recordOf({
+        ...{ kind: tag("start"), group: row, survivor: row, survivorIndex: row, knownIndex: row },
+        ...{ holdMs: row, floor: counters },
+      }),
+      recordOf({ kind: tag("round") }),
+      recordOf({ kind: tag("load"), round: row, groups: row }),
+      recordOf({ kind: tag("finish"), round: row }),
+    ),
+  },
+  "abandon-seal": { round: row, groups: fc.array(row, { maxLength: 3 }) },
+  "abandon-load": {
+    ...{ round: row, slots: text, records: fc.constant([]), replacesPacket: row, groups: row },
+    tenants: fc.array(
+      recordOf({ name: text, fields: fc.array(recordOf({ field: text, value: text })) }),
+      { maxLength: 2 },
+    ),
+    ...{ holdMs: row, floor: counters },
+  },
+  "abandon-read": { subject: fc.constantFrom("counters", "packet") },
+  "counter-mark": { counters, wallMs: row, silent: fc.array(row, { maxLength: 3 }) },
   guard: {
     expected: fc.oneof(recordOf({ slot: row }), recordOf({ version: row })),
     operation: fc.oneof(

@@ -7,7 +7,7 @@ import { namespaceOf } from "../../base/key-slots.ts";
 import { DEFAULT_NODE_CAPACITY } from "../../base/limits.ts";
 import { isError } from "../../base/reply.ts";
 import type { BalanceStatus } from "../../commands/paxos-balance.ts";
-import type { Group } from "../../group/group.ts";
+import { hasLeader } from "../../group/group.ts";
 import type { LoadReport } from "../../group/load-report.ts";
 import { WINDOW_INTERVALS } from "../../group/timings.ts";
 import { openMoves } from "../../machine/cluster-map.ts";
@@ -234,6 +234,3 @@ export class Balancer {
   }
 }
 
-function hasLeader({ summary }: Group): boolean {
-  return summary.leader !== 0 && !summary.leaderless;
-}

@@ -141,6 +141,11 @@ function isStale({ facts: { fence }, slots }: Ownership, view: View | undefined)
   return slots.intersection(new KeySlots(view.partners)).size > 0;
 }
 
+/** [A2] */
+function isAbandoned({ facts }: Ownership, group: GroupId): boolean {
+  return facts.abandoned?.groups.includes(group) ?? false;
+}
+
 function leave(keyspace: Keyspace, step: Leave): Reply {
   const { slots: requested, to, move, groups, tiedFor } = step;
   const { ownership, nowMs, level } = keyspace;
@@ -151,6 +156,7 @@ function leave(keyspace: Keyspace, step: Leave): Reply {
   if (keyspace.recovery.loading !== null) return null;
   // [X2]
   if (ownership.facts.seal?.closed.includes(to) === true) return null;
+  if (isAbandoned(ownership, to)) return null;
   const bytesBefore = keyspace.stateBytes;
   const wanted = ownership.slots.intersection(new KeySlots(requested));
   const { slots, tooLarge, rows } = exportSlots(keyspace, wanted);
@@ -187,6 +193,7 @@ function leave(keyspace: Keyspace, step: Leave): Reply {
 
 function decide(keyspace: Keyspace, { step, from, number, fence }: Decision, text: string): Reply {
   const { ownership, level } = keyspace;
+  if (isAbandoned(ownership, from)) return null;
   if (fence !== undefined) raiseFence(keyspace, fence);
   const last = ownership.facts.verdicts[from];
   if (last !== undefined && number < last.number) return null;
@@ -216,7 +223,8 @@ function hasRoom(keyspace: Keyspace, { bytes, rows, tiedFor: db }: Packet): bool
 /** Completes a transfer in the source group. Rejected slots are taken back even above the memory limit. */
 function end(keyspace: Keyspace, { step, number }: End): Reply {
   const { ownership, documents, level } = keyspace;
-  if (ownership.facts.outgoing?.number !== number) return 0;
+  const { outgoing } = ownership.facts;
+  if (outgoing?.number !== number || isAbandoned(ownership, outgoing.to)) return 0;
   if (step === "return") importPacket(keyspace, decodePacket(documents.get("packet")));
   documents.set("packet", "");
   ownership.change(

@@ -53,6 +53,8 @@ export interface OwnershipFacts {
   readonly fence?: number;
   /** Absent until the first split. Only a local replica knows it: leaders do not send it with their summaries. */
   readonly seal?: Seal;
+  /** The abandoned groups and the round of the latest `abandon-seal`. Only a local replica knows it. */
+  readonly abandoned?: { readonly round: number; readonly groups: readonly GroupId[] };
 }
 
 type StoredOwnership = OwnershipFacts & { readonly slots: EncodedSlots };

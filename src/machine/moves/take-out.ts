@@ -25,8 +25,11 @@ export interface ExportedSlots {
 
 type MovedRecord = Item | Lock | Holder | Waiter | Ticket | Session;
 
-/** Exports as many of the `wanted` slots as fit in one batch, lowest first. The group must own all of them. */
-export function exportSlots(keyspace: Keyspace, wanted: KeySlots): ExportedSlots {
+/**
+ * Exports as many of the `wanted` slots as fit in one batch, lowest first. The group must own all of them. With `keeps`,
+ * the rows are only copied.
+ */
+export function exportSlots(keyspace: Keyspace, wanted: KeySlots, { keeps } = { keeps: false }): ExportedSlots {
   const builder = new PacketBuilder(keyspace);
   const found = new SlotContents(keyspace);
   const linked = new Set<KeySlot>();
@@ -42,7 +45,7 @@ export function exportSlots(keyspace: Keyspace, wanted: KeySlots): ExportedSlots
     if (outcome === "too large" || builder.isFull) end = Math.min(end, slot + 1);
     if (end !== Infinity) break;
   }
-  builder.evict();
+  if (!keeps) builder.evict();
   const reached = end === Infinity ? wanted : wanted.intersection(new KeySlots([0, end]));
   const stay = KeySlots.of(tooLarge);
   const slots = reached.union(KeySlots.of(linked)).without(stay);

@@ -13,6 +13,7 @@ import type { Keyspace } from "../keyspace/keyspace.ts";
 import { nameIn, namesIn } from "../namespace.ts";
 import type { GuardOperation, Operation, OperationOf, TransactionOperation } from "../operation.ts";
 import * as backup from "./backup.ts";
+import * as abandon from "./abandon.ts";
 import * as command from "./command.ts";
 import type { Definition, OperationHost } from "./definition.ts";
 import { defineOperation } from "./definition.ts";
@@ -132,6 +133,7 @@ const TABLE = {
   ...split,
   ...history,
   ...backup,
+  ...abandon,
   ...recovery,
   TRANSACTION,
   GUARD,

@@ -8,9 +8,10 @@ import type { GroupId, NodeId } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import type { ClusterMap, MapChange } from "../cluster-map.ts";
+import { isAbandoned } from "../cluster-map.ts";
 import { wrongCluster } from "../error-replies.ts";
 import type { PlacementEdit } from "../placement.ts";
-import { foreignNamespaces, foreignParts, isForeignGroup, isLeaving, ownSlots } from "./sides.ts";
+import { foreignNamespaces, foreignParts, isForeignGroup, isLeaving, isRetiredGroup, ownSlots } from "./sides.ts";
 
 export const SPLIT_IN_PROGRESS =
   "a split is in progress; complete it with paxlock split, or end it with paxlock split --cancel";
@@ -19,6 +20,11 @@ export const SPLIT_IN_PROGRESS =
 export function mapChangeError(map: ClusterMap, change: MapChange): string | null {
   if (change.kind !== "groups" && change.kind !== "move") return null;
   if (map.split !== undefined) return SPLIT_IN_PROGRESS;
+  const { to } = (change.kind === "move" ? change : change.spread) ?? {};
+  const abandoned = map.abandoned?.find(
+    ({ group }) => to !== undefined && ("group" in to ? group === to.group : group < to.spread),
+  );
+  if (abandoned !== undefined) return destinationError(map, abandoned.group);
   if (map.foreign === undefined) return null;
   if (change.kind === "move") {
     if (new KeySlots(change.slots).intersection(ownSlots(map)).size === 0) {
@@ -37,8 +43,9 @@ export function withoutForeign(map: ClusterMap, change: MapChange): MapChange {
   return { ...change, slots: own(change.slots), counted: own(change.counted) };
 }
 
-/** Returns the reason why a split has closed a group to moves, or null. */
+/** Returns the reason why a group is closed to moves, or null. */
 export function destinationError(map: ClusterMap, group: GroupId): string | null {
+  if (isAbandoned(map, group)) return `group ${group} was abandoned and takes no hash slots`;
   if (group === 0 && map.foreign !== undefined) return "after a split, group 0 takes no hash slots";
   return isForeignGroup(map, group) ? `group ${group} belongs to another cluster` : null;
 }
@@ -46,8 +53,11 @@ export function destinationError(map: ClusterMap, group: GroupId): string | null
 /** Returns the reason why a change of placement is rejected, or null. The balancer prepares a split with such changes. */
 export function placementError(map: ClusterMap, edit: PlacementEdit): string | null {
   const { split } = map;
-  if (edit.kind === "hosts" && isForeignGroup(map, edit.group)) {
+  if (edit.kind === "hosts" && isRetiredGroup(map, edit.group)) {
     return destinationError(map, edit.group);
+  }
+  if (edit.kind === "move" && "group" in edit.to && isAbandoned(map, edit.to.group)) {
+    return destinationError(map, edit.to.group);
   }
   if (split === undefined) return null;
   if (edit.kind === "replicas" || edit.kind === "drain") return SPLIT_IN_PROGRESS;

@@ -2,7 +2,7 @@
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
 import type { ClusterMap, ForeignPart } from "../cluster-map.ts";
-import { foundedGroups } from "../cluster-map.ts";
+import { foundedGroups, isAbandoned } from "../cluster-map.ts";
 
 const NO_PARTS: readonly ForeignPart[] = [];
 
@@ -28,10 +28,15 @@ export function isForeignGroup(map: ClusterMap, group: GroupId): boolean {
   return foreignParts(map).some(({ groups }) => groups.includes(group));
 }
 
-/** Returns the groups that have been created and belong to this cluster. */
+/** True for a group that this cluster will never use again. */
+export function isRetiredGroup(map: ClusterMap, group: GroupId): boolean {
+  return isForeignGroup(map, group) || isAbandoned(map, group);
+}
+
+/** Returns the groups that have been created, belong to this cluster and have not been abandoned. */
 export function ownGroups(map: ClusterMap): GroupId[] {
   const all = Array.from({ length: foundedGroups(map) }, (_, group) => group);
-  return all.filter((group) => !isForeignGroup(map, group));
+  return all.filter((group) => !isRetiredGroup(map, group));
 }
 
 /** Returns the cluster that a split has given a node to, if it is not this one. */

@@ -119,6 +119,9 @@ function started(
   map: ClusterMap,
   edit: Extract<SplitEdit, { kind: "split-start" }>,
 ): ClusterMap | string {
+  if (map.abandoned?.some(({ stage }) => stage !== "done") === true) {
+    return "the hash slots of an abandoned group are being recovered; retry afterwards";
+  }
   const { nodes, tenants } = edit;
   const missing = tenants.find((name) => findTenant(keyspace, name)?.get("open") !== "yes");
   if (missing !== undefined) return `tenant ${missing} is being created or deleted`;

@@ -1,0 +1,66 @@
+/** Records the counter mark periodically, on the leader of group 0. See `machine/abandon/counter-mark.ts`. */
+import type { GroupId } from "../../base/ids.ts";
+import type { Group } from "../../group/group.ts";
+import { hasLeader } from "../../group/group.ts";
+import { IGNORE_REPLY } from "../../group/request.ts";
+import { highestCounters } from "../../machine/abandon/counter-mark.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import type { CounterFloor } from "../../machine/recovery/fields.ts";
+import { ownGroups } from "../../machine/split/sides.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+
+/** A new leader makes its first mark after this fraction of the interval, so frequent elections do not prevent marks. */
+const FIRST_MARK_FRACTION = 1 / 60;
+
+/** Reads the counters of the groups. The result lacks the groups that have no leader or do not reply. */
+export function readCounters(
+  groups: readonly Group[],
+  done: (counters: ReadonlyMap<GroupId, CounterFloor>) => void,
+): void {
+  const counters = new Map<GroupId, CounterFloor>();
+  const asked = groups.filter(hasLeader);
+  let pending = asked.length;
+  if (pending === 0) done(counters);
+  for (const group of asked) {
+    const resolve = (reply: unknown): void => {
+      if (Array.isArray(reply)) {
+        const [tokenCounter, nextRow, lockVersion] = reply as [number, number, number];
+        counters.set(group.id, { tokenCounter, nextRow, lockVersion });
+      }
+      pending -= 1;
+      if (pending === 0) done(counters);
+    };
+    group.read({ kind: "abandon-read", subject: "counters" }, { resolve });
+  }
+}
+
+export class CounterMarks {
+  readonly #context: NodeContext;
+  /** The tick of the next mark. Null unless this node is responsible for the marks. */
+  #dueTick: number | null = null;
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+  }
+
+  /** Call this periodically. */
+  run(): void {
+    const { routes, groups, tick, timings, clock } = this.#context;
+    const first = this.#context.group(0);
+    const isUsed = routes.map.placement !== undefined && first.summary.level >= FEATURES.abandon;
+    if (!isUsed || first.hosted?.leads !== true) {
+      this.#dueTick = null;
+      return;
+    }
+    const intervalTicks = timings.counterMarkMs / timings.tickMs;
+    this.#dueTick ??= tick + FIRST_MARK_FRACTION * intervalTicks;
+    if (tick < this.#dueTick) return;
+    this.#dueTick = tick + intervalTicks;
+    const wallMs = clock.wallMs();
+    readCounters(groups, (counters) => {
+      const silent = ownGroups(routes.map).filter((group) => !counters.has(group));
+      const highest = highestCounters([...counters.values()]);
+      first.write({ kind: "counter-mark", counters: highest, wallMs, silent }, IGNORE_REPLY);
+    });
+  }
+}

@@ -1,0 +1,27 @@
+/** Selects the keys that a recovery loads from a packet. */
+import { recordsOf } from "../../backup/loaded-records.ts";
+import type { Millis } from "../../base/ids.ts";
+import type { KeySlots } from "../../base/key-slots.ts";
+import { keySlot } from "../../base/key-slots.ts";
+import type { Catalog } from "../../group/catalog.ts";
+import { decodePacket } from "../../machine/moves/packet.ts";
+import { isTenantDatabase } from "../../machine/namespace.ts";
+import type { LoadedKey } from "../../machine/recovery/fields.ts";
+import { databaseOf } from "../../machine/tenants.ts";
+
+export function packetRecords(
+  text: string,
+  slots: KeySlots,
+  { catalog, holdMs }: { readonly catalog: Catalog; readonly holdMs: Millis },
+): readonly LoadedKey[] {
+  const { nowMs, rows, tenants } = decodePacket(text);
+  // The packet may be older than the deletion of a tenant, whose database may have passed to another one.
+  const databases = tenants.flatMap(([name, fields]) => {
+    const record = new Map(fields);
+    return catalog.tenant(name)?.get("id") === record.get("id") ? [databaseOf(record)] : [];
+  });
+  return [...recordsOf({ nowMs, rows: () => rows }, holdMs)].filter(
+    ({ db, key }) =>
+      slots.has(keySlot(db, key)) && (!isTenantDatabase(db) || databases.includes(db)),
+  );
+}

@@ -1,0 +1,267 @@
+/**
+ * One attempt to give the slots of all abandoned groups to live ones. It keeps no state that outlasts it: after any
+ * failure, or a change of leader, the next round finds out again which slots have no owner.
+ *
+ *     new round ─▶ survey ─▶ packets that were on their way ─▶ survivors' slots ─▶ all other slots, empty ─▶ finish
+ *
+ * The survey seals every live group until two passes in a row find the same slots and no packet between live groups.
+ * The groups then had these slots all at once, and none can reach an abandoned group afterwards [A2]. So exactly the
+ * other slots are lost. A round sends each write once, and the next round's seal makes a late one fail [A3].
+ */
+import { HASH_SLOTS } from "../../base/hash-slot.ts";
+import type { GroupId, NodeId } from "../../base/ids.ts";
+import { KeySlots } from "../../base/key-slots.ts";
+import type { Reply } from "../../base/reply.ts";
+import { isError } from "../../base/reply.ts";
+import type { Group } from "../../group/group.ts";
+import { highestCounters } from "../../machine/abandon/counter-mark.ts";
+import { unrecoveredGroups } from "../../machine/abandon/records.ts";
+import type { SurveyReport } from "../../machine/abandon/steps.ts";
+import { surveyReportOf } from "../../machine/abandon/steps.ts";
+import type { ClusterMap } from "../../machine/cluster-map.ts";
+import { foundedGroups } from "../../machine/cluster-map.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
+import type { Operation } from "../../machine/operation.ts";
+import { destinationError } from "../../machine/split/rules.ts";
+import { ownGroups, ownSlots } from "../../machine/split/sides.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+import { best } from "../balance/cluster-state.ts";
+import type { AskNode } from "../split/survey.ts";
+import { packetRecords } from "./packet-records.ts";
+import type { SurvivorReport } from "./survivors.ts";
+import { askSurvivor, readSurvivor } from "./survivors.ts";
+
+/** Packets between live groups arrive within a few passes, unless a group has a problem. */
+const SURVEY_PASSES_MAX = 20;
+
+const READ_PACKET: Operation = { kind: "abandon-read", subject: "packet" };
+
+type Survey = ReadonlyMap<GroupId, SurveyReport>;
+
+interface Load {
+  /** The default is the round's target group. */
+  readonly into?: GroupId;
+  readonly slots: KeySlots;
+  /** The source of the keys, or an empty string for empty slots. */
+  readonly packet: string;
+  readonly replacesPacket?: number;
+}
+
+interface Survivor {
+  readonly node: NodeId;
+  readonly group: GroupId;
+}
+
+/** Returns the group with the least data among those that can take lost slots. Group 0 is the last resort. */
+export function targetAmong(groups: readonly Group[], map: ClusterMap): Group | undefined {
+  const open = groups.filter(({ id }) => id < map.openGroups && destinationError(map, id) === null);
+  return best(open, ({ id, summary }) => [Number(id === 0), summary.stateBytes]);
+}
+
+export class RecoveryRound {
+  /** The current step, in words for an operator. */
+  detail = "finding the hash slots that no live group owns";
+  readonly #context: NodeContext;
+  readonly #ask: AskNode;
+  readonly #done: (problem: string | null) => void;
+  #round = 0;
+  /** The map and the live groups at the beginning of the round. */
+  #map: ClusterMap;
+  #groups: readonly Group[] = [];
+  /** The slots that have no owner yet. */
+  #lost = KeySlots.NONE;
+  /** The lost slots that a survivor has, but that do not fit in a packet. */
+  #tooLarge = KeySlots.NONE;
+  #packets = 0;
+  #target: GroupId | undefined;
+  readonly #reports: SurvivorReport[] = [];
+
+  /** `done` receives null if the recovery is complete, and otherwise the reason why another round is needed. */
+  constructor(context: NodeContext, ask: AskNode, done: (problem: string | null) => void) {
+    this.#context = context;
+    this.#ask = ask;
+    this.#done = done;
+    this.#map = context.routes.map;
+  }
+
+  start(): void {
+    this.#write(0, { kind: "abandon-change", edit: { kind: "round" } }, (round) => {
+      this.#round = Number(round);
+      this.#map = this.#context.routes.map;
+      this.#groups = [...this.#context.groups];
+      const isCurrent = this.#groups.map(({ id }) => id).join() === ownGroups(this.#map).join();
+      if (this.#map.recoveryRound === round && isCurrent) this.#examine(this.#survivors);
+      else this.#done("the groups have changed");
+    });
+  }
+
+  get #survivors(): readonly Survivor[] {
+    const records = unrecoveredGroups(this.#map).filter(({ survivor }) => survivor !== 0);
+    return records.map(({ group, survivor }) => ({ group, node: survivor }));
+  }
+
+  /** This comes first, so that a missing survivor does not cause seals, which delay multi-key commands. */
+  #examine([survivor, ...others]: readonly Survivor[]): void {
+    if (survivor === undefined) {
+      this.#survey(null, 1);
+      return;
+    }
+    askSurvivor(this.#ask, survivor, (report) => {
+      if (report?.replica === "stopped") {
+        this.#reports.push(report);
+        this.#examine(others);
+      } else if (report?.replica === "running") {
+        this.#done(`waiting for node ${survivor.node} to stop its replica`);
+      } else this.#done(unreadable(survivor));
+    });
+  }
+
+  #survey(previous: Survey | null, pass: number): void {
+    const groups = (this.#map.abandoned ?? []).map(({ group }) => group);
+    const seal = { kind: "abandon-seal", round: this.#round, groups } as const;
+    const survey = new Map<GroupId, SurveyReport>();
+    let pending = this.#groups.length;
+    for (const group of this.#groups) {
+      const resolve = (reply: Reply): void => {
+        const report = surveyReportOf(reply);
+        if (report !== null) survey.set(group.id, report);
+        pending -= 1;
+        if (pending === 0) this.#surveyed(survey, previous, pass);
+      };
+      group.write(seal, { resolve });
+    }
+  }
+
+  #surveyed(survey: Survey, previous: Survey | null, pass: number): void {
+    const silent = this.#groups.find(({ id }) => !survey.has(id));
+    if (silent !== undefined) {
+      this.#done(`group ${silent.id} does not accept writes`);
+      return;
+    }
+    const isAtRest = [...survey.values()].every(
+      ({ outgoing, level }) =>
+        level >= FEATURES.abandon && (outgoing === null || !survey.has(outgoing.to)),
+    );
+    const isSame = [...survey].every(([id, { version }]) => previous?.get(id)?.version === version);
+    // A packet to a group that was created during the round also counts as being at rest. The `load` step fails then.
+    if (isAtRest && isSame) this.#beginLoading(survey);
+    else if (pass === SURVEY_PASSES_MAX) this.#done("hash slots are in transit between live groups");
+    else {
+      const { scheduler, timings } = this.#context;
+      scheduler.after(timings.tickMs, () => this.#survey(isAtRest ? survey : null, pass + 1));
+    }
+  }
+
+  #beginLoading(survey: Survey): void {
+    const owned = [...survey.values()].reduce((all, { slots }) => all.union(slots), KeySlots.NONE);
+    this.#lost = ownSlots(this.#map).without(owned);
+    const edit = { kind: "load", round: this.#round, groups: foundedGroups(this.#map) } as const;
+    this.#write(0, { kind: "abandon-change", edit }, () => this.#settlePackets([...survey]));
+  }
+
+  /**
+   * The abandoned group may have accepted a packet, granted its locks and even sent its slots on. So the source takes
+   * back only the slots that are lost, as lost slots, and none if a survivor has a later state of them.
+   */
+  #settlePackets([next, ...others]: readonly (readonly [GroupId, SurveyReport])[]): void {
+    if (next === undefined) {
+      this.#loadSurvivors(this.#survivors);
+      return;
+    }
+    const [from, { outgoing }] = next;
+    if (outgoing === null) {
+      this.#settlePackets(others);
+      return;
+    }
+    const { to, number } = outgoing;
+    const report = this.#reports[this.#survivors.findIndex(({ group }) => group === to)];
+    const slots =
+      report?.taken[from] === number ? KeySlots.NONE : outgoing.slots.intersection(this.#lost);
+    this.#context.group(from).read(READ_PACKET, {
+      resolve: (packet) => {
+        const load = { into: from, slots, replacesPacket: number };
+        if (typeof packet !== "string") this.#done(`group ${from} does not reply`);
+        else this.#load({ ...load, packet }, () => this.#settlePackets(others));
+      },
+    });
+  }
+
+  #loadSurvivors(survivors: readonly Survivor[]): void {
+    const [survivor, ...others] = survivors;
+    const wanted = this.#lost.without(this.#tooLarge);
+    if (wanted.size === 0) this.#finish();
+    else if (survivor === undefined) this.#load({ slots: wanted, packet: "" }, () => this.#finish());
+    else {
+      this.detail = `loading from node ${survivor.node}, ${this.#packets} batches done`;
+      readSurvivor(this.#ask, survivor, wanted, (copy) => {
+        if (copy === null) {
+          this.#done(unreadable(survivor));
+          return;
+        }
+        const { slots, tooLarge, packet } = copy;
+        this.#tooLarge = this.#tooLarge.union(tooLarge);
+        const next = (): void => this.#loadSurvivors(survivors);
+        if (slots.size > 0) this.#load({ slots, packet }, next);
+        else this.#loadSurvivors(tooLarge.size > 0 ? survivors : others);
+      });
+    }
+  }
+
+  #finish(): void {
+    const { first } = this.#tooLarge;
+    if (first !== undefined) {
+      this.#done(
+        `hash slot ${first % HASH_SLOTS} has more keys than a packet takes; to give up its keys, repeat PAXOS.ABANDON with EMPTY`,
+      );
+      return;
+    }
+    const edit = { kind: "finish", round: this.#round } as const;
+    this.#write(0, { kind: "abandon-change", edit }, () => this.#done(null));
+  }
+
+  #load({ into, slots, packet, replacesPacket = 0 }: Load, next: () => void): void {
+    const { catalog } = this.#context;
+    const map = this.#map;
+    const target = into ?? this.#chooseTarget();
+    if (target === undefined) {
+      this.#done("no group can take the hash slots; add one with PAXOS.GROUPS");
+      return;
+    }
+    const tenants = catalog.tenantNames().map((name) => ({
+      name,
+      fields: [...(catalog.tenant(name) ?? [])].map(([field, value]) => ({ field, value })),
+    }));
+    // It is not known which of several abandoned groups had a slot last, so the strictest terms apply.
+    const unrecovered = unrecoveredGroups(map);
+    const holdMs = Math.max(...unrecovered.map((record) => record.holdMs));
+    const floor = highestCounters(unrecovered.map((record) => record.floor));
+    const records = packet === "" ? [] : packetRecords(packet, slots, { catalog, holdMs });
+    const operation: Operation = {
+      ...{ kind: "abandon-load", round: this.#round, slots: slots.text, records, replacesPacket },
+      ...{ groups: map.openGroups, tenants, holdMs, floor },
+    };
+    this.#write(target, operation, () => {
+      this.#lost = this.#lost.without(slots);
+      this.#packets += 1;
+      next();
+    });
+  }
+
+  /** A round keeps its target, so that keys that were in one group stay together. */
+  #chooseTarget(): GroupId | undefined {
+    return (this.#target ??= targetAmong(this.#groups, this.#map)?.id);
+  }
+
+  #write(group: GroupId, operation: Operation, next: (reply: Reply) => void): void {
+    this.#context.group(group).write(operation, {
+      resolve: (reply) => {
+        if (isError(reply)) this.#done(reply.text.replace(/^[A-Z]+ /, ""));
+        else next(reply);
+      },
+    });
+  }
+}
+
+function unreadable({ node, group }: Survivor): string {
+  return `the replica on node ${node} cannot be read; start that node, or repeat PAXOS.ABANDON ${group} to choose another source`;
+}

@@ -1,0 +1,103 @@
+/** The requests with which the leader of group 0 examines and reads the surviving replicas of a lost group. */
+import type { GroupId, NodeId, Slot } from "../../base/ids.ts";
+import { KeySlots } from "../../base/key-slots.ts";
+import type { Reply } from "../../base/reply.ts";
+import { findGroup, hasLeader } from "../../group/group.ts";
+import type { SlotCopy } from "../../machine/abandon/slot-copy.ts";
+import type { OwnershipFacts } from "../../machine/moves/ownership.ts";
+import type { CounterFloor } from "../../machine/recovery/fields.ts";
+import type { NodeContext } from "../../router/node-context.ts";
+import type { AskNode } from "../split/survey.ts";
+
+/** The admin command `paxos.survivor node group [slots]`. With slots it returns their rows, and otherwise a report. */
+export const SURVIVOR = "paxos.survivor";
+
+export interface SurvivingReplica {
+  /** False while the replica still runs, so that its state may change. */
+  readonly isStopped: boolean;
+  /** The last log index that recovery would get from this replica. */
+  readonly lastIndex: Slot;
+  readonly state: {
+    readonly counters: CounterFloor;
+    readonly ownership: { readonly facts: OwnershipFacts };
+    copySlots(wanted: KeySlots): SlotCopy;
+  };
+}
+
+export interface Survivors {
+  find(group: GroupId): SurvivingReplica | null;
+}
+
+/** What one node knows about a group. */
+export interface SurvivorReport {
+  readonly node: NodeId;
+  readonly hasLeader: boolean;
+  /** The highest log index that the node knows to be committed, and the voters at that time. */
+  readonly knownIndex: Slot;
+  readonly voters: readonly NodeId[];
+  readonly replica: "none" | "running" | "stopped";
+  readonly lastIndex: Slot;
+  readonly counters: CounterFloor | null;
+  /** By source group, the number of the latest packet, if the replica has accepted it. */
+  readonly taken: Readonly<Record<GroupId, number>>;
+}
+
+export function survivorReply(
+  context: NodeContext,
+  survivors: Survivors,
+  [, , groupText, wanted]: readonly string[],
+): Reply {
+  const id = Number(groupText);
+  const replica = survivors.find(id);
+  if (wanted !== undefined) {
+    if (replica?.isStopped !== true) return null;
+    const { slots, tooLarge, packet } = replica.state.copySlots(new KeySlots(wanted));
+    return [slots.text, tooLarge.text, packet];
+  }
+  const group = findGroup(context.groups, id);
+  const summaries = group === undefined ? [] : [group.summary, group.leaderSummary];
+  const [newest] = summaries.sort((a, b) => b.chosenSlot - a.chosenSlot);
+  const verdicts = Object.entries(replica?.state.ownership.facts.verdicts ?? {});
+  const report: SurvivorReport = {
+    node: context.self,
+    hasLeader: group !== undefined && hasLeader(group),
+    knownIndex: newest?.chosenSlot ?? 0,
+    voters: newest?.members.filter(({ voter }) => voter).map((member) => member.id) ?? [],
+    replica: replica === null ? "none" : replica.isStopped ? "stopped" : "running",
+    lastIndex: replica?.lastIndex ?? 0,
+    counters: replica?.state.counters ?? null,
+    taken: Object.fromEntries(
+      verdicts.filter(([, { isTaken }]) => isTaken).map(([from, { number }]) => [from, number]),
+    ),
+  };
+  return JSON.stringify(report);
+}
+
+/** `done` receives null if the node does not reply. */
+export function askSurvivor(
+  ask: AskNode,
+  { node, group }: { readonly node: NodeId; readonly group: GroupId },
+  done: (report: SurvivorReport | null) => void,
+): void {
+  ask([SURVIVOR, String(node), String(group)], {
+    resolve: (reply) => {
+      done(typeof reply === "string" ? (JSON.parse(reply) as SurvivorReport) : null);
+    },
+  });
+}
+
+/** Reads the first of the `wanted` slots. `done` receives null if the node does not reply or has no stopped replica. */
+export function readSurvivor(
+  ask: AskNode,
+  { node, group }: { readonly node: NodeId; readonly group: GroupId },
+  wanted: KeySlots,
+  done: (copy: SlotCopy | null) => void,
+): void {
+  ask([SURVIVOR, String(node), String(group), wanted.text], {
+    resolve: (reply) => {
+      const [slots, tooLarge = "", packet = ""] = Array.isArray(reply) ? (reply as string[]) : [];
+      if (slots === undefined) done(null);
+      else done({ slots: new KeySlots(slots), tooLarge: new KeySlots(tooLarge), packet });
+    },
+  });
+}

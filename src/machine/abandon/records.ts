@@ -1,0 +1,106 @@
+/**
+ * Records abandoned groups in the cluster map, see "Abandoned groups" in `cluster/README.md`.
+ *
+ *     start ─▶ surveying ── load ─▶ loading ── finish ─▶ done
+ *
+ * [A1] An abandoned group never serves again, and its id is never reused.
+ */
+import type { GroupId, WallMillis } from "../../base/ids.ts";
+import type { Reply } from "../../base/reply.ts";
+import type { AbandonedGroup, ClusterMap, Move } from "../cluster-map.ts";
+import { foundedGroups } from "../cluster-map.ts";
+import { mapRefusal } from "../error-replies.ts";
+import type { Keyspace } from "../keyspace/keyspace.ts";
+import { storedMap } from "../moves/map-operations.ts";
+import type { OperationOf } from "../operation.ts";
+import { changedPlacement, hostsOf } from "../placement.ts";
+import { SPLIT_IN_PROGRESS } from "../split/rules.ts";
+import { ownGroups } from "../split/sides.ts";
+import { highestCounters, raiseCounterMark } from "./counter-mark.ts";
+
+export type AbandonEdit = OperationOf<"abandon-change">["edit"];
+
+type Start = Extract<AbandonEdit, { kind: "start" }>;
+
+/** Returns the abandoned groups whose slots have not all been recovered yet. */
+export function unrecoveredGroups({ abandoned = [] }: ClusterMap): readonly AbandonedGroup[] {
+  return abandoned.filter(({ stage }) => stage !== "done");
+}
+
+/** Returns the reason why the cluster map does not allow a group to be abandoned, or null. */
+export function abandonError(map: ClusterMap, group: GroupId): string | null {
+  if (group === 0) {
+    return "group 0 stores the cluster map and cannot be abandoned; if it has lost its majority, build a new cluster with paxlock restore";
+  }
+  if (map.placement === undefined) {
+    return "without placement all groups run on the same nodes; if they have lost their majority, build a new cluster with paxlock restore";
+  }
+  if (map.split !== undefined) return SPLIT_IN_PROGRESS;
+  const isUnrecovered = unrecoveredGroups(map).some((record) => record.group === group);
+  return isUnrecovered || ownGroups(map).includes(group) ? null : `there is no group ${group}`;
+}
+
+/** Applies an edit in group 0. Returns the current round, or an error. */
+export function changeAbandoned(keyspace: Keyspace, edit: AbandonEdit): Reply {
+  const map = storedMap(keyspace);
+  const next = edited(keyspace, map, edit);
+  if (typeof next === "string") return mapRefusal(next);
+  keyspace.documents.set("cluster-map", JSON.stringify({ ...next, version: map.version + 1 }));
+  return next.recoveryRound ?? 0;
+}
+
+function edited(keyspace: Keyspace, map: ClusterMap, edit: AbandonEdit): ClusterMap | string {
+  const { recoveryRound = 0, abandoned = [] } = map;
+  if (edit.kind === "start") return abandonError(map, edit.group) ?? started(keyspace, map, edit);
+  if (edit.kind === "round") return { ...map, recoveryRound: recoveryRound + 1 };
+  if (edit.round !== recoveryRound) return "another round of the recovery has begun";
+  // A group that the survey has missed may own some of the slots that seem to be lost.
+  if (edit.kind === "load" && edit.groups !== foundedGroups(map)) {
+    return "a group was created at the same time";
+  }
+  const change: Partial<AbandonedGroup> =
+    edit.kind === "load" ? { stage: "loading" } : { stage: "done", endedMs: keyspace.wallMs };
+  const advance = (record: AbandonedGroup): AbandonedGroup =>
+    record.stage === "done" ? record : { ...record, ...change };
+  return { ...map, abandoned: abandoned.map(advance) };
+}
+
+/** A repeated start changes the survivor, but never lowers the hold or the floor. It also ends the current round. */
+function started(keyspace: Keyspace, map: ClusterMap, edit: Start): ClusterMap | string {
+  const { group, survivor, survivorIndex, knownIndex } = edit;
+  const { wallMs, history } = keyspace;
+  const { recoveryRound = 0, abandoned = [] } = map;
+  const note = { action: `abandon group ${group}`, reason: "PAXOS.ABANDON" };
+  const noted = changedPlacement(map, { expected: null, edit: { kind: "note" }, note }, wallMs);
+  if (typeof noted === "string" || noted.placement === undefined) return noted;
+  const before = abandoned.find((record) => record.group === group);
+  const record: AbandonedGroup = {
+    ...{ group, stage: before?.stage ?? "surveying", survivor, survivorIndex },
+    knownIndex: Math.max(knownIndex, before?.knownIndex ?? 0),
+    holdMs: Math.max(edit.holdMs, before?.holdMs ?? 0),
+    floor: highestCounters([edit.floor, before?.floor ?? edit.floor]),
+    endedMs: 0,
+  };
+  raiseCounterMark(keyspace, record.floor);
+  if (before === undefined) {
+    history.recordUntracked(null, `group ${group} was abandoned, and its last events are missing`);
+  }
+  const hosts = Array.from({ length: foundedGroups(map) }, (_, id) =>
+    id === group ? [] : hostsOf(map, id),
+  );
+  return {
+    ...noted,
+    placement: { ...noted.placement, hosts },
+    moves: map.moves.map((move) => withoutDestination(move, group, wallMs)),
+    abandoned: [...abandoned.filter((other) => other !== before), record],
+    recoveryRound: recoveryRound + 1,
+  };
+}
+
+/** A move into the abandoned group fails. A move out of it continues from the group that recovers the slots. */
+function withoutDestination(move: Move, group: GroupId, wallMs: WallMillis): Move {
+  const { state, to } = move;
+  if (state !== "moving" || ("group" in to ? to.group !== group : to.spread <= group)) return move;
+  const reason = `group ${group} was abandoned`;
+  return { ...move, state: "failed", left: [], reason, endedMs: wallMs };
+}
