@@ -12,7 +12,6 @@ import type { NodeContext } from "../router/node-context.ts";
 /** Nodes notice the loss of a leader at different times. A peer's report counts only if it is this much later. */
 const REPORT_DELAY_LEASES = 3;
 
-
 export class Outages {
   readonly #context: NodeContext;
   /** For each leaderless group, the tick at which this node noticed. */

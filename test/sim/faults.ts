@@ -78,7 +78,12 @@ const NAMES: { readonly [Kind in FaultKind]: readonly FaultName[] } = {
 };
 
 /** Rotten bits and wipes cost a replica for good; more than a few leave no majority of disks. */
-const LASTING: ReadonlySet<FaultName> = new Set<FaultName>(["rot", "wipe", "replace", "grow"]);
+export const LASTING: ReadonlySet<FaultName> = new Set<FaultName>([
+  "rot",
+  "wipe",
+  "replace",
+  "grow",
+]);
 const LASTING_MAX = 3;
 
 const DURATIONS_MS = [20, 100, 400, 900, 1_600];

@@ -52,6 +52,8 @@ export const USAGE = `npm run sim -- [flags]
   --placement=WHEN   bootstrap, later, any or off: groups have 3 or 5 replicas, which move between
                      up to nine nodes, as in an eighth of all runs
   --split            three of six or seven nodes split off, as in a few runs with placement
+  --recovery=KIND    abandon: a group loses its majority and is abandoned; restore: the cluster is
+                     destroyed, and restored from a backup or from one survivor
   --memory-limit     with --placement: a client fills the nodes up to their memory limit
   --busy             with --placement: the balancer moves slots by measured load
   --steady=N         instead of runs with faults: a cluster grows to N nodes under even load, and
@@ -89,6 +91,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         "keep-going": { type: "boolean" },
         nodes: { type: "string" },
         placement: { type: "string" },
+        recovery: { type: "string" },
         groups: { type: "string" },
         ticks: { type: "string" },
         clients: { type: "string" },
@@ -186,6 +189,8 @@ class Reader {
       given.identities = true;
       this.#overrides.push("--identities");
     }
+    const recovery = this.#choice("recovery", ["abandon", "restore"], true);
+    if (recovery !== null) given.recovery = recovery as Swarm["recovery"];
     this.#readPlacement(given);
     this.#readPlacementLimits(given);
     const faults = this.#faults();

@@ -3,6 +3,7 @@ import { BugError } from "../../src/base/assert.ts";
 import { Violation } from "./checkers/checker.ts";
 import { Livelock } from "./event-queue.ts";
 import type { Fault } from "./faults.ts";
+import { RecoveryRun } from "./recovery/recovery-run.ts";
 import type { RunOptions } from "./simulation.ts";
 import { NotAlive, Simulation } from "./simulation.ts";
 import type { FaultKind, Swarm } from "./swarm.ts";
@@ -41,7 +42,8 @@ export interface Failed {
 export type Outcome = Passed | Failed;
 
 export function runOnce(options: RunOptions): Outcome {
-  const simulation = new Simulation(options);
+  const hasRecovery = (options.given.recovery ?? "off") !== "off";
+  const simulation = hasRecovery ? new RecoveryRun(options) : new Simulation(options);
   const { swarm, trace } = simulation;
   try {
     const tally = simulation.run();

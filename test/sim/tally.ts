@@ -1,5 +1,18 @@
 /** What happened in a run, counted: a run in which nothing happened proves nothing. */
 
+/** These occur only with `--recovery`. */
+export const OF_RECOVERIES = [
+  "groups loaded from a survivor",
+  "groups abandoned empty",
+  "groups lost during a move",
+  "groups lost during a recovery",
+  "lost nodes restarted",
+  "restores from a backup",
+  "restores from a survivor",
+  "restores repeated",
+  "leases across a recovery",
+] as const;
+
 const KINDS = [
   "events",
   "operations",
@@ -143,6 +156,7 @@ const KINDS = [
   "events compared",
   "keys judged",
   "keys left unjudged",
+  ...OF_RECOVERIES,
 ] as const;
 
 export type Count = (typeof KINDS)[number];
@@ -176,6 +190,7 @@ export const OF_SPLITS: readonly Count[] = [
 /** The counts that may stay zero. */
 const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
   ...OF_SPLITS,
+  ...OF_RECOVERIES,
   "SET NX granted in turn",
   "collection grants",
   "history events",
@@ -221,5 +236,5 @@ export class Tally {
 }
 
 export function countLine(name: string, count: number): string {
-  return `  ${name.padEnd(26)}${String(count).padStart(14)}`;
+  return `  ${name.padEnd(30)}${String(count).padStart(10)}`;
 }

@@ -145,7 +145,8 @@ export class RecoveryRound {
     const isSame = [...survey].every(([id, { version }]) => previous?.get(id)?.version === version);
     // A packet to a group that was created during the round also counts as being at rest. The `load` step fails then.
     if (isAtRest && isSame) this.#beginLoading(survey);
-    else if (pass === SURVEY_PASSES_MAX) this.#done("hash slots are in transit between live groups");
+    else if (pass === SURVEY_PASSES_MAX)
+      this.#done("hash slots are in transit between live groups");
     else {
       const { scheduler, timings } = this.#context;
       scheduler.after(timings.tickMs, () => this.#survey(isAtRest ? survey : null, pass + 1));
@@ -190,7 +191,8 @@ export class RecoveryRound {
     const [survivor, ...others] = survivors;
     const wanted = this.#lost.without(this.#tooLarge);
     if (wanted.size === 0) this.#finish();
-    else if (survivor === undefined) this.#load({ slots: wanted, packet: "" }, () => this.#finish());
+    else if (survivor === undefined)
+      this.#load({ slots: wanted, packet: "" }, () => this.#finish());
     else {
       this.detail = `loading from node ${survivor.node}, ${this.#packets} batches done`;
       readSurvivor(this.#ask, survivor, wanted, (copy) => {

@@ -233,4 +233,3 @@ export class Balancer {
     return (this.#context.tick - tick) * this.#context.timings.tickMs;
   }
 }
-

@@ -20,7 +20,11 @@ export function copySlots(keyspace: Keyspace, wanted: KeySlots): SlotCopy {
   const owned = ownership.slots.intersection(wanted);
   if (owned.size === 0) {
     const slots = new KeySlots(ownership.facts.outgoing?.slots ?? "").intersection(wanted);
-    return { slots, tooLarge: KeySlots.NONE, packet: slots.size > 0 ? documents.get("packet") : "" };
+    return {
+      slots,
+      tooLarge: KeySlots.NONE,
+      packet: slots.size > 0 ? documents.get("packet") : "",
+    };
   }
   const { slots, tooLarge, rows } = exportSlots(keyspace, owned, { keeps: true });
   const tenants = tenantNames(keyspace).map(

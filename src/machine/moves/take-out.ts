@@ -29,7 +29,11 @@ type MovedRecord = Item | Lock | Holder | Waiter | Ticket | Session;
  * Exports as many of the `wanted` slots as fit in one batch, lowest first. The group must own all of them. With `keeps`,
  * the rows are only copied.
  */
-export function exportSlots(keyspace: Keyspace, wanted: KeySlots, { keeps } = { keeps: false }): ExportedSlots {
+export function exportSlots(
+  keyspace: Keyspace,
+  wanted: KeySlots,
+  { keeps } = { keeps: false },
+): ExportedSlots {
   const builder = new PacketBuilder(keyspace);
   const found = new SlotContents(keyspace);
   const linked = new Set<KeySlot>();

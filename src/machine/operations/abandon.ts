@@ -29,7 +29,11 @@ export const ABANDON_CHANGE = defineOperation({
       finish: { round: varint },
     }),
   },
-}).implement({ level, isWrite: true, apply: (keyspace, { edit }) => changeAbandoned(keyspace, edit) });
+}).implement({
+  level,
+  isWrite: true,
+  apply: (keyspace, { edit }) => changeAbandoned(keyspace, edit),
+});
 
 /** Closes a live group to all abandoned `groups` and to earlier rounds. Returns a `SurveyReport`. */
 export const ABANDON_SEAL = defineOperation({
@@ -57,7 +61,11 @@ export const ABANDON_LOAD = defineOperation({
     ),
     ...TERMS,
   },
-}).implement({ level, isWrite: true, apply: (keyspace, load, host) => loadLostSlots(keyspace, load, host) });
+}).implement({
+  level,
+  isWrite: true,
+  apply: (keyspace, load, host) => loadLostSlots(keyspace, load, host),
+});
 
 /** Returns the group's token counter, next row id and lock version, or its outgoing packet. */
 export const ABANDON_READ = defineOperation({

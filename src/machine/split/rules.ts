@@ -11,7 +11,14 @@ import type { ClusterMap, MapChange } from "../cluster-map.ts";
 import { isAbandoned } from "../cluster-map.ts";
 import { wrongCluster } from "../error-replies.ts";
 import type { PlacementEdit } from "../placement.ts";
-import { foreignNamespaces, foreignParts, isForeignGroup, isLeaving, isRetiredGroup, ownSlots } from "./sides.ts";
+import {
+  foreignNamespaces,
+  foreignParts,
+  isForeignGroup,
+  isLeaving,
+  isRetiredGroup,
+  ownSlots,
+} from "./sides.ts";
 
 export const SPLIT_IN_PROGRESS =
   "a split is in progress; complete it with paxlock split, or end it with paxlock split --cancel";

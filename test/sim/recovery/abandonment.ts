@@ -1,0 +1,176 @@
+/**
+ * Destroys the majority of a group, if possible while a packet is on its way to or from it. An operator then abandons
+ * every lost group and removes the destroyed nodes. Some of those nodes come back with their disks.
+ */
+import type { GroupId, NodeId } from "../../../src/base/ids.ts";
+import type { Prng } from "../../../src/base/prng.ts";
+import { isError } from "../../../src/base/reply.ts";
+import { unrecoveredGroups } from "../../../src/machine/abandon/records.ts";
+import { hostsOf } from "../../../src/machine/placement.ts";
+import { ownGroups } from "../../../src/machine/split/sides.ts";
+import type { RecoveredLocks } from "../checkers/recovered-locks.ts";
+import { Operator } from "../operator.ts";
+import type { SimNode } from "../sim-node.ts";
+import { LEASE_MS_MAX } from "./lease-clients.ts";
+import type { Disaster } from "./recovery-run.ts";
+import type { SimCluster } from "./sim-cluster.ts";
+
+const OPERATOR_INTERVAL_MS = 100;
+
+/** For this long, the disaster waits for a packet. */
+const AIM_MS = 500;
+
+export class Abandonment implements Disaster {
+  readonly cluster: SimCluster;
+  struckMs = Infinity;
+  readonly #random: Prng;
+  readonly #locks: RecoveredLocks;
+  /** The lost groups, and the arguments that the operator has found to be necessary for each. */
+  readonly #lost = new Map<GroupId, { isEmpty: boolean; needsToken: boolean }>();
+  #isCleaningUp = false;
+  /** The last error that the operator has received. */
+  #error = "";
+
+  constructor(cluster: SimCluster, random: Prng, locks: RecoveredLocks) {
+    this.cluster = cluster;
+    this.#random = random;
+    this.#locks = locks;
+  }
+
+  get servers(): readonly SimNode[] {
+    return this.cluster.living;
+  }
+
+  start(): void {
+    const { events, swarm } = this.cluster;
+    const atMs = this.#random.between(swarm.ticks / 4, swarm.ticks / 2);
+    events.in(atMs * 1000, () => this.#aim(swarm.moves ? atMs + AIM_MS : 0));
+  }
+
+  unrest(): string | null {
+    const { map, living, injector } = this.cluster;
+    if (this.struckMs === Infinity) return "no group could be destroyed";
+    if (!this.#isCleaningUp) {
+      const replies = living.map(({ core }) => core?.slotRecovery.detail ?? "");
+      return `the slots are not recovered: ${this.#error}; ${replies.join("")}`;
+    }
+    for (const node of living) {
+      const kept = map.abandoned?.find(({ group }) => node.disk.state(group) !== undefined);
+      if (kept !== undefined) return `node ${node.id} still stores group ${kept.group}`;
+    }
+    return injector.unrest() ?? living.map(Operator.unrest).find((why) => why !== null) ?? null;
+  }
+
+  #aim(untilMs: number): void {
+    const { events, map } = this.cluster;
+    const groups = ownGroups(map);
+    const inTransit = groups.flatMap((from) => {
+      const { sendsTo } = this.cluster.newestOf(from);
+      return sendsTo === null ? [] : [from, sendsTo];
+    });
+    const owners = groups.filter((group) => this.cluster.newestOf(group).slots.size > 0);
+    const isLate = events.nowMs > untilMs;
+    const hasGivenUp = events.nowMs > untilMs + 2 * this.cluster.swarm.ticks;
+    if (!this.#strike(hasGivenUp ? groups : isLate ? owners : inTransit)) {
+      events.in(this.#random.between(200, 2_000), () => this.#aim(untilMs));
+      return;
+    }
+    if (!isLate) this.cluster.tally.add("groups lost during a move");
+    this.cluster.tally.add("leases across a recovery", this.#locks.heldAt(events.nowMs));
+    this.#operate();
+  }
+
+  /**
+   * Group 0 must keep its majority. The members must be settled, because an operator who abandons a group that can
+   * still elect a leader is outside of what Paxlock guarantees.
+   */
+  #strike(candidates: readonly GroupId[]): boolean {
+    const { cluster } = this;
+    const { map, living, nodes } = cluster;
+    if (candidates.length === 0 || !this.#isSettled()) return false;
+    const hosts = hostsOf(map, this.#random.pick(candidates));
+    const spared = this.#random.chance(2, 3) ? this.#random.pick(hosts) : 0;
+    const victims = living.filter(({ id }) => hosts.includes(id) && id !== spared);
+    const isDead = (id: NodeId): boolean =>
+      nodes.some((node) => node.id === id && (node.retired || victims.includes(node)));
+    const isLost = (group: GroupId): boolean => hostsOf(map, group).filter(isDead).length >= 2;
+    if (victims.length === 0 || isLost(0) || living.length - victims.length < 3) return false;
+    for (const node of victims) cluster.destroy(node);
+    for (const group of ownGroups(map).filter(isLost)) {
+      if (this.#lost.has(group)) continue;
+      this.#lost.set(group, { isEmpty: this.#random.chance(1, 6), needsToken: false });
+    }
+    this.struckMs = cluster.events.nowMs;
+    return true;
+  }
+
+  #isSettled(): boolean {
+    const { map, living } = this.cluster;
+    if (map.placement === undefined || map.openGroups > ownGroups(map).length + this.#lost.size) {
+      return false;
+    }
+    const groups = ownGroups(map).filter((group) => !this.#lost.has(group));
+    return living.every(({ core }) => {
+      if (core?.routes.map.placement?.version !== map.placement?.version) return false;
+      return groups.every((id) => {
+        const { members = [] } = core?.groups.find((group) => group.id === id)?.summary ?? {};
+        const voters = members.filter(({ voter }) => voter || id !== 0).map((one) => one.id);
+        return voters.join() === hostsOf(map, id).join();
+      });
+    });
+  }
+
+  #operate(): void {
+    const { events, map, living, tally } = this.cluster;
+    const open = [...this.#lost].filter(
+      ([group]) => map.abandoned?.find((record) => record.group === group)?.stage !== "done",
+    );
+    if (open.length === 0) {
+      for (const { survivor } of map.abandoned ?? []) {
+        tally.add(survivor === 0 ? "groups abandoned empty" : "groups loaded from a survivor");
+      }
+      this.#cleanUp();
+      return;
+    }
+    // A second disaster may hit the survivor, or the group that takes the slots.
+    if (unrecoveredGroups(map).length > 0 && this.#random.chance(1, 3)) {
+      if (this.#strike(ownGroups(map))) tally.add("groups lost during a recovery");
+    }
+    for (const [group, needs] of open) {
+      const { survivor } = map.abandoned?.find((record) => record.group === group) ?? {};
+      if (survivor === 0 || living.some(({ id }) => id === survivor)) continue;
+      const args = ["PAXOS.ABANDON", String(group), "HOLD", String(LEASE_MS_MAX)];
+      if (needs.isEmpty) args.push("EMPTY");
+      if (needs.needsToken) args.push("TOKENSABOVE", String(this.#locks.highestToken));
+      this.#random.pick(living).admin(args, {
+        resolve: (reply) => {
+          if (!isError(reply)) return;
+          this.#error = reply.text;
+          needs.isEmpty ||= reply.text.includes("add EMPTY");
+          needs.needsToken ||= reply.text.includes("TOKENSABOVE");
+        },
+      });
+    }
+    events.in(OPERATOR_INTERVAL_MS * 1000, () => this.#operate());
+  }
+
+  /** The nodes that return may form a majority of a lost group, but no client connects to them. */
+  #cleanUp(): void {
+    const { cluster } = this;
+    this.#isCleaningUp = true;
+    const returns = this.#random.chance(1, 2);
+    for (const node of cluster.nodes.filter(({ retired }) => retired)) {
+      cluster.injector.runCommand(["PAXOS.REMOVENODE", String(node.id)]);
+      if (!returns || !this.#isKnownEverywhere()) continue;
+      cluster.tally.add("lost nodes restarted");
+      node.isRevived = true;
+      cluster.boot(node);
+    }
+  }
+
+  /** A node that has not heard of the abandonment would forward its clients' requests to a returning majority. */
+  #isKnownEverywhere(): boolean {
+    const { living, map } = this.cluster;
+    return living.every(({ core }) => core?.routes.abandoned.length === map.abandoned?.length);
+  }
+}
