@@ -1,6 +1,6 @@
 /**
- * Runs PAXOS.STATUS, PAXOS.HANDOVER, PAXOS.REPLICAS, PAXOS.BALANCE, PAXOS.SPLIT, PAXOS.ADDNODE and PAXOS.REMOVENODE.
- * Any node accepts these commands.
+ * Runs PAXOS.STATUS, PAXOS.HANDOVER, PAXOS.REPLICAS, PAXOS.BALANCE, PAXOS.SPLIT, PAXOS.ADDNODE, PAXOS.UPDATENODE and
+ * PAXOS.REMOVENODE. Any node accepts these commands.
  *
  * A command that changes a group is forwarded to the group's leader, which replies once the change has taken effect.
  * If the leader fails before it replies, the command is sent to the next leader, which may find the change already
@@ -32,6 +32,7 @@ import { OPEN_SNAPSHOT } from "./backup/begin-backup.ts";
 import type { AbandonCommand } from "./abandon/abandon-command.ts";
 import type { Survivors } from "./abandon/survivors.ts";
 import { SURVIVOR, survivorReply } from "./abandon/survivors.ts";
+import { additionError, AddressProbe, updateError } from "./address-checks.ts";
 import type { Balancer } from "./balance/balancer.ts";
 import type { Drains } from "./drains.ts";
 import type { FeatureLevels } from "./feature-levels.ts";
@@ -67,6 +68,8 @@ interface Task {
   hasSeenDrain: boolean;
   /** True if another node forwarded the command to this one. A command is never forwarded twice. */
   readonly isFromPeer: boolean;
+  /** For PAXOS.ADDNODE and PAXOS.UPDATENODE, the probe of the address once it has been started. */
+  probe?: AddressProbe;
 }
 
 interface AdminParts {
@@ -239,6 +242,8 @@ export class Admin {
         return this.#survey(task, Number(first));
       case "paxos.addnode":
         return this.#addNode(task, Number(first), second);
+      case "paxos.updatenode":
+        return this.#updateNode(task, Number(first), second);
       case "paxos.removenode":
         return this.#context.routes.map.placement === undefined
           ? this.#removeNode(task, Number(first))
@@ -455,7 +460,42 @@ export class Admin {
     // Adding a node is idempotent, because the client may have missed the first reply.
     const known = group.summary.members.find(({ id }) => id === node);
     if (known !== undefined && known.address === address) return this.#markStarted(task, group);
-    const error = hosted.changeMembers({ kind: "add", id: node, address });
+    if (known !== undefined)
+      return reject(`node ${node} is already a member; PAXOS.UPDATENODE changes its address`);
+    task.probe ??= new AddressProbe(this.#context, node, address);
+    if (task.probe.isRunning) return WAIT;
+    const error =
+      additionError(this.#context, task.probe) ??
+      hosted.changeMembers({ kind: "add", id: node, address });
+    return error === null ? this.#markStarted(task, group) : reject(error);
+  }
+
+  /** `AddressPolicy` has probed the address already, and appends the address that it expects to replace. */
+  #updateNode(task: Task, node: NodeId, address: string): Step {
+    const { self, members, outbound, routes } = this.#context;
+    const group = this.#context.group(0);
+    const { hosted, summary } = group;
+    const current = members.find(({ id }) => id === node)?.address;
+    if (!this.#isMember(self)) return errors.NO_MEMBER;
+    if (task.isStarted) return current === address ? okWhenDurable([group]) : WAIT;
+    if (hosted?.isLeader !== true) {
+      const { leader } = summary;
+      const isOld = outbound.featureLevelOf(leader) < FEATURES.addressChanges;
+      if (!isOld || !outbound.isConnected(leader)) return this.#forwardToLeader(task, group);
+      return reject(`node ${leader} leads group 0 and cannot change addresses; upgrade it first`);
+    }
+    if (!hosted.leads) return WAIT;
+    if (current === undefined) return this.#notAMember(node);
+    if (current === address) return this.#markStarted(task, group);
+    if (routes.map.split !== undefined) return reject(SPLIT_IN_PROGRESS);
+    const [, , , replaced] = task.args;
+    if (replaced === undefined) {
+      task.probe ??= new AddressProbe(this.#context, node, address);
+      if (task.probe.isRunning) return WAIT;
+      const error = updateError(this.#context, task.probe);
+      if (error !== null) return reject(error);
+    } else if (replaced !== current) return reject(`the address of node ${node} has just changed`);
+    const error = hosted.changeMembers({ kind: "address", id: node, address });
     return error === null ? this.#markStarted(task, group) : reject(error);
   }
 
@@ -543,8 +583,10 @@ export class Admin {
     const behind = this.#context.groups.filter(
       (group) => otherMembers(group) !== otherMembers(firstGroup),
     );
-    const learner = this.#context.members.find(({ id, voter }) => !voter && id !== node);
-    if (behind.length === 0 && learner === undefined) return null;
+    const learners = this.#context.members.filter(({ voter }) => !voter);
+    // No majority needs a learner, so one may be removed while another is still catching up.
+    const mayLeave = learners.length === 0 || learners.some(({ id }) => id === node);
+    if (behind.length === 0 && mayLeave) return null;
     const groups = behind.length === 0 ? "0" : behind.map(({ id }) => id).join(", ");
     return (
       `an earlier membership change is still in progress in group ${groups}; wait until ` +

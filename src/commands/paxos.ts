@@ -1,5 +1,6 @@
 /**
- * PAXOS.STATUS, PAXOS.HEALTH, PAXOS.HANDOVER, PAXOS.UPGRADE, PAXOS.REPLICAS, PAXOS.ADDNODE and PAXOS.REMOVENODE.
+ * PAXOS.STATUS, PAXOS.HEALTH, PAXOS.HANDOVER, PAXOS.UPGRADE, PAXOS.REPLICAS, PAXOS.ADDNODE, PAXOS.UPDATENODE and
+ * PAXOS.REMOVENODE.
  *
  * This file validates the arguments, and `cluster/admin.ts` executes the commands.
  */
@@ -137,9 +138,22 @@ export const paxosSpecs: readonly CommandSpec[] = [
     ...shape,
     name: "paxos.addnode",
     arity: 3,
-    summary: "Adds a node. The new node counts towards majorities once it has copied the data",
+    summary:
+      "Adds a node, which counts towards majorities once it has copied the data. Fails with the cause if the node at that address would be rejected. The node need not be running yet",
     arguments: [NODE_ID, { name: "host:port", type: "string" }],
     plan: (args) => planUnless(nodeIdError(args[1] ?? "") ?? addressError(args[2] ?? ""), args),
+  },
+  {
+    ...shape,
+    name: "paxos.updatenode",
+    arity: 3,
+    summary:
+      "Changes the peer address of a member. A running member must answer at the new address",
+    since: "0.5.0",
+    level: FEATURES.addressChanges,
+    arguments: [NODE_ID, { name: "host:port", type: "string" }],
+    plan: ([name = "", node = "", address = ""]) =>
+      planUnless(nodeIdError(node) ?? addressError(address), [name, node, address.toLowerCase()]),
   },
   {
     ...shape,

@@ -643,10 +643,10 @@ export const OPTIONS = [
     default: [],
     countMax: CLUSTER_NODES_MAX,
     meaning:
-      "Peer addresses of all initial members, including this node: 1=host:port,2=host:port,3=host:port. Host names are resolved on every connection attempt. Change members later with PAXOS.ADDNODE and PAXOS.REMOVENODE.",
+      "Peer addresses of all initial members, including this node: 1=host:port,2=host:port,3=host:port. Host names are resolved on every connection attempt. Change members later with paxlock member. To move a node, restart it with a new address in its own entry.",
     zero: "empty: a single node",
     danger:
-      "All initial members need the same list. Use an odd number of nodes. Without peer-tls-cert, anyone who can reach the peer ports can change every lock.",
+      "At their first start, all initial members need the same list. Use an odd number of nodes. Without peer-tls-cert, anyone who can reach the peer ports can change every lock.",
   },
   {
     name: "join",

@@ -22,6 +22,7 @@ import { startTicker } from "../base/ticker.ts";
 import { AbandonCommand } from "../cluster/abandon/abandon-command.ts";
 import { CounterMarks } from "../cluster/abandon/counter-marks.ts";
 import { SlotRecovery } from "../cluster/abandon/slot-recovery.ts";
+import { AddressPolicy } from "../cluster/address-policy.ts";
 import { Admin } from "../cluster/admin.ts";
 import { Balancer } from "../cluster/balance/balancer.ts";
 import { BareMajority } from "../cluster/bare-majority.ts";
@@ -147,6 +148,7 @@ export class NodeCore implements NodeContext {
   });
   readonly #leadership: LeadershipPolicy;
   readonly #memberships: MembershipPolicy;
+  readonly #addresses = new AddressPolicy(this, (args, sink) => this.admin.request(args, sink));
   readonly #bareMajority = new BareMajority(this);
   readonly #placement: PlacementPolicy;
   readonly #levels = new FeatureLevels(this);
@@ -538,6 +540,7 @@ export class NodeCore implements NodeContext {
     this.#bareMajority.run();
     this.#memberships.run();
     this.#preference.run();
+    this.#addresses.run();
     this.#leadership.giveBack();
   }
 

@@ -6,6 +6,13 @@ export type NodeEvent =
   | { readonly kind: "leader"; readonly group: GroupId; readonly leader: NodeId }
   /** A membership change has taken effect. `members` has the form `1 2 3 (4 learns)`. */
   | { readonly kind: "members"; readonly group: GroupId; readonly members: string }
+  /** A node announces a new address. `problem` says why it was not recorded, and is empty if it was. */
+  | {
+      readonly kind: "address";
+      readonly node: NodeId;
+      readonly address: string;
+      readonly problem: string;
+    }
   /** This node has deleted its replica of a group that now runs on other nodes. */
   | { readonly kind: "dropped"; readonly group: GroupId }
   /** The recovery of an abandoned group's slots has reached a new stage. */

@@ -154,6 +154,8 @@ export const FEATURES = {
   backup: 8,
   /** A group that has lost its majority can be abandoned, and group 0 records the counters of all groups. */
   abandon: 8,
+  /** PAXOS.UPDATENODE exists, and a new node may have the address of a lost member. Older nodes can apply both. */
+  addressChanges: 8,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -20,11 +20,20 @@ import { StartError } from "./start-error.ts";
 /** No node starts on a directory that has this file. Its text is for people only. */
 const EMPTIED_FILE = "emptied.txt";
 
+/** Like {@link EMPTIED_FILE}, for a copy of the directory of a running node. */
+const DUPLICATE_FILE = "duplicate.txt";
+
 /** Throws a {@link StartError} if the node must not open its directory. Changes nothing. */
 export function checkDirectory(configuration: Configuration): void {
   const { directory, bootstrap } = configuration;
   const joins = configuration.join || configuration.autoJoin !== "";
   const has = (name: string): boolean => existsSync(join(directory, name));
+  if (has(DUPLICATE_FILE)) {
+    throw new StartError(
+      "folder-duplicate",
+      `an earlier start on the data directory ${directory} found that it is a copy of a running node's directory (see ${DUPLICATE_FILE} there). ${DUPLICATE_REMEDY}`,
+    );
+  }
   if (has(EMPTIED_FILE)) {
     throw new StartError(
       "folder-emptied",
@@ -40,7 +49,7 @@ export interface Bootstrap {
   readonly check: BootstrapCheck;
   /** Resolves when an empty node may take part in its cluster. */
   readonly passed: Promise<void>;
-  /** Resolves when a peer reports the node as emptied. The caller must stop serving at once. */
+  /** Resolves when a peer reports the node as emptied or as a copy. The caller must stop serving at once. */
   readonly emptied: Promise<StartError>;
 }
 
@@ -78,6 +87,11 @@ export function prepareBootstrap(
     },
     onEmptied: (peer) => {
       onEmptied(markEmptied(configuration, peer, log));
+    },
+    onDuplicate: (reason) => {
+      const message = `${reason}: ${configuration.directory}. ${DUPLICATE_REMEDY}`;
+      writeMark(configuration.directory, { file: DUPLICATE_FILE, message }, log);
+      onEmptied(new StartError("folder-duplicate", message));
     },
     onBlocked: (peer, reason) => {
       log.error(
@@ -126,14 +140,25 @@ function markEmptied(configuration: Configuration, peer: NodeId, log: Logger): S
     ? " If this is a new node, delete the directory and choose an unused --node-id, because the id of a removed node cannot be reused."
     : "";
   const message = `node ${nodeId} has lost its data: node ${peer} belongs to an existing cluster that knew node ${nodeId} before the data directory ${directory} was created.${reuse} ${remedy(configuration)}`;
-  try {
-    writeFileSync(join(directory, EMPTIED_FILE), `${message}\n`, { mode: 0o600, flush: true });
-    syncFolder(directory);
-  } catch (thrown) {
-    log.error({ err: thrown }, `cannot write ${EMPTIED_FILE}: do not restart this node`);
-  }
+  writeMark(directory, { file: EMPTIED_FILE, message }, log);
   return new StartError("folder-emptied", message);
 }
+
+function writeMark(
+  directory: string,
+  { file, message }: { readonly file: string; readonly message: string },
+  log: Logger,
+): void {
+  try {
+    writeFileSync(join(directory, file), `${message}\n`, { mode: 0o600, flush: true });
+    syncFolder(directory);
+  } catch (thrown) {
+    log.error({ err: thrown }, `cannot write ${file}: do not restart this node`);
+  }
+}
+
+const DUPLICATE_REMEDY =
+  "The copy lacks the newer votes of the running node, so serving could grant a lock twice. Delete the copy. To move a node, stop it first, and then copy its directory";
 
 function remedy({ directory, autoJoin }: Configuration): string {
   const replace = autoJoin === "" ? REPLACE : REJOIN;

@@ -2,7 +2,8 @@
  * Sets up what a node needs to run in a cluster: the peer transport, the initial member list and the logging
  * of cluster events.
  */
-import { formatPeers } from "../base/address.ts";
+import { hostname } from "node:os";
+import { formatEndpoint, formatPeers } from "../base/address.ts";
 import { assert } from "../base/assert.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { VERSION } from "../config/version.ts";
@@ -56,8 +57,9 @@ export function createTransport(parts: {
   readonly log: Logger;
   /** See {@link PeerTransportOptions.levelInUse}. */
   readonly levelInUse: () => number;
+  readonly isServing: () => boolean;
 }): PeerTransport {
-  const { configuration, folder, listener, bootstrap, log, levelInUse } = parts;
+  const { configuration, folder, listener, bootstrap, log, levelInUse, isServing } = parts;
   const { meta, storage, boot } = folder;
   return new PeerTransport({
     listener,
@@ -73,7 +75,11 @@ export function createTransport(parts: {
       featureLevel: FEATURE_LEVEL,
       isEmpty: bootstrap.isEmpty,
       ...(configuration.heldLevel === 0 ? {} : { heldLevel: configuration.heldLevel }),
+      address: configuration.peers.find(({ id }) => id === meta.nodeId)?.address ?? "",
+      site: `${hostname()} ${formatEndpoint(listener.endpoint)}`,
     },
+    configured: configuration.peers,
+    isServing,
     onVerdict: (peer, verdict) => {
       bootstrap.check.heard(peer, verdict);
     },
@@ -201,6 +207,13 @@ export function logEvent(log: Logger, event: NodeEvent): void {
         );
       return;
     }
+    case "address":
+      if (event.problem === "") log.info(`node ${event.node} has moved to ${event.address}`);
+      else
+        log.warn(
+          `node ${event.node} lists itself at ${event.address} in --peers, but ${event.problem}`,
+        );
+      return;
     case "bad-body":
       log.warn(
         { from: event.from, reason: event.reason },

@@ -74,6 +74,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       transport = createTransport({
         ...{ configuration, folder, listener: peerListener, tls, bootstrap, log },
         levelInUse: () => Math.max(...core.groups.map((group) => group.summary.level)),
+        isServing: () => core.membership === "member" && !core.group(0).summary.leaderless,
       });
     }
     core = new NodeCore({

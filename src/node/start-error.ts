@@ -24,6 +24,7 @@ export type StartErrorCode =
   | "folder-has-older-format"
   | "folder-in-use"
   | "folder-emptied"
+  | "folder-duplicate"
   | "bootstrap-forbidden"
   | "folder-damaged";
 

@@ -18,6 +18,8 @@ export type { Member } from "./membership.ts";
 /** One step from a membership to the next. One voter more or fewer at most, see [P10]. */
 export type MemberChange =
   | { readonly kind: "add"; readonly id: NodeId; readonly address: string }
+  /** Changes no quorum. Addresses need not be unique: nodes can swap them, or replace a lost node at its address. */
+  | { readonly kind: "address"; readonly id: NodeId; readonly address: string }
   | { readonly kind: "promote"; readonly id: NodeId }
   /** Turns a voter into a learner. For quorums this is a removal, and the node keeps its promises [P13]. */
   | { readonly kind: "demote"; readonly id: NodeId }
@@ -82,6 +84,12 @@ export function changed(
   switch (change.kind) {
     case "add":
       return added(members, change);
+    case "address":
+      if (known === undefined) return unknown(change.id);
+      return (
+        addressError(change.address) ??
+        members.map((member) => (member === known ? { ...known, address: change.address } : member))
+      );
     case "promote":
       if (known === undefined) return unknown(change.id);
       if (known.voter) return `node ${change.id} is already a voter`;
@@ -106,15 +114,17 @@ function added(
     return `a node id is a whole number from 1 to ${NODE_ID_MAX}`;
   }
   if (members.some((member) => member.id === id)) return `node ${id} is already a member`;
-  if (!/^[\x20-\x7e]*$/.test(address) || address.length > ADDRESS_BYTES_MAX) {
-    return `an address is at most ${ADDRESS_BYTES_MAX} printable ASCII characters`;
-  }
-  const clash = members.find((member) => address !== "" && member.address === address);
-  if (clash !== undefined) return `node ${clash.id} already has the address ${address}`;
+  const error = addressError(address);
+  if (error !== null) return error;
   if (members.length >= MEMBERS_MAX) {
     return `a group has at most ${MEMBERS_MAX} members; remove one first`;
   }
   return inOrder([...members, { id, voter: false, address }]);
+}
+
+function addressError(address: string): string | null {
+  if (/^[\x20-\x7e]*$/.test(address) && address.length <= ADDRESS_BYTES_MAX) return null;
+  return `an address is at most ${ADDRESS_BYTES_MAX} printable ASCII characters`;
 }
 
 function unknown(id: NodeId): string {

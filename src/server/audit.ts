@@ -14,6 +14,7 @@ const CHANGES: ReadonlyMap<string, (args: readonly string[]) => boolean> = new M
   ["paxos.abandon", (args) => args.length > 1],
   ["paxos.prefer", (args) => args.length > 1],
   ["paxos.upgrade", () => true],
+  ["paxos.updatenode", () => true],
   ["paxos.split", ([, word = "check"]) => word.toLowerCase() !== "check"],
   ["config|set", () => true],
 ]);

@@ -39,6 +39,8 @@ export interface BootstrapCheckOptions {
   readonly onPassed: () => void;
   /** `peer` knew this node with another directory, so the node must stop. Called once, also after `onPassed`. */
   readonly onEmptied: (peer: NodeId) => void;
+  /** This node runs on a copy of the directory of a running node, so it must stop. Called instead of `onEmptied`. */
+  readonly onDuplicate?: (reason: string) => void;
   /** The check cannot pass until `peer` accepts this node. */
   readonly onBlocked: (peer: NodeId, reason: string) => void;
 }
@@ -103,6 +105,11 @@ export class BootstrapCheck {
 
   heard(peer: NodeId, verdict: PeerVerdict): void {
     if (this.#state === "ended") return;
+    if (verdict.kind === "refused" && verdict.code === "duplicate") {
+      this.stop();
+      this.#options.onDuplicate?.(verdict.reason);
+      return;
+    }
     if (verdict.kind === "refused" && this.#provesLoss(verdict.code)) {
       this.stop();
       this.#options.onEmptied(peer);

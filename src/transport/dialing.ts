@@ -43,10 +43,14 @@ export type DialOutcome =
   /** Nobody answers, as while a node starts; `problem` says what is wrong and what to do. */
   | { readonly kind: "unreachable"; readonly problem: string }
   /** Somebody answers, but not as a node of this cluster should; `problem` continues its name. */
-  | { readonly kind: "strange"; readonly problem: string };
+  | { readonly kind: "strange"; readonly code: StrangeCode; readonly problem: string };
+
+type StrangeCode = "version" | "protocol" | "tls";
 
 const BOTH_TLS =
   "give all nodes --peer-tls-cert, --peer-tls-key and --peer-tls-ca, or none of them";
+
+const RUNNING = "is it running at that address?";
 
 /** One call. `done` is called once, later, unless the call is aborted. */
 export class Dial {
@@ -113,14 +117,16 @@ export class Dial {
       case "version":
         this.#end({
           kind: "strange",
+          code: "version",
           problem: versionProblem(this.#options.self.node, read.version),
         });
         return;
       case "garbage":
         this.#end({
           kind: "strange",
+          code: "protocol",
           problem:
-            `does not reply as a Paxlock node (${read.problem}); --peers must list the node's peer ` +
+            `does not reply as a Paxlock node (${read.problem}); the address must be the node's peer ` +
             "port, not its client port",
         });
         return;
@@ -140,6 +146,7 @@ export class Dial {
       case "confirm":
         this.#end({
           kind: "strange",
+          code: "protocol",
           problem: "sent an out-of-order handshake message; is it a Paxlock node?",
         });
     }
@@ -206,11 +213,11 @@ export function describeDialError(error: Error, { host, port }: Endpoint): DialO
   const code = "code" in error && typeof error.code === "string" ? error.code : error.message;
   switch (code) {
     case "ECONNREFUSED":
-      return unreachable("connection refused; is it running, and is its address in --peers right?");
+      return unreachable(`connection refused; ${RUNNING}`);
     case "ENOTFOUND":
     case "EAI_AGAIN":
       return unreachable(
-        `cannot resolve the host name ${host} (${code}); correct --peers or the DNS record`,
+        `cannot resolve the host name ${host} (${code}); correct the address or the DNS record`,
       );
     case "ETIMEDOUT":
     case "EHOSTUNREACH":
@@ -225,12 +232,12 @@ export function describeDialError(error: Error, { host, port }: Endpoint): DialO
         "it reset the connection during the handshake; it may be starting, otherwise check its log",
       );
     case "ERR_TLS_CERT_ALTNAME_INVALID":
-      return strange(
+      return tlsFailure(
         `has a certificate that is not valid for ${host}; issue one with that name in subjectAltName`,
       );
     case "CERT_HAS_EXPIRED":
     case "CERT_NOT_YET_VALID":
-      return strange(
+      return tlsFailure(
         `has a certificate that is not valid now (${code}); renew it, or correct the clock`,
       );
     default:
@@ -240,36 +247,36 @@ export function describeDialError(error: Error, { host, port }: Endpoint): DialO
 
 function describeTlsError(code: string): DialOutcome {
   if (/WRONG_VERSION_NUMBER|PACKET_LENGTH|HTTP_REQUEST|EPROTO/.test(code)) {
-    return strange(`does not speak TLS (${code}); ${BOTH_TLS}`);
+    return tlsFailure(`does not speak TLS (${code}); ${BOTH_TLS}`);
   }
   if (/PROTOCOL_VERSION|UNSUPPORTED_PROTOCOL|HANDSHAKE_FAILURE/.test(code)) {
-    return strange(
+    return tlsFailure(
       `has no TLS version or cipher in common with this node (${code}); compare tls-protocols, tls-ciphers and tls-ciphersuites on both`,
     );
   }
   if (code === "INVALID_PURPOSE") {
-    return strange(
+    return tlsFailure(
       `has a certificate that does not allow server authentication (${code}); issue one with extendedKeyUsage=serverAuth,clientAuth`,
     );
   }
   if (/ALERT/.test(code)) {
-    return strange(
+    return tlsFailure(
       `does not accept the certificate of this node (${code}); have it signed by a CA in its --peer-tls-ca`,
     );
   }
   if (/^(UNABLE_TO|SELF_SIGNED|DEPTH_ZERO|CERT_|INVALID_|CRL_|ERROR_IN_CERT)/.test(code)) {
-    return strange(
+    return tlsFailure(
       `has a certificate that is not signed by a CA in --peer-tls-ca (${code}); have it signed ` +
         "by one, or add its CA",
     );
   }
-  return unreachable(`${code}; is it running, and is its address in --peers right?`);
+  return unreachable(`${code}; ${RUNNING}`);
 }
 
 function unreachable(problem: string): DialOutcome {
   return { kind: "unreachable", problem };
 }
 
-function strange(problem: string): DialOutcome {
-  return { kind: "strange", problem };
+function tlsFailure(problem: string): DialOutcome {
+  return { kind: "strange", code: "tls", problem };
 }

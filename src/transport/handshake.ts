@@ -59,6 +59,12 @@ export interface Identity {
   readonly isEmpty?: boolean;
   /** Its `--hold-feature-level`, if set. Older releases skip it. */
   readonly heldLevel?: number;
+  /** The node's own entry in its `--peers`. Releases before 0.5.0 send none of the remaining fields. */
+  readonly address?: string;
+  /** The machine and the address on which the process listens. Two running processes cannot share a site. */
+  readonly site?: string;
+  /** True if the node is a member of a cluster that has a leader. */
+  readonly isServing?: boolean;
 }
 
 /** Why two nodes do not talk. Texts name both nodes by number, so that they read well on either. */
@@ -87,6 +93,7 @@ export const REFUSAL_CODES = [
   "certificate",
   "storage",
   "split",
+  "duplicate",
 ] as const;
 
 export type RefusalCode = (typeof REFUSAL_CODES)[number];
@@ -231,9 +238,14 @@ function writeIdentity(writer: ByteWriter, identity: Identity): void {
   writer.number(identity.leaseMs);
   writer.text(identity.release);
   writer.varint(identity.featureLevel);
-  const { isEmpty = false, heldLevel } = identity;
-  if (isEmpty || heldLevel !== undefined) writer.u8(isEmpty ? EMPTY_MARK : 0);
-  if (heldLevel !== undefined) writer.varint(heldLevel);
+  const { isEmpty = false, heldLevel, address, site = "", isServing = false } = identity;
+  const hasMore = heldLevel !== undefined || address !== undefined;
+  if (isEmpty || hasMore) writer.u8(isEmpty ? EMPTY_MARK : 0);
+  if (hasMore) writer.varint(heldLevel ?? 0);
+  if (address === undefined) return;
+  writer.text(address);
+  writer.text(site);
+  writer.u8(Number(isServing));
 }
 
 function readIdentity(reader: ByteReader): Identity {
@@ -250,12 +262,22 @@ function readIdentity(reader: ByteReader): Identity {
     featureLevel: reader.varint(),
     ...(reader.remaining > 0 && reader.u8() === EMPTY_MARK ? { isEmpty: true } : {}),
     ...(reader.remaining > 0 ? readHold(reader) : {}),
+    ...readLocation(new ByteReader(reader.bytes(reader.remaining))),
   };
 }
 
 function readHold(reader: ByteReader): Pick<Identity, "heldLevel"> {
   const heldLevel = reader.varint();
   return heldLevel === 0 ? {} : { heldLevel };
+}
+
+function readLocation(reader: ByteReader): Pick<Identity, "address" | "site" | "isServing"> {
+  const location = {
+    address: printable(reader.text()),
+    site: printable(reader.text()),
+    isServing: reader.u8() === 1,
+  };
+  return reader.failed() ? {} : location;
 }
 
 /** Text of another node, fit for a line of a log. */
@@ -350,12 +372,22 @@ function refuseNumber(
     };
   }
   if (self.node === other.node) {
+    if (self.incarnation === other.incarnation) return duplicateRefusal(self);
     return {
       code: "same-id",
       reason: `two nodes run as node ${self.node}; give each a unique --node-id`,
     };
   }
   return null;
+}
+
+/** The refusal for a process that runs on a copy of the data directory of `original`. */
+export function duplicateRefusal({ node, address }: Identity): Refusal {
+  const place = address === undefined ? "" : ` at ${address}`;
+  return {
+    code: "duplicate",
+    reason: `node ${node} is already running${place}, and a second process uses a copy of its data directory`,
+  };
 }
 
 function refuseLevel(self: Identity, other: Identity, inUse: number): Refusal | null {

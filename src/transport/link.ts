@@ -40,6 +40,8 @@ export class Link {
   readonly other: Identity;
   readonly dialled: string | null;
   readonly place: string;
+  /** The number of ticks for which the link has been open. */
+  ticks = 0;
   readonly #socket: Socket;
   readonly #options: LinkOptions;
   readonly #reader = new FrameReader();
@@ -126,6 +128,7 @@ export class Link {
   /** Time goes on: gives a sign of life when nothing else was sent, and notices silence. */
   tick(): void {
     if (!this.#open) return;
+    this.ticks += 1;
     this.#silentTicks += 1;
     if (this.#silentTicks > this.#options.silentTicks) {
       const seconds = (this.#options.silentTicks * this.#options.tickMs) / 1000;

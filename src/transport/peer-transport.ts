@@ -9,6 +9,9 @@
  * lost when `disconnected` is reported, but messages from an old link never arrive after the next
  * `connected`. A new link always replaces the old one, because only one node of a pair creates links
  * (`handshake.ts`) and that node has already abandoned the old link.
+ *
+ * A peer is dialled at every address that is known for it (`route.ts`), so nodes find each other after a move even
+ * though the member list cannot change until they have.
  */
 import { randomBytes } from "node:crypto";
 import type { Socket } from "node:net";
@@ -18,19 +21,26 @@ import { assert } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
 import { PEER_HANDSHAKES_MAX } from "../base/limits.ts";
 import type { Lineage } from "../base/lineage.ts";
-import type { PeerAddress, Transport, TransportHandler } from "../base/ports.ts";
+import type { LinkProblem, PeerAddress, ProbeResult, Transport, TransportHandler } from "../base/ports.ts";
 import type { AnswerOutcome } from "./answering.ts";
 import { Answer, TlsGate } from "./answering.ts";
 import type { PeerVerdict } from "./bootstrap-check.ts";
-import type { Check, DialOutcome } from "./dialing.ts";
+import type { Probed } from "./copy-check.ts";
+import { findOriginal, Rivals } from "./copy-check.ts";
+import type { Check, DialOptions, DialOutcome } from "./dialing.ts";
 import { Dial } from "./dialing.ts";
-import type { Acquaintance, Identity } from "./handshake.ts";
+import type { Acquaintance, Identity, Refusal } from "./handshake.ts";
 import { refusalOf, splitRoleOf } from "./handshake.ts";
 import { Link } from "./link.ts";
 import type { PeerListener } from "./listener.ts";
 import { sharedLookup } from "./lookup.ts";
+import { probeResult, refuseNewcomer } from "./probe.ts";
 import type { TransportLog } from "./problem-log.ts";
 import { ProblemLog } from "./problem-log.ts";
+import type { Rejection } from "./rejections.ts";
+import { isFromStranger, rejectionOf, Rejections } from "./rejections.ts";
+import type { RouteHost, RouteSource } from "./route.ts";
+import { isDialable, Route } from "./route.ts";
 import type { TransportTiming } from "./timing.ts";
 import { DEFAULT_TIMING } from "./timing.ts";
 import type { TlsIdentity } from "./tls.ts";
@@ -50,6 +60,10 @@ export interface PeerTransportOptions {
   readonly listener: PeerListener;
   /** The session is drawn by the transport. */
   readonly identity: Omit<Identity, "session">;
+  /** The addresses in `--peers`. They are dialled in addition to those that {@link Transport.setPeers} names. */
+  readonly configured?: readonly PeerAddress[];
+  /** See {@link Identity.isServing}. */
+  readonly isServing?: () => boolean;
   /** The highest feature level in use here: nodes that do not know it are refused. */
   readonly levelInUse: () => number;
   readonly acquaintances: Acquaintances;
@@ -78,15 +92,16 @@ export interface LinkStatus {
 /** One other node. */
 interface Peer {
   readonly id: NodeId;
-  /** Null: a node that joins and is not yet among the peers; it is not dialled. */
+  /** Null for a node that is not among the peers yet. It is dialled only in reply to its knock. */
   address: string | null;
   link: Link | null;
-  dial: Dial | null;
-  retry: NodeJS.Timeout | null;
-  /** Calls since the last link, for the back-off. */
-  calls: number;
+  /** The address that the peer listed for itself in its last accepted handshake. */
+  announced: string | undefined;
+  /** The route to `address` comes first. All routes are idle while there is a link. */
+  routes: Route[];
   /** Since when there is no link. */
   downSinceMs: number;
+  /** Why there is no link, until a route has a problem of its own. */
   problem: string;
   dropped: number;
   /** A line has said that the queue is full. */
@@ -119,7 +134,14 @@ export class PeerTransport implements Transport {
   readonly #unwritten = new Set<NodeId>();
   /** Calls in the handshake, and refused ones until their connection is gone. */
   readonly #answers = new Set<Answer>();
+  readonly #probes = new Set<Dial>();
+  readonly #rejections: Rejections;
+  readonly #rivals: Rivals;
   readonly #lookup = sharedLookup();
+  /** This node's own address in the member list. */
+  #recordedAddress = "";
+  /** The handshakes that wait until this node has checked that it is not a copy. Null at any other time. */
+  #held: (() => void)[] | null = null;
   #handler: TransportHandler | null = null;
   #ticker: NodeJS.Timeout | null = null;
   #closing: Promise<void> | null = null;
@@ -129,6 +151,9 @@ export class PeerTransport implements Transport {
     this.#self = { ...options.identity, session: randomBytes(8).toString("hex") };
     this.#timing = { ...DEFAULT_TIMING, ...options.timing };
     this.#problems = new ProblemLog(options.log, this.#timing.repeatLogMs, () => performance.now());
+    const { retryMsMax, handshakeMs } = this.#timing;
+    this.#rejections = new Rejections(retryMsMax + handshakeMs, () => performance.now());
+    this.#rivals = new Rivals(this.#timing);
     const { tls } = options;
     this.#gate =
       tls === null
@@ -146,10 +171,18 @@ export class PeerTransport implements Transport {
     if (this.#closing !== null) return;
     this.#handler = handler;
     this.#ticker = setInterval(this.#tick, this.#timing.tickMs);
+    const { address = "", isEmpty = false } = this.#self;
+    const recorded = this.#recordedAddress;
+    if (!isEmpty && address !== "" && recorded !== "" && recorded !== address) {
+      this.#options.log.info(
+        `--peers lists this node at ${address}, but the member list has ${recorded}: checking that it no longer runs there`,
+      );
+      void this.#holdUnlessCopy();
+    }
     this.#options.listener.accept((socket) => {
       this.#answer(socket);
     });
-    for (const peer of this.#peers.values()) this.#call(peer);
+    for (const peer of this.#peers.values()) this.#dialNow(peer);
   }
 
   /** Allows a node that started as {@link Identity.isEmpty} to make links. */
@@ -157,9 +190,8 @@ export class PeerTransport implements Transport {
     if (this.#self.isEmpty !== true || this.#closing !== null) return;
     this.#self = { ...this.#self, isEmpty: false };
     for (const peer of this.#peers.values()) {
-      peer.calls = 0;
       this.#rest(peer);
-      this.#call(peer);
+      this.#dialNow(peer);
     }
   }
 
@@ -184,6 +216,29 @@ export class PeerTransport implements Transport {
     return this.#featureLevels.get(node)?.heldLevel;
   }
 
+  problemOf(node: NodeId): LinkProblem | null {
+    const peer = this.#peers.get(node);
+    if (peer?.link !== null) return null;
+    const rejection = this.#rejections.of(node);
+    if (rejection !== null) return { rejected: true, ...rejection };
+    return { rejected: false, code: "", reason: problemText(peer) };
+  }
+
+  announcedAddressOf(node: NodeId): string | null {
+    const peer = this.#peers.get(node);
+    return peer === undefined || peer.link === null ? null : this.#announcedAddress(peer);
+  }
+
+  probe(node: NodeId, address: string, done: (result: ProbeResult) => void): void {
+    this.#probe(node, address, (outcome) => {
+      const result = probeResult(node, outcome);
+      // A node that was started under a used id has exited by now.
+      const earlier = this.#peers.has(node) ? null : this.#rejections.of(node);
+      const isUsedId = result.kind === "unreachable" && earlier?.code === "incarnation";
+      done(isUsedId ? { kind: "rejected", reason: earlier.reason } : result);
+    });
+  }
+
   get isRemoved(): boolean {
     return [...this.#removedBy].some((node) => this.#peers.has(node));
   }
@@ -204,6 +259,7 @@ export class PeerTransport implements Transport {
   setPeers(peers: readonly PeerAddress[]): void {
     if (this.#closing !== null) return;
     const wanted = new Map(peers.map(({ id, address }) => [id, address]));
+    this.#recordedAddress = wanted.get(this.#self.node) ?? "";
     wanted.delete(this.#self.node);
     for (const peer of [...this.#peers.values()]) {
       // A node that joins was never named, so it is not removed by not being named.
@@ -226,7 +282,7 @@ export class PeerTransport implements Transport {
         id: peer.id,
         address: peer.address ?? "",
         connected: peer.link !== null,
-        problem: peer.link === null ? peer.problem : "",
+        problem: peer.link === null ? problemText(peer) : "",
         queuedBytes: peer.link?.queuedBytes ?? 0,
         dropped: peer.dropped,
       }));
@@ -246,6 +302,7 @@ export class PeerTransport implements Transport {
     this.#options.listener.close();
     for (const answer of this.#answers) answer.abort();
     this.#answers.clear();
+    for (const probe of this.#probes) probe.abort();
     const links: Link[] = [];
     for (const peer of this.#peers.values()) {
       this.#rest(peer);
@@ -271,16 +328,15 @@ export class PeerTransport implements Transport {
       id,
       address,
       link: null,
-      dial: null,
-      retry: null,
-      calls: 0,
+      announced: undefined,
+      routes: [],
       downSinceMs: performance.now(),
       problem: "not connected yet",
       dropped: 0,
       full: false,
     };
     this.#peers.set(id, peer);
-    if (this.#handler !== null) this.#callSoon(peer);
+    this.#dialSoon(peer);
     return peer;
   }
 
@@ -299,18 +355,19 @@ export class PeerTransport implements Transport {
   #readdress(peer: Peer, address: string): void {
     const joined = peer.address === null;
     peer.address = address;
-    peer.calls = 0;
     this.#rest(peer);
+    this.#updateRoutes(peer);
     const { link } = peer;
     // It has become a member: its data folder is now one to be kept in mind.
     if (joined && link !== null) this.#remember(link.other, () => undefined);
-    if (link?.dialled !== null && link?.dialled !== undefined && link.dialled !== address) {
+    const dialled = link?.dialled ?? null;
+    if (link !== null && dialled !== null && !peer.routes.some((to) => to.address === dialled)) {
       peer.link = null;
       peer.downSinceMs = performance.now();
       link.end(this.#timing.closeMs);
       this.#reportLater(peer.id);
     }
-    if (peer.link === null && this.#handler !== null) this.#callSoon(peer);
+    this.#dialSoon(peer);
   }
 
   /** Reports a link as gone after the caller's method has returned, and before anything else. */
@@ -362,7 +419,8 @@ export class PeerTransport implements Transport {
     peer.link = link;
     this.#removedBy.delete(peer.id);
     this.#featureLevels.set(peer.id, other);
-    peer.calls = 0;
+    this.#rejections.clear(peer.id);
+    peer.announced = other.address;
     peer.full = false;
     peer.problem = "";
     this.#problems.forget(`node ${peer.id}`);
@@ -382,13 +440,13 @@ export class PeerTransport implements Transport {
     peer.problem = reason;
     this.#problems.warn(
       `link ${peer.id}`,
-      `lost the link to node ${peer.id} at ${peer.address ?? link.place}: ${reason}`,
+      `lost the link to node ${peer.id} at ${link.dialled ?? peer.address ?? link.place}: ${reason}`,
     );
     this.#handler?.disconnected(peer.id);
     // The handler may have removed it.
     if (this.#peers.get(peer.id) !== peer) return;
     if (peer.address === null) this.#peers.delete(peer.id);
-    else this.#callSoon(peer);
+    else this.#dialSoon(peer);
   }
 
   readonly #tick = (): void => {
@@ -400,82 +458,167 @@ export class PeerTransport implements Transport {
 
   // --- calling ------------------------------------------------------------------------------------
 
-  /** Dials after a wait that grows from call to call. */
-  #callSoon(peer: Peer): void {
-    if (peer.address === null || peer.retry !== null || peer.dial !== null) return;
-    const { firstRetryMs, retryMs, retryMsMax } = this.#timing;
-    const full = Math.min(retryMsMax, retryMs * 2 ** Math.min(peer.calls - 1, 16));
-    // Never in step with others that have lost a link at the same moment.
-    const waitMs =
-      peer.calls === 0 ? Math.random() * firstRetryMs : full / 2 + (Math.random() * full) / 2;
-    peer.retry = setTimeout(() => {
-      peer.retry = null;
-      this.#call(peer);
-    }, waitMs);
+  #dialSoon(peer: Peer): void {
+    for (const route of this.#routesToDial(peer)) route.dialSoon();
   }
 
-  #call(peer: Peer): void {
-    if (peer.address === null || peer.link !== null || peer.dial !== null) return;
-    const { address } = peer;
-    peer.calls += 1;
-    const dial = new Dial(
-      {
-        self: this.#self,
-        expected: peer.id,
-        address,
-        tls: this.#gate?.material() ?? null,
-        handshakeMs: this.#timing.handshakeMs,
-        check: this.#check,
-        lookup: this.#lookup,
-      },
-      (outcome) => {
-        peer.dial = null;
-        this.#called(peer, address, outcome);
-      },
-    );
-    peer.dial = dial;
+  #dialNow(peer: Peer): void {
+    for (const route of this.#routesToDial(peer)) route.dialNow();
   }
 
-  #called(peer: Peer, address: string, outcome: DialOutcome): void {
-    const node = `node ${peer.id}`;
-    switch (outcome.kind) {
-      case "linked":
-        this.#linked(peer, outcome, address);
-        return;
-      case "knocked":
-        peer.problem = "waiting for it to connect";
-        break;
-      case "refused-there":
-        if (outcome.code === "removed") this.#removedBy.add(peer.id);
-        if (outcome.code === "split") this.#seceded.add(peer.id);
-        peer.problem = `refused: ${outcome.reason}`;
-        this.#problems.warn(node, `${node} at ${address} refuses this node: ${outcome.reason}`);
-        break;
-      case "refused-here":
-        peer.problem = `refused: ${outcome.refusal.reason}`;
-        this.#problems.warn(node, `rejected ${node} at ${address}: ${outcome.refusal.reason}`);
-        break;
-      case "strange":
-        peer.problem = outcome.problem;
-        this.#problems.warn(node, `${node} at ${address} ${outcome.problem}`);
-        break;
-      case "unreachable":
-        peer.problem = outcome.problem;
-        if (performance.now() - peer.downSinceMs >= this.#timing.quietMs) {
-          this.#problems.warn(node, `cannot reach ${node} at ${address}: ${outcome.problem}`);
-        }
-        break;
+  #routesToDial(peer: Peer): readonly Route[] {
+    this.#updateRoutes(peer);
+    return this.#handler === null || this.#held !== null || peer.link !== null ? [] : peer.routes;
+  }
+
+  #updateRoutes(peer: Peer): void {
+    const sources = new Map<string, RouteSource>();
+    if (peer.address !== null) sources.set(peer.address, "recorded");
+    const announced = this.#announcedAddress(peer);
+    if (announced !== null && !sources.has(announced)) sources.set(announced, "announced");
+    // Without a stored directory id, a node of another cluster at an outdated address could pass as this peer.
+    const configured = this.#options.configured?.find(({ id }) => id === peer.id)?.address;
+    if (configured !== undefined && !sources.has(configured) && this.#hasMet(peer.id))
+      sources.set(configured, "configured");
+    for (const route of peer.routes) if (!sources.has(route.address)) route.stop();
+    peer.routes = [...sources].map(([address, source]) => {
+      const route =
+        peer.routes.find((each) => each.address === address) ??
+        new Route(address, source, this.#routeHost(peer));
+      route.source = source;
+      return route;
+    });
+  }
+
+  #announcedAddress({ announced, address }: Peer): string | null {
+    const known = address ?? this.#recordedAddress;
+    return announced !== undefined && isDialable(announced, known) ? announced : null;
+  }
+
+  #routeHost(peer: Peer): RouteHost {
+    const { handshakeMs } = this.#timing;
+    return {
+      timing: this.#timing,
+      dial: (address, done) => {
+        const check: Check = (other, call, checked) =>
+          this.#check(other, call, (refusal) => {
+            checked(address === peer.address ? refusal : harmless(refusal, this.#self.node));
+          });
+        const self = this.#identity();
+        return this.#dial({ self, expected: peer.id, address, handshakeMs, check }, done);
+      },
+      ended: (route, outcome) => this.#called(peer, route, outcome),
+    };
+  }
+
+  #dial(options: Omit<DialOptions, "tls" | "lookup">, done: (outcome: DialOutcome) => void): Dial {
+    const tls = this.#gate?.material() ?? null;
+    return new Dial({ ...options, tls, lookup: this.#lookup }, done);
+  }
+
+  #called(peer: Peer, route: Route, outcome: DialOutcome): void {
+    if (outcome.kind === "linked") {
+      this.#linked(peer, outcome, route.address);
+      return;
     }
-    if (peer.link === null) this.#callSoon(peer);
-    this.#options.onVerdict?.(peer.id, verdictOf(outcome));
+    this.#logDial(peer, route, outcome);
+    if (peer.address === null) {
+      // A node outside the member list is dialled only once per knock.
+      this.#rest(peer);
+      if (peer.link === null) this.#peers.delete(peer.id);
+      return;
+    }
+    const rejection = rejectionOf(outcome);
+    if (rejection !== null && route.source !== "configured") {
+      // If something else has taken the address of a known node, that node is down or has moved.
+      const isKnown = this.#hasMet(peer.id) || route.address === this.#recordedAddress;
+      if (!isFromStranger(rejection) || !isKnown) this.#rejected(peer.id, rejection);
+    }
+    const code = outcome.kind === "refused-there" ? outcome.code : "";
+    if (code === "removed" && route.source !== "configured") this.#removedBy.add(peer.id);
+    if (code === "split") this.#seceded.add(peer.id);
+    if (peer.link === null) route.dialSoon();
+    // A refusal does not identify its sender. While the peer's address is in doubt, it may come from another cluster.
+    const isTrusted = peer.routes.length === 1 || this.#self.isEmpty === true || code === "duplicate";
+    if (isTrusted) this.#options.onVerdict?.(peer.id, verdictOf(outcome));
+  }
+
+  #logDial(peer: Peer, route: Route, outcome: Exclude<DialOutcome, { kind: "linked" }>): void {
+    const subject = `node ${peer.id}`;
+    const source = peer.routes.length === 1 ? "" : ` (${SOURCE_TEXTS[route.source]})`;
+    const node = `${subject} at ${route.address}${source}`;
+    switch (outcome.kind) {
+      case "knocked":
+        route.problem = "waiting for it to connect";
+        return;
+      case "refused-there":
+        route.problem = `refused: ${outcome.reason}`;
+        this.#problems.warn(subject, `${node} refuses this node: ${outcome.reason}`);
+        return;
+      case "refused-here":
+        route.problem = `refused: ${outcome.refusal.reason}`;
+        this.#problems.warn(subject, `rejected ${node}: ${outcome.refusal.reason}`);
+        return;
+      case "strange":
+        route.problem = outcome.problem;
+        this.#problems.warn(subject, `${node} ${outcome.problem}`);
+        return;
+      case "unreachable":
+        route.problem = outcome.problem;
+        if (performance.now() - peer.downSinceMs >= this.#timing.quietMs)
+          this.#problems.warn(subject, `cannot reach ${node}: ${outcome.problem}`);
+    }
   }
 
   /** Neither dials nor waits to dial any more. */
   #rest(peer: Peer): void {
-    peer.dial?.abort();
-    peer.dial = null;
-    if (peer.retry !== null) clearTimeout(peer.retry);
-    peer.retry = null;
+    for (const route of peer.routes) route.stop();
+  }
+
+  // --- probing ------------------------------------------------------------------------------------
+
+  /** `done` is not called once the transport is closed. */
+  #probe(node: NodeId, address: string, done: (outcome: DialOutcome) => void): void {
+    if (this.#closing !== null) return;
+    const self = { ...this.#identity(), isEmpty: true };
+    const check: Check = (other, call, checked) => {
+      const known = { ...this.#acquaintance(other.node), member: true, removed: false };
+      const isNew = node !== self.node && !this.#hasMet(node) && !this.isConnected(node);
+      checked(this.#refusalOf(other, call, known) ?? (isNew ? refuseNewcomer(self, other) : null));
+    };
+    const handshakeMs = this.#timing.probeMs;
+    const probe = this.#dial({ self, expected: node, address, handshakeMs, check }, (outcome) => {
+      this.#probes.delete(probe);
+      done(outcome);
+    });
+    this.#probes.add(probe);
+  }
+
+  /** Makes no links until this node is known not to be a copy, see `copy-check.ts`. A copy never makes any. */
+  async #holdUnlessCopy(): Promise<void> {
+    const held: (() => void)[] = [];
+    this.#held = held;
+    const self = this.#self.node;
+    const probe = (node: NodeId, address: string): Promise<Probed> =>
+      new Promise((resolve) => {
+        this.#probe(node, address, (outcome) => resolve({ node, outcome }));
+      });
+    const recorded = this.#recordedAddress;
+    const probeAll = (): Promise<Probed[]> => {
+      const peers = [...this.#peers.values()].flatMap(({ id, routes }) =>
+        routes.map(({ address }) => probe(id, address)),
+      );
+      return Promise.all([probe(self, recorded), ...peers]);
+    };
+    const proof = await findOriginal(self, probeAll, this.#timing);
+    if (this.#closing !== null) return;
+    if (proof !== null) {
+      this.#options.onVerdict?.(proof.node, verdictOf(proof.outcome));
+      return;
+    }
+    this.#held = null;
+    for (const resume of held) resume();
+    for (const peer of this.#peers.values()) this.#dialNow(peer);
   }
 
   // --- being called -------------------------------------------------------------------------------
@@ -494,7 +637,7 @@ export class PeerTransport implements Transport {
     const answer = new Answer(
       socket,
       {
-        self: this.#self,
+        self: this.#identity(),
         handshakeMs: this.#timing.handshakeMs,
         check: this.#check,
         tls: this.#gate,
@@ -525,6 +668,9 @@ export class PeerTransport implements Transport {
         const who = outcome.node === 0 ? "a connection" : `node ${outcome.node}`;
         const subject = outcome.node === 0 ? `caller ${host}` : `caller ${outcome.node}`;
         this.#problems.warn(subject, `rejected ${who} from ${host}: ${outcome.refusal.reason}`);
+        // These two causes only show that the caller has dialled an outdated address.
+        const { code } = outcome.refusal;
+        if (code !== "node" && code !== "itself") this.#rejected(outcome.node, outcome.refusal);
         return;
       }
       case "refused-there": {
@@ -534,6 +680,7 @@ export class PeerTransport implements Transport {
           `caller ${node}`,
           `node ${node} from ${host} refuses this node: ${outcome.reason}`,
         );
+        this.#rejected(node, outcome);
         if (!isEmpty) this.#options.onVerdict?.(node, verdictOf(outcome));
         return;
       }
@@ -554,9 +701,14 @@ export class PeerTransport implements Transport {
 
   /** A node that cannot make links itself is up and has none with us. */
   #knocked(other: Identity): void {
-    const peer = this.#peers.get(other.node);
     // Calling back would produce another knock, for as long as either node is empty.
-    if (peer === undefined || this.#eitherIsEmpty(other)) return;
+    if (this.#eitherIsEmpty(other)) return;
+    // A node that joins may not know the leader's address, and learns the member list only from the leader.
+    const isWanted =
+      this.#options.isServing?.() !== true && isDialable(other.address ?? "", this.#recordedAddress);
+    if (!isWanted && !this.#peers.has(other.node)) return;
+    const peer = this.#peer(other.node);
+    peer.announced = other.address;
     const { link } = peer;
     if (link !== null) {
       // The same process may have knocked just before the link was made. A new one has no link.
@@ -567,23 +719,19 @@ export class PeerTransport implements Transport {
       this.#handler?.disconnected(peer.id);
       if (this.#peers.get(peer.id) !== peer) return;
     }
-    peer.calls = 0;
-    if (peer.dial !== null) return;
-    this.#rest(peer);
-    this.#call(peer);
+    this.#dialNow(peer);
   }
 
   // --- who is let in ------------------------------------------------------------------------------
 
   readonly #check: Check = (other, { expected, called }, done) => {
-    const refusal = refusalOf(this.#self, other, {
-      expected,
-      called,
-      known: this.#acquaintance(other.node),
-      levelInUse: this.#options.levelInUse(),
-    });
+    const refusal = this.#refusalOf(other, { expected, called }, this.#acquaintance(other.node));
     if (refusal !== null || this.#eitherIsEmpty(other)) {
       done(refusal);
+      return;
+    }
+    if (this.#held !== null) {
+      this.#held.push(() => this.#check(other, { expected, called }, done));
       return;
     }
     // A node that is not a member yet may still come back with another folder: this one is not recorded.
@@ -603,6 +751,28 @@ export class PeerTransport implements Transport {
       done({ code: "storage", reason });
     });
   };
+
+  #refusalOf(other: Identity, call: Parameters<Check>[1], known: Acquaintance): Refusal | null {
+    const self = this.#self;
+    // This node has probed an address of its own.
+    if (other.session === self.session && call.expected === call.called) return null;
+    return (
+      refusalOf(self, other, { ...call, known, levelInUse: this.#options.levelInUse() }) ??
+      this.#rivals.refusalOf(self.node, other, this.#peers.get(other.node)?.link ?? null)
+    );
+  }
+
+  #rejected(node: NodeId, rejection: Rejection): void {
+    if (node !== 0 && !this.isConnected(node)) this.#rejections.add(node, rejection);
+  }
+
+  #identity(): Identity {
+    return { ...this.#self, isServing: this.#options.isServing?.() ?? false };
+  }
+
+  #hasMet(node: NodeId): boolean {
+    return this.#options.acquaintances.get(node) !== undefined;
+  }
 
   #eitherIsEmpty(other: Identity): boolean {
     return this.#self.isEmpty === true || other.isEmpty === true;
@@ -646,6 +816,27 @@ export class PeerTransport implements Transport {
       for (const waiter of waiters) waiter(failure?.message ?? null);
     });
   }
+}
+
+function problemText({ routes, problem }: Peer): string {
+  const failed = routes.filter((route) => route.problem !== "");
+  if (routes.length === 1 || failed.length === 0) return failed[0]?.problem ?? problem;
+  return failed.map((route) => `at ${route.address}: ${route.problem}`).join(" | ");
+}
+
+const SOURCE_TEXTS: Readonly<Record<RouteSource, string>> = {
+  recorded: "from the member list",
+  announced: "announced by that node",
+  configured: "from --peers",
+};
+
+/** For an unrecorded address. The ordinary refusal would stop a node of another cluster that now has the address. */
+function harmless(refusal: Refusal | null, self: NodeId): Refusal | null {
+  if (refusal?.code !== "incarnation") return refusal;
+  return {
+    code: "cluster",
+    reason: `the node at this address does not have the data directory that node ${self} knows; it belongs to another cluster, or has lost its data`,
+  };
 }
 
 function verdictOf(outcome: DialOutcome | AnswerOutcome): PeerVerdict {

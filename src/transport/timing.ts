@@ -4,6 +4,8 @@ import type { Millis } from "../base/ids.ts";
 export interface TransportTiming {
   /** From dialling or accepting to the end of the handshake, TLS included. */
   readonly handshakeMs: Millis;
+  /** Like `handshakeMs`, for a probe. PAXOS.ADDNODE must still have time to add a node that does not answer. */
+  readonly probeMs: Millis;
   /**
    * How often links are looked at. One over which nothing was sent since gets a sign of life.
    * Silence is counted in these, not in milliseconds: a process that was paused sees one late tick,
@@ -28,6 +30,7 @@ export interface TransportTiming {
 
 export const DEFAULT_TIMING: TransportTiming = {
   handshakeMs: 3_000,
+  probeMs: 1_500,
   tickMs: 500,
   silentTicks: 5,
   firstRetryMs: 20,

@@ -140,7 +140,7 @@ suite("paxos/changes: the value of a membership", (test) => {
 
     const refusals = [
       changed(now, { kind: "add", id: 2, address: "" }),
-      changed(now, { kind: "add", id: 3, address: "a:1" }),
+      changed(now, { kind: "address", id: 3, address: "a:1" }),
       changed(now, { kind: "add", id: 256, address: "" }),
       changed(now, { kind: "add", id: 3, address: "\u2713" }),
       changed(now, { kind: "promote", id: 1 }),
@@ -151,7 +151,7 @@ suite("paxos/changes: the value of a membership", (test) => {
 
     assert.equal(refusals, [
       "node 2 is already a member",
-      "node 7 already has the address a:1",
+      "node 3 is no member",
       "a node id is a whole number from 1 to 255",
       "an address is at most 300 printable ASCII characters",
       "node 1 is already a voter",

@@ -389,7 +389,7 @@ suite("transport/peer-transport", (test) => {
 
       assert.match(
         one.logged(/^cannot reach node 3/)[0] ?? "",
-        /: cannot resolve the host name no-such-host.invalid \((ENOTFOUND|EAI_AGAIN)\); correct --peers or the DNS record$/,
+        /: cannot resolve the host name no-such-host.invalid \((ENOTFOUND|EAI_AGAIN)\); correct the address or the DNS record$/,
       );
     });
   });
@@ -401,7 +401,7 @@ suite("transport/peer-transport", (test) => {
       await pause(300);
 
       assert.equal(one.lines, [
-        "cannot reach node 2 at 127.0.0.1:1: connection refused; is it running, and is its address in --peers right?",
+        "cannot reach node 2 at 127.0.0.1:1: connection refused; is it running at that address?",
       ]);
     });
   });

@@ -328,7 +328,7 @@ suite("transport/refusals", (test) => {
 
     assert.match(
       line,
-      /^node 2 at \S+ does not reply as a Paxlock node \(other data\); --peers must list the node's peer port, not its client port$/,
+      /^node 2 at \S+ does not reply as a Paxlock node \(other data\); the address must be the node's peer port, not its client port$/,
     );
   });
 

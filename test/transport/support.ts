@@ -17,6 +17,7 @@ import { ownClockMs } from "../support/bystander.ts";
  */
 export const FAST: TransportTiming = {
   handshakeMs: 400,
+  probeMs: 400,
   tickMs: 40,
   silentTicks: 40,
   firstRetryMs: 5,
@@ -36,6 +37,11 @@ export interface NodeOptions {
   readonly refusesToRemember?: boolean;
   readonly levelInUse?: number;
   readonly port?: number;
+  /** The node's `--peers`, apart from its own entry. */
+  readonly configured?: readonly PeerAddress[];
+  /** If true, the node announces its address and site, as a real node does. */
+  readonly announces?: boolean;
+  readonly isServing?: boolean;
 }
 
 export class TestNode {
@@ -55,6 +61,7 @@ export class TestNode {
     this.id = id;
     this.listener = listener;
     const { acquaintances = new Map<NodeId, FolderStart>() } = options;
+    const { address } = this.address;
     this.transport = new PeerTransport({
       listener,
       identity: {
@@ -67,8 +74,11 @@ export class TestNode {
         leaseMs: 600,
         release: "1.2.3",
         featureLevel: 1,
+        ...(options.announces === true ? { address, site: address } : {}),
         ...options.identity,
       },
+      configured: options.configured ?? [],
+      isServing: () => options.isServing ?? false,
       levelInUse: () => options.levelInUse ?? 0,
       acquaintances: {
         get: (node) => acquaintances.get(node),

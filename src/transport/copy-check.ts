@@ -1,0 +1,72 @@
+/**
+ * Tells a node that has moved from a copy of its data directory that runs while the original is alive. The two would
+ * vote under one id.
+ *
+ * Both sides check. A node that starts at a new address makes no links until it has probed its old address and all of
+ * its peers. A node that has a link to a peer rejects that peer's directory at any other site. The copy must stop for
+ * good, because it lacks the promises that the original has made since.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { NodeId } from "../base/ids.ts";
+import type { DialOutcome } from "./dialing.ts";
+import type { Identity, Refusal } from "./handshake.ts";
+import { duplicateRefusal } from "./handshake.ts";
+import type { Link } from "./link.ts";
+import type { TransportTiming } from "./timing.ts";
+
+/** The second processes that have appeared while a link was open. */
+export class Rivals {
+  readonly #silentTicks: number;
+  /** The age of the link when another process first appeared. */
+  readonly #since = new WeakMap<Link, { readonly session: string; readonly ticks: number }>();
+
+  constructor({ silentTicks }: TransportTiming) {
+    this.#silentTicks = silentTicks;
+  }
+
+  /** An open link may be left over from a crashed machine. Only a link that outlasts its timeout proves a copy. */
+  refusalOf(self: NodeId, other: Identity, link: Link | null): Refusal | null {
+    if (link === null) return null;
+    const { session, site, incarnation } = link.other;
+    if (other.session === session || other.site === site || other.incarnation !== incarnation)
+      return null;
+    let since = this.#since.get(link);
+    if (since?.session !== other.session) {
+      since = { session: other.session, ticks: link.ticks };
+      this.#since.set(link, since);
+    }
+    if (link.ticks - since.ticks > 2 * this.#silentTicks) return duplicateRefusal(link.other);
+    return {
+      code: "same-id",
+      reason: `node ${self} still has a link to another process of node ${other.node}; if that process has stopped, the link closes within seconds`,
+    };
+  }
+}
+
+export interface Probed {
+  readonly node: NodeId;
+  readonly outcome: DialOutcome;
+}
+
+/**
+ * Repeats `probeAll` while a peer has a link to another process of this node. Returns the probe that proves this node
+ * to be a copy, or null.
+ */
+export async function findOriginal(
+  self: NodeId,
+  probeAll: () => Promise<readonly Probed[]>,
+  { retryMs }: TransportTiming,
+): Promise<Probed | null> {
+  for (;;) {
+    const probes = await probeAll();
+    const proof = probes.find((probe) => isRefused(probe, "duplicate"));
+    if (proof !== undefined) return proof;
+    // At the old address, "same-id" comes from another data directory, such as that of another cluster.
+    if (!probes.some((probe) => probe.node !== self && isRefused(probe, "same-id"))) return null;
+    await sleep(retryMs, undefined, { ref: false });
+  }
+}
+
+function isRefused({ outcome }: Probed, code: string): boolean {
+  return outcome.kind === "refused-there" && outcome.code === code;
+}

@@ -1,0 +1,59 @@
+/** Remembers the last failed handshake with each node, so that the status can tell a rejected node from one that is down. */
+import type { Millis, NodeId } from "../base/ids.ts";
+import type { DialOutcome } from "./dialing.ts";
+
+export interface Rejection {
+  readonly code: string;
+  readonly reason: string;
+}
+
+/** Causes which show that the process at an address is not the wanted node. */
+const STRANGER_CODES: readonly string[] = ["node", "itself", "cluster", "protocol"];
+
+/** Returns null if the dial succeeded or nothing answered. */
+export function rejectionOf(outcome: DialOutcome): Rejection | null {
+  switch (outcome.kind) {
+    case "refused-there":
+      return { code: outcome.code, reason: outcome.reason };
+    case "refused-here":
+      return outcome.refusal;
+    case "strange":
+      return { code: outcome.code, reason: `it ${outcome.problem}` };
+    case "linked":
+    case "knocked":
+    case "unreachable":
+      return null;
+  }
+}
+
+export function isFromStranger({ code }: Rejection): boolean {
+  return STRANGER_CODES.includes(code);
+}
+
+export class Rejections {
+  readonly #keepMs: Millis;
+  readonly #nowMs: () => Millis;
+  readonly #last = new Map<NodeId, Rejection & { readonly atMs: Millis }>();
+
+  /** `keepMs` must exceed the longest wait between two dials. */
+  constructor(keepMs: Millis, nowMs: () => Millis) {
+    this.#keepMs = keepMs;
+    this.#nowMs = nowMs;
+  }
+
+  add(node: NodeId, { code, reason }: Rejection): void {
+    this.#last.set(node, { code, reason, atMs: this.#nowMs() });
+  }
+
+  clear(node: NodeId): void {
+    this.#last.delete(node);
+  }
+
+  /** A node that has lost its data exits at its first rejection, so that cause does not expire. */
+  of(node: NodeId): Rejection | null {
+    const last = this.#last.get(node);
+    if (last === undefined) return null;
+    const isCurrent = last.code === "incarnation" || this.#nowMs() - last.atMs < this.#keepMs;
+    return isCurrent ? { code: last.code, reason: last.reason } : null;
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * One address at which a peer may be found, with its own retry schedule.
+ *
+ * A peer has up to three routes, which are dialled independently until one of them yields a link. The handshake
+ * identifies a node, so an outdated address only costs failed attempts.
+ */
+import { isLoopback, parseEndpoint } from "../base/address.ts";
+import type { Dial, DialOutcome } from "./dialing.ts";
+import type { TransportTiming } from "./timing.ts";
+
+/**
+ * Where an address comes from: the cluster's member list, the peer's last handshake, or this node's `--peers`. If
+ * several sources agree, the first one counts.
+ */
+export type RouteSource = "recorded" | "announced" | "configured";
+
+export interface RouteHost {
+  readonly timing: TransportTiming;
+  dial(address: string, done: (outcome: DialOutcome) => void): Dial;
+  /** The route stays idle until the host calls {@link Route.dialSoon} or {@link Route.dialNow}. */
+  ended(route: Route, outcome: DialOutcome): void;
+}
+
+export class Route {
+  readonly address: string;
+  source: RouteSource;
+  /** Why the last attempt failed; empty before the first failure. */
+  problem = "";
+  readonly #host: RouteHost;
+  #dial: Dial | null = null;
+  #retry: NodeJS.Timeout | null = null;
+  #attempts = 0;
+
+  constructor(address: string, source: RouteSource, host: RouteHost) {
+    this.address = address;
+    this.source = source;
+    this.#host = host;
+  }
+
+  /** Dials after a wait that grows with each attempt. */
+  dialSoon(): void {
+    if (this.#retry !== null || this.#dial !== null) return;
+    const { firstRetryMs, retryMs, retryMsMax } = this.#host.timing;
+    const full = Math.min(retryMsMax, retryMs * 2 ** Math.min(this.#attempts - 1, 16));
+    // The jitter separates nodes that have lost a link at the same moment.
+    const waitMs =
+      this.#attempts === 0 ? Math.random() * firstRetryMs : full / 2 + (Math.random() * full) / 2;
+    this.#retry = setTimeout(() => {
+      this.#start();
+    }, waitMs);
+  }
+
+  /** Resets the wait, and dials unless an attempt is in progress. */
+  dialNow(): void {
+    this.#attempts = 0;
+    if (this.#dial === null) this.#start();
+  }
+
+  /** Abandons the current attempt, and resets the wait. */
+  stop(): void {
+    this.#dial?.abort();
+    this.#dial = null;
+    this.#cancelRetry();
+    this.#attempts = 0;
+    this.problem = "";
+  }
+
+  #start(): void {
+    this.#cancelRetry();
+    this.#attempts += 1;
+    this.#dial = this.#host.dial(this.address, (outcome) => {
+      this.#dial = null;
+      this.#host.ended(this, outcome);
+    });
+  }
+
+  #cancelRetry(): void {
+    if (this.#retry !== null) clearTimeout(this.#retry);
+    this.#retry = null;
+  }
+}
+
+/**
+ * False for an announced address that means nothing to other machines. A node that joins may list itself as
+ * `0.0.0.0` or `localhost`, because PAXOS.ADDNODE supplies its real address.
+ */
+export function isDialable(announced: string, recorded: string): boolean {
+  const host = hostOf(announced);
+  if (host === null || host === "0.0.0.0" || host === "::") return false;
+  return !isLocal(host) || isLocal(hostOf(recorded) ?? "");
+}
+
+function hostOf(address: string): string | null {
+  const parsed = parseEndpoint(address);
+  return parsed.ok ? parsed.endpoint.host : null;
+}
+
+function isLocal(host: string): boolean {
+  return host === "localhost" || isLoopback(host);
+}
