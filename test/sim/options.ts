@@ -62,6 +62,7 @@ export const USAGE = `npm run sim -- [flags]
   --tenant           a tenant runs into its limits, as in an eighth of all runs
   --collections      clients keep locks in hashes and sorted sets
   --history          nodes export their history to two sinks that fail
+  --addresses        an operator changes the addresses of members
   --polling          SET NX clients use --nx-wait; combine it with --lock-clients
   --short            a second under faults, with few clients
   --faults=A,B       of network, disk, clock, crash, pause, handover, members; or none
@@ -110,6 +111,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         tenant: { type: "boolean" },
         collections: { type: "boolean" },
         history: { type: "boolean" },
+        addresses: { type: "boolean" },
         polling: { type: "boolean" },
         short: { type: "boolean" },
         faults: { type: "string" },
@@ -166,6 +168,7 @@ class Reader {
       "scripts",
       "polling",
       "history",
+      "addresses",
       "collections",
       "short",
     ] as const) {

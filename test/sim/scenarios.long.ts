@@ -207,6 +207,13 @@ suite(
       assert.is(missing(), "");
     });
 
+    test("address changes survive crashes and other membership changes, with and without placement", () => {
+      const faults = ["crash", "network", "members"] as const;
+      for (const given of [{ faults, short: true }, PLACED]) {
+        assert.ok(passed("addresses", { ...given, addresses: true }).of("address changes") > 0);
+      }
+    });
+
     test("the earlier sessions of a restarted node end in groups that it does not host", () => {
       // The session timeout is long, so that a restart ends the sessions before the silence does.
       const restarts = { nodes: 6, zones: 0, faultEveryMs: 250, sessionTimeoutMs: 1_500 };

@@ -58,6 +58,7 @@ import { FaultInjector } from "./fault-injector.ts";
 import type { Fault } from "./faults.ts";
 import { aimedFault, planFaults } from "./faults.ts";
 import { ElementClients, elementKeysOf } from "./element-clients.ts";
+import { AddressChanges } from "./address-changes.ts";
 import { HistoryRun } from "./history-run.ts";
 import { LOCK_KEYS, LockClients } from "./lock-clients.ts";
 import { claimOf } from "./lock-history.ts";
@@ -154,6 +155,7 @@ export class Simulation implements World, FaultyWorld {
   readonly #lockAnswers: LockAnswers;
   readonly #injector: FaultInjector;
   readonly #emptyDisks: EmptyDisks;
+  readonly #addresses: AddressChanges | null;
   readonly #checkers: Checker[];
   readonly #acknowledged: Acknowledged;
   readonly #agreement: Agreement;
@@ -316,6 +318,7 @@ export class Simulation implements World, FaultyWorld {
     if (this.#split !== null) this.#checkers.push(this.#split.sides);
     this.historyRun = swarm.history ? new HistoryRun(events, this.#root.split("history")) : null;
     if (this.historyRun !== null) this.#checkers.push(this.historyRun.checker);
+    this.#addresses = swarm.addresses ? new AddressChanges(this, this.#root.split("addresses")) : null;
     this.#aim = this.#root.split("aim");
     this.#aimHoles = this.#root.split("holes");
   }
@@ -396,6 +399,7 @@ export class Simulation implements World, FaultyWorld {
     }
     for (let added = 0; added < this.swarm.addedNodes; added += 1) this.#injector.grow();
     if (this.swarm.emptyDisks) this.#emptyDisks.start();
+    this.#addresses?.start();
     this.#lookAgain();
     this.#compareAgain();
     if (this.#isCalm)
@@ -439,6 +443,7 @@ export class Simulation implements World, FaultyWorld {
     this.#split?.inspect();
     this.#endSessions();
     if (this.#placement !== null && this.swarm.endsQuietly) holdQuietly(this);
+    this.#addresses?.check();
     this.historyRun?.finish(this.tally);
     this.#judge();
     return this.tally;
@@ -805,6 +810,7 @@ export class Simulation implements World, FaultyWorld {
     this.#redlock.healed = true;
     this.historyRun?.heal();
     this.#emptyDisks.heal();
+    this.#addresses?.heal();
     this.#placement?.heal();
     if (this.#split !== null) this.#split.isHealed = true;
     this.#injector.heal();

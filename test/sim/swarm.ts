@@ -57,6 +57,8 @@ export interface Swarm {
   readonly polling: boolean;
   /** Nodes export their history, see `history-run.ts`. */
   readonly history: boolean;
+  /** An operator changes the addresses of members, see `address-changes.ts`. */
+  readonly addresses: boolean;
   /** Clients keep locks in hashes and sorted sets, see `collection-clients.ts`. */
   readonly collections: boolean;
   /** The client with a database of its own also sends scripts that use keys which they do not declare. */
@@ -304,6 +306,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     tenant: given.moves === undefined && random.split("tenant").chance(1, 8),
     polling: false,
     history: false,
+    addresses: false,
     collections: false,
     short: false,
     moveEveryMs: moving.pick([30, 100, 300]),

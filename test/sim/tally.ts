@@ -27,6 +27,7 @@ const KINDS = [
   "leader changes",
   "handovers",
   "member changes",
+  "address changes",
   "grants",
   "releases",
   "extensions",
@@ -191,6 +192,7 @@ export const OF_SPLITS: readonly Count[] = [
 const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
   ...OF_SPLITS,
   ...OF_RECOVERIES,
+  "address changes",
   "SET NX granted in turn",
   "collection grants",
   "history events",
