@@ -11,6 +11,8 @@ export const EXIT = {
   notAcquired: 73,
   /** The lock was lost while the command ran. */
   lost: 75,
+  /** The work continues in the cluster. timeout(1) uses the same code. */
+  timedOut: 124,
   notExecutable: 126,
   notFound: 127,
   interrupted: 130,

@@ -12,6 +12,7 @@ import {
   LOCAL_COMMAND,
   LOCKS_COMMAND,
   LOG_DUMP_COMMAND,
+  MEMBER_COMMAND,
   MOVE_COMMAND,
   SPLIT_COMMAND,
   STATUS_COMMAND,
@@ -29,6 +30,7 @@ export const COMMANDS: ReadonlyMap<string, string> = new Map([
   ["serve", "Starts a node."],
   ["local", "Starts a three-node trial cluster on this machine, as npm start does."],
   ["status", "Shows the nodes, leaders and lag of a cluster. Exits with 1 if it is unhealthy."],
+  ["member", "Lists, adds, removes, replaces or moves the nodes of a cluster."],
   ["log", "Prints the log of a stopped node: paxlock log dump --dir ./paxlock-data."],
   ["exec", "Runs a command while holding a lock: paxlock exec nightly -- make report."],
   ["locks", "Lists locks with their holders and waiters, once or as a live table."],
@@ -105,6 +107,22 @@ export const PAGES: readonly Page[] = [
       "If the user may run PAXOS.GROUPS and PAXOS.MOVES and group 0 has a leader, the output also includes each group's state and number of hash slots, and the progress of active moves. The command connects to one node, which queries the others.",
       WHERE,
       "Exit codes: 0 healthy; 1 a group has no leader, or a node is down or does not reply (the reason is printed); 2 invalid option.",
+    ],
+  },
+  {
+    command: MEMBER_COMMAND,
+    does: "lists or changes the nodes of a cluster.",
+    usage:
+      "paxlock member list [--json]\n" +
+      "       paxlock member add ID HOST:PORT\n" +
+      "       paxlock member remove ID\n" +
+      "       paxlock member replace OLD-ID NEW-ID HOST:PORT\n" +
+      "       paxlock member update ID HOST:PORT",
+    paragraphs: [
+      "HOST:PORT is a node's peer address. list shows each member as up, down or rejected, with the reason. add waits until the new node has caught up; start it with --join yes and an unused ID, before or after the command. remove waits until the node has left every group, which includes moving its replicas if placement is on. It also accepts a peer address or host instead of the ID. replace runs add and then remove. update records a new address for a node that keeps its data, and waits until the node is up.",
+      "A change shows its progress, and waits for elections and earlier changes. You can interrupt the command and run it again, and repeating a completed change succeeds. A removal that would leave no working majority is refused, and an even number of voters causes a warning.",
+      WHERE,
+      "Exit codes: 0 success; 1 the change was refused, or the new node is rejected; 2 invalid option; 69 no member replied, or there was no leader for 30 seconds; 124 --timeout has passed; 130 interrupted. After 69, 124 and 130, a step that has started continues.",
     ],
   },
   {

@@ -105,6 +105,14 @@ function readBalance(reply: ClientReply): Balance {
   };
 }
 
+/** Returns the nodes that a reply to PAXOS.BALANCE lists as draining. */
+export function readDraining(reply: ClientReply): number[] {
+  return listOf(fieldsOf(reply).get("nodes"))
+    .map(fieldsOf)
+    .filter((node) => node.get("draining") === 1)
+    .map((node) => Number(node.get("node")));
+}
+
 /** An error yields the stage `none`. */
 export function readSplit(reply: ClientReply): SplitProgress {
   const fields = fieldsOf(reply);

@@ -17,6 +17,7 @@ const LOADERS = new Map<string, () => Promise<Run>>([
   ["serve", async () => (await import("./serve.ts")).serve],
   ["local", async () => (await import("./local.ts")).local],
   ["status", async () => (await import("./status.ts")).status],
+  ["member", async () => (await import("./member.ts")).member],
   ["log", async () => (await import("./log-dump.ts")).log],
   ["exec", async () => (await import("./exec.ts")).exec],
   ["locks", async () => (await import("./locks.ts")).locks],

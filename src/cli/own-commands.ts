@@ -354,6 +354,25 @@ export const TENANTS_COMMAND = {
   options: [...NODE_OPTIONS, { name: "json", meaning: "Prints one line of JSON per tenant." }],
 } as const satisfies OwnCommand;
 
+/** How long `paxlock member` waits for a change. */
+export const MEMBER_TIMEOUT_MS = { default: 600_000, max: 86_400_000 } as const;
+
+export const MEMBER_COMMAND = {
+  name: "member",
+  operands: ["ACTION", "ID", "NEW-ID", "HOST:PORT"],
+  hasOptionalOperands: true,
+  options: [
+    {
+      name: "timeout",
+      placeholder: "time",
+      meaning: "How long to wait for a change, such as 30s or 1h. With 0, there is no limit.",
+      default: "10m",
+    },
+    { name: "json", meaning: "Prints the list as one line of JSON." },
+    ...NODE_OPTIONS,
+  ],
+} as const satisfies OwnCommand;
+
 export const MOVE_COMMAND = {
   name: "move",
   options: [

@@ -21,7 +21,13 @@ import { assert } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
 import { PEER_HANDSHAKES_MAX } from "../base/limits.ts";
 import type { Lineage } from "../base/lineage.ts";
-import type { LinkProblem, PeerAddress, ProbeResult, Transport, TransportHandler } from "../base/ports.ts";
+import type {
+  LinkProblem,
+  PeerAddress,
+  ProbeResult,
+  Transport,
+  TransportHandler,
+} from "../base/ports.ts";
 import type { AnswerOutcome } from "./answering.ts";
 import { Answer, TlsGate } from "./answering.ts";
 import type { PeerVerdict } from "./bootstrap-check.ts";
@@ -539,7 +545,8 @@ export class PeerTransport implements Transport {
     if (code === "split") this.#seceded.add(peer.id);
     if (peer.link === null) route.dialSoon();
     // A refusal does not identify its sender. While the peer's address is in doubt, it may come from another cluster.
-    const isTrusted = peer.routes.length === 1 || this.#self.isEmpty === true || code === "duplicate";
+    const isTrusted =
+      peer.routes.length === 1 || this.#self.isEmpty === true || code === "duplicate";
     if (isTrusted) this.#options.onVerdict?.(peer.id, verdictOf(outcome));
   }
 
@@ -705,7 +712,8 @@ export class PeerTransport implements Transport {
     if (this.#eitherIsEmpty(other)) return;
     // A node that joins may not know the leader's address, and learns the member list only from the leader.
     const isWanted =
-      this.#options.isServing?.() !== true && isDialable(other.address ?? "", this.#recordedAddress);
+      this.#options.isServing?.() !== true &&
+      isDialable(other.address ?? "", this.#recordedAddress);
     if (!isWanted && !this.#peers.has(other.node)) return;
     const peer = this.#peer(other.node);
     peer.announced = other.address;

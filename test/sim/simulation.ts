@@ -318,7 +318,9 @@ export class Simulation implements World, FaultyWorld {
     if (this.#split !== null) this.#checkers.push(this.#split.sides);
     this.historyRun = swarm.history ? new HistoryRun(events, this.#root.split("history")) : null;
     if (this.historyRun !== null) this.#checkers.push(this.historyRun.checker);
-    this.#addresses = swarm.addresses ? new AddressChanges(this, this.#root.split("addresses")) : null;
+    this.#addresses = swarm.addresses
+      ? new AddressChanges(this, this.#root.split("addresses"))
+      : null;
     this.#aim = this.#root.split("aim");
     this.#aimHoles = this.#root.split("holes");
   }

@@ -46,14 +46,18 @@ function reasonOf(result: ProbeResult): string {
 
 suite("transport/addresses", (test) => {
   test("a node that has moved is dialled at the address that it announces", async () => {
-    await withPair(() => ({}), { announces }, async (one, two) => {
-      const recorded = [one.address, await vacated(2)];
-      one.start(recorded);
-      two.start(recorded);
+    await withPair(
+      () => ({}),
+      { announces },
+      async (one, two) => {
+        const recorded = [one.address, await vacated(2)];
+        one.start(recorded);
+        two.start(recorded);
 
-      await eventually(() => allLinked([one, two]), "linked");
-      assert.is(one.transport.announcedAddressOf(2), two.address.address);
-    });
+        await eventually(() => allLinked([one, two]), "linked");
+        assert.is(one.transport.announcedAddressOf(2), two.address.address);
+      },
+    );
   });
 
   test("nodes that have all moved find each other through --peers, and keep the link once it is recorded", async () => {
@@ -72,12 +76,16 @@ suite("transport/addresses", (test) => {
 
   test("a joining node dials back a member that its --peers does not list", async () => {
     const joiner = { announces, identity: { initialMembers: "" } };
-    await withPair(() => ({ announces }), joiner, async (one, two) => {
-      two.start([two.address]);
-      one.start([two.address]);
+    await withPair(
+      () => ({ announces }),
+      joiner,
+      async (one, two) => {
+        two.start([two.address]);
+        one.start([two.address]);
 
-      await eventually(() => allLinked([one, two]), "linked");
-    });
+        await eventually(() => allLinked([one, two]), "linked");
+      },
+    );
   });
 
   test("another cluster at an address in an outdated --peers stops neither node", async () => {
@@ -116,7 +124,11 @@ suite("transport/addresses", (test) => {
         // Node 3 has no link to the original, so it would accept the copy.
         three.start([copy.address]);
 
-        copy.start([one.address, isOldAddressKnown ? two.address : await vacated(2), three.address]);
+        copy.start([
+          one.address,
+          isOldAddressKnown ? two.address : await vacated(2),
+          three.address,
+        ]);
 
         await eventually(() => copy.verdicts.some((text) => text.endsWith("duplicate")), "proof");
         assert.equal([copy.events, three.events, one.events], [[], [], ["connected 2"]]);
@@ -127,16 +139,23 @@ suite("transport/addresses", (test) => {
   test("a probe reaches an acceptable node, and neither side stores or links anything", async () => {
     const [here, there] = [met(), met()];
     const joiner = { identity: { initialMembers: "" }, acquaintances: there };
-    await withPair(() => ({ acquaintances: here }), joiner, async (one, two) => {
-      one.start([]);
-      two.start([await vacated(1)]);
+    await withPair(
+      () => ({ acquaintances: here }),
+      joiner,
+      async (one, two) => {
+        one.start([]);
+        two.start([await vacated(1)]);
 
-      assert.is(reasonOf(await probe(one, 2, two.address)), "reached");
-      assert.is(reasonOf(await probe(one, 1, one.address)), "reached");
-      assert.match(reasonOf(await probe(one, 2, await vacated(2))), /^unreachable: connection ref/);
-      assert.match(reasonOf(await probe(one, 3, two.address)), /^rejected: .* leads to node 2/);
-      assert.equal([here.size, there.size, one.events, two.events], [0, 0, [], []]);
-    });
+        assert.is(reasonOf(await probe(one, 2, two.address)), "reached");
+        assert.is(reasonOf(await probe(one, 1, one.address)), "reached");
+        assert.match(
+          reasonOf(await probe(one, 2, await vacated(2))),
+          /^unreachable: connection ref/,
+        );
+        assert.match(reasonOf(await probe(one, 3, two.address)), /^rejected: .* leads to node 2/);
+        assert.equal([here.size, there.size, one.events, two.events], [0, 0, [], []]);
+      },
+    );
   });
 
   const joins = { initialMembers: "", isEmpty: true };
@@ -146,54 +165,90 @@ suite("transport/addresses", (test) => {
     ["another cluster id", { identity: { ...joins, clusterId: "green" } }, /cluster "green"/],
     ["another group count", { identity: { ...joins, groups: 2 } }, /node 2 has 2 groups/],
     ["an old release", { identity: joins }, /the cluster uses level 2/, { levelInUse: 2 }],
-    ["a used id", { identity: { ...joins, incarnation: "new" } }, /cannot reuse the id/, { acquaintances: met(2) }],
-    ["a place in a serving cluster", { identity: { initialMembers: "" }, isServing: true, announces }, foreignData],
-    ["the data of another cluster", { identity: { initialMembers: "" }, acquaintances: other }, foreignData],
-    ["no --join", { identity: { initialMembers: "own", isEmpty: true } }, /--join yes/, { identity: { initialMembers: "" } }],
+    [
+      "a used id",
+      { identity: { ...joins, incarnation: "new" } },
+      /cannot reuse the id/,
+      { acquaintances: met(2) },
+    ],
+    [
+      "a place in a serving cluster",
+      { identity: { initialMembers: "" }, isServing: true, announces },
+      foreignData,
+    ],
+    [
+      "the data of another cluster",
+      { identity: { initialMembers: "" }, acquaintances: other },
+      foreignData,
+    ],
+    [
+      "no --join",
+      { identity: { initialMembers: "own", isEmpty: true } },
+      /--join yes/,
+      { identity: { initialMembers: "" } },
+    ],
   ];
   for (const [title, options, cause, prober = {}] of misfits) {
     test(`a probe names the cause for a node with ${title}`, async () => {
-      await withPair(() => prober, options, async (one, two) => {
-        for (const node of [one, two]) node.start([]);
+      await withPair(
+        () => prober,
+        options,
+        async (one, two) => {
+          for (const node of [one, two]) node.start([]);
 
-        const result = await probe(one, 2, two.address);
+          const result = await probe(one, 2, two.address);
 
-        assert.is(result.kind, "rejected");
-        assert.match(reasonOf(result), cause);
-      });
+          assert.is(result.kind, "rejected");
+          assert.match(reasonOf(result), cause);
+        },
+      );
     });
   }
 
   test("a probe remembers a node that was started under a used id and has exited", async () => {
     const reused = { identity: { ...joins, incarnation: "new" } };
-    await withPair(() => ({ acquaintances: met(2) }), reused, async (one, two) => {
-      one.start([]);
-      two.start([one.address]);
-      await eventually(() => two.verdicts.includes("1 incarnation"), "the refusal");
-      await two.close();
+    await withPair(
+      () => ({ acquaintances: met(2) }),
+      reused,
+      async (one, two) => {
+        one.start([]);
+        two.start([one.address]);
+        await eventually(() => two.verdicts.includes("1 incarnation"), "the refusal");
+        await two.close();
 
-      assert.match(reasonOf(await probe(one, 2, two.address)), /^rejected: .*cannot reuse the id/);
-    });
+        assert.match(
+          reasonOf(await probe(one, 2, two.address)),
+          /^rejected: .*cannot reuse the id/,
+        );
+      },
+    );
   });
 
   test("a peer is rejected while its handshakes fail, and down once it has stopped", async () => {
-    await withPair(() => ({}), { identity: { groups: 2 } }, async (one, two) => {
-      two.start([]);
-      one.start([two.address]);
-      await eventually(() => one.transport.problemOf(2)?.rejected === true, "rejected");
-      assert.is(one.transport.problemOf(2)?.code, "groups");
+    await withPair(
+      () => ({}),
+      { identity: { groups: 2 } },
+      async (one, two) => {
+        two.start([]);
+        one.start([two.address]);
+        await eventually(() => one.transport.problemOf(2)?.rejected === true, "rejected");
+        assert.is(one.transport.problemOf(2)?.code, "groups");
 
-      await two.close();
+        await two.close();
 
-      await eventually(() => one.transport.problemOf(2)?.rejected === false, "down");
-      assert.match(one.transport.problemOf(2)?.reason ?? "", "connection refused");
-    });
+        await eventually(() => one.transport.problemOf(2)?.rejected === false, "down");
+        assert.match(one.transport.problemOf(2)?.reason ?? "", "connection refused");
+      },
+    );
   });
 
   test("wildcard and loopback addresses are not taken from an announcement", () => {
     const announced = ["0.0.0.0:1", "[::]:1", "localhost:1", "127.0.0.1:1", "", "node-2:1"];
 
-    assert.equal(announced.filter((address) => isDialable(address, "node-1:1")), ["node-2:1"]);
+    assert.equal(
+      announced.filter((address) => isDialable(address, "node-1:1")),
+      ["node-2:1"],
+    );
     assert.ok(isDialable("localhost:2", "127.0.0.1:1"));
   });
 });
