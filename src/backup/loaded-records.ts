@@ -5,6 +5,7 @@
  * - Redlock votes and locks, whose majorities refer to the nodes of the lost cluster;
  * - keys and holders that expire within the hold, because no client could ever see them.
  */
+import type { ClientIdentity } from "../base/client-identity.ts";
 import type { Millis } from "../base/ids.ts";
 import { REDLOCK_LOCKS_DATABASE } from "../base/limits.ts";
 import type { ItemRow } from "../machine/keyspace/item.ts";
@@ -24,6 +25,9 @@ interface LockState {
   readonly holders: HolderRow[];
 }
 
+/** Most locks have one plain exclusive holder. They need no holder record, so only their client is kept. */
+type LockStates = Map<string, LockState | ClientIdentity>;
+
 /** Yields the records of one part. Leases continue with the time that they had left in the copy. */
 export function* recordsOf(part: Part, holdMs: Millis): Generator<LoadedKey> {
   const locks = lockStates(part);
@@ -40,8 +44,10 @@ export function* recordsOf(part: Part, holdMs: Millis): Generator<LoadedKey> {
       const { policy, ...numbers } = options;
       const hasOptions = policy !== "fifo" || Object.values(numbers).some((value) => value !== 0);
       if (hasOptions) yield { type: "options", db, key, ...options };
-    } else if (isItemRow(row) && !(isRedlockDatabase(row.db) && row.deadlineMs !== 0)) {
-      const record = recordOf(row, locks.size === 0 ? undefined : locks.get(nameOf(row)), ttlOf);
+    } else if (isItemRow(row)) {
+      const lock = locks.size === 0 ? undefined : locks.get(nameOf(row));
+      if (isRedlockDatabase(row.db) && (row.deadlineMs !== 0 || lock !== undefined)) continue;
+      const record = recordOf(row, lock, ttlOf);
       if (record !== null) yield record;
     }
   }
@@ -49,11 +55,11 @@ export function* recordsOf(part: Part, holdMs: Millis): Generator<LoadedKey> {
 
 function recordOf(
   row: ItemRow,
-  lock: LockState | undefined,
+  lock: LockState | ClientIdentity | undefined,
   ttlOf: (deadlineMs: Millis) => Millis | null,
 ): LoadedKey | null {
   const { db, key } = row;
-  if (row.kind === "string" && lock !== undefined && lock.holders.length > 0) {
+  if (row.kind === "string" && typeof lock === "object" && lock.holders.length > 0) {
     // A shared holder next to an exclusive one was suspended by an upgrade.
     const exclusive = lock.holders.filter(({ mode }) => mode === "exclusive");
     const rows = exclusive.length > 0 ? exclusive : lock.holders;
@@ -73,24 +79,34 @@ function recordOf(
   if (row.kind !== "string") {
     return { type: "collection", db, key, content: row.type, texts: row.texts, ttlMs };
   }
-  const { value, client } = row;
+  const { value } = row;
+  const client = (typeof lock === "string" && lock) || row.client;
   if (row.tokenEpoch === NO_TOKEN_EPOCH) return { type: "data", db, key, value, ttlMs };
   return { type: "lock", db, key, value, ttlMs, client };
 }
 
 /** Collects the holder and lock rows by key, because they may come before or after their item. */
-function lockStates(part: Part): ReadonlyMap<string, LockState> {
-  const locks = new Map<string, LockState>();
-  const stateOf = (name: string): LockState => {
-    const state = locks.get(name) ?? { limit: 0, holders: [] };
-    locks.set(name, state);
-    return state;
-  };
+function lockStates(part: Part): LockStates {
+  const locks: LockStates = new Map();
   for (const row of part.rows()) {
-    if (row.kind === "holder" && !row.auxiliary) stateOf(nameOf(row)).holders.push(row);
-    if (row.kind === "lock") stateOf(nameOf(row)).limit = row.options.limit || row.limit;
+    const isHolder = row.kind === "holder" && !row.auxiliary;
+    if (!isHolder && !(row.kind === "lock" && row.limit !== 0)) continue;
+    const name = nameOf(row);
+    // A plain holder replaces the shared hold that its upgrade has suspended.
+    if (row.kind === "holder" && isPlain(row)) locks.set(name, row.address);
+    const state = locks.get(name) ?? { limit: 0, holders: [] };
+    if (typeof state === "string") continue;
+    locks.set(name, state);
+    if (row.kind === "holder") state.holders.push(row);
+    if (row.kind === "lock") state.limit = row.options.limit || row.limit;
   }
   return locks;
+}
+
+function isPlain({ mode, holds, delayMs, data, bind, provisional }: HolderRow): boolean {
+  return (
+    mode === "exclusive" && holds === 1 && delayMs === 0 && data === "" && !bind && !provisional
+  );
 }
 
 function nameOf({ db, key }: { readonly db: number; readonly key: string }): string {

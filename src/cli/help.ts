@@ -14,6 +14,7 @@ import {
   LOG_DUMP_COMMAND,
   MEMBER_COMMAND,
   MOVE_COMMAND,
+  RESTORE_COMMAND,
   SPLIT_COMMAND,
   STATUS_COMMAND,
   TENANTS_COMMAND,
@@ -42,6 +43,7 @@ export const COMMANDS: ReadonlyMap<string, string> = new Map([
   ["backup", "Backs up a running cluster to a file, or verifies a backup."],
   ["import", "Moves live locks from Redis: paxlock import redis://old-host:6379."],
   ["split", "Splits a cluster in two: some nodes leave with some tenants."],
+  ["restore", "Loads a backup, or a survivor's data directory, into a new cluster."],
   ["help", "Explains a command and its options: paxlock help serve."],
 ]);
 
@@ -193,6 +195,20 @@ export const PAGES: readonly Page[] = [
       "You can interrupt the command and run it again, at a node of either side. The cluster never passes the point of no return by itself.",
       WHERE,
       "Exit codes: 0 the split is complete, or --dry-run or --cancel succeeded; 1 the server returned an error, or the split was cancelled; 2 invalid option; 69 no reply for 30 seconds; 130 interrupted.",
+    ],
+  },
+  {
+    command: RESTORE_COMMAND,
+    does: "loads a backup, or the data of surviving nodes, into a new cluster.",
+    usage:
+      "paxlock restore FILE [--hold time] [--tokens-above token] [--force]\n" +
+      "       paxlock restore DIRECTORY... [--hold time] [--tokens-above token] [--force]",
+    paragraphs: [
+      "Stop all nodes of the old cluster. Then start a new cluster of any size with empty data directories, --bootstrap restore and a different --cluster-id, and run this command against it as an administrator. Use - as FILE to read standard input. The copy is verified before anything is changed, and a cluster that has data is rejected.",
+      "New fencing tokens are higher than any that the old cluster can have issued. All keys are unavailable during the hold, so that old leases end before a lock is granted again. Writes after the copy are lost, and counters kept with INCR go back.",
+      "If the command is interrupted, the cluster serves no keys until you run it again. Once it has completed, the restored users and passwords apply.",
+      WHERE,
+      "Exit codes: 0 the copy is restored; 1 the copy or the cluster was rejected; 2 invalid option; 69 no node replied or had a majority; 130 interrupted.",
     ],
   },
   {

@@ -27,6 +27,7 @@ const LOADERS = new Map<string, () => Promise<Run>>([
   ["tenants", async () => (await import("./tenants.ts")).tenants],
   ["split", async () => (await import("./split.ts")).split],
   ["backup", async () => (await import("./backup/backup.ts")).backup],
+  ["restore", async () => (await import("./restore/restore.ts")).restore],
   ["move", async () => (await import("./move.ts")).move],
   ["import", async () => (await import("./import/import.ts")).importLocks],
 ]);

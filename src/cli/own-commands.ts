@@ -25,6 +25,8 @@ export interface OwnCommand {
   readonly operands?: readonly string[];
   /** True if the positional arguments may be omitted. */
   readonly hasOptionalOperands?: true;
+  /** True if the last positional argument may be repeated. */
+  readonly repeatsOperand?: true;
   /** True if a command line to run follows. It must come after `--` if it has options of its own. */
   readonly takesCommand?: boolean;
 }
@@ -416,6 +418,32 @@ export const MOVE_COMMAND = {
       name: "json",
       meaning: "Prints one JSON object per line. The last one contains the outcome.",
     },
+  ],
+} as const satisfies OwnCommand;
+
+export const RESTORE_COMMAND = {
+  name: "restore",
+  operands: ["backup file or data directory"],
+  repeatsOperand: true,
+  options: [
+    {
+      name: "hold",
+      placeholder: "time",
+      meaning:
+        "How long all keys stay unavailable after the restore. Give the longest lease that any client uses, such as 60s.",
+      default: "the longest LEASE limit, if all clients belong to tenants that have one",
+    },
+    {
+      name: "tokens-above",
+      placeholder: "token",
+      meaning:
+        "New fencing tokens will be higher than this one. Needed only if the age of the copy cannot give a safe value.",
+    },
+    {
+      name: "force",
+      meaning: "Restores even if an address of the old cluster accepts connections.",
+    },
+    ...NODE_OPTIONS,
   ],
 } as const satisfies OwnCommand;
 

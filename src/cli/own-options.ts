@@ -32,6 +32,7 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
   const dashes = takesCommand ? argv.indexOf("--") : -1;
   const before = dashes < 0 ? argv : argv.slice(0, dashes);
   const words: string[] = [];
+  const operandsMax = command.repeatsOperand ? Infinity : names.length;
   // A key that begins with dashes can be given after `--`.
   const wordsFrom = takesCommand || names.length === 0 ? -1 : argv.indexOf("--");
   for (let index = 0; index < before.length; index += 1) {
@@ -39,12 +40,12 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
     if (index === wordsFrom) continue;
     const isWord = wordsFrom >= 0 && index > wordsFrom;
     if (isWord || !argument.startsWith("-") || argument === "-") {
-      if (words.length < names.length || (takesCommand && dashes < 0)) {
+      if (words.length < operandsMax || (takesCommand && dashes < 0)) {
         words.push(argument);
         continue;
       }
     }
-    if (words.length > names.length) throw new UsageError(needsDashes(argument));
+    if (words.length > operandsMax) throw new UsageError(needsDashes(argument));
     if (isWord || !argument.startsWith("--")) {
       throw new UsageError(
         `unexpected argument ${quote(withoutLogin(argument))}: options are written --name value; ${seeHelp(command)}`,
@@ -72,8 +73,8 @@ export function splitOptions(argv: readonly string[], command: OwnCommand): Spli
     else own.set(name, joined(own.get(name), option, value));
     if (equals < 0) index += 1;
   }
-  const operands = words.slice(0, names.length);
-  const run = dashes < 0 ? words.slice(names.length) : argv.slice(dashes + 1);
+  const operands = words.slice(0, operandsMax);
+  const run = dashes < 0 ? words.slice(operandsMax) : argv.slice(dashes + 1);
   const missing = names[operands.length] ?? (takesCommand && run.length === 0 ? "command" : null);
   if (missing !== null && !command.hasOptionalOperands) {
     throw new UsageError(`the ${missing} is missing; ${seeHelp(command)}`);

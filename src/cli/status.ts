@@ -56,7 +56,7 @@ async function quick({ address, timeoutMs }: Asked): Promise<void> {
     const health = await probe.call("PAXOS.HEALTH").finally(() => {
       probe.close();
     });
-    if (health === "OK") return;
+    if (typeof health === "string" && /^OK\b/.test(health)) return;
     if (isErrorReply(health) && /^(CLUSTERDOWN|MISCONF) /.test(health.text)) {
       reason = `${formatEndpoint(probe.endpoint)}: ${health.text}`;
     }

@@ -5,6 +5,7 @@ import { hostsOf, zoneOf } from "../machine/placement.ts";
 import { describeBallot } from "../paxos/ballot.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { Group } from "../group/group.ts";
+import { recoveryStatus } from "./recovery-status.ts";
 
 /** A split changes the id of the leaving nodes while they run. */
 export function clusterIdOf({ routes, options }: NodeContext): string {
@@ -29,6 +30,7 @@ export function nodeStatus(
     ...(map.placement === undefined ? {} : { zone: zoneOf(map, id) }),
   }));
   const certificates = options.certificates?.() ?? [];
+  const recovery = recoveryStatus(context);
   return {
     node: self,
     cluster: clusterIdOf(context),
@@ -39,6 +41,7 @@ export function nodeStatus(
     rescuesDefaultUser: options.rescuesDefaultUser ?? false,
     ...(certificates.length === 0 ? {} : { certificates }),
     ...(context.catalog.lastBackupMs === 0 ? {} : { lastBackupMs: context.catalog.lastBackupMs }),
+    ...(recovery === null ? {} : { recovery }),
     nodes,
     groups: groups.map((group) => ({
       ...groupStatus(context, group),

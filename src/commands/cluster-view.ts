@@ -57,6 +57,7 @@ export interface ViewGroup {
   /** Set if the leader keeps the group only because of PAXOS.HANDOVER. */
   readonly handedOver?: boolean;
 }
+import { recoveryWarnings } from "./recovery-status.ts";
 
 /** Under load a group decides some hundred slots between two reports of a node that is well. */
 const BEHIND_SLOTS = 256;
@@ -134,6 +135,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
             `node ${node} runs with --rescue-default-user, so the default user has all permissions there; restart it without the option`,
         ),
       ...certificateWarnings(nodes),
+      ...recoveryWarnings(statuses),
       ...(upgrade === null ? [] : [upgradeWarning(upgrade, nodes)]),
     ],
     problems: [

@@ -10,6 +10,8 @@ import type { MapReply, Reply } from "../base/reply.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
 import { CERTIFICATE_OPTIONS, CERTIFICATE_STATES } from "../base/tls-settings.ts";
 import type { LeaderPreference } from "../machine/cluster-map.ts";
+import type { RecoveryStatus } from "./recovery-status.ts";
+import { RECOVERY_STATES } from "./recovery-status.ts";
 
 /** The cluster as one node sees it. */
 export interface NodeStatus {
@@ -35,6 +37,8 @@ export interface NodeStatus {
   readonly preference?: LeaderPreference;
   /** The wall time of the last completed backup. Absent if there has been none. */
   readonly lastBackupMs?: number;
+  /** Absent unless a recovery keeps some keys from being served. */
+  readonly recovery?: RecoveryStatus;
   /** Absent if the node does not use TLS. */
   readonly certificates?: readonly CertificateStatus[];
 }
@@ -117,6 +121,8 @@ export function statusReply(status: NodeStatus): Reply {
     ["groups", status.groups.map(groupReply)],
     ["rescue-default-user", status.rescuesDefaultUser ? 1 : 0],
     ...optional("replicas", status.replicas),
+    ...optional("recovery", status.recovery?.state),
+    ...optional("hold-ms", status.recovery?.holdMs),
     ...optional("preferred-leaders", status.preference && map(Object.entries(status.preference))),
     ...optional("last-backup-ms", status.lastBackupMs),
     ...optional("certificates", status.certificates?.map(certificateReply)),
@@ -197,6 +203,7 @@ export function readStatus(reply: unknown): NodeStatus | null {
   const groups = itemsOf(fields.get("groups"), readGroup);
   const preference = fieldsOf(fields.get("preferred-leaders"));
   const certificates = itemsOf(fields.get("certificates"), readCertificate);
+  const state = RECOVERY_STATES.find((known) => known === fields.get("recovery"));
   const node = fields.get("node");
   if (nodes === null || groups === null || !isCount(node)) return null;
   return {
@@ -211,6 +218,7 @@ export function readStatus(reply: unknown): NodeStatus | null {
     groups,
     ...(fields.has("replicas") ? { replicas: count(fields.get("replicas")) } : {}),
     ...(fields.has("last-backup-ms") ? { lastBackupMs: count(fields.get("last-backup-ms")) } : {}),
+    ...(state === undefined ? {} : { recovery: { state, holdMs: count(fields.get("hold-ms")) } }),
     ...(certificates === null ? {} : { certificates }),
     ...(preference === null ? {} : { preference: readPreference(preference) }),
   };

@@ -7,7 +7,7 @@
 import { parseEndpoint } from "../base/address.ts";
 import { GROUPS_MAX, NODE_ID_MAX } from "../base/limits.ts";
 import { REPLICA_COUNTS } from "../base/replica-counts.ts";
-import { OK, type ErrorReply } from "../base/reply.ts";
+import type { ErrorReply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { isWord, parseInteger } from "./arguments.ts";
 import * as errors from "./error-replies.ts";
@@ -15,6 +15,7 @@ import { newIdSpec } from "./paxos-new-id.ts";
 import { preferSpec } from "./paxos-prefer.ts";
 import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
+import { healthyReply } from "./recovery-status.ts";
 import { requiredGroups } from "./server-state.ts";
 import type { CommandSpec } from "./spec.ts";
 import { token } from "./spec.ts";
@@ -82,7 +83,7 @@ export const paxosSpecs: readonly CommandSpec[] = [
     arity: 1,
     flags: ["noscript", "loading", "stale", "fast", "no_auth"],
     summary:
-      "Returns OK if this node knows a leader of every group and accepts writes. Fails with CLUSTERDOWN or MISCONF. With placement, ignores a group that has failed for all nodes. Needs no login",
+      "Returns OK if this node knows a leader of every group and accepts writes. Fails with CLUSTERDOWN or MISCONF. With placement, ignores a group that has failed for all nodes. During a restore or its hold, words that describe it follow the OK. Needs no login",
     complexity: "O(N) in the number of groups",
     since: "0.2.0",
     level: FEATURES.healthCommand,
@@ -91,9 +92,8 @@ export const paxosSpecs: readonly CommandSpec[] = [
       // Checked first, because failing disks also prevent an election.
       if (groups.some(({ refusesWrites }) => refusesWrites)) return answer(errors.TOO_FEW_DISKS);
       if (groups.some(({ leader }) => leader === 0)) return answer(errors.NO_LEADER_HEARD);
-      return answer(
-        server.usersState(session.user) === "confirmed" ? OK : errors.USERS_UNCONFIRMED,
-      );
+      const isConfirmed = server.usersState(session.user) === "confirmed";
+      return answer(isConfirmed ? healthyReply(server.recovery()) : errors.USERS_UNCONFIRMED);
     },
   },
   {

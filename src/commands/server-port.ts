@@ -8,6 +8,7 @@ import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { KeyCounts } from "../machine/keyspace/slot-counts.ts";
 import type { TenantRecord } from "../machine/tenants.ts";
 import type { UserRecord } from "../machine/users.ts";
+import type { RecoveryStatus } from "./recovery-status.ts";
 import type { NodeStatus } from "./paxos-status.ts";
 import type { ClientNode } from "./plan.ts";
 import type { Denial, Session, TrackingOptions } from "./session.ts";
@@ -68,6 +69,10 @@ export interface ServerPort {
   history(): HistoryStatus;
   /** What PAXOS.STATUS reports. */
   status(): NodeStatus;
+  /** Null unless a recovery keeps some keys from being served. */
+  recovery(): RecoveryStatus | null;
+  /** Null unless the node must reject all commands on keys. It is cheap enough to call for each command. */
+  incompleteRestore(): "awaiting" | "loading" | null;
   groupStatistics(): readonly GroupStatistics[];
   resetStatistics(): void;
   /** Memory usage in bytes. `state` is the size of all keys and values, and `stateMax` is its limit. */

@@ -42,6 +42,7 @@ import { incrbyfloatSpec } from "./incrbyfloat.ts";
 import { incrementSpecs } from "./increment.ts";
 import { infoSpec } from "./info.ts";
 import { genericKeySpecs } from "./keys.ts";
+import { SLOTS_LOADING } from "../machine/error-replies.ts";
 import { FEATURE_LEVEL, FEATURES } from "../machine/feature-level.ts";
 import { elementOperation } from "../machine/locks/elements.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
@@ -72,6 +73,7 @@ import { balanceSpec } from "./paxos-balance.ts";
 import { moveSpecs } from "./paxos-moves.ts";
 import { backupSpec } from "./paxos-backup.ts";
 import { abandonSpec } from "./paxos-abandon.ts";
+import { restoreSpec } from "./paxos-restore.ts";
 import { splitSpec } from "./paxos-split.ts";
 import { answer } from "./plans.ts";
 import { isRestricted, pubsubSpecs, WHILE_SUBSCRIBED } from "./pubsub.ts";
@@ -164,6 +166,7 @@ export const ALL: readonly CommandSpec[] = [
   splitSpec,
   backupSpec,
   abandonSpec,
+  restoreSpec,
   ...paxosSpecs,
   ...clusterSpecs,
   sentinelSpec,
@@ -327,6 +330,8 @@ function admissionError(
   if (command.usesData && session.listener !== "sentinel") {
     const foreign = server.foreign.databaseError(session.db);
     if (foreign !== null) return foreign;
+    const restore = spec.group === "pubsub" ? null : server.incompleteRestore();
+    if (restore !== null) return restore === "loading" ? SLOTS_LOADING : errors.AWAITING_RESTORE;
     session.usesData = true;
   }
   if (!mayRun(server.usersState(session.user), spec.name)) return errors.USERS_UNCONFIRMED;

@@ -110,6 +110,8 @@ export interface Configuration extends RuntimeValues {
   readonly peerAddress: string;
   /** False: an empty data directory is an error, unless the node joins. */
   readonly bootstrap: boolean;
+  /** True if the node serves no keys until a restore has completed. */
+  readonly awaitsRestore: boolean;
   readonly bootstrapWaitMs: number;
   readonly ties: boolean;
   /** 0 if the option is not set. */
@@ -219,7 +221,8 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     join: boolean(values, "join"),
     autoJoin: text(values, "auto-join"),
     peerAddress: text(values, "peer-address"),
-    bootstrap: boolean(values, "bootstrap"),
+    bootstrap: text(values, "bootstrap") !== "no",
+    awaitsRestore: text(values, "bootstrap") === "restore",
     bootstrapWaitMs: number(values, "bootstrap-wait"),
     ties: boolean(values, "ties"),
     replicas: number(values, "replicas"),

@@ -107,6 +107,8 @@ export interface ChoiceOption extends OptionBase {
   readonly kind: "choice";
   readonly default: string;
   readonly choices: readonly string[];
+  /** Other accepted words, each with the choice that it stands for. */
+  readonly synonyms?: Readonly<Record<string, string>>;
 }
 
 /** IP addresses or host names, with spaces or commas between them, or `*`. */
@@ -723,10 +725,13 @@ export const OPTIONS = [
   {
     name: "bootstrap",
     section: "Cluster",
-    ...YES_OR_NO,
-    default: true,
+    kind: "choice",
+    placeholder: "yes|no|restore",
+    default: "yes",
+    choices: ["yes", "no", "restore"],
+    synonyms: { true: "yes", false: "no" },
     meaning:
-      "Whether a node with an empty data directory may start a new cluster. If set to no, an empty node exits unless it is joining a cluster (--join yes). In production, set bootstrap to no once every initial member has connected.",
+      "Whether a node with an empty data directory may start a new cluster. If set to no, an empty node exits unless it is joining a cluster (--join yes). The value restore starts a new cluster that serves no keys until paxlock restore has completed. In production, set bootstrap to no once every initial member has connected.",
     danger:
       "If set to yes, nodes that lose their data while isolated can start a second cluster and grant the same locks again.",
   },

@@ -31,10 +31,13 @@ export function parseValue(option: Option, bytes: string): Parsed {
       return inBounds(option, parseDuration(bytes, option.unit), "is not a time");
     case "boolean":
       return parseBoolean(bytes);
-    case "choice":
-      return option.choices.includes(bytes.toLowerCase())
-        ? good(bytes.toLowerCase())
+    case "choice": {
+      const given = bytes.toLowerCase();
+      const word = new Map(Object.entries(option.synonyms ?? {})).get(given) ?? given;
+      return option.choices.includes(word)
+        ? good(word)
         : bad(`is not one of ${option.choices.join(", ")}`);
+    }
     case "addresses":
       return bytes === "" && option.default.length === 0
         ? good([])

@@ -34,6 +34,10 @@ export interface HostedGroup {
   readonly ageMs: Millis | null;
   /** The size of the group's log on disk. */
   readonly logBytes: number;
+  /** The progress of a restore of the whole cluster in this group. */
+  readonly restoreStage: "none" | "loading" | "finished";
+  /** The time until all holds on recovered slots have ended [R1], or 0. A follower counts from its last entry. */
+  readonly holdMs: Millis;
   /** Starts a leadership transfer. Returns false if `to` cannot take over now. */
   handOver(to: NodeId): boolean;
   /** Sets whether the leader sends proposals to only a majority at first. */

@@ -203,6 +203,15 @@ export class GroupReplica implements ReplicaPort, GroupState {
     return this.paxos;
   }
 
+  get restoreStage(): "none" | "loading" | "finished" {
+    return this.machine.inspect.recovery.restoreStage;
+  }
+
+  get holdMs(): Millis {
+    const { machine, time } = this;
+    return machine.inspect.recovery.remainingMs(time.running ? time.nowMs() : machine.nowMs);
+  }
+
   get logBytes(): number {
     return this.#host.options.storage.logBytes(this.id);
   }

@@ -33,6 +33,8 @@ export interface RouterOptions {
     readonly user: string;
     readonly name: string;
   }[];
+  /** Set by `--bootstrap restore`. */
+  readonly awaitsRestore?: boolean;
   /** PAXOS.STATUS reports this and the following options. */
   readonly cluster?: string;
   readonly version?: string;

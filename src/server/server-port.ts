@@ -3,6 +3,7 @@ import { createHash, randomBytes, randomInt } from "node:crypto";
 import type { NodeId } from "../base/ids.ts";
 import { DATABASES } from "../base/limits.ts";
 import type { Clock } from "../base/ports.ts";
+import { incompleteRestore, recoveryStatus } from "../cluster/recovery-status.ts";
 import { clusterIdOf } from "../cluster/status.ts";
 import { Voting } from "../cluster/voting.ts";
 import { AclLog } from "../commands/acl-log.ts";
@@ -117,6 +118,8 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     desiredNodes: () => node.balancer.desiredNodes,
     history: () => node.history.status(),
     status: () => node.status(),
+    recovery: () => recoveryStatus(node),
+    incompleteRestore: () => incompleteRestore(node),
     statistics: () => {
       const storage = options.storage.statistics();
       const counters = server.counters;

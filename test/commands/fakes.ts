@@ -214,6 +214,8 @@ export function fakeServer(
     configFile: "",
     password: () => "",
     usersState: () => "confirmed",
+    recovery: () => null,
+    incompleteRestore: () => null,
     user: () => null,
     tenants: {
       request: () => null,

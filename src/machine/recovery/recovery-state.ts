@@ -63,6 +63,12 @@ export class RecoveryState {
     return this.#finished;
   }
 
+  /** A restore closes all slots. A load of only some slots leaves the rest of the cluster serving. */
+  get restoreStage(): "none" | "loading" | "finished" {
+    if (this.#loading?.slots.size === KeySlots.ALL.size) return "loading";
+    return this.#finished === null ? "none" : "finished";
+  }
+
   /** The earliest group time at which a hold ends, or Infinity. */
   get nextDeadlineMs(): Millis {
     return this.isActive ? Math.min(...this.#holds.map(({ untilMs }) => untilMs)) : Infinity;

@@ -1,0 +1,66 @@
+/** PAXOS.RESTORE, through which `paxlock restore` reads the groups and writes its steps to them. */
+import { ByteReader } from "../base/bytes.ts";
+import { OPERATION_BYTES_MAX } from "../base/limits.ts";
+import type { Reply } from "../base/reply.ts";
+import { isError } from "../base/reply.ts";
+import { overLimit } from "../machine/error-replies.ts";
+import { FEATURES } from "../machine/feature-level.ts";
+import type { OperationOf } from "../machine/operation.ts";
+import { readOperation } from "../machine/operations/table.ts";
+import { parseInteger } from "./arguments.ts";
+import * as errors from "./error-replies.ts";
+import type { Plan } from "./plan.ts";
+import { answer } from "./plans.ts";
+import type { ServerPort } from "./server-port.ts";
+import type { CommandSpec } from "./spec.ts";
+
+/** A batch of records, and one more record of the largest size. */
+const STEP_BYTES_MAX = 2 * OPERATION_BYTES_MAX;
+
+function planRestore([, groupText, step, ...rest]: readonly string[], server: ServerPort): Plan {
+  const level = FEATURES.recovery;
+  // The level in use rises only with a write, which a new cluster may not have had since its last node connected.
+  const isSupported =
+    server.featureLevel() >= level ||
+    server.status().nodes.every(({ featureLevel }) => featureLevel >= level);
+  if (!isSupported) return answer(errors.NO_RESTORE_YET);
+  if (groupText === undefined) {
+    const merge = (replies: readonly Reply[]): Reply => replies.find(isError) ?? replies;
+    return { kind: "every-group", operation: { kind: "recovery-read" }, merge };
+  }
+  if (step === undefined || rest.length > 0) return answer(errors.SYNTAX_ERROR);
+  const group = Number(parseInteger(groupText) ?? -1);
+  if (group < 0 || group >= server.groups)
+    return answer(errors.notAGroup(groupText, server.groups));
+  if (step.length > STEP_BYTES_MAX) return answer(overLimit("a step", step.length, STEP_BYTES_MAX));
+  const operation = decodeStep(step);
+  if (operation === null) return answer(errors.NOT_A_RESTORE_STEP);
+  const isLast = group === 0 && operation.step.name === "finish";
+  return { kind: "group", group, operation, ...(isLast ? { changesAccess: true } : {}) };
+}
+
+function decodeStep(text: string): OperationOf<"recovery-step"> | null {
+  const bytes = new Uint8Array(text.length);
+  for (let index = 0; index < text.length; index += 1) bytes[index] = text.charCodeAt(index);
+  const reader = new ByteReader(bytes);
+  const operation = readOperation(reader, reader.u8());
+  return operation?.kind === "recovery-step" && reader.finished() ? operation : null;
+}
+
+export const restoreSpec: CommandSpec = {
+  name: "paxos.restore",
+  arity: -1,
+  flags: ["admin", "noscript", "loading", "stale", "no_multi", "skip_slowlog"],
+  tips: ["nondeterministic_output"],
+  group: "paxos",
+  since: "0.5.0",
+  complexity: "O(N) in the size of the step",
+  level: FEATURES.recovery,
+  summary:
+    "Used by paxlock restore to apply one encoded step in a group. Without arguments, returns the restore state and the remaining hold of every group as JSON",
+  arguments: [
+    { name: "group", type: "integer", optional: true },
+    { name: "step", type: "string", optional: true },
+  ],
+  plan: (args, _session, server) => planRestore(args, server),
+};

@@ -1,0 +1,408 @@
+/** Restores copies of state machines into other state machines, through the production driver. */
+import * as assert from "uvu/assert";
+import { buildCopy } from "../../src/backup/build-copy.ts";
+import type { ClusterCopy } from "../../src/backup/copy.ts";
+import { floorFor, floorToken } from "../../src/backup/counter-floor.ts";
+import { holdFor } from "../../src/backup/hold-time.ts";
+import type { RestorePort } from "../../src/backup/restore-driver.ts";
+import { runRestore } from "../../src/backup/restore-driver.ts";
+import type { RestoreOutcome } from "../../src/backup/restore-steps.ts";
+import { present } from "../../src/base/assert.ts";
+import { keySlot } from "../../src/base/key-slots.ts";
+import { DATABASES, FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
+import type { Reply } from "../../src/base/reply.ts";
+import { errorReply, OK } from "../../src/base/reply.ts";
+import { sha1Hex } from "../../src/base/sha1.ts";
+import { elementOperation } from "../../src/machine/locks/elements.ts";
+import type { Operation } from "../../src/machine/operation.ts";
+import type { CounterFloor, LoadedRecord } from "../../src/machine/recovery/fields.ts";
+import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
+import { plan } from "../commands/fakes.ts";
+import {
+  asking,
+  askingAll,
+  field,
+  permits,
+  renewing,
+  SHARED,
+  textOf,
+  WAIT,
+  withOptions,
+} from "../machine/locks/lock-rig.ts";
+import {
+  Disk,
+  evaluation,
+  get,
+  increment,
+  lock,
+  one,
+  programCommands,
+  set,
+} from "../machine/machine-fixture.ts";
+import { Group } from "../machine/moves/move-rig.ts";
+import { suite } from "../support/suite.ts";
+
+const HOLD_MS = 5_000;
+const LONG = { ttlMs: 60_000 } as const;
+const HELD = /^TRYAGAIN the keys were recovered, and are unavailable for another (\d+) ms/;
+
+function cluster(groups = 1, options: ConstructorParameters<typeof Group>[1] = {}): Group[] {
+  const all = { groups, commands: programCommands, ...options };
+  return Array.from({ length: groups }, (_, id) => new Group(id, all));
+}
+
+function single(): Group {
+  return present(cluster()[0], "there is one group");
+}
+
+function ownerOf(groups: readonly Group[], key: string, db = 0): Group {
+  const owns = ({ machine }: Group): boolean =>
+    machine.inspect.ownership.slots.has(keySlot(db, key));
+  return present(groups.find(owns), "the key has a group");
+}
+
+function operationOf(line: string): Operation {
+  const planned = plan(line);
+  if (planned.kind === "element-wait") return elementOperation(planned.operation, null);
+  if (planned.kind !== "operation") throw new Error(`${line} is not one operation`);
+  return planned.operation;
+}
+
+/** Takes the group's first checkpoint. */
+function copyOf({ machine, wallMs }: Group): ClusterCopy {
+  const { meta, changed } = machine.checkpoints.take();
+  const rows = changed.map((row) => ({ row: row.row, bytes: encodeStateRow(row) }));
+  const snapshot = { id: 0, appliedSlot: machine.appliedSlot, wallMs, rows };
+  const snapshots = [{ ...snapshot, meta: encodeGroupMeta({ machine: meta, members: [] }) }];
+  return buildCopy({ clusterId: "old", foundingGroups: 1, snapshots });
+}
+
+function floorOf(copy: Pick<ClusterCopy, "groups">, ageMs: number): CounterFloor {
+  const floor = floorFor(copy.groups, ageMs, null);
+  if (typeof floor === "string") throw new Error(floor);
+  return floor;
+}
+
+/** `deliver` decides what happens to each write. */
+function restore(
+  copy: ClusterCopy,
+  groups: readonly Group[],
+  { ageMs = 1_000, holdMs = HOLD_MS, deliver = (apply: () => Reply): Reply => apply() } = {},
+): RestoreOutcome {
+  const port: RestorePort = {
+    readAll: (operation, done) => done(groups.map((group) => group.read(operation))),
+    write: (id, operation, done) =>
+      done(deliver(() => present(groups[id], "the group exists").apply(operation))),
+    after: (_, run) => run(),
+  };
+  const outcomes: RestoreOutcome[] = [];
+  runRestore(port, copy, { holdMs, floor: floorOf(copy, ageMs) }, (end) => outcomes.push(end));
+  assert.is(outcomes.length, 1);
+  return present(outcomes[0], "the restore has ended");
+}
+
+function tokenOf(grant: Reply): bigint {
+  assert.ok(Array.isArray(grant), textOf(grant));
+  return BigInt((grant as readonly string[])[0] ?? "");
+}
+
+function reasonOf(outcome: RestoreOutcome): string {
+  return outcome.kind === "failed" ? outcome.reason : outcome.kind;
+}
+
+function step(id: string, records: readonly LoadedRecord[]): Operation {
+  return { kind: "recovery-step", id, step: { name: "load", records } };
+}
+
+/** Returns a group that has finished a restore of one long lock `k` of owner `x`. */
+function restored(): Group {
+  const [old, fresh] = [single(), single()];
+  old.acquire("k", "x", LONG);
+  assert.equal(restore(copyOf(old), [fresh]), { kind: "restored", keys: 1 });
+  return fresh;
+}
+
+suite("backup/restore", (test) => {
+  test("[R1] every way to obtain, confirm or extend a lock is rejected until the hold has ended", () => {
+    const fresh = restored();
+    const script = evaluation({ steps: [lock("undeclared", "y", 100)], end: "done" });
+    const attempts: Operation[] = [
+      ...[asking("free", "y"), asking("k", "y", WAIT), asking("k", "x"), lock("free", "y", 100)],
+      ...[askingAll(["a", "b"], "y"), renewing("k", "x", 90_000), get("k"), one("lock-token", "k")],
+      { ...lock("vote", "y", 100), db: DATABASES },
+      ...["HSET h y 1", "ZADD z 1 y", "BLPOP list 1", "PEXPIRE k 90000"].map(operationOf),
+      { kind: "lock-list", db: 0, cursor: 0, count: 10, match: null, owner: "x", which: "all" },
+      { kind: "transaction", watched: [], operations: [lock("free", "y", 100)] },
+      script,
+    ];
+
+    fresh.pass(HOLD_MS);
+    for (const attempt of attempts) {
+      assert.is(HELD.exec(textOf(fresh.apply(attempt)))?.[1], "1", attempt.kind);
+    }
+    const inTransaction = fresh.apply({ kind: "transaction", watched: [], operations: [script] });
+    const readOnly = evaluation({ steps: [get("k")], end: "done" }, { readOnly: true });
+
+    assert.match(textOf(inTransaction), /^EXECABORT.*unavailable for another/);
+    assert.match(textOf(fresh.read(readOnly)), HELD);
+    assert.is(fresh.machine.inspect.counts(0).keys, 1);
+    assert.is(fresh.pass(1).read(get("k")), "x");
+    assert.equal(fresh.apply(lock("free", "y", 100)), OK);
+  });
+
+  test("[R1] the hold survives a checkpoint, and its end is a deadline that the leader logs", () => {
+    const fresh = restored();
+    const disk = new Disk();
+    disk.write(fresh.machine);
+    const machine = disk.restore(fresh.options);
+
+    assert.is(machine.digest(), fresh.machine.digest());
+    assert.match(textOf(machine.read(get("k"), fresh)), HELD);
+    assert.is(machine.inspect.nextDeadlineMs(), fresh.nowMs + HOLD_MS);
+    assert.is(fresh.after(HOLD_MS + 1).machine.inspect.recovery.isActive, false);
+  });
+
+  test("[R1] [R2] the hold and the floor travel with moved slots", () => {
+    const fresh = restored();
+    const added = new Group(1, { commands: programCommands });
+
+    fresh.pass(1_000).move(added);
+
+    assert.match(textOf(added.pass(HOLD_MS - 1_000).acquire("free", "y")), HELD);
+    const token = tokenOf(added.pass(1_002).acquire("free", "y"));
+    assert.ok(token > added.token("k") && token < 2n ** 53n);
+  });
+
+  test("[R2] a restored owner that repeats its request gets a token above all old ones", () => {
+    const old = single();
+    old.acquire("k", "x", LONG);
+    const copy = copyOf(old);
+    old.release("k", "x");
+    const latest = tokenOf(old.acquire("k", "y"));
+    const ticket = old.acquire("k", "z", { ...WAIT, async: true }) as number;
+    const fresh = single();
+
+    restore(copy, [fresh]);
+    fresh.after(HOLD_MS + 1);
+
+    assert.ok(tokenOf(fresh.acquire("k", "x")) > latest);
+    assert.ok((fresh.acquire("k", "w", { ...WAIT, async: true }) as number) > ticket);
+    assert.ok(fresh.machine.inspect.lockVersion > old.machine.inspect.lockVersion);
+  });
+
+  test("[R2] tokens increase through a restore of a restored cluster, and a later restore of the first copy", () => {
+    const old = single();
+    old.acquire("k", "x");
+    const copy = copyOf(old);
+    const grantAfter = (from: ClusterCopy, ageMs: number, fresh = single()): [Group, bigint] => {
+      restore(from, [fresh], { ageMs });
+      return [fresh, tokenOf(fresh.after(HOLD_MS + 1).acquire("k", "y"))];
+    };
+
+    const [first, one] = grantAfter(copy, 1_000);
+    const [, two] = grantAfter(copyOf(first), 1_000);
+    const [, three] = grantAfter(copy, 1_000 + HOLD_MS + 1_000);
+
+    assert.ok(one < two && two < three, `${one} ${two} ${three}`);
+  });
+
+  test("keys, holders and options reach the groups of a larger cluster; state of connections does not", () => {
+    const old = single();
+    old.apply(set("endless", "x"), increment("count", 7), lock("short", "x", HOLD_MS));
+    old.apply(...["HSET h x 1", "PEXPIRE h 60000", "RPUSH list a b"].map(operationOf));
+    old.apply(
+      { ...lock("vote", "x", 60_000), db: DATABASES },
+      withOptions("idle", { maxTtlMs: 9 }),
+    );
+    for (const _ of [1, 2]) old.acquire("nested", "x", { ...LONG, reentrant: true });
+    old.acquire("nested", "waiter", WAIT);
+    for (const owner of ["a", "b"]) old.acquire("pool", owner, { ...LONG, ...permits(2, 5) });
+    old.acquire("read", "a", { ...LONG, ...SHARED });
+    old.acquire("read", "bound", { ...SHARED, ttlMs: 0, bind: true });
+    old.acquire("bound", "x", { ttlMs: 0, bind: true });
+    const groups = cluster(3);
+    const at = (key: string): Group => ownerOf(groups, key);
+    const copy = copyOf(old);
+
+    assert.equal(restore(copy, groups), { kind: "restored", keys: 7 });
+    for (const group of groups) group.after(HOLD_MS + 1);
+
+    const floor = BigInt(floorToken(floorOf(copy, 1_000)));
+    const who = ["endless", "h", "nested", "pool", "read", "short", "bound"].map((key) =>
+      at(key).who(key).replace(" < ", ""),
+    );
+    assert.equal(who, ["x", "x", "x", "a+b", "a", "", ""]);
+    for (const key of ["endless", "h", "nested"]) assert.ok(at(key).token(key) > floor, key);
+    assert.is(at("count").read(get("count")), "7");
+    assert.is(at("count").read(one("lock-token", "count")), null);
+    assert.equal(at("list").read(operationOf("LRANGE list 0 -1")), ["a", "b"]);
+    assert.is(at("vote").read(get("vote", DATABASES)), null);
+    assert.is(at("pool").acquire("pool", "c", permits(2, 5)), null);
+    assert.match(textOf(at("idle").acquire("idle", "c")), /MAXTTL/i);
+    at("nested").release("nested", "x");
+    const [holder = null] = at("nested").info("nested", "holders") as readonly Reply[];
+    assert.is(field(holder, "owner"), "x");
+    for (const group of groups) {
+      const disk = new Disk();
+      disk.write(group.machine);
+      assert.is(disk.restore(group.options).digest(), group.machine.digest());
+    }
+  });
+
+  test("tenants and scripts reach every group, and a user of the new cluster is not overwritten", () => {
+    const db = FIRST_TENANT_DATABASE;
+    const user = (name: string, state: string): LoadedRecord => ({
+      ...{ type: "user", name, fields: ["state", state] },
+    });
+    const old = single();
+    const floor = { tokenCounter: 0, nextRow: 0, lockVersion: 0 };
+    old.apply({ kind: "recovery-step", id: "setup", step: { name: "begin", floor } });
+    old.apply(
+      step("setup", [
+        { type: "tenant", name: "shop", fields: ["database", String(db), "id", "1", "locks", "1"] },
+        ...["a", "b"].map((key) => ({ type: "data", db, key, value: "1", ttlMs: 0 }) as const),
+        ...["default", "app", "admin"].map((name) => user(name, "off")),
+        { type: "script", owner: 0, body: "{}" },
+      ]),
+    );
+    const groups = cluster(2);
+    const [first] = groups as [Group];
+    const args = ["acl", "setuser", "admin", "on"];
+    first.apply({ kind: "command", db: 0, args, keys: [], write: true });
+
+    assert.equal(restore(copyOf(old), groups), { kind: "restored", keys: 2 });
+
+    const states = ["default", "app", "admin"].map((name) => first.machine.inspect.user(name));
+    assert.equal(
+      states.map((record) => record?.get("state")),
+      ["off", "off", "on"],
+    );
+    for (const { machine } of groups) {
+      assert.is(machine.inspect.tenant("shop")?.get("groups"), "2");
+      assert.ok(machine.inspect.hasScript(sha1Hex("{}")));
+    }
+  });
+
+  test("a restore that is interrupted at any step keeps group 0 closed, and the next run completes it", () => {
+    const old = single();
+    const keys = ["a", "b", "c", "d"];
+    for (const key of keys) old.acquire(key, "x", LONG);
+    const copy = copyOf(old);
+    for (let limit = 1; ; limit += 1) {
+      const groups = cluster(2);
+      let writes = 0;
+      const deliver = (apply: () => Reply): Reply =>
+        (writes += 1) > limit ? errorReply("ERR stopped") : apply();
+      if (restore(copy, groups, { deliver }).kind === "restored") {
+        assert.is(limit, 6);
+        return;
+      }
+      const [first] = groups as [Group];
+      assert.is(first.after(60_000).machine.inspect.recovery.restoreStage, "loading");
+      assert.is(first.leave(new Group(2)), null);
+
+      assert.is(restore(copy, groups, { holdMs: 2 * HOLD_MS }).kind, "restored");
+
+      for (const group of groups) group.after(2 * HOLD_MS);
+      for (const key of keys) assert.match(textOf(ownerOf(groups, key).read(get(key))), HELD);
+      const second = present(groups[1], "there are two groups");
+      assert.ok(second.machine.inspect.counts(0).keys > 0);
+    }
+  });
+
+  test("steps whose outcome is unknown are repeated without effect", () => {
+    const old = single();
+    old.acquire("pool", "a", { ...LONG, ...permits(2, 5) });
+    const fresh = single();
+    let writes = 0;
+    const deliver = (apply: () => Reply): Reply => {
+      const reply = apply();
+      return (writes += 1) % 2 === 1 ? errorReply("UNKNOWN no reply") : reply;
+    };
+
+    assert.is(restore(copyOf(old), [fresh], { deliver }).kind, "restored");
+
+    assert.is(fresh.after(HOLD_MS + 1).who("pool"), "a < ");
+    tokenOf(fresh.acquire("pool", "b", permits(3, 5)));
+  });
+
+  test("a cluster with data, with the same copy or with part of another one is not changed", () => {
+    const [old, other] = [single(), single()];
+    old.acquire("k", "x", LONG);
+    const [copy, otherCopy] = [copyOf(old), copyOf(other)];
+    const used = cluster(2);
+    ownerOf(used, "a").apply(set("a", "mine"));
+    const [done, partial] = [single(), single()];
+    restore(copy, [done]);
+    let writes = 0;
+    restore(otherCopy, [partial], {
+      deliver: (apply) => ((writes += 1) > 1 ? errorReply("ERR stopped") : apply()),
+    });
+    const digests = (): string[] => [...used, done, partial].map(({ machine }) => machine.digest());
+    const before = digests();
+
+    assert.match(reasonOf(restore(copy, used)), /has data/);
+    assert.match(reasonOf(restore(copy, [done])), /already-restored/);
+    assert.match(reasonOf(restore(copy, [partial])), /different backup/);
+
+    assert.equal(digests(), before);
+  });
+
+  test("a copy that exceeds the memory limit, and an invalid record, are rejected", () => {
+    const old = single();
+    for (let index = 0; index < 100; index += 1) old.apply(set(`k${index}`, "v".repeat(1_000)));
+    const [small] = cluster(1, { stateBytesMax: 50_000 }) as [Group];
+
+    assert.match(reasonOf(restore(copyOf(old), [small])), /^OOM/);
+    assert.ok(small.machine.inspect.stateBytes <= 50_000);
+
+    const id = small.machine.inspect.recovery.loading?.id ?? "";
+    const invalid: LoadedRecord[] = [
+      { type: "collection", db: 0, key: "h", content: "hash", texts: ["odd"], ttlMs: 0 },
+      { type: "holders", db: 0, key: "s", mode: "permits", limit: 0, holders: [] },
+      { type: "lock", db: DATABASES, key: "vote", value: "x", ttlMs: 5, client: "" },
+      { type: "tenant", name: "t", fields: ["database", "0"] },
+      { type: "user", name: "u", fields: [] },
+    ];
+    for (const record of invalid) assert.match(textOf(small.apply(step(id, [record]))), /invalid/);
+  });
+
+  test("[R2] the operator must give the token if the clock or the range cannot supply it", () => {
+    const groups = [{ tokenCounter: 205, nextRow: 1, lockVersion: 1 }];
+    const counter = (ageMs: number | null, above: bigint | null): string => {
+      const floor = floorFor(groups, ageMs, above);
+      return typeof floor === "string" ? floor : String(floor.tokenCounter);
+    };
+    const top = 31n << 48n;
+
+    assert.is(counter(2_000, null), String(205 + 2 * 2 ** 23));
+    assert.is(counter(2_000, 300n), counter(2_000, null));
+    assert.is(counter(1, top + 2n ** 40n), String(2 ** 40));
+    assert.match(counter(-1_500, null), /clock is 2 s behind.*--tokens-above/);
+    assert.is(counter(-1_500, 300n), "300");
+    assert.match(counter(null, null), /unknown.*--tokens-above/);
+    assert.match(counter(200 * 86_400_000, null), /too old.*--tokens-above/);
+    assert.is(counter(200 * 86_400_000, 300n), "300");
+    assert.match(counter(0, 2n ** 53n), /below 2\^53/);
+  });
+
+  test("[R1] the hold is automatic only if every client's lease is limited", () => {
+    const record = (fields: Record<string, string>): ReadonlyMap<string, string> =>
+      new Map(Object.entries(fields));
+    const tenants = new Map([["shop", record({ lease: "30000" })]]);
+    const users = new Map([
+      ["default", record({ state: "off", access: "~* +@all" })],
+      ["admin", record({ state: "on", access: "%R~* +@admin" })],
+      ["app", record({ state: "on", access: "~* +@all", tenant: "34 shop" })],
+    ]);
+    const limited = { tenants, users, longestLeaseMs: 9_000 };
+    const hold = (changes: Partial<typeof limited>): string =>
+      String(holdFor({ ...limited, ...changes }, null));
+
+    assert.is(hold({}), "30000");
+    assert.is(holdFor(limited, 7), 7);
+    assert.match(hold({ users: new Map() }), /user default may take locks.*--hold 30s/);
+    assert.match(hold({ tenants: new Map([["t", record({})]]) }), /t has no LEASE.*--hold 9s/);
+    assert.match(hold({ tenants: new Map(), longestLeaseMs: 0 }), /no lease to go by/);
+  });
+});
