@@ -183,7 +183,7 @@ function planDelete([, , name = ""]: readonly string[]): Plan {
   );
 }
 
-function limitsReply(name: string, record: TenantRecord): MapReply {
+export function limitsReply(name: string, record: TenantRecord): MapReply {
   const limits = LIMITS.map((limit) => [limit, Number(record.get(limit) ?? 0)] as const);
   const entries: (readonly [Reply, Reply])[] = [["name", name], ...limits];
   const [waitMs, pattern] = [record.get("nxwait"), record.get("nxwaitkeys")];
@@ -206,7 +206,7 @@ export function usageByLimit(
   ];
 }
 
-function usageReply(name: string, record: TenantRecord, server: ServerPort): MapReply {
+export function usageReply(name: string, record: TenantRecord, server: ServerPort): MapReply {
   return { kind: "map", entries: [["name", name], ...usageByLimit(record, server)] };
 }
 

@@ -23,6 +23,11 @@ export function storedText(bytes: string): string {
     const digest = createHash("sha256").update(bytes, "latin1").digest("hex");
     return `${storedText(bytes.slice(0, STORED_BYTES_MAX))}\\#${digest}`;
   }
+  return escapedText(bytes);
+}
+
+/** Like {@link storedText}, but never shortens. */
+export function escapedText(bytes: string): string {
   return PLAIN.test(bytes) ? bytes : bytes.replace(SPECIAL, convert);
 }
 

@@ -132,35 +132,37 @@ const ticketState = object(
   { ...place, token: text, holds: number },
 );
 
+const usage = { name: text, rate: number, locks: number, waiters: number, bytes: number };
+const limits = object({ ...usage, lease: number });
+
 export const tenants = ofCommand({
   200: said(
     "All tenants; 0 means no limit",
-    object({
-      tenants: list(
-        object({
-          name: text,
-          rate: number,
-          locks: number,
-          waiters: number,
-          lease: number,
-          bytes: number,
-        }),
-      ),
-    }),
+    object({ tenants: list(limits) }, { usage: list(object(usage)) }),
+  ),
+});
+
+export const me = ofCommand({
+  200: said(
+    "A tenant's user who may run INFO also receives the tenant's limits and usage",
+    object({ user: text, tenant: orNull(text) }, { limits, usage: object(usage) }),
   ),
 });
 
 export const tenantUsage = ofCommand({
   200: said(
     "The usage as known to this node; `rate` is in requests per second across all nodes",
-    object({ name: text, rate: number, locks: number, waiters: number, bytes: number }),
+    object(usage),
   ),
 });
 
 export const locks = ofCommand({
   200: said(
     "One page of locks; the cursor is 0 on the last page",
-    object({ cursor: text, locks: list(object({ ...lock, db: number })) }),
+    object(
+      { cursor: text, locks: list(object({ ...lock, db: number })) },
+      { examined: { ...number, description: "With `scan`, about how many keys were examined" } },
+    ),
   ),
 });
 
@@ -266,6 +268,53 @@ export const cluster = ofCommand({
   ),
 });
 
+export const layout = ofCommand({
+  200: said(
+    "The replies of PAXOS.GROUPS, PAXOS.MOVES and PAXOS.BALANCE; `balancer` is null without placement",
+    object({
+      groups: list(
+        object(
+          {
+            group: number,
+            state: text,
+            slots: number,
+            ranges: list(list(number)),
+            tenantSlots: list(object({ tenant: text, slots: number })),
+          },
+          { hosts: list(number) },
+        ),
+      ),
+      moves: list(
+        object({
+          id: number,
+          subject: text,
+          from: list(number),
+          to: orNull(number),
+          state: text,
+          slots: number,
+          arrived: number,
+          elapsedMs: number,
+          longestPauseMs: number,
+          reason: text,
+        }),
+      ),
+      balancer: orNull(
+        object({
+          enabled: number,
+          state: text,
+          detail: text,
+          warnings: list(text),
+          desiredNodes: orNull(number),
+          nodes: list(
+            object({ node: number, draining: number, requestsPerSecond: number, bytes: number }),
+          ),
+          actions: list(object({ ageMs: number, action: text, reason: text, move: number })),
+        }),
+      ),
+    }),
+  ),
+});
+
 export const hottest = ofCommand({
   200: said(
     "The most frequently granted lock comes first",
@@ -284,6 +333,24 @@ export const activity = ofCommand({
       keys: number,
       waiters: number,
       connections: number,
+      groups: list(object({ group: number, keys: number, leaderless: flag })),
+      stateBytes: number,
+      stateBytesMax: number,
+      history: object({
+        isOn: flag,
+        problem: text,
+        bytes: number,
+        sinks: list(
+          object({
+            name: text,
+            pending: number,
+            lagMs: { type: "number" },
+            dropped: number,
+            exported: number,
+            error: orNull({ ...text, description: "Empty if the sink works" }),
+          }),
+        ),
+      }),
     }),
   ),
 });

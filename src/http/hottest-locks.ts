@@ -1,8 +1,9 @@
 /** Finds the most frequently acquired locks. Grants are counted only while a request for this list is running. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { isTenantDatabase, listingDatabase, shownDatabase } from "../machine/namespace.ts";
-import { textOf, type Json } from "./json.ts";
+import type { Json } from "./json.ts";
 import type { MetricsSource } from "./metrics.ts";
+import type { Notation } from "./notation.ts";
 
 const COUNTED_MS = 1_000;
 const SHOWN = 5;
@@ -11,6 +12,7 @@ const SHOWN = 5;
 export async function hottestLocks(
   source: Pick<MetricsSource, "events">,
   db: number | null,
+  { text }: Notation,
 ): Promise<Json> {
   const counts = new Map<string, { db: number; key: string; grants: number }>();
   const stop = source.events.subscribe({ kinds: ["acquired"] }, (events) => {
@@ -29,6 +31,6 @@ export async function hottestLocks(
     .sort((one, other) => other.grants - one.grants)
     .slice(0, SHOWN);
   return {
-    locks: hottest.map((lock) => ({ key: textOf(lock.key), grants: lock.grants, db: lock.db })),
+    locks: hottest.map((lock) => ({ key: text(lock.key), grants: lock.grants, db: lock.db })),
   };
 }

@@ -20,12 +20,14 @@ import { dashboard } from "./dashboard-files.ts";
 import { historyRoutes } from "./history-routes.ts";
 import { HttpConnections } from "./http-connections.ts";
 import { parseBodies, unsupportedMediaType } from "./json-body.ts";
+import { layoutRoute } from "./layout-route.ts";
 import { lockRoutes } from "./lock-routes.ts";
 import { Metrics } from "./metrics.ts";
 import { nodeRoutes } from "./node-routes.ts";
 import { foreignUserProblem, logIn, permissionProblem } from "./login.ts";
 import { ProblemError, sendProblem, type Problem } from "./problem.ts";
 import { traceRequests } from "./request-traces.ts";
+import { userRoute } from "./user-route.ts";
 import { convertFields, VALIDATION_OPTIONS } from "./validation.ts";
 
 /** Time allowed for the headers and body of a request to arrive. */
@@ -55,7 +57,8 @@ const PROTECTED_MODE: Problem = {
 const NEEDS_INFO: ReadonlySet<string> = new Set(["/metrics", "/v1/activity"]);
 
 /** The routes that tenants may use. The others show data of the whole cluster. */
-const FOR_TENANTS = /^\/(v1\/(locks|tickets|history)(\/|$)|openapi\.json$)/;
+const FOR_TENANTS =
+  /^\/(v1\/(locks|tickets|history|me)(\/|$)|(openapi\.json|dashboard\.(css|js))?$)/;
 
 /** For the OpenAPI document. */
 const LOGINS = {
@@ -203,10 +206,10 @@ export class HttpServer {
     // The OpenAPI document lists only routes that are registered after the plugin.
     await routes.register(async (inner) => {
       lockRoutes(inner, () => this.#serving, this.#connections);
-      historyRoutes(
-        inner,
-        answering(() => this.#serving, this.#connections),
-      );
+      const answer = answering(() => this.#serving, this.#connections);
+      historyRoutes(inner, answer);
+      layoutRoute(inner, answer);
+      userRoute(inner, () => this.#serving);
       nodeRoutes(inner, () => this.#serving);
     });
     dashboard(routes);

@@ -17,13 +17,16 @@ export function textOf(bytes: string): string {
   return isUtf8(buffer) ? buffer.toString("utf8") : bytes;
 }
 
-export function toJson(reply: ClientReply): Json {
+export function toJson(reply: ClientReply, decode = textOf): Json {
   if (reply === null || typeof reply === "number") return reply;
-  if (typeof reply === "string") return textOf(reply);
-  if (!("kind" in reply)) return reply.map(toJson);
+  if (typeof reply === "string") return decode(reply);
+  if (!("kind" in reply)) return reply.map((item) => toJson(item, decode));
   if (reply.kind === "error") return reply.text;
   return Object.fromEntries(
-    reply.entries.map(([name, value]) => [camelCase(String(name)), toJson(value as ClientReply)]),
+    reply.entries.map(([name, value]) => [
+      camelCase(String(name)),
+      toJson(value as ClientReply, decode),
+    ]),
   );
 }
 

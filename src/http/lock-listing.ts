@@ -1,16 +1,26 @@
 /** Lists the locks of several databases for `GET /v1/locks`. LOCK.LIST itself covers only the selected database. */
-import { DATABASES, LOCK_LIST_COUNT_DEFAULT, LOCK_OWNER_BYTES_MAX } from "../base/limits.ts";
+import {
+  DATABASES,
+  GROUPS_MAX,
+  LOCK_LIST_COUNT_DEFAULT,
+  LOCK_LIST_LOOKED_MAX,
+  LOCK_OWNER_BYTES_MAX,
+} from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import type { ClientReply } from "../resp/reply-parser.ts";
 import type { Call } from "./command-client.ts";
 import { toJson, type Json } from "./json.ts";
 import { fieldOf, given, listOf } from "./lock-commands.ts";
+import { notationOf, type Notation } from "./notation.ts";
 import { ProblemError } from "./problem.ts";
 import type { ListQuery } from "./schemas.ts";
 
 /** The locks that one LOCK.LIST examines. Each may have an owner of 1 MB, and other clients wait for the reply. */
-const STEP = "50";
+const STEP = 50;
+
+/** A full page ends early at this size, because a key may have 64 KB and a lock thousands of holders. */
+const PAGE_CHARACTERS = 2_000_000;
 
 /** The cursor of a database other than 0: its number, and the cursor of LOCK.LIST. */
 const DATABASE_CURSOR = /^(\d{1,2}):(.*)$/s;
@@ -24,9 +34,15 @@ export function databasesInUse(server: ServerPort): number[] {
   return [...used].sort((a, b) => a - b);
 }
 
+interface Page {
+  readonly cursor: string;
+  readonly locks: readonly ClientReply[];
+}
+
 export class LockListing {
   readonly #call: Call;
   readonly #query: ListQuery;
+  readonly #notation: Notation;
   readonly #databases: readonly number[];
   #selected: number;
 
@@ -34,13 +50,49 @@ export class LockListing {
   constructor(call: Call, query: ListQuery, databases: readonly number[]) {
     this.#call = call;
     this.#query = query;
+    this.#notation = notationOf(query);
     this.#databases = databases;
     this.#selected = databases[0] ?? 0;
   }
 
   /** Returns one page. It continues into the next database if the current one has ended without any lock. */
   async page(): Promise<Json> {
-    const { cursor: start = "0", state = "all", count } = this.#query;
+    const { cursor, locks, db } = await this.#pageAt(this.#query.cursor ?? "0", this.#query.count);
+    return { cursor, locks: locks.map((lock) => this.#json(db, lock)) };
+  }
+
+  /** Joins pages until it has `count` locks or has examined about `keysMax` keys, so the cost of a request is limited. */
+  async fullPage(keysMax: number): Promise<Json> {
+    const { count = LOCK_LIST_COUNT_DEFAULT } = this.#query;
+    let { cursor = "0" } = this.#query;
+    // After slots have moved, consecutive pages overlap.
+    const locks = new Map<string, Json>();
+    let [examined, characters, step] = [0, 0, STEP];
+    do {
+      const wanted = Math.min(step, keysMax - examined);
+      const page = await this.#pageAt(cursor, wanted);
+      for (const lock of page.locks) {
+        const json = this.#json(page.db, withShortOwners(lock));
+        characters += JSON.stringify(json).length;
+        locks.set(`${page.db} ${String(fieldOf(lock, "key"))}`, json);
+      }
+      ({ cursor } = page);
+      // The last page of a group is usually short. Its cursor is the number of the next group.
+      const isShort = Number(cursor.split(":").at(-1)) < GROUPS_MAX;
+      examined += isShort ? page.locks.length : wanted;
+      // Where few keys match, the replies are small.
+      step = page.locks.length === 0 ? LOCK_LIST_LOOKED_MAX : STEP;
+    } while (
+      cursor !== "0" &&
+      locks.size < count &&
+      examined < keysMax &&
+      characters < PAGE_CHARACTERS
+    );
+    return { cursor, locks: [...locks.values()], examined };
+  }
+
+  async #pageAt(start: string, count: number | undefined): Promise<Page & { readonly db: number }> {
+    const { state = "all" } = this.#query;
     const [, first = "0", inFirst = start] = DATABASE_CURSOR.exec(start) ?? [];
     const left = this.#databases.filter((db) => db >= Number(first));
     for (const [index, db] of left.entries()) {
@@ -52,10 +104,11 @@ export class LockListing {
       const following = next === undefined ? "0" : `${next}:0`;
       return {
         cursor: cursor === "0" ? following : db === 0 ? cursor : `${db}:${cursor}`,
-        locks: locks.map((lock) => lockJson(db, lock)),
+        locks,
+        db,
       };
     }
-    return { cursor: "0", locks: [] };
+    return { cursor: "0", locks: [], db: 0 };
   }
 
   /**
@@ -87,7 +140,7 @@ export class LockListing {
       }
       keepLongest();
     }
-    const locks = [...found.values()].map(({ db, lock }) => lockJson(db, withShortOwners(lock)));
+    const locks = [...found.values()].map(({ db, lock }) => this.#json(db, withShortOwners(lock)));
     return { cursor: "0", locks };
   }
 
@@ -104,25 +157,23 @@ export class LockListing {
     return true;
   }
 
-  async #step(
-    from: string,
-    state: string,
-    count: string | number | undefined,
-  ): Promise<{ readonly cursor: string; readonly locks: readonly ClientReply[] }> {
+  async #step(from: string, state: string, count: number | undefined): Promise<Page> {
+    const { match, owner } = this.#query;
+    const { bytes } = this.#notation;
     const args = [
       ...given("CURSOR", from),
-      ...given("MATCH", this.#query.match),
-      ...given("OWNER", this.#query.owner),
+      ...(match === undefined ? [] : ["MATCH", bytes(match)]),
+      ...(owner === undefined ? [] : ["OWNER", bytes(owner)]),
       ...(state === "all" ? [] : [state]),
       ...given("COUNT", count),
     ];
     const [cursor = "0", locks = []] = listOf(await this.#call("LOCK.LIST", ...args));
     return { cursor: String(cursor), locks: listOf(locks) };
   }
-}
 
-function lockJson(db: number, lock: ClientReply): Json {
-  return { ...(toJson(lock) as object), db };
+  #json(db: number, lock: ClientReply): Json {
+    return { ...(toJson(lock, this.#notation.text) as object), db };
+  }
 }
 
 /** SET accepts any value as an owner. One that exceeds the limit of LOCK.ACQUIRE is cut after a whole character. */

@@ -9,6 +9,7 @@ import type { HttpConnections } from "./http-connections.ts";
 import { toJson, type Json } from "./json.ts";
 import { fieldOf, given, listOf } from "./lock-commands.ts";
 import { databasesInUse, LockListing } from "./lock-listing.ts";
+import { notationOf } from "./notation.ts";
 import type { Problem } from "./problem.ts";
 import * as schemas from "./schemas.ts";
 
@@ -52,8 +53,15 @@ export function lockRoutes(
 ): void {
   const answer = answering(serving, connections);
 
-  routes.get("/v1/tenants", { schema: schemas.tenants }, async (request, reply) =>
-    answer(request, reply, async (call) => ({ tenants: toJson(await call("TENANT", "LIST")) })),
+  routes.get<{ Querystring: { usage?: boolean } }>(
+    "/v1/tenants",
+    { schema: schemas.tenants },
+    async (request, reply) =>
+      answer(request, reply, async (call) => {
+        const tenants = toJson(await call("TENANT", "LIST"));
+        if (request.query.usage !== true) return { tenants };
+        return { tenants, usage: toJson(await call("TENANT", "USAGE")) };
+      }),
   );
 
   routes.get<{ Params: { tenant: string } }>(
@@ -77,7 +85,8 @@ export function lockRoutes(
         const isOne = query.db !== undefined || isTenantDatabase(db);
         const databases = isOne ? [query.db ?? 0] : databasesInUse(node.server);
         const listing = new LockListing(call, query, databases);
-        return query.sort === "waiters" ? listing.longestQueues() : listing.page();
+        if (query.sort === "waiters") return listing.longestQueues();
+        return query.scan === undefined ? listing.page() : listing.fullPage(query.scan);
       }),
   );
 
@@ -89,19 +98,20 @@ export function lockRoutes(
         // Refused for a user who may not see every lock.
         await call("LOCK.LIST", "QUEUED", "COUNT", "1");
         const isOne = request.query.db !== undefined || isTenantDatabase(db);
-        return hottestLocks(node, isOne ? db : null);
+        return hottestLocks(node, isOne ? db : null, notationOf(request.query));
       }),
   );
 
   routes.get<Key>("/v1/locks/:key", { schema: schemas.look }, async (request, reply) => {
-    const key = toBytes(request.params.key);
+    const { bytes, text } = notationOf(request.query);
+    const key = bytes(request.params.key);
     return answer(request, reply, async (call) => {
       const info = await call("LOCK.INFO", key);
       if (info === null) {
         return { status: 404, code: "FREE", detail: "the lock has no holders or waiters" };
       }
       const queue = await call("LOCK.QUEUE", key);
-      return { key: request.params.key, ...(toJson(info) as object), queue: toJson(queue) };
+      return { key: text(key), ...(toJson(info, text) as object), queue: toJson(queue, text) };
     });
   });
 
@@ -170,7 +180,7 @@ export function lockRoutes(
       { schema: schemas.intervene(verb) },
       async (request, reply) => {
         const { reason } = request.body;
-        const key = toBytes(request.params.key);
+        const key = notationOf(request.query).bytes(request.params.key);
         return answer(request, reply, async (call) => {
           const holders = await call(`LOCK.${verb}`, key, ...given("REASON", reason));
           return { holders: toJson(holders) };

@@ -56,6 +56,7 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
       const { server } = node;
       const { commandsProcessed, errorReplies } = server.statistics();
       const groups = server.groupStatistics();
+      const { state, stateMax } = server.memory();
       return {
         node: server.nodeId,
         commands: commandsProcessed,
@@ -64,6 +65,14 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
         keys: totalKeys(groups),
         waiters: server.locks.statistics().waiters,
         connections: [...server.sessions()].length,
+        groups: groups.map((one) => ({
+          group: one.group,
+          keys: totalKeys([one]),
+          leaderless: one.leaderless,
+        })),
+        stateBytes: state,
+        stateBytesMax: stateMax,
+        history: server.history(),
       };
     },
   );

@@ -18,8 +18,12 @@ export interface ListQuery {
   readonly count?: number;
   readonly cursor?: string;
   readonly sort?: "waiters";
+  readonly scan?: number;
   readonly db?: number;
 }
+
+/** The most keys that one request for a full page examines. That takes a few tenths of a second, in short steps. */
+const SCAN_MAX = 100_000;
 
 const text = { type: "string" } as const;
 const lease = {
@@ -65,6 +69,12 @@ const inTenant = {
 } as const;
 const { tenant, db } = inTenant.properties;
 const anyDb = { ...db, description: "Only this database; by default, all databases" } as const;
+const escaped = {
+  type: "boolean",
+  description:
+    "Keys and owners in the request and the response are written as in the lock history, with `\\xNN` for a byte",
+} as const;
+const anyKey = { type: "object", properties: { tenant, db, escaped } } as const;
 const ticketParams = {
   type: "object",
   properties: { ticket: text },
@@ -73,6 +83,12 @@ const ticketParams = {
 
 export const tenants = {
   summary: "List tenants and their limits",
+  querystring: {
+    type: "object",
+    properties: {
+      usage: { type: "boolean", description: "Also returns the usage of every tenant" },
+    },
+  },
   response: answers.tenants,
 } as const;
 
@@ -84,7 +100,7 @@ export const tenantUsage = {
 
 export const hottest = {
   summary: "List the most frequently granted locks, sampled for one second",
-  querystring: { type: "object", properties: { tenant, db: anyDb } },
+  querystring: { type: "object", properties: { tenant, db: anyDb, escaped } },
   response: answers.hottest,
 } as const;
 
@@ -101,6 +117,14 @@ export const list = {
       cursor: { ...text, description: "The cursor from the previous page" },
       tenant,
       db: anyDb,
+      escaped,
+      scan: {
+        type: "integer",
+        minimum: 1,
+        maximum: SCAN_MAX,
+        description:
+          "Fills the page: continues until it has at least `count` locks, or has examined about this many keys. Not used with `sort`.",
+      },
       sort: {
         ...text,
         enum: ["waiters"],
@@ -115,7 +139,7 @@ export const list = {
 export const look = {
   summary: "Get a lock's holders and waiters",
   params: keyParams,
-  querystring: inTenant,
+  querystring: anyKey,
   response: answers.oneLock,
 } as const;
 
@@ -187,7 +211,7 @@ export const intervene = (verb: "break" | "revoke") =>
         ? "Break a lock: remove its holders immediately"
         : "Revoke a lock: ask its holders to release it",
     params: keyParams,
-    querystring: inTenant,
+    querystring: anyKey,
     body: { type: "object", additionalProperties: false, properties: { reason: text } },
     response: answers.intervened,
   }) as const;

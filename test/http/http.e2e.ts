@@ -156,7 +156,8 @@ suite(
           "/v1/cluster",
           "/v1/activity",
           "/v1/tenants",
-          "/",
+          "/v1/layout",
+          "/nosuch",
         ];
         for (const path of [...closed, "/v1/locks?tenant=bills", "/v1/locks/lock?tenant=bills"]) {
           const answer = await get(port, path, orders);

@@ -138,6 +138,11 @@ suite(
 
         await redis.call("TENANT", "SET", "orders", "RATE", 5);
         await ask(200, "get /v1/tenants");
+        await ask(200, "get /v1/tenants", "", { query: "?usage=true" });
+        await ask(200, "get /v1/locks", "", { query: "?scan=100&escaped=true" });
+        await redis.call("ACL", "SETUSER", "app", "on", ">x", "+info", "tenant=orders");
+        await ask(200, "get /v1/me", "", { headers: { authorization: "Bearer app:x" } });
+        await ask(200, "get /v1/layout");
         await ask(200, "get /v1/tenants/{tenant}", "orders");
         await ask(404, "get /v1/tenants/{tenant}", "nobody");
         await ask(404, "get /v1/locks", "", { query: "?tenant=nobody" });

@@ -1,0 +1,30 @@
+/** The route that tells a client who it is logged in as, and a tenant's user how much of its limits it uses. */
+import type { FastifyInstance } from "fastify";
+import { findUser } from "../commands/acl-user.ts";
+import { infoSpec } from "../commands/info.ts";
+import { limitsReply, usageReply } from "../commands/tenant.ts";
+import * as answers from "./answers.ts";
+import { STARTING, type ServingNode } from "./command-client.ts";
+import { textOf, toJson } from "./json.ts";
+import { userOf } from "./login.ts";
+import { sendProblem } from "./problem.ts";
+
+const schema = { summary: "Get the current user and its tenant", response: answers.me } as const;
+
+/** The route sends no command, so it also works for a tenant that has used up its request rate. */
+export function userRoute(routes: FastifyInstance, serving: () => ServingNode | null): void {
+  routes.get("/v1/me", { schema }, async (request, reply) => {
+    const server = serving()?.server;
+    if (server === undefined) return sendProblem(reply, STARTING);
+    const name = userOf(request);
+    const user = findUser(name, server);
+    const tenant = user?.tenant?.name ?? null;
+    const identity = { user: textOf(name), tenant };
+    const record = server.tenants.records().find(([each]) => each === tenant)?.[1];
+    const maySee =
+      server.usersState(name) === "confirmed" && user?.access.denial(infoSpec, ["info"]) === null;
+    if (tenant === null || record === undefined || !maySee) return identity;
+    const limits = toJson(limitsReply(tenant, record));
+    return { ...identity, limits, usage: toJson(usageReply(tenant, record, server)) };
+  });
+}
