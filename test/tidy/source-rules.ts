@@ -22,11 +22,11 @@ export interface SourceRule {
   readonly passes: readonly SourceFile[];
 }
 
-const inSource = (path: string): boolean => /^src\/.*\.ts$/.test(path);
+const inSource = (path: string): boolean => /^src\/.*\.tsx?$/.test(path);
 /** Files whose text holds planted offences on purpose. */
 const planted = (path: string): boolean => /^test\/tidy\/source(-rules|\.test)\.ts$/.test(path);
 const inTest = (path: string): boolean => /^(test|bench)\/.*\.ts$/.test(path);
-const anywhere = (path: string): boolean => /\.(ts|cts|cjs|js)$/.test(path);
+const anywhere = (path: string): boolean => /\.(tsx?|cts|cjs|js)$/.test(path);
 
 /** Where uvu itself is wrapped. */
 const uvuKernel = ["test/support/suite.ts", "test/support/unit-worker.ts"];

@@ -52,6 +52,24 @@ export class Authority {
     };
   }
 
+  /** Replaces the certificate that {@link sign} made for `node` with one that began 90 days ago and has a day left. */
+  async age(node: string): Promise<void> {
+    const stem = `${this.#name}-${node}`;
+    const inDays = (days: number): string =>
+      new Date(Date.now() + days * 86_400_000).toISOString().replace(/[-:T]|\.\d+/g, "");
+    await writeFile(join(this.#folder, `${stem}.index`), "");
+    await writeFile(
+      join(this.#folder, `${stem}.conf`),
+      `[ca]\ndefault_ca=own\n[own]\ndatabase=${stem}.index\nserial=${stem}.serial\npolicy=any\n[any]\ncommonName=supplied\n`,
+    );
+    await this.#openssl(
+      ...["ca", "-batch", "-notext", "-rand_serial", "-md", "sha256", "-config", `${stem}.conf`],
+      ...["-in", `${stem}.csr`, "-out", `${stem}.pem`, "-outdir", ".", "-extfile", `${stem}.ext`],
+      ...["-cert", `${this.#name}-ca.pem`, "-keyfile", `${this.#name}-ca.key`],
+      ...["-startdate", inDays(-90), "-enddate", inDays(1)],
+    );
+  }
+
   async #openssl(...args: string[]): Promise<void> {
     await run("openssl", args, { cwd: this.#folder });
   }

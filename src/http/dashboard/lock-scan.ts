@@ -1,0 +1,114 @@
+/**
+ * Loads one batch of locks for a list. The server has no sorted index of locks, so a list sorts only its batch. Every
+ * request examines a limited number of keys, however many locks exist.
+ */
+import { ApiError, get, getLock } from "./api.ts";
+import type { Context } from "./context.ts";
+import type { ListedLock, LockPage } from "./model/responses.ts";
+import { escaped, globOf } from "./model/search.ts";
+
+export const BATCH = 500;
+const KEYS_PER_REQUEST = 25_000;
+/** After this many requests, a search asks the user before it continues. */
+const REQUESTS_MAX = 80;
+
+export interface Scan {
+  readonly tenant: string;
+  readonly search: string;
+  readonly owner: string;
+  /** Empty for all databases. */
+  readonly db: string;
+  readonly onlyQueued: boolean;
+  /** Empty for the first batch. */
+  readonly cursor: string;
+  /** The user's own RATE limit, or 0. Listing locks counts against it. */
+  readonly rate: number;
+}
+
+export interface Batch {
+  readonly locks: readonly ListedLock[];
+  /** The lock whose name is exactly the search. It is also in `locks`. */
+  readonly exact: ListedLock | null;
+  /** The start of the next batch, or null after the last. */
+  readonly next: string | null;
+  /** True if the batch has every matching lock that has waiters. */
+  readonly hasAllQueues: boolean;
+  /** True if loading it again every few seconds would be a noticeable load. */
+  readonly isCostly: boolean;
+}
+
+export function ownRate({ me }: Context): number {
+  return me.data?.limits?.rate ?? 0;
+}
+
+/** `progress` receives what has been found so far while a long search continues. */
+export async function scanLocks(
+  scan: Scan,
+  signal: AbortSignal,
+  progress: (locks: readonly ListedLock[], examined: number) => void = () => undefined,
+): Promise<Batch> {
+  const { tenant, search, owner, db, onlyQueued, rate } = scan;
+  const found = new Map<string, ListedLock>();
+  const query = {
+    tenant,
+    db,
+    escaped: true,
+    owner: escaped(owner),
+    match: search && globOf(search),
+  };
+  // Four locks cost a tenant one request, so this leaves most of a second's allowance to its services.
+  const keys = rate === 0 ? KEYS_PER_REQUEST : Math.min(KEYS_PER_REQUEST, Math.max(20, rate));
+  const load = async (state: string, cursor: string, count: number): Promise<LockPage> => {
+    const page = await get<LockPage>(
+      "v1/locks",
+      { ...query, state, cursor, count, scan: keys },
+      signal,
+    );
+    for (const lock of page.locks) found.set(`${lock.db} ${lock.key}`, lock);
+    return page;
+  };
+
+  const isFirst = scan.cursor === "";
+  const exact =
+    isFirst && search !== "" && owner === "" && !onlyQueued ? await exactLock(scan, signal) : null;
+  if (exact !== null) found.set(`${exact.db} ${exact.key}`, exact);
+  let { cursor } = scan;
+  let [examined, requests] = [0, 0];
+  for (;;) {
+    const page = await load(onlyQueued ? "queued" : "all", cursor, BATCH - found.size);
+    ({ cursor } = page);
+    examined += page.examined;
+    requests += 1;
+    // A page that is neither full nor out of keys has reached the server's size limit.
+    const isFull = found.size >= BATCH || page.examined < keys;
+    if (cursor === "0" || isFull || rate > 0 || requests === REQUESTS_MAX) break;
+    progress([...found.values()], examined);
+  }
+  let hasAllQueues = isFirst && cursor === "0";
+  // Few locks have waiters, and the server lists those without examining the others.
+  if (isFirst && cursor !== "0" && !onlyQueued && owner === "") {
+    hasAllQueues = (await load("queued", "", BATCH)).cursor === "0";
+  }
+  const next = cursor === "0" ? null : cursor;
+  return {
+    locks: [...found.values()],
+    exact,
+    next,
+    hasAllQueues,
+    isCostly: rate > 0 || examined > KEYS_PER_REQUEST / 5,
+  };
+}
+
+async function exactLock(
+  { tenant, db, search }: Scan,
+  signal: AbortSignal,
+): Promise<ListedLock | null> {
+  try {
+    const lock = await getLock({ tenant, db: Number(db), key: escaped(search) }, signal);
+    return lock === null ? null : { ...lock, db: Number(db) };
+  } catch (thrown) {
+    // The key may hold other data, or be hidden from this user.
+    if (thrown instanceof ApiError && thrown.status !== 0) return null;
+    throw thrown;
+  }
+}

@@ -1,0 +1,117 @@
+/** Decides what the Overview reports as wrong. The thresholds are those of `docker/alerts.yaml`. */
+import type { HistoryAnswer } from "../../../base/history-query.ts";
+import type { HistoryStatus } from "../../../base/history-sink.ts";
+import type { ClusterView } from "../../../commands/cluster-view.ts";
+import { bytes, clock, count, day, duration, plural, sentence } from "./format.ts";
+import type { Activity, Tenant } from "./responses.ts";
+
+const SEVERITIES = ["critical", "warning", "notice"] as const;
+
+export interface Problem {
+  readonly severity: (typeof SEVERITIES)[number];
+  readonly text: string;
+  readonly advice?: string;
+  /** The view that has the details. */
+  readonly view?: "cluster" | "tenants";
+}
+
+export const RESOURCES = [
+  { name: "locks", title: "Keys and locks", format: count },
+  { name: "waiters", title: "Waiting requests", format: count },
+  { name: "rate", title: "Requests per second", format: count },
+  { name: "bytes", title: "Memory", format: bytes },
+] as const;
+
+const NEAR_LIMIT = 0.8;
+/** Requests are rejected before the usage equals the limit: a write needs room, and a rate is an estimate. */
+const AT_LIMIT = 0.95;
+const HISTORY_LAG_MS = 120_000;
+
+export function severityOf(used: number, limit: number): "critical" | "warning" | null {
+  if (limit === 0 || used <= NEAR_LIMIT * limit) return null;
+  return used >= AT_LIMIT * limit ? "critical" : "warning";
+}
+
+/** The most severe problems come first. */
+export function ranked(problems: readonly Problem[]): Problem[] {
+  return SEVERITIES.flatMap((severity) => problems.filter((one) => one.severity === severity));
+}
+
+export function clusterProblems(cluster: ClusterView): Problem[] {
+  const each = (severity: Problem["severity"], texts: readonly string[]): Problem[] =>
+    texts.map((text) => ({ severity, text: sentence(text), view: "cluster" }));
+  return [
+    ...each("critical", cluster.problems),
+    ...each("warning", cluster.warnings),
+    ...each("notice", cluster.changes),
+    ...each("notice", cluster.mixed ? ["the nodes run different versions"] : []),
+  ];
+}
+
+export function tenantProblems({ limits, usage }: Tenant): Problem[] {
+  return RESOURCES.flatMap(({ name, format }): Problem[] => {
+    const severity = severityOf(usage[name], limits[name]);
+    if (severity === null) return [];
+    const [how, limit] = [severity === "critical" ? "at" : "near", name.toUpperCase()];
+    const text = `Tenant ${limits.name} is ${how} its ${limit} limit: ${format(usage[name])} of ${format(limits[name])}`;
+    const advice = `Requests over the limit fail with QUOTA. An administrator can raise it with TENANT SET.`;
+    return [{ severity, text, advice, view: "tenants" }];
+  });
+}
+
+export function nodeProblems({
+  node,
+  stateBytes,
+  stateBytesMax,
+  history,
+}: Pick<Activity, "node" | "stateBytes" | "stateBytesMax" | "history">): Problem[] {
+  const severity = severityOf(stateBytes, stateBytesMax);
+  const text = `Keys use ${bytes(stateBytes)} of the ${bytes(stateBytesMax)} memory limit on node ${node}`;
+  const advice =
+    "At the limit, new locks fail with OOM. Look for keys without a lease, or add memory.";
+  return [...(severity === null ? [] : [{ severity, text, advice }]), ...sinkProblems(history)];
+}
+
+function sinkProblems({ problem, sinks }: HistoryStatus): Problem[] {
+  const problems: Problem[] =
+    problem === "" ? [] : [{ severity: "warning", text: `History: ${problem}` }];
+  for (const { name, error, pending, lagMs, dropped } of sinks) {
+    const advice = `Locks are not affected. ${plural(pending, "event")} buffered; the oldest are lost when the buffer is full.`;
+    if (error !== null && error !== "") {
+      problems.push({
+        severity: "warning",
+        text: `History sink ${name} is failing: ${error}`,
+        advice,
+      });
+    } else if (lagMs > HISTORY_LAG_MS) {
+      problems.push({
+        severity: "warning",
+        text: `History sink ${name} is ${duration(lagMs)} behind`,
+        advice,
+      });
+    }
+    if (dropped === 0) continue;
+    // The count never falls, so as a warning it would never clear.
+    const text = `History sink ${name} has lost ${plural(dropped, "event")} since it was added`;
+    problems.push({ severity: "notice", text });
+  }
+  return problems;
+}
+
+/** Reports the gaps in a recent period as one problem. */
+export function gapProblems({ warnings }: HistoryAnswer): Problem[] {
+  const gaps = warnings.filter(({ code }) => code === "gap");
+  if (gaps.length === 0) return [];
+  const time = (ms: number): string => `${day(ms)} ${clock(ms)}`;
+  const from = time(Math.min(...gaps.map(({ fromMs }) => fromMs ?? 0)));
+  const to = time(Math.max(...gaps.map(({ toMs }) => toMs ?? 0)));
+  const advice =
+    "Timelines of that period are incomplete. Raise --history-buffer to bridge longer outages.";
+  return [
+    {
+      severity: "warning",
+      text: `The history has a gap: events between ${from} and ${to} were lost`,
+      advice,
+    },
+  ];
+}

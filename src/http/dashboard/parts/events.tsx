@@ -1,0 +1,90 @@
+/** A table of recorded events, newest first. */
+import type { VNode } from "preact";
+import type { StoredEvent } from "../../../base/history-query.ts";
+import { DATABASES } from "../../../base/limits.ts";
+import { duration, instant, pastClientText } from "../model/format.ts";
+import { isShortened } from "../model/search.ts";
+import { lockHref } from "../route.ts";
+import { Table } from "./table.tsx";
+import { LockLink, UserText } from "./text.tsx";
+
+const TONES: Readonly<Record<string, string>> = {
+  granted: "accent",
+  expired: "warning",
+  lost: "warning",
+  revoked: "warning",
+  broken: "critical",
+  deadlock: "critical",
+};
+
+/** A link to an event shows this much of the timeline before and after it. */
+const AROUND_MS = 5 * 60_000;
+
+interface Props {
+  readonly events: readonly StoredEvent[];
+  readonly hasKeys: boolean;
+  readonly empty: string;
+}
+
+export function EventTable({ events, hasKeys, empty }: Props): VNode {
+  return (
+    <Table
+      rows={events.toReversed()}
+      id={({ stream, sequence }) => `${stream} ${sequence}`}
+      empty={empty}
+      columns={[
+        { title: "Time", cell: ({ timeMs }) => <span class="time">{instant(timeMs)}</span> },
+        {
+          title: "Event",
+          cell: ({ kind }) => <span class={`badge ${TONES[kind] ?? ""}`}>{kind}</span>,
+        },
+        hasKeys && { title: "Lock", kind: "wide", cell: lockCell },
+        {
+          title: "Owner",
+          kind: "wide",
+          cell: ({ kind, owner, client }) =>
+            kind !== "admin" && (
+              <>
+                <UserText text={owner} />
+                <div class="muted">{pastClientText(client)}</div>
+              </>
+            ),
+        },
+        !hasKeys && { title: "Token", cell: ({ token }) => token },
+        { title: "Details", kind: "wide", cell: details },
+      ]}
+    />
+  );
+}
+
+function lockCell({ kind, tenant, db, key, timeMs }: StoredEvent): VNode | null {
+  if (kind === "admin") return null;
+  if (isShortened(key)) return <UserText text={key} />;
+  // The locks of the Redlock ports are recorded in a database of their own, and looked up in database 0.
+  const name = { tenant, db: db < DATABASES ? db : 0, key };
+  const isRecent = Date.now() - timeMs < AROUND_MS;
+  return (
+    <>
+      <LockLink
+        name={name}
+        to={lockHref(name, isRecent ? {} : { from: timeMs - AROUND_MS, to: timeMs + AROUND_MS })}
+      />
+      {tenant !== "" && <span class="badge">tenant {tenant}</span>}
+    </>
+  );
+}
+
+function details({ kind, detail, actor, waitedMs, leaseMs }: StoredEvent): VNode | null {
+  const notes = [
+    waitedMs === null ? "" : `waited ${duration(waitedMs)}`,
+    kind === "granted" && leaseMs !== null ? `lease ${duration(leaseMs)}` : "",
+    actor === null ? "" : `by ${pastClientText(actor)}`,
+  ].filter((note) => note !== "");
+  if (detail === "" && notes.length === 0) return null;
+  return (
+    <>
+      {detail !== "" && <UserText text={detail} />}
+      <div class="muted">{notes.join(" · ")}</div>
+    </>
+  );
+}

@@ -1,0 +1,128 @@
+/** The buttons that revoke and break a lock, and the dialog that confirms either. */
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { ApiError, getLock, intervene } from "../api.ts";
+import { brief, clientText, duration, plural, sentence } from "../model/format.ts";
+import type { LockDetails, LockName } from "../model/responses.ts";
+import { FAST_MS, usePoll } from "../poll.ts";
+import { Staleness } from "./card.tsx";
+import { Dialog } from "./dialog.tsx";
+
+export interface Intent {
+  readonly verb: "revoke" | "break";
+  readonly name: LockName;
+}
+
+const CONSEQUENCES = {
+  break:
+    "The holder loses the lock immediately, and the next waiter gets it. The old holder may still be running: only resources that check fencing tokens are protected from it.",
+  revoke:
+    "Holders that listen for revocations are asked to release the lock. They keep it until they release it or their lease expires.",
+} as const;
+
+export function InterveneButtons({
+  name,
+  ask,
+}: {
+  readonly name: LockName;
+  readonly ask: (intent: Intent) => void;
+}): VNode {
+  return (
+    <div class="buttons">
+      <button
+        onClick={() => {
+          ask({ verb: "revoke", name });
+        }}
+      >
+        Revoke
+      </button>
+      <button
+        class="danger"
+        onClick={() => {
+          ask({ verb: "break", name });
+        }}
+      >
+        Break
+      </button>
+    </div>
+  );
+}
+
+interface Props {
+  readonly intent: Intent;
+  readonly onDone: () => void;
+  readonly onClose: () => void;
+}
+
+export function InterveneDialog({ intent: { verb, name }, onDone, onClose }: Props): VNode {
+  // The lock may have changed hands since the page was refreshed.
+  const lock = usePoll("", async (signal) => getLock(name, signal), FAST_MS);
+  const [reason, setReason] = useState("");
+  const [isSending, setSending] = useState(false);
+  const [failure, setFailure] = useState("");
+  const send = async (close: () => void): Promise<void> => {
+    setSending(true);
+    try {
+      await intervene(verb, name, reason);
+      close();
+    } catch (thrown) {
+      const { message, status } =
+        thrown instanceof ApiError ? thrown : { message: String(thrown), status: 0 };
+      const isUnknown = status === 0 || status === 504;
+      setFailure(
+        `${sentence(message)}.${isUnknown ? " The request may have taken effect: check the holder before you retry." : ""}`,
+      );
+      setSending(false);
+    }
+    lock.refresh();
+    onDone();
+  };
+  const inDb = name.db === 0 ? "" : ` in database ${name.db}`;
+  const where = name.tenant === "" ? inDb : ` of tenant ${name.tenant}`;
+  return (
+    <Dialog title={`${sentence(verb)} ${brief(name.key)}${where}?`} onClose={onClose}>
+      {(close) => (
+        <>
+          <p class="note">
+            {lock.data === undefined ? "Checking the current holder…" : holdersText(lock.data)}
+          </p>
+          <Staleness source={lock} />
+          <p>{CONSEQUENCES[verb]}</p>
+          <label class="field">
+            Reason
+            <input
+              autocomplete="off"
+              value={reason}
+              onInput={({ currentTarget }) => {
+                setReason(currentTarget.value);
+              }}
+            />
+          </label>
+          {failure !== "" && (
+            <p class="note critical" role="alert">
+              {failure}
+            </p>
+          )}
+          <div class="buttons">
+            <button autofocus onClick={close}>
+              Cancel
+            </button>
+            <button class="danger solid" disabled={isSending} onClick={() => void send(close)}>
+              {sentence(verb)} lock
+            </button>
+          </div>
+        </>
+      )}
+    </Dialog>
+  );
+}
+
+function holdersText(lock: LockDetails | null): string {
+  const [first, ...others] = lock?.holders ?? [];
+  if (first === undefined) return "Nobody holds this lock now.";
+  const more = others.length === 0 ? "" : `, and by ${plural(others.length, "other")}`;
+  const details = [`token ${first.token}`, clientText(first)]
+    .filter((part) => part !== "")
+    .join(" · ");
+  return `Held by ${brief(first.owner)} (${details}) for ${duration(first.sinceMs)}${more}.`;
+}

@@ -1,0 +1,385 @@
+/** The list of locks, with search, sorting and pages. It always says which locks the sort covers. */
+import type { VNode } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { DATABASES } from "../../../base/limits.ts";
+import type { Context } from "../context.ts";
+import { ownRate, scanLocks, type Batch, type Scan } from "../lock-scan.ts";
+import { brief, clientText, clock, count, duration, plural, remaining } from "../model/format.ts";
+import type { ListedLock } from "../model/responses.ts";
+import { Card } from "../parts/card.tsx";
+import { InterveneButtons, InterveneDialog, type Intent } from "../parts/intervene.tsx";
+import { Table, type Order } from "../parts/table.tsx";
+import { LockLink } from "../parts/text.tsx";
+import { FAST_MS, SLOW_MS, usePoll } from "../poll.ts";
+import { changeParams } from "../route.ts";
+
+const PAGE_SIZE = 25;
+const TYPING_MS = 250;
+const COLLATOR = new Intl.Collator("en", { numeric: true });
+
+type Compare = (one: ListedLock, other: ListedLock) => number;
+
+const expiry = ({ holders: [first] }: ListedLock): number =>
+  first === undefined || first.remainingMs < 0 ? Number.MAX_SAFE_INTEGER : first.remainingMs;
+
+const SORTS: ReadonlyMap<string, Compare> = new Map<string, Compare>([
+  ["key", (one, other) => COLLATOR.compare(one.key, other.key)],
+  [
+    "owner",
+    (one, other) => COLLATOR.compare(one.holders[0]?.owner ?? "", other.holders[0]?.owner ?? ""),
+  ],
+  ["held", (one, other) => (one.holders[0]?.sinceMs ?? -1) - (other.holders[0]?.sinceMs ?? -1)],
+  ["expiry", (one, other) => expiry(one) - expiry(other)],
+  ["waiters", (one, other) => one.waiters - other.waiters],
+]);
+
+export function LocksPage({ context }: { readonly context: Context }): VNode {
+  const { tenant, params } = context;
+  const { search = "", owner = "", db = "", queued, cursor = "", sort = "-waiters" } = params;
+  const scan: Scan = {
+    tenant,
+    search,
+    owner,
+    db,
+    cursor,
+    onlyQueued: queued === "1",
+    rate: ownRate(context),
+  };
+  const subject = JSON.stringify(scan);
+  const [partial, setPartial] = useState({
+    subject: "",
+    locks: [] as readonly ListedLock[],
+    examined: 0,
+  });
+  const [intent, setIntent] = useState<Intent | null>(null);
+  const batch = usePoll(
+    subject,
+    async (signal) =>
+      scanLocks(scan, signal, (locks, examined) => {
+        setPartial({ subject, locks, examined });
+      }),
+    ({ isCostly, next }) => (isCostly ? null : next === null ? FAST_MS : SLOW_MS),
+  );
+  const order: Order = {
+    by: sort.replace(/^-/, ""),
+    isDescending: sort.startsWith("-"),
+    change: (by) => {
+      const isDescending = by === order.by ? !order.isDescending : ["held", "waiters"].includes(by);
+      changeParams({ sort: `${isDescending ? "-" : ""}${by}`, page: "" }, "replace");
+    },
+  };
+  const table = (rows: readonly ListedLock[], empty: string): VNode => (
+    <LockTable rows={rows} tenant={tenant} order={order} empty={empty} ask={setIntent} />
+  );
+  const progress = partial.subject === subject && (
+    <>
+      <p class="note">Searching… about {count(partial.examined)} keys examined.</p>
+      {table(partial.locks.slice(0, PAGE_SIZE), "Nothing found yet.")}
+    </>
+  );
+  const paused = batch.data?.isCostly === true && (
+    <div class="buttons">
+      <span class="badge warning" title="This list is too costly to refresh automatically.">
+        Snapshot from {clock(batch.updatedMs)}
+      </span>
+      <button onClick={batch.refresh}>Refresh</button>
+    </div>
+  );
+
+  return (
+    <>
+      <h1 class="unseen">Locks</h1>
+      <Card
+        title={tenant === "" ? "Locks" : `Locks of tenant ${tenant}`}
+        source={batch}
+        aside={paused}
+        controls={<Filters scan={scan} />}
+        loading={progress || undefined}
+      >
+        {(data) => {
+          const pages = Math.max(1, Math.ceil(data.locks.length / PAGE_SIZE));
+          const page = Math.min(pages, Math.max(1, Math.floor(Number(params["page"])) || 1));
+          const rows = sorted(data, order).slice((page - 1) * PAGE_SIZE, page * PAGE_SIZE);
+          return (
+            <>
+              <Coverage batch={data} isFirst={cursor === ""} />
+              {table(
+                rows,
+                data.next === null && cursor === ""
+                  ? "No locks found."
+                  : "No locks found in this batch.",
+              )}
+              {rows.length > 0 && <Pager page={page} pages={pages} total={data.locks.length} />}
+            </>
+          );
+        }}
+      </Card>
+      {intent !== null && (
+        <InterveneDialog
+          intent={intent}
+          onDone={batch.refresh}
+          onClose={() => {
+            setIntent(null);
+          }}
+        />
+      )}
+    </>
+  );
+}
+
+/** The lock with exactly the name that was searched for comes first. Equal locks are in order of name. */
+function sorted({ locks, exact }: Batch, { by, isDescending }: Order): ListedLock[] {
+  const compare = SORTS.get(by) ?? (() => 0);
+  const rank = ({ db, key }: ListedLock): number => (db === exact?.db && key === exact.key ? 0 : 1);
+  return locks.toSorted(
+    (one, other) =>
+      rank(one) - rank(other) ||
+      (isDescending ? -1 : 1) * compare(one, other) ||
+      COLLATOR.compare(one.key, other.key),
+  );
+}
+
+function Filters({ scan }: { readonly scan: Scan }): VNode {
+  const filter = (name: string, value: string): void => {
+    changeParams({ [name]: value, cursor: "", page: "" }, "replace");
+  };
+  return (
+    <div class="controls" role="search">
+      <SearchField
+        label="Name or pattern"
+        hint="invoice or job:*"
+        value={scan.search}
+        change={(value) => {
+          filter("search", value);
+        }}
+      />
+      <SearchField
+        label="Owner"
+        hint="Exact owner"
+        value={scan.owner}
+        change={(value) => {
+          filter("owner", value);
+        }}
+      />
+      {scan.tenant === "" && (
+        <label class="field">
+          Database
+          <select
+            value={scan.db}
+            onChange={({ currentTarget }) => {
+              filter("db", currentTarget.value);
+            }}
+          >
+            <option value="">All</option>
+            {Array.from({ length: DATABASES }, (_, db) => (
+              <option key={db} value={db}>
+                {db}
+              </option>
+            ))}
+          </select>
+        </label>
+      )}
+      <label class="check">
+        <input
+          type="checkbox"
+          checked={scan.onlyQueued}
+          onChange={({ currentTarget }) => {
+            filter("queued", currentTarget.checked ? "1" : "");
+          }}
+        />
+        Only with waiters
+      </label>
+    </div>
+  );
+}
+
+interface SearchProps {
+  readonly label: string;
+  readonly hint: string;
+  readonly value: string;
+  readonly change: (value: string) => void;
+}
+
+/** Reports its text after a pause in typing. */
+function SearchField({ label, hint, value, change }: SearchProps): VNode {
+  const [text, setText] = useState(value);
+  const sent = useRef(value);
+  useEffect(() => {
+    // A change that comes from a link or the Back button replaces the text. The echo of typing must not.
+    if (value !== sent.current) setText(value);
+    sent.current = value;
+  }, [value]);
+  useEffect(() => {
+    if (text === sent.current) return undefined;
+    const timer = window.setTimeout(() => {
+      sent.current = text;
+      change(text);
+    }, TYPING_MS);
+    return () => {
+      clearTimeout(timer);
+    };
+  }, [text]);
+  return (
+    <label class="field grow">
+      {label}
+      <input
+        type="search"
+        autocapitalize="off"
+        spellcheck={false}
+        placeholder={hint}
+        value={text}
+        onInput={({ currentTarget }) => {
+          setText(currentTarget.value);
+        }}
+      />
+    </label>
+  );
+}
+
+function Coverage({
+  batch: { locks, next, hasAllQueues },
+  isFirst,
+}: {
+  readonly batch: Batch;
+  readonly isFirst: boolean;
+}): VNode | null {
+  if (isFirst && next === null) return null;
+  return (
+    <div class="note with-buttons">
+      <span>
+        <b>Partial list.</b> Sorting covers only this batch of {plural(locks.length, "lock")}
+        {hasAllQueues && ", which includes every lock that has waiters"}.{" "}
+        {next === null ? "This is the last batch." : "Narrow the search, or load the next batch."}
+      </span>
+      <div class="buttons">
+        {!isFirst && (
+          <button
+            onClick={() => {
+              changeParams({ cursor: "", page: "" });
+            }}
+          >
+            First batch
+          </button>
+        )}
+        {next !== null && (
+          <button
+            onClick={() => {
+              changeParams({ cursor: next, page: "" });
+            }}
+          >
+            Next batch
+          </button>
+        )}
+      </div>
+    </div>
+  );
+}
+
+function Pager({
+  page,
+  pages,
+  total,
+}: {
+  readonly page: number;
+  readonly pages: number;
+  readonly total: number;
+}): VNode {
+  const button = (text: string, target: number): VNode => (
+    <button
+      disabled={target < 1 || target > pages}
+      onClick={() => {
+        changeParams({ page: target }, "replace");
+      }}
+    >
+      {text}
+    </button>
+  );
+  return (
+    <nav class="pager" aria-label="Pages">
+      <span class="muted">
+        {(page - 1) * PAGE_SIZE + 1}–{Math.min(total, page * PAGE_SIZE)} of {count(total)}
+      </span>
+      {pages > 1 && (
+        <div class="buttons">
+          {button("Previous page", page - 1)}
+          {button("Next page", page + 1)}
+        </div>
+      )}
+    </nav>
+  );
+}
+
+interface TableProps {
+  readonly rows: readonly ListedLock[];
+  readonly tenant: string;
+  readonly order: Order;
+  readonly empty: string;
+  readonly ask: (intent: Intent) => void;
+}
+
+function LockTable({ rows, tenant, order, empty, ask }: TableProps): VNode {
+  return (
+    <Table
+      rows={rows}
+      id={({ db, key }) => `${db} ${key}`}
+      empty={empty}
+      order={order}
+      columns={[
+        {
+          title: "Lock",
+          kind: "name",
+          sort: "key",
+          cell: ({ db, key, mode, revoke }) => (
+            <>
+              <LockLink name={{ tenant, db, key }} />
+              {mode !== "exclusive" && <span class="badge">{mode}</span>}
+              {revoke !== null && <span class="badge warning">revoked</span>}
+            </>
+          ),
+        },
+        {
+          title: "Held by",
+          kind: "wide",
+          sort: "owner",
+          cell: ({ holders: [first, ...others] }) =>
+            first === undefined ? (
+              "nobody"
+            ) : (
+              <>
+                <bdi class="text">{brief(first.owner)}</bdi>
+                {others.length > 0 && <span class="badge">+{count(others.length)} more</span>}
+                <div class="muted">{clientText(first)}</div>
+              </>
+            ),
+        },
+        { title: "Token", kind: "number", cell: ({ holders: [first] }) => first?.token ?? "–" },
+        {
+          title: "Held for",
+          kind: "number",
+          sort: "held",
+          cell: ({ holders: [first] }) => (first === undefined ? "–" : duration(first.sinceMs)),
+        },
+        {
+          title: "Expires in",
+          kind: "number",
+          sort: "expiry",
+          cell: ({ holders: [first] }) =>
+            first === undefined ? "–" : remaining(first.remainingMs),
+        },
+        {
+          title: "Waiters",
+          kind: "number",
+          sort: "waiters",
+          cell: ({ waiters }) =>
+            waiters === 0 ? <span class="muted">0</span> : <b>{count(waiters)}</b>,
+        },
+        {
+          title: "Actions",
+          kind: "actions",
+          cell: ({ db, key, holders }) =>
+            holders.length > 0 && <InterveneButtons name={{ tenant, db, key }} ask={ask} />,
+        },
+      ]}
+    />
+  );
+}

@@ -1,0 +1,512 @@
+/** The dashboard in a browser. All tests share one cluster, and the last ones break it. */
+import type { Locator, Page } from "playwright-core";
+import * as assert from "uvu/assert";
+import { withPaxlock } from "../../support/paxlock-process.ts";
+import { freePort } from "../../support/ports.ts";
+import { suite } from "../../support/suite.ts";
+import { INCIDENT_KEY, playIncident } from "./incident.ts";
+import { loaded, SCREENS, withStage, type Stage } from "./stage.ts";
+
+const HASH_LOCK = "redis.call('hset', KEYS[1], ARGV[1], 1) redis.call('pexpire', KEYS[1], 600000)";
+const LEASE = ["PX", 600_000] as const;
+const HOSTILE = "<img src=x onerror=alert(1)>";
+
+let shared: { readonly stage: Promise<Stage>; readonly close: () => void } | null = null;
+let idle: NodeJS.Timeout | undefined;
+let incident: Promise<void> | null = null;
+
+/** The stage closes when no further test follows, whichever tests were selected. */
+function onStage(body: (stage: Stage) => Promise<void>): () => Promise<void> {
+  return async () => {
+    clearTimeout(idle);
+    if (shared === null) {
+      const closing = new AbortController();
+      const stage = new Promise<Stage>((resolve, reject) => {
+        withStage(async (started) => {
+          resolve(started);
+          await new Promise((closed) => {
+            closing.signal.addEventListener("abort", closed);
+          });
+        }).catch(reject);
+      });
+      shared = {
+        stage,
+        close: () => {
+          closing.abort();
+        },
+      };
+    }
+    try {
+      await body(await shared.stage);
+    } finally {
+      idle = setTimeout(shared.close);
+    }
+  };
+}
+
+const utf8 = (text: string): string => Buffer.from(text).toString("latin1");
+const card = (page: Page, name: string): Locator => page.getByRole("region", { name, exact: true });
+const button = (within: Page | Locator, name: string): Locator =>
+  within.getByRole("button", { name, exact: true });
+const link = (within: Page | Locator, name: string): Locator =>
+  within.getByRole("link", { name, exact: true });
+const lockNames = (page: Page): Locator => page.locator("tbody td.name a");
+
+async function assertFits(page: Page, what: string): Promise<void> {
+  assert.ok(
+    await page.evaluate("document.documentElement.scrollWidth <= innerWidth"),
+    `${what} is too wide`,
+  );
+}
+
+suite(
+  "http/dashboard",
+  (test) => {
+    test(
+      "the timeline shows holds and waits, and marks expiries, revocations and breaks",
+      onStage(async (stage) => {
+        await (incident ??= playIncident(stage, 10));
+        await stage.page(
+          `#/lock?key=${INCIDENT_KEY}`,
+          async (page) => {
+            await page.getByText("Healthy", { exact: true }).waitFor();
+            await card(page, "Holders")
+              .getByText(/billing-pod-2 · 127\.0\.0\.1:/)
+              .waitFor();
+            const token = await (await stage.client("test")).call("LOCK.TOKEN", INCIDENT_KEY);
+            await card(page, "Holders")
+              .getByRole("cell", { name: String(token), exact: true })
+              .waitFor();
+            assert.equal(await card(page, "Queue").locator("bdi").allTextContents(), [
+              "worker-4",
+              "worker-3",
+            ]);
+
+            await page.locator(".lane .bar.wait").nth(6).waitFor();
+            const shapes = await page.evaluate(
+              `[...document.querySelectorAll(".lane")].map((lane) => [...lane.querySelectorAll(".bar, .mark")].map((one) => one.classList[1]).join(" "))`,
+            );
+            assert.equal(await page.locator(".labels .text").allTextContents(), [
+              "worker-1",
+              "worker-2",
+              "worker-3",
+              "worker-4",
+            ]);
+            assert.equal(shapes, [
+              "hold wait hold",
+              "wait hold expired wait hold",
+              "wait hold broken revoked wait",
+              "wait denied wait",
+            ]);
+            await page.locator(".blank", { hasText: "No history" }).waitFor();
+
+            const plot = page.getByRole("application");
+            await plot.press("End");
+            await page
+              .locator(".pointed", { hasText: /^worker-3 .* waiting at the end/ })
+              .waitFor();
+            await card(page, "Events")
+              .getByText(/^by on-call/)
+              .first()
+              .waitFor();
+
+            // A period that has no events still has its holder and its queue.
+            const now = Date.now();
+            await page.getByLabel("From", { exact: true }).fill(String(now - 1));
+            await page.getByLabel("To", { exact: true }).fill(String(now));
+            await button(page, "Show").click();
+            await page.getByText("No events in this period").waitFor();
+            assert.equal(await page.locator(".labels .text").allTextContents(), [
+              "worker-2",
+              "worker-3",
+              "worker-4",
+            ]);
+            await page.getByLabel("From", { exact: true }).fill("teatime");
+            await button(page, "Show").click();
+            await page.getByText('"teatime" is not a time').waitFor();
+
+            await button(page, "1m").click();
+            await plot.hover({ position: { x: 10, y: 10 } });
+            await page.mouse.down();
+            await plot.hover({ position: { x: 200, y: 10 } });
+            await page.mouse.up();
+            await page.waitForURL(/from=\d{13}&to=\d{13}/);
+          },
+          { hasFailures: true },
+        );
+      }),
+    );
+
+    test(
+      "every view fits a desktop and a phone, in light and dark mode",
+      onStage(async (stage) => {
+        await (incident ??= playIncident(stage, 10));
+        const redis = await stage.client("n".repeat(200));
+        const key = "w".repeat(70);
+        await redis.call("SET", key, "o".repeat(99), ...LEASE);
+        await redis.call("LOCK.ACQUIRE", key, HOSTILE, 60_000, "WAIT", 600_000, "ASYNC");
+        await redis.call("LOCK.REVOKE", key, "REASON", "r".repeat(500));
+        await redis.call("TENANT", "SET", "t".repeat(60), "BYTES", 2 ** 30);
+        await redis.call("PAXOS.MOVE", "SLOTS", "0-9", "TO", 2);
+        const views = [
+          ["#/cluster", "slots 0-9"],
+          ["#/tenants", "0 B of 1 GB"],
+          ["#/locks", INCIDENT_KEY],
+          [`#/lock?key=${key}`, HOSTILE],
+          [`#/lock?key=${INCIDENT_KEY}`, "worker-3 is stuck"],
+          ["#/", "Nodes up: 3 of 3"],
+        ] as const;
+        await stage.page("", async (page) => {
+          for (const [fragment, text] of views) {
+            await page.goto(`${stage.origin}/${fragment}`);
+            await page.getByText(text).first().waitFor();
+            await loaded(page);
+            for (const [screen, size] of Object.entries(SCREENS)) {
+              await page.setViewportSize(size);
+              for (const colorScheme of ["light", "dark"] as const) {
+                await page.emulateMedia({ colorScheme });
+                await assertFits(page, `${fragment} on a ${screen}`);
+                const [text = 0, back = 0] = await page.evaluate<number[]>(
+                  `["color", "backgroundColor"].map((name) => Number(/\\d+/.exec(getComputedStyle(document.body)[name])))`,
+                );
+                assert.ok(
+                  (colorScheme === "dark" ? text - back : back - text) > 150,
+                  `${text} on ${back}`,
+                );
+              }
+            }
+          }
+          assert.is(await page.locator(".chart canvas").count(), 6);
+        });
+        const script = await (await fetch(`${stage.origin}/dashboard.js`)).text();
+        for (const author of ["Jason Miller", "Leon Sorokin"]) assert.match(script, author);
+      }),
+    );
+
+    test(
+      "any key is shown as text, has its own URL and can be broken",
+      onStage(async (stage) => {
+        const redis = await stage.client("test");
+        const keys = [
+          [HOSTILE, HOSTILE],
+          ["a/b#c%41?d&e=+ f", "a/b#c%41?d&e=+ f"],
+          ["\xfc\0\n", "\\xfc\\x00\\x0a"],
+          [utf8("ü\u200b"), "ü\\xe2\\x80\\x8b"],
+          ["\\xfc", "\\\\xfc"],
+          ["..", ".."],
+          ["", "(empty)"],
+        ] as const;
+        for (const [key] of keys) await redis.call("SET", key, "odd", ...LEASE);
+        await stage.page("#/locks?owner=odd", async (page) => {
+          for (const [key, shown] of keys) {
+            await link(page, shown).click();
+            await page.getByRole("heading", { name: shown, exact: true }).waitFor();
+            await page.locator(key === "" ? ".blank >> nth=0" : ".lane .bar.hold").waitFor();
+            await button(page, "Break").click();
+            await button(page, "Break lock").click();
+            await page.getByText("Nobody holds this lock.").waitFor();
+            assert.is(await redis.call("EXISTS", key), 0, shown);
+            await page.goBack();
+          }
+          for (const key of ["x\xfcy", "x\\xfcy"]) await redis.call("SET", key, "odd", ...LEASE);
+          for (const search of ["\\xfc", "\\\\xfc"]) {
+            await page.goto(`${stage.origin}/#/locks?search=x${search}`);
+            await page.getByText("1–1 of 1").waitFor();
+            await link(page, `x${search}y`).waitFor();
+          }
+        });
+      }),
+    );
+
+    test(
+      "long names are shortened, shown in full on demand, and stretch nothing",
+      onStage(async (stage) => {
+        const redis = await stage.client("test");
+        const owner = `x${"ß".repeat(500_000)}`;
+        const key = utf8("é".repeat(30_000));
+        await redis.call("SET", key, utf8(owner), ...LEASE);
+        await stage.page("#/locks?search=éé", async (page) => {
+          await lockNames(page).click();
+          await page.locator(".lane .bar.hold").waitFor();
+          await assertFits(page, "a long name");
+          await button(page.locator("h1"), "Show all").click();
+          assert.is((await page.getByLabel("Text", { exact: true }).inputValue()).length, 30_000);
+          await button(page, "Close").click();
+          await button(card(page, "Holders"), "Show all").click();
+          assert.ok((await page.getByLabel("Text", { exact: true }).inputValue()) === owner);
+        });
+        await redis.call("DEL", key);
+      }),
+    );
+
+    test(
+      "a lock is broken on a phone by keyboard alone, after a question that names its holder",
+      onStage(async (stage) => {
+        const redis = await stage.client("test");
+        await redis.call("SET", "job", "in-0", ...LEASE);
+        await redis.call("SELECT", 3);
+        await redis.call("EVAL", HASH_LOCK, 1, "job", "thread-1");
+        await stage.page(
+          "#/locks?owner=thread-1",
+          async (page) => {
+            const focused = page.locator(":focus");
+            const press = async (text: string): Promise<void> => {
+              for (let steps = 0; (await focused.allTextContents())[0] !== text; steps += 1) {
+                assert.ok(steps < 25, `Tab does not lead to ${text}`);
+                await page.keyboard.press("Tab");
+              }
+              await page.keyboard.press("Enter");
+            };
+            await page.getByText("database 3").waitFor();
+            await press("Break");
+            await page.getByText("Break job in database 3?").waitFor();
+            await page.getByText(/^Held by thread-1 \(token/).waitFor();
+            await assertFits(page, "the dialog");
+            assert.is(await focused.textContent(), "Cancel");
+            await page.keyboard.press("Enter");
+            await page.locator("dialog").waitFor({ state: "detached" });
+            assert.is(await redis.call("EXISTS", "job"), 1);
+            assert.is(await focused.textContent(), "Break");
+            await press("Break");
+            await page.getByLabel("Reason").pressSequentially("it hangs");
+            await press("Break lock");
+            await page.getByText("No locks found.").waitFor();
+            assert.match(JSON.stringify([await redis.call("LOCK.INFO", "job")]), "it hangs");
+            await redis.call("SELECT", 0);
+            assert.is(await redis.call("GET", "job"), "in-0");
+          },
+          { viewport: SCREENS.phone, colorScheme: "dark" },
+        );
+      }),
+    );
+
+    test(
+      "of thousands of locks, one batch is loaded, the longest queues come first, and a search finds any",
+      onStage(async (stage) => {
+        const redis = await stage.client("test");
+        await redis.call("SELECT", 5);
+        await redis.pipeline(
+          Array.from({ length: 5_000 }, (_, id) => ["SET", `_held:${id}`, "many", ...LEASE]),
+        );
+        for (const [index, id] of [4003, 4003, 4003, 4002, 4002, 4001].entries()) {
+          await redis.call(
+            "LOCK.ACQUIRE",
+            `_held:${id}`,
+            `w${index}`,
+            60_000,
+            "WAIT",
+            600_000,
+            "ASYNC",
+          );
+        }
+        await stage.page("#/locks?db=5", async (page) => {
+          await page
+            .getByText(
+              /Sorting covers only this batch of [56]\d\d locks, which includes every lock that has waiters/,
+            )
+            .waitFor();
+          assert.equal((await lockNames(page).allTextContents()).slice(0, 3), [
+            "_held:4003",
+            "_held:4002",
+            "_held:4001",
+          ]);
+          await button(page, "Lock").click();
+          await page.locator("th[aria-sort=ascending]").waitFor();
+          const ids = async (): Promise<number[]> =>
+            (await lockNames(page).allTextContents()).map((name) => Number(name.slice(6)));
+          const first = await ids();
+          await button(page, "Next page").click();
+          await page.getByText("26–50 of").waitFor();
+          const both = [...first, ...(await ids())];
+          assert.equal(
+            both,
+            [...new Set(both)].sort((one, other) => one - other),
+          );
+          await button(page, "Next batch").click();
+          await button(page, "First batch").waitFor();
+          assert.not((await ids()).some((id) => both.includes(id)));
+
+          await page.getByLabel("Name or pattern").fill("_held:499");
+          await page.getByText("1–11 of 11").waitFor();
+          assert.is(await lockNames(page).first().textContent(), "_held:499");
+          await link(page, "_held:4999").click();
+          await page.getByText("were not recorded, because of --history-keys").waitFor();
+        });
+        const sparse = await fetch(`${stage.origin}/v1/locks?db=5&match=nothing&scan=1000`);
+        const { cursor, examined } = (await sparse.json()) as { cursor: string; examined: number };
+        assert.ok(cursor !== "0" && examined === 1_000, `${cursor} after ${examined}`);
+        await redis.call("FLUSHDB");
+      }),
+    );
+
+    test(
+      "a tenant at its limit is a problem, and its user sees only its own locks",
+      onStage(async (stage) => {
+        const redis = await stage.client("test");
+        await redis.call("SET", "nightly", "mine", ...LEASE);
+        const app = await stage.tenant("orders");
+        for (const key of ["nightly", "other"]) await app.call("SET", key, "theirs", ...LEASE);
+        await redis.call("TENANT", "SET", "orders", "LOCKS", 2);
+        const problem = "Tenant orders is at its LOCKS limit: 2 of 2";
+        await stage.page(
+          "#/?tenant=somebody",
+          async (page) => {
+            await page.getByText(problem).waitFor();
+            assert.equal(await page.locator(".top nav a").allTextContents(), [
+              "Overview",
+              "Locks",
+              "Tenants",
+            ]);
+            await link(page, "Locks").click();
+            await page.getByText("1–2 of 2").waitFor();
+            await link(page, "nightly").click();
+            await page.locator(".labels", { hasText: "theirs" }).waitFor();
+            assert.is(await page.getByText("mine").count(), 0);
+          },
+          { login: "orders:x" },
+        );
+        await stage.page("", async (page) => {
+          await page.getByText(problem).waitFor();
+          await link(page, "1 problem").waitFor();
+          await link(card(page, "Problems"), "Tenants").click();
+          await link(page.locator("tr", { hasText: "at a limit" }), "Show locks").click();
+          await button(page.locator("tr", { hasText: "nightly" }), "Break").click();
+          await page.getByText("Break nightly of tenant orders?").waitFor();
+          await button(page, "Break lock").click();
+          await page.getByText("1–1 of 1").waitFor();
+          assert.equal(
+            [await app.call("GET", "nightly"), await redis.call("GET", "nightly")],
+            [null, "mine"],
+          );
+          await page.getByRole("combobox", { name: "Tenant" }).selectOption("none");
+          await page.getByText("mine").waitFor();
+        });
+      }),
+    );
+
+    test(
+      "a lock that is acquired again and again is listed, though it is never seen held",
+      onStage(async (stage) => {
+        const redis = await stage.client("test");
+        await stage.page("", async (page) => {
+          const names = card(page, "Most acquired").getByRole("link");
+          const pairs = ["_warm", "_<b>hot", "_<b>hot", "_<b>hot"].flatMap((key) => [
+            ["SET", key, "me", "NX"],
+            ["DEL", key],
+          ]);
+          while ((await names.count()) === 0) await redis.pipeline(pairs);
+          assert.equal(await names.allTextContents(), ["_<b>hot", "_warm"]);
+        });
+      }),
+    );
+
+    test(
+      "a missing permission is explained, and a silent node makes the page stale",
+      onStage(async (stage) => {
+        const redis = await stage.client("test");
+        await redis.call("SET", "guarded", "worker-1", ...LEASE);
+        await redis.call("ACL", "SETUSER", "reader", "on", ">x", "~*", "+@read");
+        await stage.page(
+          "#/locks?search=guarded",
+          async (page) => {
+            await button(page, "Break").click();
+            await button(page, "Break lock").click();
+            await page.getByRole("alert").getByText("lock.break").waitFor();
+            await button(page, "Cancel").click();
+            await link(page, "Cluster").click();
+            await card(page, "Nodes").getByText("Not permitted").waitFor();
+
+            await page.clock.install();
+            await page.goto(`${stage.origin}/?reloaded#/lock?key=guarded`);
+            await card(page, "Holders").getByText("worker-1").waitFor();
+            await page.route("**/v1/**", () => undefined);
+            while ((await card(page, "Holders").getByText("Stale.").count()) === 0)
+              await page.clock.fastForward(10_000);
+            await link(page, "Node not responding").waitFor();
+            await card(page, "Holders").locator(".stale").getByText("worker-1").waitFor();
+          },
+          { login: "reader:x", hasFailures: true },
+        );
+      }),
+    );
+
+    test(
+      "a node without history says so, and a password in the URL logs in",
+      onStage(async (stage) => {
+        const port = await freePort();
+        await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
+          const redis = await paxlock.client();
+          await redis.call("SET", "job", "worker-1");
+          await redis.call("ACL", "SETUSER", "default", ">x");
+          await stage.page(
+            "#/lock?key=job",
+            async (page) => {
+              await link(page, "Healthy").waitFor();
+              await card(page, "Holders").getByText("never").waitFor();
+              await card(page, "Timeline")
+                .getByText("History is off on this node; start the nodes with --history")
+                .waitFor();
+              assert.is(await page.getByRole("combobox", { name: "Tenant" }).count(), 0);
+            },
+            { url: `http://default:x@127.0.0.1:${port}`, hasFailures: true },
+          );
+        });
+      }),
+    );
+
+    test(
+      "a lost node comes before an expiring certificate, a failing history sink and its gap",
+      onStage(async (stage) => {
+        const redis = await stage.client("test");
+        await redis.call("PAXOS.REPLICAS", 3);
+        await stage.authority.age("peer");
+        await stage.postgres.crash();
+        await stage.cluster.node(3).kill();
+        await stage.page(
+          "",
+          async (page) => {
+            const problems = card(page, "Problems").getByRole("listitem");
+            await problems
+              .first()
+              .getByText(/Node 3 .* is down/)
+              .waitFor();
+            await problems
+              .getByText(/Node 2: the certificate "CN=peer" .* expires within 24 h/)
+              .waitFor();
+            await redis.pipeline(["a", "b", "c", "d"].map((key) => ["SET", key, "me", ...LEASE]));
+            await problems
+              .getByText(/History sink .* is failing/)
+              .first()
+              .waitFor();
+            await page.goto(`${stage.origin}/#/lock?key=a`);
+            await card(page, "Timeline").getByText("Cannot read the history database").waitFor();
+            await link(page, "Cluster").click();
+            await card(page, "Groups")
+              .getByText(/node 3 .*down/)
+              .first()
+              .waitFor();
+            await card(page, "Balancer").waitFor();
+
+            // These events overflow the buffer.
+            await redis.pipeline(
+              Array.from({ length: 40 }, (_, id) => [
+                "SET",
+                String(id).padEnd(60_000),
+                "me",
+                ...LEASE,
+              ]),
+            );
+            await stage.postgres.start();
+            const history = async (): Promise<string> =>
+              (await fetch(`${stage.origin}/v1/history?count=1`)).text();
+            while (!(await history()).includes('"gap"')) await page.waitForTimeout(100);
+            await page.goto(stage.origin);
+            await problems.getByText("The history has a gap").waitFor();
+          },
+          { hasFailures: true },
+        );
+      }),
+    );
+  },
+  { timeoutMs: 150_000, needs: ["chromium", "initdb", "openssl"] },
+);

@@ -1,0 +1,135 @@
+/** The dashboard's decisions that need no browser: what the timeline draws, and what counts as a problem. */
+import * as assert from "uvu/assert";
+import type { HistoryAnswer, StoredEvent, StoredHold } from "../../../src/base/history-query.ts";
+import {
+  gapProblems,
+  nodeProblems,
+  ranked,
+  tenantProblems,
+} from "../../../src/http/dashboard/model/problems.ts";
+import { ticksOf, timelineOf } from "../../../src/http/dashboard/model/timeline.ts";
+import { suite } from "../../support/suite.ts";
+
+const PERIOD = { fromMs: 100, toMs: 200 };
+const LOCK = { tenant: "", db: 0, key: "job", owner: "a", mode: "exclusive", client: null };
+const GAP = { code: "gap", message: "", fromMs: 120, toMs: 130 } as const;
+
+function hold(fields: Partial<StoredHold>): StoredHold {
+  return { ...LOCK, token: "1", acquiredMs: 110, endedMs: null, status: "held", ...fields };
+}
+
+function event(fields: Partial<StoredEvent>): StoredEvent {
+  const none = { token: null, leaseMs: null, waitedMs: null, actor: null, request: "", detail: "" };
+  return {
+    ...LOCK,
+    ...none,
+    kind: "granted",
+    timeMs: 150,
+    stream: 0,
+    sequence: 1,
+    version: 1,
+    ...fields,
+  };
+}
+
+function answer(fields: Partial<HistoryAnswer>): HistoryAnswer {
+  return {
+    ...PERIOD,
+    cluster: "c",
+    events: [],
+    holds: [],
+    waiters: [],
+    cursor: null,
+    warnings: [],
+    ...fields,
+  };
+}
+
+function drawn(fields: Partial<HistoryAnswer>): string[] {
+  const { items } = timelineOf(answer(fields), [], PERIOD);
+  return items.map(({ bar, fromMs, toMs, mark }) => `${bar} ${fromMs}-${toMs} ${mark}`);
+}
+
+suite("http/dashboard model", (test) => {
+  test("a hold with an unknown start or end is uncertain, and never overlaps the next exclusive hold", () => {
+    const holds = [
+      hold({ acquiredMs: null, endedMs: 105, status: "released" }),
+      hold({ token: "2", status: "unknown" }),
+      hold({ token: "3", owner: "b", acquiredMs: 160 }),
+    ];
+    assert.equal(drawn({ holds }), [
+      "uncertain 100-105 null",
+      "uncertain 110-160 null",
+      "hold 160-200 null",
+    ]);
+  });
+
+  test("an expiry after the period is not marked at its edge", () => {
+    assert.equal(drawn({ holds: [hold({ endedMs: 300, status: "expired" })] }), [
+      "hold 110-300 null",
+    ]);
+  });
+
+  test("a wait that began before the period is drawn from the event that ends it", () => {
+    const events = [event({ kind: "timed-out", request: "r", waitedMs: 90 })];
+    assert.equal(drawn({ events }), ["wait 60-150 denied"]);
+  });
+
+  test("gaps and events that were not loaded are shaded", () => {
+    const { blanks } = timelineOf(
+      answer({ warnings: [GAP], events: [event({})], cursor: "more" }),
+      [],
+      PERIOD,
+    );
+    assert.equal(blanks, [
+      { label: "Events lost", fromMs: 120, toMs: 130 },
+      { label: "Not fully loaded", fromMs: 100, toMs: 150 },
+    ]);
+  });
+
+  test("many owners share a lane per client, and many clients share a last lane", () => {
+    const lanes = (clients: number): string[] => {
+      const holds = Array.from({ length: 60 }, (_, id) =>
+        hold({
+          owner: `uuid-${id}`,
+          client: { name: `pod-${id % clients}`, address: "", user: "" },
+        }),
+      );
+      return timelineOf(answer({ holds }), [], PERIOD).lanes.map(
+        ({ title, items }) => `${title}: ${items.length}`,
+      );
+    };
+    assert.equal(lanes(2), ["pod-0: 30", "pod-1: 30"]);
+    assert.equal(lanes(20).slice(10), ["pod-10: 3", "9 others: 27"]);
+  });
+
+  test("the axis has a few ticks for a period of any length", () => {
+    for (let lengthMs = 10; lengthMs < 1e12; lengthMs *= 3) {
+      const { length } = ticksOf({ fromMs: 1e12, toMs: 1e12 + lengthMs }, 9);
+      assert.ok(length >= 2 && length <= 9, `${length} ticks in ${lengthMs} ms`);
+    }
+  });
+
+  test("problems are ranked, and usage without a limit is none", () => {
+    const usage = { name: "t", rate: 1e6, locks: 85, waiters: 10, bytes: 80 };
+    const limits = { name: "t", rate: 0, locks: 100, waiters: 10, bytes: 100, lease: 0 };
+    const sink = { name: "pg", pending: 5, lagMs: 180_000, dropped: 7, exported: 0, error: "" };
+    const history = { isOn: true, problem: "", bytes: 0, sinks: [sink] };
+    const problems = ranked([
+      ...nodeProblems({ node: 1, stateBytes: 900, stateBytesMax: 1_000, history }),
+      ...tenantProblems({ usage, limits }),
+      ...gapProblems(answer({ warnings: [GAP] })),
+    ]);
+    assert.equal(
+      problems.map(({ severity, text }) => `${severity}: ${text.split(":")[0] ?? ""}`),
+      [
+        "critical: Tenant t is at its WAITERS limit",
+        "warning: Keys use 900 B of the 1000 B memory limit on node 1",
+        "warning: History sink pg is 3 min behind",
+        "warning: Tenant t is near its LOCKS limit",
+        "warning: The history has a gap",
+        "notice: History sink pg has lost 7 events since it was added",
+      ],
+    );
+  });
+});

@@ -1,0 +1,153 @@
+/** One browser and one cluster with history, for the dashboard's tests and screenshots. */
+import { chromium, type Browser, type BrowserContextOptions, type Page } from "playwright-core";
+import * as assert from "uvu/assert";
+import { withPaxlockCluster, type PaxlockCluster } from "../../support/paxlock-cluster.ts";
+import { withPostgres, type Postgres } from "../../support/postgres.ts";
+import { findProgram } from "../../support/programs.ts";
+import { RespClient } from "../../support/resp-client.ts";
+import { Authority } from "../../transport/certificates.ts";
+
+/** Chromium has no sandbox for root, and contacts its vendor unless it is told not to. */
+const FLAGS = [
+  ...(process.getuid?.() === 0 ? ["--no-sandbox"] : []),
+  "--disable-quic",
+  "--disable-background-networking",
+  "--disable-component-update",
+];
+
+export const SCREENS = {
+  desktop: { width: 1280, height: 800 },
+  phone: { width: 360, height: 740 },
+} as const;
+
+export interface PageOptions extends BrowserContextOptions {
+  /** The node to ask, if not the cluster's first. It may include a login. */
+  readonly url?: string;
+  /** `user:password` */
+  readonly login?: string;
+  /** True if the test makes requests fail, which the browser reports on the console. */
+  readonly hasFailures?: boolean;
+}
+
+export class Stage {
+  readonly cluster: PaxlockCluster;
+  readonly postgres: Postgres;
+  /** Has signed the peer certificate `peer`, which all nodes use. */
+  readonly authority: Authority;
+  readonly #browser: Browser;
+  readonly #clients: RespClient[] = [];
+
+  constructor(cluster: PaxlockCluster, postgres: Postgres, authority: Authority, browser: Browser) {
+    this.cluster = cluster;
+    this.postgres = postgres;
+    this.authority = authority;
+    this.#browser = browser;
+  }
+
+  get origin(): string {
+    return `http://127.0.0.1:${this.cluster.doorPort(1, "http")}`;
+  }
+
+  async client(name: string): Promise<RespClient> {
+    const client = await RespClient.connect({
+      port: this.cluster.clientPort(1),
+      timeoutMs: 60_000,
+    });
+    this.#clients.push(client);
+    await client.call("CLIENT", "SETNAME", name);
+    return client;
+  }
+
+  /** Creates a tenant with a user of the same name and the password `x`, and logs in. */
+  async tenant(name: string, ...limits: readonly (string | number)[]): Promise<RespClient> {
+    const client = await this.client(`${name}-app`);
+    await client.call("TENANT", "SET", name, ...limits);
+    await client.call("ACL", "SETUSER", name, "on", ">x", "~*", "+@all", `tenant=${name}`);
+    assert.is(await client.call("AUTH", name, "x"), "OK");
+    return client;
+  }
+
+  /** Opens the dashboard at a fragment. Fails on a script error, a console error or a request to another origin. */
+  async page(
+    fragment: string,
+    body: (page: Page) => Promise<void>,
+    options: PageOptions = {},
+  ): Promise<void> {
+    const { url = this.origin, login, hasFailures = false, ...rest } = options;
+    const extraHTTPHeaders = login === undefined ? {} : { authorization: `Basic ${btoa(login)}` };
+    const settings = { viewport: SCREENS.desktop, locale: "en-US", extraHTTPHeaders, ...rest };
+    const page = await this.#browser.newPage(settings);
+    const failures: string[] = [];
+    page.on("pageerror", (error) => failures.push(String(error)));
+    page.on("dialog", (dialog) => failures.push(`a user's text ran: ${dialog.message()}`));
+    page.on("request", (request) => {
+      if (new URL(request.url()).origin !== new URL(url).origin)
+        failures.push(`request to ${request.url()}`);
+    });
+    page.on("console", (message) => {
+      // The API reports a free lock with the status 404.
+      const isFree =
+        message.location().url.includes("/v1/locks/") && message.text().includes("404");
+      const isExpected = isFree || (hasFailures && message.text().startsWith("Failed to load"));
+      if (message.type() === "error" && !isExpected)
+        failures.push(`${message.text()} ${message.location().url}`);
+    });
+    try {
+      await page.goto(`${url}/${fragment}`);
+      await body(page);
+      assert.equal(failures, []);
+    } finally {
+      await page.close();
+    }
+  }
+
+  async close(): Promise<void> {
+    for (const client of this.#clients) client.close();
+    await this.#browser.close();
+  }
+}
+
+export async function withStage(body: (stage: Stage) => Promise<void>): Promise<void> {
+  await withPostgres(async (postgres) => {
+    const authority = await Authority.create(postgres.directory, "paxlock");
+    const { cert, key, ca } = await authority.sign("peer");
+    // Keys that start with an underscore are not recorded.
+    const args = [
+      ...["--groups", "3", "--cluster-id", "production"],
+      ...["--history", postgres.url(), "--history-buffer", "1mb", "--history-keys", "[^_]*"],
+      ...["--peer-tls-cert", cert, "--peer-tls-key", key, "--peer-tls-ca", ca],
+    ];
+    await withPaxlockCluster({ doors: ["http"], args }, async (cluster) => {
+      const browser = await chromium.launch({
+        executablePath: findProgram("chromium") ?? "",
+        args: FLAGS,
+      });
+      const stage = new Stage(cluster, postgres, authority, browser);
+      try {
+        await untilRecorded(stage);
+        await body(stage);
+      } finally {
+        await stage.close();
+      }
+    });
+  });
+}
+
+/** A new cluster starts its history a moment after it starts to serve. */
+async function untilRecorded(stage: Stage): Promise<void> {
+  const client = await stage.client("warm-up");
+  for (let missing = true; missing;) {
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    await client.pipeline([
+      ["SET", "warm-up", "me", "NX", "PX", 60_000],
+      ["DEL", "warm-up"],
+    ]);
+    const response = await fetch(`${stage.origin}/v1/history?key=warm-up`);
+    missing = !(await response.text()).includes("granted");
+  }
+}
+
+/** Waits until every card has its first data or error. */
+export async function loaded(page: Page): Promise<void> {
+  await page.locator('main:has(h1):not(:has([aria-busy="true"]))').waitFor();
+}
