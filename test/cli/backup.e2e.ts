@@ -84,8 +84,16 @@ suite(
           `the data directory ${directory} is in use by process ${cluster.node(2).pid}; stop that node first`,
         );
         await cluster.node(2).kill();
+        const duringFailover = await run("two", ...port);
+        assert.is(duringFailover.code, 0, duringFailover.stderr);
+        assert.is((await readCopy([join(cwd, "two")])).contents.get(0)?.locks, 3);
         const survivor = await run("--verify", directory);
         assert.match(survivor.stdout, /^Locks: +3$/m, survivor.stderr);
+
+        await taken(client, "LOCK.ACQUIRE", "latest", "me", 300_000);
+        await cluster.node(1).kill();
+        const combined = await readCopy([directory, cluster.directory(1)]);
+        assert.is(combined.contents.get(0)?.locks, 4);
       });
     });
 

@@ -1,6 +1,6 @@
 /** Reads a copy of a cluster from a backup file, from standard input, or from the data directories of stopped nodes. */
 import { createReadStream, statSync } from "node:fs";
-import { Readable } from "node:stream";
+import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
 import type { ClusterCopy } from "../../backup/copy.ts";
 import { CopyError } from "../../backup/copy.ts";
@@ -77,8 +77,7 @@ async function* decompressed(input: AsyncIterable<Buffer>): AsyncGenerator<Buffe
       await iterator.return?.();
     }
   }
-  const isGzip = head.subarray(0, GZIP_MAGIC.length).equals(GZIP_MAGIC);
-  yield* isGzip
-    ? (Readable.from(whole()).compose(createGunzip()) as AsyncIterable<Buffer>)
-    : whole();
+  if (!head.subarray(0, GZIP_MAGIC.length).equals(GZIP_MAGIC)) return yield* whole();
+  // The pipeline passes any error on to its last stream, whose iterator throws it.
+  yield* pipeline(whole(), createGunzip(), () => undefined) as AsyncIterable<Buffer>;
 }

@@ -148,8 +148,8 @@ export class OpenSnapshots {
   #add(group: GroupId, view: SnapshotView): string {
     const { self, boot, clock } = this.#context;
     const others = [...this.#open].filter(([, snapshot]) => snapshot.group === group);
-    others.sort(([, a], [, b]) => b.usedMs - a.usedMs);
-    for (const [id] of others.slice(BACKUPS_OPEN_MAX - 1)) this.close(id);
+    const [oldest] = others.sort(([, a], [, b]) => a.usedMs - b.usedMs);
+    if (oldest !== undefined && others.length >= BACKUPS_OPEN_MAX) this.close(oldest[0]);
     this.#lastNumber += 1;
     const id = `${self}.${boot}.${this.#lastNumber}`;
     this.#open.set(id, { group, view, nextBlock: 0, usedMs: clock.monotonicMs() });

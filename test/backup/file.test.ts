@@ -1,0 +1,140 @@
+/** The backup file: its golden bytes, and what each kind of bad input reports. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { gzipSync } from "node:zlib";
+import * as assert from "uvu/assert";
+import { CopyError } from "../../src/backup/copy.ts";
+import { BackupEncoder } from "../../src/backup/file-format.ts";
+import { BackupReader } from "../../src/backup/file-reader.ts";
+import { crc32c } from "../../src/base/crc32c.ts";
+import { readCopy } from "../../src/cli/backup/read-copy.ts";
+import { copySummary } from "../../src/cli/backup/summary.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import { encodeBlock } from "../../src/wire/row-blocks.ts";
+import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
+import { command } from "../cluster/split-world.ts";
+import { newMachine, setNx } from "../replica/world.ts";
+import { golden } from "../support/golden.ts";
+import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { decodeBackup, keysOf } from "./live-backup.ts";
+
+const HEADER = {
+  ...{ clusterId: "golden", foundingGroups: 2, level: 8 },
+  ...{ createdBy: "0.5.0", address: "10.0.0.1:6379" },
+};
+
+const WALL_MS = Date.UTC(2027, 0, 2, 3, 4, 5);
+
+/** The frames of a backup of two groups, with a lock in each, a tenant and a script. */
+function frames(groups: readonly number[] = [0, 1], header = HEADER): Uint8Array[] {
+  const encoder = new BackupEncoder();
+  const all = [encoder.begin(header)];
+  for (const id of groups) {
+    const machine = newMachine(id, 2);
+    const operations = [
+      setNx(id === 0 ? "b" : "a", "owner", 30_000 * (id + 1)),
+      { kind: "script-load", sha: "0".repeat(40), body: "return 1", tenant: 0 } as const,
+      ...(id === 0 ? [command(["tenant", "set", "orders", "note", "lease", "9000"])] : []),
+    ];
+    machine.apply({ ...machine.gapEntry(), level: 8, nowMs: 500, operations }, 7);
+    const checkpoint = machine.checkpoints.take();
+    const members = [{ id: 1, voter: true, address: "10.0.0.1:16379" }];
+    const meta = encodeGroupMeta({ machine: checkpoint.meta, members });
+    const rows = checkpoint.changed.map((row) => ({ row: row.row, bytes: encodeStateRow(row) }));
+    all.push(encoder.group({ id, appliedSlot: 7, wallMs: WALL_MS + id, meta }));
+    all.push(encoder.rows(id, encodeBlock(rows)));
+  }
+  return [...all, encoder.end()];
+}
+
+function errorOf(bytes: Uint8Array): string {
+  try {
+    decodeBackup(bytes);
+    return "accepted";
+  } catch (thrown) {
+    if (thrown instanceof CopyError) return thrown.message;
+    throw thrown;
+  }
+}
+
+suite("backup/file", (test) => {
+  const file = Buffer.from(golden("backup-v1/two-groups", () => Buffer.concat(frames())));
+
+  test("format 1 has its golden bytes, and they can be read in pieces of any size", () => {
+    assert.equal(Buffer.concat(frames()).toString("hex"), file.toString("hex"));
+    const reader = new BackupReader();
+    for (const byte of file) reader.push(Uint8Array.of(byte));
+
+    const copy = reader.finish();
+
+    assert.equal(keysOf(copy), ["a", "b"]);
+    assert.is(copy.tenants.get("orders")?.get("lease"), "9000");
+    assert.equal([copy.address, copy.members[0]?.address], ["10.0.0.1:6379", "10.0.0.1:16379"]);
+    assert.equal(copySummary(copy).replace(/: +/g, ": ").trimEnd().split("\n"), [
+      ...["Cluster: golden", "Time: 2027-01-02T03:04:05.000Z", "Feature level: 8", "Groups: 2"],
+      ...["Keys: 2", "Locks: 2", "Longest lease: 1m", "Users: 0", "Tenants: 1", "Scripts: 1"],
+    ]);
+  });
+
+  test("every truncation is reported as incomplete", () => {
+    assert.is(errorOf(file.subarray(0, 0)), "the backup is empty");
+    for (let size = 1; size < file.length; size += 1) {
+      const expected = `the backup is incomplete: it is cut off after ${size} bytes`;
+      assert.is(errorOf(file.subarray(0, size)), expected);
+    }
+  });
+
+  test("every changed byte is detected", () => {
+    for (let position = 0; position < file.length; position += 1) {
+      const damaged = Buffer.from(file);
+      damaged[position] = (file[position] ?? 0) ^ (1 << (position % 8));
+      assert.match(errorOf(damaged), position < 8 ? "not a Paxlock backup" : "is damaged at byte");
+    }
+  });
+
+  test("a missing frame, a missing group and appended data are detected", () => {
+    assert.match(errorOf(Buffer.concat(frames().filter((_, at) => at !== 2))), "is damaged at");
+    assert.match(errorOf(Buffer.concat(frames([0]))), "lacks some groups or hash slots");
+    assert.match(errorOf(Buffer.concat([file, file])), "other data follows its end");
+  });
+
+  test("a newer format or feature level names the newer release as the cause", () => {
+    const newer = Buffer.from(file);
+    newer.writeUInt32LE(2, 8);
+    newer.writeUInt32LE(crc32c(newer, 0, 12), 12);
+    const level = FEATURE_LEVEL + 1;
+
+    assert.match(errorOf(newer), "from a newer release: it has format 2");
+    assert.match(
+      errorOf(Buffer.concat(frames([0, 1], { ...HEADER, level }))),
+      `from a newer release: it has feature level ${level}`,
+    );
+  });
+
+  test("gzip is unpacked, and each error names the path", async () => {
+    await withTemporaryDirectory(async (directory) => {
+      const path = join(directory, "backup");
+      const messageOf = (paths: readonly string[]): Promise<string> =>
+        readCopy(paths).then(
+          (copy) => copy.clusterId,
+          (error: Error) => `${error.name}: ${error.message.replaceAll(directory, ".")}`,
+        );
+      assert.is(await messageOf([path]), "CopyError: ./backup: no such file or directory");
+      const packed = gzipSync(file);
+      for (const [bytes, expected] of [
+        [packed, /^golden$/],
+        [packed.subarray(0, -3), /^CopyError: \.\/backup: the backup is incomplete: its gzip/],
+        [Buffer.concat([packed.subarray(0, -8), Buffer.alloc(8)]), /damaged: its gzip stream/],
+        [gzipSync("some text"), /^CopyError: \.\/backup: this is not a Paxlock backup/],
+        ["REDIS0011", /^CopyError: \.\/backup: this is not a Paxlock backup/],
+        ["", /^CopyError: \.\/backup: the backup is empty$/],
+      ] as const) {
+        writeFileSync(path, bytes);
+        assert.match(await messageOf([path]), expected);
+      }
+      assert.match(await messageOf([directory]), "CopyError: . is not a Paxlock data directory");
+      assert.match(await messageOf([directory, path]), "only data directories can be combined");
+    });
+  });
+});
