@@ -12,6 +12,7 @@ import { fileURLToPath } from "node:url";
 import { inspect } from "node:util";
 import { VERSION } from "../src/config/version.ts";
 import { missingPrograms, type Program } from "../test/support/programs.ts";
+import { measureBackup } from "./backup.ts";
 import { measureBuilds } from "./builds.ts";
 import { fairnessText, measureFairness, type FairnessRow } from "./fairness/fairness.ts";
 import { measureFigures } from "./figures.ts";
@@ -62,6 +63,7 @@ interface Report {
   builds: readonly LoadRow[] | null;
   figures: readonly LoadRow[] | null;
   moves: readonly LoadRow[] | null;
+  backup: readonly LoadRow[] | null;
   scale: readonly ScaleRow[] | null;
   tenants: readonly LoadRow[] | null;
   fairness: readonly FairnessRow[] | null;
@@ -128,6 +130,7 @@ async function run(options: BenchOptions): Promise<void> {
     builds: null,
     figures: null,
     moves: null,
+    backup: null,
     scale: null,
     tenants: null,
     fairness: null,
@@ -181,6 +184,10 @@ async function runSection(
     case "moves":
       report.moves = await measureMoves({ directory, rounds, short, progress });
       console.log(`## Slots that move\n\n${loadTable(report.moves)}\n`);
+      break;
+    case "backup":
+      report.backup = await measureBackup({ directory, rounds, short, progress });
+      console.log(`## Backup and restore\n\n${loadTable(report.backup)}\n`);
       break;
     case "scale":
       report.scale = await measureScale({ directory, rounds, short, progress });

@@ -7,6 +7,7 @@ const NAMED_SECTIONS = [
   "builds",
   "figures",
   "moves",
+  "backup",
   "scale",
   "tenants",
   "fairness",
@@ -37,7 +38,7 @@ export interface BenchOptions {
 const ROUNDS_MIN = 3;
 const ROUNDS_MAX = 99;
 
-export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|moves|scale|tenants|fairness|peers|profile|queries|history] [options]
+export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|moves|backup|scale|tenants|fairness|peers|profile|queries|history] [options]
 
   redis          Paxlock beside redis-server --appendonly yes --appendfsync always
   memory         memory for each held lock, time of a restart with all of them
@@ -46,6 +47,7 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|
   builds         three nodes as a tenant's, and beside those of other commits
   figures        what it costs that /metrics are read
   moves          what 2,000 workers notice while half of all hash slots move, and back
+  backup         backup and restore of a million locks, and the latency that a backup adds
   scale          CPU time per lock/unlock pair at the busiest of three and of six nodes
   tenants        one tenant's latency while another one misbehaves in several ways
   fairness       20 workers of unmodified lock libraries on one key, on Redis and with --nx-wait;

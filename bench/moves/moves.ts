@@ -136,7 +136,7 @@ function machineRows(run: MovesRun): LoadRow[] {
   ];
 }
 
-function row(
+export function row(
   { short }: MovesRun,
   [name, unit, values, target]: readonly [string, Unit, readonly number[], (Target | undefined)?],
 ): LoadRow {
