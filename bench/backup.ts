@@ -43,12 +43,25 @@ export async function measureBackup(run: MovesRun): Promise<LoadRow[]> {
   const locks = `${held.toLocaleString("en-US")} locks`;
   const megabytes = (statSync(file).size / 1e6).toFixed(1);
   return [
-    row(run, [`backup of ${locks} (${megabytes} MB)`, "s", rounds.map((one) => one.seconds), DURATION]),
+    row(run, [
+      `backup of ${locks} (${megabytes} MB)`,
+      "s",
+      rounds.map((one) => one.seconds),
+      DURATION,
+    ]),
     row(run, ["- p99 before the backup", "ms", rounds.map(({ calm }) => p99(calm))]),
     row(run, ["- p99 during the backup", "ms", rounds.map(({ during }) => p99(during))]),
     row(run, ["- p99, added by the backup", "ms", added, ADDED_WAIT]),
-    row(run, ["- longest wait before the backup", "ms", rounds.map(({ calm }) => quantile(calm, 1))]),
-    row(run, ["- longest wait during the backup", "ms", rounds.map(({ during }) => quantile(during, 1))]),
+    row(run, [
+      "- longest wait before the backup",
+      "ms",
+      rounds.map(({ calm }) => quantile(calm, 1)),
+    ]),
+    row(run, [
+      "- longest wait during the backup",
+      "ms",
+      rounds.map(({ during }) => quantile(during, 1)),
+    ]),
     row(run, ["- a request fails", "times", [failed], NONE_FAILS]),
     row(run, [`restore of ${locks}`, "s", restoreSeconds, DURATION]),
   ];
@@ -79,7 +92,12 @@ async function backUp(
 ): Promise<{ readonly rounds: readonly Round[]; readonly failed: number }> {
   const { held, workers: count, restMsMax, calmMs } = run.short ? SHORT : FULL;
   const ports = cluster.ids.map((id) => cluster.clientPort(id));
-  await fillLocks({ port: cluster.clientPort(1), count: held, leaseMs: LEASE_MS, owner: uniqueOwner });
+  await fillLocks({
+    port: cluster.clientPort(1),
+    count: held,
+    leaseMs: LEASE_MS,
+    owner: uniqueOwner,
+  });
   await cluster.untilWell();
   const leader = (await cluster.status(1))?.groups[0]?.leader;
   const port = cluster.clientPort(leader === 1 ? 2 : 1);

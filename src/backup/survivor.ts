@@ -9,6 +9,7 @@ import { ByteWriter } from "../base/bytes.ts";
 import type { GroupId, Slot, WallMillis } from "../base/ids.ts";
 import { WINDOW_SLOTS } from "../base/limits.ts";
 import type { AcceptedRecord, Recovery, RowWrite } from "../base/ports.ts";
+import type { Entry } from "../machine/entry.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { Member } from "../paxos/members.ts";
 import { decodeMembers, isMembersValue } from "../paxos/members.ts";
@@ -39,7 +40,8 @@ export function survivorSnapshots(
   obsolete: readonly AcceptedRecord[] = [],
 ): GroupSnapshot[] {
   const snapshots: GroupSnapshot[] = [];
-  let isAlone = true;
+  const startTimes: WallMillis[] = [];
+  let membersMax = 0;
   for (let id = 0; id < recovery.groups; id += 1) {
     const log = new Map<Slot, AcceptedRecord>();
     for (const record of obsolete) if (record.group === id) log.set(record.slot, record);
@@ -54,15 +56,19 @@ export function survivorSnapshots(
       stored !== null && last === storedSlot
         ? stored
         : replay(() => newMachine(id), { id, stored, log, last });
-    const hasOnlyItself = decodeGroupMeta(state.meta)?.members.length === 1;
-    const committed = hasOnlyItself ? last : committedThrough(log, storedSlot, state.appliedSlot);
-    snapshots.push({ id, ...state, wallMs: timeOf(log, committed, state.appliedSlot) });
-    isAlone &&= hasOnlyItself;
+    const members = decodeGroupMeta(state.meta)?.members.length ?? 0;
+    const committed = members === 1 ? last : committedThrough(log, storedSlot, state.appliedSlot);
+    const entry = datingEntry(log, committed, state.appliedSlot);
+    snapshots.push({ id, ...state, wallMs: entry?.wallMs ?? 0 });
+    membersMax = Math.max(membersMax, members);
+    if (entry !== null) startTimes.push(entry.wallMs - entry.nowMs);
   }
-  if (!isAlone) return snapshots;
   // A single node misses no entry, so its idle groups are as recent as its busiest one.
-  const wallMs = Math.max(...snapshots.map((snapshot) => snapshot.wallMs));
-  return snapshots.map((snapshot) => ({ ...snapshot, wallMs }));
+  const newestMs = Math.max(...snapshots.map(({ wallMs }) => wallMs));
+  if (membersMax === 1) return snapshots.map((snapshot) => ({ ...snapshot, wallMs: newestMs }));
+  // A group without entries is as old as the cluster, whose start the group times of the others show.
+  const startMs = startTimes.length === 0 ? 0 : Math.min(...startTimes);
+  return snapshots.map((one) => (one.appliedSlot === 0 ? { ...one, wallMs: startMs } : one));
 }
 
 function readCheckpoint(recovery: Recovery, id: GroupId): Checkpoint | null {
@@ -87,17 +93,17 @@ function committedThrough(log: Log, storedSlot: Slot, last: Slot): Slot {
 }
 
 /**
- * Returns the wall time of the last committed entry. A later entry proves nothing, because a deposed leader may have
- * stamped it long after its successor took over. If the log has no committed entry, the oldest entry is used.
+ * Returns the last committed entry, whose wall time dates the snapshot. A later entry proves nothing, because a deposed
+ * leader may have stamped it long after its successor took over. If the log has no committed entry, the oldest is used.
  */
-function timeOf(log: Log, committed: Slot, last: Slot): WallMillis {
+function datingEntry(log: Log, committed: Slot, last: Slot): Entry | null {
   const slots = [...log.keys()].sort((a, b) => a - b);
   const earlier = slots.filter((slot) => slot <= committed).reverse();
   for (const slot of [...earlier, ...slots.filter((one) => one > committed && one <= last)]) {
-    const wallMs = decodeEntry(log.get(slot)?.value ?? new Uint8Array())?.wallMs ?? 0;
-    if (wallMs > 0) return wallMs;
+    const entry = decodeEntry(log.get(slot)?.value ?? new Uint8Array());
+    if (entry !== null && entry.wallMs > 0) return entry;
   }
-  return 0;
+  return null;
 }
 
 interface Replay {

@@ -64,274 +64,304 @@ function moveAllTo(world: ClusterWorld, group: number): void {
   world.answered(world.node(1).write(0, changeMapOperation({ kind: "move", ...move })));
 }
 
-suite("backup/cluster", (test) => {
-  test("a backup has every acknowledged lock and token, and changes no group", async () => {
-    const world = ClusterWorld.ready();
-    const keys = fill(world, 90);
-    const machines = [0, 1, 2].map((id) => world.leader(id).group(id).machine);
-    const indexes = machines.map(({ appliedSlot }) => appliedSlot);
-    const startMs = world.clock.wallMs();
+suite(
+  "backup/cluster",
+  (test) => {
+    test("a backup has every acknowledged lock and token, and changes no group", async () => {
+      const world = ClusterWorld.ready();
+      const keys = fill(world, 90);
+      const machines = [0, 1, 2].map((id) => world.leader(id).group(id).machine);
+      const indexes = machines.map(({ appliedSlot }) => appliedSlot);
+      const startMs = world.clock.wallMs();
 
-    const copy = await backUp(world, 2);
+      const copy = await backUp(world, 2);
 
-    assert.equal(keysOf(copy), keys);
-    assert.is(copy.longestLeaseMs, LEASE_MS);
-    assert.is(copy.groups.reduce((sum, { tokenCounter }) => sum + tokenCounter, 0), keys.length);
-    assert.ok(copy.wallMs >= startMs && copy.wallMs <= world.clock.wallMs());
-    assert.equal(copy.members.map(({ address }) => address), ["host:1", "host:2", "host:3"]);
-    assert.equal(machines.map(({ appliedSlot }) => appliedSlot), indexes);
-    assert.is(openViews(world), 0);
-  });
-
-  test("a copy leaves out flushed keys that are still on disk", () => {
-    const machine = newMachine();
-    const rows = new Map<number, Uint8Array>();
-    const step = (...operations: readonly Operation[]): ClusterCopy => {
-      const entry = { ...machine.gapEntry(), level: FEATURE_LEVEL, operations };
-      machine.apply(entry, machine.appliedSlot + 1);
-      const { meta, changed, removed } = machine.checkpoints.take(0);
-      assert.equal(removed, []);
-      for (const row of changed) rows.set(row.row, encodeStateRow(row));
-      const snapshot = {
-        ...{ id: 0, appliedSlot: machine.appliedSlot, wallMs: 1 },
-        meta: encodeGroupMeta({ machine: meta, members: [] }),
-        rows: [...rows].map(([row, bytes]) => ({ row, bytes })),
-      };
-      return buildCopy({ clusterId: "test", foundingGroups: 1, snapshots: [snapshot] });
-    };
-
-    assert.equal(keysOf(step(setNx("old", "owner"))), ["old"]);
-    assert.equal(keysOf(step({ kind: "flush", db: 0 }, setNx("new", "owner"))), ["new"]);
-  });
-
-  test("a copy leaves out the keys of a tenant that its group 0 does not know", () => {
-    const split = new SplitWorld();
-    const { world } = split;
-    const newest = (): GroupSnapshot[] =>
-      world.node(1).core.groups.flatMap(({ id }) => {
-        return snapshotsOf(world, world.leader(id).id).filter((snapshot) => snapshot.id === id);
-      });
-    const [early] = newest();
-    split.createTenant(1, "late");
-    const key = keyIn("late", 16_000, 16_383);
-    assert.is(split.run(1, { ...setNx(key, "owner"), db: split.db("late") }), OK);
-    const [first, ...others] = newest();
-    assert.ok(early && first);
-
-    assert.ok(keysOf(copyOf(world, [first, ...others])).includes(key));
-    assert.not.ok(keysOf(copyOf(world, [early, ...others])).includes(key));
-  });
-
-  test("a leader of an older release is named as the cause", async () => {
-    const world = ClusterWorld.ready({ featureLevels: { 2: FEATURES.backup - 1 } });
-    world.until("node 2 leads group 1", () => world.node(2).leads(1) && world.allLed());
-    world.pass(200);
-    world.node(2).core.admin.request = (_, sink) => sink.resolve(errorReply("ERR unknown"));
-
-    const failure = await failureOf(backupBytes(world, 1));
-
-    assert.not.ok(failure.isTransient);
-    assert.match(failure.message, "node 2 leads a group and runs a release before 0.5.0");
-  });
-
-  test("a deposed leader serves no backup", async () => {
-    const world = ClusterWorld.ready({ groups: 1 });
-    const old = world.leader(0);
-    world.pass(3_000);
-    old.suspend();
-    world.cut(old.id);
-    world.until("another node leads", () => world.ledByAnother(0, old));
-    const keys = fill(world, 3, { node: world.leader(0).id });
-    old.thaw();
-
-    const failure = await failureOf(backupBytes(world, old.id));
-
-    assert.ok(failure.isTransient);
-    assert.match(failure.message, "group 0 cannot be backed up");
-    world.heal();
-    world.pass(1_000);
-    assert.equal(keysOf(await backUp(world, old.id)), keys);
-  });
-
-  test("a node backs up the groups that it does not host, but its directory lacks them", async () => {
-    const world = placedWorld();
-    const keys = fill(world, 40);
-
-    assert.equal(keysOf(await backUp(world, 1)), keys);
-
-    const partial = copyOf(world, snapshotsOf(world, 1));
-    assert.equal(partial.missingGroups, [1]);
-    assert.is(partial.missingSlots.text, world.node(1).core.group(1).summary.slots.text);
-    assert.equal(keysOf(copyOf(world, snapshotsOf(world, 5))), keys);
-  });
-
-  test("each key is in a backup once while slots move, and the move then completes", async () => {
-    const world = ClusterWorld.ready();
-    const keys = fill(world, 6_000);
-    // With slow checkpoints, slots move while the snapshots are being opened.
-    for (const { disk } of world.nodes) disk.ms = 15;
-    moveAllTo(world, 1);
-    const summaries = (): readonly { sent: number; pausedUntilMs: number }[] =>
-      world.node(1).core.groups.map(({ summary }) => summary.ownership);
-    world.until("a packet has left", () => summaries().some(({ sent }) => sent > 0));
-
-    const copy = await backUp(world, 3);
-
-    assert.equal(keysOf(copy), keys);
-    assert.ok(summaries().every(({ pausedUntilMs }) => pausedUntilMs > 0));
-    assert.ok(copy.parts.length > 1, "the backup did not wait for the end of the move");
-    world.until("the move is done", () => world.node(1).core.routes.map.moves[0]?.state === "done");
-    assert.is(openViews(world), 0);
-  });
-
-  test("the pause ends with the node that asked for it", () => {
-    const world = ClusterWorld.ready({ groups: 2 });
-    // A packet for a group that does not exist stays in transit, so the backup keeps waiting.
-    const step = { step: "leave", slots: "0:0-9", to: 7, move: 0, groups: 2 } as const;
-    world.answered(world.node(1).write(0, moveOperation(step)));
-    const pausedForMs = (): number => {
-      const { time, summary } = world.leader(0).group(0);
-      return summary.ownership.pausedUntilMs - time.nowMs();
-    };
-    const coordinator = world.follower(0);
-    coordinator.admin("paxos.backup", "begin");
-    world.pass(1_000);
-    assert.ok(pausedForMs() > 0);
-
-    coordinator.kill();
-    world.pass(2 * MOVES_PAUSE_MS);
-
-    assert.ok(pausedForMs() < 0);
-  });
-
-  test("a copy has each key once, whichever stages of a move its groups are from", () => {
-    const world = ClusterWorld.ready({ groups: 2 });
-    const keys = fill(world, 30);
-    const { text: slots } = KeySlots.ALL;
-    const stages = [snapshotsOf(world, 1)];
-    world.node(1).write(0, moveOperation({ step: "leave", slots, to: 1, move: 0, groups: 2 }));
-    world.until("the packet is forgotten", () => {
-      stages.push(snapshotsOf(world, 1));
-      const { sent, outgoing } = world.node(1).group(0).summary.ownership;
-      return sent === 1 && outgoing === null;
+      assert.equal(keysOf(copy), keys);
+      assert.is(copy.longestLeaseMs, LEASE_MS);
+      assert.is(
+        copy.groups.reduce((sum, { tokenCounter }) => sum + tokenCounter, 0),
+        keys.length,
+      );
+      assert.ok(copy.wallMs >= startMs && copy.wallMs <= world.clock.wallMs());
+      assert.equal(
+        copy.members.map(({ address }) => address),
+        ["host:1", "host:2", "host:3"],
+      );
+      assert.equal(
+        machines.map(({ appliedSlot }) => appliedSlot),
+        indexes,
+      );
+      assert.is(openViews(world), 0);
     });
-    const outcomes = new Set<string>();
 
-    for (const [source] of stages) {
-      for (const [, target] of stages) {
-        assert.ok(source && target);
-        const copy = copyOf(world, [source, target]);
-        const isLost = copy.missingSlots.size > 0;
-        outcomes.add(isLost ? "lost" : copy.parts.map(({ group }) => group).join());
-        // Slots are missing only if the source has forgotten them and the target is older than that.
-        if (!isLost) assert.equal(keysOf(copy), keys);
-      }
-    }
+    test("a copy leaves out flushed keys that are still on disk", () => {
+      const machine = newMachine();
+      const rows = new Map<number, Uint8Array>();
+      const step = (...operations: readonly Operation[]): ClusterCopy => {
+        const entry = { ...machine.gapEntry(), level: FEATURE_LEVEL, operations };
+        machine.apply(entry, machine.appliedSlot + 1);
+        const { meta, changed, removed } = machine.checkpoints.take(0);
+        assert.equal(removed, []);
+        for (const row of changed) rows.set(row.row, encodeStateRow(row));
+        const snapshot = {
+          ...{ id: 0, appliedSlot: machine.appliedSlot, wallMs: 1 },
+          meta: encodeGroupMeta({ machine: meta, members: [] }),
+          rows: [...rows].map(([row, bytes]) => ({ row, bytes })),
+        };
+        return buildCopy({ clusterId: "test", foundingGroups: 1, snapshots: [snapshot] });
+      };
 
-    assert.equal([...outcomes].sort(), ["0,1", "1", "lost"]);
-  });
+      assert.equal(keysOf(step(setNx("old", "owner"))), ["old"]);
+      assert.equal(keysOf(step({ kind: "flush", db: 0 }, setNx("new", "owner"))), ["new"]);
+    });
 
-  test("each side of a split backs up its own id and tenants", async () => {
-    const split = new SplitWorld();
-    split.complete(1);
+    test("a copy leaves out the keys of a tenant that its group 0 does not know", () => {
+      const split = new SplitWorld();
+      const { world } = split;
+      const newest = (): GroupSnapshot[] =>
+        world.node(1).core.groups.flatMap(({ id }) => {
+          return snapshotsOf(world, world.leader(id).id).filter((snapshot) => snapshot.id === id);
+        });
+      const [early] = newest();
+      split.createTenant(1, "late");
+      const key = keyIn("late", 16_000, 16_383);
+      assert.is(split.run(1, { ...setNx(key, "owner"), db: split.db("late") }), OK);
+      const [first, ...others] = newest();
+      assert.ok(early && first);
 
-    const [stayed, left] = [await backUp(split.world, 1), await backUp(split.world, 4)];
+      assert.ok(keysOf(copyOf(world, [first, ...others])).includes(key));
+      assert.not.ok(keysOf(copyOf(world, [early, ...others])).includes(key));
+    });
 
-    assert.equal([...left.tenants.keys()], ["a"]);
-    assert.not.ok(stayed.tenants.has("a"));
-    assert.is(left.clusterId, `${stayed.clusterId}-split1`);
-  });
-
-  test("the death of a leader fails a backup for a retry, which succeeds", async () => {
-    const world = ClusterWorld.ready();
-    const keys = fill(world, 90);
-    const victim = world.leader(1);
-    const other = world.up.find((node) => node !== victim)?.id ?? 0;
-    let reads = 0;
-
-    const failure = await failureOf(
-      backupBytes(world, other, (step) => {
-        if (step === "READ" && ++reads === 4) victim.kill();
-      }),
-    );
-
-    assert.ok(failure.isTransient);
-    assert.match(failure.message, /^reading group \d failed: ERR the link to node/);
-    assert.is(openViews(world), 0);
-    world.until("every group has a leader", () => world.allLed());
-    world.pass(200);
-    assert.equal(keysOf(await backUp(world, other)), keys);
-  });
-
-  test("a leader whose disk is full fails the backup instead of serving an old checkpoint", async () => {
-    const world = ClusterWorld.ready({ nodes: 1, groups: 1 });
-    world.pass(3_000);
-    world.node(1).disk.full = "ENOSPC";
-    fill(world, 1);
-
-    assert.match((await failureOf(backupBytes(world, 1))).message, "cannot be backed up");
-  });
-
-  test("abandoned snapshots are limited, and expire", () => {
-    const world = ClusterWorld.ready({ nodes: 1, groups: 1, timings: { tickMs: 1_000 } });
-    const run = (...args: readonly string[]): string =>
-      textOf(world.answered(world.node(1).admin("paxos.backup", ...args)));
-    for (let count = 0; count <= BACKUPS_OPEN_MAX; count += 1) run("begin");
-    assert.is(openViews(world), BACKUPS_OPEN_MAX);
-    const first = `1.${world.node(1).core.boot}`;
-    assert.match(run("read", `${first}.1`, "0"), "the snapshot is closed");
-    assert.match(run("read", `${first}.2`, "1"), "the snapshot is closed");
-    assert.match(run("read", "x", "0"), "syntax error");
-
-    world.pass(BACKUP_IDLE_MS + 2_000);
-
-    assert.is(openViews(world), 0);
-  });
-
-  test("every node knows the time of the last backup, which is never in the future", () => {
-    const world = ClusterWorld.ready();
-    const record = (wallMs: number): readonly number[] => {
-      const answer = world.node(2).admin("paxos.backup", "done", String(wallMs));
-      assert.is(world.answered(answer), OK);
+    test("a leader of an older release is named as the cause", async () => {
+      const world = ClusterWorld.ready({ featureLevels: { 2: FEATURES.backup - 1 } });
+      world.until("node 2 leads group 1", () => world.node(2).leads(1) && world.allLed());
       world.pass(200);
-      return world.up.map(({ core }) => core.status().lastBackupMs ?? 0);
-    };
-    fill(world, 9);
-    world.pass(200);
+      world.node(2).core.admin.request = (_, sink) => sink.resolve(errorReply("ERR unknown"));
 
-    assert.equal(record(5), [5, 5, 5]);
-    assert.ok(record(9e14).every((wallMs) => wallMs > 5 && wallMs <= world.clock.wallMs()));
-  });
+      const failure = await failureOf(backupBytes(world, 1));
 
-  test("a backup works while an upgrade is held, but its time is not logged", async () => {
-    const held = FEATURES.backup - 1;
-    const world = ClusterWorld.ready({ heldLevels: { 1: held, 2: held, 3: held } });
-    const keys = fill(world, 20);
+      assert.not.ok(failure.isTransient);
+      assert.match(failure.message, "node 2 leads a group and runs a release before 0.5.0");
+    });
 
-    const copy = await backUp(world, 1);
+    test("a deposed leader serves no backup", async () => {
+      const world = ClusterWorld.ready({ groups: 1 });
+      const old = world.leader(0);
+      world.pass(3_000);
+      old.suspend();
+      world.cut(old.id);
+      world.until("another node leads", () => world.ledByAnother(0, old));
+      const keys = fill(world, 3, { node: world.leader(0).id });
+      old.thaw();
 
-    assert.equal([keysOf(copy), copy.level], [keys, held]);
-    const reply = world.answered(world.node(1).admin("paxos.backup", "done", "5"));
-    assert.match(textOf(reply), "PAXOS.UPGRADE");
-  });
+      const failure = await failureOf(backupBytes(world, old.id));
 
-  test("a survivor has the entries that it accepted, and a time at which it was up to date", () => {
-    const world = ClusterWorld.ready({ groups: 1 });
-    const old = world.leader(0);
-    const keys = fill(world, 5);
-    world.pass(3_000);
-    for (let round = 0; round < 20; round += 1) keys.push(...fill(world, 1, { prefix: `r${round}-` }));
-    const cutMs = world.clock.wallMs();
-    world.cut(old.id);
-    world.pass(50);
-    old.write(0, setNx("never committed", "owner", LEASE_MS));
-    world.pass(50);
-    old.kill();
+      assert.ok(failure.isTransient);
+      assert.match(failure.message, "group 0 cannot be backed up");
+      world.heal();
+      world.pass(1_000);
+      assert.equal(keysOf(await backUp(world, old.id)), keys);
+    });
 
-    const copy = copyOf(world, snapshotsOf(world, old.id));
+    test("a node backs up the groups that it does not host, but its directory lacks them", async () => {
+      const world = placedWorld();
+      const keys = fill(world, 40);
 
-    assert.equal(keysOf(copy), [...keys, "never committed"].sort());
-    assert.is(copy.groups[0]?.tokenCounter, keys.length + 1);
-    assert.ok(copy.wallMs <= cutMs && copy.wallMs > cutMs - 1_000, `${cutMs - copy.wallMs} ms`);
-  });
-}, { timeoutMs: 30_000 });
+      assert.equal(keysOf(await backUp(world, 1)), keys);
+
+      const partial = copyOf(world, snapshotsOf(world, 1));
+      assert.equal(partial.missingGroups, [1]);
+      assert.is(partial.missingSlots.text, world.node(1).core.group(1).summary.slots.text);
+      assert.equal(keysOf(copyOf(world, snapshotsOf(world, 5))), keys);
+    });
+
+    test("each key is in a backup once while slots move, and the move then completes", async () => {
+      const world = ClusterWorld.ready();
+      const keys = fill(world, 6_000);
+      // With slow checkpoints, slots move while the snapshots are being opened.
+      for (const { disk } of world.nodes) disk.ms = 15;
+      moveAllTo(world, 1);
+      const summaries = (): readonly { sent: number; pausedUntilMs: number }[] =>
+        world.node(1).core.groups.map(({ summary }) => summary.ownership);
+      world.until("a packet has left", () => summaries().some(({ sent }) => sent > 0));
+
+      const copy = await backUp(world, 3);
+
+      assert.equal(keysOf(copy), keys);
+      assert.ok(summaries().every(({ pausedUntilMs }) => pausedUntilMs > 0));
+      assert.ok(copy.parts.length > 1, "the backup did not wait for the end of the move");
+      world.until(
+        "the move is done",
+        () => world.node(1).core.routes.map.moves[0]?.state === "done",
+      );
+      assert.is(openViews(world), 0);
+    });
+
+    test("the pause ends with the node that asked for it", () => {
+      const world = ClusterWorld.ready({ groups: 2 });
+      // A packet for a group that does not exist stays in transit, so the backup keeps waiting.
+      const step = { step: "leave", slots: "0:0-9", to: 7, move: 0, groups: 2 } as const;
+      world.answered(world.node(1).write(0, moveOperation(step)));
+      const pausedForMs = (): number => {
+        const { time, summary } = world.leader(0).group(0);
+        return summary.ownership.pausedUntilMs - time.nowMs();
+      };
+      const coordinator = world.follower(0);
+      coordinator.admin("paxos.backup", "begin");
+      world.pass(1_000);
+      assert.ok(pausedForMs() > 0);
+
+      coordinator.kill();
+      world.pass(2 * MOVES_PAUSE_MS);
+
+      assert.ok(pausedForMs() < 0);
+    });
+
+    test("a copy has each key once, whichever stages of a move its groups are from", () => {
+      const world = ClusterWorld.ready({ groups: 2 });
+      const keys = fill(world, 30);
+      const { text: slots } = KeySlots.ALL;
+      const stages = [snapshotsOf(world, 1)];
+      world.node(1).write(0, moveOperation({ step: "leave", slots, to: 1, move: 0, groups: 2 }));
+      world.until("the packet is forgotten", () => {
+        stages.push(snapshotsOf(world, 1));
+        const { sent, outgoing } = world.node(1).group(0).summary.ownership;
+        return sent === 1 && outgoing === null;
+      });
+      const outcomes = new Set<string>();
+
+      for (const [source] of stages) {
+        for (const [, target] of stages) {
+          assert.ok(source && target);
+          const copy = copyOf(world, [source, target]);
+          const isLost = copy.missingSlots.size > 0;
+          outcomes.add(isLost ? "lost" : copy.parts.map(({ group }) => group).join());
+          // Slots are missing only if the source has forgotten them and the target is older than that.
+          if (!isLost) assert.equal(keysOf(copy), keys);
+        }
+      }
+
+      assert.equal([...outcomes].sort(), ["0,1", "1", "lost"]);
+    });
+
+    test("each side of a split backs up its own id and tenants", async () => {
+      const split = new SplitWorld();
+      split.complete(1);
+
+      const [stayed, left] = [await backUp(split.world, 1), await backUp(split.world, 4)];
+
+      assert.equal([...left.tenants.keys()], ["a"]);
+      assert.not.ok(stayed.tenants.has("a"));
+      assert.is(left.clusterId, `${stayed.clusterId}-split1`);
+    });
+
+    test("the death of a leader fails a backup for a retry, which succeeds", async () => {
+      const world = ClusterWorld.ready();
+      const keys = fill(world, 90);
+      const victim = world.leader(1);
+      const other = world.up.find((node) => node !== victim)?.id ?? 0;
+      let reads = 0;
+
+      const failure = await failureOf(
+        backupBytes(world, other, (step) => {
+          if (step === "READ" && ++reads === 4) victim.kill();
+        }),
+      );
+
+      assert.ok(failure.isTransient);
+      assert.match(failure.message, /^reading group \d failed: ERR the link to node/);
+      assert.is(openViews(world), 0);
+      world.until("every group has a leader", () => world.allLed());
+      world.pass(200);
+      assert.equal(keysOf(await backUp(world, other)), keys);
+    });
+
+    test("a leader whose disk is full fails the backup instead of serving an old checkpoint", async () => {
+      const world = ClusterWorld.ready({ nodes: 1, groups: 1 });
+      world.pass(3_000);
+      world.node(1).disk.full = "ENOSPC";
+      fill(world, 1);
+
+      assert.match((await failureOf(backupBytes(world, 1))).message, "cannot be backed up");
+    });
+
+    test("abandoned snapshots are limited, and expire", () => {
+      const world = ClusterWorld.ready({ nodes: 1, groups: 1, timings: { tickMs: 1_000 } });
+      const run = (...args: readonly string[]): string =>
+        textOf(world.answered(world.node(1).admin("paxos.backup", ...args)));
+      for (let count = 0; count <= BACKUPS_OPEN_MAX; count += 1) run("begin");
+      assert.is(openViews(world), BACKUPS_OPEN_MAX);
+      const first = `1.${world.node(1).core.boot}`;
+      assert.match(run("read", `${first}.1`, "0"), "the snapshot is closed");
+      assert.match(run("read", `${first}.2`, "1"), "the snapshot is closed");
+      assert.match(run("read", "x", "0"), "syntax error");
+
+      world.pass(BACKUP_IDLE_MS + 2_000);
+
+      assert.is(openViews(world), 0);
+    });
+
+    test("every node knows the time of the last backup, which is never in the future", () => {
+      const world = ClusterWorld.ready();
+      const record = (wallMs: number): readonly number[] => {
+        const answer = world.node(2).admin("paxos.backup", "done", String(wallMs));
+        assert.is(world.answered(answer), OK);
+        world.pass(200);
+        return world.up.map(({ core }) => core.status().lastBackupMs ?? 0);
+      };
+      fill(world, 9);
+      world.pass(200);
+
+      assert.equal(record(5), [5, 5, 5]);
+      assert.ok(record(9e14).every((wallMs) => wallMs > 5 && wallMs <= world.clock.wallMs()));
+    });
+
+    test("a backup works while an upgrade is held, but its time is not logged", async () => {
+      const held = FEATURES.backup - 1;
+      const world = ClusterWorld.ready({ heldLevels: { 1: held, 2: held, 3: held } });
+      const keys = fill(world, 20);
+
+      const copy = await backUp(world, 1);
+
+      assert.equal([keysOf(copy), copy.level], [keys, held]);
+      const reply = world.answered(world.node(1).admin("paxos.backup", "done", "5"));
+      assert.match(textOf(reply), "PAXOS.UPGRADE");
+    });
+
+    test("a group that never had an entry dates a survivor's copy to the start of the cluster", () => {
+      const world = ClusterWorld.ready();
+      const startedMs = world.clock.wallMs();
+      world.pass(5_000);
+      fill(world, 1);
+      world.pass(200);
+
+      const { wallMs, groups } = copyOf(world, snapshotsOf(world, 1));
+
+      assert.equal(groups.map(({ appliedSlot }) => appliedSlot).sort(), [0, 0, 1]);
+      assert.ok(wallMs <= startedMs && wallMs > startedMs - 5_000, `${startedMs - wallMs} ms`);
+    });
+
+    test("a survivor has the entries that it accepted, and a time at which it was up to date", () => {
+      const world = ClusterWorld.ready({ groups: 1 });
+      const old = world.leader(0);
+      const keys = fill(world, 5);
+      world.pass(3_000);
+      for (let round = 0; round < 20; round += 1)
+        keys.push(...fill(world, 1, { prefix: `r${round}-` }));
+      const cutMs = world.clock.wallMs();
+      world.cut(old.id);
+      world.pass(50);
+      old.write(0, setNx("never committed", "owner", LEASE_MS));
+      world.pass(50);
+      old.kill();
+
+      const copy = copyOf(world, snapshotsOf(world, old.id));
+
+      assert.equal(keysOf(copy), [...keys, "never committed"].sort());
+      assert.is(copy.groups[0]?.tokenCounter, keys.length + 1);
+      assert.ok(copy.wallMs <= cutMs && copy.wallMs > cutMs - 1_000, `${cutMs - copy.wallMs} ms`);
+    });
+  },
+  { timeoutMs: 30_000 },
+);

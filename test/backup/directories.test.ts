@@ -40,23 +40,30 @@ function heldKeys({ locks }: GroupState): string[] {
     .flatMap(({ key, mode }) => (mode === "free" ? [] : [key]));
 }
 
-suite("backup/directories", (test) => {
-  for (const name of DIRECTORIES) {
-    test(`the directory ${name} is read to the end of its log, and stays unchanged`, async () => {
-      await withTemporaryDirectory(async (parent) => {
-        execFileSync("tar", ["-xzf", join(FOLDERS, `${name}.tar.gz`), "-C", parent]);
-        const directory = join(parent, name);
-        const before = fingerprint(directory);
+suite(
+  "backup/directories",
+  (test) => {
+    for (const name of DIRECTORIES) {
+      test(`the directory ${name} is read to the end of its log, and stays unchanged`, async () => {
+        await withTemporaryDirectory(async (parent) => {
+          execFileSync("tar", ["-xzf", join(FOLDERS, `${name}.tar.gz`), "-C", parent]);
+          const directory = join(parent, name);
+          const before = fingerprint(directory);
 
-        const copy = await readCopy([directory]);
+          const copy = await readCopy([directory]);
 
-        assert.equal(fingerprint(directory), before);
-        assert.ok(copy.wallMs > 0, "the copy has a time");
-        const states = present(found[name], "the directory has a record");
-        const keys = new Set(keysOf(copy));
-        assert.equal(states.flatMap(heldKeys).filter((key) => !keys.has(key)), []);
-        states.forEach(({ slot }, id) => assert.ok((copy.groups[id]?.appliedSlot ?? 0) >= slot));
+          assert.equal(fingerprint(directory), before);
+          assert.ok(copy.wallMs > 0, "the copy has a time");
+          const states = present(found[name], "the directory has a record");
+          const keys = new Set(keysOf(copy));
+          assert.equal(
+            states.flatMap(heldKeys).filter((key) => !keys.has(key)),
+            [],
+          );
+          states.forEach(({ slot }, id) => assert.ok((copy.groups[id]?.appliedSlot ?? 0) >= slot));
+        });
       });
-    });
-  }
-}, { timeoutMs: 30_000 });
+    }
+  },
+  { timeoutMs: 30_000 },
+);

@@ -34,5 +34,7 @@ export function decodeBackup(bytes: Uint8Array): ClusterCopy {
 
 /** Returns the keys of all parts, sorted. A key that is in two parts appears twice. */
 export function keysOf(copy: ClusterCopy): string[] {
-  return copy.parts.flatMap((part) => [...part.rows()].filter(isItemRow).map(({ key }) => key)).sort();
+  return copy.parts
+    .flatMap((part) => [...part.rows()].filter(isItemRow).map(({ key }) => key))
+    .sort();
 }
