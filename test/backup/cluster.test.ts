@@ -16,6 +16,7 @@ import type { Operation } from "../../src/machine/operation.ts";
 import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
 import { placedWorld } from "../cluster/placed-world.ts";
 import { SplitWorld } from "../cluster/split-world.ts";
+import type { ClusterOptions } from "../replica/cluster-world.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { newMachine, setNx } from "../replica/world.ts";
 import { keyIn } from "../support/moves.ts";
@@ -23,6 +24,14 @@ import { suite } from "../support/suite.ts";
 import { backupBytes, decodeBackup, keysOf } from "./live-backup.ts";
 
 const LEASE_MS = 3_600_000;
+
+/** Unlike other test clusters, this one has a wall clock that advances. */
+function readyWorld(options: ClusterOptions = {}): ClusterWorld {
+  const world = ClusterWorld.ready(options);
+  const { clock } = world;
+  clock.wallMs = () => clock.wall + Math.floor(clock.monotonic);
+  return world;
+}
 
 /** Takes locks in the groups that own them at first, and returns their keys. */
 function fill(world: ClusterWorld, count: number, { prefix = "k", node = 1 } = {}): string[] {
@@ -68,7 +77,7 @@ suite(
   "backup/cluster",
   (test) => {
     test("a backup has every acknowledged lock and token, and changes no group", async () => {
-      const world = ClusterWorld.ready();
+      const world = readyWorld();
       const keys = fill(world, 90);
       const machines = [0, 1, 2].map((id) => world.leader(id).group(id).machine);
       const indexes = machines.map(({ appliedSlot }) => appliedSlot);
@@ -134,7 +143,7 @@ suite(
     });
 
     test("a leader of an older release is named as the cause", async () => {
-      const world = ClusterWorld.ready({ featureLevels: { 2: FEATURES.backup - 1 } });
+      const world = readyWorld({ featureLevels: { 2: FEATURES.backup - 1 } });
       world.until("node 2 leads group 1", () => world.node(2).leads(1) && world.allLed());
       world.pass(200);
       world.node(2).core.admin.request = (_, sink) => sink.resolve(errorReply("ERR unknown"));
@@ -146,7 +155,7 @@ suite(
     });
 
     test("a deposed leader serves no backup", async () => {
-      const world = ClusterWorld.ready({ groups: 1 });
+      const world = readyWorld({ groups: 1 });
       const old = world.leader(0);
       world.pass(3_000);
       old.suspend();
@@ -177,7 +186,7 @@ suite(
     });
 
     test("each key is in a backup once while slots move, and the move then completes", async () => {
-      const world = ClusterWorld.ready();
+      const world = readyWorld();
       const keys = fill(world, 6_000);
       // With slow checkpoints, slots move while the snapshots are being opened.
       for (const { disk } of world.nodes) disk.ms = 15;
@@ -199,7 +208,7 @@ suite(
     });
 
     test("the pause ends with the node that asked for it", () => {
-      const world = ClusterWorld.ready({ groups: 2 });
+      const world = readyWorld({ groups: 2 });
       // A packet for a group that does not exist stays in transit, so the backup keeps waiting.
       const step = { step: "leave", slots: "0:0-9", to: 7, move: 0, groups: 2 } as const;
       world.answered(world.node(1).write(0, moveOperation(step)));
@@ -219,7 +228,7 @@ suite(
     });
 
     test("a copy has each key once, whichever stages of a move its groups are from", () => {
-      const world = ClusterWorld.ready({ groups: 2 });
+      const world = readyWorld({ groups: 2 });
       const keys = fill(world, 30);
       const { text: slots } = KeySlots.ALL;
       const stages = [snapshotsOf(world, 1)];
@@ -257,7 +266,7 @@ suite(
     });
 
     test("the death of a leader fails a backup for a retry, which succeeds", async () => {
-      const world = ClusterWorld.ready();
+      const world = readyWorld();
       const keys = fill(world, 90);
       const victim = world.leader(1);
       const other = world.up.find((node) => node !== victim)?.id ?? 0;
@@ -278,7 +287,7 @@ suite(
     });
 
     test("a leader whose disk is full fails the backup instead of serving an old checkpoint", async () => {
-      const world = ClusterWorld.ready({ nodes: 1, groups: 1 });
+      const world = readyWorld({ nodes: 1, groups: 1 });
       world.pass(3_000);
       world.node(1).disk.full = "ENOSPC";
       fill(world, 1);
@@ -287,7 +296,7 @@ suite(
     });
 
     test("abandoned snapshots are limited, and expire", () => {
-      const world = ClusterWorld.ready({ nodes: 1, groups: 1, timings: { tickMs: 1_000 } });
+      const world = readyWorld({ nodes: 1, groups: 1, timings: { tickMs: 1_000 } });
       const run = (...args: readonly string[]): string =>
         textOf(world.answered(world.node(1).admin("paxos.backup", ...args)));
       for (let count = 0; count <= BACKUPS_OPEN_MAX; count += 1) run("begin");
@@ -303,7 +312,7 @@ suite(
     });
 
     test("every node knows the time of the last backup, which is never in the future", () => {
-      const world = ClusterWorld.ready();
+      const world = readyWorld();
       const record = (wallMs: number): readonly number[] => {
         const answer = world.node(2).admin("paxos.backup", "done", String(wallMs));
         assert.is(world.answered(answer), OK);
@@ -319,7 +328,7 @@ suite(
 
     test("a backup works while an upgrade is held, but its time is not logged", async () => {
       const held = FEATURES.backup - 1;
-      const world = ClusterWorld.ready({ heldLevels: { 1: held, 2: held, 3: held } });
+      const world = readyWorld({ heldLevels: { 1: held, 2: held, 3: held } });
       const keys = fill(world, 20);
 
       const copy = await backUp(world, 1);
@@ -330,7 +339,7 @@ suite(
     });
 
     test("a group that never had an entry dates a survivor's copy to the start of the cluster", () => {
-      const world = ClusterWorld.ready();
+      const world = readyWorld();
       const startedMs = world.clock.wallMs();
       world.pass(5_000);
       fill(world, 1);
@@ -343,7 +352,7 @@ suite(
     });
 
     test("a survivor has the entries that it accepted, and a time at which it was up to date", () => {
-      const world = ClusterWorld.ready({ groups: 1 });
+      const world = readyWorld({ groups: 1 });
       const old = world.leader(0);
       const keys = fill(world, 5);
       world.pass(3_000);
