@@ -879,6 +879,13 @@ export const MUTANTS: readonly Mutant[] = [
     flags: [...PLACED, "--faults=none"],
   },
   {
+    title: "preferred leaders pass a group back and forth",
+    file: "cluster/leadership-policy.ts",
+    find: "    if (first === self) return [];\n",
+    replace: "    if (first === self) return named.slice(1);\n",
+    flags: ["--preference", "--short", "--nodes=3", "--faults=none", "--lock-clients=0"],
+  },
+  {
     title: "slots cross a seal",
     file: "machine/moves/move-steps.ts",
     find: "  if (ownership.facts.seal?.closed.includes(to) === true) return null;\n",

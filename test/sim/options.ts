@@ -61,6 +61,7 @@ export const USAGE = `npm run sim -- [flags]
   --scripts          pipelines have scripts that use undeclared keys
   --tenant           a tenant runs into its limits, as in an eighth of all runs
   --collections      clients keep locks in hashes and sorted sets
+  --preference       an operator changes the leader preference, and handovers last
   --history          nodes export their history to two sinks that fail
   --addresses        an operator changes the addresses of members
   --polling          SET NX clients use --nx-wait; combine it with --lock-clients
@@ -110,6 +111,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         scripts: { type: "boolean" },
         tenant: { type: "boolean" },
         collections: { type: "boolean" },
+        preference: { type: "boolean" },
         history: { type: "boolean" },
         addresses: { type: "boolean" },
         polling: { type: "boolean" },
@@ -169,6 +171,7 @@ class Reader {
       "polling",
       "history",
       "addresses",
+      "preference",
       "collections",
       "short",
     ] as const) {

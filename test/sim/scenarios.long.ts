@@ -196,6 +196,15 @@ suite(
       new SteadyCluster({ seed: "steady", nodes: 6, minutes: 1, write: () => undefined }).run();
     });
 
+    test("leaders follow the last acknowledged preference through faults, with and without placement", () => {
+      const small = { preference: true, short: true, clients: 1, lockClients: 2, zones: 2 };
+      const faults = ["crash", "network", "handover", "members"] as const;
+      for (const given of [{ nodes: 5, groups: 4 }, PLACED]) {
+        const tally = passed("preference", { ...given, ...small, ticks: 2_000, faults });
+        assert.ok(tally.of("leader preferences") > 0, "no preference was set");
+      }
+    });
+
     test("splits are cancelled, raced by ties and hit by crashes, and pass every check", () => {
       const total = new Tally();
       const missing = (): string => OF_SPLITS.filter((kind) => total.of(kind) === 0).join();

@@ -214,7 +214,7 @@ export class SimNode {
         zone: zoneOfNode(cluster.swarm, this.id),
         replicas: cluster.swarm.placement === "bootstrap" ? cluster.swarm.replicas : 0,
         cluster: "sim",
-        keepsHandovers: false,
+        keepsHandovers: cluster.swarm.preference,
         onSplit: () => {
           // These clients use the default databases, so the server closes their connections.
           if (core.routes.databaseError(0) === null) return;

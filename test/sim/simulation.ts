@@ -72,6 +72,7 @@ import { REDLOCK_KEYS, RedlockClients } from "./redlock-clients.ts";
 import type { NodeWitness, World } from "./sim-node.ts";
 import { SimNode } from "./sim-node.ts";
 import { SOLE_KEYS, SoleClient } from "./sole-client.ts";
+import { PreferenceRun } from "./preference-run.ts";
 import { isNewLog, relabelled } from "./split/new-first-group.ts";
 import { SplitRun } from "./split/split-run.ts";
 import { TenantClient } from "./tenant-client.ts";
@@ -420,6 +421,8 @@ export class Simulation implements World, FaultyWorld {
     }
     if (this.swarm.moves || this.swarm.scripts) this.#soleClient.start();
     if (this.swarm.redlock) this.#redlock.start();
+    const preference = new PreferenceRun(this, this.#root.split("preference"));
+    if (this.swarm.preference) preference.start();
     if (this.swarm.moves) this.#operator.start();
     this.#placement?.start();
     this.#split?.start();
@@ -436,6 +439,7 @@ export class Simulation implements World, FaultyWorld {
     this.#soleClient.stopped = true;
     this.#tenantClient.stopped = true;
     collections.stopped = true;
+    preference.isStopped = true;
     this.#redlock.stopped = true;
     this.#operator.stop();
     this.#placement?.stop();
@@ -443,6 +447,7 @@ export class Simulation implements World, FaultyWorld {
     this.clients.readEverything();
     this.#awaitRest();
     this.#split?.inspect();
+    if (this.swarm.preference) preference.finish();
     this.#endSessions();
     if (this.#placement !== null && this.swarm.endsQuietly) holdQuietly(this);
     this.#addresses?.check();

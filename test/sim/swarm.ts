@@ -59,6 +59,8 @@ export interface Swarm {
   readonly history: boolean;
   /** An operator changes the addresses of members, see `address-changes.ts`. */
   readonly addresses: boolean;
+  /** An operator changes the leader preference, see `preference-run.ts`. */
+  readonly preference: boolean;
   /** Clients keep locks in hashes and sorted sets, see `collection-clients.ts`. */
   readonly collections: boolean;
   /** The client with a database of its own also sends scripts that use keys which they do not declare. */
@@ -307,6 +309,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     polling: false,
     history: false,
     addresses: false,
+    preference: false,
     collections: false,
     short: false,
     moveEveryMs: moving.pick([30, 100, 300]),
