@@ -43,8 +43,10 @@ groups:
           action: "Look for keys without a TTL. Otherwise, give the nodes more memory, one node at a time. With placement, adding nodes also helps."
 
       - alert: PaxlockSlowDisk
+        # The second condition ignores an idle node, whose average may consist of a single fsync.
         expr: >
           rate(paxlock_disk_commit_seconds_total[5m]) / rate(paxlock_disk_commits_total[5m]) > 0.05
+          and increase(paxlock_disk_commit_seconds_total[5m]) > 1
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -74,7 +74,7 @@ export interface OpenedStorage {
 /** Figures for INFO and metrics. */
 export interface StorageStatistics {
   readonly commits: number;
-  /** Microseconds from the calls of `commit` to their `done`. */
+  /** The time that the commits have spent in write and fsync, in microseconds. */
   readonly totalCommitUs: number;
   /** Segments that hold the log. */
   readonly segments: number;
@@ -152,7 +152,7 @@ export class FolderStorage implements Storage {
   readonly #files: SegmentFiles;
   readonly #log: LogWriter;
   readonly #state: StateWriteQueue;
-  readonly #threads: readonly WorkThread[];
+  readonly #threads: readonly [log: WorkThread, state: WorkThread];
   readonly #sides: Side[];
   readonly #peers: Map<NodeId, PeerStart>;
   readonly #installing = new Set<GroupId>();
@@ -160,7 +160,6 @@ export class FolderStorage implements Storage {
   #committing = false;
   #checkpointing = false;
   #commits = 0;
-  #totalCommitUs = 0;
   /** A shorter head of the log is on its way to the disk. */
   #trimming = false;
 
@@ -192,13 +191,9 @@ export class FolderStorage implements Storage {
     assert(this.#closing === null, "the storage is open");
     this.#committing = true;
     this.#endRecovery();
-    const startedMs = performance.now();
     this.#log.write(commit, (failure) => {
       this.#committing = false;
-      if (failure === null) {
-        this.#commits += 1;
-        this.#totalCommitUs += (performance.now() - startedMs) * 1000;
-      }
+      if (failure === null) this.#commits += 1;
       done(failure);
     });
   }
@@ -323,7 +318,7 @@ export class FolderStorage implements Storage {
   statistics(): StorageStatistics {
     return {
       commits: this.#commits,
-      totalCommitUs: this.#totalCommitUs,
+      totalCommitUs: this.#threads[0].writeUs,
       segments: this.#log.segments,
     };
   }

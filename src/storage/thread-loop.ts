@@ -44,9 +44,11 @@ export function serveRequests(work: Work): void {
       shared = received.message as Uint8Array<ArrayBuffer>;
     }
     const length = Atomics.load(control, LENGTH_WORD);
-    let answer: ThreadMessage = null;
+    let answer: ThreadMessage;
     try {
+      const startedMs = performance.now();
       work.write(shared.subarray(0, length));
+      answer = (performance.now() - startedMs) * 1000;
     } catch (thrown) {
       work.close();
       answer = reasonOf(thrown);

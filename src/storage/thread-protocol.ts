@@ -30,5 +30,5 @@ export interface ThreadData {
   readonly buffers: MessagePort;
 }
 
-/** Answer of a thread to a write: why it failed, or null when it is durable. */
-export type ThreadMessage = string | null;
+/** A thread's reply to a write: why it failed, or the microseconds that it took to become durable. */
+export type ThreadMessage = string | number;

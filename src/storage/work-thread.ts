@@ -38,6 +38,8 @@ export interface ThreadOptions extends Pick<StorageOptions, "directory" | "onFat
 export class WorkThread {
   /** Bytes of the next write. They belong to the thread from {@link write} until its `done`. */
   readonly bytes = new ByteWriter(BUFFER_BYTES, sharedBytes);
+  /** The total time of successful writes. It excludes the thread's startup and waits for the event loop. */
+  writeUs = 0;
   readonly #name: ThreadName;
   readonly #options: ThreadOptions;
   readonly #control = new Int32Array(
@@ -99,7 +101,8 @@ export class WorkThread {
     const worker = newWorker(this.#name, { workerData: data, transferList: [port2] });
     port1.unref();
     worker.on("message", (message: ThreadMessage) => {
-      this.#finish(message === null ? null : new Error(message));
+      if (typeof message === "number") this.writeUs += message;
+      this.#finish(typeof message === "number" ? null : new Error(message));
     });
     worker.on("error", (error) => {
       this.#die(new Error(`the storage ${this.#name} has crashed: ${error.message}`));

@@ -9,6 +9,42 @@ import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 
 const rules = fileURLToPath(new URL("../../docker/alerts.yaml", import.meta.url));
 
+async function check(story: object): Promise<void> {
+  await withTemporaryDirectory((folder) => {
+    const file = join(folder, "test.yaml");
+    writeFileSync(file, JSON.stringify({ rule_files: [rules], tests: [story] }));
+    execFileSync(findProgram("promtool") ?? "", ["test", "rules", file]);
+  });
+}
+
+/**
+ * Each case is a Prometheus job with one sample a minute for 20 minutes, and the alerts that it must have raised by
+ * then. An alert that is pending counts too.
+ */
+async function checkCases(
+  cases: Readonly<Record<string, readonly [Readonly<Record<string, string>>, ...string[]]>>,
+): Promise<void> {
+  const jobs = Object.entries(cases);
+  await check({
+    interval: "1m",
+    input_series: jobs.flatMap(([job, [series]]) =>
+      Object.entries(series).map(([name, values]) => ({
+        series: `paxlock_${name.replace(/\{|$/, `{job="${job}",`)}${name.includes("{") ? "" : "}"}`,
+        values: /^\d+$/.test(values) ? `${values}+0x20` : values,
+      })),
+    ),
+    promql_expr_test: [
+      {
+        expr: "group by (job, alertname) (ALERTS)",
+        eval_time: "20m",
+        exp_samples: jobs.flatMap(([job, [, ...alerts]]) =>
+          alerts.map((name) => ({ labels: `{job="${job}",alertname="Paxlock${name}"}`, value: 1 })),
+        ),
+      },
+    ],
+  });
+}
+
 suite(
   "docker/alerts",
   (test) => {
@@ -29,10 +65,20 @@ suite(
           },
         ],
       };
-      await withTemporaryDirectory((folder) => {
-        const file = join(folder, "test.yaml");
-        writeFileSync(file, JSON.stringify({ rule_files: [rules], tests: [story] }));
-        execFileSync(findProgram("promtool") ?? "", ["test", "rules", file]);
+      await check(story);
+    });
+
+    test("a slow disk raises an alert at any write rate, and one slow fsync of an idle node does not", async () => {
+      const disk = (commits: string, seconds: string): Record<string, string> => ({
+        disk_commits_total: commits,
+        disk_commit_seconds_total: seconds,
+      });
+      await checkCases({
+        fast: [disk("0+60000x20", "0+30x20")],
+        busy: [disk("0+900x20", "0+54x20"), "SlowDisk"],
+        "leases-only": [disk("0+12x20", "0+0.72x20"), "SlowDisk"],
+        stalling: [disk("0+1x20", "0+30x20"), "SlowDisk"],
+        idle: [disk("2+0x17 3+0x2", "0+0x17 0.3+0x2")],
       });
     });
 
@@ -56,11 +102,7 @@ suite(
           },
         ],
       };
-      await withTemporaryDirectory((folder) => {
-        const file = join(folder, "test.yaml");
-        writeFileSync(file, JSON.stringify({ rule_files: [rules], tests: [story] }));
-        execFileSync(findProgram("promtool") ?? "", ["test", "rules", file]);
-      });
+      await check(story);
     });
   },
   { needs: "promtool", timeoutMs: 60_000 },

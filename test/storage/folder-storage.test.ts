@@ -188,6 +188,24 @@ suite(
         }),
       ));
 
+    test("the commit time is that of the disk, and excludes a busy event loop", () =>
+      withFolder((directory) =>
+        withStorage(directory, async ({ storage }) => {
+          const busyMs = 100;
+          let shortestUs = Infinity;
+          // One fsync may really be slow.
+          for (let slot = 1; slot <= 20 && shortestUs >= busyMs * 1000; slot += 1) {
+            const beforeUs = storage.statistics().totalCommitUs;
+            const committed = commit(storage, { log: [accepted(0, slot)] });
+            Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, busyMs + 1);
+            await committed;
+            shortestUs = Math.min(shortestUs, storage.statistics().totalCommitUs - beforeUs);
+          }
+
+          assert.ok(shortestUs < busyMs * 1000, `${shortestUs} µs`);
+        }),
+      ));
+
     test("a second commit in flight and a commit after close are bugs of the caller", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
