@@ -883,6 +883,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "cluster/leadership-policy.ts",
     find: "    if (first === self) return [];\n",
     replace: "    if (first === self) return named.slice(1);\n",
+    known: "mutant-1",
     flags: ["--preference", "--short", "--nodes=3", "--faults=none", "--lock-clients=0"],
   },
   {

@@ -40,7 +40,7 @@ export class PreferenceRun {
 
   start(): void {
     const { events, swarm } = this.#world;
-    events.in(this.#random.between(1, 5 * swarm.leaseMs) * 1000, () => {
+    events.in(this.#random.between(1, 3 * swarm.leaseMs) * 1000, () => {
       if (this.isStopped) return;
       this.#ask();
       this.start();

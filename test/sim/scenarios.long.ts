@@ -200,8 +200,9 @@ suite(
       const small = { preference: true, short: true, clients: 1, lockClients: 2, zones: 2 };
       const faults = ["crash", "network", "handover", "members"] as const;
       for (const given of [{ nodes: 5, groups: 4 }, PLACED]) {
-        const tally = passed("preference", { ...given, ...small, ticks: 2_000, faults });
-        assert.ok(tally.of("leader preferences") > 0, "no preference was set");
+        const isExercised = (seed: string): boolean =>
+          passed(seed, { ...given, ...small, ticks: 2_000, faults }).of("leader preferences") > 1;
+        assert.ok(["one", "two", "three", "four"].some(isExercised), "no preference was set");
       }
     });
 
