@@ -75,6 +75,8 @@ export class Paxlock {
   readonly #cwd: string;
   readonly #clients: RespClient[] = [];
   #root: URL;
+  /** Options for the current process only. */
+  #addedArgs: readonly string[] = [];
   #process: ManagedProcess;
   #stdoutBefore = "";
   #stderrBefore = "";
@@ -147,8 +149,9 @@ export class Paxlock {
    * Starts the node again on the same folder and port; stops it in order first if it runs. `root` is the
    * checkout of another release, which it runs from then on.
    */
-  async restart(root: URL = this.#root): Promise<void> {
+  async restart(root: URL = this.#root, addedArgs: readonly string[] = []): Promise<void> {
     await this.stop();
+    this.#addedArgs = addedArgs;
     this.#root = root;
     this.#stdoutBefore += this.#process.stdout;
     this.#stderrBefore += this.#process.stderr;
@@ -178,7 +181,7 @@ export class Paxlock {
     if (this.#root === ROOT && args.includes("--peers") && !args.includes("--bootstrap-wait")) {
       own.push("--bootstrap-wait", "0");
     }
-    const command = paxlockCommand(["serve", ...own, ...args], env, this.#cwd, this.#root);
+    const command = paxlockCommand(["serve", ...own, ...args, ...this.#addedArgs], env, this.#cwd, this.#root);
     return new ManagedProcess(command);
   }
 

@@ -11,7 +11,7 @@ import { suite } from "../support/suite.ts";
 import type { Ports } from "./feature-load.ts";
 import { answers, FeatureLoad } from "./feature-load.ts";
 import type { ReleasedCommit } from "./released-build.ts";
-import { releasedBuild, unavailable, UPGRADED_RELEASES } from "./released-build.ts";
+import { LAST_RELEASE, releasedBuild, unavailable, UPGRADED_RELEASES } from "./released-build.ts";
 
 const CHECKOUT = new URL("../../", import.meta.url);
 const NODES = [1, 2, 3];
@@ -147,6 +147,59 @@ async function upgradeFrom(release: ReleasedCommit): Promise<void> {
   );
 }
 
+/** Upgrades with the hold, returns to the old release, upgrades again, and confirms. */
+async function rollBackTo({ commit, featureLevel: held }: ReleasedCommit): Promise<void> {
+  const root = await releasedBuild(commit);
+  const hold = ["--hold-feature-level", String(held)];
+  const args = ["--groups", "2", "--history", "stdout"];
+  await withPaxlockCluster({ root, args, doors: ["redlock"] }, async (cluster) => {
+    const load = new FeatureLoad(portsOf(cluster, 1));
+    const command = async (id: number, ...words: readonly string[]): Promise<string> =>
+      textOf(await (await cluster.node(id).client()).call(...words));
+    const roll = async (build: URL, options: readonly string[], ids = NODES): Promise<void> => {
+      for (const id of ids) {
+        await cluster.node(id).restart(build, options);
+        await cluster.untilWell();
+      }
+    };
+    try {
+      await load.run("before", held);
+      let token = await passLockAround(cluster, 0n);
+      await roll(CHECKOUT, hold);
+
+      await load.run("held", held);
+      await useInternalOperations(cluster, "held");
+      token = await passLockAround(cluster, token);
+      assert.match(await command(2, "PAXOS.PREFER", "NODE", "1"), "awaits confirmation");
+      const shown = await status(cluster, 3);
+      assert.match(shown, `feature level in use: ${held}, supported by all nodes: ${FEATURE_LEVEL}`);
+      assert.match(shown, "an upgrade awaits confirmation (held by nodes 1, 2, 3)");
+      const expected = await answers(portsOf(cluster, 1), load.queries);
+
+      // The old release reads the new one's log on node 1, and its checkpoints on the other nodes.
+      await cluster.node(1).kill();
+      await roll(root, [], [1]);
+      assert.match(await command(2, "PAXOS.UPGRADE", "CONFIRM"), "the release of node 1");
+      await roll(root, [], [2, 3]);
+      assert.equal(await answers(portsOf(cluster, 2), load.queries), expected);
+      token = await passLockAround(cluster, token);
+
+      await roll(CHECKOUT, hold);
+      assert.is(await command(3, "PAXOS.UPGRADE", "CONFIRM"), "OK");
+      assert.is(await command(3, "PAXOS.PREFER", "NODE", "1"), "OK");
+      await roll(CHECKOUT, hold, [2]);
+      assert.match(await status(cluster, 2), `feature level in use: ${FEATURE_LEVEL}\n`);
+      assert.equal(await answers(portsOf(cluster, 2), load.queries), expected);
+      await passLockAround(cluster, token);
+
+      const downgrade = await cluster.node(1).restart(root).then(() => "it started", String);
+      assert.match(downgrade, `has feature level ${FEATURE_LEVEL}, and this release`);
+    } finally {
+      load.close();
+    }
+  });
+}
+
 suite(
   "upgrade/rolling",
   (test) => {
@@ -159,6 +212,9 @@ suite(
         throw new Error(`upgrade from ${from}: ${String(result.reason)}`, { cause: result.reason });
       }
     });
+
+    test("a held upgrade can be rolled back with all locks intact, until it is confirmed", () =>
+      rollBackTo(LAST_RELEASE));
   },
   {
     timeoutMs: 240_000,
