@@ -95,3 +95,86 @@ groups:
         annotations:
           summary: "The history buffer was full, so the sink {{ $labels.sink }} has a gap"
           action: "Repair the sink. To survive longer outages, raise --history-buffer or narrow --history-keys."
+
+      - alert: PaxlockPeerLinkDown
+        expr: count by (job, peer) (paxlock_peer_connected == 0 unless ignoring (reason) paxlock_peer_rejected == 1)
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} nodes have no link to node {{ $labels.peer }}"
+          action: "If the node is running, check the network and its peer port. paxlock status shows the cause. If the node is gone for good, replace or remove it."
+
+      - alert: PaxlockPeerRejected
+        expr: paxlock_peer_rejected == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} and node {{ $labels.peer }} reject each other ({{ $labels.reason }})"
+          action: "Run paxlock status, which names the setting or certificate to correct."
+
+      - alert: PaxlockClusterIdsDiffer
+        expr: count by (job) (count by (job, cluster) (paxlock_info)) > 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The nodes belong to {{ $value }} different clusters, whose locks do not exclude each other"
+          action: "Compare the cluster label of paxlock_info, and keep clients away from the wrong nodes. After a split or a restore, scrape each cluster as its own job."
+
+      - alert: PaxlockMembersDiffer
+        expr: max by (job) (paxlock_members_checksum) != min by (job) (paxlock_members_checksum)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The nodes disagree about the members of the cluster"
+          action: "Compare paxlock member list on all nodes. Stop nodes that have been removed, and reconnect nodes that have missed a change."
+
+      - alert: PaxlockCertificateExpiring
+        # Less than 14 days are left. A short-lived certificate counts only in the last quarter of its lifetime.
+        expr: >
+          paxlock_certificate_expiry_timestamp_seconds - time()
+          < clamp_max(paxlock_certificate_lifetime_seconds / 4, 14 * 86400)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          action: "Replace the file that paxlock status names. No restart is needed. If you have replaced it already, the node's log says why it was not loaded."
+
+      - alert: PaxlockCertificateExpired
+        expr: paxlock_certificate_expiry_timestamp_seconds < time()
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired, so new connections that rely on it fail"
+          action: "Replace the file that paxlock status names, or delete an unused authority from it. Do not restart nodes first: their open links still work."
+
+      - alert: PaxlockBackupTooOld
+        # For daily backups. Delete "> 0" to get an alert before the first backup, too.
+        expr: time() - max by (job) (paxlock_last_backup_timestamp_seconds > 0) > 26 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The last backup is {{ $value | humanizeDuration }} old"
+          action: "Check the job that runs paxlock backup."
+
+      - alert: PaxlockRestoreIncomplete
+        expr: max by (job) (paxlock_restore_incomplete) == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Keys are not served, because a restore has not begun or not finished"
+          action: "Run paxlock restore. Running it again completes an interrupted restore."
+
+      - alert: PaxlockWriteHold
+        expr: max by (job) (paxlock_write_hold_remaining_seconds) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Recovered keys return TRYAGAIN for another {{ $value | humanizeDuration }}"
+          action: "Wait. The hold lets the leases that were lost expire, and ends by itself."
+
+      - alert: PaxlockUpgradeUnconfirmed
+        expr: max by (job) (paxlock_upgrade_held) == 1
+        for: 3d
+        labels: { severity: warning }
+        annotations:
+          summary: "An upgrade has been held for three days, so the new release's features are still off"
+          action: "Run PAXOS.UPGRADE CONFIRM, or roll the upgrade back."

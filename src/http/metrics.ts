@@ -2,11 +2,12 @@
  * The node's Prometheus metrics.
  *
  * Most values are read at scrape time. Command latencies and lock events are counted as they happen, starting
- * with the first scrape. Labels are limited to groups, databases, tenants and known command names, which
+ * with the first scrape. Labels are limited to groups, nodes, databases, tenants and known command names, which
  * keeps cardinality low.
  */
 import type { SinkStatus } from "../base/history-sink.ts";
 import { collectDefaultMetrics, Counter, Gauge, Registry } from "prom-client";
+import { crc32c } from "../base/crc32c.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
 import type { MemberNode } from "../commands/paxos-status.ts";
@@ -104,7 +105,22 @@ const ROWS: readonly Row[] = [
   {
     name: "paxlock_peer_connected",
     help: "1 if this node has a link to the other member, otherwise 0",
-    read: peers(({ connected }) => Number(connected)),
+    read: peers(({ connected }) => [Number(connected)]),
+  },
+  {
+    name: "paxlock_peer_rejected",
+    help: "1 if the other member replies but the handshake fails; the label reason then names the cause, such as cluster, peers or certificate",
+    read: peers(({ problem }) => (problem?.rejected === true ? [1, { reason: problem.code }] : [0])),
+  },
+  {
+    name: "paxlock_members_checksum",
+    help: "Checksum of the ids and addresses of the members; nodes that agree report the same value",
+    read: (server) => {
+      const members = server.status().nodes.map(({ node, address }) => `${node}=${address}`);
+      const bytes = Buffer.from(members.join());
+      // A node that waits to be added knows no members.
+      return members.length === 0 ? [] : [[crc32c(bytes, 0, bytes.length)]];
+    },
   },
   {
     name: "paxlock_certificate_expiry_timestamp_seconds",
@@ -166,6 +182,21 @@ const ROWS: readonly Row[] = [
     name: "paxlock_disk_commit_seconds_total",
     help: "Total time spent writing and fsyncing commits, in seconds",
     read: (server) => [[server.statistics().commitMicroseconds / 1e6]],
+  },
+  {
+    name: "paxlock_last_backup_timestamp_seconds",
+    help: "Unix time at which the last completed backup of the cluster began; 0 if there was none",
+    read: (server) => [[server.lastBackupSeconds()]],
+  },
+  {
+    name: "paxlock_restore_incomplete",
+    help: "1 while the cluster awaits a restore or loads its data, otherwise 0",
+    read: (server) => [[Number((server.status().recovery?.state ?? "held") !== "held")]],
+  },
+  {
+    name: "paxlock_write_hold_remaining_seconds",
+    help: "Time until keys are served again after a restore or PAXOS.ABANDON; 0 without a hold",
+    read: (server) => [[(server.status().recovery?.holdMs ?? 0) / 1000]],
   },
   {
     name: "paxlock_history_sink_up",
@@ -419,12 +450,15 @@ function groups(measure: (group: GroupStatistics) => number | null): Row["read"]
 }
 
 /** Produces one sample per member other than this node. */
-function peers(measure: (peer: MemberNode) => number): Row["read"] {
+function peers(measure: (peer: MemberNode) => Sample): Row["read"] {
   return (server) =>
     server
       .status()
       .nodes.filter(({ node }) => node !== server.nodeId)
-      .map((peer) => [measure(peer), { peer: peer.node }]);
+      .map((peer) => {
+        const [value, labels] = measure(peer);
+        return [value, { ...labels, peer: peer.node }];
+      });
 }
 
 function certificates(measure: (certificate: CertificateStatus) => number): Row["read"] {

@@ -9,6 +9,8 @@ import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 
 const rules = fileURLToPath(new URL("../../docker/alerts.yaml", import.meta.url));
 
+const DAY = 86_400;
+
 async function check(story: object): Promise<void> {
   await withTemporaryDirectory((folder) => {
     const file = join(folder, "test.yaml");
@@ -79,6 +81,63 @@ suite(
         "leases-only": [disk("0+12x20", "0+0.72x20"), "SlowDisk"],
         stalling: [disk("0+1x20", "0+30x20"), "SlowDisk"],
         idle: [disk("2+0x17 3+0x2", "0+0x17 0.3+0x2")],
+      });
+    });
+
+    test("lost links, rejected peers and nodes that disagree raise one alert each", async () => {
+      await checkCases({
+        healthy: [{
+          'peer_connected{peer="2"}': "1",
+          'peer_rejected{peer="2"}': "0",
+          'info{instance="1",cluster="a"}': "1",
+          'info{instance="2",cluster="a"}': "1",
+          'members_checksum{instance="1"}': "7",
+          'members_checksum{instance="2"}': "7",
+          upgrade_held: "0",
+        }],
+        down: [{ 'peer_connected{peer="2"}': "0", 'peer_rejected{peer="2"}': "0" }, "PeerLinkDown"],
+        rejected: [{ 'peer_connected{peer="2"}': "0", 'peer_rejected{peer="2",reason="tls"}': "1" }, "PeerRejected"],
+        ids: [{ 'info{cluster="a"}': "1", 'info{cluster="b"}': "1" }, "ClusterIdsDiffer"],
+        members: [{ 'members_checksum{instance="1"}': "7", 'members_checksum{instance="2"}': "8" }, "MembersDiffer"],
+        held: [{ upgrade_held: "1" }, "UpgradeUnconfirmed"],
+      });
+    });
+
+    test("a certificate raises an alert near its end, whatever its lifetime, until it is renewed", async () => {
+      const certificate = (leftDays: number, days: number): Record<string, string> => ({
+        certificate_expiry_timestamp_seconds: String(Math.round(1_200 + leftDays * DAY)),
+        certificate_lifetime_seconds: String(days * DAY),
+      });
+      const renewed = { certificate_expiry_timestamp_seconds: `${DAY}+0x18 ${365 * DAY}+0x1` };
+      await checkCases({
+        long: [certificate(15, 365)],
+        "long-ending": [certificate(13, 365), "CertificateExpiring"],
+        short: [certificate(0.3, 1)],
+        "short-ending": [certificate(0.2, 1), "CertificateExpiring"],
+        expired: [certificate(-0.01, 1), "CertificateExpiring", "CertificateExpired"],
+        renewed: [{ ...certificate(1, 365), ...renewed }],
+      });
+    });
+
+    test("a restore raises an alert until its hold ends", async () => {
+      await checkCases({
+        loading: [{ restore_incomplete: "1" }, "RestoreIncomplete"],
+        held: [{ write_hold_remaining_seconds: "3600-60x20" }, "WriteHold"],
+        done: [{ restore_incomplete: "1 0+0x19", write_hold_remaining_seconds: "0 60 0+0x18" }],
+      });
+    });
+
+    test("a backup is too old after 26 hours, unless there has never been one", async () => {
+      const takenAt = { never: 0, old: 3 * 3_600, recent: 5 * 3_600 };
+      await check({
+        interval: "5m",
+        input_series: Object.entries(takenAt).map(([job, seconds]) => ({
+          series: `paxlock_last_backup_timestamp_seconds{job="${job}"}`,
+          values: `${seconds}+0x360`,
+        })),
+        promql_expr_test: [
+          { expr: "group by (job) (ALERTS)", eval_time: "30h", exp_samples: [{ labels: '{job="old"}', value: 1 }] },
+        ],
       });
     });
 

@@ -7,9 +7,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parser } from "@prometheus-io/lezer-promql";
 import * as assert from "uvu/assert";
 import { parse } from "yaml";
+import { eventually } from "../support/moves.ts";
+import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { Authority } from "../transport/certificates.ts";
 
 interface Query {
   readonly where: string;
@@ -21,6 +25,7 @@ interface Query {
 interface Series {
   readonly name: string;
   readonly labels: ReadonlyMap<string, string>;
+  readonly value: number;
 }
 
 interface Selector {
@@ -102,10 +107,10 @@ function selected(text: string): {
 
 function seriesOf(text: string): Series[] {
   return text.split("\n").flatMap((line) => {
-    const [, name, labels = ""] = /^([a-z]\w*)(?:\{(.*)\})? /.exec(line) ?? [];
+    const [, name, labels = "", sample] = /^([a-z]\w*)(?:\{(.*)\})? (.*)/.exec(line) ?? [];
     if (name === undefined) return [];
     const pairs = [...labels.matchAll(/(\w+)="([^"]*)"/g)];
-    return [{ name, labels: new Map(pairs.map(([, label = "", value = ""]) => [label, value])) }];
+    return [{ name, labels: new Map(pairs.map(([, label = "", value = ""]) => [label, value])), value: Number(sample) }];
   });
 }
 
@@ -133,6 +138,35 @@ async function useLocks(paxlock: Paxlock): Promise<void> {
   }
 }
 
+/** Returns the series of a cluster node that has renewed its certificate and rejects one of its peers. */
+function clusterSeries(): Promise<Series[]> {
+  return withTemporaryDirectory(async (scratch) => {
+    const authority = await Authority.create(scratch, "ca");
+    const { cert, key, ca } = await authority.sign("node", { days: 1 });
+    const args = ["--peer-tls-cert", cert, "--peer-tls-key", key, "--peer-tls-ca", ca];
+    return withPaxlockCluster({ args, doors: ["http"] }, async (cluster) => {
+      const scrape = async (id = 1): Promise<Series[]> =>
+        seriesOf(await (await fetch(`http://127.0.0.1:${cluster.doorPort(id, "http")}/metrics`)).text());
+      const samples = async (metric: string, id = 1): Promise<string[]> =>
+        (await scrape(id))
+          .filter(({ name }) => name === `paxlock_${metric}`)
+          .map(({ labels, value }) => [...[...labels.values()].sort(), value].join(" "));
+      assert.equal(await samples("peer_connected"), ["2 1", "3 1"]);
+      assert.equal(await samples("members_checksum", 2), await samples("members_checksum", 3));
+
+      await authority.sign("node", { days: 10 });
+      assert.equal(await samples("certificate_lifetime_seconds"), ["peer 864000", "peer-ca 172800"]);
+
+      await cluster.node(3).restart(undefined, ["--leader-lease", "500ms"]);
+      const isRejected = async (): Promise<true | null> => (await samples("peer_rejected")).some((one) => one.endsWith(" 1")) || null;
+      await eventually("a peer is rejected", isRejected);
+      assert.equal(await samples("peer_rejected"), ["2 0", "3 lease 1"]);
+      assert.equal(await samples("peer_connected"), ["2 1", "3 0"]);
+      return scrape();
+    });
+  });
+}
+
 suite(
   "docker/figures",
   (test) => {
@@ -152,7 +186,7 @@ suite(
         // Events are counted from the first request on.
         await figures();
         await useLocks(paxlock);
-        const series = seriesOf(await figures());
+        const series = [...seriesOf(await figures()), ...(await clusterSeries())];
 
         const queries = [...(await dashboardQueries()), ...(await alertQueries())];
         assert.ok(queries.length > 30, `only ${queries.length} queries were found`);
@@ -179,5 +213,5 @@ suite(
       });
     });
   },
-  { timeoutMs: 60_000 },
+  { timeoutMs: 60_000, needs: "openssl" },
 );

@@ -310,7 +310,8 @@ suite(
           await cluster.node(2).kill();
           await cluster.node(3).kill();
           const expected = [
-            ...["PaxlockGroupWithoutLeader", "PaxlockNodeDown", "PaxlockTenantNearLimit"],
+            ...["PaxlockGroupWithoutLeader", "PaxlockNodeDown", "PaxlockPeerLinkDown"],
+"PaxlockTenantNearLimit",
           ];
           while ((await alerts(port)).length < expected.length) await sleep(200);
           assert.equal(await alerts(port), expected);
