@@ -480,7 +480,7 @@ export class Admin {
     if (task.isStarted) return current === address ? okWhenDurable([group]) : WAIT;
     if (hosted?.isLeader !== true) {
       const { leader } = summary;
-      const isOld = outbound.featureLevelOf(leader) < FEATURES.addressChanges;
+      const isOld = outbound.releaseLevelOf(leader) < FEATURES.addressChanges;
       if (!isOld || !outbound.isConnected(leader)) return this.#forwardToLeader(task, group);
       return reject(`node ${leader} leads group 0 and cannot change addresses; upgrade it first`);
     }

@@ -635,7 +635,7 @@ export const AWAITING_RESTORE = errorReply(
   "TRYAGAIN this node runs with --bootstrap restore, and serves no keys until paxlock restore has completed",
 );
 export const NO_RESTORE_YET = errorReply(
-  "TRYAGAIN a restore needs all nodes of the new cluster to be running, with a release that supports it",
+  "TRYAGAIN a restore needs all nodes of the new cluster to be running, with a release that supports it and without --hold-feature-level",
 );
 export const NOT_A_RESTORE_STEP = errorReply(
   "ERR invalid restore step; use paxlock restore of the same release as the server",

@@ -22,7 +22,7 @@ function planRestore([, groupText, step, ...rest]: readonly string[], server: Se
   // The level in use rises only with a write, which a new cluster may not have had since its last node connected.
   const isSupported =
     server.featureLevel() >= level ||
-    server.status().nodes.every(({ featureLevel }) => featureLevel >= level);
+    server.status().nodes.every(({ featureLevel, heldLevel = featureLevel }) => heldLevel >= level);
   if (!isSupported) return answer(errors.NO_RESTORE_YET);
   if (groupText === undefined) {
     const merge = (replies: readonly Reply[]): Reply => replies.find(isError) ?? replies;

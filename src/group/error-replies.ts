@@ -302,6 +302,12 @@ export function upgradeHeld(subject: string, level: number): ErrorReply {
   );
 }
 
+export function levelNotInUse(level: number): ErrorReply {
+  return errorReply(
+    `TRYAGAIN this command needs feature level ${level}; start and upgrade all nodes, and confirm the upgrade if it is held`,
+  );
+}
+
 export function unknownZone(known: readonly string[]): ErrorReply {
   const zones = known.length === 0 ? "no node has --zone" : `the zones are ${known.join(", ")}`;
   return errorReply(`ERR no known node is in such a zone; ${zones}`);

@@ -110,7 +110,9 @@ const ROWS: readonly Row[] = [
   {
     name: "paxlock_peer_rejected",
     help: "1 if the other member replies but the handshake fails; the label reason then names the cause, such as cluster, peers or certificate",
-    read: peers(({ problem }) => (problem?.rejected === true ? [1, { reason: problem.code }] : [0])),
+    read: peers(({ problem }) =>
+      problem?.rejected === true ? [1, { reason: problem.code }] : [0],
+    ),
   },
   {
     name: "paxlock_members_checksum",
@@ -191,12 +193,12 @@ const ROWS: readonly Row[] = [
   {
     name: "paxlock_restore_incomplete",
     help: "1 while the cluster awaits a restore or loads its data, otherwise 0",
-    read: (server) => [[Number((server.status().recovery?.state ?? "held") !== "held")]],
+    read: (server) => [[Number((server.recovery()?.state ?? "held") !== "held")]],
   },
   {
     name: "paxlock_write_hold_remaining_seconds",
     help: "Time until keys are served again after a restore or PAXOS.ABANDON; 0 without a hold",
-    read: (server) => [[(server.status().recovery?.holdMs ?? 0) / 1000]],
+    read: (server) => [[(server.recovery()?.holdMs ?? 0) / 1000]],
   },
   {
     name: "paxlock_history_sink_up",

@@ -9,10 +9,15 @@ import type { QueryArguments, QueryName, QueryResult } from "../group/queries.ts
 import { runQuery } from "../group/queries.ts";
 import type { ReplySink } from "../group/request.ts";
 import type { DeliveredState, GroupSummary } from "../group/summary.ts";
+import { FEATURES } from "../machine/feature-level.ts";
+import { levelOf } from "../machine/operations/table.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ForwardQueue } from "./forwarding.ts";
+import type { NodeContext } from "./node-context.ts";
 import type { RemoteGroup } from "./remote/remote-group.ts";
 import type { Scripts } from "./scripts.ts";
+
+type ClientContext = PeerContext & Pick<NodeContext, "catalog" | "group">;
 
 interface ClientParts {
   readonly forwards: ForwardQueue;
@@ -27,14 +32,14 @@ export class GroupClient implements Group {
   /** The queue outlives a replica, so that its sequence numbers continue and no request runs twice. */
   readonly forwards: ForwardQueue;
   readonly remote: RemoteGroup;
-  readonly #context: PeerContext;
+  readonly #context: ClientContext;
   readonly #scripts: Scripts;
   /** The reply to all requests once the group has left the cluster. */
   #closedError: ErrorReply | null = null;
   /** The ballot of the leader that {@link followSummary} last saw. */
   #ballot: Ballot = 0;
 
-  constructor(context: PeerContext, id: GroupId, hosted: ReplicaPort | null, parts: ClientParts) {
+  constructor(context: ClientContext, id: GroupId, hosted: ReplicaPort | null, parts: ClientParts) {
     this.id = id;
     this.summary = (hosted ?? parts.remote).summary;
     this.hosted = hosted;
@@ -108,7 +113,7 @@ export class GroupClient implements Group {
   }
 
   write(operation: Operation, sink: ReplySink): void {
-    const error = this.writeError;
+    const error = this.writeError ?? this.#levelError(operation);
     if (error !== null) {
       sink.resolve(error);
       return;
@@ -117,6 +122,22 @@ export class GroupClient implements Group {
     if (this.hosted?.isLeader === true) this.hosted.write(operation, tracked);
     else this.forwards.add(operation, false, tracked);
     this.#context.wake(this.id);
+  }
+
+  /**
+   * Rejects an operation that a member's release cannot decode, or that a held upgrade forbids, whatever its command has
+   * checked. Operations of lower levels have older forms, and checks of their own.
+   */
+  #levelError(operation: Operation): ErrorReply | null {
+    const { self, members, catalog, outbound } = this.#context;
+    if (this.summary.level >= catalog.releaseLevel) return null;
+    const level = levelOf(operation);
+    if (level < FEATURES.upgradeCommand || level <= this.summary.level) return null;
+    if (level <= this.#context.group(0).summary.level) return null;
+    const isSupported = members.every(
+      ({ id }) => (id === self ? catalog.supportedLevel : outbound.featureLevelOf(id)) >= level,
+    );
+    return isSupported ? null : errors.levelNotInUse(level);
   }
 
   read(operation: Operation, sink: ReplySink): void {

@@ -1,4 +1,5 @@
 /** `--hold-feature-level` and PAXOS.UPGRADE CONFIRM. `upgrade/rolling.e2e.ts` rolls back to a real earlier release. */
+import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import { OK } from "../../src/base/reply.ts";
@@ -6,9 +7,11 @@ import { statusText } from "../../src/cli/status-text.ts";
 import { viewCluster } from "../../src/commands/cluster-view.ts";
 import { readStatus, statusReply } from "../../src/commands/paxos-status.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import { isWrite, levelOf } from "../../src/machine/operations/table.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { get, setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
+import { kinds, operationOf } from "../wire/samples.ts";
 import { placedWorld, restart } from "./placed-world.ts";
 
 const OLD = FEATURE_LEVEL - 1;
@@ -70,6 +73,24 @@ suite("cluster/upgrade-hold", (test) => {
       run(world, 1, "paxos.upgrade confirm"),
       /^TRYAGAIN .* node 3, which cannot be reached/,
     );
+  });
+
+  test("no operation of a held level reaches the log, even without a check in its command", () => {
+    const world = ClusterWorld.ready({ groups: 1, heldLevels: { 3: OLD } });
+    const held = kinds
+      .flatMap((kind) => fc.sample(operationOf(kind), { numRuns: 1, seed: 1 }))
+      .filter((operation) => isWrite(operation) && levelOf(operation) > OLD);
+    assert.ok(held.length > 0);
+
+    for (const node of world.nodes) {
+      for (const operation of held) {
+        assert.match(
+          textOf(world.answered(node.write(0, operation))),
+          "confirm the upgrade",
+          operation.kind,
+        );
+      }
+    }
   });
 
   test("a confirmation raises idle groups at once, and outlasts restarts with the option", () => {

@@ -86,19 +86,27 @@ suite(
 
     test("lost links, rejected peers and nodes that disagree raise one alert each", async () => {
       await checkCases({
-        healthy: [{
-          'peer_connected{peer="2"}': "1",
-          'peer_rejected{peer="2"}': "0",
-          'info{instance="1",cluster="a"}': "1",
-          'info{instance="2",cluster="a"}': "1",
-          'members_checksum{instance="1"}': "7",
-          'members_checksum{instance="2"}': "7",
-          upgrade_held: "0",
-        }],
+        healthy: [
+          {
+            'peer_connected{peer="2"}': "1",
+            'peer_rejected{peer="2"}': "0",
+            'info{instance="1",cluster="a"}': "1",
+            'info{instance="2",cluster="a"}': "1",
+            'members_checksum{instance="1"}': "7",
+            'members_checksum{instance="2"}': "7",
+            upgrade_held: "0",
+          },
+        ],
         down: [{ 'peer_connected{peer="2"}': "0", 'peer_rejected{peer="2"}': "0" }, "PeerLinkDown"],
-        rejected: [{ 'peer_connected{peer="2"}': "0", 'peer_rejected{peer="2",reason="tls"}': "1" }, "PeerRejected"],
+        rejected: [
+          { 'peer_connected{peer="2"}': "0", 'peer_rejected{peer="2",reason="tls"}': "1" },
+          "PeerRejected",
+        ],
         ids: [{ 'info{cluster="a"}': "1", 'info{cluster="b"}': "1" }, "ClusterIdsDiffer"],
-        members: [{ 'members_checksum{instance="1"}': "7", 'members_checksum{instance="2"}': "8" }, "MembersDiffer"],
+        members: [
+          { 'members_checksum{instance="1"}': "7", 'members_checksum{instance="2"}': "8" },
+          "MembersDiffer",
+        ],
         held: [{ upgrade_held: "1" }, "UpgradeUnconfirmed"],
       });
     });
@@ -136,7 +144,11 @@ suite(
           values: `${seconds}+0x360`,
         })),
         promql_expr_test: [
-          { expr: "group by (job) (ALERTS)", eval_time: "30h", exp_samples: [{ labels: '{job="old"}', value: 1 }] },
+          {
+            expr: "group by (job) (ALERTS)",
+            eval_time: "30h",
+            exp_samples: [{ labels: '{job="old"}', value: 1 }],
+          },
         ],
       });
     });

@@ -110,7 +110,13 @@ function seriesOf(text: string): Series[] {
     const [, name, labels = "", sample] = /^([a-z]\w*)(?:\{(.*)\})? (.*)/.exec(line) ?? [];
     if (name === undefined) return [];
     const pairs = [...labels.matchAll(/(\w+)="([^"]*)"/g)];
-    return [{ name, labels: new Map(pairs.map(([, label = "", value = ""]) => [label, value])), value: Number(sample) }];
+    return [
+      {
+        name,
+        labels: new Map(pairs.map(([, label = "", value = ""]) => [label, value])),
+        value: Number(sample),
+      },
+    ];
   });
 }
 
@@ -146,7 +152,9 @@ function clusterSeries(): Promise<Series[]> {
     const args = ["--peer-tls-cert", cert, "--peer-tls-key", key, "--peer-tls-ca", ca];
     return withPaxlockCluster({ args, doors: ["http"] }, async (cluster) => {
       const scrape = async (id = 1): Promise<Series[]> =>
-        seriesOf(await (await fetch(`http://127.0.0.1:${cluster.doorPort(id, "http")}/metrics`)).text());
+        seriesOf(
+          await (await fetch(`http://127.0.0.1:${cluster.doorPort(id, "http")}/metrics`)).text(),
+        );
       const samples = async (metric: string, id = 1): Promise<string[]> =>
         (await scrape(id))
           .filter(({ name }) => name === `paxlock_${metric}`)
@@ -155,10 +163,14 @@ function clusterSeries(): Promise<Series[]> {
       assert.equal(await samples("members_checksum", 2), await samples("members_checksum", 3));
 
       await authority.sign("node", { days: 10 });
-      assert.equal(await samples("certificate_lifetime_seconds"), ["peer 864000", "peer-ca 172800"]);
+      assert.equal(await samples("certificate_lifetime_seconds"), [
+        "peer 864000",
+        "peer-ca 172800",
+      ]);
 
       await cluster.node(3).restart(undefined, ["--leader-lease", "500ms"]);
-      const isRejected = async (): Promise<true | null> => (await samples("peer_rejected")).some((one) => one.endsWith(" 1")) || null;
+      const isRejected = async (): Promise<true | null> =>
+        (await samples("peer_rejected")).some((one) => one.endsWith(" 1")) || null;
       await eventually("a peer is rejected", isRejected);
       assert.equal(await samples("peer_rejected"), ["2 0", "3 lease 1"]);
       assert.equal(await samples("peer_connected"), ["2 1", "3 0"]);

@@ -311,7 +311,7 @@ suite(
           await cluster.node(3).kill();
           const expected = [
             ...["PaxlockGroupWithoutLeader", "PaxlockNodeDown", "PaxlockPeerLinkDown"],
-"PaxlockTenantNearLimit",
+            "PaxlockTenantNearLimit",
           ];
           while ((await alerts(port)).length < expected.length) await sleep(200);
           assert.equal(await alerts(port), expected);

@@ -54,17 +54,21 @@ export class PreferenceRun {
     let layout = "";
     let ballots: readonly number[] = [];
     let transfers: number[] = [];
-    for (let quiet = 0; quiet < QUIET_LEASES; ) {
+    for (let quiet = 0; quiet < QUIET_LEASES;) {
       events.runUntil(events.nowUs + swarm.leaseMs * 1000);
       const { groups, routes } = this.#core();
       // The balancer may still move replicas and slots, and the leaders with them.
-      const now = JSON.stringify([routes.map.version, groups.map(({ summary }) => summary.members)]);
+      const now = JSON.stringify([
+        routes.map.version,
+        groups.map(({ summary }) => summary.members),
+      ]);
       if (now !== layout) transfers = groups.map(() => 0);
       layout = now;
       const changed = groups.map(({ summary }, index) => summary.ballot !== ballots[index]);
       ballots = groups.map(({ summary }) => summary.ballot);
       transfers = transfers.map((count, index) => count + Number(changed[index]));
-      if (Math.max(...transfers) > TRANSFERS_MAX + 1) throw new Violation(CHECKER, "a leader keeps changing");
+      if (Math.max(...transfers) > TRANSFERS_MAX + 1)
+        throw new Violation(CHECKER, "a leader keeps changing");
       const why = this.#unrest() ?? (changed.includes(true) ? "a leader has changed" : null);
       quiet = why === null ? quiet + 1 : 0;
       if (why !== null && events.nowMs > endMs) throw new Violation(CHECKER, why);
@@ -89,7 +93,9 @@ export class PreferenceRun {
   }
 
   #cores(): NodeCore[] {
-    return this.#world.nodes.flatMap(({ core, retired }) => (core === null || retired ? [] : [core]));
+    return this.#world.nodes.flatMap(({ core, retired }) =>
+      core === null || retired ? [] : [core],
+    );
   }
 
   #core(): NodeCore {
@@ -107,12 +113,16 @@ export class PreferenceRun {
         wish.nodes.includes(id) || wish.zones.includes(zoneOfNode(this.#world.swarm, id));
       return wish.zones.join() === zones.join() && ids.filter(isWanted).join() === nodes.join();
     };
-    const lastMs = Math.max(...this.#wishes.map((wish) => (wish.acknowledgedMs < Infinity ? wish.sentMs : 0)));
+    const lastMs = Math.max(
+      ...this.#wishes.map((wish) => (wish.acknowledgedMs < Infinity ? wish.sentMs : 0)),
+    );
     if (!this.#wishes.some((wish) => wish.acknowledgedMs >= lastMs && isStored(wish))) {
       return `the map prefers nodes [${nodes.join()}] of zones [${zones.join()}], which is not the last request`;
     }
     const cores = this.#cores();
-    const kept = cores.flatMap((core) => core.status().groups.filter(({ handedOver }) => handedOver));
+    const kept = cores.flatMap((core) =>
+      core.status().groups.filter(({ handedOver }) => handedOver),
+    );
     const running = nodes.filter((id) => cores.some(({ self }) => self === id));
     for (const { id, summary } of groups) {
       const able = summary.members.filter((member) => member.voter && running.includes(member.id));
@@ -121,8 +131,13 @@ export class PreferenceRun {
         return `node ${summary.leader} leads group ${id}, although nodes ${running.join()} are preferred`;
       }
     }
-    if (kept.length > 0 || routes.map.placement !== undefined || running.length < nodes.length) return null;
-    const counts = running.map((id) => groups.filter(({ summary }) => summary.leader === id).length);
-    return Math.max(...counts) - Math.min(...counts) > 1 ? `the preferred nodes lead ${counts.join(", ")} groups` : null;
+    if (kept.length > 0 || routes.map.placement !== undefined || running.length < nodes.length)
+      return null;
+    const counts = running.map(
+      (id) => groups.filter(({ summary }) => summary.leader === id).length,
+    );
+    return Math.max(...counts) - Math.min(...counts) > 1
+      ? `the preferred nodes lead ${counts.join(", ")} groups`
+      : null;
   }
 }

@@ -181,7 +181,12 @@ export class Paxlock {
     if (this.#root === ROOT && args.includes("--peers") && !args.includes("--bootstrap-wait")) {
       own.push("--bootstrap-wait", "0");
     }
-    const command = paxlockCommand(["serve", ...own, ...args, ...this.#addedArgs], env, this.#cwd, this.#root);
+    const command = paxlockCommand(
+      ["serve", ...own, ...args, ...this.#addedArgs],
+      env,
+      this.#cwd,
+      this.#root,
+    );
     return new ManagedProcess(command);
   }
 

@@ -1,4 +1,5 @@
 /** Rolling upgrades from real builds of earlier releases: what survives them, and when the feature level rises. */
+import { join } from "node:path";
 import * as assert from "uvu/assert";
 import type { ClusterView } from "../../src/commands/cluster-view.ts";
 import { VERSION } from "../../src/config/version.ts";
@@ -152,7 +153,7 @@ async function rollBackTo({ commit, featureLevel: held }: ReleasedCommit): Promi
   const root = await releasedBuild(commit);
   const hold = ["--hold-feature-level", String(held)];
   const args = ["--groups", "2", "--history", "stdout"];
-  await withPaxlockCluster({ root, args, doors: ["redlock"] }, async (cluster) => {
+  await withPaxlockCluster({ root, args, doors: ["redlock"] }, async (cluster, scratch) => {
     const load = new FeatureLoad(portsOf(cluster, 1));
     const command = async (id: number, ...words: readonly string[]): Promise<string> =>
       textOf(await (await cluster.node(id).client()).call(...words));
@@ -171,8 +172,20 @@ async function rollBackTo({ commit, featureLevel: held }: ReleasedCommit): Promi
       await useInternalOperations(cluster, "held");
       token = await passLockAround(cluster, token);
       assert.match(await command(2, "PAXOS.PREFER", "NODE", "1"), "awaits confirmation");
+      assert.match(await command(2, "PAXOS.RESTORE"), "without --hold-feature-level");
+      assert.match(await command(2, "PAXOS.NEWID", "request"), "confirm the upgrade");
+      const backup = [
+        "backup",
+        join(scratch, "held.backup"),
+        "--port",
+        String(cluster.clientPort(2)),
+      ];
+      assert.is((await runPaxlock(backup)).code, 0);
       const shown = await status(cluster, 3);
-      assert.match(shown, `feature level in use: ${held}, supported by all nodes: ${FEATURE_LEVEL}`);
+      assert.match(
+        shown,
+        `feature level in use: ${held}, supported by all nodes: ${FEATURE_LEVEL}`,
+      );
       assert.match(shown, "an upgrade awaits confirmation (held by nodes 1, 2, 3)");
       const expected = await answers(portsOf(cluster, 1), load.queries);
 
@@ -192,7 +205,10 @@ async function rollBackTo({ commit, featureLevel: held }: ReleasedCommit): Promi
       assert.equal(await answers(portsOf(cluster, 2), load.queries), expected);
       await passLockAround(cluster, token);
 
-      const downgrade = await cluster.node(1).restart(root).then(() => "it started", String);
+      const downgrade = await cluster
+        .node(1)
+        .restart(root)
+        .then(() => "it started", String);
       assert.match(downgrade, `has feature level ${FEATURE_LEVEL}, and this release`);
     } finally {
       load.close();
