@@ -42,9 +42,7 @@ spec:
                   file="paxlock-$(date -u +%Y%m%dT%H%M%SZ).backup"
                   paxlock backup "$file" --address paxlock:6379
                   paxlock backup --verify "$file"
-                  for old in paxlock-*.backup; do
-                    find "$old" -mtime +6 -delete
-                  done
+                  find paxlock-*.backup -mtime +6 -delete
               env:
                 - { name: PAXLOCK_REQUIREPASS_FILE, value: /etc/paxlock/password }
               resources:

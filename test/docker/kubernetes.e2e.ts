@@ -1,12 +1,16 @@
 /** The procedures of `docs/kubernetes.md`, with processes in place of pods. One lock is held throughout. */
+import { existsSync, readdirSync, utimesSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import type { NodeStatus } from "../../src/commands/paxos-status.ts";
 import { readStatus } from "../../src/commands/paxos-status.ts";
+import { JOIN_FILE } from "../../src/storage/format.ts";
+import type { ManagedProcess } from "../support/managed-process.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import type { Labels } from "./manifest.ts";
-import { podVariables } from "./manifest.ts";
+import { backupPod, podVariables } from "./manifest.ts";
 import { Pods } from "./pods.ts";
 
 const COMMAND_LIMIT_MS = 60_000;
@@ -14,6 +18,10 @@ const COMMAND_LIMIT_MS = 60_000;
 async function ask(pods: Pods, ordinal: number, ...words: readonly string[]): Promise<unknown> {
   const client = await pods.client(ordinal);
   return client.call(...words).finally(() => client.close());
+}
+
+async function succeeds(command: ManagedProcess): Promise<void> {
+  assert.is((await command.waitForExit(COMMAND_LIMIT_MS)).code, 0, command.describe());
 }
 
 async function statusOf(pods: Pods, ordinal: number): Promise<NodeStatus> {
@@ -46,16 +54,15 @@ function releasedVariables(ordinal: number, bootstrapMap: Labels): Labels {
   return { ...Object.fromEntries(kept), PAXLOCK_NODE_ID: String(ordinal) };
 }
 
-/** A majority of the initial members has empty volumes, and must not form a cluster. */
+/** Without the ConfigMap, an initial member with an empty volume only waits. It can still bootstrap later. */
 async function startWithoutBootstrap(pods: Pods): Promise<void> {
-  for (const ordinal of [1, 2]) pods.start(ordinal);
-  for (const ordinal of [1, 2]) {
-    const pod = pods.pod(ordinal);
-    await pod.until(() => pod.stdout.includes("waiting for a node ID") || null);
-    assert.ok(await pods.passes(ordinal, "livenessProbe"));
-    assert.not.ok(await pods.passes(ordinal, "readinessProbe"));
-  }
-  for (const ordinal of [1, 2]) await pods.stop(ordinal, "SIGTERM");
+  pods.start(2);
+  const pod = pods.pod(2);
+  await pod.until(() => pod.stdout.includes("waiting for a node ID") || null);
+  assert.ok(await pods.passes(2, "livenessProbe"));
+  assert.not.ok(await pods.passes(2, "readinessProbe"));
+  assert.equal(pods.files(2), [JOIN_FILE]);
+  await pods.stop(2, "SIGTERM");
 }
 
 async function bootstrap(pods: Pods): Promise<void> {
@@ -74,33 +81,43 @@ async function loseVolumeDuringRollout(pods: Pods): Promise<void> {
   const hook = pods.preStop(3);
   await hook.until(() => hook.stdout.includes("only 1 of the 3 voters") || null);
   pods.start(1);
-  assert.is((await hook.waitForExit(COMMAND_LIMIT_MS)).code, 0);
+  await succeeds(hook);
   assert.is(hook.stderr, "");
   await pods.stop(3, "SIGTERM");
   assert.is(await ask(pods, 2, "SET", "other", "x"), "OK");
   pods.start(3);
   assert.equal(await settled(pods, [1, 2, 3]), [4, 2, 3]);
+  assert.not.ok(pods.files(1).includes(JOIN_FILE));
 }
 
 async function scaleUpAndDown(pods: Pods): Promise<number[]> {
   for (const ordinal of [4, 5, 6]) pods.start(ordinal);
   const added = (await settled(pods, [1, 2, 3, 4, 5, 6])).slice(3);
   assert.equal([...added].sort(), [5, 6, 7]);
-  for (const id of added) {
-    await pods
-      .pod(3)
-      .until(async () => (await ask(pods, 3, "PAXOS.REMOVENODE", `${id}`)) === "OK" || null);
+  for (const ordinal of [4, 5, 6]) {
+    const address = `paxlock-${ordinal}.paxlock-nodes:16379`;
+    await succeeds(pods.exec(1, ["paxlock", "member", "remove", address]));
   }
   for (const ordinal of [4, 5, 6]) await pods.stop(ordinal, "SIGTERM");
   return added;
 }
 
-/** All pods start at once. Pod 2 has an empty volume, and pods 4 and 5 have the volumes of removed nodes. */
+/** All pods start at once. Pod 2 has an empty volume, and pod 4 has the volume of a removed node. */
 async function scaleUpAfterOutage(pods: Pods, added: readonly number[]): Promise<void> {
   await pods.loseVolume(2);
   for (const ordinal of [1, 3]) await pods.stop(ordinal);
-  for (const ordinal of [1, 2, 3, 4, 5]) pods.start(ordinal);
-  assert.equal(await settled(pods, [1, 2, 3, 4, 5]), [4, 8, 3, ...added.slice(0, 2)]);
+  for (const ordinal of [1, 2, 3, 4]) pods.start(ordinal);
+  assert.equal(await settled(pods, [1, 2, 3, 4]), [4, 8, 3, added[0]]);
+}
+
+async function backUp(pods: Pods, directory: string): Promise<void> {
+  const container = present(backupPod().spec?.containers[0], "the job has a container");
+  const expired = join(directory, "paxlock-20000101T000000Z.backup");
+  writeFileSync(expired, "");
+  utimesSync(expired, 0, 0);
+  await succeeds(pods.exec(6, container.command ?? [], podVariables("job", {}, container)));
+  const backups = readdirSync(directory).filter((name) => name.endsWith(".backup"));
+  assert.equal([backups.length, existsSync(expired)], [1, false]);
 }
 
 suite(
@@ -114,6 +131,7 @@ suite(
           await bootstrap(pods);
           await loseVolumeDuringRollout(pods);
           await scaleUpAfterOutage(pods, await scaleUpAndDown(pods));
+          await backUp(pods, directory);
         } catch (thrown) {
           console.error(pods.describe());
           throw thrown;

@@ -2,7 +2,7 @@
  * Runs the pods of `docker/kubernetes.yaml` as local processes. Variables, the readiness probe and hooks come from the
  * manifest. Only addresses and paths are replaced, and a TCP proxy acts as the Service.
  */
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import type { AddressInfo, Socket } from "node:net";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
@@ -119,6 +119,10 @@ export class Pods {
     const client = await RespClient.connect({ port: this.#portsOf(ordinal).client });
     await client.call("AUTH", PASSWORD);
     return client;
+  }
+
+  files(ordinal: number): string[] {
+    return readdirSync(this.#volume(ordinal));
   }
 
   peerAddress(ordinal: number): string {
