@@ -16,6 +16,8 @@ metadata:
   labels: { app: paxlock }
 data:
   PAXLOCK_BOOTSTRAP: "no"
+  # Stored in the volumes. Change it only for a new cluster, such as the target of a restore.
+  PAXLOCK_CLUSTER_ID: paxlock
 ---
 apiVersion: v1
 kind: Service

@@ -14,6 +14,7 @@ import { parse } from "yaml";
 import { present } from "../../src/base/assert.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
+import { DEFAULT_CLUSTER_ID } from "../../src/config/options.ts";
 import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
 import { suite } from "../support/suite.ts";
 import type { Labels, Resource } from "./manifest.ts";
@@ -80,7 +81,8 @@ suite(
   "docker/manifests",
   (test) => {
     test("the Kubernetes API knows every field of the manifest", () => {
-      assert.equal(typeErrors([...resources(), ...resources(read("kubernetes-backup.yaml"))]), []);
+      const files = ["kubernetes.yaml", "kubernetes-backup.yaml", "kubernetes-restore.yaml"];
+      assert.equal(typeErrors(files.flatMap((name) => resources(read(name)))), []);
       const misspelt = read("kubernetes.yaml")
         .replace("readinessProbe:", "readynessProbe:")
         .replace("replicas: 3", 'replicas: "3"');
@@ -147,6 +149,7 @@ suite(
       const [defaults, override] = envFrom.map(({ configMapRef }) => configMapRef);
       const { data = {} } = only<ConfigMap>("ConfigMap", defaults?.name);
       assert.is(configurationOf(data).bootstrap, false);
+      assert.is(data["PAXLOCK_CLUSTER_ID"], DEFAULT_CLUSTER_ID, "as in volumes of release 0.4.0");
       assert.not.ok(
         env.some(({ name }) => name === "PAXLOCK_BOOTSTRAP"),
         "env overrides envFrom",
