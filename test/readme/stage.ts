@@ -249,7 +249,7 @@ export class Stage {
     this.#running = { process: child, pid };
   }
 
-  /** The document may have stopped it itself; either way it ends with 0. */
+  /** It must exit with 0, unless the page has itself stopped or killed every node of a trial cluster. */
   async #stop(): Promise<void> {
     if (this.#running === null) return;
     const { process: child, pid } = this.#running;
@@ -262,7 +262,9 @@ export class Stage {
     }
     const { code } = await child.waitForExit(COMMAND_LIMIT_MS);
     this.#running = null;
-    if (code !== 0) throw new Error(child.describe());
+    const hasNoNodesLeft = child.stderr.includes("all nodes have exited");
+    const hasFailedNode = / down: (?!SIGKILL)/.test(child.stdout);
+    if (code !== (hasNoNodesLeft && !hasFailedNode ? 1 : 0)) throw new Error(child.describe());
   }
 
   async #run(line: string, cwd: string): Promise<ManagedProcess> {
