@@ -175,7 +175,9 @@ class MemberChange {
       }
       if (problem === null) return;
       if (problem instanceof ChangeFailed) throw problem;
-      if (problem !== "") this.#show(`waiting: ${problem}`);
+      const [earlier] = problem.includes("still in progress") ? this.#view.changes : [];
+      if (earlier !== undefined) this.#show(`waiting for an earlier change: ${earlier}`);
+      else if (problem !== "") this.#show(`waiting: ${problem}`);
       await this.#pause();
       await this.#refresh();
     }

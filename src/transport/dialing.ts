@@ -26,6 +26,11 @@ export interface DialOptions {
   readonly handshakeMs: Millis;
   readonly check: Check;
   readonly lookup: Lookup;
+  /**
+   * Sends a line end if the other side stays silent, which makes a client port reveal itself with an error reply. It
+   * would corrupt a link, so it is only for probes.
+   */
+  readonly nudges?: boolean;
 }
 
 export type DialOutcome =
@@ -79,6 +84,7 @@ export class Dial {
     this.#socket.once(tls === null ? "connect" : "secureConnect", () => {
       this.#connected = true;
       this.#say("hello");
+      if (options.nudges === true) setTimeout(this.#nudge, options.handshakeMs / 2).unref();
     });
     this.#socket.on("data", this.#onData).on("error", this.#onError).on("close", this.#onClose);
     this.#deadline = setTimeout(() => {
@@ -92,6 +98,10 @@ export class Dial {
     clearTimeout(this.#deadline);
     this.#socket.destroy();
   }
+
+  readonly #nudge = (): void => {
+    if (!this.#over) this.#socket.write("\r\n");
+  };
 
   readonly #onData = (chunk: Uint8Array): void => {
     if (this.#over) return;

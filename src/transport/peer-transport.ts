@@ -594,7 +594,8 @@ export class PeerTransport implements Transport {
       checked(this.#refusalOf(other, call, known) ?? (isNew ? refuseNewcomer(self, other) : null));
     };
     const handshakeMs = this.#timing.probeMs;
-    const probe = this.#dial({ self, expected: node, address, handshakeMs, check }, (outcome) => {
+    const options = { self, expected: node, address, handshakeMs, check, nudges: true };
+    const probe = this.#dial(options, (outcome) => {
       this.#probes.delete(probe);
       done(outcome);
     });

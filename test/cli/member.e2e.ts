@@ -170,6 +170,8 @@ suite(
         await member(one, `remove ${address}`);
         const { stderr } = await member(one, `add 4 ${address}`, 1);
         assert.match(stderr, /would be rejected: .*node 4 has 3/, stderr);
+        const clientPort = await member(one, `add 5 127.0.0.1:${one.port}`, 1);
+        assert.match(clientPort.stderr, "peer port, not its client port");
         assert.match((await member(one, "remove 2", 1)).stderr, "which is not a majority");
         assert.match((await member(one, `replace 9 5 ${address}`, 1)).stderr, "9 is not a member");
       });

@@ -219,7 +219,10 @@ suite(
 
     test("address changes survive crashes and other membership changes, with and without placement", () => {
       const faults = ["crash", "network", "members"] as const;
-      for (const given of [{ faults, short: true }, PLACED]) {
+      for (const given of [
+        { faults, short: true },
+        { ...PLACED, ticks: 800, lockClients: 2 },
+      ]) {
         assert.ok(passed("addresses", { ...given, addresses: true }).of("address changes") > 0);
       }
     });

@@ -35,6 +35,24 @@ suite(
       });
     });
 
+    test("a node that moves to a host that its certificate does not name is reported as rejected", async () => {
+      await withAuthority(async (authority) => {
+        const options = [
+          { id: 1, tls: load(await authority.sign("one")) },
+          { id: 2, tls: load(await authority.sign("two", { names: "DNS:old" })), announces: true },
+          { id: 3 },
+        ];
+        await withNodes(options, async (nodes) => {
+          const [one, two, gone] = nodes as [TestNode, TestNode, TestNode];
+          await gone.close();
+          for (const node of [one, two]) node.start([one.address, { ...gone.address, id: 2 }]);
+
+          await eventually(() => one.transport.problemOf(2)?.code === "tls", "rejected");
+          assert.match(one.transport.problemOf(2)?.reason ?? "", "is not valid for 127.0.0.1");
+        });
+      });
+    });
+
     test("a lost TLS link is made again", async () => {
       await withAuthority(async (authority) => {
         const tls = load(await authority.sign("both"));
