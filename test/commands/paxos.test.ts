@@ -200,12 +200,18 @@ suite("commands/paxos", (test) => {
   });
 
   test("scripts cannot call them, and they are for administrators", () => {
-    const info = flat(replyOf("COMMAND INFO paxos.removenode paxos.status".split(" ")));
-    const rows = JSON.stringify(info);
+    const names = ["paxos.removenode", "paxos.status", "paxos.prefer", "paxos.upgrade"];
+    const rows = JSON.stringify(flat(replyOf(["COMMAND", "INFO", ...names])));
 
-    assert.is(rows.split('"noscript"').length, 3);
-    assert.is(rows.split('"admin"').length, 3);
-    assert.is(rows.split("@dangerous").length, 3);
+    for (const word of ['"noscript"', '"admin"', "@dangerous"]) {
+      assert.is(rows.split(word).length, names.length + 1, word);
+    }
+  });
+
+  test("PAXOS.UPGRADE does nothing without the word CONFIRM", () => {
+    for (const words of ["", " yes", " CONFIRM 8"]) {
+      assert.match(errorOf(`PAXOS.UPGRADE${words}`), "takes the argument CONFIRM");
+    }
   });
 
   test("a status comes back from its reply, in RESP2 and RESP3", () => {

@@ -71,6 +71,9 @@ suite(
           await client.call("CONFIG", "SET", "slowlog-max-len", 7);
           await client.call("PAXOS.GROUPS");
           await taken(client, "PAXOS.GROUPS", 3);
+          await taken(client, "PAXOS.PREFER", "NODE", 1);
+          await taken(client, "PAXOS.PREFER");
+          await taken(client, "PAXOS.UPGRADE", "CONFIRM");
           await client.call("FLUSHALL");
           const tenant = await node.client();
           await tenant.call("AUTH", "ann", "hunter2");
@@ -91,6 +94,8 @@ suite(
             "CONFIG SET slowlog-max-len",
             "FLUSHALL",
             "PAXOS.GROUPS 3",
+            "PAXOS.PREFER NODE 1",
+            "PAXOS.UPGRADE CONFIRM",
             "TENANT SET shop locks 5",
           ]);
           assert.ok(
