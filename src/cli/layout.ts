@@ -1,4 +1,4 @@
-/** Parses the replies to PAXOS.GROUPS, PAXOS.MOVES, PAXOS.BALANCE and PAXOS.SPLIT. */
+/** Parses the replies to PAXOS.GROUPS, PAXOS.MOVES, PAXOS.BALANCE, PAXOS.SPLIT and PAXOS.ABANDON. */
 import type { SplitStatus } from "../commands/paxos-split.ts";
 import type { ClientReply } from "../resp/reply-parser.ts";
 import type { NodeClient } from "./node-client.ts";
@@ -57,6 +57,16 @@ export interface SplitProgress extends Omit<SplitStatus, "others"> {
   }[];
 }
 
+export interface AbandonProgress {
+  readonly group: number;
+  /** `recovering`, `held` or `recovered`. */
+  readonly state: string;
+  /** The rest of the hold. */
+  readonly holdMs: number;
+  /** The current step of the recovery, or its reason for waiting. */
+  readonly detail: string;
+}
+
 export interface Layout {
   /** By their number. */
   readonly groups: readonly GroupSlots[];
@@ -65,6 +75,8 @@ export interface Layout {
   readonly balance?: Balance;
   /** Absent unless a split is in progress or has taken place. */
   readonly split?: SplitProgress;
+  /** Absent unless a group has been abandoned. */
+  readonly abandoned?: readonly AbandonProgress[];
 }
 
 /** Null where the node does not tell: it is of an older release, the user lacks the right, or no answer comes. */
@@ -80,7 +92,13 @@ export async function askLayout(client: NodeClient): Promise<Layout | null> {
     if (!Array.isArray(balance)) return layout;
     const split = readSplit(await client.call("PAXOS.SPLIT"));
     const hasSplit = split.stage !== "none" || split.others.length > 0;
-    return { ...layout, balance: readBalance(balance), ...(hasSplit ? { split } : {}) };
+    const abandoned = readAbandoned(await client.call("PAXOS.ABANDON"));
+    return {
+      ...layout,
+      balance: readBalance(balance),
+      ...(hasSplit ? { split } : {}),
+      ...(abandoned.length > 0 ? { abandoned } : {}),
+    };
   } catch (thrown) {
     if (thrown instanceof NodeUnreachable) return null;
     throw thrown;
@@ -142,6 +160,17 @@ export function readSplit(reply: ClientReply): SplitProgress {
         hasDefaultDatabases: other.get("default-databases") === 1,
       })),
   };
+}
+
+function readAbandoned(reply: ClientReply): readonly AbandonProgress[] {
+  return listOf(reply)
+    .map(fieldsOf)
+    .map((fields) => ({
+      group: Number(fields.get("group")),
+      state: textOf(fields.get("state")),
+      holdMs: Number(fields.get("hold-ms")),
+      detail: textOf(fields.get("detail")),
+    }));
 }
 
 function readGroups(reply: ClientReply): readonly GroupSlots[] {

@@ -2,7 +2,7 @@
 import type { ClusterView, ViewGroup, ViewMember, ViewNode } from "../commands/cluster-view.ts";
 import { balanceLines } from "./balance-text.ts";
 import { ranges, table } from "./columns.ts";
-import type { GroupSlots, Layout } from "./layout.ts";
+import type { AbandonProgress, GroupSlots, Layout } from "./layout.ts";
 import { count, moveText } from "./move-text.ts";
 import { otherClusterLines, sideText, stageText } from "./split-text.ts";
 
@@ -104,6 +104,16 @@ function layoutChanges({ groups, moves, balance, split }: Layout): string[] {
     ...(isSplitting ? [`split of ${sideText(split)}: ${stageText(split)}`] : []),
     ...(balance?.state === "working" && !isSplitting ? [`balancer: ${balance.detail}`] : []),
   ];
+}
+
+/** The slots of an abandoned group are unavailable until they have been recovered and their hold has ended. */
+export function abandonProblems(layout: Layout | null): string[] {
+  const describe = ({ group, state, holdMs, detail }: AbandonProgress): string => {
+    const start = `the hash slots of abandoned group ${group}`;
+    if (state === "held") return `${start} open in ${Math.ceil(holdMs / 1000)} s`;
+    return `${start} are being recovered${detail === "" ? "" : `: ${detail}`}`;
+  };
+  return (layout?.abandoned ?? []).filter(({ state }) => state !== "recovered").map(describe);
 }
 
 /** `voters` lists the nodes that should vote in group 0. Without placement, all nodes should. */

@@ -20,7 +20,7 @@ import { NodeClient, NodeUnreachable } from "./node-client.ts";
 import { STATUS_COMMAND, STATUS_WAIT_MS } from "./own-commands.ts";
 import { ownNumber, splitOptions } from "./own-options.ts";
 import { Screen } from "./screen.ts";
-import { statusJson, statusText } from "./status-text.ts";
+import { abandonProblems, statusJson, statusText } from "./status-text.ts";
 import { addressOf } from "./target.ts";
 import { stopSignal } from "./unless-stopped.ts";
 
@@ -152,7 +152,8 @@ async function askCluster(
     const view = viewCluster(asked, others);
     // Reading the cluster map needs a leader of group 0. Without one, the request would only time out.
     const hasMap = (view.groups[0]?.leaseMs ?? null) !== null;
-    return { view, layout: hasMap ? await askLayout(client) : null };
+    const layout = hasMap ? await askLayout(client) : null;
+    return { view: { ...view, problems: [...view.problems, ...abandonProblems(layout)] }, layout };
   } finally {
     client.close();
   }

@@ -16,6 +16,7 @@ import { FEATURES } from "../../machine/feature-level.ts";
 import { hostsOf } from "../../machine/placement.ts";
 import type { ClusterRecord } from "../../machine/records.ts";
 import type { CounterFloor } from "../../machine/recovery/fields.ts";
+import { MERGED_HOLD_MS } from "../../machine/recovery/fields.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { best, nodesText } from "../balance/cluster-state.ts";
 import type { AskNode } from "../split/survey.ts";
@@ -195,7 +196,7 @@ export class AbandonCommand {
     return abandonReply(record, {
       detail: isDone ? "" : this.#recovery.detail,
       tokensAbove: floorToken(record.floor),
-      holdLeftMs: isDone ? Math.max(0, Math.ceil(record.holdMs - sinceMs)) : record.holdMs,
+      holdLeftMs: isDone ? Math.max(0, Math.ceil(record.holdMs + MERGED_HOLD_MS - sinceMs)) : record.holdMs,
     });
   }
 }

@@ -9,8 +9,11 @@ import type { CounterFloor } from "../../machine/recovery/fields.ts";
 import { ownGroups } from "../../machine/split/sides.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 
-/** A new leader makes its first mark after this fraction of the interval, so frequent elections do not prevent marks. */
-const FIRST_MARK_FRACTION = 1 / 60;
+/**
+ * A new leader makes its first mark after this fraction of the interval, and then doubles the delay. Groups that are
+ * still electing their first leaders are therefore marked soon.
+ */
+const FIRST_MARK_FRACTION = 1 / 256;
 
 /** Reads the counters of the groups. The result lacks the groups that have no leader or do not reply. */
 export function readCounters(
@@ -36,8 +39,8 @@ export function readCounters(
 
 export class CounterMarks {
   readonly #context: NodeContext;
-  /** The tick of the next mark. Null unless this node is responsible for the marks. */
-  #dueTick: number | null = null;
+  /** The tick of the next mark, and the fraction of the interval before it. Null unless this node makes the marks. */
+  #next: { readonly tick: number; readonly fraction: number } | null = null;
 
   constructor(context: NodeContext) {
     this.#context = context;
@@ -49,13 +52,14 @@ export class CounterMarks {
     const first = this.#context.group(0);
     const isUsed = routes.map.placement !== undefined && first.summary.level >= FEATURES.abandon;
     if (!isUsed || first.hosted?.leads !== true) {
-      this.#dueTick = null;
+      this.#next = null;
       return;
     }
     const intervalTicks = timings.counterMarkMs / timings.tickMs;
-    this.#dueTick ??= tick + FIRST_MARK_FRACTION * intervalTicks;
-    if (tick < this.#dueTick) return;
-    this.#dueTick = tick + intervalTicks;
+    const after = (fraction: number) => ({ tick: tick + fraction * intervalTicks, fraction });
+    this.#next ??= after(FIRST_MARK_FRACTION);
+    if (tick < this.#next.tick) return;
+    this.#next = after(Math.min(1, 2 * this.#next.fraction));
     const wallMs = clock.wallMs();
     readCounters(groups, (counters) => {
       const silent = ownGroups(routes.map).filter((group) => !counters.has(group));

@@ -58,6 +58,10 @@ function edited(keyspace: Keyspace, map: ClusterMap, edit: AbandonEdit): Cluster
   if (edit.kind === "load" && edit.groups !== foundedGroups(map)) {
     return "a group was created at the same time";
   }
+  // Not earlier: the floor of a second group that was lost at the same time would then jump twice as far [R2].
+  if (edit.kind === "load") {
+    raiseCounterMark(keyspace, highestCounters(unrecoveredGroups(map).map(({ floor }) => floor)));
+  }
   const change: Partial<AbandonedGroup> =
     edit.kind === "load" ? { stage: "loading" } : { stage: "done", endedMs: keyspace.wallMs };
   const advance = (record: AbandonedGroup): AbandonedGroup =>
@@ -81,7 +85,6 @@ function started(keyspace: Keyspace, map: ClusterMap, edit: Start): ClusterMap |
     floor: highestCounters([edit.floor, before?.floor ?? edit.floor]),
     endedMs: 0,
   };
-  raiseCounterMark(keyspace, record.floor);
   if (before === undefined) {
     history.recordUntracked(null, `group ${group} was abandoned, and its last events are missing`);
   }

@@ -27,6 +27,9 @@ export function isValidFloor({ tokenCounter, nextRow, lockVersion }: CounterFloo
   );
 }
 
+/** The end of a moved hold is rounded up to this, so that the many packets of a move share a few holds. */
+export const MERGED_HOLD_MS = 1_000;
+
 /** Keeps the sum of a duration and group time a safe integer. It is more than 100,000 years. */
 export const TTL_MS_MAX = 2 ** 52;
 

@@ -11,9 +11,7 @@ import { KeySlots, namespaceOf } from "../../base/key-slots.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import type { Documents } from "../documents.ts";
 import { SLOTS_LOADING, slotsHeld } from "../error-replies.ts";
-
-/** The end of a moved hold is rounded up to this, so that the many packets of a move share a few holds. */
-const MERGED_HOLD_MS = 1_000;
+import { MERGED_HOLD_MS } from "./fields.ts";
 
 interface Load<Slots = KeySlots> {
   /** Identifies the copy that is being loaded. */
