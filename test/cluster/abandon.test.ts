@@ -139,7 +139,12 @@ suite("cluster/abandon", (test) => {
     scene.assertRefused(`3 ${HOLD}`, /^ERR there is no group 3$/);
     scene.assertRefused(`1 ${HOLD}`, /^ERR group 1 has a leader/);
     scene.assertRefused("1 HOLD -1", /^ERR HOLD /);
-    for (const [one, other] of [[4, 5], [4, 6], [5, 6]] as const) scene.world.cut(one, other);
+    for (const [one, other] of [
+      [4, 5],
+      [4, 6],
+      [5, 6],
+    ] as const)
+      scene.world.cut(one, other);
     scene.world.pass(LEADERLESS_MS);
     scene.assertRefused(`1 ${HOLD}`, /^ERR a majority of group 1 can be reached \(nodes 4, 5, 6\)/);
     scene.lose(4, 5, 6);
@@ -401,7 +406,11 @@ suite("cluster/abandon", (test) => {
     for (const id of [5, 6]) assert.is(scene.admin(`paxos.removenode ${id}`), OK);
     assert.is(scene.admin("paxos.balance on"), OK);
     world.pass(1_000);
-    world.until("the cluster is balanced", () => world.leader(0).core.balancer.status()?.state === "balanced", 60_000);
+    world.until(
+      "the cluster is balanced",
+      () => world.leader(0).core.balancer.status()?.state === "balanced",
+      60_000,
+    );
 
     assert.ok(world.node(4).core.hosted.some(({ summary }) => summary.slots.size > 0));
     const gap = sinks.stored.find(({ untracked }) => untracked === "cluster");

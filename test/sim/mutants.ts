@@ -56,6 +56,10 @@ const PLACED = ["--placement=bootstrap", "--nodes=4", "--groups=2", "--ticks=150
 /** Small runs in which Redlock clients vote while members change. */
 const REDLOCK = ["--redlock", "--clients=1", "--groups=1", "--nodes=3", "--faults=none"] as const;
 
+/** Runs in which a group is abandoned, or the cluster is restored. */
+const ABANDON = ["--recovery=abandon", "--moves", "--faults=none"] as const;
+const RESTORE = ["--recovery=restore", "--moves", "--faults=none"] as const;
+
 export const MUTANTS: readonly Mutant[] = [
   {
     title: "a history event is skipped on resume",
@@ -900,5 +904,40 @@ export const MUTANTS: readonly Mutant[] = [
     find: "return placedGroupBytesMax(context, context.group(group));",
     replace: "return NODE_STATE_BYTES_MAX;",
     flags: [...PLACED, "--short", "--memory-limit", "--faults=none"],
+  },
+  {
+    title: "the slots of an abandoned group get no token floor",
+    file: "machine/abandon/steps.ts",
+    find: "  keyspace.raiseCounters(load.floor);\n",
+    replace: "",
+    flags: ABANDON,
+  },
+  {
+    title: "the slots of an abandoned group get no write hold",
+    file: "machine/abandon/steps.ts",
+    find: "    holds: [{ slots: load.slots, untilMs: nowMs + load.holdMs }],\n",
+    replace: "",
+    flags: ABANDON,
+  },
+  {
+    title: "a restored cluster gets no token floor",
+    file: "machine/keyspace/keyspace.ts",
+    find: "    this.advanceCountersPast({ tokenEpoch: TOKEN_EPOCH_MAX, tokenCounter, nextRow });\n",
+    replace: "",
+    flags: RESTORE,
+  },
+  {
+    title: "the token floor ignores the age of the copy",
+    file: "backup/counter-floor.ts",
+    find: "const TOKENS_PER_SECOND = 2 ** 23;",
+    replace: "const TOKENS_PER_SECOND = 0;",
+    flags: RESTORE,
+  },
+  {
+    title: "a restored cluster gets no write hold",
+    file: "machine/recovery/recovery-state.ts",
+    find: "    this.hold(slots, holdMs);\n",
+    replace: "    this.hold(slots, 0);\n",
+    flags: RESTORE,
   },
 ];

@@ -10,6 +10,7 @@ export const OF_RECOVERIES = [
   "restores from a backup",
   "restores from a survivor",
   "restores repeated",
+  "token floors given",
   "leases across a recovery",
 ] as const;
 

@@ -196,7 +196,9 @@ export class AbandonCommand {
     return abandonReply(record, {
       detail: isDone ? "" : this.#recovery.detail,
       tokensAbove: floorToken(record.floor),
-      holdLeftMs: isDone ? Math.max(0, Math.ceil(record.holdMs + MERGED_HOLD_MS - sinceMs)) : record.holdMs,
+      holdLeftMs: isDone
+        ? Math.max(0, Math.ceil(record.holdMs + MERGED_HOLD_MS - sinceMs))
+        : record.holdMs,
     });
   }
 }

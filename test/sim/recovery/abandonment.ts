@@ -11,8 +11,8 @@ import { ownGroups } from "../../../src/machine/split/sides.ts";
 import type { RecoveredLocks } from "../checkers/recovered-locks.ts";
 import { Operator } from "../operator.ts";
 import type { SimNode } from "../sim-node.ts";
+import type { Disaster } from "./disaster.ts";
 import { LEASE_MS_MAX } from "./lease-clients.ts";
-import type { Disaster } from "./recovery-run.ts";
 import type { SimCluster } from "./sim-cluster.ts";
 
 const OPERATOR_INTERVAL_MS = 100;

@@ -17,21 +17,10 @@ import { drawSwarm } from "../swarm.ts";
 import { Tally } from "../tally.ts";
 import { Trace } from "../trace.ts";
 import { Abandonment } from "./abandonment.ts";
+import type { Disaster } from "./disaster.ts";
 import { LeaseClient, RECOVERY_KEYS } from "./lease-clients.ts";
 import { Restoration } from "./restoration.ts";
 import { SimCluster } from "./sim-cluster.ts";
-
-export interface Disaster {
-  /** The cluster that is running now. */
-  readonly cluster: SimCluster;
-  /** The nodes that accept clients. */
-  readonly servers: readonly SimNode[];
-  /** The true time of the latest disaster, or Infinity before the first. */
-  readonly struckMs: number;
-  start(): void;
-  /** Returns the reason why the recovery is not complete, or null. */
-  unrest(): string | null;
-}
 
 const POLL_MS = 50;
 

@@ -23,8 +23,8 @@ import { SimProcess } from "../process.ts";
 import { nativeScripts } from "../script-engine.ts";
 import type { SimNode } from "../sim-node.ts";
 import { WALL_START_MS } from "../sim-node.ts";
-import { LEASE_MS_MAX } from "./lease-clients.ts";
-import type { Disaster } from "./recovery-run.ts";
+import type { Disaster } from "./disaster.ts";
+import { LEASE_MS_MAX, RECOVERY_KEYS } from "./lease-clients.ts";
 import type { SharedParts } from "./sim-cluster.ts";
 import { SimCluster } from "./sim-cluster.ts";
 
@@ -42,6 +42,8 @@ export class Restoration implements Disaster {
   readonly #locks: RecoveredLocks;
   #disastersLeft: number;
   #backup: ClusterCopy | null = null;
+  /** The copies of the running cluster, and the copy that it was restored from with a computed floor. */
+  #usable = new Set<ClusterCopy>();
   /** The reason why the new cluster accepts no clients yet, or null. */
   #closed: string | null = null;
 
@@ -63,9 +65,15 @@ export class Restoration implements Disaster {
   }
 
   unrest(): string | null {
-    if (this.#disastersLeft > 0) return "the cluster could not be copied";
+    if (this.#disastersLeft > 0) return "a disaster is still to come";
     const moving = this.cluster.living.map(Operator.unrest).find((why) => why !== null);
     return this.#closed ?? moving ?? null;
+  }
+
+  #scheduleAfterGrant(): void {
+    const isGranted = RECOVERY_KEYS.some((key) => this.#locks.wasGranted(key, this.struckMs));
+    if (isGranted) this.#schedule(this.#random.between(100, 400));
+    else this.#after(50, () => this.#scheduleAfterGrant());
   }
 
   #schedule(inMs: number): void {
@@ -110,7 +118,10 @@ export class Restoration implements Disaster {
 
   #copyOf(snapshots: readonly GroupSnapshot[]): ClusterCopy | null {
     if (snapshots[0]?.id !== 0) return null;
-    return buildCopy({ clusterId: "sim", foundingGroups: this.cluster.swarm.groups, snapshots });
+    const { groups: foundingGroups } = this.cluster.swarm;
+    const copy = buildCopy({ clusterId: "sim", foundingGroups, snapshots });
+    this.#usable.add(copy);
+    return copy;
   }
 
   #strike(): void {
@@ -139,16 +150,25 @@ export class Restoration implements Disaster {
     const random = this.#random.split(`cluster ${this.#disastersLeft}`);
     this.cluster = new SimCluster(this.#shared, { ...swarm, ...shape }, random);
     this.cluster.start();
+    this.#usable = new Set(this.#usable.has(copy) ? [copy] : []);
     this.#restore(copy);
   }
 
-  /** The operator names a token only if Paxlock asks for one. */
-  #termsOf({ groups, wallMs, missingGroups }: ClusterCopy): RestoreTerms {
+  /**
+   * The operator names a token only if Paxlock asks for one, or as the manual says: for another copy of a cluster that
+   * has already been restored.
+   */
+  #termsOf(copy: ClusterCopy): RestoreTerms {
+    const { groups, wallMs, missingGroups } = copy;
     const nowMs = OPERATOR_WALL_MS + this.cluster.events.nowMs;
     const ageMs = wallMs === 0 || missingGroups.length > 0 ? null : nowMs - wallMs;
-    const computed = floorFor(groups, ageMs, null);
+    const computed = this.#usable.has(copy) ? floorFor(groups, ageMs, null) : "";
     const floor =
       typeof computed === "string" ? floorFor(groups, ageMs, this.#locks.highestToken) : computed;
+    if (floor !== computed) {
+      this.cluster.tally.add("token floors given");
+      this.#usable.delete(copy);
+    }
     if (typeof floor === "string") throw new CopyError(floor);
     return { holdMs: LEASE_MS_MAX, floor };
   }
@@ -182,7 +202,7 @@ export class Restoration implements Disaster {
       if (outcome.kind === "failed") return;
       isOver = true;
       if (cluster.swarm.moves) cluster.operator.start();
-      if (this.#disastersLeft > 0) this.#schedule(LEASE_MS_MAX + this.#random.between(300, 600));
+      if (this.#disastersLeft > 0) this.#scheduleAfterGrant();
     });
   }
 
