@@ -168,6 +168,8 @@ suite(
     test("[R1] [R2] new tokens exceed all old ones after a restore from a backup, and from one survivor of three", async () => {
       await withPostgres(async (postgres) => {
         const sql = new Pool({ connectionString: postgres.url() });
+        // The server may stop before the pool has closed its idle connections.
+        sql.on("error", () => undefined);
         const rows = ACCOUNTS.map((id) => `('${id}', 0::bigint)`).join(", ");
         await sql.query(`CREATE TABLE accounts (id, token) AS VALUES ${rows}`);
         const ledger = new Ledger(sql);
