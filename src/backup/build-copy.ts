@@ -97,7 +97,7 @@ function claimsOf(contents: GroupContents): Claim[] {
     ...{ group, slots, tenants, nextRow, tokenEpoch, tokenCounter, lockVersion },
     nowMs: meta.nowMs,
     redlockQuorum: Number(documents.get("redlock-quorum")) || undefined,
-    rows: () => contents.rows(),
+    rows: (wanted) => contents.rows(wanted?.needsStrings),
   };
   const text = documents.get("packet") ?? "";
   if (text === "") return [owned];
@@ -135,8 +135,8 @@ function partOf(
   return {
     ...claim,
     slots,
-    *rows() {
-      for (const row of claim.rows()) if (isKept(row)) yield row;
+    *rows(wanted) {
+      for (const row of claim.rows(wanted)) if (isKept(row)) yield row;
     },
   };
 }

@@ -47,9 +47,10 @@ export interface CopyPart extends Pick<
   readonly slots: KeySlots;
   /**
    * Decodes the rows of these slots and all sessions of the part, by ascending row id. Each call returns new objects.
-   * Keys that were flushed, or belong to a deleted tenant, are left out. Overdue keys are not.
+   * Keys that were flushed, or belong to a deleted tenant, are left out. Overdue keys are not. A caller that needs
+   * no string keys can say so, which may save decoding them.
    */
-  rows(): Iterable<PacketRow>;
+  rows(wanted?: { readonly needsStrings: false }): Iterable<PacketRow>;
 }
 
 /** The contents of one namespace: that of a tenant, or namespace 0. */

@@ -55,8 +55,9 @@ export class GroupContents {
   }
 
   /** Yields the rows that a slot move would carry. Throws {@link CopyError}. */
-  *rows(): Generator<PacketRow> {
+  *rows(needsStrings = true): Generator<PacketRow> {
     for (const { bytes } of this.#snapshot.rows) {
+      if (!needsStrings && bytes !== null && isStringRow(bytes)) continue;
       const row = this.#decode(bytes);
       if (!isPacketRow(row) || this.#isFlushed(row)) continue;
       if (row.kind === "session" || !isRecordDatabase(row.db)) yield row;

@@ -88,7 +88,7 @@ function recordOf(
 /** Collects the holder and lock rows by key, because they may come before or after their item. */
 function lockStates(part: Part): LockStates {
   const locks: LockStates = new Map();
-  for (const row of part.rows()) {
+  for (const row of part.rows({ needsStrings: false })) {
     const isHolder = row.kind === "holder" && !row.auxiliary;
     if (!isHolder && !(row.kind === "lock" && row.limit !== 0)) continue;
     const name = nameOf(row);

@@ -634,8 +634,11 @@ function quoting(before: string, argument: string, after = ""): ErrorReply {
 export const AWAITING_RESTORE = errorReply(
   "TRYAGAIN this node runs with --bootstrap restore, and serves no keys until paxlock restore has completed",
 );
+export const NO_BACKUP_BEFORE_RESTORE = errorReply(
+  "ERR the cluster cannot be backed up until paxlock restore has completed",
+);
 export const NO_RESTORE_YET = errorReply(
-  "TRYAGAIN a restore needs all nodes of the new cluster to be running, with a release that supports it and without --hold-feature-level",
+  "TRYAGAIN a restore needs all nodes of the new cluster to be running a release that supports it, with the upgrade confirmed and without --hold-feature-level",
 );
 export const NOT_A_RESTORE_STEP = errorReply(
   "ERR invalid restore step; use paxlock restore of the same release as the server",

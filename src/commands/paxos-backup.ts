@@ -69,7 +69,9 @@ export const backupSpec: CommandSpec = {
     { name: "snapshot", type: "string", optional: true },
     { name: "block-or-time", type: "integer", optional: true },
   ],
-  plan: (args) => {
+  plan: (args, _session, server) => {
+    // Such a backup would look complete, although it lacks keys and may lack the token floor.
+    if (server.incompleteRestore() !== null) return answer(errors.NO_BACKUP_BEFORE_RESTORE);
     const request = parseBackup(args);
     return request.kind === "error" ? answer(request) : { kind: "paxos", args };
   },

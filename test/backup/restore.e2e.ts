@@ -134,6 +134,9 @@ async function restoreBackup(fresh: PaxlockCluster, file: string, ledger: Ledger
   assert.match((await runPaxlock(["status", "--port", `${port}`])).stdout, /until paxlock restore/);
   assertFails(await restore(port, file), /Pass --hold .* at least --hold 3600s/);
 
+  const empty = await runPaxlock(["backup", `${file}.empty`, "--port", `${port}`]);
+  assertFails(empty, /cannot be backed up until/);
+
   // Standard input is verified completely too.
   writeFileSync(`${file}.cut`, readFileSync(file).subarray(0, -1));
   const fromInput = async (path: string): Promise<PaxlockResult> => {
