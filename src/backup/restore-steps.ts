@@ -33,7 +33,7 @@ export interface RestoreTerms {
 }
 
 export type RestoreOutcome =
-  /** `keys` counts the keys that were sent. */
+  /** `keys` counts the keys that outlast the hold. */
   | { readonly kind: "restored"; readonly keys: number }
   | { readonly kind: "already-restored" }
   | { readonly kind: "failed"; readonly reason: string };
@@ -59,10 +59,7 @@ export function restoreIdOf({ clusterId, groups }: ClusterCopy): string {
 }
 
 /** Returns the outcome if the groups' reports show that nothing must be loaded, or null. */
-export function outcomeBeforeStart(
-  id: string,
-  reports: readonly RecoveryReport[],
-): RestoreOutcome | null {
+function outcomeBeforeStart(id: string, reports: readonly RecoveryReport[]): RestoreOutcome | null {
   if (reports.some(({ group, finished }) => group === 0 && finished === id)) {
     return { kind: "already-restored" };
   }
@@ -94,6 +91,10 @@ export function* restoreSteps(copy: ClusterCopy, terms: RestoreTerms): Steps<Res
   if (isLoaded) {
     groups = groups.filter(hasBegun);
     yield to(groups, begin);
+    for (const part of copy.parts) {
+      for (const { type } of recordsOf(part, terms.holdMs))
+        if (type !== "options") counted.keys += 1;
+    }
   } else {
     // A group may be created, and receive slots, until all the others are closed.
     do {

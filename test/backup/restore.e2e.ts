@@ -4,6 +4,11 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Pool } from "pg";
 import * as assert from "uvu/assert";
+import { floorFor } from "../../src/backup/counter-floor.ts";
+import { runRestore } from "../../src/backup/restore-driver.ts";
+import { errorReply } from "../../src/base/reply.ts";
+import { readCopy } from "../../src/cli/backup/read-copy.ts";
+import { ClusterPort } from "../../src/cli/restore/cluster-port.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -123,6 +128,25 @@ async function checkRecovered(port: number, ledger: Ledger, table: string): Prom
   }
 }
 
+/** Leaves the cluster as a restore does that is interrupted when every group but group 0 has finished. */
+async function restoreAllButLastStep(port: number, file: string): Promise<void> {
+  const cluster = new (class extends ClusterPort {
+    override write(...[group, operation, done]: Parameters<ClusterPort["write"]>): void {
+      const isFinish = operation.kind === "recovery-step" && operation.step.name === "finish";
+      if (isFinish && group === 0) done(errorReply("ERR interrupted"));
+      else super.write(group, operation, done);
+    }
+  })({ host: "127.0.0.1", port, password: "" });
+  const copy = await readCopy([file]);
+  const floor = floorFor(copy.groups, Date.now() - copy.wallMs, null);
+  if (typeof floor === "string") throw new Error(floor);
+  const outcome = await new Promise((done) =>
+    runRestore(cluster, copy, { holdMs: LEASE_MS, floor }, done),
+  );
+  cluster.close();
+  assert.equal(outcome, { kind: "failed", reason: "interrupted" });
+}
+
 async function restoreBackup(fresh: PaxlockCluster, file: string, ledger: Ledger): Promise<void> {
   const port = fresh.clientPort(2);
   const early = await fresh.node(2).client();
@@ -154,12 +178,16 @@ async function restoreBackup(fresh: PaxlockCluster, file: string, ledger: Ledger
   assertFails(await fromInput(`${file}.cut`), /standard input: .*incomplete/);
   assert.is(String(await early.call("PAXOS.HEALTH")), "OK restore awaiting");
 
-  const startedMs = performance.now();
+  await restoreAllButLastStep(port, file);
+  assert.is(await early.call("PAXOS.HEALTH"), "OK restore loading");
+  for (const account of ACCOUNTS) {
+    assert.match(JSON.stringify(await early.call("GET", account)), /TRYAGAIN .*being restored/);
+  }
+
   const { code, stdout, stderr } = await fromInput(file);
   assert.is(code, 0, stderr);
   assert.match(stdout, /into cluster second: 3 keys, 2 users, 1 tenant, 1 script\..*INCR go back/s);
   await checkRecovered(port, ledger, "accounts");
-  assert.ok(performance.now() - startedMs > LEASE_MS);
 
   const again = await restore(port, file, ...HOLD, "--requirepass", PASSWORD);
   assert.match(again.stdout, /already been restored/);

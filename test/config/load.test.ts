@@ -39,6 +39,15 @@ suite("config/load", (test) => {
     assert.equal([...configuration.given].sort(), ["config", "groups", "node-id", "port"]);
   });
 
+  test("--bootstrap takes restore, and every spelling of yes and no", () => {
+    const modes = ["restore", "yes", "TRUE", "no", "false"].map((word) => {
+      const { bootstrap, awaitsRestore } = load({ argv: ["--bootstrap", word] });
+      return `${bootstrap} ${awaitsRestore}`;
+    });
+
+    assert.equal(modes, ["true true", "true false", "true false", "false false", "false false"]);
+  });
+
   test("--config beats PAXLOCK_CONFIG", () => {
     const files = { "/a": text("port 1"), "/b": text("port 2") };
     const argv = ["--config", "/b"];
