@@ -1,4 +1,5 @@
 /** Builds the reply to PAXOS.STATUS from this node's view of the cluster. */
+import type { SinkStatus } from "../base/history-sink.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
 import type { GroupStatus, MemberNode, NodeStatus } from "../commands/paxos-status.ts";
 import { hostsOf, zoneOf } from "../machine/placement.ts";
@@ -16,6 +17,7 @@ export function nodeStatus(
   context: NodeContext,
   startedAtMs: number,
   handedOver: readonly GroupId[],
+  sinks: readonly SinkStatus[],
 ): NodeStatus {
   const { self, members, groups, outbound, clock, options } = context;
   const { map } = context.routes;
@@ -31,6 +33,9 @@ export function nodeStatus(
   }));
   const certificates = options.certificates?.() ?? [];
   const recovery = recoveryStatus(context);
+  const sinkErrors = sinks.flatMap(({ name, error }) =>
+    error === null || error === "" ? [] : [{ sink: ascii(name), error: ascii(error) }],
+  );
   return {
     node: self,
     cluster: clusterIdOf(context),
@@ -42,6 +47,7 @@ export function nodeStatus(
     ...(certificates.length === 0 ? {} : { certificates }),
     ...(context.catalog.lastBackupMs === 0 ? {} : { lastBackupMs: context.catalog.lastBackupMs }),
     ...(recovery === null ? {} : { recovery }),
+    ...(sinkErrors.length === 0 ? {} : { sinkErrors }),
     nodes,
     groups: groups.map((group) => ({
       ...groupStatus(context, group),
@@ -94,4 +100,9 @@ function groupStatus({ self, clock, routes: { map } }: NodeContext, group: Group
       ? {}
       : { hosts: hostsOf(map, group.id), hosted: hosted !== null }),
   };
+}
+
+/** Replies carry bytes, and the text of a database's error can be in any language. */
+function ascii(text: string): string {
+  return text.replace(/[^ -~]+/g, " ");
 }

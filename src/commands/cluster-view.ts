@@ -6,7 +6,8 @@
  */
 import type { GroupId, NodeId } from "../base/ids.ts";
 import { CERTIFICATE_OPTIONS, type CertificateStatus } from "../base/tls-settings.ts";
-import type { GroupStatus, NodeStatus } from "./paxos-status.ts";
+import type { GroupStatus, NodeStatus, SinkError } from "./paxos-status.ts";
+import { recoveryWarnings, type RecoveryStatus } from "./recovery-status.ts";
 
 export interface ViewNode {
   readonly node: NodeId;
@@ -29,6 +30,10 @@ export interface ViewNode {
   readonly zone?: string;
   /** Absent if the node does not use TLS or did not reply. */
   readonly certificates?: readonly CertificateStatus[];
+  /** Absent unless a history sink is failing on this node. */
+  readonly sinkErrors?: readonly SinkError[];
+  /** Absent unless a recovery keeps the node from serving some keys. */
+  readonly recovery?: RecoveryStatus;
 }
 
 export interface ViewMember {
@@ -57,7 +62,6 @@ export interface ViewGroup {
   /** Set if the leader keeps the group only because of PAXOS.HANDOVER. */
   readonly handedOver?: boolean;
 }
-import { recoveryWarnings } from "./recovery-status.ts";
 
 /** Under load a group decides some hundred slots between two reports of a node that is well. */
 const BEHIND_SLOTS = 256;
@@ -77,6 +81,8 @@ export interface ClusterView {
     readonly nodes: readonly NodeId[];
     readonly zones: readonly string[];
   };
+  /** The wall time of the last completed backup. Absent if there has been none. */
+  readonly lastBackupMs?: number;
   /** True when nodes differ in version or feature level. That is normal during a rolling upgrade. */
   readonly mixed: boolean;
   /** Changes of members that are not through in every group, one sentence each. */
@@ -113,9 +119,12 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       leads: groups.filter(({ leader }) => leader === node).map(({ group }) => group),
       ...(zone === undefined ? {} : { zone }),
       ...(status?.certificates === undefined ? {} : { certificates: status.certificates }),
+      ...(status?.sinkErrors === undefined ? {} : { sinkErrors: status.sinkErrors }),
+      ...(status?.recovery === undefined ? {} : { recovery: status.recovery }),
     };
   });
   const upgrade = heldUpgrade(statuses, nodes);
+  const lastBackupMs = Math.max(...statuses.map((status) => status.lastBackupMs ?? 0));
   return {
     cluster: asked.cluster,
     asked: asked.node,
@@ -124,6 +133,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
     featureLevel: levelInUse(statuses, groups),
     ...(upgrade === null ? {} : { upgrade }),
     ...preferredLeaders(statuses),
+    ...(lastBackupMs === 0 ? {} : { lastBackupMs }),
     mixed:
       differ(nodes.map((each) => each.version)) || differ(nodes.map((each) => each.featureLevel)),
     changes: memberChanges(asked.nodes, groups),

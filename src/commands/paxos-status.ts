@@ -41,6 +41,13 @@ export interface NodeStatus {
   readonly recovery?: RecoveryStatus;
   /** Absent if the node does not use TLS. */
   readonly certificates?: readonly CertificateStatus[];
+  /** The history sinks whose last use by this node failed. Absent if there are none. */
+  readonly sinkErrors?: readonly SinkError[];
+}
+
+export interface SinkError {
+  readonly sink: string;
+  readonly error: string;
 }
 
 /** The ports of a node for clients, by kind. */
@@ -126,6 +133,10 @@ export function statusReply(status: NodeStatus): Reply {
     ...optional("preferred-leaders", status.preference && map(Object.entries(status.preference))),
     ...optional("last-backup-ms", status.lastBackupMs),
     ...optional("certificates", status.certificates?.map(certificateReply)),
+    ...optional(
+      "sink-errors",
+      status.sinkErrors?.map((one) => map(Object.entries(one))),
+    ),
   ]);
 }
 
@@ -203,6 +214,7 @@ export function readStatus(reply: unknown): NodeStatus | null {
   const groups = itemsOf(fields.get("groups"), readGroup);
   const preference = fieldsOf(fields.get("preferred-leaders"));
   const certificates = itemsOf(fields.get("certificates"), readCertificate);
+  const sinkErrors = itemsOf(fields.get("sink-errors"), readSinkError);
   const state = RECOVERY_STATES.find((known) => known === fields.get("recovery"));
   const node = fields.get("node");
   if (nodes === null || groups === null || !isCount(node)) return null;
@@ -220,8 +232,14 @@ export function readStatus(reply: unknown): NodeStatus | null {
     ...(fields.has("last-backup-ms") ? { lastBackupMs: count(fields.get("last-backup-ms")) } : {}),
     ...(state === undefined ? {} : { recovery: { state, holdMs: count(fields.get("hold-ms")) } }),
     ...(certificates === null ? {} : { certificates }),
+    ...(sinkErrors === null ? {} : { sinkErrors }),
     ...(preference === null ? {} : { preference: readPreference(preference) }),
   };
+}
+
+function readSinkError(reply: unknown): SinkError | null {
+  const fields = fieldsOf(reply);
+  return fields && { sink: text(fields.get("sink")), error: text(fields.get("error")) };
 }
 
 function readPreference(fields: ReadonlyMap<unknown, unknown>): LeaderPreference {

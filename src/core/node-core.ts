@@ -358,7 +358,8 @@ export class NodeCore implements NodeContext {
   }
 
   status(): NodeStatus {
-    return nodeStatus(this, this.#startedAtMs, this.#leadership.handedOverGroups());
+    const { sinks } = this.history.status();
+    return nodeStatus(this, this.#startedAtMs, this.#leadership.handedOverGroups(), sinks);
   }
 
   // ── start and stop ────────────────────────────────────────────────────────────────────────────

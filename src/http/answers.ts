@@ -2,6 +2,7 @@
 import { HISTORY_WARNINGS } from "../base/history-query.ts";
 import { HISTORY_KINDS } from "../base/history-sink.ts";
 import { CERTIFICATE_OPTIONS, CERTIFICATE_STATES } from "../base/tls-settings.ts";
+import { RECOVERY_STATES } from "../commands/recovery-status.ts";
 import { TICKET_STATES } from "../machine/locks/lock-records.ts";
 
 type Schema = Readonly<Record<string, unknown>>;
@@ -236,7 +237,14 @@ export const cluster = ofCommand({
               diskFailure: orNull(text),
               leads: list(number),
             },
-            { zone: text, certificates: list(certificate), rejected: flag, reason: text },
+            {
+              zone: text,
+              certificates: list(certificate),
+              rejected: flag,
+              reason: text,
+              sinkErrors: list(object({ sink: text, error: text })),
+              recovery: object({ state: { ...text, enum: RECOVERY_STATES }, holdMs: number }),
+            },
           ),
         ),
         groups: list(
@@ -263,6 +271,7 @@ export const cluster = ofCommand({
       {
         upgrade: object({ supportedLevel: number, heldBy: list(number) }),
         preferredLeaders: object({ nodes: list(number), zones: list(text) }),
+        lastBackupMs: number,
       },
     ),
   ),

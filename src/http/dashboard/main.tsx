@@ -5,7 +5,7 @@
 import { render, type VNode } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import { useDashboard, type Context } from "./context.ts";
-import { brief, plural } from "./model/format.ts";
+import { brief, plural, ZONE } from "./model/format.ts";
 import { Card } from "./parts/card.tsx";
 import { href, useRoute } from "./route.ts";
 import { ClusterPage } from "./views/cluster.tsx";
@@ -72,7 +72,7 @@ function App(): VNode {
       <footer class="muted">
         {me.data !== undefined && `User ${brief(me.data.user)} · `}
         {cluster.data !== undefined && `Served by node ${cluster.data.asked} · `}
-        Times in {Intl.DateTimeFormat().resolvedOptions().timeZone}
+        Times in {ZONE}
       </footer>
     </>
   );

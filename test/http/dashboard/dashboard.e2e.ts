@@ -112,9 +112,10 @@ suite(
 
             // A period that has no events still has its holder and its queue.
             const now = Date.now();
-            await page.getByLabel("From", { exact: true }).fill(String(now - 1));
+            await page.getByLabel("From", { exact: true }).fill(new Date(now - 1).toISOString());
             await page.getByLabel("To", { exact: true }).fill(String(now));
             await button(page, "Show").click();
+            await page.waitForURL(new RegExp(`from=${now - 1}&to=${now}$`));
             await page.getByText("No events in this period").waitFor();
             assert.equal(await page.locator(".labels .text").allTextContents(), [
               "worker-2",

@@ -1,7 +1,11 @@
 /** The dashboard's decisions that need no browser: what the timeline draws, and what counts as a problem. */
 import * as assert from "uvu/assert";
+import { viewCluster } from "../../../src/commands/cluster-view.ts";
+import { readStatus, statusReply, type NodeStatus } from "../../../src/commands/paxos-status.ts";
+import { present } from "../../../src/base/assert.ts";
 import type { HistoryAnswer, StoredEvent, StoredHold } from "../../../src/base/history-query.ts";
 import {
+  clusterProblems,
   gapProblems,
   nodeProblems,
   ranked,
@@ -108,6 +112,45 @@ suite("http/dashboard model", (test) => {
       const { length } = ticksOf({ fromMs: 1e12, toMs: 1e12 + lengthMs }, 9);
       assert.ok(length >= 2 && length <= 9, `${length} ticks in ${lengthMs} ms`);
     }
+  });
+
+  test("a hold after a restore is critical, and a sink that fails on another node is reported", () => {
+    const status = (node: number, more: Partial<NodeStatus>): NodeStatus => {
+      const nodes = [1, 2].map((id) => ({
+        node: id,
+        address: "",
+        connected: true,
+        voter: true,
+        featureLevel: 8,
+      }));
+      const clients = { host: "", ports: new Map() };
+      const plain = {
+        cluster: "c",
+        version: "1",
+        uptimeMs: 0,
+        diskFailure: "",
+        rescuesDefaultUser: false,
+      };
+      return present(
+        readStatus(statusReply({ ...plain, node, nodes, groups: [], clients, ...more })),
+        "it is a status",
+      );
+    };
+    const view = viewCluster(status(1, { lastBackupMs: 5 }), [
+      status(2, {
+        lastBackupMs: 7,
+        recovery: { state: "held", holdMs: 9_000 },
+        sinkErrors: [{ sink: "pg", error: "full" }],
+      }),
+    ]);
+    assert.is(view.lastBackupMs, 7);
+    assert.equal(
+      clusterProblems(view).map(({ severity, text }) => `${severity}: ${text}`),
+      [
+        "critical: Recovered keys are unavailable for up to 9 s more, until all earlier leases have ended",
+        "warning: History sink pg is failing on node 2: full",
+      ],
+    );
   });
 
   test("problems are ranked, and usage without a limit is none", () => {

@@ -2,6 +2,8 @@
 import type { HistoryClient } from "../../../base/history-sink.ts";
 import type { Client } from "./responses.ts";
 
+export const ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
+
 const COMPACT = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
 const LONG = /^(.{60}).{20,}(.{20})$/su;
 

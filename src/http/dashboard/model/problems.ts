@@ -2,6 +2,7 @@
 import type { HistoryAnswer } from "../../../base/history-query.ts";
 import type { HistoryStatus } from "../../../base/history-sink.ts";
 import type { ClusterView } from "../../../commands/cluster-view.ts";
+import { recoveryWarnings } from "../../../commands/recovery-status.ts";
 import { bytes, clock, count, day, duration, plural, sentence } from "./format.ts";
 import type { Activity, Tenant } from "./responses.ts";
 
@@ -26,6 +27,8 @@ const NEAR_LIMIT = 0.8;
 /** Requests are rejected before the usage equals the limit: a write needs room, and a rate is an estimate. */
 const AT_LIMIT = 0.95;
 const HISTORY_LAG_MS = 120_000;
+const BUFFER_ADVICE =
+  "Locks are not affected. Events are buffered, and the oldest are lost when the buffer is full.";
 
 export function severityOf(used: number, limit: number): "critical" | "warning" | null {
   if (limit === 0 || used <= NEAR_LIMIT * limit) return null;
@@ -40,12 +43,31 @@ export function ranked(problems: readonly Problem[]): Problem[] {
 export function clusterProblems(cluster: ClusterView): Problem[] {
   const each = (severity: Problem["severity"], texts: readonly string[]): Problem[] =>
     texts.map((text) => ({ severity, text: sentence(text), view: "cluster" }));
+  // A recovery is planned, so `paxlock status` only warns. Clients get no locks meanwhile.
+  const recovery = recoveryWarnings(cluster.nodes);
   return [
-    ...each("critical", cluster.problems),
-    ...each("warning", cluster.warnings),
+    ...each("critical", [...cluster.problems, ...recovery]),
+    ...each(
+      "warning",
+      cluster.warnings.filter((text) => !recovery.includes(text)),
+    ),
+    ...failingSinks(cluster),
     ...each("notice", cluster.changes),
     ...each("notice", cluster.mixed ? ["the nodes run different versions"] : []),
   ];
+}
+
+/** Any node may be the one that exports, so a sink can fail on some nodes only. */
+function failingSinks({ nodes }: ClusterView): Problem[] {
+  const errors = nodes.flatMap(({ node, sinkErrors = [] }) =>
+    sinkErrors.map((one) => ({ ...one, node })),
+  );
+  return [...new Set(errors.map(({ sink }) => sink))].map((name) => {
+    const own = errors.filter(({ sink }) => sink === name);
+    const where = `${own.length === 1 ? "node" : "nodes"} ${own.map(({ node }) => node).join(", ")}`;
+    const text = `History sink ${name} is failing on ${where}: ${own[0]?.error ?? ""}`;
+    return { severity: "warning", text, advice: BUFFER_ADVICE };
+  });
 }
 
 export function tenantProblems({ limits, usage }: Tenant): Problem[] {
@@ -75,20 +97,10 @@ export function nodeProblems({
 function sinkProblems({ problem, sinks }: HistoryStatus): Problem[] {
   const problems: Problem[] =
     problem === "" ? [] : [{ severity: "warning", text: `History: ${problem}` }];
-  for (const { name, error, pending, lagMs, dropped } of sinks) {
-    const advice = `Locks are not affected. ${plural(pending, "event")} buffered; the oldest are lost when the buffer is full.`;
-    if (error !== null && error !== "") {
-      problems.push({
-        severity: "warning",
-        text: `History sink ${name} is failing: ${error}`,
-        advice,
-      });
-    } else if (lagMs > HISTORY_LAG_MS) {
-      problems.push({
-        severity: "warning",
-        text: `History sink ${name} is ${duration(lagMs)} behind`,
-        advice,
-      });
+  for (const { name, pending, lagMs, dropped } of sinks) {
+    if (lagMs > HISTORY_LAG_MS) {
+      const text = `History sink ${name} is ${duration(lagMs)} behind: ${plural(pending, "event")} to store`;
+      problems.push({ severity: "warning", text, advice: BUFFER_ADVICE });
     }
     if (dropped === 0) continue;
     // The count never falls, so as a warning it would never clear.

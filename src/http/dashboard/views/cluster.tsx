@@ -119,7 +119,7 @@ export function ClusterPage({
 }
 
 function Nodes({
-  view: { nodes, groups },
+  view: { nodes, groups, preferredLeaders },
   balancer,
 }: {
   readonly view: ClusterView;
@@ -148,6 +148,9 @@ function Nodes({
           cell: ({ node, address }) => (
             <>
               <b>Node {node}</b>
+              {preferredLeaders?.nodes.includes(node) === true && (
+                <span class="badge">preferred leader</span>
+              )}
               <div class="muted">{address}</div>
             </>
           ),

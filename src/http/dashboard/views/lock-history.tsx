@@ -1,13 +1,13 @@
 /** The history of one lock: the choice of period, the timeline and the list of events. */
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import {
   HISTORY_COUNT,
   type HistoryAnswer,
   type HistoryWarning,
 } from "../../../base/history-query.ts";
 import { get, queryString } from "../api.ts";
-import { clock, count, day, instant } from "../model/format.ts";
+import { clock, count, day, instant, ZONE } from "../model/format.ts";
 import type { LockName } from "../model/responses.ts";
 import { timelineOf, type Period, type Timeline } from "../model/timeline.ts";
 import { Card } from "../parts/card.tsx";
@@ -29,6 +29,7 @@ const EVENTS_PER_STEP = 20;
 const EXPORT_DELAY_MS = 5_000;
 /** The server's clock decides what "now" is, because the browser's may be wrong. */
 const NOW = "now";
+const EXACT = /^\d{13}$/;
 
 interface History {
   readonly answer: HistoryAnswer;
@@ -46,19 +47,22 @@ export function LockHistory({
     params["from"] === undefined
       ? (RANGES.find(([one]) => one === params["range"]) ?? RANGES[1])
       : null;
-  const {
-    from = `${range?.[1] ?? 0}s ago`,
-    to = NOW,
-    zone = Intl.DateTimeFormat().resolvedOptions().timeZone,
-  } = params;
+  const { from = `${range?.[1] ?? 0}s ago`, to = NOW } = params;
   const history = usePoll(
-    JSON.stringify([name, from, to, zone]),
-    async (signal) => loadHistory(name, { from, to, zone }, signal),
+    JSON.stringify([name, from, to]),
+    async (signal) => loadHistory(name, { from, to, zone: ZONE }, signal),
     ({ answer }) =>
       to === NOW || answer.warnings.some(({ code }) => code === "not-exported") ? SLOW_MS : null,
   );
   const [shown, setShown] = useState(EVENTS_PER_STEP);
   const timeline = history.data?.timeline;
+  const { fromMs, toMs } = history.data?.answer ?? {};
+  useEffect(() => {
+    // A typed time such as 03:12 would mean another time tomorrow, or in a colleague's time zone.
+    const isExact = EXACT.test(from) && (to === NOW || EXACT.test(to));
+    if (range !== null || isExact || !EXACT.test(String(fromMs))) return;
+    changeParams({ from: String(fromMs), to: to === NOW ? "" : String(toMs) }, "replace");
+  }, [fromMs]);
   const controls = history.error?.code !== "NOHISTORY" && (
     <PeriodChoice
       range={range?.[0] ?? ""}
@@ -70,7 +74,13 @@ export function LockHistory({
   const period = timeline && <span class="muted">{periodText(timeline)}</span>;
   return (
     <>
-      <Card title="Timeline" source={history} aside={period} controls={controls}>
+      <Card
+        title="Timeline"
+        source={history}
+        aside={period}
+        controls={controls}
+        loading={<p class="empty tall">Loading…</p>}
+      >
         {({ answer, timeline }) => (
           <>
             {answer.cursor !== null && (
@@ -95,7 +105,7 @@ export function LockHistory({
           title="Events"
           source={history}
           aside={
-            <a href={csvUrl(name, timeline, zone)} download="history.csv">
+            <a href={csvUrl(name, timeline)} download="history.csv">
               Download CSV
             </a>
           }
@@ -134,8 +144,8 @@ function historyPath({ tenant, db, key }: LockName): string {
   return `v1/history?key=${encodeURIComponent(key)}&${queryString({ tenant, db, escaped: true })}`;
 }
 
-function csvUrl(name: LockName, { fromMs, toMs }: Period, zone: string): string {
-  return `${historyPath(name)}&${queryString({ from: iso(fromMs), to: iso(toMs), zone, count: HISTORY_COUNT.max, format: "csv" })}`;
+function csvUrl(name: LockName, { fromMs, toMs }: Period): string {
+  return `${historyPath(name)}&${queryString({ from: iso(fromMs), to: iso(toMs), zone: ZONE, count: HISTORY_COUNT.max, format: "csv" })}`;
 }
 
 async function loadHistory(
@@ -148,7 +158,13 @@ async function loadHistory(
     { ...times, holds: true, count: HISTORY_COUNT.max },
     signal,
   );
-  const period = { fromMs: answer.fromMs ?? 0, toMs: answer.toMs ?? 0 };
+  const fromMs = answer.fromMs ?? 0;
+  // A hold that is still open must not be drawn into the future.
+  const storedMs = answer.warnings.find(({ code }) => code === "not-exported")?.fromMs ?? Infinity;
+  const period = {
+    fromMs,
+    toMs: Math.min(answer.toMs ?? 0, Math.max(fromMs, storedMs, Date.now())),
+  };
   const end = await get<HistoryAnswer>(historyPath(name), { at: iso(period.toMs) }, signal);
   const warnings = [
     ...answer.warnings,
@@ -163,7 +179,7 @@ function iso(ms: number): string {
 
 /** Exact times in the URL show the same period to everybody who opens it. */
 function showPeriod({ fromMs, toMs }: Period): void {
-  changeParams({ range: "", zone: "", from: Math.round(fromMs), to: Math.round(toMs) });
+  changeParams({ range: "", from: Math.round(fromMs), to: Math.round(toMs) });
 }
 
 interface ChoiceProps {
@@ -182,7 +198,6 @@ function PeriodChoice({ range, from, to, period }: ChoiceProps): VNode {
       range: "",
       from: start,
       to: end,
-      zone: Intl.DateTimeFormat().resolvedOptions().timeZone,
     });
   };
   /** The arguments are the shifts of both ends, in lengths of the period. */
@@ -200,7 +215,7 @@ function PeriodChoice({ range, from, to, period }: ChoiceProps): VNode {
     </button>
   );
   const typed = (text: string): string =>
-    /^\d{13}$/.test(text) ? `${day(Number(text))} ${clock(Number(text))}` : text;
+    EXACT.test(text) ? `${day(Number(text))} ${clock(Number(text))}` : text;
   return (
     <form class="controls period" onSubmit={submit}>
       <div class="segments" role="group" aria-label="Recent period">
@@ -210,7 +225,7 @@ function PeriodChoice({ range, from, to, period }: ChoiceProps): VNode {
             type="button"
             aria-pressed={one === range}
             onClick={() => {
-              changeParams({ range: one, from: "", to: "", zone: "" });
+              changeParams({ range: one, from: "", to: "" });
             }}
           >
             {one}

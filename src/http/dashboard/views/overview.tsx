@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { get } from "../api.ts";
 import type { Context } from "../context.ts";
 import { ownRate, scanLocks } from "../lock-scan.ts";
-import { bytes, count, duration, sentence } from "../model/format.ts";
+import { bytes, clock, count, day, duration, sentence } from "../model/format.ts";
 import { RESOURCES } from "../model/problems.ts";
 import type { Activity } from "../model/responses.ts";
 import { Card, Staleness } from "../parts/card.tsx";
@@ -62,6 +62,9 @@ function Problems({ context: { problems, checks, cluster, isConfined } }: Props)
     <section class="card" aria-label="Problems">
       <header>
         <h2>Problems</h2>
+        {cluster.data !== undefined && (
+          <span class="muted">{backupText(cluster.data.lastBackupMs)}</span>
+        )}
       </header>
       {stale !== undefined && <Staleness source={stale} />}
       <ul class="problems">
@@ -89,6 +92,11 @@ function Problems({ context: { problems, checks, cluster, isConfined } }: Props)
       {!isKnown && stale === undefined && problems.length === 0 && <p class="empty">Checking…</p>}
     </section>
   );
+}
+
+function backupText(atMs: number | undefined): string {
+  if (atMs === undefined) return "No backup recorded";
+  return `Last backup ${duration(Math.max(0, Date.now() - atMs))} ago, at ${day(atMs)} ${clock(atMs)}`;
 }
 
 function ClusterActivity({ context: { activity, activitySamples: samples } }: Props): VNode {
