@@ -503,6 +503,11 @@ suite(
             while (!(await history()).includes('"gap"')) await page.waitForTimeout(100);
             await page.goto(stage.origin);
             await problems.getByText("The history has a gap").waitFor();
+
+            await stage.cluster.node(2).kill();
+            await page.reload();
+            await problems.getByText(/Node 2 .* is down/).waitFor();
+            await card(page, "Activity").getByText("has lost contact with a leader").waitFor();
           },
           { hasFailures: true },
         );

@@ -36,7 +36,12 @@ export function Chart({ title, points, format = count, limit = 0 }: Props): VNod
       chart.setSize({ width: element.clientWidth, height: HEIGHT });
     });
     resized.observe(element);
+    const scheme = matchMedia("(prefers-color-scheme: dark)");
+    scheme.onchange = () => {
+      chart.redraw();
+    };
     return () => {
+      scheme.onchange = null;
       resized.disconnect();
       chart.destroy();
     };

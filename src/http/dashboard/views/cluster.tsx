@@ -46,7 +46,15 @@ export function ClusterPage({
       >
         {(view) => <Nodes view={view} balancer={current?.balancer ?? null} />}
       </Card>
-      <Card title="Groups" source={cluster}>
+      <Card
+        title="Groups"
+        source={cluster}
+        aside={
+          (tenants.data?.length ?? 0) > 0 && (
+            <span class="muted">Slots and keys exclude tenants</span>
+          )
+        }
+      >
         {({ groups, nodes }) => {
           const most = Math.max(1, ...groups.map(({ group }) => loadOf(group) ?? 0));
           const keysOf = (id: number): number | undefined =>
@@ -93,10 +101,14 @@ export function ClusterPage({
                 {
                   title: "Log entries/s",
                   cell: ({ load }) =>
-                    load === null ? "–" : <Meter text={count(load)} share={load / most} />,
+                    load === null ? (
+                      "–"
+                    ) : (
+                      <Meter text={count(load)} share={Math.round(load) / most} />
+                    ),
                 },
                 {
-                  title: (tenants.data?.length ?? 0) > 0 ? "Keys outside tenants" : "Keys",
+                  title: "Keys",
                   kind: "number",
                   cell: ({ keys }) => (keys === undefined ? "–" : count(keys)),
                 },
@@ -131,7 +143,7 @@ function Nodes({
   );
   const rows = nodes.map((one) => ({
     ...one,
-    load: balancer?.nodes.find(({ node }) => node === one.node),
+    load: balancer?.nodes.find(({ node }) => node === one.node && one.state === "up"),
     hosts: groups
       .filter(({ members }) => members.some(({ node }) => node === one.node))
       .map(({ group }) => group),

@@ -99,7 +99,9 @@ function backupText(atMs: number | undefined): string {
   return `Last backup ${duration(Math.max(0, Date.now() - atMs))} ago, at ${day(atMs)} ${clock(atMs)}`;
 }
 
-function ClusterActivity({ context: { activity, activitySamples: samples } }: Props): VNode {
+function ClusterActivity({
+  context: { activity, activitySamples: samples, tenants },
+}: Props): VNode {
   const level = (read: (data: Activity) => number): Point[] =>
     samples.map(({ atMs, data }) => [atMs, read(data)]);
   const perSecond = (read: (data: Activity) => number): Point[] =>
@@ -119,7 +121,10 @@ function ClusterActivity({ context: { activity, activitySamples: samples } }: Pr
             </p>
           )}
           <div class="charts">
-            <Chart title="Keys and locks" points={level((one) => one.keys)} />
+            <Chart
+              title={`Keys and locks${(tenants.data?.length ?? 0) > 0 ? ", excluding tenants" : ""}`}
+              points={level((one) => one.keys)}
+            />
             <Chart title="Waiting requests" points={level((one) => one.waiters)} />
             <Chart
               title={`Memory for keys, node ${node}`}
