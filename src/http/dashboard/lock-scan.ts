@@ -41,11 +41,11 @@ export function ownRate({ me }: Context): number {
   return me.data?.limits?.rate ?? 0;
 }
 
-/** `progress` receives what has been found so far while a long search continues. */
+/** With `progress`, a search may take many requests, and reports what it has found after each. */
 export async function scanLocks(
   scan: Scan,
   signal: AbortSignal,
-  progress: (locks: readonly ListedLock[], examined: number) => void = () => undefined,
+  progress?: (locks: readonly ListedLock[], examined: number) => void,
 ): Promise<Batch> {
   const { tenant, search, owner, db, onlyQueued, rate } = scan;
   const found = new Map<string, ListedLock>();
@@ -81,13 +81,16 @@ export async function scanLocks(
     requests += 1;
     // A page that is neither full nor out of keys has reached the server's size limit.
     const isFull = found.size >= BATCH || page.examined < keys;
-    if (cursor === "0" || isFull || rate > 0 || requests === REQUESTS_MAX) break;
+    if (cursor === "0" || isFull) break;
+    if (progress === undefined || rate > 0 || requests === REQUESTS_MAX) break;
     progress([...found.values()], examined);
   }
   let hasAllQueues = isFirst && cursor === "0";
   // Few locks have waiters, and the server lists those without examining the others.
   if (isFirst && cursor !== "0" && !onlyQueued && owner === "") {
-    hasAllQueues = (await load("queued", "", BATCH)).cursor === "0";
+    const page = await load("queued", "", BATCH);
+    hasAllQueues = page.cursor === "0";
+    examined += page.examined;
   }
   const next = cursor === "0" ? null : cursor;
   return {
