@@ -95,7 +95,7 @@ export function prepareBootstrap(
     },
     onBlocked: (peer, reason) => {
       log.error(
-        `not bootstrapping, because node ${peer} already has data and refuses this node: ${reason}. If node ${peer} is left over from another cluster, stop it and restart this node`,
+        `not bootstrapping, because node ${peer} already has data and refuses this node: ${reason}. If node ${peer} is left over from another cluster, stop it and restart this node. If this node has lost its data, ${replacement(configuration)}`,
       );
     },
   });
@@ -170,9 +170,13 @@ const REPLACE =
 
 const REJOIN = "start the node with --bootstrap no, so that it joins under a new id";
 
-function forbidden({ directory, peers, autoJoin }: Configuration): StartError {
-  const replace = autoJoin === "" ? REPLACE : `${REJOIN}, after deleting ${directory}`;
-  const lost = peers.length === 0 ? "" : ` If the data is lost, ${replace}.`;
+function replacement({ directory, autoJoin }: Configuration): string {
+  return autoJoin === "" ? REPLACE : `${REJOIN}, after deleting ${directory}`;
+}
+
+function forbidden(configuration: Configuration): StartError {
+  const { directory, peers } = configuration;
+  const lost = peers.length === 0 ? "" : ` If the data is lost, ${replacement(configuration)}.`;
   return new StartError(
     "bootstrap-forbidden",
     `the data directory ${directory} holds no data, and --bootstrap no forbids starting a new cluster. Check --dir and that the volume is mounted.${lost} For the first start of a new cluster, use --bootstrap yes`,

@@ -9,7 +9,7 @@
  * The check passes when all of these conditions hold:
  * - Every listed peer has replied or was found to be unreachable.
  * - At least one peer has accepted this node, unless no peers are listed.
- * - No node with data rejects this node's settings, because such a rejection may hide a lost disk.
+ * - No node with data rejects this node's settings or ID, because such a rejection may hide a lost disk.
  * - The waiting period has passed, so that members missing from the list have had time to connect.
  *
  * The check does no I/O, so the simulator runs the same code.
@@ -57,8 +57,12 @@ const ALL_ACCEPTED_DIVISOR = 3;
 /** Refusals which prove to an initial member that its cluster exists and has gone on without it. */
 const NO_LONGER_MEMBER: readonly string[] = ["removed", "unknown"] satisfies RefusalCode[];
 
-/** Refusals that a node of the same cluster id sends before it compares data directories. */
+/**
+ * Refusals that a node of the same cluster id sends before it compares data directories. A cluster answers with `node`
+ * once initial members have been replaced at their addresses.
+ */
 const CONFLICTS: readonly string[] = [
+  "node",
   "version",
   "level",
   "groups",

@@ -113,6 +113,16 @@ suite("transport/bootstrap-check", (test) => {
     }
   });
 
+  // Nodes 1 and 2 have lost their disks, and node 6 has replaced node 3 at its address.
+  test("a node with data that has another id than expected blocks the check", () => {
+    const dialled = new Checked().hear(2, ACCEPTED).hear(3, refused("node"));
+    assert.equal(dialled.pass(WAIT_MS).calls, ["blocked 3"]);
+    const called = new Checked().hear(2, ACCEPTED).hear(3, UNKNOWN).hear(6, refused("node"));
+    assert.equal(called.pass(WAIT_MS).calls, ["blocked 6"]);
+    const joining = new Checked({ joins: true, peers: [] }).hear(6, refused("node"));
+    assert.equal(joining.calls, ["passed"]);
+  });
+
   test("a node of another cluster id does not block the check", () => {
     new Checked().hear(2, ACCEPTED).hear(3, refused("cluster")).passesAfter(WAIT_MS);
   });
