@@ -82,15 +82,17 @@ export class AutoJoin {
 
   /** Returns the configuration with which to start the node. Call it before the node contacts a peer. */
   afterOpen({ nodeId, initialMembers }: DataFolder["meta"]): Configuration {
-    const { directory, peerAddress: address } = this.#configuration;
+    const { directory, peers, peerAddress: address } = this.#configuration;
     // If the request outlived the data, it would obtain the same ID again.
     if (existsSync(join(directory, JOIN_FILE))) {
       rmSync(join(directory, JOIN_FILE));
       syncFolder(directory);
     }
-    if (initialMembers !== "") return { ...this.#configuration, nodeId };
+    const own = { id: nodeId, address };
+    const others = peers.filter(({ id }) => id !== nodeId);
+    if (initialMembers !== "") return { ...this.#configuration, nodeId, peers: [...others, own] };
     // The initial members in `--peers` may have been replaced long ago.
-    return { ...this.#configuration, nodeId, join: true, peers: [{ id: nodeId, address }] };
+    return { ...this.#configuration, nodeId, join: true, peers: [own] };
   }
 
   /** Resolves when the node is the only member with its address, or stops. A later removal is not undone. */
