@@ -27,9 +27,10 @@ export class Rivals {
   /** An open link may be left over from a crashed machine. Only a link that outlasts its timeout proves a copy. */
   refusalOf(self: NodeId, other: Identity, link: Link | null): Refusal | null {
     if (link === null) return null;
-    const { session, site, incarnation } = link.other;
-    if (other.session === session || other.site === site || other.incarnation !== incarnation)
-      return null;
+    const { session, site, address, incarnation } = link.other;
+    // A cloned machine can have the host name and the listening address of the original.
+    const isRestart = other.site === site && other.address === address;
+    if (other.session === session || isRestart || other.incarnation !== incarnation) return null;
     let since = this.#since.get(link);
     if (since?.session !== other.session) {
       since = { session: other.session, ticks: link.ticks };

@@ -61,7 +61,7 @@ export interface Identity {
   readonly heldLevel?: number;
   /** The node's own entry in its `--peers`. Releases before 0.5.0 send none of the remaining fields. */
   readonly address?: string;
-  /** The machine and the address on which the process listens. Two running processes cannot share a site. */
+  /** The host name of the machine, and the address on which the process listens. */
   readonly site?: string;
   /** True if the node is a member of a cluster that has a leader. */
   readonly isServing?: boolean;

@@ -275,8 +275,10 @@ export class PeerTransport implements Transport {
     for (const [id, address] of wanted) {
       this.#removed.delete(id);
       const peer = this.#peers.get(id);
+      if (peer?.address === address) continue;
+      this.#rejections.expire(id);
       if (peer === undefined) this.#add(id, address);
-      else if (peer.address !== address) this.#readdress(peer, address);
+      else this.#readdress(peer, address);
     }
   }
 

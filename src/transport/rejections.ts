@@ -49,6 +49,12 @@ export class Rejections {
     this.#last.delete(node);
   }
 
+  /** Call this when a node is added or gets a new address, which may have cured the cause. */
+  expire(node: NodeId): void {
+    const last = this.#last.get(node);
+    if (last !== undefined) this.#last.set(node, { ...last, atMs: -Infinity });
+  }
+
   /** A node that has lost its data exits at its first rejection, so that cause does not expire. */
   of(node: NodeId): Rejection | null {
     const last = this.#last.get(node);

@@ -110,14 +110,16 @@ suite("transport/addresses", (test) => {
     }
   });
 
-  for (const [witness, isOldAddressKnown] of [
-    ["the original", true],
-    ["a peer", false],
+  for (const [title, isOldAddressKnown, identity] of [
+    ["the original exposes a copy", true, {}],
+    ["a peer exposes a copy", false, {}],
+    ["a peer exposes a cloned machine", false, { site: "host 0.0.0.0:16379" }],
   ] as const) {
-    test(`${witness} exposes a copy at a second address, which makes no link at all`, async () => {
+    test(`${title} at a second address, which makes no link at all`, async () => {
       const timing = { silentTicks: 10, tickMs: 30 };
-      const copyOptions = { id: 2, announces, identity: { boot: 2 } };
-      const options = [{ id: 1, timing }, { id: 2, announces, timing }, { id: 3 }, copyOptions];
+      const original = { id: 2, announces, timing, identity };
+      const copyOptions = { id: 2, announces, identity: { ...identity, boot: 2 } };
+      const options = [{ id: 1, timing }, original, { id: 3 }, copyOptions];
       await withNodes(options, async ([one, two, three, copy]) => {
         assert.ok(one && two && three && copy);
         await linkAll([one, two]);
@@ -240,6 +242,20 @@ suite("transport/addresses", (test) => {
         assert.match(one.transport.problemOf(2)?.reason ?? "", "connection refused");
       },
     );
+  });
+
+  // `paxlock member add` fails as soon as the status calls the node rejected.
+  test("a removed node that is added again is not reported as rejected", async () => {
+    await withNodes([{ id: 1 }, { id: 2 }], async ([one, two]) => {
+      assert.ok(one && two);
+      await linkAll([one, two]);
+      one.transport.setPeers([]);
+      await eventually(() => one.logged(/^rejected node 2 .* removed/).length > 0, "the refusal");
+
+      one.transport.setPeers([two.address]);
+
+      assert.is(one.transport.problemOf(2)?.rejected, false);
+    });
   });
 
   test("wildcard and loopback addresses are not taken from an announcement", () => {
