@@ -4,6 +4,9 @@
  * A node announces its own entry in `--peers`, and nothing about other nodes. The announced address replaces the
  * recorded one only if another node reaches it there and no longer at the recorded one. An outdated `--peers` therefore
  * cannot replace an address that works.
+ *
+ * A node that answers at the recorded address while it announces another has not moved, and is not probed again. It may
+ * list a private address behind a proxy, and a later outage of the proxy must not replace the address that others need.
  */
 import type { Millis, NodeId } from "../base/ids.ts";
 import { isError } from "../base/reply.ts";
@@ -13,15 +16,12 @@ import type { NodeContext } from "../router/node-context.ts";
 /** The wait before a failed attempt is repeated. */
 const RETRY_MS: Millis = 1_000;
 
-/** The wait before the recorded address is probed again after it has worked. It may be about to stop working. */
-const RECHECK_MS: Millis = 30_000;
-
 type Request = (args: readonly string[], sink: ReplySink) => void;
 
 interface Attempt {
   readonly recorded: string;
   readonly announced: string;
-  /** The monotonic time of the next attempt. Infinity while one is in progress. */
+  /** The monotonic time of the next attempt. Infinity while one is in progress, or if there will be none. */
   dueMs: Millis;
   /** The last problem that was reported. */
   problem: string;
@@ -43,7 +43,8 @@ export class AddressPolicy {
     const { leader, leaderless } = this.#context.group(0).summary;
     for (const { id, address: recorded } of members) {
       const announced = outbound.announcedAddressOf(id);
-      if (announced === null || announced === recorded) {
+      if (announced === null) continue;
+      if (announced === recorded) {
         this.#attempts.delete(id);
         continue;
       }
@@ -80,7 +81,7 @@ export class AddressPolicy {
     outbound.probe(node, recorded, (atRecorded) => {
       if (atRecorded?.kind === "reached") {
         postpone(
-          RECHECK_MS,
+          Infinity,
           `it still answers at ${recorded}, which the cluster keeps; to switch, run paxlock member update ${node} ${address}`,
         );
         return;
