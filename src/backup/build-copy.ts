@@ -4,14 +4,17 @@
  * Snapshots from different times may both claim a slot, and a slot in transit is only in its source's packet. A group's
  * lock version exceeds that of every earlier owner of its slots [M4], so the claim with the highest version is the newest.
  */
-import type { GroupId } from "../base/ids.ts";
+import type { GroupId, Millis } from "../base/ids.ts";
 import { keySlot, KeySlots } from "../base/key-slots.ts";
+import { unrecoveredGroups } from "../machine/abandon/records.ts";
 import type { ClusterMap } from "../machine/cluster-map.ts";
 import { decodeMap, foundedGroups } from "../machine/cluster-map.ts";
 import type { PacketRow } from "../machine/moves/packet.ts";
 import { decodePacket } from "../machine/moves/packet.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import type { ClusterRecord } from "../machine/records.ts";
+import { decodeRecovery } from "../machine/recovery/recovery-state.ts";
+import { foreignNameError } from "../machine/split/rules.ts";
 import { ownGroups, ownSlots } from "../machine/split/sides.ts";
 import { databaseOf } from "../machine/tenants.ts";
 import type { ClusterCopy, CopyPart, GroupSnapshot } from "./copy.ts";
@@ -35,6 +38,8 @@ export interface CopySource {
 /** Slots as one group or packet has them, and the tenants that their rows belong to. */
 interface Claim extends CopyPart {
   readonly tenants: ReadonlyMap<string, ClusterRecord>;
+  /** The rest of the longest hold that an earlier recovery has placed on the slots. */
+  readonly holdMs: Millis;
 }
 
 /** Decodes every row once, so the rows of the result can be read without errors. Throws {@link CopyError}. */
@@ -47,32 +52,44 @@ export function buildCopy(source: CopySource): ClusterCopy {
   if (first?.head.id !== 0) throw new CopyError(NO_GROUP_0);
   const map = decodeMap(first.documents.get("cluster-map") ?? "", foundingGroups);
   const groups = all.filter(({ head }) => belongsTo(map, head.id));
+  checkRestoreComplete(groups);
   const heads = groups.map(({ head }) => head);
+  // Until a split has finished, group 0 keeps the records of the tenants and users that the other cluster already serves.
+  const own = (kind: "tenant" | "user", records: ClusterCopy["users"]): ClusterCopy["users"] =>
+    new Map([...records].filter(([name]) => foreignNameError(map, kind, name) === null));
+  const tenants = own("tenant", first.tenants);
+  const claims = groups.flatMap(claimsOf).sort((a, b) => b.lockVersion - a.lockVersion);
   const parts: CopyPart[] = [];
   let unclaimed = ownSlots(map);
-  for (const claim of groups.flatMap(claimsOf).sort((a, b) => b.lockVersion - a.lockVersion)) {
+  for (const claim of claims) {
     const slots = claim.slots.intersection(unclaimed);
-    if (slots.size > 0) parts.push(partOf(claim, slots, first.tenants));
+    if (slots.size > 0) parts.push(partOf(claim, slots, tenants));
     unclaimed = unclaimed.without(slots);
   }
   const level = Math.max(...heads.map((head) => head.level));
   const contents = countContents(parts, Math.min(...heads.map((head) => head.level)));
+  const namespaces = [...contents.values()];
   return {
     clusterId: map.origin?.cluster ?? clusterId,
     wallMs: Math.min(...heads.map(({ wallMs }) => wallMs)),
     level,
     groups: heads,
+    counters: [...heads, ...(map.abandoned ?? []).map(({ floor }) => floor)],
     missingGroups: ownGroups(map).filter((id) => !heads.some((head) => head.id === id)),
     missingSlots: unclaimed,
     members: first.members,
     address,
     map,
     documents: first.documents,
-    users: first.users,
-    tenants: first.tenants,
-    scripts: scriptsOf(groups, first.tenants),
+    users: own("user", first.users),
+    tenants,
+    scripts: scriptsOf(groups, tenants),
     contents,
-    longestLeaseMs: Math.max(0, ...[...contents.values()].map((one) => one.longestLeaseMs)),
+    longestLeaseMs: Math.max(
+      ...namespaces.map(({ longestLeaseMs }) => longestLeaseMs),
+      ...[...claims, ...unrecoveredGroups(map)].map(({ holdMs }) => holdMs),
+    ),
+    longestDelayMs: Math.max(0, ...namespaces.map(({ longestDelayMs }) => longestDelayMs)),
     parts: parts.sort((a, b) => a.group - b.group),
   };
 }
@@ -85,9 +102,20 @@ export function clusterIdOf({ clusterId, foundingGroups, snapshots }: CopySource
   return decodeMap(documents.get("cluster-map") ?? "", foundingGroups).origin?.cluster ?? clusterId;
 }
 
-/** The copy of group 0 may be older than the newest groups. */
+/** Such a copy would look complete, although it lacks keys and may lack the token floor. */
+function checkRestoreComplete(groups: readonly GroupContents[]): void {
+  const states = groups.map(({ documents }) => decodeRecovery(documents.get("recovery") ?? ""));
+  const wasBegun = states.some(({ isAwaited, loading }) => isAwaited === true || loading !== null);
+  if (!wasBegun || states[0]?.finished !== null) return;
+  throw new CopyError(
+    "the data is from a cluster whose restore had not completed; use the copy that was being restored",
+  );
+}
+
+/** The copy of group 0 may be older than the newest groups. An abandoned group counts until its slots are recovered. */
 function belongsTo(map: ClusterMap, group: GroupId): boolean {
-  return group >= foundedGroups(map) || ownGroups(map).includes(group);
+  const isUnrecovered = unrecoveredGroups(map).some((record) => record.group === group);
+  return isUnrecovered || group >= foundedGroups(map) || ownGroups(map).includes(group);
 }
 
 function claimsOf(contents: GroupContents): Claim[] {
@@ -96,6 +124,7 @@ function claimsOf(contents: GroupContents): Claim[] {
   const owned: Claim = {
     ...{ group, slots, tenants, nextRow, tokenEpoch, tokenCounter, lockVersion },
     nowMs: meta.nowMs,
+    holdMs: holdLeftMs(decodeRecovery(documents.get("recovery") ?? "").holds, meta.nowMs),
     redlockQuorum: Number(documents.get("redlock-quorum")) || undefined,
     rows: (wanted) => contents.rows(wanted?.needsStrings),
   };
@@ -107,10 +136,15 @@ function claimsOf(contents: GroupContents): Claim[] {
     slots: new KeySlots(packet.slots),
     tenants: new Map(packet.tenants.map(([name, fields]) => [name, new Map(fields)])),
     nowMs: packet.nowMs,
+    holdMs: holdLeftMs(packet.holds ?? [], packet.nowMs),
     lockVersion: packet.lockVersion,
     rows: () => [...decodePacket(text).rows].sort((a, b) => a.row - b.row),
   };
   return [owned, inTransit];
+}
+
+function holdLeftMs(holds: readonly { readonly untilMs: Millis }[], nowMs: Millis): Millis {
+  return Math.max(0, ...holds.map(({ untilMs }) => untilMs - nowMs));
 }
 
 /** Restricts a claim to some of its slots, and to the tenants that group 0 lists. */

@@ -9,6 +9,7 @@ import type { ClusterMap } from "../machine/cluster-map.ts";
 import type { DocumentName } from "../machine/documents.ts";
 import type { PacketHead, PacketRow } from "../machine/moves/packet.ts";
 import type { ClusterRecord } from "../machine/records.ts";
+import type { CounterFloor } from "../machine/recovery/fields.ts";
 import type { Script } from "../machine/script-cache.ts";
 import type { Member } from "../paxos/members.ts";
 
@@ -59,6 +60,7 @@ export interface NamespaceContents {
   readonly locks: number;
   /** The longest lease that was granted or requested, plus the longest lock delay. Later leases may have been longer. */
   readonly longestLeaseMs: Millis;
+  readonly longestDelayMs: Millis;
 }
 
 export interface ClusterCopy {
@@ -69,6 +71,8 @@ export interface ClusterCopy {
   readonly level: number;
   /** By ascending id. It includes groups without slots, because their token counters matter too. */
   readonly groups: readonly CopiedGroup[];
+  /** The counters of {@link groups} and the floors of abandoned groups. The token floor starts from the highest. */
+  readonly counters: readonly CounterFloor[];
   /** The groups that no survivor hosted. Their token counters are unknown. Empty for a backup. */
   readonly missingGroups: readonly GroupId[];
   /** The slots of the cluster that are in no part. Empty for a backup. */
@@ -87,8 +91,9 @@ export interface ClusterCopy {
   readonly scripts: readonly Pick<Script, "sha" | "body" | "owner" | "loaded">[];
   /** By namespace. Empty namespaces are left out. */
   readonly contents: ReadonlyMap<number, NamespaceContents>;
-  /** The highest {@link NamespaceContents.longestLeaseMs}. */
+  /** The highest {@link NamespaceContents.longestLeaseMs}, or the rest of an earlier recovery's hold if that is longer. */
   readonly longestLeaseMs: Millis;
+  readonly longestDelayMs: Millis;
   /** No slot is in two parts. */
   readonly parts: readonly CopyPart[];
 }

@@ -33,13 +33,13 @@ export function countContents(
         if (!isRedlockDatabase(row.db)) counts.locks += 1;
       }
       counts.leaseMs = Math.max(counts.leaseMs, leaseOf(row, part.nowMs));
-      counts.delayMs = Math.max(counts.delayMs, delayOf(row));
+      counts.delayMs = Math.max(counts.delayMs, delayOf(row, part.nowMs));
     }
   }
   return new Map(
     [...byNamespace].map(([namespace, { keys, locks, leaseMs, delayMs }]) => [
       namespace,
-      { keys, locks, longestLeaseMs: leaseMs + delayMs },
+      { keys, locks, longestLeaseMs: leaseMs + delayMs, longestDelayMs: delayMs },
     ]),
   );
 }
@@ -57,7 +57,7 @@ function leaseOf(row: PacketRow, nowMs: Millis): Millis {
   return "ttlMs" in row ? row.ttlMs : 0;
 }
 
-function delayOf(row: PacketRow): Millis {
-  if (row.kind === "lock") return row.options.delayMs;
+function delayOf(row: PacketRow, nowMs: Millis): Millis {
+  if (row.kind === "lock") return Math.max(row.options.delayMs, row.delayUntilMs - nowMs);
   return "delayMs" in row ? row.delayMs : 0;
 }

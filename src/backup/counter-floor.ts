@@ -41,7 +41,7 @@ export function floorFor(
     if (ageMs === null) return `the time of the copy is unknown. ${GIVE_TOKEN}`;
     if (ageMs < 0) {
       const seconds = Math.ceil(-ageMs / 1000);
-      return `the clock is ${seconds} s behind the time of the copy, so no safe token can be computed. Correct the clock. Otherwise: ${GIVE_TOKEN}`;
+      return `the clock is ${seconds} s behind the time of the copy, so no safe token can be computed. Correct this clock if it is wrong, but do not wait for it to catch up. Otherwise: ${GIVE_TOKEN}`;
     }
     if (!isInRange) {
       return `the copy is too old, or its tokens are too high, to compute a safe token within half of the range. ${GIVE_TOKEN}`;

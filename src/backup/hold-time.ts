@@ -3,7 +3,7 @@ import type { Millis } from "../base/ids.ts";
 import { DEFAULT_USER, userOf } from "../commands/acl-user.ts";
 import type { ClusterCopy } from "./copy.ts";
 
-type Leases = Pick<ClusterCopy, "tenants" | "users" | "longestLeaseMs">;
+type Leases = Pick<ClusterCopy, "tenants" | "users" | "longestLeaseMs" | "longestDelayMs">;
 
 /** Matches an ACL key pattern that allows writes. */
 const WRITABLE_KEYS = /(?:^| )(?:%R?W)?~/;
@@ -21,10 +21,10 @@ export function holdFor(copy: Leases, givenMs: Millis | null): Millis | string {
   return `${reason}, so the longest lease is unknown. Pass --hold with the longest lease that any client uses. ${hint}`;
 }
 
-/** The longest lease that the copy contains or that a tenant's limit allows. */
-export function longestKnownLease({ tenants, longestLeaseMs }: Leases): Millis {
+/** The longest lease that the copy contains or that a tenant's limit allows, including lock delays. */
+export function longestKnownLease({ tenants, longestLeaseMs, longestDelayMs }: Leases): Millis {
   const limits = [...tenants.values()].map((fields) => Number(fields.get("lease") ?? 0));
-  return Math.ceil(Math.max(longestLeaseMs, ...limits));
+  return Math.ceil(Math.max(longestLeaseMs, Math.max(0, ...limits) + longestDelayMs));
 }
 
 /** Returns null if every client that can take a lock belongs to a tenant with a lease limit. */

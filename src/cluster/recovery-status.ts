@@ -8,7 +8,7 @@ import type { NodeContext } from "../router/node-context.ts";
  */
 export function incompleteRestore(context: NodeContext): "awaiting" | "loading" | null {
   const stage = context.group(0).hosted?.restoreStage;
-  if (stage === "loading") return stage;
+  if (stage === "awaiting" || stage === "loading") return stage;
   if (stage === "finished" || context.options.awaitsRestore !== true) return null;
   // A split gives the leaving nodes a new group 0, which has no record of the restore.
   return context.routes.map.origin === undefined ? "awaiting" : null;

@@ -39,6 +39,7 @@ import { Outages } from "../cluster/outages.ts";
 import { PlacementPolicy } from "../cluster/placement-policy.ts";
 import { PreferencePolicy } from "../cluster/preference-policy.ts";
 import { RedlockWatch } from "../cluster/redlock-watch.ts";
+import { RestoreGate } from "../cluster/restore-gate.ts";
 import type { AskNode } from "../cluster/split/survey.ts";
 import { SplitPolicy } from "../cluster/split/split-policy.ts";
 import { nodeStatus } from "../cluster/status.ts";
@@ -152,6 +153,7 @@ export class NodeCore implements NodeContext {
   readonly #bareMajority = new BareMajority(this);
   readonly #placement: PlacementPolicy;
   readonly #levels = new FeatureLevels(this);
+  readonly #restoreGate = new RestoreGate(this, this.#levels);
   readonly #preference = new PreferencePolicy(this, this.#levels);
   readonly #drains = new Drains(this, this.balancer);
   readonly #splits = new SplitPolicy(this);
@@ -538,6 +540,7 @@ export class NodeCore implements NodeContext {
     this.balancer.run();
     this.#drains.run();
     this.#counterMarks.run();
+    this.#restoreGate.run();
     this.#bareMajority.run();
     this.#memberships.run();
     this.#preference.run();

@@ -35,7 +35,7 @@ export interface HostedGroup {
   /** The size of the group's log on disk. */
   readonly logBytes: number;
   /** The progress of a restore of the whole cluster in this group. */
-  readonly restoreStage: "none" | "loading" | "finished";
+  readonly restoreStage: "none" | "awaiting" | "loading" | "finished";
   /** The time until all holds on recovered slots have ended [R1], or 0. A follower counts from its last entry. */
   readonly holdMs: Millis;
   /** Starts a leadership transfer. Returns false if `to` cannot take over now. */

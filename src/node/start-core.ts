@@ -117,7 +117,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       replicas: configuration.replicas,
       heldLevel: configuration.heldLevel,
       ties: configuration.ties,
-      awaitsRestore: configuration.awaitsRestore,
+      awaitsRestore: configuration.awaitsRestore && !configuration.join,
       rescuesDefaultUser: configuration.rescueDefaultUser,
       certificates: () =>
         [parts.clientTls, tls].flatMap(

@@ -203,7 +203,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     return this.paxos;
   }
 
-  get restoreStage(): "none" | "loading" | "finished" {
+  get restoreStage(): "none" | "awaiting" | "loading" | "finished" {
     return this.machine.inspect.recovery.restoreStage;
   }
 

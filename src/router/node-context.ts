@@ -33,7 +33,7 @@ export interface RouterOptions {
     readonly user: string;
     readonly name: string;
   }[];
-  /** Set by `--bootstrap restore`. */
+  /** Set by `--bootstrap restore`, unless the node joins a running cluster. */
   readonly awaitsRestore?: boolean;
   /** PAXOS.STATUS reports this and the following options. */
   readonly cluster?: string;

@@ -9,12 +9,13 @@ import { KeySlots } from "../../src/base/key-slots.ts";
 import { BACKUP_IDLE_MS, BACKUPS_OPEN_MAX, MOVES_PAUSE_MS } from "../../src/base/limits.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import { BackupFailure } from "../../src/cli/backup/download.ts";
+import { incompleteRestore } from "../../src/cluster/recovery-status.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
-import { placedWorld } from "../cluster/placed-world.ts";
+import { placedWorld, restart } from "../cluster/placed-world.ts";
 import { SplitWorld } from "../cluster/split-world.ts";
 import type { ClusterOptions } from "../replica/cluster-world.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
@@ -263,6 +264,73 @@ suite(
       assert.equal([...left.tenants.keys()], ["a"]);
       assert.not.ok(stayed.tenants.has("a"));
       assert.is(left.clusterId, `${stayed.clusterId}-split1`);
+    });
+
+    test("[R1] a copy from the middle of a split lacks the tenants and users that have left", () => {
+      const split = new SplitWorld();
+      const { world } = split;
+      split.prepare(1);
+      assert.is(split.split(1, "commit"), "OK");
+
+      const copy = copyOf(world, snapshotsOf(world, world.leader(0).id));
+
+      assert.is(copy.map.split?.stage, "committed");
+      assert.equal([...copy.tenants.keys()].sort(), ["b", "c"]);
+      assert.equal([copy.users.has("user-a"), copy.users.has("user-b")], [false, true]);
+    });
+
+    test("[R1] [R2] a copy has the floor, the hold and the surviving keys of a group that is being abandoned", () => {
+      const world = placedWorld();
+      const keys = fill(world, 20);
+      world.pass(200);
+      const lost = snapshotsOf(world, world.leader(1).id).filter(({ id }) => id === 1);
+      for (const id of [4, 5, 6]) world.node(id).kill();
+      const floor = { tokenCounter: 2 ** 40, nextRow: 0, lockVersion: 0 };
+      const start = { group: 1, survivor: 4, survivorIndex: 0, knownIndex: 0, floor };
+      const edit = { kind: "start", holdMs: 2 * LEASE_MS, ...start } as const;
+      world.answered(world.leader(0).write(0, { kind: "abandon-change", edit }));
+      const first = snapshotsOf(world, world.leader(0).id).filter(({ id }) => id === 0);
+
+      const copy = copyOf(world, first);
+
+      assert.is(Math.max(...copy.counters.map(({ tokenCounter }) => tokenCounter)), 2 ** 40);
+      assert.is(copy.longestLeaseMs, 2 * LEASE_MS);
+      assert.equal(keysOf(copyOf(world, [...first, ...lost])), keys);
+    });
+
+    test("[R1] --bootstrap restore on one node closes all nodes, also after restarts without it", () => {
+      const world = readyWorld({ awaitsRestore: (node, boot) => node === 3 && boot === 1 });
+      const states = (): unknown => world.up.map(({ core }) => incompleteRestore(core));
+      world.pass(3_000);
+      assert.equal(states(), ["awaiting", "awaiting", "awaiting"]);
+
+      for (const node of world.up) restart(node);
+      world.pass(3_000);
+      assert.equal(states(), ["awaiting", "awaiting", "awaiting"]);
+
+      const floor = { tokenCounter: 0, nextRow: 0, lockVersion: 0 };
+      const steps = [
+        { name: "begin", floor },
+        { name: "finish", holdMs: 1, records: [] },
+      ] as const;
+      for (const step of steps) {
+        const answer = world.node(1).write(0, { kind: "recovery-step", id: "old", step });
+        assert.is(world.answered(answer), OK);
+      }
+      world.pass(200);
+      assert.equal(states(), [null, null, null]);
+    });
+
+    test("--bootstrap restore at a later start closes only that node", () => {
+      const world = readyWorld({ awaitsRestore: (_, boot) => boot > 1 });
+
+      restart(world.node(3));
+      world.pass(3_000);
+
+      assert.equal(
+        world.up.map(({ core }) => incompleteRestore(core)),
+        [null, null, "awaiting"],
+      );
     });
 
     test("the death of a leader fails a backup for a retry, which succeeds", async () => {

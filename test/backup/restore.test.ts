@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { buildCopy } from "../../src/backup/build-copy.ts";
 import type { ClusterCopy } from "../../src/backup/copy.ts";
 import { floorFor, floorToken } from "../../src/backup/counter-floor.ts";
-import { holdFor } from "../../src/backup/hold-time.ts";
+import { holdFor, longestKnownLease } from "../../src/backup/hold-time.ts";
 import type { RestorePort } from "../../src/backup/restore-driver.ts";
 import { runRestore } from "../../src/backup/restore-driver.ts";
 import type { RestoreOutcome } from "../../src/backup/restore-steps.ts";
@@ -77,8 +77,8 @@ function copyOf({ machine, wallMs }: Group): ClusterCopy {
   return buildCopy({ clusterId: "old", foundingGroups: 1, snapshots });
 }
 
-function floorOf(copy: Pick<ClusterCopy, "groups">, ageMs: number): CounterFloor {
-  const floor = floorFor(copy.groups, ageMs, null);
+function floorOf(copy: Pick<ClusterCopy, "counters">, ageMs: number): CounterFloor {
+  const floor = floorFor(copy.counters, ageMs, null);
   if (typeof floor === "string") throw new Error(floor);
   return floor;
 }
@@ -264,6 +264,7 @@ suite("backup/restore", (test) => {
         ...["default", "app", "admin"].map((name) => user(name, "off")),
         { type: "script", owner: 0, body: "{}" },
       ]),
+      { kind: "recovery-step", id: "setup", step: { name: "finish", holdMs: 0, records: [] } },
     );
     const groups = cluster(2);
     const [first] = groups as [Group];
@@ -386,6 +387,31 @@ suite("backup/restore", (test) => {
     assert.match(counter(0, 2n ** 53n), /below 2\^53/);
   });
 
+  test("[R1] the longest known lease covers a running hold, also in a packet, and a running lock delay", () => {
+    const leaseOf = (group: Group): number => longestKnownLease(copyOf(group));
+    const [held, sending, delayed] = [single(), single(), single()];
+    for (const group of [held, sending]) restore(copyOf(single()), [group]);
+    sending.leave(new Group(1));
+    delayed.acquire("k", "x", { ttlMs: 10, delayMs: 9_000 });
+
+    assert.is(leaseOf(held.after(1_000)), HOLD_MS - 1_000);
+    assert.is(leaseOf(sending.after(HOLD_MS + 1)), HOLD_MS);
+    assert.ok(leaseOf(delayed.after(11)) > 8_000);
+  });
+
+  test("the data of a cluster whose restore has not completed is not a copy", () => {
+    const [awaiting, loading] = [single(), single()];
+    awaiting.apply({ kind: "recovery-step", id: "", step: { name: "await" } });
+    let writes = 0;
+    restore(copyOf(single()), [loading], {
+      deliver: (apply) => ((writes += 1) > 1 ? errorReply("ERR stopped") : apply()),
+    });
+
+    for (const group of [awaiting, loading]) {
+      assert.throws(() => copyOf(group), /restore had not completed/);
+    }
+  });
+
   test("[R1] the hold is automatic only if every client's lease is limited", () => {
     const record = (fields: Record<string, string>): ReadonlyMap<string, string> =>
       new Map(Object.entries(fields));
@@ -395,11 +421,12 @@ suite("backup/restore", (test) => {
       ["admin", record({ state: "on", access: "%R~* +@admin" })],
       ["app", record({ state: "on", access: "~* +@all", tenant: "34 shop" })],
     ]);
-    const limited = { tenants, users, longestLeaseMs: 9_000 };
+    const limited = { tenants, users, longestLeaseMs: 9_000, longestDelayMs: 0 };
     const hold = (changes: Partial<typeof limited>): string =>
       String(holdFor({ ...limited, ...changes }, null));
 
     assert.is(hold({}), "30000");
+    assert.is(hold({ longestDelayMs: 5_000 }), "35000");
     assert.is(holdFor(limited, 7), 7);
     assert.match(hold({ users: new Map() }), /user default may take locks.*--hold 30s/);
     assert.match(hold({ tenants: new Map([["t", record({})]]) }), /t has no LEASE.*--hold 9s/);

@@ -20,8 +20,8 @@ import { SPLIT, SplitWorld } from "./split-world.ts";
 
 const HOLD = "HOLD 1000";
 
-/** A group counts as leaderless after three leases of 600 ms. */
-const LEADERLESS_MS = 2_000;
+/** A survivor relies on the last lease of 600 ms, and the group counts as leaderless three leases later. */
+const LEADERLESS_MS = 3_000;
 
 /** Returns keys whose initial owner is the group. */
 function keysOf(group: GroupId, count: number): string[] {
@@ -185,6 +185,9 @@ suite("cluster/abandon", (test) => {
     assert.ok(scene.token(LOCK, "new") > BigInt(reply["tokens-above"] as string));
     assert.is(world.node(4).disk.groups[1]?.checkpoint, null);
     assert.is(scene.abandon(`1 ${HOLD}`)["state"], "recovered");
+    for (const words of ["HOLD 1001", `TOKENSABOVE ${2 ** 53 - 2 ** 47}`]) {
+      scene.assertRefused(`1 ${words}`, /already been loaded with HOLD 1000 .* cannot be raised/);
+    }
     for (const node of world.up) restart(node);
     assert.is(scene.run(get(LOST)), "kept");
   });
@@ -416,6 +419,48 @@ suite("cluster/abandon", (test) => {
     const gap = sinks.stored.find(({ untracked }) => untracked === "cluster");
     assert.match(gap?.detail ?? "", /group 1 was abandoned/);
     assert.is(sinks.grants("main").filter((key) => key === LOST).length, 3);
+  });
+
+  test("[R1] an automatic hold is no shorter than the rest of an earlier recovery's hold", () => {
+    const split = new SplitWorld();
+    const { world } = split;
+    const floor = { tokenCounter: 0, nextRow: 0, lockVersion: 0 };
+    const steps: readonly Operation[] = [
+      { kind: "abandon-seal", round: 0, groups: [] },
+      {
+        ...{ kind: "abandon-load", round: 0, slots: "", records: [], replacesPacket: 0 },
+        ...{ groups: 2, tenants: [], holdMs: 70_000, floor },
+      },
+    ];
+    for (const step of steps) world.answered(world.leader(0).write(0, step));
+    for (const id of [5, 6]) world.node(id).kill();
+    assert.is(split.record(1, "acl setuser default off"), OK);
+    for (const name of ["a", "b", "c"]) split.record(1, `tenant set ${name} note lease 2000`);
+    world.pass(LEADERLESS_MS);
+
+    assert.match(textOf(split.admin(1, "paxos.abandon 1")), /"hold-ms",6\d{4}\b/);
+  });
+
+  test("[R2] the floor exceeds the counters of live groups even if another group does not reply", () => {
+    const scene = new Scene();
+    const { world } = scene;
+    scene.lose(4, 5, 6);
+    // No further mark is recorded, as in the first minute after a restore.
+    const { core } = world.leader(0);
+    core.group(2).read = () => undefined;
+    const floor = { tokenCounter: 2 ** 40, nextRow: 0, lockVersion: 0 };
+    const steps: readonly Operation[] = [
+      { kind: "abandon-seal", round: 0, groups: [] },
+      {
+        ...{ kind: "abandon-load", round: 0, slots: "", records: [], replacesPacket: 0 },
+        ...{ groups: 3, tenants: [], holdMs: 0, floor },
+      },
+    ];
+    for (const step of steps) world.answered(world.leader(0).write(0, step));
+
+    const above = BigInt(scene.abandon(`1 EMPTY ${HOLD}`)["tokens-above"] as string);
+
+    assert.ok(BigInt.asUintN(48, above) >= 2n ** 40n);
   });
 
   test("the hold follows the tenants' lease limits, and a deleted tenant's keys are not loaded", () => {

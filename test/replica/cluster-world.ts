@@ -316,6 +316,8 @@ export interface ClusterOptions {
   readonly featureLevels?: Readonly<Record<NodeId, number>>;
   /** The values of `--hold-feature-level`, by node. */
   readonly heldLevels?: Readonly<Record<NodeId, number>>;
+  /** Called at each start of a node. Returns true for `--bootstrap restore`. */
+  readonly awaitsRestore?: (node: NodeId, boot: number) => boolean;
 }
 
 /** One node: its disk outlives its process. */
@@ -393,6 +395,7 @@ export class TestNode {
       replicas: options.replicas?.[this.id] ?? 0,
       heldLevel: options.heldLevels?.[this.id] ?? 0,
       ties: options.ties ?? true,
+      awaitsRestore: options.awaitsRestore?.(this.id, this.boot) ?? false,
       history: options.history?.(this.id, own),
       newSessionId: sessionIds(1 + this.id * 0x10000 + this.boot * 0x1000),
       onAnswered: () => undefined,

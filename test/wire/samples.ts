@@ -265,6 +265,7 @@ const fields: {
         name: tag("begin"),
         floor: recordOf({ tokenCounter: fc.nat(), nextRow: fc.nat(), lockVersion: fc.nat() }),
       }),
+      recordOf({ name: tag("await") }),
       recordOf({ name: tag("finish"), holdMs: fc.nat(), records: fc.constant([]) }),
       recordOf({
         name: tag("load"),

@@ -67,8 +67,10 @@ export class AbandonCommand {
     const { routes } = this.#context;
     const record = this.#recordOf(request.group);
     const error = abandonError(routes.map, request.group);
+    const tooLate = record === undefined ? null : lateTermsError(request, record);
+    if (tooLate !== null) sink.resolve(errorReply(`ERR ${tooLate}`));
     // The client may have missed the first reply.
-    if (record?.stage === "done") sink.resolve(this.#describe(record));
+    else if (record?.stage === "done") sink.resolve(this.#describe(record));
     else if (error !== null) sink.resolve(errorReply(`ERR ${error}`));
     else this.#examine(request.group, (findings) => this.#start(request, findings, sink));
   }
@@ -76,7 +78,7 @@ export class AbandonCommand {
   #examine(group: GroupId, done: (findings: Findings) => void): void {
     const { members, groups, scheduler, timings } = this.#context;
     const findings = { reports: [] as SurvivorReport[], counters: [] as CounterFloor[] };
-    let pending = members.length + 1;
+    let pending = members.length + groups.length;
     const finish = (): void => {
       pending = 0;
       cancel();
@@ -93,10 +95,13 @@ export class AbandonCommand {
         replied();
       });
     }
-    readCounters(groups, (counters) => {
-      findings.counters.push(...counters.values());
-      replied();
-    });
+    // One group that does not reply must not hide the counters of the others, which may be far above the mark.
+    for (const one of groups) {
+      readCounters([one], (counters) => {
+        findings.counters.push(...counters.values());
+        replied();
+      });
+    }
   }
 
   #start(request: AbandonRequest, findings: Findings, sink: ReplySink): void {
@@ -160,7 +165,7 @@ export class AbandonCommand {
   }
 
   #holdFor(givenMs: Millis | null): Millis | null {
-    const { catalog } = this.#context;
+    const { catalog, hosted, routes } = this.#context;
     const byName = (
       names: readonly string[],
       find: (name: string) => ClusterRecord | null,
@@ -168,7 +173,12 @@ export class AbandonCommand {
       new Map(names.map((name) => [name, find(name) ?? new Map<string, string>()]));
     const tenants = byName(catalog.tenantNames(), (name) => catalog.tenant(name));
     const users = byName(catalog.userNames(), (name) => catalog.user(name));
-    const holdMs = holdFor({ tenants, users, longestLeaseMs: 0 }, givenMs);
+    // The slots may still be held after an earlier recovery, whose operator knew of longer leases.
+    const longestLeaseMs = Math.max(
+      ...hosted.map((group) => group.holdMs),
+      ...(routes.map.abandoned ?? []).map((record) => this.#holdLeftMs(record)),
+    );
+    const holdMs = holdFor({ tenants, users, longestLeaseMs, longestDelayMs: 0 }, givenMs);
     return typeof holdMs === "number" ? holdMs : null;
   }
 
@@ -191,14 +201,25 @@ export class AbandonCommand {
   }
 
   #describe(record: AbandonedGroup): Reply {
-    const isDone = record.stage === "done";
-    const sinceMs = Math.max(0, this.#context.clock.wallMs() - record.endedMs);
     return abandonReply(record, {
-      detail: isDone ? "" : this.#recovery.detail,
+      detail: record.stage === "done" ? "" : this.#recovery.detail,
       tokensAbove: floorToken(record.floor),
-      holdLeftMs: isDone
-        ? Math.max(0, Math.ceil(record.holdMs + MERGED_HOLD_MS - sinceMs))
-        : record.holdMs,
+      holdLeftMs: this.#holdLeftMs(record),
     });
   }
+
+  #holdLeftMs({ stage, holdMs, endedMs }: AbandonedGroup): Millis {
+    if (stage !== "done") return holdMs;
+    const sinceMs = Math.max(0, this.#context.clock.wallMs() - endedMs);
+    return Math.max(0, Math.ceil(holdMs + MERGED_HOLD_MS - sinceMs));
+  }
+}
+
+/** Slots keep the hold and the floor that they were loaded with, so a repeated command cannot raise either. */
+function lateTermsError(request: AbandonRequest, record: AbandonedGroup): string | null {
+  const { group, stage, holdMs, floor } = record;
+  const token = floorToken(floor);
+  const isStricter = (request.holdMs ?? 0) > holdMs || (request.tokensAbove ?? 0n) > BigInt(token);
+  if (stage === "surveying" || !isStricter) return null;
+  return `hash slots of group ${group} have already been loaded with HOLD ${holdMs} and TOKENSABOVE ${token}, which cannot be raised; if they are too low, stop the clients that use those slots`;
 }

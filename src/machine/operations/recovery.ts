@@ -20,6 +20,7 @@ export const RECOVERY_STEP = defineOperation({
       begin: { floor: counterFloor },
       load: { records },
       finish: { holdMs: varint, records },
+      await: {},
     }),
   },
 }).implement({
@@ -28,7 +29,7 @@ export const RECOVERY_STEP = defineOperation({
   isValid: ({ step }) =>
     step.name === "begin"
       ? isValidFloor(step.floor)
-      : step.name === "load" || step.holdMs <= TTL_MS_MAX,
+      : step.name !== "finish" || step.holdMs <= TTL_MS_MAX,
   apply: (keyspace, operation, host) => executeRecoveryStep(keyspace, operation, host),
 });
 

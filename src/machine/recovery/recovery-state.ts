@@ -35,15 +35,25 @@ interface FinishedLoad {
 
 /** The document `recovery`, which every later release must be able to read. */
 interface StoredRecovery {
+  /** Absent unless the cluster was bootstrapped for a restore. */
+  readonly isAwaited?: true | undefined;
   readonly loading: Load<string> | null;
   readonly finished: FinishedLoad | null;
   readonly holds: readonly MovedHold[];
 }
 
+export function decodeRecovery(text: string): StoredRecovery {
+  if (text === "") return { loading: null, finished: null, holds: [] };
+  return JSON.parse(text) as StoredRecovery;
+}
+
+type RestoreStage = "none" | "awaiting" | "loading" | "finished";
+
 export class RecoveryState {
   /** False unless some slots are loading or held. Check it first, because it is the cheapest test. */
   isActive = false;
   readonly #host: { readonly nowMs: Millis; readonly documents: Documents };
+  #isAwaited = false;
   #loading: Load | null = null;
   #finished: FinishedLoad | null = null;
   #holds: readonly Hold[] = [];
@@ -62,9 +72,10 @@ export class RecoveryState {
   }
 
   /** A restore closes all slots. A load of only some slots leaves the rest of the cluster serving. */
-  get restoreStage(): "none" | "loading" | "finished" {
+  get restoreStage(): RestoreStage {
     if (this.#loading?.slots.size === KeySlots.ALL.size) return "loading";
-    return this.#finished === null ? "none" : "finished";
+    if (this.#finished !== null) return "finished";
+    return this.#isAwaited ? "awaiting" : "none";
   }
 
   /** The earliest group time at which a hold ends, or Infinity. */
@@ -85,6 +96,11 @@ export class RecoveryState {
   /** Returns the error for an operation that shows the lock holders of a whole database, or null. */
   databaseError(db: number): ErrorReply | null {
     return this.#error((closed) => closed.sizeIn(namespaceOf(db)) > 0);
+  }
+
+  awaitRestore(): void {
+    this.#isAwaited = true;
+    this.#store();
   }
 
   beginLoad(id: string, slots: KeySlots): void {
@@ -136,8 +152,8 @@ export class RecoveryState {
   /** Call this when all rows of a checkpoint have been restored. */
   restored(): void {
     const text = this.#host.documents.get("recovery");
-    if (text === "") return;
-    const { loading, finished, holds } = JSON.parse(text) as StoredRecovery;
+    const { isAwaited, loading, finished, holds } = decodeRecovery(text);
+    this.#isAwaited = isAwaited === true;
     this.#loading = loading && { id: loading.id, slots: new KeySlots(loading.slots) };
     this.#finished = finished;
     this.#holds = holds.map(({ slots, untilMs }) => ({ slots: new KeySlots(slots), untilMs }));
@@ -156,6 +172,7 @@ export class RecoveryState {
   #store(): void {
     const loading = this.#loading;
     const stored: StoredRecovery = {
+      isAwaited: this.#isAwaited || undefined,
       loading: loading && { id: loading.id, slots: loading.slots.text },
       finished: this.#finished,
       holds: this.#holds.map(({ slots, untilMs }) => ({ slots: slots.text, untilMs })),

@@ -1,8 +1,10 @@
 /**
  * Applies the steps of a restore in one group. Every step is idempotent.
  *
- *     begin ──▶ load … load ──▶ finish ──▶ (the hold ends)
- *     └─────── loading ────────┘└── held ──┘
+ *     await ──▶ begin ──▶ load … load ──▶ finish ──▶ (the hold ends)
+ *               └─────── loading ────────┘└── held ──┘
+ *
+ * `await` is optional. It records `--bootstrap restore` in group 0.
  */
 import type { GroupId, Millis } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
@@ -54,6 +56,10 @@ export function executeRecoveryStep(
 ): Reply {
   const { recovery } = keyspace;
   const { loading, finished } = recovery;
+  if (step.name === "await") {
+    if (recovery.restoreStage === "none" && isEmpty(keyspace)) recovery.awaitRestore();
+    return OK;
+  }
   if (loading !== null && loading.id !== id) return OTHER_RESTORE;
   const isFinished = loading === null && finished?.id === id;
   if (step.name === "begin") {

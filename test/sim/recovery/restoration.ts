@@ -119,9 +119,15 @@ export class Restoration implements Disaster {
   #copyOf(snapshots: readonly GroupSnapshot[]): ClusterCopy | null {
     if (snapshots[0]?.id !== 0) return null;
     const { groups: foundingGroups } = this.cluster.swarm;
-    const copy = buildCopy({ clusterId: "sim", foundingGroups, snapshots });
-    this.#usable.add(copy);
-    return copy;
+    try {
+      const copy = buildCopy({ clusterId: "sim", foundingGroups, snapshots });
+      this.#usable.add(copy);
+      return copy;
+    } catch (thrown) {
+      // A replica or checkpoint may be from before the end of the previous restore.
+      if (thrown instanceof CopyError && thrown.message.includes("had not completed")) return null;
+      throw thrown;
+    }
   }
 
   #strike(): void {
@@ -159,12 +165,12 @@ export class Restoration implements Disaster {
    * has already been restored.
    */
   #termsOf(copy: ClusterCopy): RestoreTerms {
-    const { groups, wallMs, missingGroups } = copy;
+    const { counters, wallMs, missingGroups } = copy;
     const nowMs = OPERATOR_WALL_MS + this.cluster.events.nowMs;
     const ageMs = wallMs === 0 || missingGroups.length > 0 ? null : nowMs - wallMs;
-    const computed = this.#usable.has(copy) ? floorFor(groups, ageMs, null) : "";
+    const computed = this.#usable.has(copy) ? floorFor(counters, ageMs, null) : "";
     const floor =
-      typeof computed === "string" ? floorFor(groups, ageMs, this.#locks.highestToken) : computed;
+      typeof computed === "string" ? floorFor(counters, ageMs, this.#locks.highestToken) : computed;
     if (floor !== computed) {
       this.cluster.tally.add("token floors given");
       this.#usable.delete(copy);
