@@ -58,7 +58,7 @@ const REDLOCK = ["--redlock", "--clients=1", "--groups=1", "--nodes=3", "--fault
 
 /** Runs in which a group is abandoned, or the cluster is restored. */
 const ABANDON = ["--recovery=abandon", "--moves", "--faults=none"] as const;
-const RESTORE = ["--recovery=restore", "--moves", "--faults=none"] as const;
+const RESTORE = ["--recovery=restore", "--faults=none"] as const;
 
 export const MUTANTS: readonly Mutant[] = [
   {
@@ -910,6 +910,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/abandon/steps.ts",
     find: "  keyspace.raiseCounters(load.floor);\n",
     replace: "",
+    known: "mutant-11",
     flags: ABANDON,
   },
   {
@@ -917,6 +918,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/abandon/steps.ts",
     find: "    holds: [{ slots: load.slots, untilMs: nowMs + load.holdMs }],\n",
     replace: "",
+    known: "mutant-1",
     flags: ABANDON,
   },
   {
@@ -924,6 +926,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/keyspace/keyspace.ts",
     find: "    this.advanceCountersPast({ tokenEpoch: TOKEN_EPOCH_MAX, tokenCounter, nextRow });\n",
     replace: "",
+    known: "mutant-1",
     flags: RESTORE,
   },
   {
@@ -931,6 +934,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "backup/counter-floor.ts",
     find: "const TOKENS_PER_SECOND = 2 ** 23;",
     replace: "const TOKENS_PER_SECOND = 0;",
+    known: "mutant-3",
     flags: RESTORE,
   },
   {
@@ -938,6 +942,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/recovery/recovery-state.ts",
     find: "    this.hold(slots, holdMs);\n",
     replace: "    this.hold(slots, 0);\n",
+    known: "mutant-1",
     flags: RESTORE,
   },
 ];

@@ -206,6 +206,22 @@ suite(
       }
     });
 
+    test("groups are abandoned and clusters restored under faults, with every source of data", () => {
+      const sources = {
+        abandon: ["groups loaded from a survivor", "groups abandoned empty"],
+        restore: ["restores from a backup", "restores from a survivor"],
+      } as const;
+      for (const recovery of ["abandon", "restore"] as const) {
+        const total = new Tally();
+        const kinds = [...sources[recovery], "leases across a recovery"] as const;
+        const missing = (): string => kinds.filter((kind) => total.of(kind) === 0).join();
+        for (let run = 1; run <= 12 && missing() !== ""; run += 1) {
+          total.merge(passed(`recovery-${run}`, { recovery, moves: true }));
+        }
+        assert.is(missing(), "");
+      }
+    });
+
     test("splits are cancelled, raced by ties and hit by crashes, and pass every check", () => {
       const total = new Tally();
       const missing = (): string => OF_SPLITS.filter((kind) => total.of(kind) === 0).join();
