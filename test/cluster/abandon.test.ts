@@ -20,8 +20,8 @@ import { SPLIT, SplitWorld } from "./split-world.ts";
 
 const HOLD = "HOLD 1000";
 
-/** A survivor relies on the last lease of 600 ms, and the group counts as leaderless three leases later. */
-const LEADERLESS_MS = 3_000;
+/** A group counts as leaderless after an election timeout and three leases of 600 ms. */
+const LEADERLESS_MS = 3_600;
 
 /** Returns keys whose initial owner is the group. */
 function keysOf(group: GroupId, count: number): string[] {
@@ -365,6 +365,21 @@ suite("cluster/abandon", (test) => {
 
     assert.ok(second - first < 2n ** 23n, "the two jumps do not add up");
     for (const key of [LOST, LIVE]) assert.is(scene.run(get(key)), "kept");
+  });
+
+  test("a group that was created on lost nodes, and never had a leader, can be abandoned", () => {
+    const scene = new Scene();
+    scene.kill(5, 6);
+    edit(scene.world, {
+      kind: "open",
+      hosts: [4, 5, 6].map((id) => ({ id, address: `host:${id}` })),
+    });
+    scene.world.pass(LEADERLESS_MS);
+    scene.abandon(`1 ${HOLD}`);
+
+    scene.recover(`3 EMPTY ${HOLD}`);
+
+    assert.is(scene.run(get(LOST)), "kept");
   });
 
   test("waits in the lost group end, and a session with bound locks cannot be resumed", () => {

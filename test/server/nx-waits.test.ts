@@ -1,6 +1,7 @@
 /** `--nx-wait` during a rolling upgrade, when older nodes would treat the queued request as LOCK.ACQUIRE. */
 import * as assert from "uvu/assert";
 import { FEATURES } from "../../src/machine/feature-level.ts";
+import { NO_GROUP } from "../../src/router/routes.ts";
 import type { Connection } from "../../src/server/connection.ts";
 import { NxWaits } from "../../src/server/nx-waits.ts";
 import type { PendingReply } from "../../src/server/reply-queue.ts";
@@ -16,9 +17,13 @@ const SET_NX = {
 };
 
 /** Sends SET NX three times to a cluster of the given feature level. */
-function contend(level: number): { world: ClusterWorld; answers: Answer[]; warnings: string[] } {
+function contend(
+  level: number,
+  isInTransit = false,
+): { world: ClusterWorld; answers: Answer[]; warnings: string[] } {
   const world = ClusterWorld.ready({ groups: 1, featureLevel: level });
   const { core } = world.follower(0);
+  if (isInTransit) core.routes.groupOf = () => NO_GROUP;
   const warnings: string[] = [];
   const waits = new NxWaits({
     locks: core.locks,
@@ -60,5 +65,9 @@ suite("server/nx-waits", (test) => {
       [waitersOf(world, 0), answers.flatMap(({ replies }) => replies), warnings],
       [2, [], []],
     );
+  });
+
+  test("SET NX also waits if its node knows no owner of the key at that moment", () => {
+    assert.is(waitersOf(contend(FEATURES.nxWait, true).world, 0), 2);
   });
 });

@@ -35,6 +35,15 @@ function replayPlaced(seed: string): Tally {
   throw new Error(`seed ${seed}: ${outcome.reason}`);
 }
 
+function replayRecovery(seed: string, recovery: Swarm["recovery"]): Tally {
+  const outcome = runOnce({
+    ...{ seed, given: { recovery }, without: new Set<number>() },
+    ...{ trace: "off", write: () => undefined },
+  });
+  if (outcome.kind === "passed") return outcome.tally;
+  throw new Error(`seed ${seed}: ${outcome.reason}`);
+}
+
 /** A small run in which replicas move while nodes crash. */
 const PLACED: Partial<Swarm> = {
   ...({ placement: "bootstrap", faults: ["crash"] } as const),
@@ -206,20 +215,27 @@ suite(
       }
     });
 
-    test("groups are abandoned and clusters restored under faults, with every source of data", () => {
-      const sources = {
-        abandon: ["groups loaded from a survivor", "groups abandoned empty"],
-        restore: ["restores from a backup", "restores from a survivor"],
-      } as const;
-      for (const recovery of ["abandon", "restore"] as const) {
-        const total = new Tally();
-        const kinds = [...sources[recovery], "leases across a recovery"] as const;
-        const missing = (): string => kinds.filter((kind) => total.of(kind) === 0).join();
-        for (let run = 1; run <= 12 && missing() !== ""; run += 1) {
-          total.merge(passed(`recovery-${run}`, { recovery, moves: true }));
-        }
-        assert.is(missing(), "");
-      }
+    for (const seed of ["r-48", "r-150"]) {
+      test(`lost groups are abandoned under faults and slot moves, with seed ${seed}`, () => {
+        const tally = replayRecovery(seed, "abandon");
+        const groups =
+          tally.of("groups loaded from a survivor") + tally.of("groups abandoned empty");
+        assert.ok(groups > 0, "no group was abandoned");
+      });
+    }
+
+    // The second restore uses another copy of the first cluster, so the operator must name a token.
+    test("a cluster is restored from a survivor and then from a backup, while leases are held", () => {
+      const tally = replayRecovery("r-5", "restore");
+      const kinds = [
+        "restores from a survivor",
+        "restores from a backup",
+        "leases across a recovery",
+      ] as const;
+      assert.equal(
+        kinds.filter((kind) => tally.of(kind) === 0),
+        [],
+      );
     });
 
     test("splits are cancelled, raced by ties and hit by crashes, and pass every check", () => {

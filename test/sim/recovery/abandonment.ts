@@ -2,7 +2,7 @@
  * Destroys the majority of a group, if possible while a packet is on its way to or from it. An operator then abandons
  * every lost group and removes the destroyed nodes. Some of those nodes come back with their disks.
  */
-import type { GroupId, NodeId } from "../../../src/base/ids.ts";
+import type { GroupId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { isError } from "../../../src/base/reply.ts";
 import { unrecoveredGroups } from "../../../src/machine/abandon/records.ts";
@@ -86,22 +86,31 @@ export class Abandonment implements Disaster {
    */
   #strike(candidates: readonly GroupId[]): boolean {
     const { cluster } = this;
-    const { map, living, nodes } = cluster;
+    const { map, living } = cluster;
     if (candidates.length === 0 || !this.#isSettled()) return false;
     const hosts = hostsOf(map, this.#random.pick(candidates));
     const spared = this.#random.chance(2, 3) ? this.#random.pick(hosts) : 0;
     const victims = living.filter(({ id }) => hosts.includes(id) && id !== spared);
-    const isDead = (id: NodeId): boolean =>
-      nodes.some((node) => node.id === id && (node.retired || victims.includes(node)));
-    const isLost = (group: GroupId): boolean => hostsOf(map, group).filter(isDead).length >= 2;
-    if (victims.length === 0 || isLost(0) || living.length - victims.length < 3) return false;
+    const isAllowed = !this.#hasLostMajority(0, victims) && living.length - victims.length >= 3;
+    if (victims.length === 0 || !isAllowed) return false;
     for (const node of victims) cluster.destroy(node);
-    for (const group of ownGroups(map).filter(isLost)) {
-      if (this.#lost.has(group)) continue;
-      this.#lost.set(group, { isEmpty: this.#random.chance(1, 6), needsToken: false });
-    }
+    this.#noteLostGroups();
     this.struckMs = cluster.events.nowMs;
     return true;
+  }
+
+  #hasLostMajority(group: GroupId, victims: readonly SimNode[] = []): boolean {
+    const { map, nodes } = this.cluster;
+    const dead = nodes.filter((node) => node.retired || victims.includes(node));
+    return dead.filter(({ id }) => hostsOf(map, group).includes(id)).length >= 2;
+  }
+
+  /** A group can also be created on nodes whose loss has not been noticed yet. */
+  #noteLostGroups(): void {
+    for (const group of ownGroups(this.cluster.map)) {
+      if (this.#lost.has(group) || !this.#hasLostMajority(group)) continue;
+      this.#lost.set(group, { isEmpty: this.#random.chance(1, 6), needsToken: false });
+    }
   }
 
   #isSettled(): boolean {
@@ -122,6 +131,7 @@ export class Abandonment implements Disaster {
 
   #operate(): void {
     const { events, map, living, tally } = this.cluster;
+    this.#noteLostGroups();
     const open = [...this.#lost].filter(
       ([group]) => map.abandoned?.find((record) => record.group === group)?.stage !== "done",
     );

@@ -136,6 +136,9 @@ export class Restoration implements Disaster {
     this.#backup ??= this.#takeBackup();
     const backup = this.#backup;
     if (backup === null) {
+      for (const { process, core } of cluster.nodes) {
+        process?.post(0, () => core?.replica.wantCheckpoint(0));
+      }
       this.#after(50, () => this.#strike());
       return;
     }
