@@ -45,6 +45,12 @@ export interface StoredHold extends StoredLock {
   readonly status: string;
 }
 
+/** True if the two holds cannot have existed at the same time. */
+export function excludes(one: StoredHold, other: StoredHold | undefined): boolean {
+  if (other === undefined || one.db !== other.db || one.owner === other.owner) return false;
+  return one.mode === "exclusive" || other.mode === "exclusive";
+}
+
 export interface HistoryQuestion {
   /** A history ID or a cluster ID. Undefined for this cluster. */
   readonly cluster: string | undefined;

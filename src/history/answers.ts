@@ -6,17 +6,20 @@ import type {
   StoredEvent,
   StoredHold,
 } from "../base/history-query.ts";
-import { HISTORY_COUNT, HISTORY_TIME_MAX, HISTORY_WARNINGS } from "../base/history-query.ts";
+import { excludes, HISTORY_COUNT, HISTORY_TIME_MAX, HISTORY_WARNINGS } from "../base/history-query.ts";
 import { HISTORY_END_KINDS } from "../base/history-sink.ts";
 import type { WallMillis } from "../base/ids.ts";
 import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { findClockStep, inOrder } from "./event-order.ts";
 import type { HistoryReader, Period } from "./postgres/reader.ts";
 import { NOTABLE_KINDS } from "./postgres/reader.ts";
-import { originalBytes } from "./stored-text.ts";
+import { originalBytes, storedText } from "./stored-text.ts";
 
 /** The numbers of earlier events that are searched for waiters. The first is enough unless the queue is long. */
 const WAITER_SEARCHES = [50, HISTORY_COUNT.max];
+
+/** The statements that may be used to fill one page, if the user may not read some events. */
+const PAGE_READS_MAX = 5;
 
 const LOCK_KINDS = NOTABLE_KINDS.filter((kind) => kind !== "admin");
 
@@ -54,9 +57,15 @@ export async function answerQuestion(
   const held = wants === "events" || before !== undefined ? null : await readHolds(asked);
   const queue = wants === "state" ? await readWaiters(asked) : null;
 
-  const warnings = (await reader.gaps(period)).map((gap) => warning("gap", gap.fromMs, gap.toMs));
-  warnings.push(...(await unrecordedWarnings(asked, keys)));
-  if (held?.holds.length === 0) warnings.push(...(await lostGrantWarnings(asked)));
+  // A request only seems to be waiting if its outcome was lost at any time since it was queued.
+  const queuedMs = (queue?.waiters ?? []).map(({ timeMs }) => timeMs);
+  const relevant = { ...period, fromMs: Math.min(period.fromMs, ...queuedMs) };
+  const warnings = (await reader.gaps(relevant)).map((gap) => warning("gap", gap.fromMs, gap.toMs));
+  warnings.push(...(await unrecordedWarnings({ ...asked, period: relevant }, keys)));
+  if (held?.holds.length === 0) {
+    const lost = await lostGrantWarnings(asked);
+    warnings.push(...lost.filter(({ toMs }) => !warnings.some((one) => one.code === "gap" && one.toMs === toMs)));
+  }
   const { startMs, newestMs } = coverage;
   if ((fromMs ?? period.toMs) < startMs) warnings.push(warning("before-start", null, startMs));
   const { nowMs, pendingFromMs, isComplete } = progress;
@@ -122,27 +131,38 @@ async function lostGrantWarnings({ reader, period, question }: Asked): Promise<H
   return later.length > 0 ? [] : [warning("gap", gap.fromMs, gap.toMs)];
 }
 
+/**
+ * Skips the events that the user may not read. The cursor names an event of the page if it has any, because the
+ * position of a hidden event reveals its time.
+ */
 async function readEvents({ reader, period, question }: Asked): Promise<Part<"events" | "cursor">> {
-  const { tenant, db, key, owner, before, count, mayRead, mayReadAdmin } = question;
+  const { tenant, db, key, owner, count, mayRead, mayReadAdmin } = question;
   const kinds = mayReadAdmin || key !== undefined || owner !== undefined ? undefined : LOCK_KINDS;
-  const filter = { tenant, db, key, owner, kinds };
-  const found = await reader.events({ ...period, ...filter, before, limit: count + 1 });
-  const last = found.length > count ? found[count - 1] : undefined;
-  const events = inOrder(
-    found
-      .slice(0, count)
-      .filter((event) =>
-        event.kind === "admin" ? mayReadAdmin : mayRead(event.db, originalBytes(event.key)),
-      ),
-  );
+  const filter = { ...period, tenant, db, key, owner, kinds };
+  const isVisible = (event: StoredEvent): boolean =>
+    event.kind === "admin" ? mayReadAdmin : mayRead(event.db, originalBytes(event.key));
+  const visible: StoredEvent[] = [];
+  let { before } = question;
+  for (let round = 0; round < PAGE_READS_MAX; round += 1) {
+    const limit = round === 0 ? count + 1 : HISTORY_COUNT.max;
+    const found = await reader.events({ ...filter, before, limit });
+    visible.push(...found.filter(isVisible));
+    before = found[limit - 1];
+    if (before === undefined || visible.length > count) break;
+  }
+  const page = visible.slice(0, count);
+  const last = before === undefined && visible.length <= count ? undefined : (page.at(-1) ?? before);
   const cursor = last === undefined ? null : `${last.timeMs}-${last.stream}-${last.sequence}`;
+  const events = inOrder(page);
   return { events, cursor, warnings: clockWarnings(events) };
 }
 
-async function readHolds({ reader, period, question }: Asked): Promise<Part<"holds">> {
+async function readHolds(asked: Asked): Promise<Part<"holds">> {
+  const { reader, period, question } = asked;
   const { tenant = "", key = "", db, owner } = question;
   const limit = HISTORY_COUNT.max;
-  const holds = await reader.holds({ ...period, tenant, key, db, owner, limit });
+  const granted = await reader.holds({ ...period, tenant, key, db, owner, limit });
+  const holds = await withDowngrades(asked, granted);
   const warnings: HistoryWarning[] = [];
   if (holds.length === limit) warnings.push(warning("holds-truncated", null, null));
   const ungranted = holds.find(({ acquiredMs }) => acquiredMs === null);
@@ -162,10 +182,29 @@ async function readHolds({ reader, period, question }: Asked): Promise<Part<"hol
   return { holds, warnings };
 }
 
-/** True if the two holds cannot have existed at the same time. */
-function excludes(one: StoredHold, other: StoredHold | undefined): boolean {
-  if (other === undefined || one.db !== other.db || one.owner === other.owner) return false;
-  return one.mode === "exclusive" || other.mode === "exclusive";
+/**
+ * A stored hold has the mode of its grant, so a downgraded one seems to conflict with later shared holds. Only such a
+ * conflict is worth a search, which reads all events of the lock since the grant.
+ */
+async function withDowngrades(
+  { reader, period, question: { tenant, db, key } }: Asked,
+  holds: StoredHold[],
+): Promise<StoredHold[]> {
+  const starts: WallMillis[] = [];
+  let sharedMs = Infinity;
+  for (const { mode, acquiredMs, endedMs } of holds.toReversed()) {
+    if (mode === "shared") sharedMs = Math.min(sharedMs, acquiredMs ?? Infinity);
+    if (mode === "exclusive" && sharedMs < (endedMs ?? Infinity)) starts.push(acquiredMs ?? 0);
+  }
+  if (starts.length === 0) return holds;
+  const downgrades = await reader.events({
+    ...{ ...period, fromMs: Math.min(...starts), tenant, db, key },
+    ...{ kinds: ["renewed"], detail: "downgraded", limit: HISTORY_COUNT.max },
+  });
+  const ids = new Set(downgrades.map((event) => `${event.db} ${event.token}`));
+  return holds.map((hold) =>
+    ids.has(`${hold.db} ${hold.token}`) ? { ...hold, mode: "shared" } : hold,
+  );
 }
 
 /** Replays the latest events before the end of the period. */
@@ -190,7 +229,7 @@ async function readWaiters({ reader, period, question }: Asked): Promise<Part<"w
   const warnings = waiting.size === 0 ? [] : clockWarnings(events);
   if (!isComplete) warnings.push(warning("waiters-truncated", null, events[0]?.timeMs ?? null));
   const waiters = [...waiting.values()].filter(
-    (event) => owner === undefined || originalBytes(event.owner) === owner,
+    (event) => owner === undefined || event.owner === storedText(owner),
   );
   return { waiters, warnings };
 }

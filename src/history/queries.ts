@@ -5,6 +5,7 @@
 import type { HistoryQueryPort, HistoryQuestion, HistoryResult } from "../base/history-query.ts";
 import type { HistoryTarget } from "../config/history-targets.ts";
 import { toBytes } from "../config/values.ts";
+import { shortened } from "../machine/history/event-bytes.ts";
 import type { HistorySettings } from "../machine/history/settings.ts";
 import { answerQuestion, type ExportProgress } from "./answers.ts";
 import { HistoryReader } from "./postgres/reader.ts";
@@ -62,7 +63,8 @@ export class HistoryQueries implements HistoryQueryPort {
       const scope = { cluster, tenantId, keys: cluster === own ? settings.keys : [] };
       const progress =
         cluster === own ? known : { ...known, pendingFromMs: null, isComplete: false };
-      const answer = await answerQuestion(this.#reader, scope, question, progress);
+      const owner = question.owner === undefined ? undefined : shortened(question.owner);
+      const answer = await answerQuestion(this.#reader, scope, { ...question, owner }, progress);
       if (answer === null) return { kind: "unknown-cluster" };
       return { kind: "answer", json: toBytes(JSON.stringify(answer)) };
     } catch (thrown) {

@@ -8,6 +8,8 @@ import type { ClusterOptions } from "../replica/cluster-world.ts";
 export class Sinks {
   readonly stored: (HistoryEvent & { readonly sink: string; readonly cluster: string })[] = [];
   readonly #cursors = new Map<string, number>();
+  /** If false, the sink `hung` answers the nodes that start from now on. */
+  isHung = true;
   namesOf: (node: NodeId) => readonly string[];
 
   constructor(namesOf: (node: NodeId) => readonly string[]) {
@@ -26,8 +28,9 @@ export class Sinks {
   }
 
   #port(sink: string, scheduler: Scheduler): HistoryPort {
+    const isSilent = sink === "hung" && this.isHung;
     const reply = <Result>(done: (result: Result) => void, result: Result): void => {
-      if (sink !== "hung") scheduler.after(1, () => done(result));
+      if (!isSilent) scheduler.after(1, () => done(result));
     };
     return {
       cursor: ({ stream, start }, done) => reply(done, this.#cursors.get(sink + stream) ?? start),

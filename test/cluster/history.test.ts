@@ -8,7 +8,7 @@ import { ClusterWorld } from "../replica/cluster-world.ts";
 import { setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
 import { Sinks } from "./history-sinks.ts";
-import { placedWorld, restart } from "./placed-world.ts";
+import { placedWorld, restart, votersAt } from "./placed-world.ts";
 import { SplitWorld } from "./split-world.ts";
 
 function lock(world: ClusterWorld, key: string): void {
@@ -62,6 +62,25 @@ suite("cluster/history", (test) => {
     assert.equal(sinks.grants("db"), ["before 1", "before 2", "before 3"]);
     assert.is(sinks.stored.filter(({ kind }) => kind === "admin").length, 1);
     assert.is(world.node(1).core.history.status().bytes, 0);
+  });
+
+  test("a node that replaces a lost one exports the buffered events, each once", () => {
+    const sinks = new Sinks(() => ["hung"]);
+    const world = started({ history: sinks.history });
+    lock(world, "buffered");
+    world.node(3).kill();
+    world.pass(5_000);
+    assert.is(world.answered(world.node(1).admin("PAXOS.REMOVENODE", "3")), OK);
+    // Only the new node can reach the sink.
+    sinks.isHung = false;
+    const added = world.join(4);
+    assert.is(world.answered(world.node(1).admin("PAXOS.ADDNODE", "4", "host:4")), OK);
+    world.until("node 4 votes", () => votersAt(added, 0).includes(4));
+    assert.is(world.answered(world.leader(0).admin("PAXOS.HANDOVER", "0", "4")), OK);
+    world.until("node 4 leads", () => added.leads(0));
+    lock(world, "later");
+
+    assert.equal(sinks.grants("hung"), ["buffered", "later"]);
   });
 
   test("history waits for a node of an older release, and writes nothing meanwhile", () => {

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { HistoryAnswer, HistoryQuestion } from "../../src/base/history-query.ts";
+import { REDLOCK_LOCKS_DATABASE } from "../../src/base/limits.ts";
 import { PostgresConnection } from "../../src/history/postgres/connection.ts";
 import { MIGRATIONS } from "../../src/history/postgres/migrations.ts";
 import { DAY_MS } from "../../src/history/postgres/partitions.ts";
@@ -32,13 +33,23 @@ interface World {
   readonly holdsAt: (atMs: number, key?: string) => Promise<string[]>;
 }
 
-/** Asks as a node whose cluster has the given settings. Returns the result itself if it is no answer. */
+type Settings = { readonly cluster: string; readonly keys: readonly string[] };
+
+const OWN: Settings = { cluster: "c1", keys: [] };
+
+const codesOf = ({ warnings }: Partial<HistoryAnswer>): unknown => warnings?.map(({ code }) => code);
+
+/** Asks as a node whose cluster has the given settings. */
 async function ask(
   url: string,
-  settings: { readonly cluster: string; readonly keys: readonly string[] },
+  settings: Settings,
   question: Partial<HistoryQuestion>,
 ): Promise<Partial<HistoryAnswer>> {
-  const queries = new HistoryQueries({
+  return run(queriesOf(url, settings), question);
+}
+
+function queriesOf(url: string, settings: Settings): HistoryQueries {
+  return new HistoryQueries({
     target: { kind: "postgres", name: "test", location: url },
     isOn: true,
     clusterId: () => "paxlock",
@@ -46,6 +57,13 @@ async function ask(
     tenantId: () => "",
     progress: () => ({ nowMs: ALWAYS.toMs, pendingFromMs: null, isComplete: true }),
   });
+}
+
+/** Returns the result itself if it is no answer. */
+async function run(
+  queries: HistoryQueries,
+  question: Partial<HistoryQuestion>,
+): Promise<Partial<HistoryAnswer>> {
   const whole: HistoryQuestion = {
     ...{ cluster: undefined, tenant: "", db: 0, key: "job", owner: undefined, before: undefined },
     ...{ fromMs: null, toMs: null, wants: "events-and-holds", count: 100, askedBy: "" },
@@ -250,6 +268,99 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
     assert.equal(await codes(), ["gap"]);
     await append(sink, "s", [{ token: "9", atMs: 2 * DAY_MS }]);
     assert.equal(await codes(), []);
+  },
+
+  async "a downgraded hold does not conflict with later shared holds"({ url, sink }) {
+    const state = async (atMs: number): Promise<unknown> => {
+      const period = { fromMs: START_MS + DAY_MS + atMs, toMs: START_MS + DAY_MS + atMs };
+      const found = await ask(url, OWN, { wants: "state", ...period });
+      return [found.holds?.map(({ mode }) => mode), codesOf(found)];
+    };
+    await append(sink, "s", [
+      { token: "1", atMs: DAY_MS },
+      { token: "1", atMs: DAY_MS + 10, kind: "renewed", mode: "shared", detail: "downgraded" },
+      { token: "2", atMs: DAY_MS + 20, owner: "b", mode: "shared" },
+    ]);
+    assert.equal(await state(25), [["shared", "shared"], []]);
+    await append(sink, "s", [{ token: "1", atMs: DAY_MS + 30, kind: "released", mode: "shared" }]);
+    assert.equal(await state(25), [["shared", "shared"], []]);
+    assert.equal(await state(5), [["exclusive"], []]);
+  },
+
+  async "a waiter whose outcome may be in a gap gets a warning"({ url, sink }) {
+    await append(sink, "s", [{ kind: "queued", request: "r", atMs: DAY_MS }]);
+    await append(sink, "s", [{ sequence: 10, kind: "rejected", atMs: 2 * DAY_MS }]);
+    await append(sink, "s", [{ token: "5", request: "other", atMs: 2 * DAY_MS + 1 }]);
+    const timeMs = START_MS + 3 * DAY_MS;
+    const found = await ask(url, OWN, { wants: "state", fromMs: timeMs, toMs: timeMs });
+    assert.equal([found.waiters?.length, codesOf(found)], [1, ["gap"]]);
+  },
+
+  async "newer events of another cluster do not vouch for a cluster that has stopped"(world) {
+    await append(world.sink, "aa-0", [{ token: "1", atMs: DAY_MS }], "paxlock@aa");
+    await append(world.sink, "bb-0", [{ token: "2", atMs: 3 * DAY_MS }], "paxlock@bb");
+    const codes = async (days: number): Promise<unknown> => {
+      const period = { fromMs: START_MS + days * DAY_MS, toMs: START_MS + days * DAY_MS };
+      const question = { cluster: "paxlock@aa", wants: "state", ...period } as const;
+      return codesOf(await ask(world.url, { cluster: "paxlock@bb", keys: [] }, question));
+    };
+    assert.equal([await codes(1), await codes(2)], [[], ["not-exported"]]);
+  },
+
+  async "pages are filled with the events that the user may read, and point to no others"(world) {
+    const keys = ["secret", "job", "secret", "job", "secret", "secret", "job", "secret"];
+    const events = keys.map((key, atMs): EventFields => ({ key, atMs, kind: "expired" }));
+    await append(world.sink, "s", events);
+    const page = async (before?: HistoryQuestion["before"]): Promise<Partial<HistoryAnswer>> =>
+      ask(world.url, OWN, {
+        ...{ key: undefined, wants: "events", count: 2, before },
+        mayRead: (_, key) => key === "job",
+      });
+    const first = await page();
+    const second = await page(first.events?.[0]);
+    assert.equal(
+      [first, second].map((one) => [one.events?.map(({ sequence }) => sequence), one.cursor]),
+      [
+        [[4, 7], `${START_MS + 3}-1-4`],
+        [[2], null],
+      ],
+    );
+  },
+
+  async "long holds and queues are cut with a warning, and long searches with a cursor"(world) {
+    const many = (length: number, fields: (id: string) => EventFields): EventFields[] =>
+      Array.from({ length }, (_, index) => ({ atMs: DAY_MS, ...fields(String(index + 1)) }));
+    await append(world.sink, "s", [
+      ...many(1_001, (token) => ({ token, mode: "shared" })),
+      ...many(1_001, (request) => ({ request, kind: "queued" })),
+      ...many(3_001, () => ({ key: "secret", kind: "rejected" })),
+    ]);
+    const timeMs = START_MS + DAY_MS;
+    const state = await ask(world.url, OWN, { wants: "state", fromMs: timeMs, toMs: timeMs });
+    assert.equal(codesOf(state), ["holds-truncated", "waiters-truncated"]);
+    const search = { key: undefined, owner: "a", wants: "events", mayRead: () => false } as const;
+    const { events, cursor } = await ask(world.url, OWN, search);
+    assert.equal([events, typeof cursor], [[], "string"]);
+  },
+
+  async "the locks of the Redlock ports are found in database 0"({ url, sink }) {
+    await append(sink, "s", [{ token: "1", db: REDLOCK_LOCKS_DATABASE }]);
+    const counts = async (db: number): Promise<unknown> => {
+      const { events, holds } = await ask(url, OWN, { db });
+      return [events?.length, holds?.length];
+    };
+    assert.equal([await counts(0), await counts(1)].join(" "), "1,1 0,0");
+  },
+
+  async "a node runs 32 queries at a time, and four for one tenant"({ url }) {
+    const queries = queriesOf(url, OWN);
+    const rejected = async (askers: readonly string[]): Promise<number[]> => {
+      const results = await Promise.all(askers.map(async (askedBy) => run(queries, { askedBy })));
+      return results.flatMap((result, index) => (JSON.stringify(result).includes("busy") ? [index] : []));
+    };
+    const askers = [...Array<string>(5).fill("shop"), "bank", ...Array<string>(28).fill("")];
+    assert.equal(await rejected(askers), [4, 33]);
+    assert.equal(await rejected(["shop"]), []);
   },
 
   async "a certificate file that disappears fails queries, not the process"({ postgres, url }) {

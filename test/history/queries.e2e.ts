@@ -112,6 +112,28 @@ async function checkPermissions(node: Paxlock, admin: RespClient): Promise<void>
   }
 }
 
+/** Queries that depend on how a node writes its events. */
+async function checkRecordedLocks(client: RespClient): Promise<void> {
+  const [writer, waiter] = ["w".repeat(2_000), "q".repeat(600)];
+  await client.call("SET", "job:long", writer, "PX", 600_000);
+  await client.call("LOCK.ACQUIRE", "job:rw", "a", 600_000);
+  await client.call("LOCK.ACQUIRE", "job:rw", "a", 600_000, "SHARED");
+  await client.call("LOCK.ACQUIRE", "job:rw", "b", 600_000, "SHARED");
+  await client.call("LOCK.ACQUIRE", "job:rw", waiter, 600_000, "WAIT", 600_000, "ASYNC");
+  const now = Date.now() + 1;
+  const state = await eventually("the events are stored", async () => {
+    const { events } = await ask(client, "KEY", "job:long");
+    const answer = await ask(client, "KEY", "job:rw", "AT", now);
+    return events.length > 0 && answer.waiters.length > 0 ? answer : null;
+  });
+  const long = await ask(client, "KEY", "job:long", "OWNER", writer, "HOLDS");
+  const { waiters } = await ask(client, "KEY", "job:rw", "OWNER", waiter, "AT", now);
+  assert.equal(
+    [state.holds.map(({ mode }) => mode), long.events.length, long.holds.length, waiters.length],
+    [["shared", "shared"], 1, 1, 1],
+  );
+}
+
 async function checkCommandLine({ port }: Paxlock): Promise<void> {
   const run = async (...args: readonly string[]) =>
     runPaxlock(["history", "--port", String(port), ...args], { env: { TZ: "Asia/Kolkata" } });
@@ -198,6 +220,7 @@ suite(
             await admin.call("ACL", "DELUSER", "clerk");
             assert.is(await admin.call("TENANT", "DEL", "shop"), 1);
           }
+          await checkRecordedLocks(admin);
         });
       });
     });

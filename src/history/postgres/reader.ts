@@ -39,6 +39,7 @@ export interface EventQuery extends Period {
   readonly db?: number | undefined;
   readonly owner?: string | undefined;
   readonly kinds?: readonly HistoryKind[] | undefined;
+  readonly detail?: string | undefined;
   /** The last event of the previous page. */
   readonly before?: Pick<StoredEvent, "timeMs" | "stream" | "sequence"> | undefined;
   readonly limit: number;
@@ -47,7 +48,7 @@ export interface EventQuery extends Period {
 export interface Coverage {
   /** The history is complete from this time, apart from gaps. */
   readonly startMs: WallMillis;
-  /** The time of the newest event of any cluster. Null if there is none. */
+  /** The time of the newest event of the cluster, or of one that was split from it. Null if there is none. */
   readonly newestMs: WallMillis | null;
 }
 
@@ -121,9 +122,11 @@ const GAPS = `
     AND (from_time IS NULL OR least(from_time, to_time) <= ${TO})
   ORDER BY to_time DESC LIMIT 100`;
 
+/** The IDs of a cluster's streams start with the random part of its history ID. */
 const COVERAGE = `
   SELECT round(${toMs("greatest(first_seen, now() - keep)")}) AS "startMs",
-    (SELECT ${toMs("max(last_time)")} FROM paxlock.streams) AS "newestMs"
+    (SELECT ${toMs("max(last_time)")} FROM paxlock.streams
+      WHERE starts_with(streams.id, coalesce(substring(clusters.id FROM '@([^@]*)$'), ''))) AS "newestMs"
   FROM paxlock.clusters WHERE id = $1`;
 
 const SETTINGS = `
@@ -147,7 +150,7 @@ export class HistoryReader {
 
   /** Returns the newest matching events, newest first by wall time. */
   async events(query: EventQuery): Promise<StoredEvent[]> {
-    const { tenant, tenantId, key, db, owner, kinds, before, limit } = query;
+    const { tenant, tenantId, key, db, owner, kinds, detail, before, limit } = query;
     const values: unknown[] = [];
     const bind = (value: unknown): string => `$${3 + values.push(value)}`;
     const conditions = [`cluster = ${CLUSTER}`, `time BETWEEN ${FROM} AND ${TO}`];
@@ -156,6 +159,7 @@ export class HistoryReader {
       tenant_id: tenantId,
       resource: key,
       owner,
+      detail,
     })) {
       if (bytes !== undefined) conditions.push(`${column} = ${bind(storedText(bytes))}`);
     }

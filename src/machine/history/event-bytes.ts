@@ -102,7 +102,8 @@ export function writeEvent(
   if (actor !== "") writer.text(actor);
 }
 
-function shortened(text: string): string {
+/** Returns an owner or a detail as it is recorded. */
+export function shortened(text: string): string {
   if (text.length <= HISTORY_TEXT_BYTES_MAX) return text;
   return `${text.slice(0, HISTORY_TEXT_BYTES_MAX)}... (${text.length} bytes)`;
 }
