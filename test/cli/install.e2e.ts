@@ -49,9 +49,10 @@ async function installAndServe(folder: string, what: string): Promise<void> {
   run(installed, "npm", "install", "--prefer-offline", "--no-audit", "--no-fund", what);
 
   const port = await freePortRange(3, 10_000);
+  const httpPort = await freePortRange(3, 0);
   const paxlock = new ManagedProcess({
     command: join(installed, "node_modules/.bin/paxlock"),
-    args: ["local", "--port", String(port)],
+    args: ["local", "--port", String(port), "--http-port", String(httpPort)],
     ...{ cwd, env },
   });
   await paxlock.until(() => (/^ready; /m.test(paxlock.stdout) ? true : null), 60_000);
@@ -59,6 +60,10 @@ async function installAndServe(folder: string, what: string): Promise<void> {
   const other = await RespClient.connect({ port: port + 1 });
   assert.is(await one.call("SET", "my-lock", "me", "NX", "PX", "600000"), "OK");
   assert.is(await other.call("GET", "my-lock"), "me");
+  for (const path of ["", "dashboard.js", "dashboard.css"]) {
+    const response = await fetch(`http://127.0.0.1:${httpPort}/${path}`);
+    assert.ok(response.ok && (await response.text()) !== "", `/${path}`);
+  }
   one.close();
   other.close();
   assert.is((await paxlock.end("SIGTERM")).code, 0, paxlock.describe());

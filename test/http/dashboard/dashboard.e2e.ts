@@ -57,6 +57,10 @@ async function assertFits(page: Page, what: string): Promise<void> {
     await page.evaluate("document.documentElement.scrollWidth <= innerWidth"),
     `${what} is too wide`,
   );
+  const overflowing = await page.evaluate(
+    `[...document.querySelectorAll("td")].filter((cell) => cell.scrollWidth > cell.clientWidth + 1).map((cell) => cell.dataset.label)`,
+  );
+  assert.equal(overflowing, [], `cells overflow in ${what}`);
 }
 
 suite(

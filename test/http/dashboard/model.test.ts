@@ -12,6 +12,7 @@ import {
   tenantProblems,
 } from "../../../src/http/dashboard/model/problems.ts";
 import { ticksOf, timelineOf } from "../../../src/http/dashboard/model/timeline.ts";
+import { mayHaveTakenEffect } from "../../../src/http/dashboard/model/outcome.ts";
 import { suite } from "../../support/suite.ts";
 
 const PERIOD = { fromMs: 100, toMs: 200 };
@@ -66,6 +67,42 @@ suite("http/dashboard model", (test) => {
       "uncertain 110-160 null",
       "hold 160-200 null",
     ]);
+  });
+
+  test("a hold ends with the first later hold that excludes it, in its own database", () => {
+    assert.equal(drawn({ holds: [hold({}), hold({ db: 234, owner: "b", acquiredMs: 160 })] }), [
+      "hold 110-200 null",
+      "hold 160-200 null",
+    ]);
+    const holds = [
+      hold({ mode: "shared", status: "unknown" }),
+      hold({ mode: "shared", owner: "b", acquiredMs: 120, endedMs: 130, status: "released" }),
+      hold({ owner: "c", acquiredMs: 160 }),
+    ];
+    assert.is(drawn({ holds })[0], "uncertain 110-160 null");
+  });
+
+  test("a wait whose outcome may have been lost is drawn only up to the gap", () => {
+    const events = [
+      event({ kind: "queued", request: "before", timeMs: 110 }),
+      event({ kind: "queued", request: "after", timeMs: 140 }),
+    ];
+    assert.equal(drawn({ events, warnings: [GAP] }), ["wait 110-120 null", "wait 140-200 null"]);
+  });
+
+  test("a break may have taken effect unless the node has rejected it", () => {
+    const failures = [
+      [0, ""],
+      [502, ""],
+      [503, "CLOSED"],
+      [504, "UNKNOWN"],
+      [503, "TRYAGAIN"],
+      [403, "NOPERM"],
+    ] as const;
+    assert.equal(
+      failures.map(([status, code]) => mayHaveTakenEffect({ status, code })),
+      [true, true, true, true, false, false],
+    );
   });
 
   test("an expiry after the period is not marked at its edge", () => {

@@ -1,9 +1,10 @@
 /** Turns the history of one lock into the lanes, bars and marks of its timeline. */
-import type {
-  HistoryAnswer,
-  StoredEvent,
-  StoredHold,
-  StoredLock,
+import {
+  excludes,
+  type HistoryAnswer,
+  type StoredEvent,
+  type StoredHold,
+  type StoredLock,
 } from "../../../base/history-query.ts";
 import { brief, clock, day, duration, instant, pastClientText } from "./format.ts";
 
@@ -69,16 +70,16 @@ export function timelineOf(
   period: Period,
 ): Timeline {
   const { holds, events } = answer;
-  const items = [
-    ...holds.map((hold, index) => holdItem(hold, holds[index + 1], events, period)),
-    ...requestItems(events, waiters, period),
-  ].sort((one, other) => one.fromMs - other.fromMs);
   const blanks = answer.warnings.flatMap(({ code, fromMs, toMs }): Blank[] => {
     const label = BLANKS[code];
     return label === undefined
       ? []
       : [{ label, fromMs: fromMs ?? period.fromMs, toMs: toMs ?? period.toMs }];
   });
+  const items = [
+    ...holds.map((hold, index) => holdItem(hold, holds.slice(index + 1), events, period)),
+    ...requestItems(events, waiters, blanks, period),
+  ].sort((one, other) => one.fromMs - other.fromMs);
   if (answer.cursor !== null) {
     blanks.push({
       label: "Not fully loaded",
@@ -93,14 +94,14 @@ export function timelineOf(
 
 function holdItem(
   hold: StoredHold,
-  next: StoredHold | undefined,
+  later: readonly StoredHold[],
   events: readonly StoredEvent[],
   period: Period,
 ): Item {
   const { token, acquiredMs, endedMs, status } = hold;
-  // Without a recorded end, an exclusive hold has ended by the next grant at the latest.
+  // Without a recorded end, a hold has ended by the next conflicting grant at the latest.
   const latestMs =
-    hold.mode === "exclusive" && next?.owner !== hold.owner ? (next?.acquiredMs ?? null) : null;
+    endedMs === null ? (later.find((one) => excludes(hold, one))?.acquiredMs ?? null) : null;
   const isOpen = endedMs === null && status !== "unknown" && latestMs === null;
   const isCertain = acquiredMs !== null && (endedMs !== null || isOpen);
   const end =
@@ -132,6 +133,7 @@ function holdItem(
 function requestItems(
   events: readonly StoredEvent[],
   waiters: readonly StoredEvent[],
+  blanks: readonly Blank[],
   period: Period,
 ): Item[] {
   const items: Item[] = [];
@@ -165,8 +167,16 @@ function requestItems(
     }
   }
   for (const [request, event] of queued) {
-    const text = `${subject(event)}: queued at ${instant(event.timeMs)}, and waiting at the end of this period`;
-    const span = { fromMs: event.timeMs, toMs: period.toMs };
+    const { timeMs } = event;
+    // The outcome may be among the missing events, unless those are from before the history.
+    const doubts = blanks.filter(({ label, fromMs, toMs }) => label !== BLANKS["before-start"] && toMs > timeMs && fromMs <= period.toMs);
+    const outcome =
+      doubts.length === 0
+        ? "and waiting at the end of this period"
+        : "but its outcome may not have been recorded";
+    const text = `${subject(event)}: queued at ${instant(timeMs)}, ${outcome}`;
+    const endMs = Math.min(period.toMs, ...doubts.map(({ fromMs }) => fromMs));
+    const span = { fromMs: timeMs, toMs: Math.max(timeMs, endMs) };
     items.push({
       ...span,
       id: `wait ${request}`,

@@ -3,6 +3,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { ApiError, getLock, intervene } from "../api.ts";
 import { brief, clientText, duration, plural, sentence } from "../model/format.ts";
+import { mayHaveTakenEffect } from "../model/outcome.ts";
 import type { LockDetails, LockName } from "../model/responses.ts";
 import { FAST_MS, usePoll } from "../poll.ts";
 import { Staleness } from "./card.tsx";
@@ -66,11 +67,10 @@ export function InterveneDialog({ intent: { verb, name }, onDone, onClose }: Pro
       await intervene(verb, name, reason);
       close();
     } catch (thrown) {
-      const { message, status } =
-        thrown instanceof ApiError ? thrown : { message: String(thrown), status: 0 };
-      const isUnknown = status === 0 || status === 504;
+      const error = thrown instanceof ApiError ? thrown : new ApiError(0, "", String(thrown));
+      const isUnknown = mayHaveTakenEffect(error);
       setFailure(
-        `${sentence(message)}.${isUnknown ? " The request may have taken effect: check the holder before you retry." : ""}`,
+        `${sentence(error.message)}.${isUnknown ? " The request may have taken effect: check the holder before you retry." : ""}`,
       );
       setSending(false);
     }

@@ -290,14 +290,16 @@ function Moves({ moves }: { readonly moves: readonly Move[] }): VNode {
           ),
         },
         {
-          title: "Slots moved",
-          cell: ({ arrived, slots }) => (
-            <Meter text={`${count(arrived)} of ${count(slots)}`} share={arrived / slots} />
-          ),
+          title: "Progress",
+          // The server counts a slot once for each tenant, so its numbers do not match the subject.
+          cell: ({ arrived, slots }) => {
+            const share = slots === 0 ? 1 : arrived / slots;
+            return <Meter text={`${Math.floor(100 * share)}%`} share={share} />;
+          },
         },
         { title: "Duration", kind: "number", cell: ({ elapsedMs }) => duration(elapsedMs) },
         {
-          title: "Longest pause",
+          title: "Max pause",
           kind: "number",
           cell: ({ longestPauseMs }) => duration(longestPauseMs),
         },

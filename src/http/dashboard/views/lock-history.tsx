@@ -29,6 +29,7 @@ const EVENTS_PER_STEP = 20;
 const EXPORT_DELAY_MS = 5_000;
 /** The server's clock decides what "now" is, because the browser's may be wrong. */
 const NOW = "now";
+const UNRECORDED = ["gap", "history-off", "keys-excluded"];
 const EXACT = /^\d{13}$/;
 
 interface History {
@@ -166,10 +167,12 @@ async function loadHistory(
     toMs: Math.min(answer.toMs ?? 0, Math.max(fromMs, storedMs, Date.now())),
   };
   const end = await get<HistoryAnswer>(historyPath(name), { at: iso(period.toMs) }, signal);
-  const warnings = [
-    ...answer.warnings,
-    ...end.warnings.filter(({ code }) => code === "waiters-truncated"),
-  ];
+  // The state at the end also depends on events from before the period.
+  const isEarlier = ({ code, toMs }: HistoryWarning): boolean =>
+    code === "waiters-truncated" ||
+    (end.waiters.length > 0 && UNRECORDED.includes(code) && toMs !== null && toMs < fromMs &&
+      !answer.warnings.some((one) => one.code === code && one.toMs === toMs));
+  const warnings = [...answer.warnings, ...end.warnings.filter(isEarlier)];
   return { answer: { ...answer, warnings }, timeline: timelineOf(answer, end.waiters, period) };
 }
 

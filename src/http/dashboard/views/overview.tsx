@@ -38,11 +38,11 @@ export function OverviewPage({ context }: Props): VNode {
         source={context.recent}
         aside={<span class="muted">Last 24 hours</span>}
       >
-        {({ events }) => (
+        {({ events, cursor }) => (
           <EventTable
             events={events}
             hasKeys
-            empty="No expiries, breaks or administrative actions."
+            empty={cursor === null ? "No expiries, breaks or administrative actions." : "This user may read none of the latest events. Older ones were not searched."}
           />
         )}
       </Card>
