@@ -6,7 +6,12 @@ import type {
   StoredEvent,
   StoredHold,
 } from "../base/history-query.ts";
-import { excludes, HISTORY_COUNT, HISTORY_TIME_MAX, HISTORY_WARNINGS } from "../base/history-query.ts";
+import {
+  excludes,
+  HISTORY_COUNT,
+  HISTORY_TIME_MAX,
+  HISTORY_WARNINGS,
+} from "../base/history-query.ts";
 import { HISTORY_END_KINDS } from "../base/history-sink.ts";
 import type { WallMillis } from "../base/ids.ts";
 import { matchesGlob } from "../machine/keyspace/glob.ts";
@@ -64,7 +69,11 @@ export async function answerQuestion(
   warnings.push(...(await unrecordedWarnings({ ...asked, period: relevant }, keys)));
   if (held?.holds.length === 0) {
     const lost = await lostGrantWarnings(asked);
-    warnings.push(...lost.filter(({ toMs }) => !warnings.some((one) => one.code === "gap" && one.toMs === toMs)));
+    warnings.push(
+      ...lost.filter(
+        ({ toMs }) => !warnings.some((one) => one.code === "gap" && one.toMs === toMs),
+      ),
+    );
   }
   const { startMs, newestMs } = coverage;
   if ((fromMs ?? period.toMs) < startMs) warnings.push(warning("before-start", null, startMs));
@@ -151,7 +160,8 @@ async function readEvents({ reader, period, question }: Asked): Promise<Part<"ev
     if (before === undefined || visible.length > count) break;
   }
   const page = visible.slice(0, count);
-  const last = before === undefined && visible.length <= count ? undefined : (page.at(-1) ?? before);
+  const last =
+    before === undefined && visible.length <= count ? undefined : (page.at(-1) ?? before);
   const cursor = last === undefined ? null : `${last.timeMs}-${last.stream}-${last.sequence}`;
   const events = inOrder(page);
   return { events, cursor, warnings: clockWarnings(events) };

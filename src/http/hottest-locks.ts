@@ -1,6 +1,6 @@
 /** Finds the most frequently acquired locks. Grants are counted only while a request for this list is running. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { isTenantDatabase, listingDatabase, shownDatabase } from "../machine/namespace.ts";
+import { listingDatabase, shownDatabase } from "../machine/namespace.ts";
 import type { Json } from "./json.ts";
 import type { MetricsSource } from "./metrics.ts";
 import type { Notation } from "./notation.ts";
@@ -8,16 +8,16 @@ import type { Notation } from "./notation.ts";
 const COUNTED_MS = 1_000;
 const SHOWN = 5;
 
-/** Counts the grants in a database for one second; null means all that no tenant owns. Every node sees the events of the whole cluster. */
+/** Counts the grants in some databases for one second. Every node sees the events of the whole cluster. */
 export async function hottestLocks(
   source: Pick<MetricsSource, "events">,
-  db: number | null,
+  databases: readonly number[],
   { text }: Notation,
 ): Promise<Json> {
   const counts = new Map<string, { db: number; key: string; grants: number }>();
   const stop = source.events.subscribe({ kinds: ["acquired"] }, (events) => {
     for (const event of events) {
-      if (db === null ? isTenantDatabase(event.db) : listingDatabase(event.db) !== db) continue;
+      if (!databases.includes(listingDatabase(event.db))) continue;
       const shown = shownDatabase(event.db);
       const name = `${shown} ${event.key}`;
       const count = counts.get(name) ?? { db: shown, key: event.key, grants: 0 };

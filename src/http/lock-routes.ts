@@ -9,6 +9,7 @@ import type { HttpConnections } from "./http-connections.ts";
 import { toJson, type Json } from "./json.ts";
 import { fieldOf, given, listOf } from "./lock-commands.ts";
 import { databasesInUse, LockListing } from "./lock-listing.ts";
+import { selectableDatabases } from "./login.ts";
 import { notationOf } from "./notation.ts";
 import type { Problem } from "./problem.ts";
 import * as schemas from "./schemas.ts";
@@ -98,7 +99,8 @@ export function lockRoutes(
         // Refused for a user who may not see every lock.
         await call("LOCK.LIST", "QUEUED", "COUNT", "1");
         const isOne = request.query.db !== undefined || isTenantDatabase(db);
-        return hottestLocks(node, isOne ? db : null, notationOf(request.query));
+        const databases = isOne ? [db] : selectableDatabases(request, node.server);
+        return hottestLocks(node, databases, notationOf(request.query));
       }),
   );
 

@@ -1,11 +1,14 @@
 /** Authenticates a request by its Authorization header, and records denials in ACL LOG. */
 import type { FastifyRequest } from "fastify";
 import { formatEndpoint } from "../base/address.ts";
+import { present } from "../base/assert.ts";
+import { DATABASES } from "../base/limits.ts";
 import type { User } from "../commands/acl-user.ts";
 import { DEFAULT_USER, defaultUser, findUser } from "../commands/acl-user.ts";
 import { notPermitted } from "../commands/error-replies.ts";
 import type { Refusal, ServerPort } from "../commands/server-port.ts";
 import type { CommandSpec } from "../commands/spec.ts";
+import { commandNamed } from "../commands/table.ts";
 import { problemOf, type Problem } from "./problem.ts";
 
 type Credentials = readonly [name: string, password: string];
@@ -55,6 +58,15 @@ export function permissionProblem(
   if (denial === null) return null;
   logDenial(request, { ...denial, user }, server);
   return problemOf(notPermitted(denial));
+}
+
+/** Returns database 0, and the others that the user may select. */
+export function selectableDatabases(request: FastifyRequest, server: ServerPort): number[] {
+  const { spec } = present(commandNamed("select"), "there is such a command");
+  const access = findUser(userOf(request), server)?.access;
+  return Array.from({ length: DATABASES }, (_, db) => db).filter(
+    (db) => db === 0 || access?.denial(spec, ["select", String(db)]) === null,
+  );
 }
 
 /** The request has no session yet, so this writes the CLIENT INFO fields that client libraries parse. */

@@ -37,7 +37,8 @@ type Settings = { readonly cluster: string; readonly keys: readonly string[] };
 
 const OWN: Settings = { cluster: "c1", keys: [] };
 
-const codesOf = ({ warnings }: Partial<HistoryAnswer>): unknown => warnings?.map(({ code }) => code);
+const codesOf = ({ warnings }: Partial<HistoryAnswer>): unknown =>
+  warnings?.map(({ code }) => code);
 
 /** Asks as a node whose cluster has the given settings. */
 async function ask(
@@ -356,7 +357,9 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
     const queries = queriesOf(url, OWN);
     const rejected = async (askers: readonly string[]): Promise<number[]> => {
       const results = await Promise.all(askers.map(async (askedBy) => run(queries, { askedBy })));
-      return results.flatMap((result, index) => (JSON.stringify(result).includes("busy") ? [index] : []));
+      return results.flatMap((result, index) =>
+        JSON.stringify(result).includes("busy") ? [index] : [],
+      );
     };
     const askers = [...Array<string>(5).fill("shop"), "bank", ...Array<string>(28).fill("")];
     assert.equal(await rejected(askers), [4, 33]);

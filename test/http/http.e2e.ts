@@ -167,6 +167,30 @@ suite(
       });
     });
 
+    test("the most acquired locks leave out the databases that a user may not select", async () => {
+      const port = await freePort();
+      await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
+        const client = await paxlock.client();
+        await client.call("ACL", "SETUSER", "ann", "on", ">x", "~*", "+lock.list");
+        const state = { isCounting: true };
+        const answers = Promise.all(
+          ["", "Bearer ann:x"].map(async (login) => get(port, "/v1/hottest", login)),
+        ).finally(() => (state.isCounting = false));
+        while (state.isCounting) {
+          for (const db of [0, 3]) {
+            await client.pipeline([
+              ["SELECT", db],
+              ["SET", `in-${db}`, "me"],
+              ["DEL", `in-${db}`],
+            ]);
+          }
+          await sleep(50);
+        }
+        const keys = (await answers).map(({ text }) => text.match(/in-\d/g)?.sort());
+        assert.equal(keys, [["in-0", "in-3"], ["in-0"]]);
+      });
+    });
+
     test("a request counts once against the rate of its tenant, however many commands it takes", async () => {
       const port = await freePort();
       await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {

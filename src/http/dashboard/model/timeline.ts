@@ -169,7 +169,10 @@ function requestItems(
   for (const [request, event] of queued) {
     const { timeMs } = event;
     // The outcome may be among the missing events, unless those are from before the history.
-    const doubts = blanks.filter(({ label, fromMs, toMs }) => label !== BLANKS["before-start"] && toMs > timeMs && fromMs <= period.toMs);
+    const doubts = blanks.filter(
+      ({ label, fromMs, toMs }) =>
+        label !== BLANKS["before-start"] && toMs > timeMs && fromMs <= period.toMs,
+    );
     const outcome =
       doubts.length === 0
         ? "and waiting at the end of this period"

@@ -170,7 +170,10 @@ async function loadHistory(
   // The state at the end also depends on events from before the period.
   const isEarlier = ({ code, toMs }: HistoryWarning): boolean =>
     code === "waiters-truncated" ||
-    (end.waiters.length > 0 && UNRECORDED.includes(code) && toMs !== null && toMs < fromMs &&
+    (end.waiters.length > 0 &&
+      UNRECORDED.includes(code) &&
+      toMs !== null &&
+      toMs < fromMs &&
       !answer.warnings.some((one) => one.code === code && one.toMs === toMs));
   const warnings = [...answer.warnings, ...end.warnings.filter(isEarlier)];
   return { answer: { ...answer, warnings }, timeline: timelineOf(answer, end.waiters, period) };

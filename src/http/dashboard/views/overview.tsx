@@ -42,7 +42,11 @@ export function OverviewPage({ context }: Props): VNode {
           <EventTable
             events={events}
             hasKeys
-            empty={cursor === null ? "No expiries, breaks or administrative actions." : "This user may read none of the latest events. Older ones were not searched."}
+            empty={
+              cursor === null
+                ? "No expiries, breaks or administrative actions."
+                : "This user may read none of the latest events. Older ones were not searched."
+            }
           />
         )}
       </Card>
