@@ -49,7 +49,7 @@ async function installAndServe(folder: string, what: string): Promise<void> {
   run(installed, "npm", "install", "--prefer-offline", "--no-audit", "--no-fund", what);
 
   const port = await freePortRange(3, 10_000);
-  const httpPort = await freePortRange(3, 0);
+  const httpPort = await freePortRange(3, 3);
   const paxlock = new ManagedProcess({
     command: join(installed, "node_modules/.bin/paxlock"),
     args: ["local", "--port", String(port), "--http-port", String(httpPort)],
