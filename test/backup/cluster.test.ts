@@ -307,6 +307,11 @@ suite(
       for (const node of world.up) restart(node);
       world.pass(3_000);
       assert.equal(states(), ["awaiting", "awaiting", "awaiting"]);
+      // A node that has not caught up with group 0 forwards requests.
+      for (const key of ["a", "b", "c"]) {
+        const answer = world.node(1).write(groupOfHashSlot(hashSlot(key), 3), setNx(key, "owner"));
+        assert.match(textOf(world.answered(answer)), /^TRYAGAIN /);
+      }
 
       const floor = { tokenCounter: 0, nextRow: 0, lockVersion: 0 };
       const steps = [

@@ -399,6 +399,21 @@ suite("backup/restore", (test) => {
     assert.ok(leaseOf(delayed.after(11)) > 8_000);
   });
 
+  test("[R1] a group that awaits a restore grants nothing and keeps its slots until the hold has ended", () => {
+    const fresh = single();
+    const awaiting: Operation = { kind: "recovery-step", id: "", step: { name: "await" } };
+    fresh.apply(awaiting);
+    const disk = new Disk();
+    disk.write(fresh.machine);
+
+    assert.match(textOf(disk.restore(fresh.options).read(get("k"), fresh)), /^TRYAGAIN /);
+    assert.is(fresh.leave(new Group(1)), null);
+    assert.is(restore(copyOf(single()), [fresh]).kind, "restored");
+    fresh.after(HOLD_MS + 1).apply(awaiting);
+    assert.equal(fresh.apply(lock("k", "x", 100)), OK);
+    assert.is(fresh.machine.inspect.recovery.isActive, false);
+  });
+
   test("the data of a cluster whose restore has not completed is not a copy", () => {
     const [awaiting, loading] = [single(), single()];
     awaiting.apply({ kind: "recovery-step", id: "", step: { name: "await" } });

@@ -152,8 +152,7 @@ function leave(keyspace: Keyspace, step: Leave): Reply {
   const { version, sent, outgoing, pausedUntilMs } = ownership.facts;
   if (outgoing !== null || nowMs < pausedUntilMs || to === ownership.group) return null;
   if (isStale(ownership, step.view)) return null;
-  // The keys of loading slots are incomplete, and the rest will be sent to this group.
-  if (keyspace.recovery.loading !== null) return null;
+  if (keyspace.recovery.isIncomplete) return null;
   // [X2]
   if (ownership.facts.seal?.closed.includes(to) === true) return null;
   if (isAbandoned(ownership, to)) return null;

@@ -50,7 +50,7 @@ export function decodeRecovery(text: string): StoredRecovery {
 type RestoreStage = "none" | "awaiting" | "loading" | "finished";
 
 export class RecoveryState {
-  /** False unless some slots are loading or held. Check it first, because it is the cheapest test. */
+  /** False unless some slots are closed. Check it first, because it is the cheapest test. */
   isActive = false;
   readonly #host: { readonly nowMs: Millis; readonly documents: Documents };
   #isAwaited = false;
@@ -78,6 +78,11 @@ export class RecoveryState {
     return this.#isAwaited ? "awaiting" : "none";
   }
 
+  /** True while the group waits for keys. It must not send slots away, because their keys will be sent here. */
+  get isIncomplete(): boolean {
+    return this.#loading !== null || this.restoreStage === "awaiting";
+  }
+
   /** The earliest group time at which a hold ends, or Infinity. */
   get nextDeadlineMs(): Millis {
     return this.isActive ? Math.min(...this.#holds.map(({ untilMs }) => untilMs)) : Infinity;
@@ -98,6 +103,7 @@ export class RecoveryState {
     return this.#error((closed) => closed.sizeIn(namespaceOf(db)) > 0);
   }
 
+  /** Closes all slots until a restore has finished. */
   awaitRestore(): void {
     this.#isAwaited = true;
     this.#store();
@@ -157,11 +163,11 @@ export class RecoveryState {
     this.#loading = loading && { id: loading.id, slots: new KeySlots(loading.slots) };
     this.#finished = finished;
     this.#holds = holds.map(({ slots, untilMs }) => ({ slots: new KeySlots(slots), untilMs }));
-    this.isActive = loading !== null || holds.length > 0;
+    this.#updateActive();
   }
 
   #error(isAffected: (closed: KeySlots) => boolean): ErrorReply | null {
-    if (this.#loading !== null && isAffected(this.#loading.slots)) return SLOTS_LOADING;
+    if (this.isIncomplete && isAffected(this.#loading?.slots ?? KeySlots.ALL)) return SLOTS_LOADING;
     let remainingMs = 0;
     for (const { slots, untilMs } of this.#holds) {
       if (isAffected(slots)) remainingMs = Math.max(remainingMs, untilMs + 1 - this.#host.nowMs);
@@ -177,7 +183,11 @@ export class RecoveryState {
       finished: this.#finished,
       holds: this.#holds.map(({ slots, untilMs }) => ({ slots: slots.text, untilMs })),
     };
-    this.isActive = loading !== null || this.#holds.length > 0;
+    this.#updateActive();
     this.#host.documents.set("recovery", JSON.stringify(stored));
+  }
+
+  #updateActive(): void {
+    this.isActive = this.isIncomplete || this.#holds.length > 0;
   }
 }

@@ -4,7 +4,7 @@
  *     await ──▶ begin ──▶ load … load ──▶ finish ──▶ (the hold ends)
  *               └─────── loading ────────┘└── held ──┘
  *
- * `await` is optional. It records `--bootstrap restore` in group 0.
+ * `await` is optional. It records `--bootstrap restore`, and closes the slots too.
  */
 import type { GroupId, Millis } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
