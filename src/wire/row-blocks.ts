@@ -128,9 +128,9 @@ export function* rowsOfBlocks(
   }
 }
 
-/** Encodes rows, which must ascend by id, as one block whose first id counts from 0. */
-export function encodeBlock(rows: readonly StoredRow[]): Uint8Array {
-  const writer = new ByteWriter();
+/** Encodes rows, which must ascend by id, as one block whose first id counts from 0. The result is a view of `writer`. */
+export function encodeBlock(rows: Iterable<StoredRow>, writer = new ByteWriter()): Uint8Array {
+  writer.reset();
   let last = 0;
   for (const { row, bytes } of rows) {
     writer.varint(row - last);

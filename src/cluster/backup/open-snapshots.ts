@@ -2,9 +2,10 @@
  * The snapshots that backups are reading from this node. Each is a view of a checkpoint on disk, so a backup holds no
  * copy of the state in memory, and client requests run between two blocks.
  */
+import { ByteWriter } from "../../base/bytes.ts";
 import type { GroupId, Millis, Slot, WallMillis } from "../../base/ids.ts";
 import { BACKUP_IDLE_MS, BACKUPS_OPEN_MAX, SNAPSHOT_CHUNK_BYTES } from "../../base/limits.ts";
-import { ReadFailure, type SnapshotView } from "../../base/ports.ts";
+import { ReadFailure, type SnapshotView, type StoredRow } from "../../base/ports.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { SnapshotReply } from "../../commands/paxos-backup.ts";
 import * as errors from "../../group/error-replies.ts";
@@ -23,6 +24,9 @@ export type OpenResult = OpenReply | null | string;
 /** How often a request checks whether its checkpoint is on disk. Slot moves may be paused meanwhile. */
 const POLL_MS: Millis = 5;
 
+/** Rows are read in small pages, so that few of them are alive during a garbage collection. */
+const PAGE_BYTES = 4 * 1024;
+
 /** The state of a leader at a moment when it had a lease, and so had applied every acknowledged write. */
 interface Barrier {
   readonly slot: Slot;
@@ -40,6 +44,8 @@ interface Request {
 interface OpenSnapshot {
   readonly group: GroupId;
   readonly view: SnapshotView;
+  /** Reused for all blocks, because 64 MB of discarded buffers start a full garbage collection. */
+  readonly scratch: ByteWriter;
   nextBlock: number;
   usedMs: Millis;
 }
@@ -69,10 +75,7 @@ export class OpenSnapshots {
     if (snapshot?.nextBlock !== block) return errors.BACKUP_SNAPSHOT_CLOSED;
     snapshot.nextBlock += 1;
     snapshot.usedMs = this.#context.clock.monotonicMs();
-    const reply = this.#reading(() => {
-      const rows = snapshot.view.next(SNAPSHOT_CHUNK_BYTES);
-      return rows.length === 0 ? null : [rows.length, byteString(encodeBlock(rows))];
-    });
+    const reply = this.#reading(() => nextBlock(snapshot));
     if (!Array.isArray(reply)) this.close(id);
     return typeof reply === "string" ? errors.cannotBackUp(snapshot.group, reply) : reply;
   }
@@ -152,7 +155,8 @@ export class OpenSnapshots {
     if (oldest !== undefined && others.length >= BACKUPS_OPEN_MAX) this.close(oldest[0]);
     this.#lastNumber += 1;
     const id = `${self}.${boot}.${this.#lastNumber}`;
-    this.#open.set(id, { group, view, nextBlock: 0, usedMs: clock.monotonicMs() });
+    const scratch = new ByteWriter();
+    this.#open.set(id, { group, view, scratch, nextBlock: 0, usedMs: clock.monotonicMs() });
     return id;
   }
 
@@ -166,6 +170,21 @@ export class OpenSnapshots {
       return `node ${self} cannot read its checkpoint: ${thrown.message}`;
     }
   }
+}
+
+/** Returns the number of rows and their encoding, or null at the end. */
+function nextBlock({ view, scratch }: OpenSnapshot): [rows: number, block: string] | null {
+  let count = 0;
+  function* rows(): Generator<StoredRow> {
+    while (scratch.length < SNAPSHOT_CHUNK_BYTES) {
+      const page = view.next(PAGE_BYTES);
+      if (page.length === 0) return;
+      count += page.length;
+      yield* page;
+    }
+  }
+  const bytes = encodeBlock(rows(), scratch);
+  return count === 0 ? null : [count, byteString(bytes)];
 }
 
 function byteString(bytes: Uint8Array): string {
