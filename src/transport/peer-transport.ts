@@ -28,39 +28,32 @@ import type {
   Transport,
   TransportHandler,
 } from "../base/ports.ts";
+import type { Acquaintances } from "./admission.ts";
+import { Admission } from "./admission.ts";
 import type { AnswerOutcome } from "./answering.ts";
 import { Answer, TlsGate } from "./answering.ts";
 import type { PeerVerdict } from "./bootstrap-check.ts";
 import type { Probed } from "./copy-check.ts";
-import { findOriginal, Rivals } from "./copy-check.ts";
+import { findOriginal } from "./copy-check.ts";
 import type { Check, DialOptions, DialOutcome } from "./dialing.ts";
 import { Dial } from "./dialing.ts";
-import type { Acquaintance, Identity, Refusal } from "./handshake.ts";
-import { refusalOf, splitRoleOf } from "./handshake.ts";
+import type { Identity, Refusal } from "./handshake.ts";
+import { logAnswer, logDial } from "./handshake-log.ts";
 import { Link } from "./link.ts";
 import type { PeerListener } from "./listener.ts";
 import { sharedLookup } from "./lookup.ts";
-import { probeResult, refuseNewcomer } from "./probe.ts";
+import type { PeerHost } from "./peer.ts";
+import { Peer } from "./peer.ts";
+import { probeResult } from "./probe.ts";
 import type { TransportLog } from "./problem-log.ts";
 import { ProblemLog } from "./problem-log.ts";
 import type { Rejection } from "./rejections.ts";
 import { isFromStranger, rejectionOf, Rejections } from "./rejections.ts";
-import type { RouteHost, RouteSource } from "./route.ts";
-import { isDialable, Route } from "./route.ts";
+import type { Route, RouteHost } from "./route.ts";
+import { isDialable } from "./route.ts";
 import type { TransportTiming } from "./timing.ts";
 import { DEFAULT_TIMING } from "./timing.ts";
 import type { TlsIdentity } from "./tls.ts";
-
-/** A start of a data folder. */
-export type FolderStart = Pick<Identity, "incarnation" | "boot" | "session">;
-
-/** With which start of which data folder each other node was last met. Durable. */
-export interface Acquaintances {
-  /** The start remembered for a node, perhaps not yet durably, or undefined. */
-  get(node: NodeId): FolderStart | undefined;
-  /** Remembers a start in place of the one before; the node is let in when `done` gets null. */
-  remember(node: NodeId, start: FolderStart, done: (failure: Error | null) => void): void;
-}
 
 export interface PeerTransportOptions {
   readonly listener: PeerListener;
@@ -95,31 +88,6 @@ export interface LinkStatus {
   readonly dropped: number;
 }
 
-/** One other node. */
-interface Peer {
-  readonly id: NodeId;
-  /** Null for a node that is not among the peers yet. It is dialled only in reply to its knock. */
-  address: string | null;
-  link: Link | null;
-  /** The address that the peer listed for itself in its last accepted handshake. */
-  announced: string | undefined;
-  /** The route to `address` comes first. All routes are idle while there is a link. */
-  routes: Route[];
-  /** Since when there is no link. */
-  downSinceMs: number;
-  /** Why there is no link, until a route has a problem of its own. */
-  problem: string;
-  dropped: number;
-  /** A line has said that the queue is full. */
-  full: boolean;
-}
-
-/** A start on its way to the disk, and who waits for it. */
-interface Remembering {
-  readonly start: FolderStart;
-  readonly waiters: ((failure: string | null) => void)[];
-}
-
 export class PeerTransport implements Transport {
   #self: Identity;
   readonly #options: PeerTransportOptions;
@@ -134,20 +102,14 @@ export class PeerTransport implements Transport {
   #lineage: Lineage | null = null;
   /** Feature levels that nodes named when they were linked last. */
   readonly #featureLevels = new Map<NodeId, Pick<Identity, "featureLevel" | "heldLevel">>();
-  /** Nodes whose start is being made durable. */
-  readonly #remembering = new Map<NodeId, Remembering>();
-  /** Nodes for which that has failed: what {@link Acquaintances.get} says may not be durable. */
-  readonly #unwritten = new Set<NodeId>();
   /** Calls in the handshake, and refused ones until their connection is gone. */
   readonly #answers = new Set<Answer>();
   readonly #probes = new Set<Dial>();
   readonly #rejections: Rejections;
-  readonly #rivals: Rivals;
+  readonly #admission: Admission;
   readonly #lookup = sharedLookup();
   /** This node's own address in the member list. */
   #recordedAddress = "";
-  /** The handshakes that wait until this node has checked that it is not a copy. Null at any other time. */
-  #held: (() => void)[] | null = null;
   #handler: TransportHandler | null = null;
   #ticker: NodeJS.Timeout | null = null;
   #closing: Promise<void> | null = null;
@@ -159,7 +121,17 @@ export class PeerTransport implements Transport {
     this.#problems = new ProblemLog(options.log, this.#timing.repeatLogMs, () => performance.now());
     const { retryMsMax, handshakeMs } = this.#timing;
     this.#rejections = new Rejections(retryMsMax + handshakeMs, () => performance.now());
-    this.#rivals = new Rivals(this.#timing);
+    this.#admission = new Admission(
+      {
+        acquaintances: options.acquaintances,
+        peers: this.#peers,
+        removed: this.#removed,
+        self: () => this.#self,
+        lineage: () => this.#lineage,
+        levelInUse: () => options.levelInUse(),
+      },
+      this.#timing,
+    );
     const { tls } = options;
     this.#gate =
       tls === null
@@ -196,7 +168,7 @@ export class PeerTransport implements Transport {
     if (this.#self.isEmpty !== true || this.#closing !== null) return;
     this.#self = { ...this.#self, isEmpty: false };
     for (const peer of this.#peers.values()) {
-      this.#rest(peer);
+      peer.stopDialing();
       this.#dialNow(peer);
     }
   }
@@ -227,12 +199,12 @@ export class PeerTransport implements Transport {
     if (peer?.link !== null) return null;
     const rejection = this.#rejections.of(node);
     if (rejection !== null) return { rejected: true, ...rejection };
-    return { rejected: false, code: "", reason: problemText(peer) };
+    return { rejected: false, code: "", reason: peer.problemText() };
   }
 
   announcedAddressOf(node: NodeId): string | null {
     const peer = this.#peers.get(node);
-    return peer === undefined || peer.link === null ? null : this.#announcedAddress(peer);
+    return peer === undefined || peer.link === null ? null : peer.announcedAddress();
   }
 
   probe(node: NodeId, address: string, done: (result: ProbeResult) => void): void {
@@ -290,7 +262,7 @@ export class PeerTransport implements Transport {
         id: peer.id,
         address: peer.address ?? "",
         connected: peer.link !== null,
-        problem: peer.link === null ? problemText(peer) : "",
+        problem: peer.link === null ? peer.problemText() : "",
         queuedBytes: peer.link?.queuedBytes ?? 0,
         dropped: peer.dropped,
       }));
@@ -313,7 +285,7 @@ export class PeerTransport implements Transport {
     for (const probe of this.#probes) probe.abort();
     const links: Link[] = [];
     for (const peer of this.#peers.values()) {
-      this.#rest(peer);
+      peer.stopDialing();
       if (peer.link === null) continue;
       links.push(peer.link);
       peer.link.end(this.#timing.closeMs);
@@ -331,18 +303,18 @@ export class PeerTransport implements Transport {
 
   // --- peers --------------------------------------------------------------------------------------
 
+  readonly #peerHost: PeerHost = {
+    ownAddress: () => this.#recordedAddress,
+    configuredAddress: (node) => {
+      const address = this.#options.configured?.find(({ id }) => id === node)?.address;
+      // Without a stored directory id, a node of another cluster at an outdated address could pass as this peer.
+      return address !== undefined && this.#admission.hasMet(node) ? address : undefined;
+    },
+    routeHost: (peer) => this.#routeHost(peer),
+  };
+
   #add(id: NodeId, address: string | null): Peer {
-    const peer: Peer = {
-      id,
-      address,
-      link: null,
-      announced: undefined,
-      routes: [],
-      downSinceMs: performance.now(),
-      problem: "not connected yet",
-      dropped: 0,
-      full: false,
-    };
+    const peer = new Peer(id, address, this.#peerHost);
     this.#peers.set(id, peer);
     this.#dialSoon(peer);
     return peer;
@@ -350,7 +322,7 @@ export class PeerTransport implements Transport {
 
   #remove(peer: Peer): void {
     this.#removed.add(peer.id);
-    this.#rest(peer);
+    peer.stopDialing();
     this.#peers.delete(peer.id);
     const { link } = peer;
     if (link === null) return;
@@ -363,11 +335,11 @@ export class PeerTransport implements Transport {
   #readdress(peer: Peer, address: string): void {
     const joined = peer.address === null;
     peer.address = address;
-    this.#rest(peer);
-    this.#updateRoutes(peer);
+    peer.stopDialing();
+    peer.updateRoutes();
     const { link } = peer;
     // It has become a member: its data folder is now one to be kept in mind.
-    if (joined && link !== null) this.#remember(link.other, () => undefined);
+    if (joined && link !== null) this.#admission.remember(link.other, () => undefined);
     const dialled = link?.dialled ?? null;
     if (link !== null && dialled !== null && !peer.routes.some((to) => to.address === dialled)) {
       peer.link = null;
@@ -402,7 +374,7 @@ export class PeerTransport implements Transport {
     { socket, other, rest }: { socket: Socket; other: Identity; rest: Uint8Array },
     dialled: string | null,
   ): void {
-    this.#rest(peer);
+    peer.stopDialing();
     if (peer.link !== null) {
       peer.link.end(0);
       peer.link = null;
@@ -475,32 +447,10 @@ export class PeerTransport implements Transport {
   }
 
   #routesToDial(peer: Peer): readonly Route[] {
-    this.#updateRoutes(peer);
-    return this.#handler === null || this.#held !== null || peer.link !== null ? [] : peer.routes;
-  }
-
-  #updateRoutes(peer: Peer): void {
-    const sources = new Map<string, RouteSource>();
-    if (peer.address !== null) sources.set(peer.address, "recorded");
-    const announced = this.#announcedAddress(peer);
-    if (announced !== null && !sources.has(announced)) sources.set(announced, "announced");
-    // Without a stored directory id, a node of another cluster at an outdated address could pass as this peer.
-    const configured = this.#options.configured?.find(({ id }) => id === peer.id)?.address;
-    if (configured !== undefined && !sources.has(configured) && this.#hasMet(peer.id))
-      sources.set(configured, "configured");
-    for (const route of peer.routes) if (!sources.has(route.address)) route.stop();
-    peer.routes = [...sources].map(([address, source]) => {
-      const route =
-        peer.routes.find((each) => each.address === address) ??
-        new Route(address, source, this.#routeHost(peer));
-      route.source = source;
-      return route;
-    });
-  }
-
-  #announcedAddress({ announced, address }: Peer): string | null {
-    const known = address ?? this.#recordedAddress;
-    return announced !== undefined && isDialable(announced, known) ? announced : null;
+    peer.updateRoutes();
+    return this.#handler === null || this.#admission.isPaused || peer.link !== null
+      ? []
+      : peer.routes;
   }
 
   #routeHost(peer: Peer): RouteHost {
@@ -509,7 +459,7 @@ export class PeerTransport implements Transport {
       timing: this.#timing,
       dial: (address, done) => {
         const check: Check = (other, call, checked) =>
-          this.#check(other, call, (refusal) => {
+          this.#admission.check(other, call, (refusal) => {
             checked(address === peer.address ? refusal : harmless(refusal, this.#self.node));
           });
         const self = this.#identity();
@@ -529,17 +479,17 @@ export class PeerTransport implements Transport {
       this.#linked(peer, outcome, route.address);
       return;
     }
-    this.#logDial(peer, route, outcome);
+    logDial(this.#problems, { peer, route, outcome }, this.#timing.quietMs);
     if (peer.address === null) {
       // A node outside the member list is dialled only once per knock.
-      this.#rest(peer);
+      peer.stopDialing();
       if (peer.link === null) this.#peers.delete(peer.id);
       return;
     }
     const rejection = rejectionOf(outcome);
     if (rejection !== null && route.source !== "configured") {
       // If something else has taken the address of a known node, that node is down or has moved.
-      const isKnown = this.#hasMet(peer.id) || route.address === this.#recordedAddress;
+      const isKnown = this.#admission.hasMet(peer.id) || route.address === this.#recordedAddress;
       if (!isFromStranger(rejection) || !isKnown) this.#rejected(peer.id, rejection);
     }
     const code = outcome.kind === "refused-there" ? outcome.code : "";
@@ -552,49 +502,13 @@ export class PeerTransport implements Transport {
     if (isTrusted) this.#options.onVerdict?.(peer.id, verdictOf(outcome));
   }
 
-  #logDial(peer: Peer, route: Route, outcome: Exclude<DialOutcome, { kind: "linked" }>): void {
-    const subject = `node ${peer.id}`;
-    const source = peer.routes.length === 1 ? "" : ` (${SOURCE_TEXTS[route.source]})`;
-    const node = `${subject} at ${route.address}${source}`;
-    switch (outcome.kind) {
-      case "knocked":
-        route.problem = "waiting for it to connect";
-        return;
-      case "refused-there":
-        route.problem = `refused: ${outcome.reason}`;
-        this.#problems.warn(subject, `${node} refuses this node: ${outcome.reason}`);
-        return;
-      case "refused-here":
-        route.problem = `refused: ${outcome.refusal.reason}`;
-        this.#problems.warn(subject, `rejected ${node}: ${outcome.refusal.reason}`);
-        return;
-      case "strange":
-        route.problem = outcome.problem;
-        this.#problems.warn(subject, `${node} ${outcome.problem}`);
-        return;
-      case "unreachable":
-        route.problem = outcome.problem;
-        if (performance.now() - peer.downSinceMs >= this.#timing.quietMs)
-          this.#problems.warn(subject, `cannot reach ${node}: ${outcome.problem}`);
-    }
-  }
-
-  /** Neither dials nor waits to dial any more. */
-  #rest(peer: Peer): void {
-    for (const route of peer.routes) route.stop();
-  }
-
   // --- probing ------------------------------------------------------------------------------------
 
   /** `done` is not called once the transport is closed. */
   #probe(node: NodeId, address: string, done: (outcome: DialOutcome) => void): void {
     if (this.#closing !== null) return;
     const self = { ...this.#identity(), isEmpty: true };
-    const check: Check = (other, call, checked) => {
-      const known = { ...this.#acquaintance(other.node), member: true, removed: false };
-      const isNew = node !== self.node && !this.#hasMet(node) && !this.isConnected(node);
-      checked(this.#refusalOf(other, call, known) ?? (isNew ? refuseNewcomer(self, other) : null));
-    };
+    const check = this.#admission.probeCheck(self, node);
     const handshakeMs = this.#timing.probeMs;
     const options = { self, expected: node, address, handshakeMs, check, nudges: true };
     const probe = this.#dial(options, (outcome) => {
@@ -606,8 +520,7 @@ export class PeerTransport implements Transport {
 
   /** Makes no links until this node is known not to be a copy, see `copy-check.ts`. A copy never makes any. */
   async #holdUnlessCopy(): Promise<void> {
-    const held: (() => void)[] = [];
-    this.#held = held;
+    this.#admission.pause();
     const self = this.#self.node;
     const probe = (node: NodeId, address: string): Promise<Probed> =>
       new Promise((resolve) => {
@@ -626,8 +539,7 @@ export class PeerTransport implements Transport {
       this.#options.onVerdict?.(proof.node, verdictOf(proof.outcome));
       return;
     }
-    this.#held = null;
-    for (const resume of held) resume();
+    this.#admission.resume();
     for (const peer of this.#peers.values()) this.#dialNow(peer);
   }
 
@@ -649,7 +561,7 @@ export class PeerTransport implements Transport {
       {
         self: this.#identity(),
         handshakeMs: this.#timing.handshakeMs,
-        check: this.#check,
+        check: this.#admission.check,
         tls: this.#gate,
       },
       (outcome) => {
@@ -664,8 +576,9 @@ export class PeerTransport implements Transport {
   }
 
   #answered(place: string, outcome: AnswerOutcome): void {
-    // The port is another one at each try, and is not what tells callers apart.
-    const host = place.slice(0, place.lastIndexOf(":"));
+    if (outcome.kind === "refused-there" && outcome.code === "removed")
+      this.#removedBy.add(outcome.other.node);
+    logAnswer(this.#problems, place, outcome);
     switch (outcome.kind) {
       case "linked":
         this.#linked(this.#peer(outcome.other.node), outcome, null);
@@ -675,31 +588,18 @@ export class PeerTransport implements Transport {
         this.#options.onVerdict?.(outcome.other.node, { kind: "accepted" });
         return;
       case "refused-here": {
-        const who = outcome.node === 0 ? "a connection" : `node ${outcome.node}`;
-        const subject = outcome.node === 0 ? `caller ${host}` : `caller ${outcome.node}`;
-        this.#problems.warn(subject, `rejected ${who} from ${host}: ${outcome.refusal.reason}`);
         // These two causes only show that the caller has dialled an outdated address.
         const { code } = outcome.refusal;
         if (code !== "node" && code !== "itself") this.#rejected(outcome.node, outcome.refusal);
         return;
       }
       case "refused-there": {
-        if (outcome.code === "removed") this.#removedBy.add(outcome.other.node);
         const { node, isEmpty = false } = outcome.other;
-        this.#problems.warn(
-          `caller ${node}`,
-          `node ${node} from ${host} refuses this node: ${outcome.reason}`,
-        );
         this.#rejected(node, outcome);
         if (!isEmpty) this.#options.onVerdict?.(node, verdictOf(outcome));
         return;
       }
       case "strange":
-        this.#problems.warn(
-          `caller ${host}`,
-          `closed a connection from ${host} to the peer port: it ${outcome.problem}`,
-        );
-        return;
       case "silent":
         return;
     }
@@ -712,7 +612,7 @@ export class PeerTransport implements Transport {
   /** A node that cannot make links itself is up and has none with us. */
   #knocked(other: Identity): void {
     // Calling back would produce another knock, for as long as either node is empty.
-    if (this.#eitherIsEmpty(other)) return;
+    if (this.#admission.eitherIsEmpty(other)) return;
     // A node that joins may not know the leader's address, and learns the member list only from the leader.
     const isWanted =
       this.#options.isServing?.() !== true &&
@@ -733,46 +633,6 @@ export class PeerTransport implements Transport {
     this.#dialNow(peer);
   }
 
-  // --- who is let in ------------------------------------------------------------------------------
-
-  readonly #check: Check = (other, { expected, called }, done) => {
-    const refusal = this.#refusalOf(other, { expected, called }, this.#acquaintance(other.node));
-    if (refusal !== null || this.#eitherIsEmpty(other)) {
-      done(refusal);
-      return;
-    }
-    if (this.#held !== null) {
-      this.#held.push(() => this.#check(other, { expected, called }, done));
-      return;
-    }
-    // A node that is not a member yet may still come back with another folder: this one is not recorded.
-    const address = this.#peers.get(other.node)?.address ?? null;
-    if (address === null && this.#options.acquaintances.get(other.node) === undefined) {
-      done(null);
-      return;
-    }
-    this.#remember(other, (failure) => {
-      if (failure === null) {
-        done(null);
-        return;
-      }
-      const reason =
-        `node ${this.#self.node} cannot record the data directory id of node ${other.node} ` +
-        `(${failure}); free space or repair the disk of node ${this.#self.node}`;
-      done({ code: "storage", reason });
-    });
-  };
-
-  #refusalOf(other: Identity, call: Parameters<Check>[1], known: Acquaintance): Refusal | null {
-    const self = this.#self;
-    // This node has probed an address of its own.
-    if (other.session === self.session && call.expected === call.called) return null;
-    return (
-      refusalOf(self, other, { ...call, known, levelInUse: this.#options.levelInUse() }) ??
-      this.#rivals.refusalOf(self.node, other, this.#peers.get(other.node)?.link ?? null)
-    );
-  }
-
   #rejected(node: NodeId, rejection: Rejection): void {
     if (node !== 0 && !this.isConnected(node)) this.#rejections.add(node, rejection);
   }
@@ -780,66 +640,7 @@ export class PeerTransport implements Transport {
   #identity(): Identity {
     return { ...this.#self, isServing: this.#options.isServing?.() ?? false };
   }
-
-  #hasMet(node: NodeId): boolean {
-    return this.#options.acquaintances.get(node) !== undefined;
-  }
-
-  #eitherIsEmpty(other: Identity): boolean {
-    return this.#self.isEmpty === true || other.isEmpty === true;
-  }
-
-  #acquaintance(id: NodeId): Acquaintance {
-    const start = this.#options.acquaintances.get(id);
-    return {
-      member: this.#peers.has(id),
-      removed: this.#removed.has(id),
-      split: splitRoleOf(this.#lineage, id),
-      incarnation: start?.incarnation ?? null,
-      boot: start?.boot ?? 0,
-      session: start?.session ?? "",
-    };
-  }
-
-  /** Calls back with null once the start of a member's folder is remembered, else with the reason. */
-  #remember(other: Identity, done: (failure: string | null) => void): void {
-    const { acquaintances } = this.#options;
-    const { node, incarnation, boot, session } = other;
-    const start = { incarnation, boot, session };
-    const before = this.#remembering.get(node);
-    if (before !== undefined) {
-      // Its own call and ours come at once as a rule. Of two nodes, only one may be the first.
-      if (isSame(before.start, start)) before.waiters.push(done);
-      else done("another boot of that node is being recorded");
-      return;
-    }
-    const known = acquaintances.get(node);
-    if (known !== undefined && isSame(known, start) && !this.#unwritten.has(node)) {
-      done(null);
-      return;
-    }
-    const waiters = [done];
-    this.#remembering.set(node, { start, waiters });
-    acquaintances.remember(node, start, (failure) => {
-      this.#remembering.delete(node);
-      if (failure === null) this.#unwritten.delete(node);
-      else this.#unwritten.add(node);
-      for (const waiter of waiters) waiter(failure?.message ?? null);
-    });
-  }
 }
-
-function problemText({ routes, problem }: Peer): string {
-  const failed = routes.filter((route) => route.problem !== "");
-  if (routes.length === 1 || failed.length === 0) return failed[0]?.problem ?? problem;
-  return failed.map((route) => `at ${route.address}: ${route.problem}`).join(" | ");
-}
-
-const SOURCE_TEXTS: Readonly<Record<RouteSource, string>> = {
-  recorded: "from the member list",
-  announced: "announced by that node",
-  configured: "from --peers",
-};
 
 /** For an unrecorded address. The ordinary refusal would stop a node of another cluster that now has the address. */
 function harmless(refusal: Refusal | null, self: NodeId): Refusal | null {
@@ -854,11 +655,6 @@ function verdictOf(outcome: DialOutcome | AnswerOutcome): PeerVerdict {
   if (outcome.kind === "knocked") return { kind: "accepted" };
   if (outcome.kind !== "refused-there") return { kind: "unknown" };
   return { kind: "refused", code: outcome.code, reason: outcome.reason };
-}
-
-function isSame(one: FolderStart, other: FolderStart): boolean {
-  const { incarnation, boot, session } = one;
-  return incarnation === other.incarnation && boot === other.boot && session === other.session;
 }
 
 function placeOf(socket: Socket): string {

@@ -1,7 +1,7 @@
 /** Nodes that change their address, copies of running nodes, probes, and the causes that the status reports. */
 import * as assert from "uvu/assert";
 import type { PeerAddress, ProbeResult } from "../../src/base/ports.ts";
-import type { FolderStart } from "../../src/transport/peer-transport.ts";
+import type { FolderStart } from "../../src/transport/admission.ts";
 import { isDialable } from "../../src/transport/route.ts";
 import { suite } from "../support/suite.ts";
 import type { NodeOptions } from "./support.ts";

@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import type { BootstrapCheckOptions, PeerVerdict } from "../../src/transport/bootstrap-check.ts";
 import { BootstrapCheck } from "../../src/transport/bootstrap-check.ts";
-import type { FolderStart } from "../../src/transport/peer-transport.ts";
+import type { FolderStart } from "../../src/transport/admission.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./support.ts";
 import { allLinked, eventually, withNodes } from "./support.ts";

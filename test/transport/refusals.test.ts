@@ -6,7 +6,7 @@ import { encodeHandshake, HandshakeReader } from "../../src/transport/handshake.
 import type { Identity } from "../../src/transport/handshake.ts";
 import { released } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
-import type { FolderStart } from "../../src/transport/peer-transport.ts";
+import type { FolderStart } from "../../src/transport/admission.ts";
 import type { NodeOptions } from "./support.ts";
 import { allLinked, eventually, linkAll, pause, TestNode, textOf, withNodes } from "./support.ts";
 

@@ -5,7 +5,7 @@ import { formatPeers } from "../../src/base/address.ts";
 import type { Identity } from "../../src/transport/handshake.ts";
 import type { PeerListener } from "../../src/transport/listener.ts";
 import { listenForPeers } from "../../src/transport/listener.ts";
-import type { FolderStart } from "../../src/transport/peer-transport.ts";
+import type { FolderStart } from "../../src/transport/admission.ts";
 import { PeerTransport } from "../../src/transport/peer-transport.ts";
 import type { TransportTiming } from "../../src/transport/timing.ts";
 import type { TlsIdentity } from "../../src/transport/tls.ts";

@@ -1,0 +1,76 @@
+/** What the transport knows about one other node: its link, and the addresses at which it may be found. */
+import { performance } from "node:perf_hooks";
+import type { NodeId } from "../base/ids.ts";
+import type { Link } from "./link.ts";
+import type { RouteHost, RouteSource } from "./route.ts";
+import { isDialable, Route } from "./route.ts";
+
+export interface PeerHost {
+  /** This node's own address in the member list. */
+  ownAddress(): string;
+  /** The address in `--peers`, if it may be dialled. */
+  configuredAddress(node: NodeId): string | undefined;
+  routeHost(peer: Peer): RouteHost;
+}
+
+export class Peer {
+  readonly id: NodeId;
+  /** Null for a node that is not among the peers yet. It is dialled only in reply to its knock. */
+  address: string | null;
+  link: Link | null = null;
+  /** The address that the peer listed for itself in its last accepted handshake. */
+  announced: string | undefined = undefined;
+  /** The route to `address` comes first. All routes are idle while there is a link. */
+  routes: Route[] = [];
+  /** The time since which there has been no link. */
+  downSinceMs = performance.now();
+  /** Why there is no link, until a route has a problem of its own. */
+  problem = "not connected yet";
+  dropped = 0;
+  /** True once the full queue has been logged. */
+  full = false;
+  readonly #host: PeerHost;
+
+  constructor(id: NodeId, address: string | null, host: PeerHost) {
+    this.id = id;
+    this.address = address;
+    this.#host = host;
+  }
+
+  /** Returns null unless the peer has announced an address that can be dialled. */
+  announcedAddress(): string | null {
+    const { announced, address } = this;
+    const known = address ?? this.#host.ownAddress();
+    return announced !== undefined && isDialable(announced, known) ? announced : null;
+  }
+
+  /** Keeps one route for each known address, and stops the other routes. */
+  updateRoutes(): void {
+    const sources = new Map<string, RouteSource>();
+    if (this.address !== null) sources.set(this.address, "recorded");
+    const announced = this.announcedAddress();
+    if (announced !== null && !sources.has(announced)) sources.set(announced, "announced");
+    const configured = this.#host.configuredAddress(this.id);
+    if (configured !== undefined && !sources.has(configured)) sources.set(configured, "configured");
+    for (const route of this.routes) if (!sources.has(route.address)) route.stop();
+    this.routes = [...sources].map(([address, source]) => {
+      const route =
+        this.routes.find((each) => each.address === address) ??
+        new Route(address, source, this.#host.routeHost(this));
+      route.source = source;
+      return route;
+    });
+  }
+
+  stopDialing(): void {
+    for (const route of this.routes) route.stop();
+  }
+
+  /** Describes why there is no link. */
+  problemText(): string {
+    const { routes, problem } = this;
+    const failed = routes.filter((route) => route.problem !== "");
+    if (routes.length === 1 || failed.length === 0) return failed[0]?.problem ?? problem;
+    return failed.map((route) => `at ${route.address}: ${route.problem}`).join(" | ");
+  }
+}
