@@ -164,6 +164,11 @@ export class Admin {
     this.#context.wake();
   }
 
+  /** Does nothing if the task has already had its reply, for example after a timeout. */
+  #finishIfPending(task: Task, reply: Reply): void {
+    if (this.#tasks.has(task.id)) this.#finish(task, reply);
+  }
+
   #step(task: Task): void {
     const step = this.#attempt(task);
     if (step !== WAIT) this.#finish(task, step);
@@ -254,9 +259,7 @@ export class Admin {
     if (request.kind === "error") return request;
     task.isStarted = this.#preference.request(request, {
       context: onBehalfOf(task.sink),
-      resolve: (reply) => {
-        if (this.#tasks.has(task.id)) this.#finish(task, reply);
-      },
+      resolve: (reply) => this.#finishIfPending(task, reply),
     });
     return WAIT;
   }
@@ -292,9 +295,7 @@ export class Admin {
     if (count === current) return OK;
     task.isStarted = this.#placement.setReplicas(count, {
       context: onBehalfOf(task.sink),
-      resolve: (reply) => {
-        if (this.#tasks.has(task.id)) this.#finish(task, reply);
-      },
+      resolve: (reply) => this.#finishIfPending(task, reply),
     });
     return WAIT;
   }
@@ -315,9 +316,7 @@ export class Admin {
     task.isStarted = true;
     group.write(placementOperation({ kind: "balancing", on: word === "on" }), {
       context: onBehalfOf(task.sink),
-      resolve: (reply) => {
-        if (this.#tasks.has(task.id)) this.#finish(task, isError(reply) ? reply : OK);
-      },
+      resolve: (reply) => this.#finishIfPending(task, isError(reply) ? reply : OK),
     });
     return WAIT;
   }
@@ -336,9 +335,7 @@ export class Admin {
     const cluster = this.#balancer.clusterState();
     if (cluster === null) return WAIT;
     task.isStarted = true;
-    const done = (reply: Reply): void => {
-      if (this.#tasks.has(task.id)) this.#finish(task, reply);
-    };
+    const done = (reply: Reply): void => this.#finishIfPending(task, reply);
     const ask: AskNode = (args, sink) => this.request(args, sink);
     new SplitCommand(this.#context, cluster, { ask, done }).run(order);
     return WAIT;
@@ -375,9 +372,7 @@ export class Admin {
     if (request === null) return this.#abandon.list();
     task.isStarted = true;
     this.#abandon.run(request, {
-      resolve: (reply) => {
-        if (this.#tasks.has(task.id)) this.#finish(task, reply);
-      },
+      resolve: (reply) => this.#finishIfPending(task, reply),
     });
     return WAIT;
   }
