@@ -40,7 +40,7 @@ export interface BackupHeader {
   readonly address: string;
 }
 
-export type BackupGroup = Omit<GroupSnapshot, "rows">;
+type BackupGroup = Omit<GroupSnapshot, "rows">;
 
 /** Each method returns the next bytes of the file. Call {@link begin} first and {@link end} last. */
 export class BackupEncoder {

@@ -41,7 +41,7 @@ export type RestoreOutcome =
 export type GroupWrite = readonly [GroupId, Operation];
 
 /** `read` resumes the steps with the reports of all groups, and the others with an empty list. */
-export type RestoreRequest =
+type RestoreRequest =
   | { readonly kind: "read" | "pause" }
   /** The writes may run in any order. */
   | { readonly kind: "write"; readonly writes: Iterable<GroupWrite> };
@@ -49,7 +49,7 @@ export type RestoreRequest =
 type Steps<Result> = Generator<RestoreRequest, Result, readonly RecoveryReport[]>;
 
 /** Identifies a copy, so that a cluster never receives parts of two. */
-export function restoreIdOf({ clusterId, groups }: ClusterCopy): string {
+function restoreIdOf({ clusterId, groups }: ClusterCopy): string {
   const positions = groups.map(({ id, appliedSlot, tokenCounter }) => [
     id,
     appliedSlot,

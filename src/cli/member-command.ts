@@ -21,7 +21,7 @@ export type MemberOrder =
       readonly address: string;
     };
 
-export interface MemberArguments {
+interface MemberArguments {
   readonly order: MemberOrder;
   readonly options: SplitOptions;
   /** 0 if there is no limit. */

@@ -7,7 +7,7 @@ import { answer } from "./plans.ts";
 import type { CommandSpec } from "./spec.ts";
 import { oneOf, token } from "./spec.ts";
 
-export type BackupRequest =
+type BackupRequest =
   | { readonly kind: "begin" }
   /** Returns the number of rows and their block, or nil after the last block. Blocks are numbered from 0. */
   | {

@@ -17,7 +17,7 @@ import type { Replica } from "../replica/replica.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import { decodeEntry } from "../wire/entry-codec.ts";
 
-export interface AbandonHooks {
+interface AbandonHooks {
   /** Removes the group from this node's routes, and ends its requests. */
   close(group: GroupId): void;
   /** Called when the group's replica has stopped. */

@@ -9,7 +9,7 @@ import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { OperationOf } from "../operation.ts";
 import type { CounterFloor } from "../recovery/fields.ts";
 
-export interface CounterMark {
+interface CounterMark {
   readonly counters: CounterFloor;
   /** No group had higher counters at this time, except for the silent ones. It is 0 before the first mark. */
   readonly wallMs: WallMillis;

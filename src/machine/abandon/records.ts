@@ -18,7 +18,7 @@ import { SPLIT_IN_PROGRESS } from "../split/rules.ts";
 import { ownGroups } from "../split/sides.ts";
 import { highestCounters, raiseCounterMark } from "./counter-mark.ts";
 
-export type AbandonEdit = OperationOf<"abandon-change">["edit"];
+type AbandonEdit = OperationOf<"abandon-change">["edit"];
 
 type Start = Extract<AbandonEdit, { kind: "start" }>;
 

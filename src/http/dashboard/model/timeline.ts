@@ -13,7 +13,7 @@ export interface Period {
   readonly toMs: number;
 }
 
-export type Mark = "expired" | "broken" | "revoked" | "denied";
+type Mark = "expired" | "broken" | "revoked" | "denied";
 
 /** A bar, a mark, or a bar with a mark at its end. */
 export interface Item extends Period {
@@ -33,7 +33,7 @@ export interface Lane {
 }
 
 /** A period in which an empty timeline does not mean a free lock. */
-export interface Blank extends Period {
+interface Blank extends Period {
   readonly label: string;
 }
 
