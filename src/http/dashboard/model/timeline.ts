@@ -1,4 +1,5 @@
 /** Turns the history of one lock into the lanes, bars and marks of its timeline. */
+import { groupBy } from "../../../base/group-by.ts";
 import {
   excludes,
   type HistoryAnswer,
@@ -203,9 +204,9 @@ function cause({ actor, detail }: StoredEvent): string {
 
 /** One lane per owner. Lock libraries use a new owner for each attempt, so many owners are grouped by client instead. */
 function lanesOf(items: readonly Item[]): Lane[] {
-  const byOwner = groupBy(items, ({ owner }) => owner);
+  const byOwner = sortedGroups(items, ({ owner }) => owner);
   const isByOwner = byOwner.length <= LANES_MAX;
-  const groups = isByOwner ? byOwner : groupBy(items, (of) => clientOf(of) || of.owner);
+  const groups = isByOwner ? byOwner : sortedGroups(items, (of) => clientOf(of) || of.owner);
   const lanes = groups.map(([title, own]): Lane => {
     const owners = new Set(own.map(({ of }) => of.owner)).size;
     const client = own[0] === undefined ? "" : clientOf(own[0].of);
@@ -228,13 +229,8 @@ function clientOf({ client }: StoredLock): string {
 }
 
 /** Groups are sorted by name, so that lanes keep their places while the timeline moves. */
-function groupBy(items: readonly Item[], nameOf: (lock: StoredLock) => string): [string, Item[]][] {
-  const groups = new Map<string, Item[]>();
-  for (const item of items) {
-    const group = groups.get(nameOf(item.of)) ?? [];
-    groups.set(nameOf(item.of), group);
-    group.push(item);
-  }
+function sortedGroups(items: readonly Item[], nameOf: (lock: StoredLock) => string): [string, Item[]][] {
+  const groups = groupBy(items, (item) => nameOf(item.of));
   return [...groups].sort(([one], [other]) => one.localeCompare(other, "en", { numeric: true }));
 }
 
