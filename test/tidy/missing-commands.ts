@@ -38,7 +38,7 @@ const LATER_COMMANDS = [
     what: "Administration",
     names: "acl|load acl|save bgrewriteaof bgsave save debug latency lolwut memory module monitor",
     instead:
-      "Paxlock saves ACL users and data automatically. For diagnostics, use `SLOWLOG` and `INFO`.",
+      "Paxlock saves ACL users and data automatically. For backups, use `paxlock backup`. For diagnostics, use `SLOWLOG` and `INFO`.",
   },
   {
     what: "Replication",
