@@ -2,8 +2,8 @@
  * [R2] After a recovery, every fencing token is larger than any that the lost cluster can have issued.
  *
  * The epoch becomes the highest one, and the counter advances with the age of the copy, faster than any cluster grants
- * locks. No constant margin is added. The counter of every cluster that descends from a copy therefore stays below the
- * same line, and restoring that copy again at a later time exceeds them all.
+ * locks. No constant margin is added. No cluster that descends from a copy can therefore overtake that copy's floor as
+ * it grows with time, and a later restore of the same copy starts above all of their tokens.
  */
 import type { Millis } from "../base/ids.ts";
 import { TOKEN_EPOCH_MAX } from "../base/limits.ts";

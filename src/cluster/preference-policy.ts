@@ -1,8 +1,8 @@
 /**
  * Writes the leader preference to the cluster map: for PAXOS.PREFER, and when nodes leave or change their zone.
  *
- * The map lists the nodes of the preferred zones. Nodes that each resolved the zones from the reports they have received
- * could disagree about a node that is down, and would then pass a group back and forth.
+ * The map lists the nodes of the preferred zones. If each node resolved the zones from the reports that it has received,
+ * the nodes could disagree about a node that is down, and would then pass a group back and forth.
  */
 import type { NodeId } from "../base/ids.ts";
 import type { ErrorReply } from "../base/reply.ts";

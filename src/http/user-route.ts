@@ -1,4 +1,4 @@
-/** The route that tells a client who it is logged in as, and a tenant's user how much of its limits it uses. */
+/** The route that returns the logged-in user and, for a tenant's user, the tenant's limits and usage. */
 import type { FastifyInstance } from "fastify";
 import { findUser } from "../commands/acl-user.ts";
 import { infoSpec } from "../commands/info.ts";

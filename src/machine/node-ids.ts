@@ -1,7 +1,7 @@
 /**
  * Assigns IDs to new nodes. Group 0 stores the latest assignments, one `id request` pair per line, in ascending order.
  *
- * IDs only rise, because a node that has lost its data has forgotten its Paxos promises and its ID must never vote
+ * IDs only increase, because a node that has lost its data has forgotten its Paxos promises and its ID must never vote
  * again. IDs that an operator chose are not stored here, so the caller supplies the highest one that it knows.
  */
 import type { NodeId } from "../base/ids.ts";

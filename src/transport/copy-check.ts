@@ -1,6 +1,6 @@
 /**
- * Tells a node that has moved from a copy of its data directory that runs while the original is alive. The two would
- * vote under one id.
+ * Distinguishes a node that has moved from a second node that runs on a copy of its data directory. The original and
+ * the copy would vote under one id.
  *
  * Both sides check. A node that starts at a new address makes no links until it has probed its old address and all of
  * its peers. A node that has a link to a peer rejects that peer's directory at any other site. The copy must stop for
@@ -14,7 +14,7 @@ import { duplicateRefusal } from "./handshake.ts";
 import type { Link } from "./link.ts";
 import type { TransportTiming } from "./timing.ts";
 
-/** The second processes that have appeared while a link was open. */
+/** Tracks other processes that claim a peer's id while a link to that peer is open. */
 export class Rivals {
   readonly #silentTicks: number;
   /** The age of the link when another process first appeared. */

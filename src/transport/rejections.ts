@@ -1,4 +1,4 @@
-/** Remembers the last failed handshake with each node, so that the status can tell a rejected node from one that is down. */
+/** Remembers the last failed handshake with each node, so that the status can distinguish a rejected node from one that is down. */
 import type { Millis, NodeId } from "../base/ids.ts";
 import type { DialOutcome } from "./dialing.ts";
 

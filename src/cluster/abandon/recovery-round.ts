@@ -1,12 +1,13 @@
 /**
- * One attempt to give the slots of all abandoned groups to live ones. It keeps no state that outlasts it: after any
- * failure, or a change of leader, the next round finds out again which slots have no owner.
+ * One attempt to give the slots of all abandoned groups to live ones. A round stores no progress: after any
+ * failure, or a change of leader, the next round determines again which slots have no owner.
  *
  *     new round ─▶ survey ─▶ packets that were on their way ─▶ survivors' slots ─▶ all other slots, empty ─▶ finish
  *
  * The survey seals every live group until two passes in a row find the same slots and no packet between live groups.
- * The groups then had these slots all at once, and none can reach an abandoned group afterwards [A2]. So exactly the
- * other slots are lost. A round sends each write once, and the next round's seal makes a late one fail [A3].
+ * The live groups then owned all of these slots at the same moment, and no slot can move to an abandoned group
+ * afterwards [A2]. The lost slots are exactly the remaining ones. A round sends each write once, and the next round's
+ * seal makes a delayed write fail [A3].
  */
 import { HASH_SLOTS } from "../../base/hash-slot.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";

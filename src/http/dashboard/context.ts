@@ -1,4 +1,4 @@
-/** The data that the header and all views share. It is polled whichever view is open. */
+/** The data that the header and all views share. It is polled regardless of which view is open. */
 import type { HistoryAnswer } from "../../base/history-query.ts";
 import type { ClusterView } from "../../commands/cluster-view.ts";
 import { get } from "./api.ts";

@@ -2,7 +2,7 @@
  * Tracks the slots of a group that are closed because of a recovery. Slots are *loading* while their keys arrive, and
  * then *held* for a fixed span of group time.
  *
- * [R1] Recovered slots grant no lock until every lease of the lost cluster must have ended. The recovered keys may be
+ * [R1] Recovered slots grant no lock until all leases of the lost cluster have ended. The recovered keys may be
  * stale, so reads and renewals are rejected too: they could confirm a lock that has since had another owner.
  */
 import type { Millis } from "../../base/ids.ts";

@@ -1,4 +1,4 @@
-/** Decides what a failed request says about its effect. */
+/** Determines whether a failed request may have taken effect. */
 
 /** A response without a code is a proxy's, and CLOSED means that the node stopped waiting for the result. */
 export function mayHaveTakenEffect(failure: {

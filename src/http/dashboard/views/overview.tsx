@@ -1,4 +1,4 @@
-/** The Overview: what is wrong, followed by activity, the most contended locks and recent incidents. */
+/** The Overview: problems, followed by activity, the most contended locks and recent incidents. */
 import type { VNode } from "preact";
 import { get } from "../api.ts";
 import type { Context } from "../context.ts";
