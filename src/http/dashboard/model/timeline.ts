@@ -229,7 +229,10 @@ function clientOf({ client }: StoredLock): string {
 }
 
 /** Groups are sorted by name, so that lanes keep their places while the timeline moves. */
-function sortedGroups(items: readonly Item[], nameOf: (lock: StoredLock) => string): [string, Item[]][] {
+function sortedGroups(
+  items: readonly Item[],
+  nameOf: (lock: StoredLock) => string,
+): [string, Item[]][] {
   const groups = groupBy(items, (item) => nameOf(item.of));
   return [...groups].sort(([one], [other]) => one.localeCompare(other, "en", { numeric: true }));
 }
