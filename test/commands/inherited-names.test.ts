@@ -7,11 +7,13 @@ import { sha1Hex } from "../../src/base/sha1.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import type { ArgumentSpec } from "../../src/commands/metadata.ts";
 import type { ClientNode, Plan } from "../../src/commands/plan.ts";
+import type { NodeStatus } from "../../src/commands/paxos-status.ts";
 import type { ListenerKind } from "../../src/commands/session.ts";
 import { ALL, planCommand } from "../../src/commands/table.ts";
 import type { LoadInput } from "../../src/config/load.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { Settings } from "../../src/config/settings.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { evalOperation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
@@ -26,7 +28,10 @@ const LISTENERS: readonly ListenerKind[] = ["plain", "redlock", "sentinel", "clu
 const SPECS = ALL.flatMap((spec) => [spec, ...(spec.subcommands ?? [])]);
 const NODE: ClientNode = { node: 1, host: "a", ports: new Map([["cluster", 1]]), leads: true };
 
-const SERVER = fakeServer({ groups: 1, sha1: sha1Hex });
+/** The parts of the status that PAXOS.NEWID reads. */
+const STATUS = { nodes: [], groups: [{ featureLevel: FEATURE_LEVEL }] } as unknown as NodeStatus;
+
+const SERVER = fakeServer({ groups: 1, sha1: sha1Hex, status: () => STATUS });
 
 const engine = await newEngine();
 
