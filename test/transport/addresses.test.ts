@@ -118,7 +118,11 @@ suite("transport/addresses", (test) => {
     test(`${title} at a second address, which makes no link at all`, async () => {
       const timing = { silentTicks: 10, tickMs: 30 };
       const original = { id: 2, announces, timing, identity };
-      const copyOptions = { id: 2, announces, identity: { ...identity, boot: 2 } };
+      const copyOptions = {
+        ...{ id: 2, announces, identity: { ...identity, boot: 2 } },
+        // A probe that times out finds no original.
+        timing: { probeMs: 10_000, handshakeMs: 10_000 },
+      };
       const options = [{ id: 1, timing }, original, { id: 3 }, copyOptions];
       await withNodes(options, async ([one, two, three, copy]) => {
         assert.ok(one && two && three && copy);

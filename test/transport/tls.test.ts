@@ -296,6 +296,17 @@ function withTwoNodes(
         const [left, right] = nodes as [TestNode, TestNode];
         left.start([right.address]);
         right.start([left.address]);
+        const isLogged = (): boolean => {
+          try {
+            judge([left, right]);
+            return true;
+          } catch {
+            return false;
+          }
+        };
+        // After a timeout, the last call of `judge` reports what is missing.
+        await eventually(isLogged, "logged").catch(() => undefined);
+        // Further attempts must neither link the nodes nor flood the log.
         await pause(250);
 
         judge([left, right]);
