@@ -40,6 +40,7 @@ import {
 import { availableParallelism, constants, getPriority, setPriority, tmpdir } from "node:os";
 import { join, relative, resolve, sep } from "node:path";
 import { fileURLToPath } from "node:url";
+import { SIMULATOR_NODE } from "../sim/simulator-node.ts";
 import { bundleAll, bundled } from "./bundle.ts";
 import { ownClockMs } from "./bystander.ts";
 import { Progress } from "./progress.ts";
@@ -138,15 +139,18 @@ interface Command {
   readonly watch: (pid: number) => string | null;
   /** One of {@link NICE}. */
   readonly nice?: number;
+  /** The Node binary, if it is not the runner's. */
+  readonly node?: string;
 }
 
 /** Runs `node <args>` in a process group of its own, its output in a file. */
-async function run({ args, output, results, watch, nice = 0 }: Command): Promise<Ended> {
+async function run(command: Command): Promise<Ended> {
+  const { args, output, results, watch, nice = 0, node = process.execPath } = command;
   let lane = 0;
   while (busyLanes.has(lane)) lane += 1;
   busyLanes.add(lane);
   const fd = openSync(output, "a");
-  const child = spawn(process.execPath, args, {
+  const child = spawn(node, args, {
     cwd: root,
     detached: true,
     stdio: ["ignore", fd, fd],
@@ -368,9 +372,10 @@ async function unitWorker(claims: string, files: readonly string[], nice: number
     }
   });
   // Some of what computes for long loads sources that it has changed.
-  const loader = files.some((file) => file.endsWith(".long.ts")) ? ["--import", "tsx"] : [];
+  const loader = files.some(isLong) ? ["--import", "tsx"] : [];
   const args = [...loader, ...program(worker), claims, bundles, ...files];
-  const ended = await run({ args, output, results, watch: (pid) => watch.check(pid), nice });
+  const node = files.every(isLong) ? SIMULATOR_NODE : process.execPath;
+  const ended = await run({ args, output, results, watch: (pid) => watch.check(pid), nice, node });
   watch.take();
   const why = ending(ended);
   const { open, anyFailed } = state;
@@ -435,7 +440,10 @@ async function endToEnd(files: readonly string[], long: readonly string[]): Prom
     await Promise.all([backgroundLane(), backgroundLane(), waitingFiles()]);
   };
   const measured = measuring();
-  const computed = compute({ checks: [], files: long }, { lanes: 1, nice: NICE.lowest });
+  const inBackground = (some: readonly string[]): Promise<void> =>
+    compute({ checks: [], files: some }, { lanes: 1, nice: NICE.lowest });
+  const quick = long.filter((file) => !isLong(file));
+  const computed = inBackground(quick).then(() => inBackground(long.filter(isLong)));
   const waiting = [measured.then(lane), measured.then(lane)];
   await Promise.all([...waiting, Promise.all([measured, computed]).then(lane)]);
 }
@@ -443,6 +451,10 @@ async function endToEnd(files: readonly string[], long: readonly string[]): Prom
 /** Runs files one after another until the queue is empty. Several calls may share a queue. */
 async function runQueue(queue: string[]): Promise<void> {
   for (let next = queue.shift(); next !== undefined; next = queue.shift()) await alone(next);
+}
+
+function isLong(file: string): boolean {
+  return file.endsWith(".long.ts");
 }
 
 function mayRunBeside(file: string): boolean {
@@ -528,7 +540,7 @@ function planOf(what: string, patterns: readonly string[]): Plan | null {
   const isTidy = (file: string): boolean => name(file).startsWith(join("test", "tidy", ""));
   const isSmoke = (file: string): boolean => SMOKE.includes(name(file));
   const quick = files.filter((file) => file.endsWith(".test.ts"));
-  const long = files.filter((file) => file.endsWith(".long.ts"));
+  const long = files.filter(isLong);
   const endToEnd = files.filter((file) => !quick.includes(file) && !long.includes(file));
   const isBuilt = Boolean(process.env["PAXLOCK_TEST_BUILT"]);
   const building = isBuilt ? [] : [build];
