@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { connect } from "node:net";
 import * as assert from "uvu/assert";
+import type { NodeStatus } from "../../src/commands/paxos-status.ts";
 import type { ServerPort } from "../../src/commands/server-port.ts";
 import type { UsersState } from "../../src/commands/unconfirmed-users.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
@@ -51,7 +52,9 @@ async function withNode(
 suite("http/starting", (test) => {
   test("a node with unconfirmed users is not ready, and shows its metrics only if it has no majority", async () => {
     let state: UsersState = "catching-up";
-    await withNode(fakeServer({ usersState: () => state }), async (get) => {
+    // The metrics of peers and certificates come from the status.
+    const status = (): NodeStatus => ({ nodes: [], groups: [] }) as unknown as NodeStatus;
+    await withNode(fakeServer({ usersState: () => state, status }), async (get) => {
       const paths = ["livez", "readyz", "metrics", "v1/activity"];
       const statuses = async (): Promise<string> =>
         (await Promise.all(paths.map(async (path) => (await get(path)).slice(0, 3)))).join();
