@@ -249,7 +249,7 @@ export class Answer {
     const carrier = this.#carrier;
     const timer = setTimeout(() => {
       carrier.destroy();
-    }, this.#options.handshakeMs);
+    }, this.#options.handshakeMs).unref();
     carrier.once("close", () => {
       clearTimeout(timer);
     });
