@@ -34,7 +34,7 @@ export class BackupReader {
   #header: BackupHeader | null = null;
   /** The section that is being read, followed by its check. */
   #section = new Uint8Array(FILE_HEAD_BYTES + CHECK_BYTES);
-  /** What the section is: a number is the kind of frame whose payload it is. */
+  /** The section being read. For a frame payload, this is the frame type. */
   #expected: "file head" | "frame head" | "nothing" | number = "file head";
   #filled = 0;
   /** The position of the section in the file. */

@@ -107,7 +107,7 @@ export interface ChoiceOption extends OptionBase {
   readonly kind: "choice";
   readonly default: string;
   readonly choices: readonly string[];
-  /** Other accepted words, each with the choice that it stands for. */
+  /** Maps each accepted alias to its choice. */
   readonly synonyms?: Readonly<Record<string, string>>;
 }
 

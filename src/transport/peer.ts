@@ -1,4 +1,4 @@
-/** What the transport knows about one other node: its link, and the addresses at which it may be found. */
+/** The state of one peer: its link and its candidate addresses. */
 import { performance } from "node:perf_hooks";
 import type { NodeId } from "../base/ids.ts";
 import type { Link } from "./link.ts";

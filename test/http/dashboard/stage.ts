@@ -7,7 +7,7 @@ import { findProgram } from "../../support/programs.ts";
 import { RespClient } from "../../support/resp-client.ts";
 import { Authority } from "../../transport/certificates.ts";
 
-/** Chromium has no sandbox for root, and contacts its vendor unless it is told not to. */
+/** Disables background network requests, and the sandbox when running as root. */
 const FLAGS = [
   ...(process.getuid?.() === 0 ? ["--no-sandbox"] : []),
   "--disable-quic",

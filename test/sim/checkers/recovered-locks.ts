@@ -1,5 +1,5 @@
 /**
- * Checks mutual exclusion [R1] and token order [R2] through a recovery. It uses only what clients were told, because
+ * Checks mutual exclusion [R1] and token order [R2] through a recovery. It uses only client replies, because
  * the logs before and after a recovery are unrelated.
  */
 import { Violation } from "./checker.ts";
