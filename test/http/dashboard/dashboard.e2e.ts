@@ -1,4 +1,5 @@
 /** The dashboard in a browser. All tests share one cluster, and the last ones break it. */
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Locator, Page } from "playwright-core";
 import * as assert from "uvu/assert";
 import { withPaxlock } from "../../support/paxlock-process.ts";
@@ -293,17 +294,12 @@ suite(
         await redis.pipeline(
           Array.from({ length: 5_000 }, (_, id) => ["SET", `_held:${id}`, "many", ...LEASE]),
         );
-        for (const [index, id] of [4003, 4003, 4003, 4002, 4002, 4001].entries()) {
-          await redis.call(
-            "LOCK.ACQUIRE",
-            `_held:${id}`,
-            `w${index}`,
-            60_000,
-            "WAIT",
-            600_000,
-            "ASYNC",
-          );
-        }
+        const tickets = await redis.pipeline(
+          [4003, 4003, 4003, 4002, 4002, 4001].map((id, index) => [
+            ...["LOCK.ACQUIRE", `_held:${id}`, `w${index}`, 60_000],
+            ...["WAIT", 600_000, "ASYNC"],
+          ]),
+        );
         await stage.page("#/locks?db=5", async (page) => {
           await page
             .getByText(
@@ -340,7 +336,10 @@ suite(
         const sparse = await fetch(`${stage.origin}/v1/locks?db=5&match=nothing&scan=1000`);
         const { cursor, examined } = (await sparse.json()) as { cursor: string; examined: number };
         assert.ok(cursor !== "0" && examined === 1_000, `${cursor} after ${examined}`);
+        // Waiters survive a flush, and would be granted their locks one by one during later tests.
+        for (const ticket of tickets) await redis.call("LOCK.CANCEL", String(ticket));
         await redis.call("FLUSHDB");
+        assert.is(await redis.call("DBSIZE"), 0);
       }),
     );
 
@@ -393,15 +392,25 @@ suite(
       "a lock that is acquired again and again is listed, though it is never seen held",
       onStage(async (stage) => {
         const redis = await stage.client("test");
-        await stage.page("", async (page) => {
-          const names = card(page, "Most acquired").getByRole("link");
-          const pairs = ["_warm", "_<b>hot", "_<b>hot", "_<b>hot"].flatMap((key) => [
-            ["SET", key, "me", "NX"],
-            ["DEL", key],
-          ]);
-          while ((await names.count()) === 0) await redis.pipeline(pairs);
-          assert.equal(await names.allTextContents(), ["_<b>hot", "_warm"]);
-        });
+        const pairs = ["_warm", "_<b>hot", "_<b>hot", "_<b>hot"].flatMap((key) => [
+          ["SET", key, "me", "NX"],
+          ["DEL", key],
+        ]);
+        // The load starts before the page opens, so that it covers the whole first sample.
+        const state = { isLoading: true };
+        const load = (async () => {
+          for (; state.isLoading; await sleep(10)) await redis.pipeline(pairs);
+        })();
+        try {
+          await stage.page("", async (page) => {
+            const names = card(page, "Most acquired").getByRole("link");
+            await names.nth(1).waitFor();
+            assert.equal(await names.allTextContents(), ["_<b>hot", "_warm"]);
+          });
+        } finally {
+          state.isLoading = false;
+          await load;
+        }
       }),
     );
 
