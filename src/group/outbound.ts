@@ -49,8 +49,9 @@ export class Outbound {
   #writer = new ByteWriter(BODIES_BYTES);
   readonly #outboxes = new Map<NodeId, Outbox>();
   /** The Paxos messages of each group that may be sent only after a pending disk write, in write order. */
-  readonly #delayed = new Map<GroupId, Delayed[]>();
-  readonly #stored = new Map<GroupId, number>();
+  readonly #delayed: (Delayed[] | undefined)[] = [];
+  /** The number of each group's last durable disk write. */
+  readonly #stored: (number | undefined)[] = [];
 
   constructor(transport: Transport | null, hold: UpgradeHold, onDropped: Dropped) {
     this.hold = hold;
@@ -106,33 +107,33 @@ export class Outbound {
   /** Queues a Paxos message, to be sent once the group's disk write number `after` is durable. */
   consensus(group: GroupId, send: Delayed): void {
     if (!this.isConnected(send.to)) return;
-    if (send.after <= (this.#stored.get(group) ?? 0)) {
+    if (send.after <= (this.#stored[group] ?? 0)) {
       this.add(send.to, { kind: "paxos", group, message: send.message });
       return;
     }
-    const delayed = this.#delayed.get(group);
-    if (delayed === undefined) this.#delayed.set(group, [send]);
+    const delayed = this.#delayed[group];
+    if (delayed === undefined) this.#delayed[group] = [send];
     else delayed.push(send);
   }
 
   /** Sends the messages that were waiting for the group's disk writes up to number `mark`. */
   stored(group: GroupId, mark: number): void {
-    this.#stored.set(group, mark);
-    const delayed = this.#delayed.get(group);
-    if (delayed === undefined || delayed.length === 0) return;
+    this.#stored[group] = mark;
+    const delayed = this.#delayed[group];
+    if (delayed === undefined) return;
     let ready = 0;
     for (const { to, message, after } of delayed) {
       if (after > mark) break;
       this.add(to, { kind: "paxos", group, message });
       ready += 1;
     }
-    delayed.splice(0, ready);
+    this.#delayed[group] = ready === delayed.length ? undefined : delayed.slice(ready);
   }
 
   /** Resets a deleted replica's disk write counter, because a new replica of the group starts counting from 0. */
   forget(group: GroupId): void {
-    this.#delayed.delete(group);
-    this.#stored.delete(group);
+    this.#delayed[group] = undefined;
+    this.#stored[group] = 0;
   }
 
   /** Queues a message for the end of the turn. Drops it if the peer is not connected. */

@@ -98,8 +98,11 @@ export class PeerReports {
 
   /** Returns the lowest memory limit that any of the nodes has reported, or Infinity. */
   stateBytesMax(nodes: readonly Member[]): number {
-    const bounds = nodes.map(({ id }) => this.#reports.get(id)?.stateBytesMax ?? Infinity);
-    return Math.min(Infinity, ...bounds);
+    let lowest = Infinity;
+    for (const { id } of nodes) {
+      lowest = Math.min(lowest, this.#reports.get(id)?.stateBytesMax ?? Infinity);
+    }
+    return lowest;
   }
 
   /** Returns the request rates that a node last reported, and their age. The text is empty if there is no report. */

@@ -298,6 +298,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   expire(): void {
     const { tick, requestTicks } = this.#context;
     if (this.#hasWorkingLeader()) this.#ledTick = tick;
+    if (this.idle && !this.forwards.held) return;
     const lateTick = tick - requestTicks;
     this.proposals.expire(lateTick, {
       waiting: this.#alone ? errors.DISK_TOO_SLOW : errors.NO_LEADER_IN_TIME,

@@ -101,12 +101,16 @@ export class ReplicaLoop {
     for (const group of listed) {
       group.listed = false;
       if (group.isClosed) continue;
-      if (group.alone || !this.#parts.disk.isUnhealthy) group.proposer.propose();
-      group.reads.serve();
+      if (group.isLeader) this.#lead(group);
       this.#collect(group);
       group.forwards.flush();
       if (group.paxos.mustRelay) this.#relayLater(group);
     }
+  }
+
+  #lead({ alone, proposals, proposer, reads }: GroupReplica): void {
+    if (proposals.hasWaiting && (alone || !this.#parts.disk.isUnhealthy)) proposer.propose();
+    reads.serve();
   }
 
   #relayLater(group: GroupReplica): void {

@@ -161,7 +161,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "an answer leaves before its record is on disk",
     file: "group/outbound.ts",
-    find: "if (send.after <= (this.#stored.get(group) ?? 0)) {",
+    find: "if (send.after <= (this.#stored[group] ?? 0)) {",
     replace: "if (send.after >= 0) {",
   },
   {
