@@ -39,6 +39,15 @@ export const GATHERED_OPERATIONS = 64;
 /** Batches wait for more operations only if the best commit time is within this limit, which caps the added latency. */
 export const GATHERING_SLOT_MS_MAX = 1.5;
 
+/** From this many groups on, followers apply small entries in batches: see `replica/commit-lag.ts`. */
+export const COMMIT_LAG_GROUPS_MIN = 32;
+
+/** The committed entries that such a follower collects. A new leader must recover them, so they should be few. */
+export const COMMIT_LAG_ENTRIES_MAX = 16;
+
+/** A larger entry has enough operations to be worth applying alone. */
+export const COMMIT_LAG_ENTRY_BYTES_MAX = 1024;
+
 /**
  * No client waits for the records of chosen entries, so they are written at the next tick or when they reach this
  * size.
@@ -305,6 +314,12 @@ export const CHECKPOINT_REMOVED_PER_ROW = 4;
  * much a restart has to replay.
  */
 export const CHECKPOINT_LOG_BYTES = 4 * 1024 * 1024;
+
+/**
+ * Like {@link CHECKPOINT_LOG_BYTES}, for all groups of a node together. The log stays in memory until it is
+ * checkpointed, and small entries take several times their size there.
+ */
+export const CHECKPOINT_NODE_LOG_BYTES = 8 * CHECKPOINT_LOG_BYTES;
 
 /** Runs of changed rows that trigger a merge. A reader of a group's rows buffers 16 KB per run. */
 export const STATE_RUNS_MAX = 1024;

@@ -16,58 +16,96 @@ import { hostsOf } from "../machine/placement.ts";
 import { groupStateBytesMax, movedGroupBytesMax } from "../machine/state-bytes.ts";
 import type { NodeContext } from "../router/node-context.ts";
 
-/** Returns a group's share of the memory limit, which its leader puts in the next entry. */
-export function groupBytesMax(context: NodeContext, group: GroupId): number {
-  const { routes, groups, reports, self } = context;
-  if (routes.map.placement !== undefined) return placedGroupBytesMax(context, context.group(group));
-  const { summary } = context.group(group);
-  const known = routes.hasMoved ? clusterBytesMax(context) : null;
-  const bytesMax = known ?? context.stateBytesMax;
-  const share = routes.hasMoved
-    ? movedGroupBytesMax(summary.stateBytes, {
-        bytes: groups.reduce((bytes, each) => bytes + each.summary.stateBytes, 0),
-        bytesMax,
-        groups: routes.map.openGroups,
-      })
-    : groupStateBytesMax(routes.foundingGroups, bytesMax);
-  if (known !== null || reports.hasHeardOf(summary.members, self)) return share;
-  // A member that is down cannot report its memory, so do not raise the group's limit above its last logged
-  // value.
-  return Math.min(share, summary.entryBytesMax);
+/** The memory that the groups of one node use. */
+interface HostUsage {
+  bytes: number;
+  /** The number of groups that own slots. */
+  growing: number;
+  /** True if the size of a remote group is unknown, because its first summary has not arrived. */
+  isIncomplete: boolean;
 }
 
-/**
- * Gives the group its part of the free memory of its fullest host. A node that is about to receive a replica counts as
- * a host, so that the memory for it is reserved.
- */
-function placedGroupBytesMax(context: NodeContext, group: Group): number {
-  const { groups, routes, members, stateBytesMax } = context;
-  const { map } = routes;
-  const { summary } = group;
-  const bytesMax = clusterBytesMax(context) ?? stateBytesMax;
-  const isOn = (node: NodeId, { id, summary: other }: Group): boolean =>
-    id === 0 ||
-    other.members.some((member) => member.id === node) ||
-    hostsOf(map, id).includes(node);
-  let share = bytesMax;
-  for (const { id: node } of members) {
-    if (!isOn(node, group)) continue;
-    let bytes = 0;
-    let growing = 0;
-    for (const other of groups) {
-      if (!isOn(node, other)) continue;
-      // The size of a remote group is unknown until its first summary arrives, so the share must not grow.
-      const isUnknown = other.hosted === null && other.summary.appliedSlot === 0;
-      if (isUnknown) share = Math.min(share, summary.entryBytesMax);
-      bytes += other.summary.stateBytes;
-      if (other === group || other.summary.slots.size > 0) growing += 1;
+/** Divides the limit among the groups. The sizes of all groups are added up once per turn instead of once per entry. */
+export class MemoryShares {
+  readonly #context: NodeContext;
+  #totalBytes: number | null = null;
+  readonly #hosts = new Map<NodeId, HostUsage>();
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+  }
+
+  /** Returns a group's share of the memory limit, which its leader puts in the next entry. */
+  of(id: GroupId): number {
+    const context = this.#context;
+    const { routes, reports, self } = context;
+    const group = context.group(id);
+    if (routes.map.placement !== undefined) return this.#placedShare(group);
+    const { summary } = group;
+    const known = routes.hasMoved ? clusterBytesMax(context) : null;
+    const bytesMax = known ?? context.stateBytesMax;
+    const share = routes.hasMoved
+      ? movedGroupBytesMax(summary.stateBytes, {
+          bytes: (this.#totalBytes ??= sumOfBytes(context.groups)),
+          bytesMax,
+          groups: routes.map.openGroups,
+        })
+      : groupStateBytesMax(routes.foundingGroups, bytesMax);
+    if (known !== null || reports.hasHeardOf(summary.members, self)) return share;
+    // A member that is down cannot report its memory, so do not raise the group's limit above its last logged
+    // value.
+    return Math.min(share, summary.entryBytesMax);
+  }
+
+  /** Discards the sums. Call it after the entries of a turn have been applied. */
+  endTurn(): void {
+    this.#totalBytes = null;
+    if (this.#hosts.size > 0) this.#hosts.clear();
+  }
+
+  /** Gives the group its part of the free memory of its fullest host. */
+  #placedShare(group: Group): number {
+    const context = this.#context;
+    const { summary } = group;
+    const bytesMax = clusterBytesMax(context) ?? context.stateBytesMax;
+    let share = bytesMax;
+    for (const { id: node } of context.members) {
+      if (!this.#isOn(node, group)) continue;
+      const { bytes, growing, isIncomplete } = this.#usageOf(node);
+      if (isIncomplete) share = Math.min(share, summary.entryBytesMax);
+      const groups = summary.slots.size > 0 ? Math.max(growing, 1) : growing + 1;
+      share = Math.min(share, movedGroupBytesMax(summary.stateBytes, { bytes, bytesMax, groups }));
     }
-    share = Math.min(
-      share,
-      movedGroupBytesMax(summary.stateBytes, { bytes, bytesMax, groups: growing }),
+    return share;
+  }
+
+  #usageOf(node: NodeId): HostUsage {
+    const known = this.#hosts.get(node);
+    if (known !== undefined) return known;
+    const usage = { bytes: 0, growing: 0, isIncomplete: false };
+    for (const group of this.#context.groups) {
+      if (!this.#isOn(node, group)) continue;
+      const { hosted, summary } = group;
+      if (hosted === null && summary.appliedSlot === 0) usage.isIncomplete = true;
+      usage.bytes += summary.stateBytes;
+      if (summary.slots.size > 0) usage.growing += 1;
+    }
+    this.#hosts.set(node, usage);
+    return usage;
+  }
+
+  /** A node that is about to receive a replica counts as a host, so that the memory for it is reserved. */
+  #isOn(node: NodeId, { id, summary }: Group): boolean {
+    return (
+      id === 0 ||
+      summary.members.some((member) => member.id === node) ||
+      hostsOf(this.#context.routes.map, id).includes(node)
     );
   }
-  return share;
+}
+
+function sumOfBytes(groups: readonly Group[]): number {
+  return groups.reduce((bytes, { summary }) => bytes + summary.stateBytes, 0);
 }
 
 /** Returns the memory limit in bytes, or null if a member is down and an older release did not record the limit. */

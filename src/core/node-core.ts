@@ -10,6 +10,7 @@ import { assert, present } from "../base/assert.ts";
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import {
   BYTES_IN_FLIGHT_MAX,
+  COMMIT_LAG_GROUPS_MIN,
   FORWARDED_BYTES_MAX,
   FORWARDED_NODE_OPERATIONS_MAX,
   NODE_STATE_BYTES_MAX,
@@ -33,7 +34,7 @@ import { Exporter } from "../cluster/history/exporter.ts";
 import { LeadershipPolicy } from "../cluster/leadership-policy.ts";
 import { LostNodes } from "../cluster/lost-nodes.ts";
 import { MembershipPolicy } from "../cluster/membership-policy.ts";
-import { groupBytesMax } from "../cluster/memory-limit.ts";
+import { MemoryShares } from "../cluster/memory-limit.ts";
 import { Mover } from "../cluster/mover.ts";
 import { Outages } from "../cluster/outages.ts";
 import { PlacementPolicy } from "../cluster/placement-policy.ts";
@@ -550,11 +551,13 @@ export class NodeCore implements NodeContext {
 
   #replicaHooks(): ReplicaHooks {
     const redlock = new RedlockWatch();
+    const shares = new MemoryShares(this);
     return {
-      groupBytesMax: (id) => groupBytesMax(this, id),
+      groupBytesMax: (id) => shares.of(id),
       redlockQuorum: () => this.options.redlockQuorum ?? 0,
       placedLevel: () =>
         this.routes.map.placement === undefined ? 0 : this.group(0).summary.level,
+      hasCommitLag: () => this.#groups.length >= COMMIT_LAG_GROUPS_MIN,
       leaderElected: () => this.locks.askAgain(),
       writeApplied: (operation, origin, reply) => {
         if (redlock.sees(operation, origin, reply)) this.onEvent({ kind: "redlock" });
@@ -565,7 +568,10 @@ export class NodeCore implements NodeContext {
       diskRecovered: () => this.#report(),
       entryApplied: (id, events, origins) => this.remote.entryApplied(id, events, origins),
       snapshotInstalled: (id) => this.remote.snapshotInstalled(id),
-      beforeSend: () => this.remote.flush(),
+      beforeSend: () => {
+        shares.endTurn();
+        this.remote.flush();
+      },
       hasRemoteRequests: () => this.remote.hasRequests,
     };
   }

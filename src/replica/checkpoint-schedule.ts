@@ -1,6 +1,6 @@
 /** Picks the group to checkpoint next: one with many changes, or one for which a checkpoint has been requested. */
 import type { GroupId } from "../base/ids.ts";
-import { CATCH_UP_BYTES_MAX } from "../base/limits.ts";
+import { CATCH_UP_BYTES_MAX, CHECKPOINT_NODE_LOG_BYTES } from "../base/limits.ts";
 import type { DiskQueue } from "./disk-queue.ts";
 import type { GroupReplica } from "./group-replica.ts";
 
@@ -28,6 +28,22 @@ export class CheckpointSchedule {
    */
   wantAll(): void {
     for (const group of this.#groups) if (this.#hasChanges(group)) this.want(group);
+  }
+
+  /**
+   * Requests checkpoints of the groups with the longest logs, until the other logs fit into
+   * {@link CHECKPOINT_NODE_LOG_BYTES}. Returns false if all logs fit already.
+   */
+  wantLongestLogs(): boolean {
+    let bytes = this.#groups.reduce((sum, { checkpoints }) => sum + checkpoints.logBytes, 0);
+    if (bytes <= CHECKPOINT_NODE_LOG_BYTES) return false;
+    const longest = this.#groups.toSorted((a, b) => b.checkpoints.logBytes - a.checkpoints.logBytes);
+    for (const group of longest) {
+      if (bytes <= CHECKPOINT_NODE_LOG_BYTES) break;
+      bytes -= group.checkpoints.logBytes;
+      this.want(group);
+    }
+    return true;
   }
 
   want(group: GroupReplica): void {

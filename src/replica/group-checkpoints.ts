@@ -39,6 +39,11 @@ export class GroupCheckpoints {
     return this.#group.machine.appliedSlot > this.#takenSlot;
   }
 
+  /** The size of those entries. */
+  get logBytes(): number {
+    return this.#logBytes;
+  }
+
   /** True if enough rows or log bytes have accumulated to justify a checkpoint. */
   get isDue(): boolean {
     const { machine } = this.#group;

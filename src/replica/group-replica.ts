@@ -364,13 +364,13 @@ export class GroupReplica implements ReplicaPort, GroupState {
 
   /**
    * Sends the commit index to the followers whose clients are waiting for it, so that they need not wait for the next
-   * heartbeat. A follower that is about to receive a proposal learns the index from that.
+   * heartbeat. A follower that is about to receive a proposal learns the index from that, unless it may lag.
    */
   notifyCommitIndex(): void {
-    const willPropose = this.proposer.isReady;
+    const willLearn = this.proposer.isReady && !this.#host.hooks.hasCommitLag();
     if (this.paxos.isLeader) {
       for (const node of this.#events.awaitedBy)
-        if (!willPropose || this.paxos.spares(node)) this.paxos.tell(node);
+        if (!willLearn || this.paxos.spares(node)) this.paxos.tell(node);
     }
     this.#events.awaitedBy.clear();
   }

@@ -58,6 +58,8 @@ export interface ReplicaHooks {
   redlockQuorum(): number;
   /** Returns the feature level of group 0 if placement is on, and 0 otherwise. All nodes support that level. */
   placedLevel(): number;
+  /** True if the cluster has so many groups that followers apply entries in batches: see `commit-lag.ts`. */
+  hasCommitLag(): boolean;
   /** Called when a group has elected a leader. Replies of the previous leader may have been lost. */
   leaderElected(): void;
   /** Called on the leader of a multi-node group for each applied write. `origin` is the node of the client. */

@@ -22,6 +22,7 @@ import type { PaxosMessage } from "../paxos/messages.ts";
 import type { PeerMessage, SnapshotRequestMessage } from "../wire/peer-messages.ts";
 import { localCatalog } from "./applied-state.ts";
 import { CheckpointSchedule } from "./checkpoint-schedule.ts";
+import { withCommitLag } from "./commit-lag.ts";
 import { DiskQueue } from "./disk-queue.ts";
 import { ExpiryTimer } from "./expiry-timer.ts";
 import type { GroupHost } from "./group-replica.ts";
@@ -281,11 +282,11 @@ export class Replica implements GroupHost {
     this.#sender.expire();
   }
 
-  /** Advances group time in idle groups, and empties the log of an idle node by checkpointing every group. */
+  /** Advances group time in idle groups, and limits the size of the log. An idle node empties its log. */
   housekeep(): void {
     this.#expiry.advanceTimeIfDue();
-    if (!this.#isIdle()) return;
-    this.#checkpoints.wantAll();
+    if (this.#isIdle()) this.#checkpoints.wantAll();
+    else if (!this.#checkpoints.wantLongestLogs()) return;
     this.#loop.schedule();
   }
 
@@ -332,8 +333,10 @@ export class Replica implements GroupHost {
     if (NEEDS_DISK[message.kind] && this.disk.isBlocked(group)) return;
     // A stopping node must not accept the leadership: the group would soon need another election.
     if (message.kind === "handover" && this.context.isStopping) return;
+    const mayLag = message.kind === "accept" && this.hooks.hasCommitLag();
+    const stepped = mayLag ? withCommitLag(message, group, this.context.events.demand) : message;
     // The clock must be read after the message has arrived [P8].
-    group.paxos.step(from, message, this.context.clock.monotonicMs());
+    group.paxos.step(from, stepped, this.context.clock.monotonicMs());
   }
 
   #isIdle(): boolean {

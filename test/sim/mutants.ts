@@ -901,7 +901,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "groups with placement ignore the memory limit",
     file: "cluster/memory-limit.ts",
-    find: "return placedGroupBytesMax(context, context.group(group));",
+    find: "return this.#placedShare(group);",
     replace: "return NODE_STATE_BYTES_MAX;",
     flags: [...PLACED, "--short", "--memory-limit", "--faults=none"],
   },

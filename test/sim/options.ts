@@ -35,7 +35,7 @@ export const USAGE = `npm run sim -- [flags]
   --shard=I/N        run only the I-th of N equal parts of the series
   --keep-going       continue after a failed run, and list all failures at the end
   --nodes=N          3 or 5, or any number from 1 to 9
-  --groups=N         groups, 1 to 16
+  --groups=N         groups, 1 to 32
   --ticks=N          virtual milliseconds under faults
   --clients=N        clients, 1 to 1000
   --lock-clients=N   clients that wait for locks, 0 to 1000
@@ -147,7 +147,7 @@ class Reader {
     const given: Given = {};
     const numbers = {
       nodes: this.#number("nodes", 1, 9, true),
-      groups: this.#number("groups", 1, 16, true),
+      groups: this.#number("groups", 1, 32, true),
       ticks: this.#number("ticks", 100, 100_000_000, true),
       clients: this.#number("clients", 1, 1_000, true),
       lockClients: this.#number("lock-clients", 0, 1_000, true),
