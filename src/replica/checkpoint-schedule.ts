@@ -37,7 +37,9 @@ export class CheckpointSchedule {
   wantLongestLogs(): boolean {
     let bytes = this.#groups.reduce((sum, { checkpoints }) => sum + checkpoints.logBytes, 0);
     if (bytes <= CHECKPOINT_NODE_LOG_BYTES) return false;
-    const longest = this.#groups.toSorted((a, b) => b.checkpoints.logBytes - a.checkpoints.logBytes);
+    const longest = this.#groups.toSorted(
+      (a, b) => b.checkpoints.logBytes - a.checkpoints.logBytes,
+    );
     for (const group of longest) {
       if (bytes <= CHECKPOINT_NODE_LOG_BYTES) break;
       bytes -= group.checkpoints.logBytes;

@@ -71,7 +71,9 @@ suite("replica/many-groups", (test) => {
     const args = ["PUBLISH", "c", "m"];
     const script = { sha: "s".repeat(40), body: "body", keys: [], args, readOnly: false };
     const publish: EvalOperation = { kind: "eval", db: 0, ...script };
-    leader.core.group(GROUP).write(publish, { resolve: () => leader.write(GROUP, setNx("k", "v")) });
+    leader.core
+      .group(GROUP)
+      .write(publish, { resolve: () => leader.write(GROUP, setNx("k", "v")) });
     world.pass(10);
     for (const node of world.nodes) assert.equal(node.published, [["c", "m"]]);
   });

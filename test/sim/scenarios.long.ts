@@ -4,6 +4,7 @@
  * run is to meet is counted.
  */
 import * as assert from "uvu/assert";
+import { COMMIT_LAG_GROUPS_MIN } from "../../src/base/limits.ts";
 import { runOnce } from "./outcome.ts";
 import { SteadyCluster } from "./placement/steady-cluster.ts";
 import type { Swarm } from "./swarm.ts";
@@ -69,6 +70,11 @@ const PLACED_RUNS_MAX = 40;
 suite(
   "sim/scenarios",
   (test) => {
+    test("a cluster whose followers apply entries in batches survives crashes", () => {
+      const shape = { groups: COMMIT_LAG_GROUPS_MIN, nodes: 3, ticks: 2_000, clients: 8 };
+      passed("commit-lag", { ...shape, placement: "off", faults: ["crash"], faultEveryMs: 400 });
+    });
+
     // Their shared lock went with the upgrade, and a writer had the lock beside who read on.
     test("a restarted leader gives Redlock holders a token while a member is down", () => {
       const load = { clients: 1, collections: true, short: true, moves: true, redlock: true };
