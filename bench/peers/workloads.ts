@@ -86,6 +86,7 @@ async function connect({
         ports,
         login,
         contended: step.kind === "contended",
+        crowded: step.kind === "held",
         disturbed: false,
       });
     });
@@ -303,20 +304,22 @@ async function runHeld(step: HeldStep, { connections, keys, servers }: Stage): P
   const taken = new Array<boolean>(keys.length).fill(false);
   /** In the order of the grants, so the first is due first. */
   const held: Held[] = [];
-  const pending = new Set<Promise<void>>();
+  let pending = 0;
   let failing = (_: Error): void => undefined;
   const failed = new Promise<never>((_, reject) => {
     failing = reject;
   });
   // What fails after the first failure, or after the end, is nobody's to wait for.
   failed.catch(() => undefined);
+  const succeeded = (): void => {
+    pending -= 1;
+  };
+  const threw = (thrown: unknown): void => {
+    failing(new Error("a lock was not taken or freed", { cause: thrown }));
+  };
   const start = (task: Promise<void>): void => {
-    const settled = task
-      .catch((thrown: unknown) => {
-        failing(new Error("a lock was not taken or freed", { cause: thrown }));
-      })
-      .finally(() => pending.delete(settled));
-    pending.add(settled);
+    pending += 1;
+    task.then(succeeded, threw);
   };
   const take = async (worker: number, slot: number, dueMs: number): Promise<void> => {
     const connection = connections[worker];
@@ -339,7 +342,6 @@ async function runHeld(step: HeldStep, { connections, keys, servers }: Stage): P
 
   const beganMs = performance.now();
   let sequence = 0;
-  let freed = 0;
   let over = false;
   const tick = (): void => {
     const nowMs = performance.now();
@@ -352,9 +354,9 @@ async function runHeld(step: HeldStep, { connections, keys, servers }: Stage): P
         if (tally.measuring) tally.missed += 1;
       } else start(take(worker, slot, dueMs));
     }
-    for (let next = held[freed]; next !== undefined; next = held[freed]) {
+    for (let next = held[0]; next !== undefined; next = held[0]) {
       if (next.untilMs > nowMs && !over) break;
-      freed += 1;
+      held.shift();
       start(free(next));
     }
   };
@@ -365,10 +367,10 @@ async function runHeld(step: HeldStep, { connections, keys, servers }: Stage): P
     );
     over = true;
     const limitMs = performance.now() + DRAIN_LIMIT_MS;
-    while ((pending.size > 0 || freed < held.length) && performance.now() < limitMs) {
+    while ((pending > 0 || held.length > 0) && performance.now() < limitMs) {
       await Promise.race([sleep(TICK_MS), failed]);
     }
-    if (pending.size > 0) throw new Error(`requests still waited after ${DRAIN_LIMIT_MS} ms`);
+    if (pending > 0) throw new Error(`requests still waited after ${DRAIN_LIMIT_MS} ms`);
     return figures;
   } finally {
     clearInterval(timer);

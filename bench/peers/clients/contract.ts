@@ -41,6 +41,8 @@ export interface ConnectOptions {
   readonly ports: readonly number[];
   /** Whether others take the same locks; then every taker has a connection of its own. */
   readonly contended: boolean;
+  /** True if the process opens thousands of connections that all send on a schedule. @default false */
+  readonly crowded?: boolean;
   /** Whether the service is being disturbed on purpose, so that connections are lost. */
   readonly disturbed: boolean;
 }

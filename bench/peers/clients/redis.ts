@@ -1,10 +1,12 @@
 /**
- * Locks by Redis commands over `ioredis`: the canonical SET NX PX with its compare-and-delete script,
- * and `LOCK.ACQUIRE`, which waits in the server.
+ * Takes locks with Redis commands: the canonical SET NX PX with its compare-and-delete script, or `LOCK.ACQUIRE`,
+ * which waits in the server. Connections use `ioredis`, unless there are thousands of them.
  */
+import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
+import { BareConnection } from "./bare-connection.ts";
 import {
   fail,
   LEASE_MS,
@@ -19,6 +21,7 @@ import {
 
 const RELEASE_SCRIPT =
   'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end';
+const RELEASE_SHA = createHash("sha1").update(RELEASE_SCRIPT).digest("hex");
 /** For a request that waits in the server; no measurement is as long as that. */
 const WAIT: readonly (string | number)[] = ["WAIT", 600_000];
 
@@ -34,9 +37,20 @@ export function openLockCommands(): Promise<LockClient> {
   return Promise.resolve(redisClient((redis, options) => new CommandConnection(redis, options)));
 }
 
-function redisClient(make: (redis: Redis, options: ConnectOptions) => LockConnection): LockClient {
+interface Commands {
+  call(name: string, ...args: (string | number)[]): Promise<unknown>;
+  close(): Promise<void>;
+}
+
+async function connect(options: ConnectOptions): Promise<Commands> {
+  if (options.crowded === true) return BareConnection.open(options);
+  const redis = await connectRedis(options);
+  return { call: (name, ...args) => redis.call(name, args), close: () => closeRedis(redis) };
+}
+
+function redisClient(make: (redis: Commands, options: ConnectOptions) => LockConnection): LockClient {
   return {
-    connect: async (options) => make(await connectRedis(options), options),
+    connect: async (options) => make(await connect(options), options),
     prepare: () => Promise.resolve(),
     close: () => Promise.resolve(),
   };
@@ -70,40 +84,43 @@ export async function closeRedis(redis: Redis): Promise<void> {
   await ended;
 }
 
-type WithRelease = Redis & {
-  freeLock(key: string, owner: string): Promise<unknown>;
-};
-
 class ScriptConnection implements LockConnection {
-  readonly #redis: WithRelease;
+  readonly #redis: Commands;
 
-  constructor(redis: Redis) {
-    redis.defineCommand("freeLock", { numberOfKeys: 1, lua: RELEASE_SCRIPT });
-    this.#redis = redis as WithRelease;
+  constructor(redis: Commands) {
+    this.#redis = redis;
   }
 
   async acquire(key: string, stopped = never): Promise<Release | null> {
     const owner = owners.next();
-    while ((await this.#redis.set(key, owner, "PX", LEASE_MS, "NX")) !== "OK") {
+    while ((await this.#redis.call("SET", key, owner, "PX", LEASE_MS, "NX")) !== "OK") {
       await sleep(retryDelayMs());
       if (stopped()) return null;
     }
     return async () => {
-      const freed = await this.#redis.freeLock(key, owner);
+      // `defineCommand` would create one class per connection. With thousands of classes, V8 cannot optimise
+      // ioredis, and the load generator itself becomes the bottleneck.
+      let freed;
+      try {
+        freed = await this.#redis.call("EVALSHA", RELEASE_SHA, 1, key, owner);
+      } catch (thrown) {
+        if (!(thrown instanceof Error && thrown.message.startsWith("NOSCRIPT"))) throw thrown;
+        freed = await this.#redis.call("EVAL", RELEASE_SCRIPT, 1, key, owner);
+      }
       if (freed !== 1) throw new Error(`${key} was freed by ${String(freed)}`);
     };
   }
 
   async close(): Promise<void> {
-    await closeRedis(this.#redis);
+    await this.#redis.close();
   }
 }
 
 class CommandConnection implements LockConnection {
-  readonly #redis: Redis;
+  readonly #redis: Commands;
   readonly #waiting: readonly (string | number)[];
 
-  constructor(redis: Redis, { contended }: ConnectOptions) {
+  constructor(redis: Commands, { contended }: ConnectOptions) {
     this.#redis = redis;
     // A request that may wait holds up those behind it on its connection, as BLPOP does.
     this.#waiting = contended ? WAIT : [];
@@ -120,6 +137,6 @@ class CommandConnection implements LockConnection {
   }
 
   async close(): Promise<void> {
-    await closeRedis(this.#redis);
+    await this.#redis.close();
   }
 }
