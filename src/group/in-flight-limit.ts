@@ -15,6 +15,10 @@ export class InFlightLimit {
     this.#max = max;
   }
 
+  get operations(): number {
+    return this.#operations;
+  }
+
   get full(): boolean {
     return this.#operations >= this.#max.operations || this.#bytes >= this.#max.bytes;
   }

@@ -25,6 +25,7 @@ import type { RequestDecoder } from "../resp/decoder.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
 import * as errors from "./error-replies.ts";
+import type { Intake, IntakeClient } from "./intake.ts";
 import type { Message, Subscriber } from "./pubsub.ts";
 import type { ReplyOwner } from "./reply-queue.ts";
 import { PendingReply, ReplyQueue } from "./reply-queue.ts";
@@ -77,6 +78,7 @@ export interface Blocker {
 export interface ConnectionHost {
   readonly counters: Counters;
   readonly slowLog: SlowLog;
+  readonly intake: Intake;
   /** How long a client waits for an answer, at least, before it goes on at another node. */
   readonly patienceMs: number;
   /** Monotonic milliseconds. */
@@ -100,7 +102,7 @@ export interface ConnectionHost {
   closed(connection: Connection): void;
 }
 
-export class Connection implements ReplyOwner, Subscriber {
+export class Connection implements ReplyOwner, Subscriber, IntakeClient {
   readonly lane = new Lane();
   readonly session: ClientSession;
   readonly trace: RequestTrace | null;
@@ -191,7 +193,11 @@ export class Connection implements ReplyOwner, Subscriber {
       }
       this.#cutOffIfStuck();
       this.#hasLeft = this.#isReadFirst;
+      // A client that gave up on an overloaded node may have continued elsewhere, so its commands must not run late.
+      const waitedMs = this.#host.intake.leave(this);
+      if (waitedMs !== null && waitedMs > this.#host.patienceMs) this.end();
       this.#host.inputEnded(this);
+      if (waitedMs !== null) this.takeTurn();
       // Commands that were read and could not run yet come first.
       if (!this.#paused && this.#postponed === null) this.end();
     });
@@ -236,6 +242,10 @@ export class Connection implements ReplyOwner, Subscriber {
     return this.#hasLeft;
   }
 
+  get isReadFirst(): boolean {
+    return this.#isReadFirst;
+  }
+
   /** Begins no command until {@link goOn}: first all is read that has come. */
   readFirst(): void {
     this.#isReadFirst = true;
@@ -244,6 +254,16 @@ export class Connection implements ReplyOwner, Subscriber {
   goOn(): void {
     this.#isReadFirst = false;
     if (!this.#closed && !this.#paused) this.#runLater();
+  }
+
+  takeTurn(): void {
+    if (this.#paused) this.#resume();
+    else this.#runLater();
+  }
+
+  /** True if the command being dispatched has waited too long for its turn, see `Intake`. */
+  get isOverdue(): boolean {
+    return this.#host.intake.rejects(this);
   }
 
   throttle(): void {
@@ -475,6 +495,7 @@ export class Connection implements ReplyOwner, Subscriber {
 
   /** True when the client is the one who is waited for: nothing of it is in work. */
   get isIdle(): boolean {
+    if (this.#host.intake.isWaiting(this)) return false;
     return this.#queue.length === 0 || this.#unsentBytes() > 0;
   }
 
@@ -522,6 +543,7 @@ export class Connection implements ReplyOwner, Subscriber {
     this.#countHeld(0);
     this.#countQueued(0);
     this.#queue.clear();
+    this.#host.intake.leave(this);
     this.#postponed = null;
     const blocker = this.#blocker;
     this.#unblock();
@@ -575,7 +597,11 @@ export class Connection implements ReplyOwner, Subscriber {
     if (this.#running) return;
     this.#running = true;
     const decoder = this.#decoder;
+    // A client that waits for each reply cannot flood the node, so it never waits for a turn.
+    let isExempt = this.#queue.length === 0 && !this.#host.intake.isWaiting(this);
     while (!this.#ending && !this.#held && !this.#mustPause()) {
+      if (!isExempt && this.#mustWaitForTurn()) break;
+      isExempt = false;
       // AUTH, RESET and CONFIG SET, also of others, change what the next command may be.
       decoder.authenticated = this.isLoggedIn;
       const buffered = decoder.bufferedBytes;
@@ -595,6 +621,16 @@ export class Connection implements ReplyOwner, Subscriber {
       this.end();
     }
     if (this.#inputEnded && !this.#paused && this.#postponed === null) this.end();
+  }
+
+  #mustWaitForTurn(): boolean {
+    const { intake } = this.#host;
+    const { bufferedBytes } = this.#decoder;
+    // The last commands of a closing client run at once, before those that it may send on a new connection.
+    if (bufferedBytes === 0 || this.#inputEnded || intake.admits(this)) return false;
+    // Reading continues while there is room, because input that stays in the socket cannot be rejected in time.
+    if (bufferedBytes >= Math.min(BLOCKED_INPUT_BYTES_MAX, intake.bytesPerConnection)) this.#pause();
+    return true;
   }
 
   #mustPause(): boolean {
@@ -661,6 +697,7 @@ export class Connection implements ReplyOwner, Subscriber {
     const queue = this.#queue;
     if (
       this.#isThrottled ||
+      this.#host.intake.isWaiting(this) ||
       queue.length >= PIPELINE_MAX / 2 ||
       queue.requestBytes + queue.replyBytes >= CONNECTION_INPUT_BYTES_MAX / 2 ||
       !this.#hasRoom(this.#socket.writableLength)
@@ -693,8 +730,7 @@ export class Connection implements ReplyOwner, Subscriber {
     // As with all that wait for others, the time of that makes it no slow command.
     this.#chunkAtMs = this.#host.nowMs();
     command();
-    if (this.#paused) this.#resume();
-    else this.#runLater();
+    this.takeTurn();
   }
 
   #unsentBytes(): number {

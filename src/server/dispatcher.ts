@@ -45,6 +45,14 @@ import type { Tracking } from "./tracking.ts";
 /** Replaces the plan of a command whose client has already disconnected, see `StaleInput`. */
 const CLIENT_LEFT: Plan = { kind: "reply", reply: errors.CLIENT_LEFT };
 
+/** The commands that an overloaded node rejects. Others, such as AUTH, SELECT and MULTI, set up later commands. */
+const SHED_PLANS: ReadonlySet<Plan["kind"]> = new Set(["operation", "script", "lock-wait"]);
+
+const OVERLOADED: Plan = { kind: "reply", reply: errors.OVERLOADED };
+
+const OVERLOAD_WARNING =
+  "this node is overloaded: commands arrive faster than it can run them, and the excess gets TRYAGAIN";
+
 /** The minimum time between warnings that clients can trigger, so that they cannot flood the log. */
 const WARNING_INTERVAL_MS = 60_000;
 
@@ -141,9 +149,13 @@ export class Dispatcher {
     this.#counters.commandsProcessed += 1;
     const { tracking } = session;
     if (tracking !== null) connection.tracked = tracking.command(this.#tracking);
-    const plan = connection.hasLeft ? CLIENT_LEFT : this.#plan(args, connection);
+    let plan = connection.hasLeft ? CLIENT_LEFT : this.#plan(args, connection);
+    if (connection.isOverdue && SHED_PLANS.has(plan.kind)) {
+      this.#warnRateLimited(OVERLOAD_WARNING, connection);
+      plan = OVERLOADED;
+    }
     // The check for an operation keeps lock commands from paying for the lookup.
-    const mayAdminister = plan.kind !== "operation" && plan !== CLIENT_LEFT;
+    const mayAdminister = plan.kind !== "operation" && plan !== CLIENT_LEFT && plan !== OVERLOADED;
     this.#execute(mayAdminister ? this.#audited(plan, args, connection) : plan, args, connection);
     if (tracking === null) return;
     connection.tracked = null;

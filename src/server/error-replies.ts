@@ -38,6 +38,10 @@ export const NOT_IN_FORCE_YET = errorReply(
 
 export const UNBLOCKED = errorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 
+export const OVERLOADED = errorReply(
+  "TRYAGAIN this node is overloaded and did not run the command; retry in a moment",
+);
+
 export const TOO_MANY_WATCHERS = errorReply(
   "TRYAGAIN too many clients of this node are watching locks; retry in a moment, or on another node",
 );

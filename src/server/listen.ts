@@ -1,8 +1,11 @@
 /** Starts listening on a port, and handles later errors of the listener. */
 import type { AddressInfo, Server as NetServer } from "node:net";
 
-/** Connections that the kernel holds until they are accepted; as Redis's `tcp-backlog`. */
-const BACKLOG = 511;
+/**
+ * Connections that the kernel holds until they are accepted. When a node fails, all its clients reconnect at once, and
+ * a client that does not fit waits a second for TCP to retry. Linux caps the value at `net.core.somaxconn`.
+ */
+const BACKLOG = 10_000;
 
 /**
  * Listens and gives the address taken; rejects with the system's error when it cannot.

@@ -26,6 +26,7 @@ import { ClientQuota } from "./client-quota.ts";
 import type { ConnectionHost, OutputLimits } from "./connection.ts";
 import { Connection } from "./connection.ts";
 import * as errors from "./error-replies.ts";
+import { Intake } from "./intake.ts";
 import { listenOn } from "./listen.ts";
 import { MasterNames } from "./master-names.ts";
 import { Monitors } from "./monitors.ts";
@@ -64,6 +65,7 @@ export class Server {
   readonly counters = new Counters();
   readonly slowLog: SlowLog;
   readonly pause: ClientPause;
+  readonly intake: Intake;
   readonly pubsub = new PubSub();
   readonly masterNames = new MasterNames();
   readonly tracking = new Tracking((id) => this.#connections.get(id));
@@ -122,6 +124,7 @@ export class Server {
     this.#scheduler = options.scheduler;
     this.#settings = options.settings;
     this.pause = new ClientPause(options.clock, options.scheduler);
+    this.intake = new Intake(options, options.settings.configuration.requestTimeoutMs);
     const { slowlogMicroseconds, slowlogEntriesMax } = options.settings.values;
     this.slowLog = new SlowLog(slowlogMicroseconds, slowlogEntriesMax);
     this.#settingsChanged();
@@ -137,6 +140,7 @@ export class Server {
     this.#host = {
       counters: this.counters,
       slowLog: this.slowLog,
+      intake: this.intake,
       patienceMs,
       nowMs: () => this.#clock.monotonicMs(),
       wallSeconds: () => Math.floor(this.#clock.wallMs() / 1000),

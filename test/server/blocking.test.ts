@@ -5,9 +5,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import type { ErrorReply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
+import { systemClock, systemScheduler } from "../../src/node/clock.ts";
 import { RequestDecoder } from "../../src/resp/decoder.ts";
 import type { ConnectionHost } from "../../src/server/connection.ts";
 import { Connection } from "../../src/server/connection.ts";
+import { Intake } from "../../src/server/intake.ts";
 import type { PendingReply } from "../../src/server/reply-queue.ts";
 import { ClientSession } from "../../src/server/session.ts";
 import { SlowLog } from "../../src/server/slow-log.ts";
@@ -42,6 +44,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
   const host: ConnectionHost = {
     counters: new Counters(),
     slowLog,
+    intake: new Intake({ clock: systemClock, scheduler: systemScheduler }, 5_000),
     nowMs: () => performance.now(),
     wallSeconds: () => 0,
     outputLimits: () => ({ outputBytesMax: 0, outputSoftBytesMax: 0, outputSoftSeconds: 0 }),

@@ -5,9 +5,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import type { PushReply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
+import { systemClock, systemScheduler } from "../../src/node/clock.ts";
 import { RequestDecoder } from "../../src/resp/decoder.ts";
 import type { ConnectionHost, OutputLimits } from "../../src/server/connection.ts";
 import { Connection } from "../../src/server/connection.ts";
+import { Intake } from "../../src/server/intake.ts";
 import { Frame } from "../../src/server/pubsub.ts";
 import type { PendingReply } from "../../src/server/reply-queue.ts";
 import { ClientSession } from "../../src/server/session.ts";
@@ -54,6 +56,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
   const host: ConnectionHost = {
     counters: new Counters(),
     slowLog,
+    intake: new Intake({ clock: systemClock, scheduler: systemScheduler }, 5_000),
     nowMs: () => stage.nowMs ?? performance.now(),
     wallSeconds: () => 0,
     outputLimits: (subscribed) => (subscribed ? stage.limits : stage.clientLimits),

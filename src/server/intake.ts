@@ -1,0 +1,148 @@
+/**
+ * Limits how many pipelined commands a node starts per event loop iteration, and sheds the excess under overload.
+ *
+ * Sockets can deliver hundreds of thousands of commands at once. Starting them all would stop heartbeats and replies
+ * for seconds. Connections therefore take turns once the budget of an iteration is used up:
+ *
+ *     input ─┬─▶ budget left, nobody waits ─────────────────▶ commands run
+ *            └─▶ queue of connections ─┬─▶ budget left ─────▶ commands run
+ *                                      └─▶ waited too long ─▶ commands get TRYAGAIN
+ *
+ * Each iteration uses its budget before it rejects anything, so an overloaded node keeps doing useful work. A few deep
+ * pipelines, such as a bulk load, get their turns quickly and are only slowed down.
+ */
+import type { Millis } from "../base/ids.ts";
+import { FORWARDED_OPERATIONS_MAX } from "../base/limits.ts";
+import type { Clock, Scheduler } from "../base/ports.ts";
+
+/** The budget of one iteration, and of one connection's turn. It fills one log entry. */
+export const INTAKE_COMMANDS_MAX = 4_096;
+
+/** Rejections per iteration. A rejection costs a fraction of a replicated write. */
+const REJECTIONS_MAX = 4 * INTAKE_COMMANDS_MAX;
+
+/**
+ * With this many uncommitted writes, the disks or the followers are the bottleneck, and more would only time out. It
+ * leaves room for the leader's own clients when two followers forward as much as they may.
+ */
+export const INTAKE_WRITES_MAX = 3 * FORWARDED_OPERATIONS_MAX;
+
+/** The part of the request timeout that a connection may wait for its turn. The rest is left for replication. */
+const WAIT_PART = 0.4;
+
+/** The input that all waiting connections together may buffer. Each can buffer at least one read. */
+const BUFFERED_BYTES_MAX = 64 * 1024 * 1024;
+
+/** How often the queue is checked while uncommitted writes prevent any progress. */
+const POLL_MS = 5;
+
+/** A connection that can wait for its turn. */
+export interface IntakeClient {
+  /** True while `StaleInput` holds the connection's commands. The connection keeps its place in the queue. */
+  readonly isReadFirst: boolean;
+  /** Runs buffered commands for as long as {@link Intake.admits} allows. */
+  takeTurn(): void;
+}
+
+export class Intake {
+  /** Returns the number of writes that the groups led by this node have accepted and not yet committed. */
+  writesInFlight = (): number => 0;
+  readonly #clock: Clock;
+  readonly #scheduler: Scheduler;
+  readonly #waitMsMax: Millis;
+  /** The waiting connections and since when they wait, oldest first. */
+  readonly #waiting = new Map<IntakeClient, Millis>();
+  /** The commands admitted since the budget was last renewed. */
+  #started = 0;
+  #isScheduled = false;
+  /** The connection that has its turn, and how many more commands it may run or reject. */
+  #current: IntakeClient | null = null;
+  #left = 0;
+  #isRejecting = false;
+
+  constructor(
+    ports: { readonly clock: Clock; readonly scheduler: Scheduler },
+    requestTimeoutMs: Millis,
+  ) {
+    this.#clock = ports.clock;
+    this.#scheduler = ports.scheduler;
+    this.#waitMsMax = requestTimeoutMs * WAIT_PART;
+  }
+
+  /** The input after which a waiting connection stops reading its socket. */
+  get bytesPerConnection(): number {
+    return BUFFERED_BYTES_MAX / this.#waiting.size;
+  }
+
+  /** Returns true if the client may dispatch one command. Otherwise the client waits for `takeTurn`. */
+  admits(client: IntakeClient): boolean {
+    if (client === this.#current) {
+      if (this.#left > 0) {
+        this.#left -= 1;
+        return true;
+      }
+    } else if (this.#waiting.size === 0 && this.#hasBudget) {
+      this.#started += 1;
+      // Renewing the budget only when half of it is used saves a task per iteration under light load.
+      if (this.#started === INTAKE_COMMANDS_MAX / 2) this.#schedule();
+      return true;
+    }
+    if (!this.#waiting.has(client)) this.#waiting.set(client, this.#clock.monotonicMs());
+    this.#schedule();
+    return false;
+  }
+
+  /** True if the command that the client is dispatching has waited too long and must be rejected. */
+  rejects(client: IntakeClient): boolean {
+    return this.#isRejecting && client === this.#current;
+  }
+
+  isWaiting(client: IntakeClient): boolean {
+    return this.#waiting.size > 0 && this.#waiting.has(client);
+  }
+
+  /** Removes a client from the queue. Returns how long it has waited, or null if it was not waiting. */
+  leave(client: IntakeClient): Millis | null {
+    const sinceMs = this.#waiting.get(client);
+    this.#waiting.delete(client);
+    return sinceMs === undefined ? null : this.#clock.monotonicMs() - sinceMs;
+  }
+
+  get #hasBudget(): boolean {
+    return this.#started < INTAKE_COMMANDS_MAX && this.writesInFlight() < INTAKE_WRITES_MAX;
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    if (this.writesInFlight() < INTAKE_WRITES_MAX) this.#scheduler.defer(this.#serve);
+    else this.#scheduler.after(POLL_MS, this.#serve);
+  }
+
+  readonly #serve = (): void => {
+    this.#started = 0;
+    const lateMs = this.#clock.monotonicMs() - this.#waitMsMax;
+    let rejected = 0;
+    for (const [client, sinceMs] of this.#waiting) {
+      if (client.isReadFirst) continue;
+      if (this.#hasBudget) this.#started += this.#giveTurn(client, false);
+      else if (sinceMs < lateMs && rejected < REJECTIONS_MAX)
+        rejected += this.#giveTurn(client, true);
+      else break;
+    }
+    this.#isScheduled = false;
+    if (this.#waiting.size > 0 || this.#started >= INTAKE_COMMANDS_MAX / 2) this.#schedule();
+  };
+
+  /** Returns the number of commands that the client dispatched. */
+  #giveTurn(client: IntakeClient, isRejecting: boolean): number {
+    const allowed = isRejecting ? REJECTIONS_MAX : INTAKE_COMMANDS_MAX;
+    this.#waiting.delete(client);
+    this.#current = client;
+    this.#left = allowed;
+    this.#isRejecting = isRejecting;
+    client.takeTurn();
+    this.#current = null;
+    return allowed - this.#left;
+  }
+}

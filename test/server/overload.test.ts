@@ -1,0 +1,203 @@
+/** A server under more load than it can handle, with a clock and an event loop that the test controls. */
+import type { Socket } from "node:net";
+import { Duplex } from "node:stream";
+import { setImmediate as settle } from "node:timers/promises";
+import * as assert from "uvu/assert";
+import type { Clock } from "../../src/base/ports.ts";
+import { OK } from "../../src/base/reply.ts";
+import { loadConfiguration } from "../../src/config/load.ts";
+import { Settings } from "../../src/config/settings.ts";
+import type { RoutedSink } from "../../src/router/lane.ts";
+import { Dispatcher } from "../../src/server/dispatcher.ts";
+import { INTAKE_COMMANDS_MAX, INTAKE_WRITES_MAX } from "../../src/server/intake.ts";
+import { Server } from "../../src/server/server.ts";
+import { fakeServer } from "../commands/fakes.ts";
+import { encodeCommand } from "../support/resp-client.ts";
+import { suite } from "../support/suite.ts";
+
+const SET = encodeCommand(["SET", "k", "owner", "NX", "PX", "1000"]);
+const PING = encodeCommand(["PING"]);
+const REJECTED = "-TRYAGAIN this node is overloaded and did not run the command; retry in a moment";
+/** With the default request timeout. */
+const WAIT_MS_MAX = 2_000;
+
+class Client extends Duplex {
+  readonly replies: string[] = [];
+  sent = 0;
+
+  send(command: string, count: number): void {
+    this.sent += count;
+    this.push(command.repeat(count), "latin1");
+  }
+
+  override _read(): void {
+    // Input is pushed by `send`.
+  }
+
+  override _write(chunk: Buffer, _encoding: BufferEncoding, done: () => void): void {
+    for (const reply of chunk.toString("latin1").split("\r\n")) if (reply) this.replies.push(reply);
+    done();
+  }
+
+  setTimeout(): this {
+    return this;
+  }
+}
+
+class Stage {
+  nowMs = 0;
+  /** The number of writes that have reached the router. */
+  started = 0;
+  readonly warnings: string[] = [];
+  readonly server: Server;
+  #tasks: (() => void)[] = [];
+  #uncommitted: RoutedSink[] = [];
+
+  constructor({ isAlone = true } = {}) {
+    const readFile = (): Uint8Array => new Uint8Array();
+    const loaded = loadConfiguration({ argv: [], env: {}, workingDirectory: "/", readFile });
+    assert.ok(loaded.ok);
+    const now = (): number => this.nowMs;
+    const defer = (task: () => void): void => void this.#tasks.push(task);
+    const warn = (text: string): void => void this.warnings.push(text);
+    this.server = new Server({
+      clock: { monotonicMs: now, wallMs: now, boottimeMs: now } as Clock,
+      scheduler: {
+        defer,
+        after: (_ms, task) => {
+          defer(task);
+          return () => undefined;
+        },
+      },
+      settings: new Settings(loaded.configuration),
+      warn,
+      tickMs: 50,
+    });
+    const send = (_group: number, _operation: unknown, _method: string, sink: RoutedSink): void => {
+      this.started += 1;
+      this.#uncommitted.push(sink);
+    };
+    const dispatcher = new Dispatcher({
+      node: { remote: { isEnabled: false }, routes: { groupOfOperation: () => 0 }, router: { send } },
+      nxWaits: { sinkOfWrite: (_operation: unknown, _connection: unknown, sink: unknown) => sink },
+      port: fakeServer(),
+      counters: this.server.counters,
+      warn,
+    } as unknown as ConstructorParameters<typeof Dispatcher>[0]);
+    this.server.serve(1, dispatcher.dispatch.bind(dispatcher), () => isAlone);
+  }
+
+  connect(count: number): [Client, ...Client[]] {
+    return Array.from({ length: count }, () => {
+      const client = new Client({ allowHalfOpen: true });
+      this.server.attach(client as unknown as Socket, { user: "default", address: "" });
+      return client;
+    }) as [Client, ...Client[]];
+  }
+
+  /** Runs one iteration of the event loop, which commits the writes of the previous one. Returns the writes started. */
+  async iterate(durationMs: number): Promise<number> {
+    const before = this.started;
+    for (const sink of this.#uncommitted.splice(0)) sink.resolve(OK);
+    await settle();
+    const tasks = this.#tasks;
+    this.#tasks = [];
+    for (const task of tasks) task();
+    this.nowMs += durationMs;
+    return this.started - before;
+  }
+
+  async drain(clients: readonly Client[], durationMs: number): Promise<void> {
+    for (let round = 0; clients.some(({ replies, sent }) => replies.length < sent); round += 1) {
+      assert.ok(round < 200, "every command gets a reply");
+      await this.iterate(durationMs);
+    }
+  }
+}
+
+function count(clients: readonly Client[], reply: string): number {
+  return clients.flatMap(({ replies }) => replies.filter((each) => each === reply)).length;
+}
+
+suite("server/overload", (test) => {
+  for (const [kind, isAlone] of [
+    ["a single node", true],
+    ["a cluster node whose iterations look like stalls", false],
+  ] as const) {
+    test(`${kind} replies in bounded time, keeps working and rejects the excess`, async () => {
+      const stage = new Stage({ isAlone });
+      const clients = stage.connect(100);
+      const [slowMs, batch, rounds] = [400, 100, 20];
+      for (let round = 1; round <= rounds; round += 1) {
+        for (const client of clients) client.send(SET, batch);
+        let started = await stage.iterate(slowMs);
+        // These iterations are fast, because a node holds all commands after a stall.
+        for (let fast = isAlone ? 0 : 3; fast > 0; fast -= 1) started += await stage.iterate(0);
+        assert.ok(started <= 3 * INTAKE_COMMANDS_MAX, `${started} writes in round ${round}`);
+        const unanswered = Math.max(...clients.map(({ sent, replies }) => sent - replies.length));
+        const oldestMs = (unanswered / batch) * slowMs;
+        assert.ok(oldestMs <= WAIT_MS_MAX + 4 * slowMs, `${oldestMs} ms in round ${round}`);
+      }
+      await stage.drain(clients, 0);
+
+      assert.ok(stage.started >= (rounds - 2) * INTAKE_COMMANDS_MAX, `${stage.started} writes`);
+      assert.is(count(clients, "+OK"), stage.started);
+      assert.is(count(clients, REJECTED), 100 * batch * rounds - stage.started);
+      assert.is(stage.warnings.length, 1);
+      assert.match(stage.warnings.join(), "overloaded");
+    });
+  }
+
+  test("a few deep pipelines are slowed down but not rejected, however long they take", async () => {
+    const stage = new Stage();
+    const clients = stage.connect(2);
+    for (const client of clients) client.send(SET, 25_000);
+    await stage.drain(clients, 500);
+    assert.ok(stage.nowMs > 2 * WAIT_MS_MAX);
+    assert.is(count(clients, "+OK"), 50_000);
+  });
+
+  test("a client that waits for each reply does not queue behind pipelines", async () => {
+    const stage = new Stage();
+    const [patient, ...others] = stage.connect(11);
+    for (const client of others) client.send(SET, INTAKE_COMMANDS_MAX);
+    await stage.iterate(1);
+    patient.send(SET, 1);
+    await stage.iterate(1);
+    await stage.iterate(1);
+    assert.equal(patient.replies, ["+OK"]);
+    assert.ok(stage.started < others.length * INTAKE_COMMANDS_MAX, "pipelines are still waiting");
+  });
+
+  test("while too many writes are uncommitted, pipelined writes wait and are then rejected, but PING is not", async () => {
+    const stage = new Stage();
+    stage.server.intake.writesInFlight = () => INTAKE_WRITES_MAX;
+    const [client] = stage.connect(1);
+    for (const command of [SET, SET, PING, SET]) client.send(command, 1);
+    await stage.iterate(WAIT_MS_MAX);
+    await stage.iterate(1);
+    assert.equal(client.replies, ["+OK"]);
+    await stage.drain([client], 1);
+    assert.equal(client.replies, ["+OK", REJECTED, "+PONG", REJECTED]);
+  });
+
+  test("waiting commands run if their client closes at once, and are dropped if it gave up later", async () => {
+    for (const [waitedMs, started] of [
+      [0, 3],
+      [1_000, 1],
+    ] as const) {
+      const stage = new Stage();
+      stage.server.intake.writesInFlight = () => INTAKE_WRITES_MAX;
+      const [client] = stage.connect(1);
+      client.send(SET, 3);
+      await stage.iterate(waitedMs);
+      client.push(null);
+      await stage.iterate(1);
+      stage.server.intake.writesInFlight = () => 0;
+      for (let round = 0; round < 3; round += 1) await stage.iterate(1);
+      assert.is(stage.started, started);
+      assert.is(client.replies.length, started);
+      assert.ok(client.writableEnded);
+    }
+  });
+});
