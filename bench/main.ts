@@ -214,7 +214,13 @@ async function runSection(
       console.log(`## Fair queueing\n\n${fairnessText(report.fairness)}\n`);
       break;
     case "peers": {
-      report.peers = await measurePeers({ directory, rounds, short, progress });
+      report.peers = await measurePeers({
+        directory,
+        rounds,
+        short,
+        parts: options.parts,
+        progress,
+      });
       console.log(`## Paxlock beside other lock services\n\n${howPeered(rounds)}\n`);
       console.log(`${peersText(report.peers)}\n\n${PROMISES}\n`);
       if (options.svg !== null) {

@@ -1,5 +1,6 @@
 /** The command line of `npm run bench`. */
 import { parseArgs } from "node:util";
+import { DEFAULT_PARTS, PARTS, type Part } from "./peers/parts.ts";
 
 export const SECTIONS = ["redis", "memory", "locks", "micro"] as const;
 /** Sections that run only when they are named. */
@@ -28,6 +29,8 @@ export interface BenchOptions {
   readonly json: string | null;
   /** Where to draw the comparison with peers, or null. */
   readonly svg: string | null;
+  /** The parts of the `peers` suite to run. */
+  readonly parts: readonly Part[];
   /** Built checkouts of other commits. */
   readonly beside: readonly string[];
   /** Folder on the disk to measure, in which the run makes a folder of its own; null for `.tmp`. */
@@ -53,7 +56,7 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|
   fairness       20 workers of unmodified lock libraries on one key, on Redis and with --nx-wait;
                  about 2 minutes, and needs Python and Go
   peers          Paxlock beside etcd, ZooKeeper, redlock over five Redis, and one Redis;
-                 some 20 minutes
+                 about 13 minutes
   queries        who held a lock at a given time, on ten million events in PostgreSQL;
                  about 6 minutes and 6 GB of disk
   history        the CPU time of three nodes per lock/unlock pair, with and without history;
@@ -65,6 +68,8 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|
   --rounds <n>   rounds of comparisons and of the hand-offs, ${ROUNDS_MIN} to ${ROUNDS_MAX} (default ${ROUNDS_MIN}; with --short 1)
   --json <file>  writes all figures there as well
   --svg <file>   draws the comparison with peers there
+  --part <name>  runs only this part of peers; may be repeated (default: all but locks):
+                 ${PARTS.join(", ")}
   --beside <dir> a built checkout of another commit, for builds; may be repeated
   --dir <folder> where data is kept during the run, and profiles after it; choose the disk
                  (default .tmp)
@@ -88,6 +93,7 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
         rounds: { type: "string" },
         json: { type: "string" },
         svg: { type: "string" },
+        part: { type: "string", multiple: true },
         beside: { type: "string", multiple: true },
         dir: { type: "string" },
         help: { type: "boolean", short: "h", default: false },
@@ -114,6 +120,12 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
   if (values.svg !== undefined && !sections.includes("peers")) {
     return { kind: "wrong", message: "--svg draws what the benchmark of peers measures" };
   }
+  const named = values.part;
+  if (named !== undefined && !sections.includes("peers")) {
+    return { kind: "wrong", message: "--part selects a part of the peers benchmark" };
+  }
+  const unknown = named?.find((name) => !PARTS.some((part) => part === name));
+  if (unknown !== undefined) return { kind: "wrong", message: `unknown part "${unknown}"` };
   if (values.beside !== undefined && !sections.includes("builds")) {
     return { kind: "wrong", message: "--beside names a checkout for the benchmark of builds" };
   }
@@ -125,6 +137,7 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
       rounds: rounds ?? (values.short ? 1 : ROUNDS_MIN),
       json: values.json ?? null,
       svg: values.svg ?? null,
+      parts: named === undefined ? DEFAULT_PARTS : PARTS.filter((part) => named.includes(part)),
       beside: values.beside ?? [],
       directory: values.dir ?? null,
     },

@@ -5,7 +5,7 @@
 import type { Summary } from "./statistics.ts";
 
 /** How figures of one kind are written. */
-export type Unit = "per second" | "µs" | "ms" | "s" | "bytes" | "MB" | "times";
+export type Unit = "per second" | "µs" | "ms" | "s" | "bytes" | "MB" | "%" | "times";
 
 /** A bound that a ratio or a value should keep. */
 export interface Target {
@@ -154,6 +154,8 @@ export function show(value: number, unit: Unit): string {
       return `${thousands(value)} bytes`;
     case "MB":
       return `${value.toFixed(1)} MB`;
+    case "%":
+      return `${value.toFixed(2)} %`;
     case "times":
       return `${value.toFixed(2)} times`;
   }

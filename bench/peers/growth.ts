@@ -31,12 +31,10 @@ export interface Growth {
 
 const HELD_MS = 3_600_000;
 
-/** Measures both; each pair of clusters is stopped before the next starts. */
-export async function measureGrowth(run: GrowthRun): Promise<{ locks: Growth; groups: Growth }> {
-  const { locks, groups } = run.growth;
-  const held = await compare(run, {
+export function measureLockGrowth(run: GrowthRun): Promise<Growth> {
+  return compare(run, {
     what: "held locks",
-    sizes: locks,
+    sizes: run.growth.locks,
     options: () => [],
     fill: async (service, count) => {
       const [port] = service.ports;
@@ -44,13 +42,15 @@ export async function measureGrowth(run: GrowthRun): Promise<{ locks: Growth; gr
       await fillLocks({ port, count, leaseMs: HELD_MS, owner: uniqueOwner });
     },
   });
-  const led = await compare(run, {
+}
+
+export function measureGroupGrowth(run: GrowthRun): Promise<Growth> {
+  return compare(run, {
     what: "groups",
-    sizes: groups,
+    sizes: run.growth.groups,
     options: (count) => ["--groups", String(count)],
     fill: () => Promise.resolve(),
   });
-  return { locks: held, groups: led };
 }
 
 interface Axis {

@@ -1,16 +1,16 @@
 /**
- * `redis-benchmark` with SET NX PX on three Paxlock nodes, on one Redis that syncs always, and on a bare
- * sketch of the data path: three processes that batch, sync and answer, without a protocol.
+ * Pipelined SET NX PX with `redis-benchmark`: on three Paxlock nodes, on one durable Redis, and on a bare sketch of the
+ * data path, in which three processes batch, fsync and reply without a consensus protocol.
  */
 import { acquireOwn } from "../redis/measurements.ts";
 import { runLoad } from "../redis/redis-benchmark.ts";
 import { summarize, type Summary } from "../statistics.ts";
 import type { PeersScale } from "./scale.ts";
-import type { RunningService } from "./servers/contract.ts";
+import type { Cluster, RunningService } from "./servers/contract.ts";
 
 export interface LoadRun {
-  readonly paxlock: RunningService;
-  /** Null where Redis is not installed; then the rows have Paxlock's side alone. */
+  readonly paxlock: Cluster;
+  /** Null if Redis is not installed. */
   readonly redis: RunningService | null;
   readonly sketch: RunningService;
   readonly rounds: number;
@@ -18,101 +18,58 @@ export interface LoadRun {
   readonly progress: (line: string) => void;
 }
 
-/** One load on all. */
+/** Requests per second. */
 export interface LoadComparison {
   readonly name: string;
-  readonly unit: "per second" | "ms";
   readonly paxlock: Summary;
   readonly redis: Summary | null;
   readonly sketch: Summary;
 }
 
-interface Shape {
-  readonly name: string;
-  readonly clients: number;
-  readonly pipeline: number;
-  /** Share of the requests of a run; a single client would take too long. */
-  readonly share: number;
-  readonly unit: "per second" | "ms";
-}
+/** The sketch accepts clients only at its leader, so the first row compares like with like. */
+export const LOAD_NAMES = [
+  "50 connections × pipeline 16, at the leader",
+  "50 connections × pipeline 16, through a follower",
+] as const;
 
-const SHAPES: readonly Shape[] = [
-  {
-    name: "SET NX PX, 1 client, p50",
-    clients: 1,
-    pipeline: 1,
-    share: 0.05,
-    unit: "ms",
-  },
-  {
-    name: "SET NX PX, 50 clients",
-    clients: 50,
-    pipeline: 1,
-    share: 1,
-    unit: "per second",
-  },
-  {
-    name: "SET NX PX, 500 clients",
-    clients: 500,
-    pipeline: 1,
-    share: 1,
-    unit: "per second",
-  },
-  {
-    name: "SET NX PX, 50 clients × pipeline 16",
-    clients: 50,
-    pipeline: 16,
-    share: 3,
-    unit: "per second",
-  },
-];
-
-/** Of all loads, in the order of the table. */
-export const LOAD_NAMES: readonly string[] = SHAPES.map(({ name }) => name);
-
-/** Runs every load on all in turn, round by round. */
 export async function measureLoads(run: LoadRun): Promise<LoadComparison[]> {
-  const rows: LoadComparison[] = [];
-  for (const shape of SHAPES) {
-    const paxlock: number[] = [];
-    const redis: number[] = [];
-    const sketch: number[] = [];
-    for (let round = 1; round <= run.rounds; round += 1) {
-      // The node that clients are given is another in each round, as it is in the pairs.
-      paxlock.push(await figure(shape, run.paxlock, { round, load: run.load }));
-      if (run.redis !== null) redis.push(await figure(shape, run.redis, { round, load: run.load }));
-      sketch.push(await figure(shape, run.sketch, { round, load: run.load }));
-      const shown = [paxlock, redis, sketch]
-        .map((values) => values.at(-1)?.toFixed(1) ?? "-")
-        .join(" / ");
-      run.progress(`round ${round}: ${shape.name}: ${shown} ${shape.unit}`);
-    }
-    const { name, unit } = shape;
-    rows.push({
-      name,
-      unit,
-      paxlock: summarize(paxlock),
-      redis: redis.length === 0 ? null : summarize(redis),
-      sketch: summarize(sketch),
+  const { paxlock, redis, sketch, load } = run;
+  const rate = async ({ ports }: RunningService, index = 0, share = 1): Promise<number> => {
+    const { requestsPerSecond } = await runLoad({
+      port: ports[index % ports.length] ?? NaN,
+      clients: 50,
+      pipeline: 16,
+      requests: Math.round(load.requests * share),
+      keyspace: load.keyspace,
+      command: acquireOwn(),
     });
+    return requestsPerSecond;
+  };
+  // Let V8 compile the code of both servers first.
+  await rate(paxlock, (await paxlock.leader()) + 1, 1 / 3);
+  await rate(sketch, 0, 1 / 3);
+  const leaderRates: number[] = [];
+  const followerRates: number[] = [];
+  const redisRates: number[] = [];
+  const sketchRates: number[] = [];
+  for (let round = 1; round <= run.rounds; round += 1) {
+    leaderRates.push(await rate(paxlock, await paxlock.leader()));
+    sketchRates.push(await rate(sketch));
+    followerRates.push(await rate(paxlock, (await paxlock.leader()) + 1 + (round % 2)));
+    if (redis !== null) redisRates.push(await rate(redis));
+    const shown = [leaderRates, followerRates, redisRates, sketchRates]
+      .map((values) => values.at(-1)?.toFixed(0) ?? "-")
+      .join(" / ");
+    run.progress(
+      `round ${round}: pipeline, leader / follower / Redis / sketch: ${shown} per second`,
+    );
   }
-  return rows;
-}
-
-async function figure(
-  { clients, pipeline, share, unit }: Shape,
-  { ports }: RunningService,
-  { round, load }: { round: number; load: PeersScale["load"] },
-): Promise<number> {
-  const port = ports[round % ports.length];
-  if (port === undefined) throw new Error("there is no server");
-  const { requestsPerSecond, p50Ms } = await runLoad({
-    port,
-    clients,
-    pipeline,
-    requests: Math.max(clients, Math.round(load.requests * share)),
-    keyspace: load.keyspace,
-    command: acquireOwn(),
-  });
-  return unit === "ms" ? p50Ms : requestsPerSecond;
+  const others = {
+    redis: redis === null ? null : summarize(redisRates),
+    sketch: summarize(sketchRates),
+  };
+  return [
+    { name: LOAD_NAMES[0], paxlock: summarize(leaderRates), ...others },
+    { name: LOAD_NAMES[1], paxlock: summarize(followerRates), ...others },
+  ];
 }

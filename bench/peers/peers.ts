@@ -8,9 +8,10 @@
 import { missingPrograms } from "../../test/support/programs.ts";
 import { findDevice } from "./device.ts";
 import { measureFailover, type FailoverContender } from "./failover.ts";
-import { measureGrowth } from "./growth.ts";
+import { measureGroupGrowth, measureLockGrowth } from "./growth.ts";
 import { measureLoads, type LoadComparison } from "./load.ts";
 import type { Step, StepResult } from "./order.ts";
+import type { Part } from "./parts.ts";
 import { peerRow, type Failure, type PeersReport, type Workload } from "./results.ts";
 import { runSteps } from "./run-client.ts";
 import { FULL_SCALE, SHORT_SCALE, type PeersScale } from "./scale.ts";
@@ -25,6 +26,7 @@ export interface PeersRun {
   readonly directory: string;
   readonly rounds: number;
   readonly short: boolean;
+  readonly parts: readonly Part[];
   readonly progress: (line: string) => void;
 }
 
@@ -38,19 +40,46 @@ const KILLED: readonly Omit<FailoverContender, "cluster">[] = [
   { system: "zookeeper", title: "ZooKeeper", client: "zookeeper" },
 ];
 
+/** The services whose servers get faster during their first seconds under load. */
+const JIT_SERVICES: readonly ServiceId[] = ["paxlock", "zookeeper"];
+
 /** Steps that one client process runs, and who takes part. */
 interface Batch {
+  readonly part: Part;
   readonly kind: Workload["kind"];
   readonly steps: readonly Step[];
   readonly takesPart: (system: System) => boolean;
 }
 
-/** Measures everything; what fails is in the report, and the rest goes on. */
+function batchesFor(parts: readonly Part[], { pairs, contended, held }: PeersScale): Batch[] {
+  const batches: Batch[] = [
+    { part: "throughput", kind: "pairs", steps: pairs, takesPart: () => true },
+    { part: "contention", kind: "contended", steps: contended, takesPart: (each) => each.contends },
+    { part: "connections", kind: "held", steps: held, takesPart: (each) => each.crowds },
+  ];
+  return batches.filter(({ part }) => parts.includes(part));
+}
+
+/** Returns the shared services that the parts need. The other parts start their own clusters. */
+function servicesFor(parts: readonly Part[], scale: PeersScale): ServiceId[] {
+  const systems = batchesFor(parts, scale).flatMap(({ takesPart }) => SYSTEMS.filter(takesPart));
+  const needed = new Set<string>([
+    ...systems.map(({ service }) => service),
+    ...(parts.includes("pipeline") ? ["paxlock", "redis-fsync"] : []),
+    ...(parts.includes("failover") ? KILLED.map(({ system }) => system) : []),
+  ]);
+  return [...new Set(SYSTEMS.map(({ service }) => service))].filter((id) => needed.has(id));
+}
+
+/** Measures the selected parts; what fails is in the report, and the rest goes on. */
 export async function measurePeers(run: PeersRun): Promise<PeersReport> {
   const beganMs = performance.now();
-  const { short, progress, directory, rounds } = run;
+  const { short, directory, rounds, parts } = run;
+  const progress = (line: string): void => {
+    run.progress(`${((performance.now() - beganMs) / 1000).toFixed(0).padStart(4)} s  ${line}`);
+  };
   const scale = short ? SHORT_SCALE : FULL_SCALE;
-  const offered = [...new Set(SYSTEMS.map(({ service }) => service))].map(serviceOf);
+  const offered = servicesFor(parts, scale).map(serviceOf);
   const installed = offered.filter((service) => service.missing().length === 0);
   const missing = [...missingPrograms(LOAD_PROGRAMS), ...missingSentences(offered)];
   for (const sentence of missing) progress(sentence);
@@ -68,30 +97,39 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
       failed({ system, workload: "start", message: messageOf(thrown) });
     },
   });
+  /** Returns null if the part is not selected or fails. */
+  const measure = async <T>(part: Part, body: () => Promise<T>): Promise<T | null> => {
+    try {
+      return parts.includes(part) ? await body() : null;
+    } catch (thrown) {
+      failed({ system: "paxlock", workload: part, message: messageOf(thrown) });
+      return null;
+    }
+  };
   try {
     const idleShare = await untilQuiet(services.all);
     progress(`all services idle: ${(idleShare * 100).toFixed(0)} % of a processor`);
     // A device counts for all: what it wrote is one service's only where no other is under load.
     const device = scale.clientsAtOnce === 1 ? findDevice(directory) : null;
-    const bench = new Bench({ services, scale, device, progress, failed });
+    const bench = new Bench({ services, scale, parts, device, progress, failed });
     await bench.warmUp();
     for (let round = 1; round <= rounds; round += 1) await bench.round(round);
     const workloads = bench.workloads();
-    const loads = await guarded(() => loadsOf(services, { run, scale }), {
-      workload: "redis-benchmark",
-      failed,
-    });
+    const loads = await measure("pipeline", () =>
+      loadsOf(services, { run: { ...run, progress }, scale }),
+    );
     const failover = await measureFailover({
-      contenders: contendersOf(services),
+      contenders: parts.includes("failover") ? contendersOf(services) : [],
       ...scale.failover,
       progress,
       failed,
     });
     await services.stop();
-    const growth = await guarded(
-      () => measureGrowth({ directory, rounds, growth: scale.growth, progress }),
-      { workload: "growth", failed },
-    );
+    const growthRun = { directory, rounds, growth: scale.growth, progress };
+    const growth = {
+      locks: await measure("locks", () => measureLockGrowth(growthRun)),
+      groups: await measure("groups", () => measureGroupGrowth(growthRun)),
+    };
     return {
       services: installed.map(serviceTitle),
       missing,
@@ -100,7 +138,7 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
       workloads,
       failover,
       loads: loads ?? [],
-      growth: growth === null ? [] : [growth.locks, growth.groups],
+      growth: [growth.locks, growth.groups].filter((each) => each !== null),
       targets: targetRows({
         workloads,
         failover,
@@ -127,7 +165,14 @@ async function loadsOf(
   const redis = services.get("redis-fsync");
   const sketch = await startSketch(directory);
   try {
-    return await measureLoads({ paxlock, redis, sketch, rounds, load: scale.load, progress });
+    return await measureLoads({
+      paxlock: paxlock as Cluster,
+      redis,
+      sketch,
+      rounds,
+      load: scale.load,
+      progress,
+    });
   } finally {
     await sketch.stop();
   }
@@ -140,19 +185,6 @@ function contendersOf(services: Services): FailoverContender[] {
   });
 }
 
-/** What fails is told, and null. */
-async function guarded<T>(
-  measure: () => Promise<T>,
-  { workload, failed }: { workload: string; failed: (failure: Failure) => void },
-): Promise<T | null> {
-  try {
-    return await measure();
-  } catch (thrown) {
-    failed({ system: "paxlock", workload, message: messageOf(thrown) });
-    return null;
-  }
-}
-
 function messageOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
@@ -160,6 +192,7 @@ function messageOf(thrown: unknown): string {
 interface BenchSetup {
   readonly services: Services;
   readonly scale: PeersScale;
+  readonly parts: readonly Part[];
   readonly device: string | null;
   readonly progress: (line: string) => void;
   readonly failed: (failure: Failure) => void;
@@ -175,19 +208,15 @@ class Bench {
 
   constructor(setup: BenchSetup) {
     this.#setup = setup;
-    const { services, scale } = setup;
+    const { services, scale, parts } = setup;
     this.#systems = SYSTEMS.filter(({ service }) => services.get(service) !== null);
-    this.#batches = [
-      { kind: "pairs", steps: scale.pairs, takesPart: () => true },
-      { kind: "contended", steps: scale.contended, takesPart: ({ contends }) => contends },
-      { kind: "held", steps: scale.held, takesPart: ({ crowds }) => crowds },
-    ];
+    this.#batches = batchesFor(parts, scale);
   }
 
   async warmUp(): Promise<void> {
     const { warmUp } = this.#setup.scale;
     if (warmUp === null) return;
-    for (const system of this.#systems) {
+    for (const system of this.#systems.filter(({ service }) => JIT_SERVICES.includes(service))) {
       const [result] = await this.#run(system, { steps: [warmUp], round: 0, name: "warm-up" });
       if (result !== undefined) this.#setup.progress(`warm-up: ${describe(system, result)}`);
     }

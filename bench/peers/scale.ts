@@ -5,7 +5,7 @@ export interface PeersScale {
   readonly pairs: readonly PairsStep[];
   readonly contended: readonly ContendedStep[];
   readonly held: readonly HeldStep[];
-  /** Run once on every system before the rounds: compilers of V8 and Java have their work done. */
+  /** Run once before the rounds on each system whose servers have a just-in-time compiler. */
   readonly warmUp: PairsStep | null;
   /** Client processes that run at once; more than one is for runs that are not judged. */
   readonly clientsAtOnce: number;
@@ -41,7 +41,7 @@ export const FULL_SCALE: PeersScale = {
     ...CONTENDED,
   })),
   held: [{ kind: "held", connections: 5_000, everyMs: 1_000, holdMs: 2_000, ...HELD }],
-  warmUp: { kind: "pairs", workers: 100, warmUpMs: 500, measureMs: 1_000 },
+  warmUp: { kind: "pairs", workers: 100, warmUpMs: 2_000, measureMs: 1_000 },
   clientsAtOnce: 1,
   failover: { trials: 5, workers: 60 },
   growth: {
@@ -50,7 +50,7 @@ export const FULL_SCALE: PeersScale = {
     locks: [1_000, 1_000_000],
     groups: [1, 64],
   },
-  load: { requests: 60_000, keyspace: 100_000_000 },
+  load: { requests: 180_000, keyspace: 100_000_000 },
 };
 
 const MOMENT: Duration = { warmUpMs: 100, measureMs: 200 };
@@ -79,5 +79,5 @@ export const SHORT_SCALE: PeersScale = {
   clientsAtOnce: 4,
   failover: { trials: 1, workers: 6 },
   growth: { workers: 10, duration: MOMENT, locks: [100, 1_000], groups: [1, 4] },
-  load: { requests: 300, keyspace: 1_000_000 },
+  load: { requests: 2_400, keyspace: 1_000_000 },
 };

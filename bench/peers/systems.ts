@@ -20,7 +20,10 @@ export interface System {
   readonly replicated: boolean;
   /** Whether it takes part where workers share few locks. */
   readonly contends: boolean;
-  /** Whether it takes part where thousands of connections hold locks. */
+  /**
+   * Whether it takes part where thousands of connections hold locks. The Node.js clients of etcd and ZooKeeper cannot
+   * drive that many: they block the load generator for seconds, so the result would say nothing about the servers.
+   */
   readonly crowds: boolean;
 }
 
@@ -56,7 +59,7 @@ export const SYSTEMS: readonly System[] = [
     connects: "one",
     durable: true,
     replicated: true,
-    contends: true,
+    contends: false,
     crowds: false,
   },
   {
@@ -67,8 +70,8 @@ export const SYSTEMS: readonly System[] = [
     connects: "one",
     durable: true,
     replicated: true,
-    contends: true,
-    crowds: true,
+    contends: false,
+    crowds: false,
   },
   {
     id: "etcd-lock",
@@ -90,7 +93,7 @@ export const SYSTEMS: readonly System[] = [
     durable: true,
     replicated: true,
     contends: true,
-    crowds: true,
+    crowds: false,
   },
   {
     id: "redlock-five-fsync",
@@ -111,17 +114,6 @@ export const SYSTEMS: readonly System[] = [
     connects: "all",
     durable: false,
     replicated: true,
-    contends: true,
-    crowds: false,
-  },
-  {
-    id: "redlock-fsync",
-    title: "redlock, 1 Redis, fsync always",
-    service: "redis-fsync",
-    client: "redlock",
-    connects: "one",
-    durable: true,
-    replicated: false,
     contends: false,
     crowds: false,
   },

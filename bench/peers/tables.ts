@@ -134,11 +134,11 @@ function failoverTable(rows: readonly FailoverRow[]): string {
 function loadsTable({ loads }: PeersReport): string {
   return table(
     ["load", "three Paxlock", "one Redis, fsync always", "sketch"],
-    loads.map(({ name, unit, paxlock, redis, sketch }) => [
+    loads.map(({ name, paxlock, redis, sketch }) => [
       name,
-      spread(paxlock, unit),
-      redis === null ? "" : spread(redis, unit),
-      spread(sketch, unit),
+      spread(paxlock, "per second"),
+      redis === null ? "" : spread(redis, "per second"),
+      spread(sketch, "per second"),
     ]),
   );
 }

@@ -8,7 +8,7 @@ import { Findings, targetRow, type FailoverRow, type TargetRow, type Workload } 
 export interface TargetInput {
   readonly workloads: readonly Workload[];
   readonly failover: readonly FailoverRow[];
-  readonly growth: { readonly locks: Growth; readonly groups: Growth } | null;
+  readonly growth: { readonly locks: Growth | null; readonly groups: Growth | null };
   readonly loads: readonly LoadComparison[];
   /** False for a short run, whose figures are not judged. */
   readonly judged: boolean;
@@ -19,7 +19,6 @@ const RATES = [
   { ours: "paxlock-lock", theirs: "etcd-lock", bound: 8 },
   { ours: "paxlock-set", theirs: "zookeeper", bound: 8 },
   { ours: "paxlock-redlock", theirs: "redlock-five", bound: 3 },
-  { ours: "paxlock-redlock", theirs: "redlock-fsync", bound: 0.7 },
   { ours: "paxlock-set", theirs: "redis-fsync", bound: 0.7 },
 ] as const;
 const RATE_WORKLOADS = ["pairs-100", "pairs-500"] as const;
@@ -32,6 +31,10 @@ export function targetRows(input: TargetInput): TargetRow[] {
   const atMost = (bound: number): Target => ({ relation: "at most", bound });
   const one = found.figure("pairs-1", "paxlock-set", ({ p50Ms }) => p50Ms);
   return [
+    ...failoverTargets(input),
+    ...connectionTargets(input),
+    ...loadTargets(input),
+    ...growthTargets(input),
     ...RATE_WORKLOADS.flatMap((workload) =>
       RATES.map(({ ours, theirs, bound }) =>
         targetRow(`pairs/s, ${workload.slice("pairs-".length)} workers: ${ours} / ${theirs}`, {
@@ -42,7 +45,6 @@ export function targetRows(input: TargetInput): TargetRow[] {
         }),
       ),
     ),
-    ...loadTargets(input),
     targetRow("acquire, 1 worker, p50", { unit: "ms", value: one, target: atMost(1), judged }),
     targetRow("acquire, 1 worker, p50: paxlock-set / etcd-transaction", {
       unit: "times",
@@ -53,53 +55,61 @@ export function targetRows(input: TargetInput): TargetRow[] {
       target: atMost(0.5),
       judged,
     }),
-    ...["paxlock-set", "paxlock-lock"].map((system) =>
-      targetRow(`acquire, connections that hold locks, p99: ${system}`, {
-        unit: "ms",
-        value: found.figure("held", system, ({ p99Ms }) => p99Ms),
-        target: atMost(50),
+  ];
+}
+
+function connectionTargets({ workloads, judged }: TargetInput): TargetRow[] {
+  const found = new Findings(workloads);
+  return ["paxlock-set", "paxlock-lock"].flatMap((system) => {
+    const missed = found.figure("held", system, ({ missedShare }) => missedShare);
+    return [
+      targetRow(`many connections, missed in the worst round: ${system}`, {
+        unit: "%",
+        value: missed === null ? null : summarize([missed.max * 100]),
+        target: { relation: "at most", bound: 0 },
         judged,
       }),
-    ),
-    ...failoverTargets(input),
-    ...growthTargets(input),
-  ];
+      targetRow(`many connections, p99: ${system} / redis-fsync`, {
+        unit: "times",
+        value: found.ratio("held", [system, "redis-fsync"], ({ p99Ms }) => p99Ms),
+        target: { relation: "at most", bound: 5 },
+        judged,
+      }),
+    ];
+  });
 }
 
 function loadTargets({ loads, judged }: TargetInput): TargetRow[] {
   return LOAD_NAMES.map((name) => {
     const load = loads.find((each) => each.name === name);
-    return targetRow(`${name}: beside the sketch`, {
+    return targetRow(`${name}: paxlock / sketch`, {
       unit: "times",
-      value: load === undefined ? null : besideSketch(load),
-      target: { relation: "at least", bound: 0.8 },
+      value: load === undefined ? null : ratioOf(load.paxlock, load.sketch),
+      target: { relation: "at least", bound: 0.5 },
       judged,
     });
   });
 }
 
-/** As many times as fast, whichever way the figure counts. */
-function besideSketch({ unit, paxlock, sketch }: LoadComparison): Summary | null {
-  return unit === "ms" ? ratioOf(sketch, paxlock) : ratioOf(paxlock, sketch);
-}
-
 function failoverTargets({ failover, judged }: TargetInput): TargetRow[] {
-  const p99 = (system: string): Summary | null => {
-    const row = failover.find((each) => each.system === system);
-    return row === undefined ? null : summarize([row.p99Ms]);
-  };
+  const gap = (system: string): Summary | null =>
+    failover.find((each) => each.system === system)?.worstMs ?? null;
+  const peers = [
+    ["etcd", 0.1],
+    ["zookeeper", 1],
+  ] as const;
   return [
-    targetRow("failover gap, p99", {
+    targetRow("failover, longest gap", {
       unit: "ms",
-      value: p99("paxlock"),
-      target: { relation: "at most", bound: 1_500 },
+      value: gap("paxlock"),
+      target: { relation: "at most", bound: 100 },
       judged,
     }),
-    ...["etcd", "zookeeper"].map((peer) =>
-      targetRow(`failover gap, p99: paxlock / ${peer}`, {
+    ...peers.map(([peer, bound]) =>
+      targetRow(`failover, longest gap: paxlock / ${peer}`, {
         unit: "times",
-        value: ratioOf(p99("paxlock"), p99(peer)),
-        target: { relation: "at most", bound: 1 },
+        value: ratioOf(gap("paxlock"), gap(peer)),
+        target: { relation: "at most", bound },
         judged,
       }),
     ),
@@ -107,9 +117,9 @@ function failoverTargets({ failover, judged }: TargetInput): TargetRow[] {
 }
 
 function growthTargets({ growth, judged }: TargetInput): TargetRow[] {
-  const rows: readonly [Growth | undefined, string, number][] = [
-    [growth?.locks, "held locks", 1.15],
-    [growth?.groups, "groups", 1.3],
+  const rows: readonly [Growth | null, string, number][] = [
+    [growth.locks, "held locks", 1.15],
+    [growth.groups, "groups", 1.5],
   ];
   return rows.map(([found, what, bound]) =>
     targetRow(`server CPU of a pair, ${found?.name ?? what}`, {

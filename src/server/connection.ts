@@ -629,7 +629,8 @@ export class Connection implements ReplyOwner, Subscriber, IntakeClient {
     // The last commands of a closing client run at once, before those that it may send on a new connection.
     if (bufferedBytes === 0 || this.#inputEnded || intake.admits(this)) return false;
     // Reading continues while there is room, because input that stays in the socket cannot be rejected in time.
-    if (bufferedBytes >= Math.min(BLOCKED_INPUT_BYTES_MAX, intake.bytesPerConnection)) this.#pause();
+    if (bufferedBytes >= Math.min(BLOCKED_INPUT_BYTES_MAX, intake.bytesPerConnection))
+      this.#pause();
     return true;
   }
 

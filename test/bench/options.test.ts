@@ -1,6 +1,7 @@
 /** The command line of `npm run bench`. */
 import * as assert from "uvu/assert";
 import { parseOptions } from "../../bench/options.ts";
+import { DEFAULT_PARTS } from "../../bench/peers/parts.ts";
 import { suite } from "../support/suite.ts";
 
 function message(...args: string[]): string {
@@ -18,6 +19,7 @@ suite("benchmark options", (test) => {
         rounds: 3,
         json: null,
         svg: null,
+        parts: DEFAULT_PARTS,
         beside: [],
         directory: null,
       },
@@ -40,10 +42,18 @@ suite("benchmark options", (test) => {
         rounds: 3,
         json: "out.json",
         svg: null,
+        parts: DEFAULT_PARTS,
         beside: [],
         directory: "/disk",
       },
     });
+  });
+
+  test("--part selects parts of the peers suite", () => {
+    const parsed = parseOptions(["peers", "--part", "locks", "--part", "failover"]);
+    assert.equal(parsed.kind === "run" ? parsed.options.parts : null, ["failover", "locks"]);
+    assert.is(message("peers", "--part", "failure"), 'unknown part "failure"');
+    assert.match(message("redis", "--part", "failover"), /--part/);
   });
 
   test("what it does not know, or cannot be, is refused", () => {

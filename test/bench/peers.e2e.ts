@@ -6,6 +6,7 @@ import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
+import { PARTS, type Part } from "../../bench/peers/parts.ts";
 import type { PeersReport } from "../../bench/peers/results.ts";
 import { serviceOf, SYSTEMS } from "../../bench/peers/systems.ts";
 import { compile } from "../support/bundle.ts";
@@ -46,11 +47,13 @@ function serversIn(directory: string): string[] {
 /** What a run without a failure has found. */
 async function measured(
   directory: string,
+  parts: readonly Part[],
   env?: NodeJS.ProcessEnv,
 ): Promise<{ text: string; svg: string; peers: PeersReport }> {
   const [json, svg] = [join(directory, "figures.json"), join(directory, "chart.svg")];
   const data = join(directory, "data");
-  const child = bench(["--json", json, "--svg", svg, "--dir", data], env);
+  const selected = parts.flatMap((part) => ["--part", part]);
+  const child = bench([...selected, "--json", json, "--svg", svg, "--dir", data], env);
   const { code } = await child.waitForExit(LIMIT_MS);
   assert.is(code, 0, child.describe());
   assert.equal(readdirSync(data), [], "nothing stays on disk");
@@ -65,13 +68,15 @@ suite(
     test("without any peer Paxlock is measured alone, with the command that brings the others", async () => {
       await withTemporaryDirectory(async (directory) => {
         const env = { ...process.env, PATH: `${dirname(process.execPath)}-no` };
-        const { text, peers } = await measured(directory, env);
+        const parts = ["throughput", "contention", "connections", "pipeline", "failover"] as const;
+        const { text, peers } = await measured(directory, parts, env);
+        assert.equal(peers.growth, [], "only the selected parts run");
         for (const { rows } of peers.workloads) {
           assert.ok(rows.length > 0);
           for (const { system } of rows) assert.match(system, /^paxlock-/);
         }
         assert.match(text, "redis-benchmark is not installed (apt-get install redis-tools)");
-        assert.match(text, "SET NX PX, 50 clients: beside the sketch");
+        assert.match(text, "pipeline 16, at the leader: paxlock / sketch");
         assert.match(text, "redis-server is not installed (apt-get install redis-server)");
         assert.match(text, "etcd is not installed (apt-get install etcd-server)");
         assert.match(text, /zookeeper is not installed \(apt-get install .*default-jre-headless\)/);
@@ -100,7 +105,7 @@ suite(
 
     test("every system that is installed has a row in each workload, the others are named", async () => {
       await withTemporaryDirectory(async (directory) => {
-        const { text, svg, peers } = await measured(directory);
+        const { text, svg, peers } = await measured(directory, PARTS);
         const takers = SYSTEMS.filter(({ service }) => serviceOf(service).missing().length === 0);
         for (const { kind, title, rows } of peers.workloads) {
           const taking = takers.filter(({ contends, crowds }) => {
@@ -128,7 +133,7 @@ suite(
           peers.failover.map(({ system }) => system),
           ["paxlock", "etcd", "zookeeper"].filter((id) => clusters.has(id)),
         );
-        assert.is(peers.loads.length, 4);
+        assert.is(peers.loads.length, 2);
         assert.is(peers.growth.length, 2);
         assert.ok(peers.targets.every(({ reached }) => reached === null));
         const lacking = SYSTEMS.filter((system) => !takers.includes(system));

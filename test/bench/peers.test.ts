@@ -8,7 +8,13 @@ import { failoverRow } from "../../bench/peers/failover.ts";
 import { LatencyRecorder } from "../../bench/peers/latency.ts";
 import { LOAD_NAMES } from "../../bench/peers/load.ts";
 import type { StepResult } from "../../bench/peers/order.ts";
-import { Findings, peerRow, type PeersReport } from "../../bench/peers/results.ts";
+import {
+  Findings,
+  peerRow,
+  type FailoverRow,
+  type PeerRow,
+  type PeersReport,
+} from "../../bench/peers/results.ts";
 import { runSteps } from "../../bench/peers/run-client.ts";
 import { FULL_SCALE, SHORT_SCALE } from "../../bench/peers/scale.ts";
 import type { Service } from "../../bench/peers/servers/contract.ts";
@@ -21,6 +27,7 @@ import { keysOf } from "../../bench/peers/workloads.ts";
 import { ratioOf, summarize } from "../../bench/statistics.ts";
 import { suite } from "../support/suite.ts";
 
+const NO_GROWTH = { locks: null, groups: null };
 const MOMENT = { warmUpMs: 1, measureMs: 1 };
 const PAIRS = { kind: "pairs", workers: 1, ...MOMENT } as const;
 
@@ -152,7 +159,7 @@ suite("benchmark of peers", (test) => {
       peerRow(system("zookeeper"), [stepResult({ pairs: 100 })]),
     ];
     const workloads = [{ id: "pairs-100", title: "", kind: "pairs", rows }] as const;
-    const given = { workloads, failover: [], growth: null, loads: [] };
+    const given = { workloads, failover: [], growth: NO_GROWTH, loads: [] };
     const judged = targetRows({ ...given, judged: true });
     const name = "pairs/s, 100 workers: paxlock-set / zookeeper";
     assert.is(judged.find((row) => row.name === name)?.reached, true);
@@ -163,35 +170,50 @@ suite("benchmark of peers", (test) => {
     assert.is(short.length, judged.length);
   });
 
-  test("beside the sketch more is better where it counts requests, less where it counts time", () => {
-    const sides = { redis: null, paxlock: summarize([4]), sketch: summarize([2]) };
-    const [one = "", many = ""] = LOAD_NAMES;
+  test("failover, many connections and pipelines are judged against their peers", () => {
+    const held = (id: string, p99Ms: number, missed: readonly number[]): PeerRow => {
+      const acquire = { ...stepResult().acquire, p99Ms };
+      return peerRow(
+        system(id),
+        missed.map((each) => stepResult({ acquire, missed: each })),
+      );
+    };
+    const gap = (id: string, gapMs: number): FailoverRow =>
+      failoverRow({ system: id, title: id, gapsMs: [[1, gapMs]], failed: 0 });
     const rows = targetRows({
-      workloads: [],
-      failover: [],
-      growth: null,
+      workloads: [
+        {
+          id: "held",
+          title: "",
+          kind: "held",
+          rows: [held("paxlock-set", 20, [0, 25, 0]), held("redis-fsync", 4, [0, 0, 0])],
+        },
+      ],
+      failover: [gap("paxlock", 80), gap("etcd", 400)],
+      growth: NO_GROWTH,
       loads: [
-        { name: one, unit: "ms", ...sides },
-        { name: many, unit: "per second", ...sides },
+        { name: LOAD_NAMES[0], redis: null, paxlock: summarize([1]), sketch: summarize([2]) },
       ],
       judged: true,
     });
-    const beside = rows.filter(({ name }) => name.endsWith("beside the sketch"));
     assert.equal(
-      beside.map(({ value, reached }) => [value?.median, reached]),
+      rows.flatMap(({ name, value, reached }) =>
+        value === null ? [] : [[name, value.median, reached]],
+      ),
       [
-        [0.5, false],
-        [2, true],
-        [undefined, null],
-        [undefined, null],
+        ["failover, longest gap", 80, true],
+        ["failover, longest gap: paxlock / etcd", 0.2, false],
+        ["many connections, missed in the worst round: paxlock-set", 20, false],
+        ["many connections, p99: paxlock-set / redis-fsync", 5, true],
+        [`${LOAD_NAMES[0]}: paxlock / sketch`, 0.5, true],
       ],
     );
   });
 
   test("locks that redis-benchmark asks for are nearly all free", () => {
     for (const { requests, keyspace } of [FULL_SCALE.load, SHORT_SCALE.load]) {
-      // Three rounds of four loads, the largest of them three times as many requests.
-      assert.ok((requests * 3 * 4 * 3) / keyspace < 0.03);
+      // Each run has keys of its own.
+      assert.ok(requests / keyspace < 0.003);
     }
   });
 
@@ -221,7 +243,7 @@ suite("benchmark of peers", (test) => {
     const names = targetRows({
       workloads: [],
       failover: [],
-      growth: null,
+      growth: NO_GROWTH,
       loads: [],
       judged: true,
     }).flatMap(({ name }) => /^pairs\/s, \d+ workers: (\S+) \/ (\S+)$/.exec(name)?.slice(1) ?? []);

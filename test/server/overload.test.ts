@@ -78,7 +78,11 @@ class Stage {
       this.#uncommitted.push(sink);
     };
     const dispatcher = new Dispatcher({
-      node: { remote: { isEnabled: false }, routes: { groupOfOperation: () => 0 }, router: { send } },
+      node: {
+        remote: { isEnabled: false },
+        routes: { groupOfOperation: () => 0 },
+        router: { send },
+      },
       nxWaits: { sinkOfWrite: (_operation: unknown, _connection: unknown, sink: unknown) => sink },
       port: fakeServer(),
       counters: this.server.counters,

@@ -48,7 +48,9 @@ async function connect(options: ConnectOptions): Promise<Commands> {
   return { call: (name, ...args) => redis.call(name, args), close: () => closeRedis(redis) };
 }
 
-function redisClient(make: (redis: Commands, options: ConnectOptions) => LockConnection): LockClient {
+function redisClient(
+  make: (redis: Commands, options: ConnectOptions) => LockConnection,
+): LockClient {
   return {
     connect: async (options) => make(await connect(options), options),
     prepare: () => Promise.resolve(),
