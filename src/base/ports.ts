@@ -19,6 +19,7 @@ export interface Clock {
    * Monotonic milliseconds since an arbitrary start, with fraction. May stand still while the machine is
    * suspended.
    */
+  /** Never negative. */
   monotonicMs(): Millis;
   /** As `monotonicMs`, and counts the time that the machine was suspended; rather too much of it. */
   boottimeMs(): Millis;

@@ -8,6 +8,7 @@ import type { ReplySink } from "../group/request.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { AddressProbe } from "./address-checks.ts";
+import type { LeadershipCheck } from "./leadership-check.ts";
 
 export const WAIT = Symbol("wait");
 
@@ -34,6 +35,8 @@ export interface Task {
   readonly isFromPeer: boolean;
   /** For PAXOS.ADDNODE and PAXOS.UPDATENODE, the probe of the address once it has been started. */
   probe?: AddressProbe;
+  /** For an error that is true only if this node is still the leader. */
+  leadership?: LeadershipCheck;
 }
 
 export function reject(text: string): Step {

@@ -6,7 +6,6 @@ import * as errors from "../group/error-replies.ts";
 import type { Group } from "../group/group.ts";
 import { onBehalfOf } from "../group/request.ts";
 import { FEATURES } from "../machine/feature-level.ts";
-import { READ_MAP } from "../machine/moves/map-operations.ts";
 import { isDraining } from "../machine/placement.ts";
 import { SPLIT_IN_PROGRESS } from "../machine/split/rules.ts";
 import { partOfNode } from "../machine/split/sides.ts";
@@ -15,6 +14,7 @@ import { additionError, AddressProbe, updateError } from "./address-checks.ts";
 import type { Step, Task } from "./admin-task.ts";
 import { forwardToLeader, isMember, markStarted, reject, WAIT } from "./admin-task.ts";
 import type { Drains } from "./drains.ts";
+import { LeadershipCheck } from "./leadership-check.ts";
 import type { LeadershipPolicy } from "./leadership-policy.ts";
 import { RecentRemovals } from "./recent-removals.ts";
 
@@ -97,7 +97,7 @@ export class MemberCommands {
       return reject(`node ${leader} leads group 0 and cannot change addresses; upgrade it first`);
     }
     if (!hosted.leads) return WAIT;
-    if (current === undefined) return this.#notAMember(node);
+    if (current === undefined) return this.#notAMember(task, node);
     if (current === address) return markStarted(this.#context, task, group);
     if (routes.map.split !== undefined) return reject(SPLIT_IN_PROGRESS);
     const [, , , replaced] = task.args;
@@ -131,7 +131,7 @@ export class MemberCommands {
     if (!isMember(this.#context, node)) {
       return isInGroups || task.mayHaveRun
         ? markStarted(this.#context, task, group)
-        : this.#notAMember(node);
+        : this.#notAMember(task, node);
     }
     const error = this.#pendingChangeError(group, node) ?? this.#majorityError(node);
     if (error !== null) return reject(error);
@@ -163,7 +163,7 @@ export class MemberCommands {
         ({ summary }) => !summary.leaderless && summary.clusterNodes.includes(node),
       );
       if (isListed) task.mayHaveRun = true;
-      if (!task.mayHaveRun) return this.#notAMember(node);
+      if (!task.mayHaveRun) return this.#notAMember(task, node);
       return isListed ? WAIT : okWhenDurable([group]);
     }
     if (isDraining(routes.map, node)) return WAIT;
@@ -183,10 +183,11 @@ export class MemberCommands {
 
   /**
    * Operators take this error as proof that a node may be stopped. A deposed leader may have missed PAXOS.ADDNODE, so
-   * the error needs a leader lease, like a read.
+   * the error must be confirmed like a read.
    */
-  #notAMember(node: NodeId): Step {
-    return this.#context.group(0).tryRead(READ_MAP) === undefined ? WAIT : errors.notAMember(node);
+  #notAMember(task: Task, node: NodeId): Step {
+    task.leadership ??= new LeadershipCheck();
+    return task.leadership.hasPassed(this.#context.group(0)) ? errors.notAMember(node) : WAIT;
   }
 
   /**

@@ -10,7 +10,7 @@ import { hostsOf, placementVersion } from "../machine/placement.ts";
 import type { Member, MemberChange } from "../paxos/members.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
 import { isCaughtUp, type LeadershipPolicy } from "./leadership-policy.ts";
-import { readLatestVersion } from "../router/lock-version.ts";
+import { READ_VERSION, readLatestVersion } from "../router/lock-version.ts";
 import type { NodeContext } from "../router/node-context.ts";
 
 export class MembershipPolicy {
@@ -43,8 +43,9 @@ export class MembershipPolicy {
    */
   #mayUndoChange({ summary }: HostedGroup, { kind }: MemberChange): boolean {
     const first = this.#context.group(0);
-    const hasLease = (first.hosted?.ageMs ?? null) !== null;
-    if (kind === "promote" || summary.clusterNodes.length > 0 || hasLease) return false;
+    if (kind === "promote" || summary.clusterNodes.length > 0) return false;
+    // The read succeeds only if this node has the lease of group 0.
+    if (first.tryRead(READ_VERSION) !== undefined) return false;
     const { members } = summary;
     const versions = this.#goalVersions;
     if (!versions.has(members)) {

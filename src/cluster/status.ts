@@ -77,7 +77,7 @@ function levelsOf(
 function groupStatus({ self, clock, routes: { map } }: NodeContext, group: Group): GroupStatus {
   const { summary, hosted } = group;
   const role = hosted?.progress.role ?? "follower";
-  const leaseMs = (hosted?.progress.leaseValidUntil ?? -Infinity) - clock.monotonicMs();
+  const leaseMs = (hosted?.progress.confirmedUntil ?? -Infinity) - clock.monotonicMs();
   return {
     group: group.id,
     role,

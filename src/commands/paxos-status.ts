@@ -86,7 +86,7 @@ export interface GroupStatus {
   /** Every slot up to here is chosen, as far as the node knows. */
   readonly chosenSlot: Slot;
   readonly appliedSlot: Slot;
-  /** Time left of the leader's lease; 0 on other nodes. */
+  /** The time left until `LogProgress.confirmedUntil`, with or without a lease; 0 unless this node is the leader. */
   readonly leaseMs: Millis;
   readonly logBytes: number;
   /** True when writes are refused, because too few disks of the members take them. */

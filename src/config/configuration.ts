@@ -136,7 +136,12 @@ export interface Configuration extends RuntimeValues {
   readonly heartbeatTicks: number;
   readonly electionTicksMin: number;
   readonly electionTicksMax: number;
+  /** True if `--leader-lease` is set. */
+  readonly takesLeases: boolean;
+  /** The lease period. Without `--leader-lease`, it applies to the leases that other nodes ask for. */
   readonly leaderLeaseMs: number;
+  /** How long a follower stays with a leader that has no lease, after its last heartbeat. */
+  readonly stickyMs: number;
   readonly logFormat: LogFormat;
   /** Lock waits and holds longer than these thresholds are logged. 0 disables the logging. */
   readonly lockWaitLogMs: number;
@@ -238,7 +243,7 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     replaceAfterMs: number(values, "replace-after"),
     nodeCapacity: number(values, "node-capacity"),
     ...ticks(values),
-    leaderLeaseMs: number(values, "leader-lease"),
+    ...leases(values),
     password,
     rescueDefaultUser: boolean(values, "rescue-default-user"),
     protectedMode: boolean(values, "protected-mode"),
@@ -288,6 +293,20 @@ function ticks(
     electionTicksMin: Math.ceil(electionMs / tickMs),
     electionTicksMax: Math.ceil((electionMs * 5) / (3 * tickMs)),
   };
+}
+
+/** The lease period of a node without `--leader-lease`. It is the default of releases before 0.5.0, which compare it. */
+const LEASE_PERIOD_MS = 600;
+
+function leases(values: Values): Pick<Configuration, "takesLeases" | "leaderLeaseMs" | "stickyMs"> {
+  const givenMs = number(values, "leader-lease");
+  const takesLeases = givenMs !== 0;
+  // Several timeouts are multiples of the period, so it must cover two lost heartbeats even if no node takes a lease.
+  const leaderLeaseMs = takesLeases
+    ? givenMs
+    : Math.max(LEASE_PERIOD_MS, 3 * number(values, "heartbeat-interval"));
+  const stickyMs = Math.min(leaderLeaseMs, number(values, "election-timeout"));
+  return { takesLeases, leaderLeaseMs, stickyMs };
 }
 
 /** Returns `--peer-bind`, which defaults to this node's address in `--peers`. */

@@ -392,15 +392,15 @@ function checkTlsFiles(values: ReadonlyMap<OptionName, OptionValue>): Problem | 
 }
 
 /**
- * A lease outlives two lost heartbeats, nobody asks for votes before it can be over, and clients of a
- * node that leads nothing are not given up between two heartbeats, to which alone it has to answer.
+ * Checks that the lease, the election timeout and sessions survive two lost heartbeats, and that no election starts
+ * before the lease can have ended.
  */
 function checkTimes(values: ReadonlyMap<OptionName, OptionValue>): Problem | null {
   const heartbeat = Number(values.get("heartbeat-interval"));
   const lease = Number(values.get("leader-lease"));
   const election = Number(values.get("election-timeout"));
   const show = (amount: number): string => showDuration(amount, "milliseconds");
-  if (lease < 3 * heartbeat) {
+  if (lease !== 0 && lease < 3 * heartbeat) {
     return new Problem(
       `leader-lease (${show(lease)}) is less than three times heartbeat-interval ` +
         `(${show(heartbeat)}), so two lost heartbeats would end the lease; raise the first or ` +
@@ -411,6 +411,13 @@ function checkTimes(values: ReadonlyMap<OptionName, OptionValue>): Problem | nul
     return new Problem(
       `election-timeout (${show(election)}) is below leader-lease (${show(lease)}), but no ` +
         "leader can be elected before the lease ends; raise the first or lower the second",
+    );
+  }
+  if (election < 3 * heartbeat) {
+    return new Problem(
+      `election-timeout (${show(election)}) is less than three times heartbeat-interval ` +
+        `(${show(heartbeat)}), so two lost heartbeats would start an election; raise the first ` +
+        "or lower the second",
     );
   }
   const session = Number(values.get("session-timeout"));

@@ -866,9 +866,9 @@ export const OPTIONS = [
     min: 10,
     max: 10_000,
     meaning:
-      "How often a leader sends heartbeats, which renew its lease. Choose an interval of a few network round trips.",
+      "How often a leader sends heartbeats. Choose an interval of a few network round trips.",
     danger:
-      "The interval must be at most a third of leader-lease, so that the lease survives two lost heartbeats. Shorter intervals use more CPU, especially with many Paxos groups.",
+      "The interval must be at most a third of election-timeout and of leader-lease, so that two heartbeats may be lost. An interval above 200ms must be the same on all nodes, unless leader-lease is set. Shorter intervals use more CPU, especially with many Paxos groups.",
   },
   {
     name: "election-timeout",
@@ -886,13 +886,14 @@ export const OPTIONS = [
     name: "leader-lease",
     section: "Cluster",
     ...MILLISECONDS,
-    default: 600,
-    min: 30,
+    default: 0,
+    min: 0,
     max: 60_000,
+    zero: "no lease",
     meaning:
-      "After each heartbeat, followers promise not to elect another leader for this long. During the lease, the leader answers reads without contacting the followers. A restarted node waits one lease period before it votes in an election.",
+      "Without a lease, the leader confirms reads with a majority, which takes one round trip. With a lease, followers promise after each heartbeat not to elect another leader for this long, and the leader answers reads without contacting them.",
     danger:
-      "A longer lease slows failover. Nodes with different values reject each other, so stop all nodes before changing leader-lease.",
+      "A failover waits until the lease has expired, and reads depend on the nodes' clock rates. A rolling restart can change between 0 and 600ms. Nodes reject each other if their values differ in any other way, so stop all nodes for such a change.",
   },
   {
     name: "peer-queue-bytes",

@@ -30,7 +30,7 @@ export interface HostedGroup {
    * lag may use an earlier membership, and need the vote of a demoted node [G1].
    */
   readonly membersAreSettled: boolean;
-  /** The time since the last applied entry was proposed, or null if another node may be the leader. */
+  /** The time since the last applied entry was proposed, or null unless a majority has recently confirmed this leader. */
   readonly ageMs: Millis | null;
   /** The size of the group's log on disk. */
   readonly logBytes: number;
@@ -63,8 +63,8 @@ export interface LogProgress {
   readonly nextSlot: Slot;
   /** The number of entries that this node knows to be committed, but does not have. */
   readonly missingEntries: number;
-  /** The monotonic time at which this node's lease as leader ends. */
-  readonly leaseValidUntil: Millis;
+  /** One lease period after a majority last confirmed this node as leader, in monotonic time. */
+  readonly confirmedUntil: Millis;
   /** Returns the commit index of a member. Only the leader knows it for other nodes. */
   chosenAt(node: NodeId): Slot;
 }

@@ -191,7 +191,9 @@ function groupOptions(
       heartbeatTicks: configuration.heartbeatTicks,
       electionTicksMin: configuration.electionTicksMin,
       electionTicksMax: configuration.electionTicksMax,
+      takesLeases: configuration.takesLeases,
       leaseMs: configuration.leaderLeaseMs,
+      stickyMs: configuration.stickyMs,
     },
   };
 }

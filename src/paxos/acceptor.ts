@@ -102,7 +102,7 @@ export class Acceptor {
       this.#nack(from, ballot, "ballot");
       return false;
     }
-    this.#bond.bind(ballot, nowMs);
+    this.#bond.bind(ballot, message.noLease !== true, nowMs);
     const chosen = this.#log.chosen;
     this.#outbox.send(from, { kind: "heartbeat-ack", ballot, round, sentMs, chosen }, 0);
     return true;

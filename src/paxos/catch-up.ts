@@ -64,6 +64,13 @@ export class CatchUp {
     this.#source = source;
   }
 
+  /** Stops expecting entries from a node whose link has closed; see {@link getsOn}. */
+  lost(node: NodeId): void {
+    if (this.#source !== node) return;
+    this.#progressAt = this.#log.chosen;
+    this.#progressTick = -Infinity;
+  }
+
   /** Asks `source` at once; it has said that every slot up to `chosen` is chosen. */
   askNow(source: NodeId, chosen: Slot): void {
     this.heard(source, chosen);

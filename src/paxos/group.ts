@@ -36,6 +36,7 @@ import type {
   AcceptMessage,
   HandoverMessage,
   HeartbeatMessage,
+  LearnedMessage,
   NackMessage,
   PaxosMessage,
   PrepareMessage,
@@ -95,7 +96,7 @@ export class PaxosGroup {
     this.#log = new Log(recovered, this.#outbox, (slot, members) => {
       this.#adopt(slot, members);
     });
-    this.#bond = new LeaseBond(this.#settings.leaseMs);
+    this.#bond = new LeaseBond(this.#settings.leaseMs, this.#settings.stickyMs);
     // Accepting a value also promises its ballot, without a separate promise record.
     let promised = recovered.promised;
     for (const { ballot } of recovered.accepted) promised = Math.max(promised, ballot);
@@ -148,6 +149,11 @@ export class PaxosGroup {
     return this.#settings.leaseMs;
   }
 
+  /** True if this node asks for a lease while it is the leader. */
+  get takesLeases(): boolean {
+    return this.#settings.takesLeases;
+  }
+
   /** The highest ballot this node's acceptor has promised. */
   get promised(): Ballot {
     return this.#acceptor.promised;
@@ -187,8 +193,11 @@ export class PaxosGroup {
     return this.#membership.members;
   }
 
-  /** When the leader's lease expires, on its own clock; `-Infinity` on other nodes. See {@link hasLease}. */
-  get leaseValidUntil(): Millis {
+  /**
+   * One lease period after the last heartbeat that a majority acknowledged, on the leader's clock; `-Infinity` on other
+   * nodes. If the leader takes leases, its lease expires at this time.
+   */
+  get confirmedUntil(): Millis {
     if (this.#state.kind !== "leader") return -Infinity;
     return this.#state.leadership.lease.validUntilMs;
   }
@@ -198,7 +207,16 @@ export class PaxosGroup {
    * does not count, because the clock may have stopped while the machine was suspended [P8].
    */
   hasLease(nowMs: Millis, awakeSinceMs: Millis): boolean {
-    if (this.#state.kind !== "leader") return false;
+    if (this.#state.kind !== "leader" || !this.#settings.takesLeases) return false;
+    return this.#state.leadership.lease.isValid(nowMs, awakeSinceMs);
+  }
+
+  /**
+   * True if this node is the leader, has applied the entries that it recovered, and was confirmed by a majority within
+   * the last lease period. Without a lease, another node may have become the leader since then.
+   */
+  isConfirmed(nowMs: Millis, awakeSinceMs: Millis): boolean {
+    if (this.#state.kind !== "leader" || this.#log.applied < this.recoveredSlot) return false;
     return this.#state.leadership.lease.isValid(nowMs, awakeSinceMs);
   }
 
@@ -303,12 +321,18 @@ export class PaxosGroup {
   }
 
   /**
-   * Reports that the connection to `node` was lost. If `node` is the leader, this node starts an election as soon
-   * as the leader's lease expires, without waiting for the election timeout. A false report costs only a rejected
-   * pre-vote.
+   * Reports that the connection to `node` was lost. If `node` is the leader, this node starts an election at once, or
+   * as soon as the lease that it granted expires. A false report costs only a rejected pre-vote, because the nodes
+   * that still hear the leader stay bound to it.
    */
   suspect(node: NodeId): void {
-    if (this.#state.kind === "follower" && this.#leader === node) this.#suspects = true;
+    this.#bond.release(node);
+    if (this.#state.kind !== "follower" || this.#leader !== node) return;
+    this.#suspects = true;
+    if (this.#bond.isLease) return;
+    this.#catchUp.lost(node);
+    this.#probe(this.#state);
+    this.#takeOwn();
   }
 
   /** Advances the timeouts by one tick. Must be called at regular intervals. */
@@ -528,10 +552,7 @@ export class PaxosGroup {
         this.#catchUp.learn(from, message);
         break;
       case "learned":
-        // Leaders and candidates learn missing entries from a majority in phase 1 instead.
-        if (this.#state.kind === "follower") {
-          this.#catchUp.learned(from, message, this.#membership.members.length > 0);
-        }
+        this.#onLearned(from, message);
         break;
       case "handover":
         this.#onHandover(from, message);
@@ -630,6 +651,16 @@ export class PaxosGroup {
     }
   }
 
+  #onLearned(from: NodeId, message: LearnedMessage): void {
+    // Leaders and candidates learn missing entries from a majority in phase 1 instead.
+    if (this.#state.kind !== "follower") return;
+    const wasBehind = this.#catchUp.missingEntries > 0;
+    this.#catchUp.learned(from, message, this.#membership.members.length > 0);
+    // A pre-vote fails while this node is behind. Repeat it now, rather than with the next tick.
+    const hasCaughtUp = wasBehind && !this.#catchUp.behind;
+    if (hasCaughtUp && this.#suspects && !this.#bond.isLease) this.#probe(this.#state);
+  }
+
   #onHandover(from: NodeId, message: HandoverMessage): void {
     this.#spokenOf(message.ballot);
     if (nodeOf(message.ballot) !== from || this.#state.kind !== "follower") return;
@@ -648,7 +679,7 @@ export class PaxosGroup {
     if (this.#state.kind === "follower") return;
     this.#follow(this.#ballot, null);
     // The higher ballot may come from a failed election, so the former leader starts a pre-vote immediately. If a
-    // new leader exists, its lease makes the pre-vote fail.
+    // new leader exists, its followers reject the pre-vote.
     if (led) this.#heardTick = this.#tick - this.#electionTicks;
   }
 
@@ -794,10 +825,15 @@ export class PaxosGroup {
     }
     if (silentTicks >= this.#settings.electionTicksMax) this.#suspects = false;
     if (!this.#suspects && silentTicks < this.#electionTicks) return;
-    if (this.#catchUp.getsOn) return;
     const waited = state.probe === null ? Infinity : this.#tick - state.probe.sentTick;
     // The followers' leases to a failed leader expire within a tick or two of each other, so retry quickly.
     if (waited < (this.#suspects ? 1 : this.#settings.retransmitTicks)) return;
+    this.#probe(state);
+  }
+
+  /** Starts a pre-vote, unless this node may not vote for itself or is busy fetching entries. */
+  #probe(state: Following): void {
+    if (!this.#membership.has(this.#settings.self) || this.#catchUp.getsOn) return;
     const ballot = this.#nextBallot();
     if (!this.#acceptor.wouldPromise(ballot, this.#nowMs)) return;
     if (this.#askedTick <= this.#heardTick && this.#askAround()) return;

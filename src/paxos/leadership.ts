@@ -254,16 +254,8 @@ export class Leadership {
    */
   tell(member: NodeId): void {
     if (this.#round === 0 || !this.#membership.includes(member)) return;
-    const { ballot } = this;
-    const chosen = this.#log.chosen;
-    const message: HeartbeatMessage = {
-      kind: "heartbeat",
-      ballot,
-      round: this.#round,
-      sentMs: this.#roundMs,
-      chosen,
-    };
-    this.#sendThrough(member, chosen);
+    const message = this.#heartbeat();
+    this.#sendThrough(member, message.chosen);
     this.#outbox.send(member, message, 0);
   }
 
@@ -301,7 +293,7 @@ export class Leadership {
     this.spareNobody();
   }
 
-  /** True when all is applied, with the reads between its writes answered under the lease: the next leader may start. */
+  /** True if a leadership transfer has begun and all proposals are applied, so the next leader may start. */
   get readyToHandOver(): boolean {
     return this.#handover !== null && this.#log.applied === this.#nextSlot - 1;
   }
@@ -310,9 +302,18 @@ export class Leadership {
     this.#round += 1;
     this.#roundTick = this.#tick;
     this.#roundMs = nowMs;
+    return this.#heartbeat();
+  }
+
+  /** Returns the heartbeat of the newest round. */
+  #heartbeat(): HeartbeatMessage {
     const { ballot } = this;
-    const chosen = this.#log.chosen;
-    return { kind: "heartbeat", ballot, round: this.#round, sentMs: nowMs, chosen };
+    const round = this.#round;
+    const sentMs = this.#roundMs;
+    const { chosen } = this.#log;
+    return this.#settings.takesLeases
+      ? { kind: "heartbeat", ballot, round, sentMs, chosen }
+      : { kind: "heartbeat", ballot, round, sentMs, chosen, noLease: true };
   }
 
   #proposeChange(): void {

@@ -1,5 +1,9 @@
 /**
- * The leader lease, for both the leader and the acceptors.
+ * The effect of heartbeats on the acceptors and on the leader.
+ *
+ * A heartbeat binds an acceptor to its leader for a while, so that one node with a broken link cannot depose a
+ * healthy leader. Normally safety does not depend on this bond, and the acceptor drops it when its own link to the
+ * leader closes. If the heartbeat asks for a lease, the bond is a promise that only time can end:
  *
  *     leader    ──●─ sent ───────────────── valid until ─┤        (own clock, shortened)
  *                  ╲         ▲
@@ -19,15 +23,18 @@ import type { Membership } from "./membership.ts";
 
 const MILLION = 1_000_000;
 
-/** The acceptor's side: to whom this node is bound, and until when. Not durable, hence {@link restarted}. */
+/** The acceptor's side: the leader to which this node is bound. It is not durable; see {@link restarted}. */
 export class LeaseBond {
   readonly #leaseMs: Millis;
+  readonly #stickyMs: Millis;
   #ballot: Ballot = 0;
+  #isLease = false;
   #untilMs: Millis = -Infinity;
   #restartUntilMs: Millis = -Infinity;
 
-  constructor(leaseMs: Millis) {
+  constructor(leaseMs: Millis, stickyMs: Millis = leaseMs) {
     this.#leaseMs = leaseMs;
+    this.#stickyMs = stickyMs;
   }
 
   /** The ballot this node is or was last bound to. */
@@ -35,22 +42,35 @@ export class LeaseBond {
     return this.#ballot;
   }
 
-  /** This node may have bound itself before a crash it remembers nothing of: it promises nobody. */
+  /** Refuses all votes for one lease period, because this node may have granted a lease before it restarted. */
   restarted(nowMs: Millis): void {
     this.#restartUntilMs = nowMs + this.#leaseMs;
   }
 
-  /** Binds this node to the leader of `ballot`. `nowMs` is not before the heartbeat was sent. */
-  bind(ballot: Ballot, nowMs: Millis): void {
+  /**
+   * Binds this node to the leader of `ballot`. `nowMs` is not before the heartbeat was sent. The bond replaces that of
+   * a lower ballot, whose lease had ended when the higher ballot was elected.
+   */
+  bind(ballot: Ballot, isLease: boolean, nowMs: Millis): void {
     assert(ballot >= this.#ballot, "[P8] a bond passes to higher ballots only");
     this.#ballot = ballot;
-    this.#untilMs = nowMs + this.#leaseMs;
+    this.#isLease = isLease;
+    this.#untilMs = nowMs + (isLease ? this.#leaseMs : this.#stickyMs);
+  }
+
+  /** True if the last heartbeat asked for a lease. */
+  get isLease(): boolean {
+    return this.#isLease;
+  }
+
+  /** Ends the bond if it is to `leader` and is not a lease [P8]. */
+  release(leader: NodeId): void {
+    if (!this.#isLease && nodeOf(this.#ballot) === leader) this.#untilMs = -Infinity;
   }
 
   /**
-   * True when a promise of `ballot` would break a bond. The bound node itself may take a higher
-   * ballot. So may whoever shows that the bound ballot was given up (`released`), or a higher one:
-   * when that one was elected, the bound one's lease was over.
+   * True if a promise of `ballot` would break the bond. The leader itself may take a higher ballot. So may a
+   * candidate to which the leader of this or a later ballot has transferred the leadership (`released`).
    */
   forbids(ballot: Ballot, released: Ballot, nowMs: Millis): boolean {
     if (nowMs < this.#restartUntilMs) return true;

@@ -74,7 +74,7 @@ export interface AcceptedMessage {
   readonly slot: Slot;
 }
 
-/** "I lead." Asks for the lease, and carries what is chosen. */
+/** Asks the acceptor to confirm the leader and possibly to grant a lease. It also carries the commit index. */
 export interface HeartbeatMessage {
   readonly kind: "heartbeat";
   readonly ballot: Ballot;
@@ -83,9 +83,11 @@ export interface HeartbeatMessage {
   /** The leader's monotonic clock when it sent this. Means nothing to anybody else. */
   readonly sentMs: Millis;
   readonly chosen: Slot;
+  /** Set if the leader takes no leases. It is the same in all heartbeats of a ballot. */
+  readonly noLease?: true;
 }
 
-/** "For `leaseMs` from now I promise to nobody but you." Echoes the heartbeat. */
+/** Confirms that the acceptor knows no higher ballot, and grants the lease if the heartbeat asked for one. */
 export interface HeartbeatAckMessage {
   readonly kind: "heartbeat-ack";
   readonly ballot: Ballot;

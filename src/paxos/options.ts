@@ -28,7 +28,7 @@ export interface GroupOptions {
   readonly heartbeatTicks?: number;
   /**
    * A follower that hears no leader for a number of ticks drawn from this range, both included,
-   * seeks to lead. The least should last about as long as `leaseMs`; below it probes are refused.
+   * seeks to lead. The least should last about as long as `stickyMs`; below it probes are refused.
    * A wide range avoids duels, a short one shortens failover. Defaults 12 and 20.
    */
   readonly electionTicksMin?: number;
@@ -36,11 +36,20 @@ export interface GroupOptions {
   /** Ticks after which something unanswered is sent again. Default 4. */
   readonly retransmitTicks?: number;
   /**
-   * For how long an acceptor that acknowledged a heartbeat promises to nobody else, by its own
-   * clock. The same on all nodes: an acceptor with a shorter lease than its leader's breaks [P8].
-   * Default 600.
+   * Whether this node asks for a lease while it is the leader. Nodes may differ in this option, because every node
+   * grants the leases that it is asked for. Default false.
+   */
+  readonly takesLeases?: boolean;
+  /**
+   * How long an acceptor that granted a lease votes for no other node, by its own clock. It must be the same on all
+   * nodes: an acceptor with a shorter lease than its leader's breaks [P8]. Default 600.
    */
   readonly leaseMs?: Millis;
+  /**
+   * How long an acceptor votes for no other node after a heartbeat without a lease, unless the link to the leader
+   * closes. Default `leaseMs`.
+   */
+  readonly stickyMs?: Millis;
   /**
    * How far the rate of any node's monotonic clock may be from true, in parts per million. A clock
    * that is further off breaks [P8]. Default 1000; quartz is within 100, a slewed clock within 600.
@@ -64,6 +73,7 @@ export type GroupSettings = Required<Omit<GroupOptions, "members" | "thrifty">> 
 
 /** Fills in the defaults and checks the bounds. */
 export function settle(options: GroupOptions): GroupSettings {
+  const leaseMs = options.leaseMs ?? 600;
   const settings: GroupSettings = {
     self: options.self,
     window: options.window,
@@ -72,7 +82,9 @@ export function settle(options: GroupOptions): GroupSettings {
     electionTicksMin: options.electionTicksMin ?? 12,
     electionTicksMax: options.electionTicksMax ?? 20,
     retransmitTicks: options.retransmitTicks ?? 4,
-    leaseMs: options.leaseMs ?? 600,
+    takesLeases: options.takesLeases ?? false,
+    leaseMs,
+    stickyMs: options.stickyMs ?? leaseMs,
     clockDriftPpm: options.clockDriftPpm ?? 1000,
     pageEntries: options.pageEntries ?? 1024,
     pageBytes: options.pageBytes ?? 1024 * 1024,

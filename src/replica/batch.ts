@@ -31,6 +31,8 @@ export class Batch {
   bytes = 0;
   /** True if an operation may change the script cache. */
   changesScripts = false;
+  /** The number of reads that the batch had when it was last proposed. */
+  proposedReads = 0;
   #isClaimed = false;
   #abandoned = false;
 

@@ -54,7 +54,7 @@ export class Failover {
 
   becomeFollower(wasLeader: boolean): void {
     const { proposals, forwards } = this.#queues;
-    if (wasLeader) this.#forward(proposals.takeWaiting());
+    if (wasLeader) this.#forward(proposals.takeWaiting(), this.#takeReads());
     this.retryLost();
     const { leader } = this.#group;
     forwards.setLeader(leader === this.#context.self ? 0 : leader);
@@ -71,22 +71,32 @@ export class Failover {
     forwards.held = hasUndecided && !isLeader;
     if (hasUndecided || !proposals.hasLost) return;
     if (isLeader) proposals.proposeLostAgain();
-    else this.#forward(proposals.takeLost());
+    else this.#forward(proposals.takeLost(), []);
   }
 
-  /** Queues the batches and the pending reads for the next leader. Other nodes resend their requests themselves. */
-  #forward(batches: readonly Batch[]): void {
+  /**
+   * Removes the pending reads, and returns those that the next leader can repeat. A read fails if a later write of its
+   * client may have been proposed, because the repeated read could see that write.
+   */
+  #takeReads(): ForwardRequest[] {
+    const { proposals, reads } = this.#queues;
     const requests: ForwardRequest[] = [];
+    for (const { operation, sink, sinceTick, nextSlot } of reads.takeAll()) {
+      if (isOriginSink(sink)) sink.refused(errors.NOT_LEADING);
+      else if (nextSlot <= proposals.lastSlot && sink.isOvertaken?.() === true)
+        sink.resolve(errors.READ_LOST);
+      else requests.push({ operation, read: true, sink, sinceTick });
+    }
+    return requests;
+  }
+
+  /** Queues `requests` and then the batches for the next leader. Other nodes resend their requests themselves. */
+  #forward(batches: readonly Batch[], requests: ForwardRequest[]): void {
     for (const batch of batches) {
       batch.drain((operation, read, sink) => {
         if (isOriginSink(sink)) sink.refused(errors.NOT_LEADING);
         else requests.push({ operation, read, sink, sinceTick: batch.sinceTick });
       });
-    }
-    for (const { operation, sink, sinceTick } of this.#queues.reads.takeAll()) {
-      if (isOriginSink(sink)) sink.refused(errors.NOT_LEADING);
-      else if (sink.isOvertaken?.() === true) sink.resolve(errors.READ_LOST);
-      else requests.push({ operation, read: true, sink, sinceTick });
     }
     this.#queues.forwards.prepend(requests);
   }

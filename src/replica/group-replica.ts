@@ -103,7 +103,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   #installedSlot: Slot = 0;
   /** The log index of the last membership change, or of the checkpoint or snapshot that contains it. */
   #membersSlot: Slot;
-  /** The last tick in which this node heard from a leader or had a lease of its own. */
+  /** The last tick in which this node heard from a leader, or was a leader that a majority had confirmed. */
   #ledTick: number;
   /** The forwarded operations that the last entry executed. Empty if that entry was skipped. */
   #lastOrigins = NO_ORIGINS;
@@ -196,7 +196,13 @@ export class GroupReplica implements ReplicaPort, GroupState {
   }
 
   get ageMs(): Millis | null {
-    return this.leads && this.reads.hasLease() ? this.time.nowMs() - this.#machine.nowMs : null;
+    if (!this.leads) return null;
+    if (!this.#alone) {
+      const { clock } = this.#context;
+      const nowMs = clock.monotonicMs();
+      if (!this.paxos.isConfirmed(nowMs, clock.awakeSinceMs(nowMs))) return null;
+    }
+    return this.time.nowMs() - this.#machine.nowMs;
   }
 
   get progress(): LogProgress {
@@ -416,7 +422,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     if (bytes === value || sameBytes(bytes, value)) {
       if (!this.#machine.isVoid(entry)) {
         if (this.#context.traces) reportStep(batch.sinks, "chosen", { group: this.id, slot });
-        this.#reply(batch, this.#run(entry, slot, batch));
+        this.#reply(batch, this.#run(entry, slot, batch), slot);
         return;
       }
     }
@@ -431,7 +437,8 @@ export class GroupReplica implements ReplicaPort, GroupState {
     return replies;
   }
 
-  #reply(batch: Batch, replies: readonly Reply[]): void {
+  #reply(batch: Batch, replies: readonly Reply[], slot: Slot): void {
+    this.reads.confirmThrough(slot);
     if (!batch.claimReplies()) return;
     const { operations, sinks, origins, abandoned } = batch;
     this.meter.countAll(operations);
@@ -455,7 +462,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
       else if (abandoned) continue;
       sink.resolve(reply);
     }
-    if (batch.readSinks.length > 0) this.reads.replyTo(batch);
+    if (batch.readSinks.length > 0) this.reads.replyTo(batch, slot);
   }
 
   #decode(value: Uint8Array): Entry {
@@ -486,7 +493,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   #hasWorkingLeader(): boolean {
     const { paxos } = this;
     return paxos.isLeader
-      ? this.#context.clock.monotonicMs() < paxos.leaseValidUntil
+      ? this.#context.clock.monotonicMs() < paxos.confirmedUntil
       : paxos.hearsLeader;
   }
 

@@ -1,11 +1,12 @@
 /**
  * Linearizable reads on the leader [P9]. A read takes the first of these paths that is available:
  *
- * 1. The lease is valid: the applied state is read immediately.
+ * 1. The leader has a valid lease or is the only member: the applied state is read immediately.
  * 2. The read must follow a log entry: it joins a batch and runs at its position in that entry.
- * 3. Otherwise the state is read now, and the result is returned once a heartbeat round confirms the leadership.
+ * 3. Otherwise the state is read now, and the result is returned once a majority confirms the leadership.
  */
 import { present } from "../base/assert.ts";
+import type { Slot } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
@@ -17,10 +18,11 @@ import type { Operation } from "../machine/operation.ts";
 import type { Batch } from "./batch.ts";
 import type { GroupState } from "./group-state.ts";
 import type { Proposals } from "./proposals.ts";
+import type { PendingRead } from "./read-index.ts";
 import { ReadIndexQueue } from "./read-index.ts";
 
 export class LeaderReads {
-  /** The reads that wait for a heartbeat round. */
+  /** The reads that wait for a majority. */
   readonly pending = new ReadIndexQueue();
   readonly #group: GroupState;
   readonly #context: PeerContext;
@@ -38,25 +40,32 @@ export class LeaderReads {
    */
   hasLease(): boolean {
     if (this.#group.alone) return true;
+    if (!this.#group.paxos.takesLeases) return false;
     const { clock } = this.#context;
     const nowMs = clock.monotonicMs();
     return this.#group.paxos.canRead(nowMs, clock.awakeSinceMs(nowMs));
   }
 
   tryRead(operation: Operation): Reply | undefined {
-    if (!this.#group.leads) return undefined;
-    this.#group.meter.count(operation);
+    const { leads, alone, paxos, meter } = this.#group;
+    if (!leads || !(alone || paxos.takesLeases)) return undefined;
+    meter.count(operation);
     const reply = this.#readState(operation);
     return this.hasLease() && !this.#sawExpiredKey ? reply : undefined;
   }
 
   read(operation: Operation, sink: ReplySink): void {
-    const sinceTick = this.#context.tick;
-    const reply = this.tryRead(operation);
-    if (reply !== undefined) sink.resolve(reply);
-    else if (!this.#group.leads || this.#sawExpiredKey)
+    const { leads, meter, paxos } = this.#group;
+    if (leads) meter.count(operation);
+    const reply = leads ? this.#readState(operation) : undefined;
+    if (reply === undefined || this.#sawExpiredKey) {
       this.#proposals.building().addRead(operation, sink);
-    else this.pending.add({ operation, sink, sinceTick, reply: this.#readState(operation) });
+    } else if (this.hasLease()) {
+      sink.resolve(reply);
+    } else {
+      const sinceTick = this.#context.tick;
+      this.pending.add({ operation, sink, sinceTick, reply, nextSlot: paxos.nextSlot });
+    }
   }
 
   readBehindWrites(operation: Operation, sink: ReplySink): void {
@@ -71,20 +80,33 @@ export class LeaderReads {
     if (!isLeader || !paxos.isLeader || this.pending.size === 0) return;
     this.pending.begin(paxos, this.#context.clock.monotonicMs());
     if (!this.#group.leads) return;
-    for (const { operation, sink, reply } of this.pending.takeConfirmed(paxos))
-      sink.resolve(this.#refreshed(operation, reply));
+    for (;;) {
+      const reads = this.pending.takeRound(paxos);
+      if (reads === null) return;
+      this.#resolve(reads);
+    }
   }
 
-  /** Replies to the reads of a batch that was just applied, unless another node may have become leader by now. */
-  replyTo({ reads, readSinks, abandoned, sinceTick }: Batch): void {
-    const isCurrent = this.hasLease();
+  /** Replies to the pending reads that arrived before this node proposed its entry at `slot`, which is now committed. */
+  confirmThrough(slot: Slot): void {
+    if (this.#group.leads) this.#resolve(this.pending.takeBefore(slot));
+  }
+
+  /**
+   * Replies to the reads of a batch that was just applied at `slot`. A read that joined before the batch was proposed
+   * is ordered by the log, like a write. A read that joined later needs proof that no other leader had committed
+   * further entries by then, which this node cannot get if it has lost the leadership since, even if it leads again.
+   */
+  replyTo({ reads, readSinks, proposedReads, abandoned, sinceTick }: Batch, slot: Slot): void {
+    const hasLease = this.hasLease();
     for (let index = 0; index < readSinks.length; index += 1) {
       const { operation, reply } = present(reads[index], "each sink has a read");
       const sink = present(readSinks[index], "each read has a sink");
       const isForwarded = isOriginSink(sink);
       if (abandoned && !isForwarded) continue;
-      if (isCurrent) sink.resolve(this.#refreshed(operation, reply));
-      else if (this.#group.isLeader) this.pending.add({ operation, sink, sinceTick, reply });
+      if (index < proposedReads || hasLease) sink.resolve(this.#refreshed(operation, reply));
+      else if (this.#group.leads)
+        this.pending.add({ operation, sink, sinceTick, reply, nextSlot: slot + 1 });
       else if (isForwarded) sink.refused(errors.NOT_LEADING);
       else sink.resolve(errors.READ_LOST);
     }
@@ -96,6 +118,10 @@ export class LeaderReads {
       if (isOriginSink(sink)) sink.refused(errors.NO_LEADER_IN_TIME);
       else sink.resolve(errors.NO_LEADER_IN_TIME);
     }
+  }
+
+  #resolve(reads: readonly PendingRead[]): void {
+    for (const { operation, sink, reply } of reads) sink.resolve(this.#refreshed(operation, reply));
   }
 
   /** Repeats a lock request lookup just before replying, so that the remaining lease in the reply is current. */

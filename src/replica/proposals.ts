@@ -77,6 +77,7 @@ export class Proposals {
    * are always decided before it proposes again.
    */
   #openNumber = 0;
+  #lastSlot: Slot = 0;
   /** The number of batches in flight that may change the script cache. */
   #scriptChangesInFlight = 0;
   /** The lowest recent commit latency. It reflects the network and the disks, without waits for a CPU. */
@@ -107,6 +108,11 @@ export class Proposals {
   /** The number of proposed entries that are not decided yet. */
   get inFlight(): number {
     return this.#inFlight.length;
+  }
+
+  /** The log index of this node's latest proposal, or 0. */
+  get lastSlot(): Slot {
+    return this.#lastSlot;
   }
 
   get hasLost(): boolean {
@@ -174,6 +180,7 @@ export class Proposals {
     this.#stripScripts(batch, machine);
     if (batch.changesScripts) this.#scriptChangesInFlight += 1;
     this.#lastProposed = batch;
+    batch.proposedReads = batch.reads.length;
     const proposal = stamp.named ? this.#nextName() : null;
     const { level, stateBytesMax } = stamp;
     const isBounded =
@@ -197,6 +204,7 @@ export class Proposals {
     };
     const bytes = encodeEntry(entry);
     const slot = paxos.propose(bytes);
+    this.#lastSlot = slot;
     this.#inFlight.push({ slot, sinceMs: this.#context.clock.monotonicMs(), batch, entry, bytes });
     if (this.#context.traces) reportStep(batch.sinks, "proposed", { slot });
   }

@@ -1,6 +1,7 @@
 /**
- * Holds the reads of a leader that has no valid lease. A read is confirmed when a majority acknowledges a heartbeat
- * round that started after the read arrived [P9]. The reads of one turn share a round.
+ * Holds the reads of a leader that has no lease, until a majority shows that no other leader existed when they arrived
+ * [P9]. The majority shows that by acknowledging a heartbeat round or an entry that was sent after the read arrived.
+ * The reads of one turn share a round.
  */
 import type { Slot } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
@@ -12,58 +13,81 @@ export interface PendingRead {
   readonly operation: Operation;
   readonly sink: ReplySink;
   readonly sinceTick: number;
-  /** The result is computed on arrival, before later writes are applied. The round only confirms it. */
+  /** The result is computed on arrival, before later writes are applied. The majority only confirms it. */
   readonly reply: Reply;
+  /** The log index of the first entry that is proposed after the read arrived. */
+  readonly nextSlot: Slot;
 }
 
-/** A read whose heartbeat round has started. */
-interface BegunRead {
-  readonly read: PendingRead;
-  readonly round: number;
-  /** The commit index when the round started. The log must be applied up to here before the reply is sent. */
+interface Round {
+  readonly number: number;
+  /** The commit index when the round started. The log must be applied up to here before the replies are sent. */
   readonly slot: Slot;
+  reads: readonly PendingRead[];
 }
+
+const NONE: readonly PendingRead[] = [];
 
 export class ReadIndexQueue {
   #gathering: PendingRead[] = [];
   /** The oldest round first. */
-  #begun: BegunRead[] = [];
+  #rounds: Round[] = [];
+  #size = 0;
 
   get size(): number {
-    return this.#gathering.length + this.#begun.length;
+    return this.#size;
   }
 
   add(read: PendingRead): void {
     this.#gathering.push(read);
+    this.#size += 1;
   }
 
   /** Starts a heartbeat round for the reads that have none yet. */
   begin(paxos: PaxosGroup, nowMs: number): void {
     if (this.#gathering.length === 0) return;
     const slot = Math.max(paxos.chosenSlot, paxos.recoveredSlot);
-    const round = paxos.sendHeartbeat(nowMs);
-    for (const read of this.#gathering) this.#begun.push({ read, round, slot });
+    this.#rounds.push({ number: paxos.sendHeartbeat(nowMs), slot, reads: this.#gathering });
     this.#gathering = [];
   }
 
-  /** Removes and returns the reads that can be answered now. */
-  takeConfirmed({ confirmedRound, appliedSlot }: PaxosGroup): readonly PendingRead[] {
-    const begun = this.#begun;
-    const end = begun.findIndex(({ round, slot }) => round > confirmedRound || slot > appliedSlot);
-    return begun.splice(0, end === -1 ? begun.length : end).map(({ read }) => read);
+  /** Removes and returns the reads of the oldest round if it is confirmed, and otherwise returns null. */
+  takeRound({ confirmedRound, appliedSlot }: PaxosGroup): readonly PendingRead[] | null {
+    const [round] = this.#rounds;
+    if (round === undefined || round.number > confirmedRound || round.slot > appliedSlot)
+      return null;
+    this.#rounds.shift();
+    this.#size -= round.reads.length;
+    return round.reads;
+  }
+
+  /** Removes and returns the reads that are confirmed because this leader's entry at `slot` has been committed. */
+  takeBefore(slot: Slot): readonly PendingRead[] {
+    return this.#size === 0 ? NONE : this.#take(({ nextSlot }) => nextSlot <= slot);
   }
 
   /** Removes and returns all reads, after this node has lost the leadership. */
   takeAll(): readonly PendingRead[] {
-    return [...this.#begun.splice(0).map(({ read }) => read), ...this.#gathering.splice(0)];
+    return this.#take(() => true);
   }
 
   /** Removes and returns the reads that arrived at or before `tick`. */
   takeLate(tick: number): readonly PendingRead[] {
-    const isLate = ({ sinceTick }: PendingRead): boolean => sinceTick <= tick;
-    const late = [...this.#gathering, ...this.#begun.map(({ read }) => read)].filter(isLate);
-    this.#gathering = this.#gathering.filter((read) => !isLate(read));
-    this.#begun = this.#begun.filter(({ read }) => !isLate(read));
-    return late;
+    return this.#size === 0 ? NONE : this.#take(({ sinceTick }) => sinceTick <= tick);
+  }
+
+  /** Removes and returns the selected reads, oldest first. */
+  #take(isSelected: (read: PendingRead) => boolean): readonly PendingRead[] {
+    const taken: PendingRead[] = [];
+    const keep = (read: PendingRead): boolean => {
+      if (!isSelected(read)) return true;
+      taken.push(read);
+      return false;
+    };
+    for (const round of this.#rounds) round.reads = round.reads.filter(keep);
+    this.#rounds = this.#rounds.filter(({ reads }) => reads.length > 0);
+    this.#gathering = this.#gathering.filter(keep);
+    this.#size -= taken.length;
+    return taken;
   }
 }

@@ -263,7 +263,10 @@ export class Replica implements GroupHost {
   disconnected(peer: NodeId): void {
     this.#sender.disconnected(peer);
     this.#receiver.disconnected(peer);
-    for (const { paxos } of this.#groups) paxos.suspect(peer);
+    for (const group of this.#groups) {
+      group.paxos.suspect(peer);
+      if (group.paxos.leader === peer) this.#loop.list(group);
+    }
   }
 
   tick(): void {

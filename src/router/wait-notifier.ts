@@ -30,7 +30,7 @@ export function notifyEndedWaits(context: NodeContext, requests: LockRequestTrac
   });
 }
 
-/** `ageMs` is the age of the deciding entry, by which a lease is shortened. It is null if another node may lead by now. */
+/** `ageMs` is the age of the deciding entry, by which a lease is shortened. It is null if the age is uncertain. */
 function notificationOf(
   group: GroupId,
   end: WaitEndedEvent,

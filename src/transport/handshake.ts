@@ -423,8 +423,9 @@ function refuseSettings(self: Identity, other: Identity): Refusal | null {
     return {
       code: "lease",
       reason:
-        `node ${other.node} has --leader-lease ${other.leaseMs}ms, node ${self.node} ` +
-        `${self.leaseMs}ms; stop all nodes, then start them with the same value`,
+        `node ${other.node} has a lease period of ${other.leaseMs}ms, node ${self.node} ` +
+        `${self.leaseMs}ms; stop all nodes, then start them with the same --leader-lease and ` +
+        "--heartbeat-interval",
     };
   }
   const founded = self.initialMembers !== "" && other.initialMembers !== "";

@@ -9,6 +9,9 @@
  * Log indexes and ballots are varints. `gap` is the number of log indexes skipped since the previous entry,
  * or since the start of the page. Decoded values are views into the message body, not copies.
  *
+ * A heartbeat that asks for no lease has the sign bit of its time set. Releases before 0.5.0 ignore the sign and
+ * grant a lease anyway, which is safe. They echo the time unchanged, so the sign of an acknowledgement is ignored.
+ *
  * The decoder validates each message in isolation, such as the ranges of ballots and the order of entries.
  * The Paxos group checks the message against its own state.
  */
@@ -74,20 +77,21 @@ const ROWS: {
   },
   heartbeat: {
     code: 3,
-    write(writer, { ballot, round, sentMs, chosen }) {
+    write(writer, { ballot, round, sentMs, chosen, noLease }) {
+      assert(!hasSignBit(sentMs), "a monotonic time is not negative");
       writer.varint(ballot);
       writer.varint(round);
-      writer.f64(sentMs);
+      writer.f64(noLease === true ? -sentMs : sentMs);
       writer.varint(chosen);
     },
     read(reader) {
-      return {
-        kind: "heartbeat",
-        ballot: readBallot(reader),
-        round: readCount(reader),
-        sentMs: reader.f64(),
-        chosen: readCount(reader),
-      };
+      const ballot = readBallot(reader);
+      const round = readCount(reader);
+      const signedMs = reader.f64();
+      const chosen = readCount(reader);
+      return hasSignBit(signedMs)
+        ? { kind: "heartbeat", ballot, round, sentMs: -signedMs, chosen, noLease: true }
+        : { kind: "heartbeat", ballot, round, sentMs: signedMs, chosen };
     },
   },
   "heartbeat-ack": {
@@ -103,7 +107,7 @@ const ROWS: {
         kind: "heartbeat-ack",
         ballot: readBallot(reader),
         round: readCount(reader),
-        sentMs: reader.f64(),
+        sentMs: Math.abs(reader.f64()),
         chosen: readCount(reader),
       };
     },
@@ -297,4 +301,8 @@ function rowsByCode(): (AnyRow | undefined)[] {
     rows[row.code] = row;
   }
   return rows;
+}
+
+function hasSignBit(value: number): boolean {
+  return value < 0 || Object.is(value, -0);
 }

@@ -355,6 +355,21 @@ suite("config/load", (test) => {
     );
   });
 
+  test("only --leader-lease turns leases on, and the lease period covers two lost heartbeats", () => {
+    const leasesOf = (...argv: string[]): unknown => {
+      const { takesLeases, leaderLeaseMs, stickyMs } = load({ argv });
+      return [takesLeases, leaderLeaseMs, stickyMs];
+    };
+
+    assert.equal(leasesOf(), [false, 600, 600]);
+    assert.equal(leasesOf("--leader-lease", "0"), [false, 600, 600]);
+    assert.equal(leasesOf("--leader-lease", "600ms"), [true, 600, 600]);
+    assert.equal(leasesOf("--election-timeout", "2s"), [false, 600, 600]);
+    assert.equal(leasesOf("--election-timeout", "300ms"), [false, 600, 300]);
+    const slow = ["--heartbeat-interval", "500ms", "--election-timeout", "3s"];
+    assert.equal(leasesOf(...slow), [false, 1_500, 1_500]);
+  });
+
   test("by default a tick is 50 ms, an election waits 12 to 20 of them, a lease lasts 600 ms", () => {
     const configuration = load({});
 
@@ -457,7 +472,11 @@ suite("config/load", (test) => {
         "leader-lease (299ms) is less than three times heartbeat-interval (100ms), so two lost heartbeats would end the lease; raise the first or lower the second",
       ],
       [
-        ["--election-timeout", "500"],
+        ["--election-timeout", "299"],
+        "election-timeout (299ms) is less than three times heartbeat-interval (100ms), so two lost heartbeats would start an election; raise the first or lower the second",
+      ],
+      [
+        ["--election-timeout", "500", "--leader-lease", "600"],
         "election-timeout (500ms) is below leader-lease (600ms), but no leader can be elected before the lease ends; raise the first or lower the second",
       ],
       [

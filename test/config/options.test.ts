@@ -105,7 +105,6 @@ const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
   ["announce-sentinel-port", ["--sentinel-port", "26379"]],
   ["announce-cluster-port", ["--cluster-port", "7000"]],
   ["announce-redlock-port", ["--redlock-port", "7100"]],
-  ["leader-lease", ["--election-timeout", "800ms"]],
   ["otlp-endpoint", ["--http-port", "8080"]],
   ["trace-slow-commands", ["--otlp-endpoint", "http://a:4318", "--http-port", "8080"]],
 ]);
@@ -124,6 +123,7 @@ function configurationOf(argv: readonly string[]) {
 /** A valid value that is not the default. */
 function other(option: Option): string {
   if (option.name === "replicas") return "3";
+  if (option.name === "leader-lease") return "600";
   switch (option.kind) {
     case "integer":
     case "duration":

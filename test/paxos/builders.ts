@@ -40,6 +40,7 @@ export function group(shape: GroupShape = {}): PaxosGroup {
       self,
       members: voters(members),
       window: 4,
+      takesLeases: true,
       leaseMs: LEASE_MS,
       electionTicksMin: 10,
       electionTicksMax: 10,

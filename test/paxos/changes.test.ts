@@ -202,9 +202,9 @@ suite("paxos/changes: a leader", (test) => {
     const told = sent(settle(node), "accept").map(([to]) => to);
     for (const id of [4, 5]) node.step(id, accepted(1), AWAKE_MS);
     const byLearners = commits(node.takeEffects());
-    const before = node.leaseValidUntil;
+    const before = node.confirmedUntil;
     heard(node, [4, 5], 10, AWAKE_MS + 50);
-    const leased = node.leaseValidUntil;
+    const leased = node.confirmedUntil;
     node.step(2, accepted(1), AWAKE_MS);
 
     assert.equal(told, [2, 3, 4, 5]);
@@ -225,17 +225,17 @@ suite("paxos/changes: a leader", (test) => {
   test("counts the lease by who is in force, with the answers they have given [P8]", () => {
     const node = leaderOf("1 2 3 4?");
     heard(node, [2], 10, AWAKE_MS + 100);
-    const byTwo = node.leaseValidUntil;
+    const byTwo = node.confirmedUntil;
     node.changeMembers({ kind: "promote", id: 4 });
     settle(node);
     for (const id of [2, 3]) node.step(id, accepted(1), AWAKE_MS + 100);
 
     // Of 1, 2, 3 and 4 a majority is three: the third answered earlier.
-    const byThree = node.leaseValidUntil;
+    const byThree = node.confirmedUntil;
     heard(node, [4], 10, AWAKE_MS + 100);
 
     assert.is(byTwo - byThree, 100);
-    assert.is(node.leaseValidUntil, byTwo);
+    assert.is(node.confirmedUntil, byTwo);
   });
 
   test("does not count who is removed: neither votes nor answers nor refusals", () => {
@@ -299,12 +299,12 @@ suite("paxos/changes: a leader", (test) => {
     node.stored(1);
     node.changeMembers({ kind: "add", id: 2, address: "" });
     settle(node);
-    const alone = node.leaseValidUntil;
+    const alone = node.confirmedUntil;
     heard(node, [2], 9, 100);
 
     node.changeMembers({ kind: "promote", id: 2 });
     settle(node);
-    const two = node.leaseValidUntil;
+    const two = node.confirmedUntil;
     const slot = node.propose(value("x"));
     const byItself = commits(settle(node));
     node.step(2, accepted(slot, node.ballot), 100);
@@ -315,7 +315,7 @@ suite("paxos/changes: a leader", (test) => {
     node.changeMembers({ kind: "remove", id: 2 });
     settle(node);
     node.step(2, accepted(slot + 1, node.ballot), 100);
-    assert.is(node.leaseValidUntil, Infinity);
+    assert.is(node.confirmedUntil, Infinity);
   });
 
   test("proposes no value that looks like a membership [P10]", () => {
@@ -356,7 +356,7 @@ suite("paxos/changes: a candidate", (test) => {
     ]);
     assert.is(node.role, "candidate");
     assert.is(node.canPropose(), false);
-    assert.is(node.leaseValidUntil, -Infinity);
+    assert.is(node.confirmedUntil, -Infinity);
   });
 
   test("and when it is chosen begins phase 1 anew in a higher ballot, with the new members [P11]", () => {

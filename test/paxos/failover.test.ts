@@ -1,7 +1,6 @@
 /**
- * How long a group is without a leader when the leader's process is killed: with the defaults, from
- * the kill until the next leader may read under its lease, which comes after its first entry can be
- * proposed. Disks, links and ticks as on three machines in one data centre, and on a busy small one.
+ * How long a group with default options is without a confirmed leader after the leader's process is killed. The time
+ * is simulated, with the delays of three machines in one data centre, or of one busy machine.
  */
 import * as assert from "uvu/assert";
 import { Heap, NOT_IN_HEAP } from "../../src/base/heap.ts";
@@ -50,7 +49,7 @@ class Cluster {
   #sequence = 0;
   #nowMs = 0;
 
-  constructor(seed: number, count: number, place: Place) {
+  constructor(seed: number, count: number, place: Place, takesLeases: boolean) {
     this.#random = new Prng(`failover ${seed}`);
     this.#place = place;
     this.#nodes = Array.from({ length: count }, (_, index) => ({
@@ -59,6 +58,7 @@ class Cluster {
           self: index + 1,
           members: voters(Array.from({ length: count }, (_, other) => other + 1)),
           window: 2,
+          takesLeases,
           random: this.#random.split(`node ${index}`),
         },
         { promised: 0, accepted: [], appliedSlot: 0 },
@@ -70,7 +70,7 @@ class Cluster {
     }));
   }
 
-  /** Milliseconds from the kill of the leader until the next one may read. */
+  /** Milliseconds from the kill of the leader until a majority confirms the next one. */
   measure(withHint: boolean): number {
     for (const node of this.#nodes) {
       node.group.start();
@@ -80,18 +80,22 @@ class Cluster {
       });
     }
     this.#runUntil(3_000 + this.#draw([0, 500]));
-    const killed = this.#nodes.find(({ group }) => group.canRead(this.#nowMs, -Infinity));
+    const killed = this.#nodes.find(({ group }) => group.isConfirmed(this.#nowMs, -Infinity));
     assert.ok(killed !== undefined, "there is a leader to kill");
     killed.dead = true;
     const killedMs = this.#nowMs;
     for (const node of this.#nodes) {
       if (withHint) {
-        this.#after([0.1, 5], () => {
+        // A connection closes after its last message has arrived.
+        this.#after([this.#place.network[1], this.#place.network[1] + 4], () => {
           node.group.suspect(this.#nodes.indexOf(killed) + 1);
+          if (!node.dead) this.#run(node);
         });
       }
     }
-    while (!this.#nodes.some(({ dead, group }) => !dead && group.canRead(this.#nowMs, -Infinity))) {
+    while (
+      !this.#nodes.some(({ dead, group }) => !dead && group.isConfirmed(this.#nowMs, -Infinity))
+    ) {
       this.#runUntil(this.#nowMs + 1);
     }
     return this.#nowMs - killedMs;
@@ -168,10 +172,15 @@ class Cluster {
 /** The median and the 99th percentile of many kills. */
 function measure(
   kills: number,
-  options: { readonly nodes: number; readonly place: Place; readonly withHint: boolean },
+  options: {
+    readonly nodes: number;
+    readonly place: Place;
+    readonly withHint: boolean;
+    readonly leases: boolean;
+  },
 ): { p50: number; p99: number } {
   const all = Array.from({ length: kills }, (_, index) =>
-    new Cluster(index, options.nodes, options.place).measure(options.withHint),
+    new Cluster(index, options.nodes, options.place, options.leases).measure(options.withHint),
   ).sort((left, right) => left - right);
   const at = (part: number): number => Math.round(all[Math.floor(kills * part)] ?? Infinity);
   const figures = { p50: at(0.5), p99: at(0.99) };
@@ -183,25 +192,38 @@ suite(
   "paxos/failover",
   (test) => {
     for (const nodes of [3, 5]) {
-      test(`a killed leader whose links break is replaced when its lease is over (n=${nodes}, 200 kills)`, () => {
-        const { p50, p99 } = measure(200, { nodes, place: DATA_CENTRE, withHint: true });
+      const options = { nodes, place: DATA_CENTRE };
 
-        assert.ok(p50 < 650, `p50 ${p50} ms`);
+      test(`a killed leader whose links break is replaced within 100 ms (n=${nodes}, 200 kills)`, () => {
+        const { p50, p99 } = measure(200, { ...options, withHint: true, leases: false });
+
+        assert.ok(p50 < 40, `p50 ${p50} ms`);
+        assert.ok(p99 < 100, `p99 ${p99} ms`);
+      });
+
+      test(`with a lease, it is replaced when the lease is over (n=${nodes}, 200 kills)`, () => {
+        const { p50, p99 } = measure(200, { ...options, withHint: true, leases: true });
+
+        assert.ok(p50 > 500 && p50 < 650, `p50 ${p50} ms`);
         assert.ok(p99 < 800, `p99 ${p99} ms`);
       });
 
-      test(`and one that only falls silent within 1.2 s at the 99th percentile (n=${nodes}, 200 kills)`, () => {
-        const { p50, p99 } = measure(200, { nodes, place: DATA_CENTRE, withHint: false });
+      test(`a silent leader is replaced within 1.2 s at the 99th percentile (n=${nodes}, 200 kills)`, () => {
+        for (const leases of [false, true]) {
+          const { p50, p99 } = measure(200, { ...options, withHint: false, leases });
 
-        assert.ok(p50 < 850, `p50 ${p50} ms`);
-        assert.ok(p99 < 1_200, `p99 ${p99} ms`);
+          assert.ok(p50 < 850, `p50 ${p50} ms`);
+          assert.ok(p99 < 1_200, `p99 ${p99} ms`);
+        }
       });
     }
 
-    test("on a busy machine it takes less than 1.5 s at the 99th percentile (n=3, 200 kills)", () => {
-      const { p99 } = measure(200, { nodes: 3, place: BUSY, withHint: true });
+    test("on a busy machine it takes less than 0.5 s at the 99th percentile, or 1.5 s with a lease (n=3, 200 kills)", () => {
+      const p99Of = (leases: boolean): number =>
+        measure(200, { nodes: 3, place: BUSY, withHint: true, leases }).p99;
 
-      assert.ok(p99 < 1_500, `p99 ${p99} ms`);
+      assert.ok(p99Of(false) < 500);
+      assert.ok(p99Of(true) < 1_500);
     });
   },
   { timeoutMs: 60_000 },

@@ -9,7 +9,7 @@ import { voters } from "./builders.ts";
 
 function lone(recovered: Partial<Recovered> = {}, window = 4): PaxosGroup {
   return new PaxosGroup(
-    { self: 1, members: voters([1]), window },
+    { self: 1, members: voters([1]), window, takesLeases: true },
     { promised: 0, accepted: [], appliedSlot: 0, ...recovered },
   );
 }
@@ -184,7 +184,7 @@ suite("paxos/group of one", (test) => {
     assert.is(group.canRead(0, -Infinity), false);
     group.applied(1);
     assert.is(group.canRead(0, -Infinity), true);
-    assert.is(group.leaseValidUntil, Infinity);
+    assert.is(group.confirmedUntil, Infinity);
   });
 
   test("goes on leading however long it hears from nobody else", () => {

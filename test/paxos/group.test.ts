@@ -376,7 +376,7 @@ suite("paxos/group: lease [P8]", (test) => {
     const shortened = (LEASE_MS * 900_000) / 1_100_000;
     tick(node, 2, 1_000);
     const [[, beat] = []] = sent(node.takeEffects(), "heartbeat");
-    const before = node.leaseValidUntil;
+    const before = node.confirmedUntil;
 
     node.step(
       3,
@@ -391,7 +391,7 @@ suite("paxos/group: lease [P8]", (test) => {
     );
 
     assert.is(before, -Infinity);
-    assert.is(node.leaseValidUntil, 1_000 + shortened);
+    assert.is(node.confirmedUntil, 1_000 + shortened);
     assert.is(node.canRead(1_000 + shortened - 1, -Infinity), true);
     assert.is(node.canRead(1_000 + shortened, -Infinity), false);
   });
@@ -415,14 +415,14 @@ suite("paxos/group: lease [P8]", (test) => {
 
     node.step(2, { ...ack, round: 3, sentMs: 900 }, 1_000);
     node.step(2, { ...ack, round: 3, sentMs: 900 }, 1_000);
-    const one = node.leaseValidUntil;
+    const one = node.confirmedUntil;
     node.step(4, { ...ack, round: 2, sentMs: 800 }, 1_000);
-    const two = node.leaseValidUntil;
+    const two = node.confirmedUntil;
     node.step(2, { ...ack, round: 1, sentMs: 700 }, 1_000);
 
     assert.is(one, -Infinity);
     assert.ok(two > 800);
-    assert.is(node.leaseValidUntil, two);
+    assert.is(node.confirmedUntil, two);
   });
 
   test("a leader that ceases to lead has no lease", () => {
@@ -433,7 +433,7 @@ suite("paxos/group: lease [P8]", (test) => {
     node.step(3, { kind: "nack", ballot: B11, reason: "ballot", promised: B23, cut: 0 }, 700);
 
     assert.is(node.canRead(700, -Infinity), false);
-    assert.is(node.leaseValidUntil, -Infinity);
+    assert.is(node.confirmedUntil, -Infinity);
   });
 
   test("a new leader reads only when everything it took over is applied [P9]", () => {
@@ -487,7 +487,7 @@ suite("paxos/group: lease [P8]", (test) => {
     const told = { kind: "heartbeat", ballot: B11, round, sentMs: 700, chosen: 1 } as const;
     assert.equal(sent(node.takeEffects(), "heartbeat"), [[2, told]]);
     node.step(2, { kind: "heartbeat-ack", ballot: B11, round, sentMs: 700, chosen: 1 }, 950);
-    assert.ok(node.leaseValidUntil <= 700 + LEASE_MS, String(node.leaseValidUntil));
+    assert.ok(node.confirmedUntil <= 700 + LEASE_MS, String(node.confirmedUntil));
   });
 });
 
@@ -510,7 +510,7 @@ suite("paxos/group: handover", (test) => {
       { kind: "role", role: "follower", ballot: B11, leader: null },
       { kind: "send", to: 2, message: { kind: "handover", ballot: B11 }, after: 0 },
     ]);
-    assert.is(node.leaseValidUntil, -Infinity);
+    assert.is(node.confirmedUntil, -Infinity);
   });
 
   test("the next leader bids at once, without a probe, and names the released ballot", () => {

@@ -39,7 +39,7 @@ suite("paxos/lease", (test) => {
 
   test("a bond forbids others, until it ends", () => {
     const bond = new LeaseBond(100);
-    bond.bind(ballotOf(4, 2), 1_000);
+    bond.bind(ballotOf(4, 2), true, 1_000);
 
     assert.is(bond.forbids(ballotOf(5, 3), 0, 1_099), true);
     assert.is(bond.forbids(ballotOf(5, 2), 0, 1_099), false);
@@ -52,7 +52,7 @@ suite("paxos/lease", (test) => {
   test("a wait after a restart forbids everybody, whatever was released", () => {
     const bond = new LeaseBond(100);
     bond.restarted(1_000);
-    bond.bind(ballotOf(4, 2), 1_000);
+    bond.bind(ballotOf(4, 2), true, 1_000);
 
     assert.is(bond.forbids(ballotOf(5, 2), 0, 1_099), true);
     assert.is(bond.forbids(ballotOf(5, 3), ballotOf(4, 2), 1_099), true);

@@ -122,6 +122,7 @@ export class Stage {
         self: id,
         members: voters(this.#members),
         window: 4,
+        takesLeases: true,
         leaseMs: 600,
         electionTicksMin: 10,
         electionTicksMax: 10,

@@ -164,12 +164,15 @@ export interface Setting {
   readonly growing?: boolean;
   /** Leaders ask a bare majority, and relay to the others. */
   readonly thrifty?: boolean;
+  /** The nodes that take leases. With `mixed`, a node decides again whenever it starts. Default `all`. */
+  readonly leases?: "all" | "none" | "mixed";
 }
 
 export class World {
   readonly tally: Tally = emptyTally();
   readonly witness: Witness;
   readonly #thrifty: boolean;
+  readonly #leases: Setting["leases"];
   readonly #network: Prng;
   readonly #disk: Prng;
   readonly #faults: Prng;
@@ -195,6 +198,7 @@ export class World {
   constructor(seed: number, setting: Setting, tamper: Tamper = {}) {
     const { nodes, growing = false, changing = growing } = setting;
     this.#thrifty = setting.thrifty ?? false;
+    this.#leases = setting.leases ?? "all";
     const kind = growing ? " growing" : changing ? " changing" : "";
     const root = new Prng(`${nodes}${kind} nodes, seed ${seed}`);
     this.#seed = root;
@@ -229,7 +233,7 @@ export class World {
     const driftPpm = tamper.driftPpm ?? DRIFT_PPM;
     this.#nodes = Array.from({ length: nodes }, (_, index) => ({
       id: index + 1,
-      clockStartMs: clocks.below(1_000_000) - 500_000,
+      clockStartMs: clocks.below(1_000_000),
       clockRate: 1 + (clocks.between(0, 2 * driftPpm) - driftPpm) / 1_000_000,
       group: null,
       life: 0,
@@ -356,6 +360,10 @@ export class World {
         members: node.checkpointMembers,
         window: 4,
         thrifty: this.#thrifty,
+        takesLeases:
+          this.#leases === "mixed"
+            ? this.#seed.split(`leases ${node.id} ${node.life}`).chance(1, 2)
+            : this.#leases === "all",
         leaseMs: this.#swarm.nervous ? 5 : LEASE_MS,
         clockDriftPpm: DRIFT_PPM,
         heartbeatTicks: this.#swarm.nervous ? 1 : 2,
@@ -651,10 +659,11 @@ export class World {
 
   /** Some notice that the link to a leader broke, rightly or not. */
   #hint(id: number): void {
-    for (const { group } of this.#nodes) {
-      if (group === null || this.#faults.chance(1, 2)) continue;
+    for (const node of this.#nodes) {
+      if (node.group === null || this.#faults.chance(1, 2)) continue;
       this.tally.suspicions += 1;
-      group.suspect(id);
+      node.group.suspect(id);
+      this.#runEffects(node);
     }
   }
 
@@ -754,7 +763,7 @@ export class World {
     const leader = this.#nodes.find(({ id, group }) =>
       this.#swarm.nervous
         ? group?.isLeader === true
-        : group?.canRead(this.localMs(id), -Infinity) === true,
+        : group?.isConfirmed(this.localMs(id), -Infinity) === true,
     );
     if (leader?.group === null || leader === undefined) {
       throw new Error(`liveness: nobody leads after healing: ${this.describe()}`);

@@ -303,6 +303,8 @@ export interface ClusterOptions {
   readonly zones?: Readonly<Record<NodeId, string>>;
   readonly replicas?: Readonly<Record<NodeId, number>>;
   readonly ties?: boolean;
+  /** The nodes that have `--leader-lease`. */
+  readonly leases?: readonly NodeId[];
   /** @default echoEngine */
   readonly scripts?: ScriptEngine;
   readonly nodes?: number;
@@ -377,7 +379,8 @@ export class TestNode {
       commands: machineCommands,
       featureLevel: options.featureLevels?.[this.id] ?? FEATURE_LEVEL,
     };
-    const parts = { self: this.id, machine, random };
+    const paxos = { takesLeases: options.leases?.includes(this.id) ?? false };
+    const parts = { self: this.id, machine, random, paxos };
     const core = new NodeCore({
       self: this.id,
       boot: this.boot,

@@ -46,7 +46,7 @@ suite("replica/cluster", (test) => {
   });
 
   test("the leader answers reads under its lease without asking anybody", () => {
-    const world = ClusterWorld.ready();
+    const world = ClusterWorld.ready({ leases: [1, 2, 3] });
     const leader = world.leader(0);
     world.until("a lease", () => leader.core.group(0).tryRead(get("a")) !== undefined);
     leader.sent.length = 0;
@@ -70,7 +70,7 @@ suite("replica/cluster", (test) => {
   });
 
   test("what is read while the lease ends is not answered before a majority was asked", () => {
-    const world = ClusterWorld.ready();
+    const world = ClusterWorld.ready({ leases: [1, 2, 3] });
     const leader = world.leader(0);
     world.answered(leader.write(0, setNx("a", "me")));
     world.until("a lease", () => leader.core.group(0).tryRead(get("a")) !== undefined);
@@ -86,7 +86,7 @@ suite("replica/cluster", (test) => {
   });
 
   test("a leader whose machine was suspended asks a majority, though its clock has stood still", () => {
-    const world = ClusterWorld.ready();
+    const world = ClusterWorld.ready({ leases: [1, 2, 3] });
     const leader = world.leader(0);
     world.answered(leader.write(0, setNx("a", "me")));
     world.until("a lease", () => leader.core.group(0).tryRead(get("a")) !== undefined);
@@ -159,7 +159,7 @@ suite("replica/cluster", (test) => {
     world.pass(2);
     // The third node has it, and the answer is lost.
     world.cut(writer.id, leader.id);
-    world.until("it is done", () => leader.core.group(0).tryRead(get("done")) === "1");
+    world.until("it is done", () => world.answered(leader.read(0, get("done"))) === "1");
     assert.equal(done.replies, []);
     leader.kill();
     world.heal();

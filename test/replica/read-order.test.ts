@@ -44,10 +44,9 @@ function loseAnswers(world: ClusterWorld, follower: TestNode): void {
   world.pass(50);
 }
 
-/** The leader has no lease, and its next round of heartbeats is confirmed only when the result is called. */
+/** The leader's next round of heartbeats is confirmed only when the result is called. */
 function delayRound(leader: TestNode): () => void {
   const { paxos } = leader.group(0);
-  paxos.canRead = () => false;
   Object.defineProperty(paxos, "confirmedRound", { value: 0, configurable: true });
   return () => Reflect.deleteProperty(paxos, "confirmedRound");
 }
@@ -171,14 +170,34 @@ suite("replica/read-order", (test) => {
     }
   });
 
-  test("a leader that loses its role before that round passes the read on, unless it is overtaken", () => {
+  test("a later write confirms a read, so a handover before that round fails none", () => {
     const { world, leader, follower } = begin();
     delayRound(leader);
     const send = connect(leader);
-    const [overtaken, other] = [send(get("k")), send(get("other"))];
+    const first = send(get("k"));
     world.answered(send(set("k", "new")));
+    assert.equal(first.replies, ["old"]);
+    const second = send(get("k"));
+    world.pass(5);
 
     leader.admin("PAXOS.HANDOVER", "0", String(follower.id));
+    const write = send(set("k", "newer"));
+
+    assert.is(world.answered(second), "new");
+    assert.equal(world.answered(write), OK);
+  });
+
+  test("a leader that is deposed before that round passes the read on, unless it is overtaken", () => {
+    const { world, leader } = begin();
+    delayRound(leader);
+    const send = connect(leader);
+    const [overtaken, other] = [send(get("k")), send(get("other"))];
+    send(set("k", "new"));
+    world.pass(1);
+
+    world.cut(leader.id);
+    world.until("another leader", () => world.ledByAnother(0, leader));
+    world.heal();
 
     assert.match(textOf(world.answered(overtaken)), READ_LOST);
     assert.is(world.answered(other), null);

@@ -361,8 +361,10 @@ suite("router/lock-waits", (test) => {
         const answer = new LockClient(frozen).ask(acquire("0k", "waiter", { ttlMs }));
         world.pass(ms);
         frozen.freeze();
-        world.pass(4_000);
-        if (holderOf(world, "0k") === "" && ttlMs === 60_000) continue;
+        world.pass(100);
+        // The node was frozen before it sent the request, so no grant is delayed.
+        if (holderOf(world, "0k") === "") continue;
+        world.pass(3_900);
         frozen.thaw();
 
         const reply = world.answered(answer);

@@ -90,6 +90,7 @@ class Series {
   readonly startedMs = performance.now();
   /** The number of passed runs, by their initial node count. */
   readonly #passedByNodes = new Map<number, number>();
+  readonly #passedByReads = new Map<string, number>();
   runs = 0;
 
   add(seed: string, outcome: Passed | Failure): void {
@@ -99,7 +100,8 @@ class Series {
       return;
     }
     this.total.merge(outcome.tally);
-    const { nodes } = outcome.swarm;
+    const { nodes, reads } = outcome.swarm;
+    this.#passedByReads.set(reads, (this.#passedByReads.get(reads) ?? 0) + 1);
     this.#passedByNodes.set(nodes, (this.#passedByNodes.get(nodes) ?? 0) + 1);
   }
 
@@ -114,7 +116,10 @@ class Series {
     const sizes = [...this.#passedByNodes]
       .sort(([one], [other]) => one - other)
       .map(([nodes, runs]) => countLine(`passed with ${nodes} nodes`, runs));
-    return [this.progress, ...sizes, ...this.total.lines()];
+    const modes = [...this.#passedByReads].map(([reads, runs]) =>
+      countLine(`passed with ${reads} reads`, runs),
+    );
+    return [this.progress, ...sizes, ...modes, ...this.total.lines()];
   }
 }
 

@@ -73,6 +73,8 @@ async function search(
   if (!given.includes("--moves")) flags.push("--no-moves");
   if (!given.includes("--empty-disks")) flags.push("--no-empty-disks");
   if (!given.includes("--redlock")) flags.push("--no-redlock");
+  // The known seeds were found with leases, unless a planted bug names another mode.
+  if (!given.some((flag) => flag.startsWith("--reads"))) flags.push("--reads=lease");
   const startedMs = performance.now();
   const { exit, stdout, stderr } = await execute([program, ...flags]);
   assertRuns(stdout + stderr);

@@ -1,7 +1,13 @@
 /** The flags of `npm run sim`. */
 import { parseArgs } from "node:util";
 import type { FaultKind, Swarm } from "./swarm.ts";
-import { DRIFT_BEYOND, FAULT_KINDS, SMALL_NODE_BYTES, SMALL_NODE_CAPACITY } from "./swarm.ts";
+import {
+  DRIFT_BEYOND,
+  FAULT_KINDS,
+  READ_MODES,
+  SMALL_NODE_BYTES,
+  SMALL_NODE_CAPACITY,
+} from "./swarm.ts";
 import type { TraceLevel } from "./trace.ts";
 
 export interface Flags {
@@ -65,10 +71,11 @@ export const USAGE = `npm run sim -- [flags]
   --history          nodes export their history to two sinks that fail
   --addresses        an operator changes the addresses of members
   --polling          SET NX clients use --nx-wait; combine it with --lock-clients
+  --reads=MODE       quorum, lease or mixed: whether leaders take leases. Default: drawn
   --short            a second under faults, with few clients
   --faults=A,B       of network, disk, clock, crash, pause, handover, members; or none
   --without=N,N      leave out planned faults by number
-  --drift=beyond     clocks drift further than assumed: runs must fail
+  --drift=beyond     clocks drift further than leases tolerate: runs with leases must fail
   --trace=LEVEL      full, short or off. Default off
   --twice            run each seed twice and compare
   --no-minimise      do not make a failing run smaller
@@ -94,6 +101,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         nodes: { type: "string" },
         placement: { type: "string" },
         recovery: { type: "string" },
+        reads: { type: "string" },
         groups: { type: "string" },
         ticks: { type: "string" },
         clients: { type: "string" },
@@ -197,11 +205,14 @@ class Reader {
     }
     const recovery = this.#choice("recovery", ["abandon", "restore"], true);
     if (recovery !== null) given.recovery = recovery as Swarm["recovery"];
+    const reads = this.#choice("reads", READ_MODES, true);
+    if (reads !== null) given.reads = reads as Swarm["reads"];
     this.#readPlacement(given);
     this.#readPlacementLimits(given);
     const faults = this.#faults();
     if (faults !== null) given.faults = faults;
     if (this.#choice("drift", ["beyond"], true) === "beyond") {
+      given.reads ??= "lease";
       given.driftPpm = 20_000;
       given.driftFactor = DRIFT_BEYOND;
     }

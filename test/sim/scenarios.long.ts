@@ -16,7 +16,7 @@ function passed(seed: string, given: Partial<Swarm>): Tally {
   const outcome = runOnce({
     ...{
       seed,
-      given: { moves: false, emptyDisks: false, redlock: false, ...given },
+      given: { reads: "lease", moves: false, emptyDisks: false, redlock: false, ...given },
       without: new Set<number>(),
       trace: "off",
     },
@@ -27,9 +27,9 @@ function passed(seed: string, given: Partial<Swarm>): Tally {
 }
 
 /** Runs a seed of the series `--placement=any --short`. */
-function replayPlaced(seed: string): Tally {
+function replayPlaced(seed: string, reads: Swarm["reads"] = "lease"): Tally {
   const outcome = runOnce({
-    ...{ seed, given: { isPlaced: true, short: true }, without: new Set<number>() },
+    ...{ seed, given: { isPlaced: true, short: true, reads }, without: new Set<number>() },
     ...{ trace: "off", write: () => undefined },
   });
   if (outcome.kind === "passed") return outcome.tally;
@@ -38,7 +38,7 @@ function replayPlaced(seed: string): Tally {
 
 function replayRecovery(seed: string, recovery: Swarm["recovery"]): Tally {
   const outcome = runOnce({
-    ...{ seed, given: { recovery }, without: new Set<number>() },
+    ...{ seed, given: { recovery, reads: "lease" }, without: new Set<number>() },
     ...{ trace: "off", write: () => undefined },
   });
   if (outcome.kind === "passed") return outcome.tally;

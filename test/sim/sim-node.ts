@@ -392,6 +392,10 @@ export class SimNode {
         : [],
       random: this.#random.split(`life ${this.life}`),
       paxos: {
+        takesLeases:
+          swarm.reads === "mixed"
+            ? this.#random.split(`reads ${this.life}`).chance(1, 2)
+            : swarm.reads === "lease",
         leaseMs: swarm.leaseMs,
         clockDriftPpm: swarm.driftPpm,
         pageEntries: swarm.pageEntries,

@@ -861,9 +861,10 @@ export class Simulation implements World, FaultyWorld {
         if (summary === undefined) return `node ${node.id} is down, or lacks group ${group}`;
         slots.add(summary.appliedSlot);
         const { clock } = node;
-        if (replica?.paxos.canRead(clock.peekMs(), clock.peekAwakeSinceMs) === true) leaders += 1;
+        if (replica?.paxos.isConfirmed(clock.peekMs(), clock.peekAwakeSinceMs) === true)
+          leaders += 1;
       }
-      if (leaders !== 1) return `group ${group} has ${leaders} leaders with a lease`;
+      if (leaders !== 1) return `group ${group} has ${leaders} confirmed leaders`;
       if (slots.size > 1) return `group ${group} is applied up to ${[...slots].join(", ")}`;
     }
     const living = this.nodes.filter(({ retired }) => !retired);
@@ -892,7 +893,8 @@ export class Simulation implements World, FaultyWorld {
     return this.#led.slice(0, this.#groups).map((before, group) => {
       const leader = (group === 0 ? this.nodes : this.#nodes).find(
         ({ core, clock }) =>
-          core?.replica.find(group)?.paxos.canRead(clock.peekMs(), clock.peekAwakeSinceMs) === true,
+          core?.replica.find(group)?.paxos.isConfirmed(clock.peekMs(), clock.peekAwakeSinceMs) ===
+          true,
       );
       const ballot = leader?.core?.replica.find(group)?.paxos.ballot ?? 0;
       const led = ballot === before.ballot ? before : { ballot, sinceMs: nowMs };

@@ -16,6 +16,8 @@ export const FAULT_KINDS = [
 
 export type FaultKind = (typeof FAULT_KINDS)[number];
 
+export const READ_MODES = ["quorum", "lease", "mixed"] as const;
+
 export interface Swarm {
   /** The initial members. */
   readonly nodes: number;
@@ -99,6 +101,8 @@ export interface Swarm {
   /** How long a client waits before it asks another node. */
   readonly clientTimeoutMs: number;
   readonly requestTimeoutMs: number;
+  /** Whether leaders take leases. With `mixed`, each node decides again whenever it starts. */
+  readonly reads: (typeof READ_MODES)[number];
   /** The leader lease; ticks, elections and policies go with it. */
   readonly leaseMs: number;
   /** Entries in one page of a promise or of catch-up. */
@@ -332,6 +336,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     leaseMsMost: random.pick([200, 1_000, 4_000]),
     clientTimeoutMs: random.pick([300, 1_000, 2_500]),
     requestTimeoutMs: random.pick([800, 2_000]),
+    reads: random.split("reads").pick(["quorum", "quorum", "mixed", "mixed", "lease"] as const),
     leaseMs: random.pick([120, 240, 600]),
     pageEntries: random.pick([4, 64, 1_024]),
     mode: network ? mode : "stream",

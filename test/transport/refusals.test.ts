@@ -43,8 +43,8 @@ suite("transport/refusals", (test) => {
     test,
     "a node with another lease",
     { identity: { leaseMs: 900 } },
-    "node 2 has --leader-lease 900ms, node 1 600ms; stop all nodes, then start them with the same value",
-    "node 1 has --leader-lease 600ms, node 2 900ms; stop all nodes, then start them with the same value",
+    "node 2 has a lease period of 900ms, node 1 600ms; stop all nodes, then start them with the same --leader-lease and --heartbeat-interval",
+    "node 1 has a lease period of 600ms, node 2 900ms; stop all nodes, then start them with the same --leader-lease and --heartbeat-interval",
   );
   refused(
     test,

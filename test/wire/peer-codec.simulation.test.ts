@@ -12,7 +12,7 @@ import { suite } from "../support/suite.ts";
 import { consensusKinds } from "./peer-samples.ts";
 
 const SETTINGS: readonly Setting[] = [
-  { nodes: 3 },
+  { nodes: 3, leases: "mixed" },
   { nodes: 5, changing: true },
   { nodes: 3, growing: true },
 ];

@@ -113,6 +113,27 @@ suite("wire/peer-codec", (test) => {
     assert.is(message.message.value.buffer, bytes.buffer);
   });
 
+  test("a heartbeat without a lease differs only in the sign of its time, which an echo ignores", () => {
+    const bodyOf = (message: PaxosMessage): Uint8Array => {
+      const writer = new ByteWriter();
+      encodePeerBody(writer, [{ kind: "paxos", group: 0, message }]);
+      return writer.take();
+    };
+    const messageIn = (body: Uint8Array): unknown =>
+      (decodePeerBody(body)[0] as { message: PaxosMessage }).message;
+
+    for (const sentMs of [0, 77.5]) {
+      const fields = { ballot: 257, round: 3, sentMs, chosen: 9 };
+      const heartbeat = { kind: "heartbeat", ...fields, noLease: true } as const;
+      const [plain, marked] = [bodyOf({ kind: "heartbeat", ...fields }), bodyOf(heartbeat)];
+      const echo = bodyOf({ kind: "heartbeat-ack", ...fields, sentMs: -sentMs });
+
+      assert.equal(messageIn(marked), heartbeat);
+      assert.equal([...marked].map((byte, at) => byte ^ (plain[at] ?? 0)).filter(Boolean), [0x80]);
+      assert.equal(messageIn(echo), { kind: "heartbeat-ack", ...fields });
+    }
+  });
+
   test("frequent messages are short", () => {
     const slot = 1_000_000;
     const sizes = {

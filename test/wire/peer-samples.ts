@@ -25,6 +25,7 @@ const bytes = fc.uint8Array({ maxLength: 40 });
 const ms = fc
   .double({ noNaN: true, noDefaultInfinity: true })
   .map((value) => (Object.is(value, -0) ? 0 : value));
+const monotonicMs = ms.map(Math.abs);
 const sequence = fc.maxSafeNat();
 
 /** A page of entries from a slot on, and the slot after the last. */
@@ -48,8 +49,8 @@ const consensusFields: { readonly [Kind in PaxosMessage["kind"]]: Fields } = {
   promise: { ballot },
   accept: { ballot, slot, value: bytes, chosen: slotOrNone },
   accepted: { ballot, slot },
-  heartbeat: { ballot, round: counted, sentMs: ms, chosen: slotOrNone },
-  "heartbeat-ack": { ballot, round: counted, sentMs: ms, chosen: slotOrNone },
+  heartbeat: { ballot, round: counted, sentMs: monotonicMs, chosen: slotOrNone },
+  "heartbeat-ack": { ballot, round: counted, sentMs: monotonicMs, chosen: slotOrNone },
   nack: {
     ballot,
     reason: fc.constantFrom("ballot", "lease", "cut"),

@@ -14,6 +14,7 @@ import type { HostedGroup } from "../../group/hosted-group.ts";
 import { nativeLatin1 } from "../../resp/latin-buffer.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { encodeBlock } from "../../wire/row-blocks.ts";
+import { LeadershipCheck } from "../leadership-check.ts";
 
 /** A snapshot, followed by the slots that its group owns in it, see `KeySlots.text`. */
 export type OpenReply = readonly [snapshot: SnapshotReply, slots: string];
@@ -27,17 +28,18 @@ const POLL_MS: Millis = 5;
 /** Rows are read in small pages, so that few of them are alive during a garbage collection. */
 const PAGE_BYTES = 4 * 1024;
 
-/** The state of a leader at a moment when it had a lease, and so had applied every acknowledged write. */
+/** A state of the leader that includes every write acknowledged before the request. */
 interface Barrier {
   readonly slot: Slot;
-  readonly wallMs: WallMillis;
   readonly ownershipVersion: number;
 }
 
 interface Request {
   readonly group: GroupId;
   readonly done: (result: OpenResult) => void;
+  readonly wallMs: WallMillis;
   readonly deadlineMs: Millis;
+  readonly leadership: LeadershipCheck;
   barrier: Barrier | null;
 }
 
@@ -65,7 +67,9 @@ export class OpenSnapshots {
   open(group: GroupId, done: (result: OpenResult) => void): void {
     const { clock, timings } = this.#context;
     const deadlineMs = clock.monotonicMs() + timings.adminTimeoutMs;
-    this.#requests.add({ group, done, deadlineMs, barrier: null });
+    const wallMs = clock.wallMs();
+    const leadership = new LeadershipCheck();
+    this.#requests.add({ group, done, wallMs, deadlineMs, leadership, barrier: null });
     this.#pollSoon();
   }
 
@@ -128,7 +132,7 @@ export class OpenSnapshots {
           : `cannot write a checkpoint: ${diskFailure || "its disk is too slow"}`;
       return `node ${self} ${reason}`;
     }
-    const barrier = (request.barrier ??= this.#barrier(hosted));
+    const barrier = (request.barrier ??= this.#barrier(request, hosted));
     if (barrier === null) return undefined;
     const { ownership, slots } = hosted.summary;
     // The checkpoint lies between the barrier and now. If no slots moved in that time, it has today's slots.
@@ -136,15 +140,14 @@ export class OpenSnapshots {
     const view = hosted.openSnapshot(barrier.slot);
     if (view === null) return undefined;
     const id = this.#add(hosted.id, view);
-    return [[hosted.id, id, view.appliedSlot, barrier.wallMs, byteString(view.meta)], slots.text];
+    return [[hosted.id, id, view.appliedSlot, request.wallMs, byteString(view.meta)], slots.text];
   }
 
-  #barrier(hosted: HostedGroup): Barrier | null {
-    const wallMs = this.#context.clock.wallMs();
+  #barrier({ leadership }: Request, hosted: HostedGroup): Barrier | null {
+    if (!leadership.hasPassed(this.#context.group(hosted.id))) return null;
     const { appliedSlot: slot, ownership } = hosted.summary;
-    if (hosted.ageMs === null) return null;
     hosted.requestCheckpoint();
-    return { slot, wallMs, ownershipVersion: ownership.version };
+    return { slot, ownershipVersion: ownership.version };
   }
 
   /** Evicts the least recently used snapshot of the group if necessary, so dead backups never block a new one. */

@@ -86,7 +86,7 @@ export class SummarySender {
   /** A leader that is cut off from its followers stays silent, so that the other nodes see the group as leaderless. */
   #hasMajority({ alone, progress }: HostedGroup): boolean {
     if (progress.role !== "leader") return false;
-    return alone || this.#context.clock.monotonicMs() < progress.leaseValidUntil;
+    return alone || this.#context.clock.monotonicMs() < progress.confirmedUntil;
   }
 }
 
