@@ -47,13 +47,13 @@ const VERSION = 1;
 const FILE_HEAD_BYTES = 32;
 const SECTOR_BYTES = 512;
 
-/** Bytes of a step of a merge: transactions wait for no more. */
-const STEP_BYTES = 1024 * 1024;
+/** The least output of one merge step. It takes a few milliseconds, during which transactions wait. */
+const STEP_BYTES = 256 * 1024;
 
 /** Bytes that may be replaced before a merge is worth its own flushes, however small the state is. */
 const MERGE_BYTES = 4 * 1024 * 1024;
 
-/** How much more is merged than appended at a time. */
+/** A merge writes at least this many bytes for each appended byte, however rarely its steps run. */
 const MERGE_PACE = 4;
 
 /** Room behind the last frame, besides that for another one of the largest. */
@@ -327,12 +327,16 @@ export class StateFile {
         }
       }
       let { end } = transaction.finish(sequence);
-      while (copied < this.#end) {
+      // Each step leaves less to copy than the previous one, however much was appended in between.
+      for (let left = this.#end - copied; copied < this.#end;) {
         const bytes = readWhole(this.#file, copied, Math.min(STEP_BYTES, this.#end - copied));
         writeAll(next.#file, bytes, end);
         copied += bytes.length;
         end += bytes.length;
-        if (copied < this.#end) yield;
+        if (copied === this.#end || this.#end - copied > left - STEP_BYTES) continue;
+        left = this.#end - copied;
+        fdatasyncSync(next.#file);
+        yield;
       }
       writeZeros(next.#file, end, end + STARTS_BYTES);
       fdatasyncSync(next.#file);

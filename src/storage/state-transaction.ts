@@ -27,7 +27,7 @@ const FRAME_END_BYTES = 9;
 const CHECK_BYTES = 4;
 
 /** Bytes written by one call. */
-const WRITE_BYTES = 1024 * 1024;
+const WRITE_BYTES = 256 * 1024;
 
 export interface Frame {
   readonly sequence: number;

@@ -296,6 +296,25 @@ suite(
         );
       }));
 
+    test("a merge ends even if large transactions are appended between any two steps", () =>
+      withFile((path) => {
+        const bytes = new Uint8Array(1_024).fill(1);
+        const rewrite = (rows: number) => (transaction: Transaction) => {
+          for (let row = 1; row <= rows; row++) {
+            transaction.row(1, { row, bytes, start: 0, end: bytes.length });
+          }
+        };
+        const state = StateFile.create(path, SEED, rewrite(6_000));
+        let steps = 0;
+        for (const merge = state.merge(); merge.next().done !== true; steps++) {
+          assert.ok(steps < 15, "the merge does not catch up");
+          state.append(rewrite(1_100));
+        }
+        state.close();
+        assert.ok(steps > 2, `${steps} steps`);
+        assert.is(read(path)?.size, 6_000);
+      }));
+
     test("a disk that is full at any write of a transaction or a merge changes nothing", () =>
       withFile((path) => {
         const twin = new Twin("full");
