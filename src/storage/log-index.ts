@@ -5,23 +5,30 @@
  * Each group's records form a queue in write order. Truncation removes records from the front and stops at
  * the first one beyond the truncation point, so a record written out of order waits for the next truncation.
  *
- * The index keeps the records themselves, so that a few records that pin an old segment can be copied to a
- * new one. This needs little extra memory, because the Paxos log already references the same values.
+ * The index keeps a copy of each record, so that a few records that pin an old segment can be written to a
+ * new one.
  */
 import { present } from "../base/assert.ts";
-import type { GroupId, Slot } from "../base/ids.ts";
+import { ByteQueue } from "../base/byte-queue.ts";
+import type { Ballot, GroupId, Slot } from "../base/ids.ts";
 import type { AcceptedRecord } from "../base/ports.ts";
 
 /** Bytes that a record takes besides its value, roughly. */
 const RECORD_HEAD_BYTES = 20;
 
 interface NeededRecord {
-  readonly record: AcceptedRecord;
+  readonly slot: Slot;
+  readonly ballot: Ballot;
   readonly segment: number;
+  /** The place of the value in {@link GroupRecords.values}. */
+  readonly position: number;
+  readonly length: number;
 }
 
 interface GroupRecords {
+  readonly id: GroupId;
   readonly queue: NeededRecord[];
+  readonly values: ByteQueue;
   bytes: number;
   cut: Slot;
 }
@@ -54,11 +61,12 @@ export class LogIndex {
 
   /** Takes note of stored records. Segments never go down from call to call. */
   add(segment: number, records: readonly AcceptedRecord[]): void {
-    for (const record of records) {
-      const group = this.#of(record.group);
-      if (record.slot <= group.cut) continue;
-      group.queue.push({ record, segment });
-      this.#count(group, segment, sizeOf(record));
+    for (const { group: id, slot, ballot, value } of records) {
+      const group = this.#of(id);
+      if (slot <= group.cut) continue;
+      const { length } = value;
+      group.queue.push({ slot, ballot, segment, position: group.values.append(value), length });
+      this.#count(group, segment, length + RECORD_HEAD_BYTES);
     }
   }
 
@@ -66,30 +74,31 @@ export class LogIndex {
   cut(id: GroupId, through: Slot): void {
     const group = this.#of(id);
     group.cut = Math.max(group.cut, through);
-    this.#takeWhile(group, ({ record }) => record.slot <= group.cut);
+    this.#remove(group, front(group, ({ slot }) => slot <= group.cut).length);
   }
 
   /** Records of the oldest segment that are still needed, by group and in the order written. */
   oldestRecords(): readonly AcceptedRecord[] {
     const oldest = this.oldestSegment;
-    return this.#groups.flatMap((group) =>
-      front(group, ({ segment }) => segment === oldest).map(({ record }) => record),
-    );
+    return this.#groups.flatMap((group) => frontRecords(group, oldest));
   }
 
   /** Records of the oldest segment that are still needed lie in the newest one now. */
   move(from: number, to: number): void {
     for (const group of this.#groups) {
-      const moved = this.#takeWhile(group, ({ segment }) => segment === from);
+      const moved = frontRecords(group, from);
+      this.#remove(group, moved.length);
       this.add(to, moved);
     }
   }
 
-  #takeWhile(group: GroupRecords, matches: (needed: NeededRecord) => boolean): AcceptedRecord[] {
-    const taken = front(group, matches);
-    group.queue.splice(0, taken.length);
-    for (const { record, segment } of taken) this.#count(group, segment, -sizeOf(record));
-    return taken.map(({ record }) => record);
+  /** Removes a group's oldest records. */
+  #remove(group: GroupRecords, count: number): void {
+    const { queue, values } = group;
+    for (const { segment, length } of queue.splice(0, count)) {
+      this.#count(group, segment, -(length + RECORD_HEAD_BYTES));
+    }
+    values.discardBefore(queue[0]?.position ?? values.end);
   }
 
   #count(group: GroupRecords, segment: number, bytes: number): void {
@@ -101,7 +110,9 @@ export class LogIndex {
 
   #of(group: GroupId): GroupRecords {
     // Groups are founded while the node runs.
-    while (this.#groups.length <= group) this.#groups.push({ queue: [], bytes: 0, cut: 0 });
+    for (let id = this.#groups.length; id <= group; id += 1) {
+      this.#groups.push({ id, queue: [], values: new ByteQueue(), bytes: 0, cut: 0 });
+    }
     return present(this.#groups[group], "the group exists");
   }
 }
@@ -115,6 +126,14 @@ function front(
   return queue.slice(0, end === -1 ? queue.length : end);
 }
 
-function sizeOf(record: AcceptedRecord): number {
-  return record.value.length + RECORD_HEAD_BYTES;
+/** Copies the records at the front of a group's queue that are in the given segment. */
+function frontRecords(group: GroupRecords, segment: number | null): AcceptedRecord[] {
+  return front(group, (needed) => needed.segment === segment).map(
+    ({ slot, ballot, position, length }) => ({
+      group: group.id,
+      slot,
+      ballot,
+      value: group.values.read(position, length),
+    }),
+  );
 }

@@ -65,10 +65,8 @@ suite("storage/log-index", (test) => {
           const left = twin.flat();
           assert.is(index.oldestSegment, oldestOf());
           assert.equal(
-            new Set(index.oldestRecords()),
-            new Set(
-              left.filter((entry) => entry.segment === oldestOf()).map(({ record }) => record),
-            ),
+            index.oldestRecords(),
+            left.filter((entry) => entry.segment === oldestOf()).map(({ record }) => record),
           );
           const bytes = left.reduce((sum, { record }) => sum + record.value.length + 20, 0);
           assert.is(index.totalBytes, bytes);
