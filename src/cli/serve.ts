@@ -15,7 +15,7 @@ import type { Configuration } from "../config/configuration.ts";
 import { needsLauncher } from "../config/history-targets.ts";
 import type { AutoJoin } from "../node/auto-join.ts";
 import type { LogSink } from "../node/log.ts";
-import { slackenSmallHeap } from "../node/memory.ts";
+import { tuneGarbageCollector } from "../node/memory.ts";
 import { createLog, isPretty, streamSink } from "../node/log.ts";
 import type { RunningNode } from "../node/node.ts";
 import { StartError } from "../node/start-error.ts";
@@ -84,7 +84,7 @@ async function run(
   autoJoin: AutoJoin | null,
 ): Promise<number> {
   const asked = stopSignal();
-  slackenSmallHeap();
+  tuneGarbageCollector();
   let node: RunningNode;
   // Imported late, so that an invalid option is reported without delay.
   const { startNode } = await import("../node/node.ts");

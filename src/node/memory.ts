@@ -1,5 +1,5 @@
-/** Determines how much memory the process may use, from the V8 heap limit and the container or machine limit. */
-import { totalmem } from "node:os";
+/** Determines how much memory the process may use, and configures the garbage collector. */
+import { availableParallelism, totalmem } from "node:os";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import type { MemoryLimits } from "../machine/state-bytes.ts";
 
@@ -13,22 +13,33 @@ export function memoryLimits(): MemoryLimits {
   };
 }
 
-/** A heap below this is small, and may grow to four times what is alive where the machine has so much memory. */
+/** With no more cores than this, V8's helper threads compete with the node's own threads. */
+const FEW_CORES = 2;
+
+export function tuneGarbageCollector(): void {
+  // After a burst of requests, V8 concludes that request objects live long, and from then on allocates them in the old
+  // generation. At 14,000 requests per second, that makes 6 MB per second that only a full collection can free.
+  setFlagsFromString("--no-allocation-site-pretenuring");
+  // A parallel collection of the young generation lasts until its slowest thread has been given a core.
+  if (availableParallelism() <= FEW_CORES) setFlagsFromString("--no-parallel-scavenge");
+  slackenHeap();
+}
+
+/** With ample memory, a heap below this size may grow to four times the live data, and a larger one to twice. */
 const SMALL_HEAP_BYTES = 96 * 1024 * 1024;
 const AMPLE_MEMORY_BYTES = 1024 * 1024 * 1024;
 const HEAP_LOOK_MS = 1_000;
 
 /**
- * Lets a small heap grow for longer between two full collections. V8 goes by what is allocated on the heap, and
- * counts the bytes of the log against the result: a busy follower with few locks collected everything once a second.
- * A large heap is left to V8.
+ * Lets the heap grow to a fixed multiple of the live data between two full collections. V8's own rule allows as
+ * little as 10 % growth and aims to spend 3 % of the time collecting, which is enough to determine the p99 latency.
  */
-export function slackenSmallHeap(): void {
+function slackenHeap(): void {
   if (memoryLimits().memoryBytes < AMPLE_MEMORY_BYTES) return;
-  let wasSmall = false;
+  let wasSmall: boolean | null = null;
   const look = (): void => {
     const isSmall = getHeapStatistics().used_heap_size < SMALL_HEAP_BYTES;
-    if (isSmall !== wasSmall) setFlagsFromString(`--heap-growing-percent=${isSmall ? 300 : 0}`);
+    if (isSmall !== wasSmall) setFlagsFromString(`--heap-growing-percent=${isSmall ? 300 : 100}`);
     wasSmall = isSmall;
   };
   look();
