@@ -301,6 +301,12 @@ export const LOG_CARRIED_BYTES_MAX = 1024 * 1024;
 export const CHECKPOINT_ROWS = 4096;
 
 /**
+ * After this time, half of `CHECKPOINT_ROWS` trigger a checkpoint. Rows of a large state are not in the CPU cache, so
+ * 4,096 of them block the event loop for 10 ms. A node at full load reaches `CHECKPOINT_ROWS` sooner.
+ */
+export const CHECKPOINT_EARLY_MS = 100;
+
+/**
  * Bytes of a hash, list or set that count as one row in `CHECKPOINT_ROWS`. A changed collection is written whole, and
  * 4 MB block the event loop for about 40 ms.
  */

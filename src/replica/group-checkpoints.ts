@@ -1,7 +1,8 @@
 /** Tracks how far a group's state has moved past its last checkpoint, and encodes the next checkpoint. */
-import type { Slot } from "../base/ids.ts";
+import type { Millis, Slot } from "../base/ids.ts";
 import {
   CATCH_UP_SLOTS_MAX,
+  CHECKPOINT_EARLY_MS,
   CHECKPOINT_LOG_BYTES,
   CHECKPOINT_REMOVED_PER_ROW,
   CHECKPOINT_ROWS,
@@ -21,6 +22,8 @@ export class GroupCheckpoints {
   readonly #window: CatchUpWindow;
   /** The log index of the last checkpoint, which may still be on its way to the disk. */
   #takenSlot: Slot;
+  /** The group time of that checkpoint. */
+  #takenMs: Millis;
   #logBytes = 0;
   /** Rows from this number on are in no checkpoint yet. 0 until the first checkpoint after the start. */
   #firstNewRow = 0;
@@ -31,6 +34,7 @@ export class GroupCheckpoints {
     this.#keptSlots = options.keptSlots ?? CATCH_UP_SLOTS_MAX;
     this.durableSlot = group.machine.appliedSlot;
     this.#takenSlot = this.durableSlot;
+    this.#takenMs = group.machine.nowMs;
     this.#window = new CatchUpWindow(this.durableSlot);
   }
 
@@ -50,6 +54,8 @@ export class GroupCheckpoints {
     const removed = machine.checkpoints.removedRows();
     const others = machine.checkpoints.dirtyRows() - removed;
     if (others + removed / CHECKPOINT_REMOVED_PER_ROW >= CHECKPOINT_ROWS) return true;
+    const isRecent = machine.nowMs - this.#takenMs < CHECKPOINT_EARLY_MS;
+    if (!isRecent && others >= CHECKPOINT_ROWS / 2) return true;
     return this.#logBytes >= this.#logBytesMax && this.isBehind;
   }
 
@@ -65,6 +71,7 @@ export class GroupCheckpoints {
     const rows = encodeRows(checkpoint.changed, checkpoint.removed, this.#firstNewRow);
     this.#firstNewRow = checkpoint.meta.nextRow;
     this.#takenSlot = machine.appliedSlot;
+    this.#takenMs = machine.nowMs;
     this.#logBytes = 0;
     const keep = alone
       ? { operations: 0, bytes: 0 }

@@ -2,6 +2,7 @@
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import {
+  CHECKPOINT_EARLY_MS,
   CHECKPOINT_REMOVED_PER_ROW,
   CHECKPOINT_ROWS,
   EVALUATED_SCRIPTS_MAX,
@@ -355,6 +356,24 @@ suite("replica/checkpoints", (test) => {
     assert.is([...(state?.rows ?? [])].length, CHECKPOINT_ROWS);
     assert.is(state?.cutThrough, state?.appliedSlot);
     assert.is(state?.appliedSlot, 1);
+  });
+
+  test("half as many rows trigger a checkpoint unless the last one is recent", () => {
+    const world = World.ready();
+    let keys = 0;
+    const checkpointsAfter = (rows: number): number => {
+      for (let row = 0; row < rows; row += 1) world.write(0, setNx(`k${keys++}`, "v"));
+      world.finishDisk();
+      return world.storage.checkpoints.length;
+    };
+    assert.is(checkpointsAfter(CHECKPOINT_ROWS), 1);
+    assert.is(checkpointsAfter(CHECKPOINT_ROWS - 1), 1);
+    assert.is(checkpointsAfter(1), 2);
+
+    world.scheduler.pass(CHECKPOINT_EARLY_MS);
+
+    assert.is(checkpointsAfter(CHECKPOINT_ROWS / 2 - 1), 2);
+    assert.is(checkpointsAfter(1), 3);
   });
 
   test("removed rows call for a checkpoint later than changed ones", () => {
