@@ -56,7 +56,7 @@ export const USAGE = `npm run bench -- [redis|memory|locks|micro|builds|figures|
   fairness       20 workers of unmodified lock libraries on one key, on Redis and with --nx-wait;
                  about 2 minutes, and needs Python and Go
   peers          Paxlock beside etcd, ZooKeeper, redlock over five Redis, and one Redis;
-                 about 13 minutes
+                 about 16 minutes
   queries        who held a lock at a given time, on ten million events in PostgreSQL;
                  about 6 minutes and 6 GB of disk
   history        the CPU time of three nodes per lock/unlock pair, with and without history;

@@ -8,6 +8,7 @@ export const PARTS = [
   "failover",
   "locks",
   "groups",
+  "million",
 ] as const;
 export type Part = (typeof PARTS)[number];
 

@@ -10,6 +10,7 @@ import { findDevice } from "./device.ts";
 import { measureFailover, type FailoverContender } from "./failover.ts";
 import { measureGroupGrowth, measureLockGrowth } from "./growth.ts";
 import { measureLoads, type LoadComparison } from "./load.ts";
+import { measureMillion } from "./million.ts";
 import type { Step, StepResult } from "./order.ts";
 import type { Part } from "./parts.ts";
 import { peerRow, type Failure, type PeersReport, type Workload } from "./results.ts";
@@ -130,6 +131,7 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
       locks: await measure("locks", () => measureLockGrowth(growthRun)),
       groups: await measure("groups", () => measureGroupGrowth(growthRun)),
     };
+    const million = await measure("million", () => measureMillion({ ...run, progress }));
     return {
       services: installed.map(serviceTitle),
       missing,
@@ -139,7 +141,8 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
       failover,
       loads: loads ?? [],
       growth: [growth.locks, growth.groups].filter((each) => each !== null),
-      targets: targetRows({
+      million,
+      targets: targetRows({ million,
         workloads,
         failover,
         growth,

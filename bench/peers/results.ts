@@ -3,6 +3,7 @@ import { reached, type Target, type Unit } from "../report.ts";
 import { ratioOf, summarize, type Summary } from "../statistics.ts";
 import type { Growth } from "./growth.ts";
 import type { LoadComparison } from "./load.ts";
+import type { Million } from "./million.ts";
 import type { StepResult } from "./order.ts";
 import type { System } from "./systems.ts";
 
@@ -84,6 +85,7 @@ export interface PeersReport {
   readonly failover: readonly FailoverRow[];
   readonly loads: readonly LoadComparison[];
   readonly growth: readonly Growth[];
+  readonly million: Million | null;
   readonly targets: readonly TargetRow[];
   readonly failures: readonly Failure[];
   readonly seconds: number;

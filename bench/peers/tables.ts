@@ -1,6 +1,7 @@
 /** The tables of a comparison of peers, in Markdown. */
 import { show, table, type Unit } from "../report.ts";
 import type { Summary } from "../statistics.ts";
+import { millionSection } from "./million.ts";
 import type { FailoverRow, PeerRow, PeersReport, TargetRow, Workload } from "./results.ts";
 
 /** Everything that is to be read or quoted. */
@@ -24,6 +25,7 @@ export function peersText(report: PeersReport): string {
   if (report.growth.length > 0) {
     sections.push(`### What grows, server CPU ms for a thousand pairs\n\n${growthTable(report)}`);
   }
+  if (report.million !== null) sections.push(millionSection(report.million));
   sections.push(`### Targets\n\n${targetTable(report.targets)}`);
   if (report.failures.length > 0) {
     const lines = report.failures.map(

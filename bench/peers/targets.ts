@@ -3,6 +3,7 @@ import type { Target } from "../report.ts";
 import { ratioOf, summarize, type Summary } from "../statistics.ts";
 import type { Growth } from "./growth.ts";
 import { LOAD_NAMES, type LoadComparison } from "./load.ts";
+import type { Million } from "./million.ts";
 import { Findings, targetRow, type FailoverRow, type TargetRow, type Workload } from "./results.ts";
 
 export interface TargetInput {
@@ -10,6 +11,7 @@ export interface TargetInput {
   readonly failover: readonly FailoverRow[];
   readonly growth: { readonly locks: Growth | null; readonly groups: Growth | null };
   readonly loads: readonly LoadComparison[];
+  readonly million?: Million | null;
   /** False for a short run, whose figures are not judged. */
   readonly judged: boolean;
 }
@@ -33,6 +35,7 @@ export function targetRows(input: TargetInput): TargetRow[] {
   return [
     ...failoverTargets(input),
     ...connectionTargets(input),
+    millionTarget(input),
     ...loadTargets(input),
     ...growthTargets(input),
     ...RATE_WORKLOADS.flatMap((workload) =>
@@ -56,6 +59,16 @@ export function targetRows(input: TargetInput): TargetRow[] {
       judged,
     }),
   ];
+}
+
+/** Compares the p99 of all requests. A median of rounds would hide the round that contains the merge. */
+function millionTarget({ million = null, judged }: TargetInput): TargetRow {
+  return targetRow("a million held locks, p99: three nodes / one node", {
+    unit: "times",
+    value: million && summarize([million.three.overall.p99Ms / million.one.overall.p99Ms]),
+    target: { relation: "at most", bound: 3 },
+    judged,
+  });
 }
 
 function connectionTargets({ workloads, judged }: TargetInput): TargetRow[] {

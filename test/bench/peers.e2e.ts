@@ -135,6 +135,11 @@ suite(
         );
         assert.is(peers.loads.length, 2);
         assert.is(peers.growth.length, 2);
+        // 200 ms of 500 renewals and 100 pairs per second.
+        for (const row of [peers.million?.one, peers.million?.three]) {
+          assert.ok((row?.overall.count ?? 0) >= 120);
+        }
+        assert.match(text, "1,000 held locks, 500 renewals");
         assert.ok(peers.targets.every(({ reached }) => reached === null));
         const lacking = SYSTEMS.filter((system) => !takers.includes(system));
         const names = new Set(lacking.map(({ service }) => serviceOf(service).name));

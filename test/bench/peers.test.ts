@@ -66,6 +66,7 @@ function report(changes: Partial<PeersReport> = {}): PeersReport {
     failover: [],
     loads: [],
     growth: [],
+    million: null,
     targets: [],
     failures: [],
     seconds: 12,
