@@ -18,7 +18,12 @@ import { HELD_LEASE_MS, HeldLocksLoad, type LoadLatency } from "./million-load.t
 const FULL = {
   held: 1_000_000,
   renewedBefore: 700_000,
-  schedule: { renewalsPerSecond: 10_000, pairsPerSecond: 2_000, warmUpMs: 5_000, measureMs: 60_000 },
+  schedule: {
+    renewalsPerSecond: 10_000,
+    pairsPerSecond: 2_000,
+    warmUpMs: 5_000,
+    measureMs: 60_000,
+  },
 };
 const SHORT: typeof FULL = {
   held: 1_000,
