@@ -142,7 +142,8 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
       loads: loads ?? [],
       growth: [growth.locks, growth.groups].filter((each) => each !== null),
       million,
-      targets: targetRows({ million,
+      targets: targetRows({
+        million,
         workloads,
         failover,
         growth,

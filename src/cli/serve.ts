@@ -84,10 +84,11 @@ async function run(
   autoJoin: AutoJoin | null,
 ): Promise<number> {
   const asked = stopSignal();
-  tuneGarbageCollector();
   let node: RunningNode;
   // Imported late, so that an invalid option is reported without delay.
   const { startNode } = await import("../node/node.ts");
+  // After the imports, because a changed V8 flag invalidates the code cache of Node's built-in modules.
+  tuneGarbageCollector();
   try {
     const starting = startNode(configuration, log, process.stdout, autoJoin);
     // Nothing has been acknowledged yet, so a signal can simply abandon a slow or stuck startup.

@@ -1,3 +1,4 @@
+/** The byte queue, compared with a list of buffers. */
 import * as assert from "uvu/assert";
 import { ByteQueue } from "../../src/base/byte-queue.ts";
 import { Prng } from "../../src/base/prng.ts";
