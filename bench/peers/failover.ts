@@ -22,9 +22,13 @@ export interface FailoverRun {
   readonly contenders: readonly FailoverContender[];
   readonly trials: number;
   readonly workers: number;
+  readonly warmUpMs: number;
   readonly progress: (line: string) => void;
   readonly failed: (failure: Failure) => void;
 }
+
+/** A restarted node may take the leadership back during the warm-up. The trial is then repeated without a kill. */
+const ATTEMPTS_MAX = 4;
 
 export const FAILOVER_TITLE = "kill -9 of the leader";
 
@@ -63,18 +67,27 @@ async function killLeader(
   { client, cluster, system }: FailoverContender,
   { trial, run }: { trial: number; run: FailoverRun },
 ): Promise<{ readonly gapsMs: readonly number[]; readonly failed: number }> {
-  const leader = await cluster.leader();
-  const result = await runOutage(
-    {
-      client,
-      targets: cluster.ports.filter((_, index) => index !== leader).map((port) => [port]),
-      name: `${system}-outage-${trial}`,
-      workers: run.workers,
-    },
-    () => cluster.kill(leader),
-  );
-  await cluster.restart(leader);
-  return result;
+  for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt += 1) {
+    const leader = await cluster.leader();
+    const victim = { isKilled: false };
+    const result = await runOutage(
+      {
+        client,
+        targets: cluster.ports.filter((_, index) => index !== leader).map((port) => [port]),
+        name: `${system}-outage-${trial}-${attempt}`,
+        workers: run.workers,
+        warmUpMs: run.warmUpMs,
+      },
+      async () => {
+        victim.isKilled = (await cluster.leader()) === leader;
+        if (victim.isKilled) await cluster.kill(leader);
+      },
+    );
+    if (!victim.isKilled) continue;
+    await cluster.restart(leader);
+    return result;
+  }
+  throw new Error(`the leader changed before the kill in ${ATTEMPTS_MAX} attempts`);
 }
 
 /** `gapsMs` are those of all workers, trial by trial. */

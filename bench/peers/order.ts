@@ -81,6 +81,8 @@ export interface OutageOrder {
   readonly name: string;
   /** Each with a connection and keys of its own. */
   readonly workers: number;
+  /** How long the load runs before the kill. Default 0. */
+  readonly warmUpMs?: number;
 }
 
 /** What it answers at the end. */

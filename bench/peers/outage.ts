@@ -48,6 +48,7 @@ export async function runOutage(
     () => workers.every(({ grants }) => grants >= GRANTS_MIN),
     "locks are not granted before anything was killed",
   );
+  await sleep(order.warmUpMs ?? 0);
   for (const worker of workers) worker.longestGapMs = 0;
   ready();
   await killed;
@@ -123,19 +124,14 @@ async function connectInTime(
   }
 }
 
-async function inTime<T>(step: Promise<T>): Promise<T> {
-  const stop = new AbortController();
-  const late = sleep(ATTEMPT_LIMIT_MS, null, { signal: stop.signal }).then(() => {
-    throw new Error(`took longer than ${ATTEMPT_LIMIT_MS} ms`);
+/** Uses a plain timer, because aborting a promise timer creates an error and would make the client the bottleneck. */
+function inTime<T>(step: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => {
+      reject(new Error(`took longer than ${ATTEMPT_LIMIT_MS} ms`));
+    }, ATTEMPT_LIMIT_MS);
+    void step.then(resolve, reject).finally(() => clearTimeout(timer));
   });
-  late.catch(() => undefined);
-  try {
-    return await Promise.race([step, late]);
-  } finally {
-    stop.abort();
-    // What comes too late is nobody's failure any more.
-    step.catch(() => undefined);
-  }
 }
 
 async function until(limitMs: number, done: () => boolean, failure: string): Promise<void> {

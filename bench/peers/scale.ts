@@ -9,7 +9,7 @@ export interface PeersScale {
   readonly warmUp: PairsStep | null;
   /** Client processes that run at once; more than one is for runs that are not judged. */
   readonly clientsAtOnce: number;
-  readonly failover: { readonly trials: number; readonly workers: number };
+  readonly failover: { readonly trials: number; readonly workers: number; readonly warmUpMs: number };
   readonly growth: {
     readonly workers: number;
     readonly duration: Duration;
@@ -43,7 +43,7 @@ export const FULL_SCALE: PeersScale = {
   held: [{ kind: "held", connections: 5_000, everyMs: 1_000, holdMs: 2_000, ...HELD }],
   warmUp: { kind: "pairs", workers: 100, warmUpMs: 2_000, measureMs: 1_000 },
   clientsAtOnce: 1,
-  failover: { trials: 5, workers: 60 },
+  failover: { trials: 5, workers: 60, warmUpMs: 1_000 },
   growth: {
     workers: 100,
     duration: { warmUpMs: 1_000, measureMs: 2_500 },
@@ -77,7 +77,7 @@ export const SHORT_SCALE: PeersScale = {
   ],
   warmUp: null,
   clientsAtOnce: 4,
-  failover: { trials: 1, workers: 6 },
+  failover: { trials: 1, workers: 6, warmUpMs: 0 },
   growth: { workers: 10, duration: MOMENT, locks: [100, 1_000], groups: [1, 4] },
   load: { requests: 2_400, keyspace: 1_000_000 },
 };
