@@ -15,7 +15,7 @@ import type { Cluster } from "./peers/servers/contract.ts";
 import { paxlockService } from "./peers/servers/paxlock.ts";
 import { usageOf } from "./peers/usage.ts";
 import { acquireOwn, HELD_MS } from "./redis/measurements.ts";
-import { runLoad } from "./redis/redis-benchmark.ts";
+import { runLoad, type Load } from "./redis/redis-benchmark.ts";
 import type { LoadRow } from "./report.ts";
 import { median, ratios, summarize } from "./statistics.ts";
 
@@ -137,6 +137,9 @@ function workloads(short: boolean): NamedLoad[] {
     ["pairs, SET NX PX, 10 workers", pairs("redis-script", 10)],
     ["pairs, SET NX PX, 1 worker", pairs("redis-script", 1)],
     ["pairs, LOCK.ACQUIRE, 100 workers", pairs("lock-commands", 100)],
+    ["GET at the leader, 50 clients", reading("leader", 50, 50_000)],
+    ["GET at a follower, 50 clients", reading("follower", 50, 50_000)],
+    ["GET at the leader, 1 client", reading("leader", 1, 4_000)],
     ["hand-offs, 150 clients, 15 locks", byClient("lock-commands", queues)],
     ["the same, kept 50 ms", byClient("lock-commands", { ...queues, holdMs: 50 })],
     ...FULL_SCALE.held.map((step): NamedLoad => [
@@ -171,16 +174,30 @@ function byClient(client: ClientKind, step: Step): Workload {
 }
 
 function taking(requests: number, pipeline: number): Workload {
-  return async ({ cluster, ports: [port = NaN], login }) => {
-    const used = (): number => usageOf(cluster.pids(), null).processorSeconds;
-    const before = used();
-    const user = login === undefined ? [] : ["--user", login.username, "-a", login.password];
-    const shape = { clients: 50, pipeline, keyspace: 100_000_000 };
-    // Locks that expired would do so in the turns of the others.
-    const command = [...user, ...acquireOwn(HELD_MS)];
-    const load = await runLoad({ port, requests, ...shape, command });
-    return { perSecond: load.requestsPerSecond, micros: ((used() - before) * 1e6) / requests };
+  // Locks that expired would do so in the turns of the others.
+  const load = { clients: 50, pipeline, requests, command: acquireOwn(HELD_MS) };
+  return (running) => byRedisBenchmark(running, { ...load, port: running.ports[0] ?? NaN });
+}
+
+function reading(at: "leader" | "follower", clients: number, requests: number): Workload {
+  const load = { clients, pipeline: 1, requests, command: ["GET", "lock:__rand_int__"] };
+  return async (running) => {
+    const { cluster } = running;
+    const [leader = NaN, follower = NaN] = rotated(cluster.ports, await cluster.leader());
+    return byRedisBenchmark(running, { ...load, port: at === "leader" ? leader : follower });
   };
+}
+
+async function byRedisBenchmark(
+  { cluster, login }: Running,
+  load: Omit<Load, "keyspace">,
+): Promise<Turn> {
+  const used = (): number => usageOf(cluster.pids(), null).processorSeconds;
+  const before = used();
+  const user = login === undefined ? [] : ["--user", login.username, "-a", login.password];
+  const command = [...user, ...load.command];
+  const { requestsPerSecond } = await runLoad({ ...load, keyspace: 100_000_000, command });
+  return { perSecond: requestsPerSecond, micros: ((used() - before) * 1e6) / load.requests };
 }
 
 /** The rate of this build, then a ratio for each other contestant, beside that one's processor time. */

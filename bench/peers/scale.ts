@@ -9,7 +9,11 @@ export interface PeersScale {
   readonly warmUp: PairsStep | null;
   /** Client processes that run at once; more than one is for runs that are not judged. */
   readonly clientsAtOnce: number;
-  readonly failover: { readonly trials: number; readonly workers: number; readonly warmUpMs: number };
+  readonly failover: {
+    readonly trials: number;
+    readonly workers: number;
+    readonly warmUpMs: number;
+  };
   readonly growth: {
     readonly workers: number;
     readonly duration: Duration;
