@@ -48,6 +48,8 @@ suite(
         await taken(client, "INCR", "counter");
         for (const key of ["a", "b"]) await taken(client, "LOCK.ACQUIRE", key, "me", 300_000);
         assert.match(textOf(await client.call("INFO", "persistence")), "last_backup_time:0\r");
+        // The backups log in at node 3, which must have applied the new users.
+        await cluster.untilWell();
         const startMs = Date.now();
 
         for (const user of ["shop", "app"]) {

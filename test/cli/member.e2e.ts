@@ -117,8 +117,8 @@ suite(
 
         await Promise.all([one, two, three].map((node) => node.stop()));
         const moved = { 1: await freeAddress(), 2: await freeAddress(), 3: await freeAddress() };
-        const [asked] = await Promise.all([1, 2, 3].map((id) => site.start(id, moved)));
-        assert.ok(asked);
+        const [asked, , original] = await Promise.all([1, 2, 3].map((id) => site.start(id, moved)));
+        assert.ok(asked && original);
         await untilMembers(asked, moved);
         assert.is(await (await asked.client()).call("GET", "job"), "me");
 
@@ -133,7 +133,10 @@ suite(
 
         const directory = join(cluster.directory(3), "..", "copy");
         const filter = (path: string): boolean => !basename(path).startsWith("owner");
+        // The node is paused, so that no file changes or disappears during the copy.
+        original.signal("SIGSTOP");
         cpSync(cluster.directory(3), directory, { recursive: true, filter });
+        original.signal("SIGCONT");
         const serve = ["serve", "--dir", directory, "--port", String(await freePort())];
         for (const cause of ["node 3 is already running at", "an earlier start"]) {
           const copy = await runPaxlock([

@@ -39,11 +39,13 @@ async function settled(pods: Pods, ordinals: readonly number[]): Promise<number[
     assert.is.not(await ask(pods, ordinal, "SET", "job", "rival", "NX"), "OK");
     ids.push((await statusOf(pods, ordinal)).node);
   }
-  const { nodes } = await statusOf(pods, 3);
-  assert.equal(
-    nodes.map(({ node, address, voter }) => `${node} ${address} ${voter}`).sort(),
-    ordinals.map((ordinal, at) => `${ids[at]} ${pods.peerAddress(ordinal)} true`).sort(),
-  );
+  // Pod 3 may apply a membership change later than the pod that it has made ready.
+  const expected = ordinals.map((ordinal, at) => `${ids[at]} ${pods.peerAddress(ordinal)} true`);
+  await pods.pod(3).until(async () => {
+    const { nodes } = await statusOf(pods, 3);
+    const members = nodes.map(({ node, address, voter }) => `${node} ${address} ${voter}`);
+    return members.sort().join() === expected.sort().join() || null;
+  });
   return ids;
 }
 

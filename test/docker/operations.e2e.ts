@@ -1,6 +1,7 @@
 /** The files beside the compose file, with the real programs: HAProxy in front of nodes, alerts of Prometheus. */
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
+import { existsSync } from "node:fs";
 import { copyFile, readFile, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { connect, type AddressInfo } from "node:net";
@@ -265,7 +266,9 @@ suite(
     });
 
     test("no alert while all is well, and the right ones when a majority is down", async () => {
-      await withPaxlockCluster({ doors: ["http"] }, async (cluster, scratch) => {
+      // The data is kept in memory, because a busy machine's disk rightly triggers PaxlockSlowDisk.
+      const parent = existsSync("/dev/shm") ? "/dev/shm" : undefined;
+      await withPaxlockCluster({ doors: ["http"], parent }, async (cluster, scratch) => {
         const port = await freePort();
         const [config, password] = [join(scratch, "prometheus.yaml"), join(scratch, "password")];
         await copyFile(join(folder, "no-password"), password);

@@ -24,6 +24,8 @@ export interface ClusterOptions {
   readonly network?: FlakyNetwork;
   /** The checkout of another release, which the nodes run. */
   readonly root?: URL | undefined;
+  /** Where the scratch directory with the nodes' data is created. @default the system's temporary directory */
+  readonly parent?: string | undefined;
 }
 
 type Door = "redlock" | "sentinel" | "cluster" | "http";
@@ -44,7 +46,7 @@ export async function withPaxlockCluster<T>(
     } finally {
       await cluster.destroy();
     }
-  });
+  }, options.parent);
 }
 
 interface Ports {

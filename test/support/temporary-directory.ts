@@ -6,8 +6,9 @@ import { join } from "node:path";
 /** Runs `body` with the path of an empty folder, and removes the folder whatever happens. */
 export async function withTemporaryDirectory<T>(
   body: (directory: string) => T | Promise<T>,
+  parent = tmpdir(),
 ): Promise<T> {
-  const directory = await mkdtemp(join(tmpdir(), "paxlock-test-"));
+  const directory = await mkdtemp(join(parent, "paxlock-test-"));
   try {
     return await body(directory);
   } finally {

@@ -5,9 +5,12 @@ import type { FolderStart } from "../../src/transport/admission.ts";
 import { isDialable } from "../../src/transport/route.ts";
 import { suite } from "../support/suite.ts";
 import type { NodeOptions } from "./support.ts";
-import { allLinked, eventually, linkAll, pause, TestNode, withNodes } from "./support.ts";
+import { allLinked, eventually, FAST, linkAll, pause, TestNode, withNodes } from "./support.ts";
 
 const announces = true;
+
+/** A short timeout on either side would, on a busy machine, turn a probe's result into "unreachable". */
+const PATIENT = { probeMs: 10_000, handshakeMs: 10_000 };
 
 /** The start of a node that {@link TestNode} has by default, as a peer remembers it. */
 function met(...ids: number[]): Map<number, FolderStart> {
@@ -27,9 +30,9 @@ function withPair(
   second: NodeOptions,
   body: (one: TestNode, two: TestNode) => Promise<void>,
 ): Promise<void> {
-  return withNodes([{ id: 2, ...second }], async ([two]) => {
+  return withNodes([{ id: 2, timing: PATIENT, ...second }], async ([two]) => {
     assert.ok(two);
-    await withNodes([{ id: 1, ...first(two.address) }], async ([one]) => {
+    await withNodes([{ id: 1, timing: PATIENT, ...first(two.address) }], async ([one]) => {
       assert.ok(one);
       await body(one, two);
     });
@@ -116,14 +119,11 @@ suite("transport/addresses", (test) => {
     ["a peer exposes a cloned machine", false, { site: "host 0.0.0.0:16379" }],
   ] as const) {
     test(`${title} at a second address, which makes no link at all`, async () => {
-      const timing = { silentTicks: 10, tickMs: 30 };
+      // All nodes tick in this process, so a busy machine delays the keepalives and the link timeout alike.
+      const timing = { ...PATIENT, silentTicks: 10, tickMs: 30 };
       const original = { id: 2, announces, timing, identity };
-      const copyOptions = {
-        ...{ id: 2, announces, identity: { ...identity, boot: 2 } },
-        // A probe that times out finds no original.
-        timing: { probeMs: 10_000, handshakeMs: 10_000 },
-      };
-      const options = [{ id: 1, timing }, original, { id: 3 }, copyOptions];
+      const copyOptions = { id: 2, announces, timing: PATIENT, identity: { ...identity, boot: 2 } };
+      const options = [{ id: 1, timing }, original, { id: 3, timing: PATIENT }, copyOptions];
       await withNodes(options, async ([one, two, three, copy]) => {
         assert.ok(one && two && three && copy);
         await linkAll([one, two]);
@@ -232,7 +232,8 @@ suite("transport/addresses", (test) => {
 
   test("a peer is rejected while its handshakes fail, and down once it has stopped", async () => {
     await withPair(
-      () => ({}),
+      // A rejection is forgotten after about one handshake timeout.
+      () => ({ timing: FAST }),
       { identity: { groups: 2 } },
       async (one, two) => {
         two.start([]);
