@@ -6,7 +6,16 @@ export class Digest {
 
   addString(text: string): void {
     this.#mix(text.length);
-    for (let index = 0; index < text.length; index += 1) this.#mix(text.charCodeAt(index));
+    // Local variables stay in registers; the fields would be read and written for every character.
+    let high = this.#high;
+    let low = this.#low;
+    for (let index = 0; index < text.length; index += 1) {
+      const code = text.charCodeAt(index);
+      high = mixHigh(high, code);
+      low = mixLow(low, code);
+    }
+    this.#high = high;
+    this.#low = low;
   }
 
   /** Adds an integer of up to 53 bits. */
@@ -23,11 +32,19 @@ export class Digest {
   }
 
   #mix(word: number): void {
-    this.#high = Math.imul(this.#high ^ word, 0x85ebca6b);
-    this.#high ^= this.#high >>> 13;
-    this.#low = Math.imul(this.#low ^ word, 0xc2b2ae35) + 0x27d4eb2f;
-    this.#low ^= this.#low >>> 16;
+    this.#high = mixHigh(this.#high, word);
+    this.#low = mixLow(this.#low, word);
   }
+}
+
+function mixHigh(high: number, word: number): number {
+  const mixed = Math.imul(high ^ word, 0x85ebca6b);
+  return mixed ^ (mixed >>> 13);
+}
+
+function mixLow(low: number, word: number): number {
+  const mixed = (Math.imul(low ^ word, 0xc2b2ae35) + 0x27d4eb2f) | 0;
+  return mixed ^ (mixed >>> 16);
 }
 
 function scramble(word: number): number {
