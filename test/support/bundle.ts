@@ -42,7 +42,7 @@ type Output =
   | {
       readonly outdir: string;
       readonly outbase: string;
-      readonly splitting: true;
+      readonly splitting: boolean;
       readonly sourcemap: "linked";
     };
 
@@ -74,13 +74,18 @@ export function bundled(source: string, outdir: string): string {
   return join(outdir, relative(root, source).replace(/\.ts$/, ".js"));
 }
 
-/** A file for each program, and what several of them import in files that they share. */
+/**
+ * Builds one file per program, and shared files for the code that several programs import. Each thread is a single
+ * file, because tests start hundreds of threads and loading many small files would dominate their startup.
+ */
 export async function bundleAll(entries: readonly string[], outdir: string): Promise<void> {
-  const output = { outdir, outbase: root, splitting: true, sourcemap: "linked" } as const;
-  const started = Object.values(STARTING).flat();
-  await build([...entries, ...started], output, (text, path) =>
-    located(text, relative(root, path) in STARTING ? bundled(path, outdir) : path),
-  );
+  const output = { outdir, outbase: root, sourcemap: "linked" } as const;
+  const edit: Edit = (text, path) =>
+    located(text, relative(root, path) in STARTING ? bundled(path, outdir) : path);
+  await Promise.all([
+    build(entries, { ...output, splitting: true }, edit),
+    build(Object.values(STARTING).flat(), { ...output, splitting: false }, edit),
+  ]);
 }
 
 /** The text of a source that takes itself to be at `path`; lines keep their numbers. */
