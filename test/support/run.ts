@@ -3,6 +3,7 @@
  * `*.test.ts` is quick, `*.long.ts` computes for long, `*.e2e.ts` starts processes, `*.clients.ts` other languages.
  *
  * - `quick` is `npm test`: format, lint and types, a build, every `*.test.ts`, and the files in `SMOKE`.
+ *   The simulator's unit tests run in the background.
  * - `long` is `npm run test:long`: all other tests.
  * - `all` is `npm run test:all`: both in one run. It is faster, because the unit tests in `PURE` run in the background too.
  * - `verify`: format, lint and types, the tests of `test/tidy`. Writes nothing but caches.
@@ -11,11 +12,12 @@
  * - `clients`: a build, then every `*.clients.ts`, one at a time: libraries come from their registries.
  *
  * `*.test.ts` and `*.long.ts` run in a few worker processes that share the list of files, each
- * `*.e2e.ts` in one of its own. End-to-end tests run in three phases:
+ * `*.e2e.ts` in one of its own. End-to-end tests run in three phases. Meanwhile, background files such as `*.long.ts`
+ * use the idle CPU at the lowest priority.
  *
- * 1. Timed files that need much CPU run one at a time. `*.long.ts` files use the idle CPU, at the lowest priority.
+ * 1. Timed files that need much CPU run one at a time.
  * 2. Timed files that mostly wait run one or two at a time. Untimed files use the idle CPU, at a low priority.
- * 3. The remaining untimed files run three at a time.
+ * 3. The remaining untimed files run two at a time, and three once the background files have finished.
  *
  * All of them are built first, as `bundle.ts` does, and run without tsx.
  *
@@ -95,8 +97,29 @@ const LIGHT = new Set([
 /** Folders of untimed tests that write little, so that they do not delay the fsyncs of a timed test. */
 const LITTLE_DISK = new Set(["clients", "commands", "differential", "http", "resp", "script"]);
 
+/** Untimed files that take long and often wait. They start first, so that the run does not end with idle cores. */
+const SLOW = new Set([
+  "test/cli/locks.e2e.ts",
+  "test/crash/crash.e2e.ts",
+  "test/docker/docker.e2e.ts",
+  "test/storage/damage.e2e.ts",
+  "test/storage/folder-storage.e2e.ts",
+]);
+
+/** Files that contact the npm registry, in addition to `*.clients.ts`. */
+const ONLINE = new Set(["test/cli/install.e2e.ts", "test/docker/build-stage.e2e.ts"]);
+
 /** Folders whose unit tests use only virtual time, so that they pass however little CPU they get. */
 const PURE = new Set(["cluster", "group", "machine", "paxos", "replica", "router", "sim"]);
+
+/** These tests allocate much and have no hot loop. A larger heap and less inlining save a tenth of their CPU time. */
+const PURE_FLAGS = [
+  "--min-semi-space-size=32",
+  "--max-semi-space-size=32",
+  "--initial-old-space-size=256",
+  "--max-inlined-bytecode-size=100",
+  "--max-inlined-bytecode-size-cumulative=200",
+];
 
 /** Nice values. A process at `low` still gets a tenth of a contended core, so its servers stay responsive. */
 const NICE = { normal: 0, low: 10, lowest: constants.priority.PRIORITY_LOW } as const;
@@ -141,6 +164,8 @@ interface Command {
   readonly nice?: number;
   /** The Node binary, if it is not the runner's. */
   readonly node?: string;
+  /** True if the process connects to a package registry. */
+  readonly isOnline?: boolean;
 }
 
 /** Runs `node <args>` in a process group of its own, its output in a file. */
@@ -156,6 +181,8 @@ async function run(command: Command): Promise<Ended> {
     stdio: ["ignore", fd, fd],
     env: {
       ...process.env,
+      // With this variable, every Node process parses all root certificates at startup, which takes up to 100 ms.
+      ...(command.isOnline !== true && { NODE_EXTRA_CA_CERTS: undefined }),
       PAXLOCK_TEST_RESULTS: results,
       PAXLOCK_TEST_LANE: String(lane),
       FORCE_COLOR: "0",
@@ -334,11 +361,17 @@ async function compute(
   { checks, files }: { readonly checks: readonly Check[]; readonly files: readonly string[] },
   { lanes = workers, nice = 0 } = {},
 ): Promise<void> {
-  const claims = mkdtempSync(join(scratch, "claims-"));
+  // Pure tests get their own workers, because these have other V8 flags.
+  const batches = [files.filter((file) => !isPure(file)), files.filter(isPure)].map((batch) => ({
+    batch,
+    claims: mkdtempSync(join(scratch, "claims-")),
+  }));
   const ahead = [...checks];
   const lane = async (): Promise<void> => {
     for (let next = ahead.shift(); next !== undefined; next = ahead.shift()) await next();
-    while (readdirSync(claims).length < files.length) await unitWorker(claims, files, nice);
+    for (const { batch, claims } of batches) {
+      while (readdirSync(claims).length < batch.length) await unitWorker(claims, batch, nice);
+    }
   };
   const count = Math.min(lanes, checks.length + files.length);
   await Promise.all(Array.from({ length: count }, lane));
@@ -373,7 +406,8 @@ async function unitWorker(claims: string, files: readonly string[], nice: number
   });
   // Some of what computes for long loads sources that it has changed.
   const loader = files.some(isLong) ? ["--import", "tsx"] : [];
-  const args = [...loader, ...program(worker), claims, bundles, ...files];
+  const flags = files.every(isPure) ? PURE_FLAGS : [];
+  const args = [...flags, ...loader, ...program(worker), claims, bundles, ...files];
   const node = files.every(isLong) ? SIMULATOR_NODE : process.execPath;
   const ended = await run({ args, output, results, watch: (pid) => watch.check(pid), nice, node });
   watch.take();
@@ -404,6 +438,7 @@ async function alone(file: string, nice: number = NICE.normal): Promise<void> {
     results,
     watch: (pid) => watch.check(pid),
     nice,
+    isOnline: ONLINE.has(title) || file.endsWith(".clients.ts"),
   });
   watch.take();
   tally.close();
@@ -412,8 +447,15 @@ async function alone(file: string, nice: number = NICE.normal): Promise<void> {
   progress.end(title, () => readFileSync(output, "utf8"), ended.computedMs);
 }
 
-/** Runs files with real processes, and beside those that measure time what computes for long. */
-async function endToEnd(files: readonly string[], long: readonly string[]): Promise<void> {
+/** Runs files one after another at the lowest priority. */
+async function inBackground(files: readonly string[]): Promise<void> {
+  for (const some of [files.filter((file) => !isLong(file)), files.filter(isLong)]) {
+    await compute({ checks: [], files: some }, { lanes: 1, nice: NICE.lowest });
+  }
+}
+
+/** Runs files with real processes, while the background files use the idle CPU. */
+async function endToEnd(files: readonly string[], background: readonly string[]): Promise<void> {
   const besides = files.filter(mayRunBeside);
   const lane = async (): Promise<void> => runQueue(besides);
   const timed = files.filter((file) => !mayRunBeside(file));
@@ -438,12 +480,10 @@ async function endToEnd(files: readonly string[], long: readonly string[]): Prom
     await runQueue(heavy);
     // Files at a low priority must end before the third phase, in which they would starve.
     await Promise.all([backgroundLane(), backgroundLane(), waitingFiles()]);
+    besides.sort((one, other) => Number(SLOW.has(name(other))) - Number(SLOW.has(name(one))));
   };
   const measured = measuring();
-  const inBackground = (some: readonly string[]): Promise<void> =>
-    compute({ checks: [], files: some }, { lanes: 1, nice: NICE.lowest });
-  const quick = long.filter((file) => !isLong(file));
-  const computed = inBackground(quick).then(() => inBackground(long.filter(isLong)));
+  const computed = inBackground(background);
   const waiting = [measured.then(lane), measured.then(lane)];
   await Promise.all([...waiting, Promise.all([measured, computed]).then(lane)]);
 }
@@ -455,6 +495,10 @@ async function runQueue(queue: string[]): Promise<void> {
 
 function isLong(file: string): boolean {
   return file.endsWith(".long.ts");
+}
+
+function isPure(file: string): boolean {
+  return file.endsWith(".test.ts") && PURE.has(folderOf(file));
 }
 
 function mayRunBeside(file: string): boolean {
@@ -531,8 +575,8 @@ interface Plan {
   readonly checks: readonly Check[];
   readonly unit?: readonly string[];
   readonly endToEnd?: readonly string[];
-  /** Run beside the end-to-end tests. */
-  readonly long?: readonly string[];
+  /** Run at the lowest priority, during the end-to-end tests. */
+  readonly background?: readonly string[];
 }
 
 function planOf(what: string, patterns: readonly string[]): Plan | null {
@@ -548,16 +592,20 @@ function planOf(what: string, patterns: readonly string[]): Plan | null {
     case "quick":
       return {
         checks: checks(isBuilt ? typesOfSource : build),
-        unit: quick,
+        unit: quick.filter((file) => folderOf(file) !== "sim"),
         endToEnd: endToEnd.filter(isSmoke),
+        background: quick.filter((file) => folderOf(file) === "sim"),
       };
     case "long":
-      return { checks: building, endToEnd: endToEnd.filter((file) => !isSmoke(file)), long };
+      return {
+        checks: building,
+        endToEnd: endToEnd.filter((file) => !isSmoke(file)),
+        background: long,
+      };
     case "all": {
-      const pure = quick.filter((file) => PURE.has(folderOf(file)));
-      const unit = quick.filter((file) => !pure.includes(file));
+      const unit = quick.filter((file) => !isPure(file));
       const first = checks(isBuilt ? typesOfSource : build);
-      return { checks: first, unit, endToEnd, long: [...pure, ...long] };
+      return { checks: first, unit, endToEnd, background: [...quick.filter(isPure), ...long] };
     }
     case "verify":
       return { checks: checks(typesOfSource), unit: quick.filter(isTidy) };
@@ -588,11 +636,12 @@ async function main(): Promise<void> {
     );
     return;
   }
-  const { checks: first, unit = [], endToEnd: started = [], long = [] } = plan;
-  progress.plan(first.length + unit.length + started.length + long.length);
-  await bundleAll([worker, ...unit, ...started, ...long], bundles);
+  const { checks: first, unit = [], endToEnd: started = [], background = [] } = plan;
+  progress.plan(first.length + unit.length + started.length + background.length);
+  await bundleAll([worker, ...unit, ...started, ...background], bundles);
   await compute({ checks: first, files: unit });
-  if (started.length === 0 || process.env["PAXLOCK_TEST_BUILT"]) await endToEnd(started, long);
+  if (started.length === 0 || process.env["PAXLOCK_TEST_BUILT"])
+    await endToEnd(started, background);
   else console.log("end-to-end tests not run: the build failed");
 }
 
