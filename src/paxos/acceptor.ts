@@ -144,8 +144,9 @@ export class Acceptor {
         next = slot;
         break;
       }
-      entries.push({ slot, ballot: entry.ballot, value: entry.value });
-      bytes += entry.value.length;
+      const { value } = entry;
+      entries.push({ slot, ballot: entry.ballot, value });
+      bytes += value.length;
     }
     return { kind: "promise", ballot: message.ballot, from: message.from, entries, next };
   }

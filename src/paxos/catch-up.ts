@@ -107,8 +107,9 @@ export class CatchUp {
       const entry = this.#log.get(slot);
       if (entry === undefined || entries.length === pageEntries) break;
       if (entries.length > 0 && bytes >= pageBytes) break;
-      entries.push({ slot, ballot: entry.ballot, value: entry.value });
-      bytes += entry.value.length;
+      const { value } = entry;
+      entries.push({ slot, ballot: entry.ballot, value });
+      bytes += value.length;
     }
     this.#outbox.send(from, { kind: "learned", from: message.from, entries, chosen, cut }, 0);
   }

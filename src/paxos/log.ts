@@ -8,6 +8,7 @@
  * Later entries are missing, accepted (▫) or chosen out of order (▪).
  */
 import { assert, present } from "../base/assert.ts";
+import { ByteQueue } from "../base/byte-queue.ts";
 import type { Ballot, Slot } from "../base/ids.ts";
 import { decodeMembers, isMembersValue } from "./members.ts";
 import type { Member, VoterSet } from "./membership.ts";
@@ -15,16 +16,49 @@ import type { Outbox } from "./outbox.ts";
 import type { AcceptedEntry, Recovered } from "./records.ts";
 import { NO_OP } from "./records.ts";
 
+/** The newest applied entries keep their buffers, because the leader may still relay them to a follower. */
+const UNARCHIVED_ENTRIES = 8;
+
 /** One slot. `ballot` and `value` are the accepted ones; they only ever rise in ballot [P2]. */
-export interface LogEntry {
+export class LogEntry {
   readonly slot: Slot;
   ballot: Ballot;
-  value: Uint8Array;
-  chosen: boolean;
+  chosen = false;
   /** While this node leads in `ballot`: who accepted. */
-  votes: VoterSet;
+  votes: VoterSet = 0;
   /** While this node leads in `ballot`: the tick it was last sent in. */
-  sentTick: number;
+  sentTick = 0;
+  #value: Uint8Array | ByteQueue;
+  /** The place of the value in the archive, once it is there. */
+  #position = 0;
+  #length = 0;
+
+  constructor(slot: Slot, ballot: Ballot, value: Uint8Array) {
+    this.slot = slot;
+    this.ballot = ballot;
+    this.#value = value;
+  }
+
+  /** Each read of an archived value makes a copy. */
+  get value(): Uint8Array {
+    const value = this.#value;
+    return value instanceof ByteQueue ? value.read(this.#position, this.#length) : value;
+  }
+
+  set value(value: Uint8Array) {
+    this.#value = value;
+  }
+
+  get archivePosition(): number {
+    return this.#position;
+  }
+
+  moveTo(archive: ByteQueue): void {
+    const { value } = this;
+    this.#position = archive.append(value);
+    this.#length = value.length;
+    this.#value = archive;
+  }
 }
 
 /** Told of a membership when the slot that holds it is committed, before any later slot is. */
@@ -34,6 +68,9 @@ export class Log {
   readonly #entries = new Map<Slot, LogEntry>();
   readonly #outbox: Outbox;
   readonly #onMembers: MembersCommitted;
+  /** The values of the entries after `cut` up to `#archived`, which are kept for lagging peers. */
+  readonly #archive = new ByteQueue();
+  #archived: Slot;
   #cut: Slot;
   #applied: Slot;
   #chosen: Slot;
@@ -42,6 +79,7 @@ export class Log {
   constructor(recovered: Recovered, outbox: Outbox, onMembers: MembersCommitted) {
     this.#outbox = outbox;
     this.#onMembers = onMembers;
+    this.#archived = recovered.appliedSlot;
     this.#cut = recovered.appliedSlot;
     this.#applied = recovered.appliedSlot;
     this.#chosen = recovered.appliedSlot;
@@ -75,9 +113,9 @@ export class Log {
   /** The memberships in slots beyond the chosen ones, chosen or not. */
   openMembers(): readonly (readonly Member[])[] {
     const open: (readonly Member[])[] = [];
-    for (const { slot, value } of this.#entries.values()) {
-      if (slot <= this.#chosen || !isMembersValue(value)) continue;
-      open.push(present(decodeMembers(value), "[P10] an accepted membership is well formed"));
+    for (const entry of this.#entries.values()) {
+      if (entry.slot <= this.#chosen || !isMembersValue(entry.value)) continue;
+      open.push(present(decodeMembers(entry.value), "[P10] an accepted membership is well formed"));
     }
     return open;
   }
@@ -145,6 +183,10 @@ export class Log {
     assert(slot >= this.#applied, "[P6] slots are applied in order");
     assert(slot <= this.#chosen, "[P6] only chosen slots are applied");
     this.#applied = slot;
+    while (this.#archived < slot - UNARCHIVED_ENTRIES) {
+      this.#archived += 1;
+      this.#appliedEntry(this.#archived).moveTo(this.#archive);
+    }
   }
 
   /** Forgets the slots up to `slot`, which a checkpoint covers. */
@@ -152,6 +194,7 @@ export class Log {
     assert(slot <= this.#applied, "[P7] only applied slots are cut");
     for (let gone = this.#cut + 1; gone <= slot; gone += 1) this.#entries.delete(gone);
     if (slot > this.#cut) this.#cut = slot;
+    this.#trimArchive();
   }
 
   /** A snapshot of slots that are all chosen here took the place of applying them. */
@@ -171,6 +214,18 @@ export class Log {
     this.#applied = slot;
     this.#chosen = slot;
     if (slot > this.#last) this.#last = slot;
+    this.#trimArchive();
+  }
+
+  #trimArchive(): void {
+    const archive = this.#archive;
+    this.#archived = Math.max(this.#archived, this.#cut);
+    const oldest = this.#archived > this.#cut ? this.#appliedEntry(this.#cut + 1) : null;
+    archive.discardBefore(oldest?.archivePosition ?? archive.end);
+  }
+
+  #appliedEntry(slot: Slot): LogEntry {
+    return present(this.#entries.get(slot), "[P7] applied entries are kept until they are cut");
   }
 
   #commit(entry: LogEntry): void {
@@ -188,7 +243,7 @@ export class Log {
     const known = this.#entries.get(slot);
     if (slot > this.#last) this.#last = slot;
     if (known === undefined) {
-      const entry: LogEntry = { slot, ballot, value, chosen: false, votes: 0, sentTick: 0 };
+      const entry = new LogEntry(slot, ballot, value);
       this.#entries.set(slot, entry);
       return entry;
     }

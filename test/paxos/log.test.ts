@@ -1,0 +1,63 @@
+/** The values of applied entries, which the log moves into reused memory. */
+import * as assert from "uvu/assert";
+import { Log } from "../../src/paxos/log.ts";
+import { Outbox } from "../../src/paxos/outbox.ts";
+import { suite } from "../support/suite.ts";
+
+const BALLOT = 1;
+
+function valueOf(slot: number): Uint8Array {
+  return new Uint8Array(1_000 * (slot % 7)).fill(1 + (slot % 100));
+}
+
+function newLog(): Log {
+  const recovered = { promised: BALLOT, accepted: [], appliedSlot: 0 };
+  return new Log(recovered, new Outbox(1), () => undefined);
+}
+
+function applyThrough(log: Log, through: number): void {
+  for (let slot = log.applied + 1; slot <= through; slot += 1) {
+    log.accept(slot, BALLOT, valueOf(slot));
+    log.chooseThrough(slot, BALLOT);
+    log.apply(slot);
+  }
+}
+
+function assertValues(log: Log): void {
+  for (let slot = log.cut + 1; slot <= log.applied; slot += 1) {
+    const value = log.get(slot)?.value;
+    assert.ok(value !== undefined && Buffer.compare(value, valueOf(slot)) === 0, `slot ${slot}`);
+  }
+}
+
+suite("paxos/log", (test) => {
+  test("an old applied entry keeps its value but not its buffer", () => {
+    const log = newLog();
+    applyThrough(log, 1);
+    const buffer = log.get(1)?.value;
+    applyThrough(log, 50);
+
+    assert.ok(log.get(1)?.value !== buffer);
+    assertValues(log);
+  });
+
+  test("values survive truncation, snapshots and acceptance in a higher ballot", () => {
+    const log = newLog();
+    const changes = [
+      () => log.cutThrough(log.applied - 30),
+      () => log.cutThrough(log.applied - 2),
+      () => {
+        log.accept(log.applied - 29, BALLOT + 1, valueOf(log.applied - 29));
+        log.cutThrough(log.applied - 30);
+      },
+      () => log.cover(log.applied),
+      () => log.install(log.chosen + 20),
+    ];
+    applyThrough(log, 50);
+    for (const change of changes) {
+      change();
+      applyThrough(log, log.applied + 50);
+      assertValues(log);
+    }
+  });
+});
