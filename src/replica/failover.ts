@@ -9,7 +9,7 @@ import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { ForwardPort, ForwardRequest } from "../group/ports.ts";
 import { isOriginSink } from "../group/request.ts";
-import type { Batch } from "./batch.ts";
+import { Batch } from "./batch.ts";
 import type { GroupState } from "./group-state.ts";
 import type { Proposals } from "./proposals.ts";
 import type { ReadIndexQueue } from "./read-index.ts";
@@ -54,7 +54,10 @@ export class Failover {
 
   becomeFollower(wasLeader: boolean): void {
     const { proposals, forwards } = this.#queues;
-    if (wasLeader) this.#forward(proposals.takeWaiting(), this.#takeReads());
+    if (wasLeader) {
+      this.#losePendingReads();
+      this.#forward(proposals.takeWaiting());
+    }
     this.retryLost();
     const { leader } = this.#group;
     forwards.setLeader(leader === this.#context.self ? 0 : leader);
@@ -71,27 +74,31 @@ export class Failover {
     forwards.held = hasUndecided && !isLeader;
     if (hasUndecided || !proposals.hasLost) return;
     if (isLeader) proposals.proposeLostAgain();
-    else this.#forward(proposals.takeLost(), []);
+    else this.#forward(proposals.takeLost());
   }
 
   /**
-   * Removes the pending reads, and returns those that the next leader can repeat. A read fails if a later write of its
-   * client may have been proposed, because the repeated read could see that write.
+   * Turns the pending reads into a lost batch, so that they are repeated before the later requests of their clients. A
+   * read fails if a later write of its client may have been proposed, because the repeated read could see that write.
    */
-  #takeReads(): ForwardRequest[] {
+  #losePendingReads(): void {
     const { proposals, reads } = this.#queues;
-    const requests: ForwardRequest[] = [];
+    const batch = new Batch(this.#context.tick);
     for (const { operation, sink, sinceTick, nextSlot } of reads.takeAll()) {
       if (isOriginSink(sink)) sink.refused(errors.NOT_LEADING);
       else if (nextSlot <= proposals.lastSlot && sink.isOvertaken?.() === true)
         sink.resolve(errors.READ_LOST);
-      else requests.push({ operation, read: true, sink, sinceTick });
+      else {
+        batch.addRead(operation, sink);
+        batch.sinceTick = Math.min(batch.sinceTick, sinceTick);
+      }
     }
-    return requests;
+    if (batch.reads.length > 0) proposals.retryFirst(batch);
   }
 
-  /** Queues `requests` and then the batches for the next leader. Other nodes resend their requests themselves. */
-  #forward(batches: readonly Batch[], requests: ForwardRequest[]): void {
+  /** Queues the batches for the next leader. Other nodes resend their requests themselves. */
+  #forward(batches: readonly Batch[]): void {
+    const requests: ForwardRequest[] = [];
     for (const batch of batches) {
       batch.drain((operation, read, sink) => {
         if (isOriginSink(sink)) sink.refused(errors.NOT_LEADING);

@@ -95,16 +95,20 @@ export class LeaderReads {
   /**
    * Replies to the reads of a batch that was just applied at `slot`. A read that joined before the batch was proposed
    * is ordered by the log, like a write. A read that joined later needs proof that no other leader had committed
-   * further entries by then, which this node cannot get if it has lost the leadership since, even if it leads again.
+   * further entries by then.
+   *
+   * All reads fail if this node has lost the leadership since, even if it leads again. It cannot get that proof, and an
+   * earlier read of the same pipeline may have been repeated on a newer state.
    */
   replyTo({ reads, readSinks, proposedReads, abandoned, sinceTick }: Batch, slot: Slot): void {
     const hasLease = this.hasLease();
+    const orderedReads = this.#group.leads ? proposedReads : 0;
     for (let index = 0; index < readSinks.length; index += 1) {
       const { operation, reply } = present(reads[index], "each sink has a read");
       const sink = present(readSinks[index], "each read has a sink");
       const isForwarded = isOriginSink(sink);
       if (abandoned && !isForwarded) continue;
-      if (index < proposedReads || hasLease) sink.resolve(this.#refreshed(operation, reply));
+      if (index < orderedReads || hasLease) sink.resolve(this.#refreshed(operation, reply));
       else if (this.#group.leads)
         this.pending.add({ operation, sink, sinceTick, reply, nextSlot: slot + 1 });
       else if (isForwarded) sink.refused(errors.NOT_LEADING);

@@ -247,6 +247,11 @@ export class Proposals {
     return taken;
   }
 
+  /** Adds a batch of reads to the lost batches, ahead of all of them. */
+  retryFirst(batch: Batch): void {
+    this.#lost.unshift(batch);
+  }
+
   takeLost(): readonly Batch[] {
     const taken = this.#lost;
     this.#lost = [];

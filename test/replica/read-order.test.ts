@@ -203,6 +203,31 @@ suite("replica/read-order", (test) => {
     assert.is(world.answered(other), null);
   });
 
+  test("a read that a deposed leader passes on does not see a newer state than the next read", () => {
+    for (const isCommitted of [true, false]) {
+      const { world, leader } = begin();
+      leader.group(0).useBareMajority(false);
+      delayRound(leader);
+      if (!isCommitted) world.cut(leader.id);
+      const send = connect(leader);
+      const first = send(get("k"));
+      leader.write(0, set("other", "1"));
+      const second = send(get("k"));
+      if (!isCommitted) leader.write(0, set("k", "new"));
+      world.pass(1);
+      world.cut(leader.id);
+      world.until("another leader", () => world.ledByAnother(0, leader));
+      if (isCommitted) world.answered(world.leader(0).write(0, set("k", "new")));
+
+      world.heal();
+
+      if (isCommitted) {
+        assert.is(world.answered(first), "new");
+        assert.match(textOf(world.answered(second)), READ_LOST);
+      } else assert.equal([world.answered(first), world.answered(second)], ["old", "old"]);
+    }
+  });
+
   test("a read that comes to a leader before it has recovered has its place", () => {
     const { world, leader, follower } = begin();
     const confirm = delayRound(follower);
