@@ -17,9 +17,8 @@ import type { Lineage } from "./lineage.ts";
 export interface Clock {
   /**
    * Monotonic milliseconds since an arbitrary start, with fraction. May stand still while the machine is
-   * suspended.
+   * suspended. Never negative.
    */
-  /** Never negative. */
   monotonicMs(): Millis;
   /** As `monotonicMs`, and counts the time that the machine was suspended; rather too much of it. */
   boottimeMs(): Millis;

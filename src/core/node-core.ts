@@ -558,7 +558,10 @@ export class NodeCore implements NodeContext {
       placedLevel: () =>
         this.routes.map.placement === undefined ? 0 : this.group(0).summary.level,
       hasCommitLag: () => this.#groups.length >= COMMIT_LAG_GROUPS_MIN,
-      leaderElected: () => this.locks.askAgain(),
+      leaderElected: (id, leader) => {
+        this.locks.leaderChanged(id, leader);
+        this.locks.askAgain();
+      },
       writeApplied: (operation, origin, reply) => {
         if (redlock.sees(operation, origin, reply)) this.onEvent({ kind: "redlock" });
       },
@@ -599,7 +602,7 @@ export class NodeCore implements NodeContext {
         this.wake();
       },
       leaderElected: () => this.locks.askAgain(),
-      summaryReceived: (id, leader, isRemote) => this.locks.heardSummary(id, leader, isRemote),
+      leaderChanged: (id, leader) => this.locks.leaderChanged(id, leader),
     };
   }
 

@@ -64,7 +64,7 @@ export interface GroupHost {
   wantCheckpoint(id: GroupId): void;
 }
 
-/** A failover takes at most two lease periods, including the rest of the old leader's lease. One more is the margin. */
+/** With the default timeouts, even the failover from a hung leader takes at most two lease periods. One more is the margin. */
 const FAILOVER_LEASES = 3;
 
 export class GroupReplica implements ReplicaPort, GroupState {
@@ -365,7 +365,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
       this.#failover.becomeLeader();
       this.#startTimeIfRecovered(this.#machine.appliedSlot);
     } else this.#failover.becomeFollower(wasLeader);
-    if (this.#leader !== 0) this.#host.hooks.leaderElected();
+    if (this.#leader !== 0) this.#host.hooks.leaderElected(this.id, this.#leader);
   }
 
   /**

@@ -61,7 +61,7 @@ export interface ReplicaHooks {
   /** True if the cluster has so many groups that followers apply entries in batches: see `commit-lag.ts`. */
   hasCommitLag(): boolean;
   /** Called when a group has elected a leader. Replies of the previous leader may have been lost. */
-  leaderElected(): void;
+  leaderElected(id: GroupId, leader: NodeId): void;
   /** Called on the leader of a multi-node group for each applied write. `origin` is the node of the client. */
   writeApplied(operation: Operation, origin: NodeId, reply: Reply): void;
   /** Called after each applied entry. `origins` lists the forwarded operations that the entry has run. */

@@ -253,10 +253,12 @@ export class LockRequestTracker implements RequestHost {
         const mayBeLate = delay !== undefined && delay !== delayBefore;
         // Below the feature level `leaderAnswers`, ignore the result, because it may be ahead of this node's own
         // log.
-        if (isError(reply) || mayBeLate || this.#readsOwnLog(group)) {
+        if (isError(reply) || this.#readsOwnLog(group)) {
           for (const request of requests) request.lookupFailed();
           return;
         }
+        // `noteDelay` has scheduled another status check.
+        if (mayBeLate) return;
         this.#delays.delete(group);
         this.#lookedUp({ group, requests, wereQueued, askedMs }, requestStates(reply));
       },

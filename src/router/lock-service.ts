@@ -76,9 +76,9 @@ export class LockService {
     this.#staleness.heard(node);
   }
 
-  /** Call this for each summary from a group's current leader. `isRemote` is true if this node routes by it. */
-  heardSummary(group: GroupId, leader: NodeId, isRemote: boolean): void {
-    this.#staleness.heardSummary(group, leader, isRemote);
+  /** Call this before processing further messages from a group's new leader. */
+  leaderChanged(group: GroupId, leader: NodeId): void {
+    this.#staleness.leaderChanged(group, leader);
   }
 
   tick(): void {

@@ -8,6 +8,8 @@
  * measures that round trip, which also covers a leader that this node does not know yet, and a repeated reply.
  */
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
+import { findGroup } from "../group/group.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import type { NodeContext } from "./node-context.ts";
 
 /** Called if messages from the group's leader may have been delayed since `sinceMs`. */
@@ -22,23 +24,26 @@ export class StalenessGuard {
   readonly #context: NodeContext;
   readonly #onDelay: OnDelay;
   readonly #heardMs = new Map<NodeId, Millis>();
-  /** For each group, the leader that sent its latest summary, and when that arrived. */
-  readonly #summaries = new Map<GroupId, { readonly leader: NodeId; readonly atMs: Millis }>();
+  /** The latest long silence of each peer. */
+  readonly #silences = new Map<NodeId, { readonly sinceMs: Millis; readonly untilMs: Millis }>();
+  readonly #startedMs: Millis;
   /** The last time at which this process is known to have been running. */
   #ranMs: Millis;
 
   constructor(context: NodeContext, onDelay: OnDelay) {
     this.#context = context;
     this.#onDelay = onDelay;
-    this.#ranMs = context.clock.boottimeMs();
+    this.#startedMs = context.clock.boottimeMs();
+    this.#ranMs = this.#startedMs;
   }
 
   /** Records that a peer was heard from. Call it before processing the peer's messages. */
   heard(node: NodeId): void {
     this.tick();
-    const beforeMs = this.#heardMs.get(node) ?? this.#ranMs;
+    const beforeMs = this.#heardMs.get(node) ?? this.#startedMs;
     this.#heardMs.set(node, this.#ranMs);
     if (this.#ranMs - beforeMs <= this.#silenceMs) return;
+    this.#silences.set(node, { sinceMs: beforeMs, untilMs: this.#ranMs });
     for (const { id, summary } of this.#context.groups) {
       // After such a long silence, also check groups without a leader, because that node may have been their
       // leader.
@@ -47,14 +52,16 @@ export class StalenessGuard {
   }
 
   /**
-   * Records a summary from a group's current leader. A node without a replica notices no election, so {@link heard}
-   * misses the silence of a node that became the leader meanwhile. Its term began after its predecessor's last summary.
+   * Records a group's new leader. The election may have happened during that node's last silence, and then this node has
+   * learned of it from the delayed messages, after {@link heard} checked the groups.
    */
-  heardSummary(group: GroupId, leader: NodeId, isRemote: boolean): void {
-    const last = this.#summaries.get(group);
-    this.#summaries.set(group, { leader, atMs: this.#ranMs });
-    if (!isRemote || last === undefined || last.leader === leader) return;
-    if (this.#ranMs - last.atMs > this.#silenceMs) this.#onDelay(group, last.atMs);
+  leaderChanged(group: GroupId, leader: NodeId): void {
+    const silence = this.#silences.get(leader);
+    if (silence === undefined) return;
+    const isRecent = this.#ranMs - silence.untilMs <= this.#context.timings.requestTimeoutMs;
+    // Below this level a late grant cannot be confirmed, so every leader change would fail the waits.
+    const level = findGroup(this.#context.groups, group)?.summary.level ?? 0;
+    if (isRecent && level >= FEATURES.leaderAnswers) this.#onDelay(group, silence.sinceMs);
   }
 
   tick(): void {

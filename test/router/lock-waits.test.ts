@@ -299,6 +299,33 @@ suite("router/lock-waits", (test) => {
     }
   });
 
+  test("a delayed grant is confirmed, although its sender became the leader during the delay", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    world.pass(1_000);
+    const [leader, successor, node] = byRole(world, 0);
+    const first = holder(world, leader, "0k");
+    const answer = new LockClient(node).ask(acquire("0k", "waiter", { ttlMs: 500 }));
+    queued(world, "0k", 1);
+    const deliver = node.received.bind(node);
+    const delayed: Uint8Array[] = [];
+    node.received = (from, body) => {
+      if (from === successor.id) delayed.push(body);
+      else deliver(from, body);
+    };
+    world.answered(leader.admin("PAXOS.HANDOVER", "0", String(successor.id)));
+    first.release("0k", "holder");
+    const next = new LockClient(successor).ask(acquire("0k", "next"));
+    assert.match(told(world, next), /^\d+$/);
+
+    for (let body = delayed.shift(); body !== undefined; body = delayed.shift()) {
+      deliver(successor.id, body);
+      world.pass(0);
+    }
+    node.received = deliver;
+
+    assert.is(told(world, answer), "TRYAGAIN");
+  });
+
   test("a leader that was frozen tells its own client of no lock that somebody else has by now", () => {
     for (const stop of STOPS) {
       for (let ms = 0; ms < 6; ms += 1) {

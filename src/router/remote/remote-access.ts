@@ -32,8 +32,8 @@ export interface RemoteHooks {
   routesChanged(): void;
   /** Called when a remote group has a new leader. Replies of the previous leader may have been lost. */
   leaderElected(): void;
-  /** Called after each summary from a group's current leader. `isRemote` is true if this node routes by it. */
-  summaryReceived(group: GroupId, leader: NodeId, isRemote: boolean): void;
+  /** Called as soon as the summary by which this node routes names another leader. */
+  leaderChanged(group: GroupId, leader: NodeId): void;
 }
 
 interface Context extends NodeContext {
@@ -222,8 +222,8 @@ export class RemoteAccess {
       const { summary, summaries } = group.remote;
       const { leader, ownership } = summary;
       summaries.received(from, message);
-      if (summary.leader === from)
-        this.#hooks.summaryReceived(group.id, from, group.summary === summary);
+      if (leader !== summary.leader && group.summary === summary)
+        this.#hooks.leaderChanged(group.id, summary.leader);
       needsSlots = summary.ownership.version < message.ownership.version;
       const hasChanged = leader !== summary.leader || ownership !== summary.ownership;
       if (hasChanged && group.summary === summary) this.#hooks.routesChanged();
