@@ -319,7 +319,7 @@ function groupProblems(groups: readonly ViewGroup[], nodes: readonly ViewNode[])
   const unheard = groups.filter(({ leader }) => {
     return leader !== 0 && nodes.find(({ node }) => node === leader)?.state !== "up";
   });
-  // Alone, a node needs nobody's word, and has no lease to lose.
+  // A sole voter needs no confirmation from other nodes.
   const without = groups.filter(({ leaseMs, members }) => {
     return leaseMs === 0 && members.filter(({ voter }) => voter).length > 1;
   });
@@ -330,7 +330,7 @@ function groupProblems(groups: readonly ViewGroup[], nodes: readonly ViewNode[])
     ),
     ...without.map(
       ({ group, leader }) =>
-        `group ${group}: node ${leader} leads without a lease, because it cannot reach a majority`,
+        `group ${group}: node ${leader} is the leader, but cannot reach a majority`,
     ),
   ];
 }

@@ -85,7 +85,7 @@ suite(
         assert.is(majority.code, 1);
         assert.match(
           majority.stdout,
-          /\n! (groups? .* no leader|group .* led by|.* without a lease)/,
+          /\n! (groups? .* no leader|group .* led by|.* cannot reach a majority)/,
         );
         await cluster.until("the node knows of no leader", ({ groups }) =>
           groups.every(({ leader }) => leader === 0) ? null : "not yet",

@@ -178,10 +178,10 @@ suite("cli/cluster-view", (test) => {
     assert.equal(problems, ["group 0 has no leader"]);
   });
 
-  test("a leader without a lease hears from no majority; a node alone needs none", () => {
+  test("a leader that no majority confirms is a problem, unless it is the only voter", () => {
     const without = said(1, [group(1, { leaseMs: 0 })]);
     assert.equal(viewCluster(without, [said(2), said(3)]).problems, [
-      "group 0: node 1 leads without a lease, because it cannot reach a majority",
+      "group 0: node 1 is the leader, but cannot reach a majority",
     ]);
 
     const members = [{ node: 1, voter: true, chosenSlot: 100 }];
