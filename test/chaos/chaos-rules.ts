@@ -133,7 +133,7 @@ suite(
     test("whatever strikes two nodes at once, no promise is broken and all groups soon go on", async () => {
       const felt = await repeatedly(MINUTES / 2, async (seed) => {
         const random = new Prng(`pairs ${seed}`);
-        const trial = await inOwnLab(options("five", 5, seed), (running) =>
+        const trial = await inOwnLab({ ...options("five", 5, seed), leases: [2, 4] }, (running) =>
           sufferPairs(running, random, 5),
         );
         summary(trial);
@@ -170,10 +170,12 @@ suite(
           `p99 ${at(0.99)} ms, at most ${at(1)} ms`,
       );
       assert.is(pauses.length, KILLS);
-      const own = Math.max(...pauses.map(({ longestMs, waitedMs: waited }) => longestMs - waited));
+      const ownMs = pauses.map(({ longestMs, waitedMs: waited }) => longestMs - waited);
+      const own = Math.max(...ownMs);
       assert.ok(own < 2_000, `${Math.round(own)} of ${at(1)} ms without progress`);
-      // A leader that was none, or a group that nobody used, would cost nothing.
-      assert.ok(at(0.5) > 100, "the kills struck nobody");
+      // Waiting for a lease or an election timeout takes at least 500 ms.
+      const prompt = ownMs.filter((ms) => ms < 500).length;
+      assert.ok(prompt > KILLS / 2, `only ${prompt} failovers took less than 500 ms`);
     });
   },
   { timeoutMs: 300_000 },
@@ -196,6 +198,11 @@ async function failover({ cluster, meter }: Trial, random: Prng): Promise<Pause>
   const waits = [process.pid, ...left].map((pid) => ({ pid, before: waitedMs([pid]) }));
   const window = meter.open();
   await fault.start();
+  // The measured time must include the elections, and a write of each group after them.
+  await until(async () => {
+    const leaders = await cluster.leaders();
+    return leaders.every((leader) => leader !== 0 && leader !== victim);
+  }, 15_000);
   assert.ok(await meter.all(15_000), `a group hangs after the kill of node ${victim}`);
   const { byGroup } = window("close");
   // The way of a request leads from one process to the next, so no two of them are added up.
@@ -207,12 +214,12 @@ async function failover({ cluster, meter }: Trial, random: Prng): Promise<Pause>
 suite(
   "chaos/stopped leader",
   (test) => {
-    test("a leader stopped past its lease answers nothing of its past when it goes on", async () => {
+    test("a stopped leader, with or without a lease, gives no stale reply when it resumes", async () => {
       const load: LoadOptions = { lockers: 6, redlockers: 4, keepers: 2, probers: true };
       const cluster = { nodes: 3, groups: 3, diskBytes: null, movableClocks: false };
 
       const trial = await inOwnLab(
-        { ...cluster, name: "stopped", seed: SEED, load },
+        { ...cluster, leases: [1], name: "stopped", seed: SEED, load },
         async (running) => {
           for (let group = 0; group < cluster.groups; group += 1) await stopLeader(running, group);
         },

@@ -21,6 +21,8 @@ export interface ClusterOptions {
   readonly diskBytes: number | null;
   /** Whether wall clocks can be moved. */
   readonly movableClocks: boolean;
+  /** The nodes that have `--leader-lease`. The others confirm reads with a majority. */
+  readonly leases?: readonly number[];
   /** More options of `paxlock serve`. */
   readonly args?: readonly string[];
 }
@@ -37,7 +39,7 @@ const STOP_MS_MAX = 20_000;
 
 /** How long the nodes may take to find one another again, in ms. */
 const SETTLE_MS_MAX = 15_000;
-/** Somewhat longer than the default of `--leader-lease`, in ms. */
+/** Somewhat longer than the default lease period, in ms. */
 const LEASE_MS = 800;
 
 /** Where the logs of a failed run are kept, below the working directory. */
@@ -343,7 +345,9 @@ export class ChaosNode {
     const data = ["--dir", join(this.#disk, "data"), "--groups", cluster.groups];
     const alone = cluster.nodes === 1;
     const member = ["--node-id", id, "--cluster-id", "chaos", ...(alone ? [] : ["--peers", peers])];
-    const all = [...args, ...data, ...member, "--log-format", "json", ...(cluster.args ?? [])];
+    const lease = cluster.leases?.includes(id) === true ? ["--leader-lease", "600ms"] : [];
+    const more = [...lease, ...(cluster.args ?? [])];
+    const all = [...args, ...data, ...member, "--log-format", "json", ...more];
     const clock = cluster.movableClocks ? fakeClock(this.#shiftFile) : {};
     return this.#lab.inside(id, paxlockCommand(["serve", ...all.map(String)], clock));
   }

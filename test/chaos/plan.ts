@@ -97,7 +97,7 @@ function shuffled<Item>(items: readonly Item[], random: Prng): Item[] {
  * What a cluster owes its clients: the longest time, in ms, for which a group may take no write when
  * a minority is struck.
  *
- * - `kill`: the rest of the lease, an election, and what a busy machine adds.
+ * - `kill`: the rest of the lease if there is one, an election, and what a busy machine adds.
  * - `pause`, `partition`, `one-way`: the same, and it takes longer to notice: no link breaks.
  * - `disk-full`: the same again, for a leader that cannot write first has to give up.
  * - `rolling-restart`: leaderships are handed over, within 200 ms; the rest is for a busy machine.
