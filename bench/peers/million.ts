@@ -12,8 +12,8 @@ import { show, table } from "../report.ts";
 import { HELD_LEASE_MS, HeldLocksLoad, type LoadLatency } from "./million-load.ts";
 
 /**
- * A node merges its state file when it has as many replaced rows as live ones, which takes 100 s of this load. The
- * renewals before the measurement move the first merge into the measured minute.
+ * Under this load, a node merges its state file about every 100 s. The renewals before the measurement move a merge
+ * into the measured time.
  */
 const FULL = {
   held: 1_000_000,
@@ -22,7 +22,7 @@ const FULL = {
     renewalsPerSecond: 10_000,
     pairsPerSecond: 2_000,
     warmUpMs: 5_000,
-    measureMs: 60_000,
+    measureMs: 50_000,
   },
 };
 const SHORT: typeof FULL = {
