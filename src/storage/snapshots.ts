@@ -4,8 +4,9 @@
  */
 import { join } from "node:path";
 import { assert, BugError, present } from "../base/assert.ts";
+import { ByteWriter } from "../base/bytes.ts";
 import type { GroupId } from "../base/ids.ts";
-import { ReadFailure, type SnapshotView, type StoredRow } from "../base/ports.ts";
+import { ReadFailure, type SnapshotView } from "../base/ports.ts";
 import { checkpointRow, DATA_FILE, decodeCheckpoint, rowsTable } from "./format.ts";
 import { StateFile } from "./state-file.ts";
 
@@ -43,7 +44,8 @@ function viewOf(state: StateFile, group: GroupId): SnapshotView | null {
     decodeCheckpoint(bytes),
     "a checkpoint was verified when it was made",
   );
-  const rows = state.rows(rowsTable(head));
+  const rows = state.rows(rowsTable(head), { reusesBuffers: true });
+  const scratch = new ByteWriter();
   let open = true;
   let next = rows.next();
   return {
@@ -51,13 +53,15 @@ function viewOf(state: StateFile, group: GroupId): SnapshotView | null {
     meta: Uint8Array.from(meta),
     next: (bytesMax) => {
       assert(open, "a view is read before it is closed");
-      const page: StoredRow[] = [];
-      for (let size = 0; next !== null; next = reading(() => rows.next())) {
-        size += next.end - next.start;
-        if (page.length > 0 && size > bytesMax) break;
-        page.push({ row: next.row, bytes: next.bytes.subarray(next.start, next.end) });
+      const places: { readonly row: number; readonly start: number; readonly end: number }[] = [];
+      for (scratch.reset(); next !== null; next = reading(() => rows.next())) {
+        const start = scratch.length;
+        if (places.length > 0 && start + next.end - next.start > bytesMax) break;
+        scratch.range(next.bytes, next.start, next.end);
+        places.push({ row: next.row, start, end: scratch.length });
       }
-      return page;
+      const page = scratch.take();
+      return places.map(({ row, start, end }) => ({ row, bytes: page.subarray(start, end) }));
     },
     close: () => {
       if (open) state.close();

@@ -144,11 +144,12 @@ export class StateFile {
   }
 
   /** Reads a table as it is now. */
-  rows(table: number): RowReader {
+  rows(table: number, options?: { readonly reusesBuffers: boolean }): RowReader {
     const runs = this.#tables.get(table) ?? [];
     return new RowReader(
       this.#file,
       runs.map((run) => [...run]),
+      options,
     );
   }
 
@@ -313,7 +314,7 @@ export class StateFile {
       const transaction = new Transaction(next.#placeAt(FILE_HEAD_BYTES), next.#scratch);
       let flushed = 0;
       for (const { table, runs } of tables) {
-        const rows = new RowReader(this.#file, runs);
+        const rows = new RowReader(this.#file, runs, { reusesBuffers: true });
         for (let row = rows.next(); row !== null; row = rows.next()) {
           const block = rows.takeBlock();
           if (block === null) transaction.row(table, row);

@@ -28,7 +28,11 @@ export type Run = readonly Block[];
 
 /** Reads bytes that must be there. */
 export function readWhole(file: number, position: number, length: number): Uint8Array {
-  const bytes = new Uint8Array(length);
+  return readInto(new Uint8Array(length), file, position);
+}
+
+function readInto(bytes: Uint8Array, file: number, position: number): Uint8Array {
+  const { length } = bytes;
   for (let read = 0; read < length;) {
     const count = readSync(file, bytes, read, length - read, position + read);
     if (count === 0) throw new StateDamage(`it ends before byte ${position + length}`);
@@ -37,9 +41,10 @@ export function readWhole(file: number, position: number, length: number): Uint8
   return bytes;
 }
 
-/** Reads a block, and makes sure that it is what was written. */
-export function readBlock(file: number, { position, bytes: length, check }: Block): Uint8Array {
-  const bytes = readWhole(file, position, length);
+/** Reads a block into the start of `buffer`, and verifies its checksum. */
+function readBlock(file: number, block: Block, buffer: Uint8Array): Uint8Array {
+  const { position, check } = block;
+  const bytes = readInto(buffer.subarray(0, block.bytes), file, position);
   if (crc32c(bytes) === check) return bytes;
   throw new StateDamage(`the rows from byte ${position} on are damaged`);
 }
@@ -52,6 +57,9 @@ export interface RowPlace {
   readonly end: number;
 }
 
+/** Blocks differ in size by about one row, so a little extra room lets one buffer hold all blocks of a run. */
+const BLOCK_SLACK_BYTES = 1024;
+
 class RunReader implements RowPlace {
   row = 0;
   bytes: Uint8Array = new Uint8Array(0);
@@ -62,8 +70,11 @@ class RunReader implements RowPlace {
   readonly #blocks: Iterator<Block>;
   /** Its place among the runs: a higher one is newer. */
   readonly #age: number;
+  /** Holds each block in turn; null if each block gets a new buffer. */
+  #buffer: Uint8Array | null;
 
-  constructor(file: number, run: Run, age: number) {
+  constructor(file: number, run: Run, age: number, reusesBuffer: boolean) {
+    this.#buffer = reusesBuffer ? this.bytes : null;
     this.#file = file;
     this.#blocks = run.values();
     this.#age = age;
@@ -74,7 +85,7 @@ class RunReader implements RowPlace {
     if (this.end === this.bytes.length) {
       const { value: block, done } = this.#blocks.next();
       if (done === true) return false;
-      this.bytes = readBlock(this.#file, block);
+      this.bytes = readBlock(this.#file, block, this.#bufferFor(block));
       this.block = block;
       this.end = 0;
       this.row = block.first;
@@ -99,6 +110,12 @@ class RunReader implements RowPlace {
     return this.row < other.row || (this.row === other.row && this.#age > other.#age);
   }
 
+  #bufferFor({ bytes }: Block): Uint8Array {
+    if (this.#buffer === null) return new Uint8Array(bytes);
+    if (this.#buffer.length < bytes) this.#buffer = new Uint8Array(bytes + BLOCK_SLACK_BYTES);
+    return this.#buffer;
+  }
+
   /** As `ByteReader` has it, of bytes that were checked: a view for each row would cost more than the row. */
   #varint(): number {
     let byte = this.bytes[this.end++] as number;
@@ -117,14 +134,18 @@ export class RowReader {
   readonly #runs: RunReader[];
   #last = -1;
 
-  constructor(file: number, runs: readonly Run[]) {
-    this.#runs = runs.map((run, age) => new RunReader(file, run, age));
+  /**
+   * With `reusesBuffers`, a row's bytes are valid only until the next call of {@link next}. Without it, reading many
+   * runs leaves long-lived buffers that only a full garbage collection frees.
+   */
+  constructor(file: number, runs: readonly Run[], { reusesBuffers = false } = {}) {
+    this.#runs = runs.map((run, age) => new RunReader(file, run, age, reusesBuffers));
     for (const run of this.#runs) run.next();
     // Sorted is a heap, too.
     this.#runs.sort((a, b) => (a.isBefore(b) ? -1 : 1));
   }
 
-  /** The next row, or null at the end; valid until the next call, its bytes for good. */
+  /** Returns the next row, or null at the end. The result is valid until the next call. */
   next(): RowPlace | null {
     for (;;) {
       const first = this.#runs[0];

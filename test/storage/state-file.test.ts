@@ -296,6 +296,24 @@ suite(
         );
       }));
 
+    test("a reader can use one buffer for all blocks of a run", () =>
+      withFile((path) => {
+        const state = StateFile.create(path, SEED, (transaction) => {
+          for (let row = 1; row <= 10 * ROWS_OF_BLOCK; row++) {
+            const bytes = new Uint8Array(1_024).fill(row);
+            transaction.row(1, { row, bytes, start: 0, end: bytes.length });
+          }
+        });
+        const rows = state.rows(1, { reusesBuffers: true });
+        const buffers = new Set<ArrayBufferLike>();
+        for (let row = rows.next(); row !== null; row = rows.next()) {
+          assert.is(row.bytes[row.start], row.row);
+          buffers.add(row.bytes.buffer);
+        }
+        state.close();
+        assert.is(buffers.size, 1);
+      }));
+
     test("a merge ends even if large transactions are appended between any two steps", () =>
       withFile((path) => {
         const bytes = new Uint8Array(1_024).fill(1);
