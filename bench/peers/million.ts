@@ -78,7 +78,9 @@ async function measureNodes(run: MillionRun, nodes: number): Promise<MillionRow>
     const before = stateFileInodes(cluster);
     const latency = await load.run({ ...schedule, rounds: run.rounds });
     const merged = stateFileInodes(cluster).filter((inode, at) => inode !== before[at]).length;
-    run.progress(`${held} held locks, ${nodes} nodes: p99 ${show(latency.overall.p99Ms, "ms")}`);
+    run.progress(
+      `${held} held locks, cluster of ${nodes}: p99 ${show(latency.overall.p99Ms, "ms")}`,
+    );
     return { ...latency, merged };
   } finally {
     load?.close();
