@@ -1,5 +1,5 @@
 /** Determines how much memory the process may use, and configures the garbage collector. */
-import { availableParallelism, totalmem } from "node:os";
+import { totalmem } from "node:os";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import type { MemoryLimits } from "../machine/state-bytes.ts";
 
@@ -13,15 +13,10 @@ export function memoryLimits(): MemoryLimits {
   };
 }
 
-/** With no more cores than this, V8's helper threads compete with the node's own threads. */
-const FEW_CORES = 2;
-
 export function tuneGarbageCollector(): void {
   // After a burst of requests, V8 concludes that request objects live long, and from then on allocates them in the old
   // generation. At 14,000 requests per second, that makes 6 MB per second that only a full collection can free.
   setFlagsFromString("--no-allocation-site-pretenuring");
-  // A parallel collection of the young generation lasts until its slowest thread has been given a core.
-  if (availableParallelism() <= FEW_CORES) setFlagsFromString("--no-parallel-scavenge");
   slackenHeap();
 }
 
