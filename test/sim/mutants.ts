@@ -244,7 +244,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "paxos/acceptor.ts",
     find: '    if (ballot < this.#promised) {\n      this.#nack(from, ballot, "ballot");\n      return false;\n    }\n    if (slot',
     replace: "    if (slot",
-    known: "mutant-2",
+    known: "mutant-11",
   },
   {
     title: "a leader counts its lease from the answer, not from the question",
@@ -309,7 +309,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (proposal === null || proposal.after >= 0) return false;",
     runs: 200,
     flags: ["--faults=network,pause", "--nodes=3", "--groups=4"],
-    known: "mutant-4",
+    known: "mutant-70",
   },
   {
     title: "group time follows the wall clock",
@@ -329,6 +329,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: 'this.#outbox.send(member, { kind: "accept", ballot, slot, value, chosen }, 0);',
     replace:
       'this.#outbox.send(member, { kind: "accept", ballot, slot, value, chosen: Math.max(chosen, slot) }, 0);',
+    known: "mutant-3",
   },
   {
     title: "what is sent again gets a new sequence",
@@ -412,7 +413,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '    this.#outbox.send(to, { kind: "handover", ballot: leadership.ballot }, 0);',
     runs: 400,
     flags: ["--faults=handover,network,pause"],
-    known: "d-2",
+    known: "d-15",
   },
   {
     title: "clocks that drift are not allowed for",
@@ -422,7 +423,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "return leaseMs;",
     runs: 600,
     flags: ["--faults=network,clock", "--nodes=3", "--groups=16", "--clients=2"],
-    known: "c-1",
+    known: "c-165",
   },
   {
     title: "a newcomer passes those who wait",
@@ -584,6 +585,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "      if (session.resumable) request.gone();\n      else request.abandon();",
     replace: "      request.gone();",
     flags: [...CIRCLES, "--groups=1", "--nodes=1", "--faults=none"],
+    known: "a-3",
   },
   {
     title: "nobody looks for deadlocks of several groups",
@@ -619,7 +621,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: 'else if (operation.kind === "lock-cancel")\n      endWaitUngranted(keyspace, waiter, null, "cancelled");\n',
     replace: "",
     flags: ["--lock-clients=12"],
-    known: "mutant-3",
+    known: "mutant-1",
   },
   {
     title: "a request that is withdrawn keeps its place",
@@ -649,7 +651,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "? local : feed.delivered;",
     replace: "? local : this.summary;",
     flags: [...REMOTE, "--faults=none"],
-    known: "mutant-2",
+    known: "mutant-22",
   },
   {
     title: "the sessions of a node that starts anew live on",
@@ -664,7 +666,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "const isOver = nextItem >= items.length && nextLock >= locks.length;",
     replace: "const isOver = nextItem >= items.length || nextLock >= locks.length;",
     flags: ["--lock-clients=12"],
-    known: "mutant-3",
+    known: "mutant-2",
   },
   {
     title: "what an owner waits for is listed as held by it",
@@ -734,6 +736,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (involved.has(group)) preferred.add(group);",
     replace: "",
     flags: [...MOVES, "--faults=none"],
+    known: "mutant-3",
   },
   {
     title: "a group lets a node with a stale view take moved slots away",
@@ -783,7 +786,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "this.sessions.findMoved(group);",
     replace: "",
     flags: [...MOVES, "--faults=none", "--lock-clients=6"],
-    known: "mutant-12",
+    known: "mutant-15",
   },
   {
     title: "a flush spares a packet on its way",
@@ -823,6 +826,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (isAllowed && ownership.owns(this.#db, key)) {",
     replace: "if (ownership.owns(this.#db, key)) {",
     flags: SCRIPTS,
+    known: "mutant-7",
   },
   {
     title: "a read that is sent again sees what a later script wrote to an undeclared key",
@@ -838,7 +842,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "",
     runs: 400,
     flags: [...MOVES, "--faults=none", "--clients=1", "--element-clients=0"],
-    known: "mutant-64",
+    known: "mutant-13",
   },
   {
     title: "a dropped group is bootstrapped again after a restart",
@@ -897,6 +901,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace:
       'if (needsSlots) this.#context.outbound.add(from, { kind: "summary-ack", group: message.group, needsSlots });',
     flags: ["--placement=bootstrap", "--nodes=6", "--groups=2", "--ticks=500", "--faults=none"],
+    known: "mutant-3",
   },
   {
     title: "an event is skipped when a feed resumes at another host",
@@ -918,7 +923,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/moves/move-steps.ts",
     find: "  if (ownership.facts.seal?.closed.includes(to) === true) return null;\n",
     replace: "",
-    known: "mutant-4",
+    known: "mutant-7",
     flags: ["--split", "--short", "--faults=none", "--lock-clients=0"],
   },
   {
