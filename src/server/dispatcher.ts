@@ -150,16 +150,22 @@ export class Dispatcher {
     const { tracking } = session;
     if (tracking !== null) connection.tracked = tracking.command(this.#tracking);
     let plan = connection.hasLeft ? CLIENT_LEFT : this.#plan(args, connection);
-    if (connection.isOverdue && SHED_PLANS.has(plan.kind)) {
-      this.#warnRateLimited(OVERLOAD_WARNING, connection);
-      plan = OVERLOADED;
-    }
+    if (connection.isOverdue) plan = this.#shed(plan, connection);
     // The check for an operation keeps lock commands from paying for the lookup.
     const mayAdminister = plan.kind !== "operation" && plan !== CLIENT_LEFT && plan !== OVERLOADED;
     this.#execute(mayAdminister ? this.#audited(plan, args, connection) : plan, args, connection);
     if (tracking === null) return;
     connection.tracked = null;
     tracking.commandEnds(session);
+  }
+
+  /** Returns the plan of a command that has waited too long for its turn. */
+  #shed(plan: Plan, connection: Connection): Plan {
+    // EXEC is planned behind a pipeline barrier.
+    if (plan.kind === "alone") return { ...plan, plan: () => this.#shed(plan.plan(), connection) };
+    if (!SHED_PLANS.has(plan.kind)) return plan;
+    this.#warnRateLimited(OVERLOAD_WARNING, connection);
+    return OVERLOADED;
   }
 
   #audited(plan: Plan, args: readonly string[], { session }: Connection): Plan {

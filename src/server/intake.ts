@@ -30,6 +30,9 @@ export const INTAKE_WRITES_MAX = 3 * FORWARDED_OPERATIONS_MAX;
 /** The part of the request timeout that a connection may wait for its turn. The rest is left for replication. */
 const WAIT_PART = 0.4;
 
+/** The most that one iteration adds to a waiting time. A longer one is a pause of the process, not overload. */
+const ITERATION_MS_MAX = 1_000;
+
 /** The input that all waiting connections together may buffer. Each can buffer at least one read. */
 const BUFFERED_BYTES_MAX = 64 * 1024 * 1024;
 
@@ -55,6 +58,7 @@ export class Intake {
   /** The commands admitted since the budget was last renewed. */
   #started = 0;
   #isScheduled = false;
+  #servedMs: Millis = -Infinity;
   /** The connection that has its turn, and how many more commands it may run or reject. */
   #current: IntakeClient | null = null;
   #left = 0;
@@ -121,7 +125,10 @@ export class Intake {
 
   readonly #serve = (): void => {
     this.#started = 0;
-    const lateMs = this.#clock.monotonicMs() - this.#waitMsMax;
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#servedMs > ITERATION_MS_MAX) this.#discountPause(nowMs);
+    this.#servedMs = nowMs;
+    const lateMs = nowMs - this.#waitMsMax;
     let rejected = 0;
     for (const [client, sinceMs] of this.#waiting) {
       if (client.isReadFirst) continue;
@@ -133,6 +140,13 @@ export class Intake {
     this.#isScheduled = false;
     if (this.#waiting.size > 0 || this.#started >= INTAKE_COMMANDS_MAX / 2) this.#schedule();
   };
+
+  #discountPause(nowMs: Millis): void {
+    for (const [client, sinceMs] of this.#waiting) {
+      const pausedMs = nowMs - Math.max(sinceMs, this.#servedMs) - ITERATION_MS_MAX;
+      if (pausedMs > 0) this.#waiting.set(client, sinceMs + pausedMs);
+    }
+  }
 
   /** Returns the number of commands that the client dispatched. */
   #giveTurn(client: IntakeClient, isRejecting: boolean): number {

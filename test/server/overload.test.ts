@@ -80,6 +80,7 @@ class Stage {
     const dispatcher = new Dispatcher({
       node: {
         remote: { isEnabled: false },
+        scripts: { mayBeRemote: false },
         routes: { groupOfOperation: () => 0 },
         router: { send },
       },
@@ -161,6 +162,29 @@ suite("server/overload", (test) => {
     assert.is(count(clients, "+OK"), 50_000);
   });
 
+  test("a pause of the process does not make the node reject deep pipelines", async () => {
+    for (const isAlone of [true, false]) {
+      const stage = new Stage({ isAlone });
+      const clients = stage.connect(3);
+      for (const client of clients) client.send(SET, 10_000);
+      await stage.iterate(10 * WAIT_MS_MAX);
+      await stage.drain(clients, 50);
+      assert.is(count(clients, "+OK"), 30_000);
+    }
+  });
+
+  test("pipelined transactions that have waited too long are rejected together", async () => {
+    const stage = new Stage();
+    stage.server.intake.writesInFlight = () => INTAKE_WRITES_MAX;
+    const [client] = stage.connect(1);
+    client.push((encodeCommand(["MULTI"]) + SET + encodeCommand(["EXEC"])).repeat(2), "latin1");
+    client.sent = 6;
+    await stage.drain([client], 100);
+    assert.equal(client.replies, ["+OK", "+QUEUED", REJECTED, "+OK", "+QUEUED", REJECTED]);
+    assert.is(stage.started, 0);
+    assert.ok(stage.nowMs < 2 * WAIT_MS_MAX);
+  });
+
   test("a client that waits for each reply does not queue behind pipelines", async () => {
     const stage = new Stage();
     const [patient, ...others] = stage.connect(11);
@@ -178,7 +202,7 @@ suite("server/overload", (test) => {
     stage.server.intake.writesInFlight = () => INTAKE_WRITES_MAX;
     const [client] = stage.connect(1);
     for (const command of [SET, SET, PING, SET]) client.send(command, 1);
-    await stage.iterate(WAIT_MS_MAX);
+    while (stage.nowMs < WAIT_MS_MAX) await stage.iterate(WAIT_MS_MAX / 4);
     await stage.iterate(1);
     assert.equal(client.replies, ["+OK"]);
     await stage.drain([client], 1);
