@@ -95,7 +95,7 @@ export const BYTES_IN_FLIGHT_MAX = 256 * 1024 * 1024;
 // --- groups ---------------------------------------------------------------------------------------
 
 /**
- * Paxos groups. Each group adds the overhead of a log and a leader lease.
+ * Paxos groups. Each group adds the overhead of a log and of heartbeats.
  *
  * A SCAN cursor also encodes the group.
  */
