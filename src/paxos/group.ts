@@ -464,6 +464,15 @@ export class PaxosGroup {
     return round;
   }
 
+  /** Like {@link sendHeartbeat}, but a thrifty leader contacts only the fastest majority at first. */
+  confirm(nowMs: Millis): number {
+    assert(this.#state.kind === "leader", "only a leader confirms reads");
+    this.#observe(nowMs);
+    const round = this.#state.leadership.confirm(this.#nowMs);
+    this.#takeOwn();
+    return round;
+  }
+
   /** Sends the commit index to a member now, instead of with the next heartbeat or proposal. Leader only. */
   tell(member: NodeId): void {
     assert(this.#state.kind === "leader", "only a leader tells what is chosen");

@@ -70,9 +70,14 @@ export class Leadership {
   #nextSlot: Slot;
   #tick: number;
   #round = 0;
+  /** When the last round was sent to all members. */
   #roundTick: number;
   /** When the newest round was sent. */
   #roundMs: Millis = -Infinity;
+  /** The newest round that was sent to only a majority. */
+  #narrowRound = 0;
+  /** The other voters that were the first to confirm the latest round. Empty until then. */
+  #confirmers: readonly NodeId[] = [];
   #handover: Handover | null = null;
   #change: Change | null = null;
 
@@ -210,6 +215,7 @@ export class Leadership {
     const before = this.#membership;
     this.#change = null;
     this.#membership = membership;
+    this.#confirmers = [];
     this.#lease.adopt(membership, this.#tick);
     const message = this.#nextHeartbeat(nowMs);
     for (const { id } of membership.members) this.#outbox.send(id, message, 0);
@@ -234,7 +240,15 @@ export class Leadership {
 
   /** Counts an answered heartbeat of this ballot. */
   acknowledged(member: NodeId, message: HeartbeatAckMessage): void {
-    this.#lease.acknowledged(member, message, this.#tick);
+    const lease = this.#lease;
+    const { confirmedRound } = lease;
+    lease.acknowledged(member, message, this.#tick);
+    if (lease.confirmedRound > confirmedRound) {
+      const { self } = this.#settings;
+      this.#confirmers = this.#membership.voters.filter(
+        (voter) => voter !== self && lease.hasConfirmed(voter),
+      );
+    }
     if (message.chosen > this.chosenAt(member)) this.#chosenAt.set(member, message.chosen);
   }
 
@@ -246,6 +260,20 @@ export class Leadership {
       this.#outbox.send(id, message, 0);
     }
     return message.round;
+  }
+
+  /**
+   * Starts a round that confirms reads, and returns its number. A thrifty leader asks only the majority that confirmed
+   * the previous round. If that has not answered by the next tick, {@link tick} asks everybody.
+   */
+  confirm(nowMs: Millis): number {
+    const isNarrow = this.#isThrifty && !this.#settings.takesLeases && this.#confirmers.length > 0;
+    if (!isNarrow) return this.sendHeartbeat(nowMs);
+    this.#round += 1;
+    this.#roundMs = nowMs;
+    this.#narrowRound = this.#round;
+    for (const voter of this.#confirmers) this.tell(voter);
+    return this.#round;
   }
 
   /**
@@ -263,7 +291,8 @@ export class Leadership {
   tick(tick: number, nowMs: Millis): boolean {
     this.#tick = tick;
     if (tick - this.#lease.heardTick > this.#settings.electionTicksMax) return false;
-    if (tick - this.#roundTick >= this.#settings.heartbeatTicks) this.sendHeartbeat(nowMs);
+    const isDue = tick - this.#roundTick >= this.#settings.heartbeatTicks;
+    if (isDue || this.#narrowRound > this.#lease.confirmedRound) this.sendHeartbeat(nowMs);
     if (tick % RACE_TICKS === 0 && this.#spared.size > 0) {
       this.spareNobody();
       this.#raceSlot = this.#nextSlot + RACE_SLOTS - 1;

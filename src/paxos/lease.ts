@@ -142,6 +142,11 @@ export class LeaseRounds {
     return this.#confirmedRound;
   }
 
+  /** True if this member has acknowledged the newest confirmed round, or a later one. */
+  hasConfirmed(node: NodeId): boolean {
+    return (this.#answers.get(node)?.round ?? 0) >= this.#confirmedRound;
+  }
+
   /** The last tick in which a majority had been heard from. */
   get heardTick(): number {
     return this.#heardTickOfQuorum;

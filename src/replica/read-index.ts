@@ -47,7 +47,7 @@ export class ReadIndexQueue {
   begin(paxos: PaxosGroup, nowMs: number): void {
     if (this.#gathering.length === 0) return;
     const slot = Math.max(paxos.chosenSlot, paxos.recoveredSlot);
-    this.#rounds.push({ number: paxos.sendHeartbeat(nowMs), slot, reads: this.#gathering });
+    this.#rounds.push({ number: paxos.confirm(nowMs), slot, reads: this.#gathering });
     this.#gathering = [];
   }
 

@@ -12,10 +12,10 @@ function set(key: string, value: string): Operation {
   return { ...setNx(key, value), when: "always" };
 }
 
-/** A cluster in which `k` is "old", and all nodes may vote. */
+/** A cluster in which `k` is "old", all nodes may vote, and the leadership has settled. */
 function begin(options: ClusterOptions = {}): { world: ClusterWorld; leader: TestNode } {
   const world = ClusterWorld.ready({ groups: 1, ...options });
-  world.pass(5_000);
+  world.pass(12_000);
   const leader = world.leader(0);
   world.answered(leader.write(0, set("k", "old")));
   return { world, leader };
@@ -48,6 +48,29 @@ suite("replica/quorum-reads", (test) => {
       );
     assert.is(new Set(rounds).size, 1);
     assert.is(paxos.nextSlot, nextSlot);
+  });
+
+  test("reads ask one follower, and the other one within a tick if the first is silent", () => {
+    const { world, leader } = begin();
+    const { ballot } = leader.group(0).paxos;
+    world.pass(20);
+    leader.sent.length = 0;
+    world.answered(leader.read(0, get("k")));
+    assert.is(leader.sent.length, 1);
+
+    world.node(present(leader.sent[0], "one was sent").to).freeze();
+
+    assert.is(world.answered(leader.read(0, get("k")), 55), "old");
+    assert.is(world.answered(leader.read(0, get("k")), 5), "old");
+    assert.is(leader.group(0).paxos.ballot, ballot);
+  });
+
+  test("continuous reads do not keep heartbeats from the other follower", () => {
+    const { world, leader } = begin();
+
+    for (let count = 0; count < 1_000; count += 1) world.answered(leader.read(0, get("k")));
+
+    assert.ok(world.nodes.every((node) => node === leader || node.group(0).paxos.hearsLeader));
   });
 
   test("a leader that is cut off answers no read, although it was confirmed a moment ago", () => {
