@@ -286,7 +286,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "round.number > confirmedRound",
     replace: "round.number > confirmedRound + 1e9",
     flags: ["--reads=quorum", "--faults=network,pause", "--nodes=3", "--groups=1"],
-    known: "mutant-29",
+    known: "mutant-27",
   },
   {
     title: "a read that joined an entry of an earlier term is confirmed in a later one",
