@@ -214,8 +214,8 @@ export class Leadership {
     assert(membership.has(this.#settings.self), "[P10] a leader does not remove itself");
     const before = this.#membership;
     this.#change = null;
-    this.#membership = membership;
     this.#confirmers = [];
+    this.#membership = membership;
     this.#lease.adopt(membership, this.#tick);
     const message = this.#nextHeartbeat(nowMs);
     for (const { id } of membership.members) this.#outbox.send(id, message, 0);
@@ -338,7 +338,8 @@ export class Leadership {
   #heartbeat(): HeartbeatMessage {
     const { ballot } = this;
     const round = this.#round;
-    const sentMs = this.#roundMs;
+    // A sole voter is elected before its first clock reading. Any earlier time is safe, and no clock is below 0.
+    const sentMs = Math.max(0, this.#roundMs);
     const { chosen } = this.#log;
     return this.#settings.takesLeases
       ? { kind: "heartbeat", ballot, round, sentMs, chosen }

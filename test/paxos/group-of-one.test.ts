@@ -5,7 +5,7 @@ import { PaxosGroup } from "../../src/paxos/group.ts";
 import type { Recovered } from "../../src/paxos/records.ts";
 import { NO_OP } from "../../src/paxos/records.ts";
 import { suite } from "../support/suite.ts";
-import { voters } from "./builders.ts";
+import { sent, settle, voters } from "./builders.ts";
 
 function lone(recovered: Partial<Recovered> = {}, window = 4): PaxosGroup {
   return new PaxosGroup(
@@ -172,6 +172,17 @@ suite("paxos/group of one", (test) => {
     assert.equal(group.takeEffects().slice(1), [
       { kind: "commit", slot: 2, value: value("new"), members: null },
     ]);
+  });
+
+  test("sends its learner a valid time, although it is elected before it has read the clock", () => {
+    const members = [...voters([1]), { id: 2, voter: false, address: "" }];
+    const stored = { promised: 0, accepted: [], appliedSlot: 0 };
+    const group = new PaxosGroup({ self: 1, members, window: 4 }, stored);
+
+    group.start();
+
+    const times = sent(settle(group), "heartbeat").map(([to, { sentMs }]) => [to, sentMs]);
+    assert.equal(times, [[2, 0]]);
   });
 
   test("reads as soon as what it recovered is applied, with no lease to wait for [P9]", () => {
