@@ -207,6 +207,10 @@ suite(
       assert.ok(replayPlaced("scale-321").of("nodes drained") > 0, "no node was drained");
     });
 
+    test("the simulated operator corrects a delayed list of hosts that names a removed node", () => {
+      assert.ok(replayPlaced("final-9033", "mixed").of("nodes drained") > 0, "no node was drained");
+    });
+
     test("a cluster that grows to six nodes reaches balance, and even load causes no move", () => {
       new SteadyCluster({ seed: "steady", nodes: 6, minutes: 1, write: () => undefined }).run();
     });

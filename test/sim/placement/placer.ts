@@ -79,8 +79,7 @@ export class Placer {
     });
   }
 
-  #view(): View | null {
-    const node = this.#random.pick(this.#living);
+  #view(node: SimNode = this.#random.pick(this.#living)): View | null {
     const { core } = node;
     if (core?.routes.map.placement === undefined) return null;
     const members = core.members.map(({ id }) => id);
@@ -207,10 +206,25 @@ export class Placer {
         sink: {
           resolve: (reply) => {
             if (!isError(reply)) this.#world.tally.add(count);
+            if (edit.kind === "hosts") this.#replaceRemovedHosts(edit.group, edit.hosts);
           },
         },
       },
     ]);
+  }
+
+  /**
+   * The balancer's edits name the version that they expect, but these do not. A delayed one can therefore list a node
+   * that has been removed in the meantime, and must be corrected.
+   */
+  #replaceRemovedHosts(group: GroupId, hosts: readonly NodeId[]): void {
+    const leader = this.#living.find(({ core }) => core?.replica.find(0)?.leads === true);
+    const view = leader === undefined ? null : this.#view(leader);
+    if (view === null) return;
+    const isRemoved = (host: NodeId): boolean =>
+      this.#injector.isLeaving(host) && view.node.core?.members.some(({ id }) => id === host) === false;
+    if (!hosts.some(isRemoved)) return;
+    this.#world.events.in(0, () => this.#setHosts(view, group, hosts, "replica moves"));
   }
 
   get #living(): readonly SimNode[] {
