@@ -11,18 +11,18 @@ export interface QuotedFigure {
 const LIMITS = "src/base/limits.ts";
 const BENCHMARKS = "docs/benchmarks.md";
 
-const THROUGHPUT = "pairs per second | 15,144 | 33,272 | 5,476 | 1,418 | 2,390 |";
-const FAILOVER = "714 ms | not measured | none needed | 1,602 ms | 1,211 ms |";
+const THROUGHPUT = "pairs per second | 7,731 | 19,005 | 2,359 | 690 | 962 |";
+const FAILOVER = "97 ms | not measured | none needed | 2,302 ms | 1,551 ms |";
 
 export const QUOTED_FIGURES: readonly QuotedFigure[] = [
   ...[
-    "| Paxlock, `SET NX PX` | 575 | 2,916 | 15,144 |",
-    "| One Redis server | 1,656 | 9,966 | 33,272 |",
-    "| Redlock, five Redis servers | 808 | 3,193 | 5,476 |",
-    "| etcd, Lock RPC | 297 | 604 | 1,418 |",
-    "| ZooKeeper, lock recipe | 360 | 1,057 | 2,390 |",
+    "| Paxlock, `SET NX PX` | 344 | 1,457 | 7,731 |",
+    "| One Redis server | 1,212 | 6,816 | 19,005 |",
+    "| Redlock, five Redis servers | 559 | 1,864 | 2,359 |",
+    "| etcd, Lock RPC | 167 | 326 | 690 |",
+    "| ZooKeeper, lock recipe | 111 | 285 | 962 |",
   ].map((source) => ({ quoted: THROUGHPUT, file: BENCHMARKS, source })),
-  ...["| Paxlock | 714 |", "| etcd | 1,602 |", "| ZooKeeper | 1,211 |"].map((source) => ({
+  ...["| Paxlock | 97 |", "| etcd | 2,302 |", "| ZooKeeper | 1,551 |"].map((source) => ({
     quoted: FAILOVER,
     file: BENCHMARKS,
     source,
