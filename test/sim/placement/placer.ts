@@ -222,7 +222,8 @@ export class Placer {
     const view = leader === undefined ? null : this.#view(leader);
     if (view === null) return;
     const isRemoved = (host: NodeId): boolean =>
-      this.#injector.isLeaving(host) && view.node.core?.members.some(({ id }) => id === host) === false;
+      this.#injector.isLeaving(host) &&
+      view.node.core?.members.some(({ id }) => id === host) === false;
     if (!hosts.some(isRemoved)) return;
     this.#world.events.in(0, () => this.#setHosts(view, group, hosts, "replica moves"));
   }
