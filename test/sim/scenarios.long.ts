@@ -208,7 +208,7 @@ suite(
     });
 
     test("the simulated operator corrects a delayed list of hosts that names a removed node", () => {
-      assert.ok(replayPlaced("final-9033", "mixed").of("nodes drained") > 0, "no node was drained");
+      assert.ok(replayPlaced("final-9033", "mixed").of("disks wiped") > 0, "no node was replaced");
     });
 
     test("a cluster that grows to six nodes reaches balance, and even load causes no move", () => {

@@ -243,8 +243,10 @@ export class SimNode {
       const start = (): void => {
         this.#core = core;
         this.#plans = plans;
-        core.start(() => {
-          this.isReady = true;
+        core.start((failure) => {
+          // A real process exits if it starts as the only member and its first write fails.
+          if (failure === null) this.isReady = true;
+          else this.#exitSoon(core);
         });
       };
       if (bootstrap !== null) {
@@ -254,6 +256,12 @@ export class SimNode {
       // As in `startPeers`: the only initial member needs no link to vote, so its replica waits.
       if (bootstrap?.endpoint.isEmpty === true && core.alone) startReplica = start;
       else start();
+    });
+  }
+
+  #exitSoon(core: NodeCore): void {
+    this.#world.events.in(0, () => {
+      if (this.#core === core) this.kill();
     });
   }
 
