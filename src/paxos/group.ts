@@ -455,16 +455,7 @@ export class PaxosGroup {
     return null;
   }
 
-  /** Sends a heartbeat and returns its round number; see {@link confirmedRound}. Leader only. */
-  sendHeartbeat(nowMs: Millis): number {
-    assert(this.#state.kind === "leader", "only a leader sends heartbeats");
-    this.#observe(nowMs);
-    const round = this.#state.leadership.sendHeartbeat(this.#nowMs);
-    this.#takeOwn();
-    return round;
-  }
-
-  /** Like {@link sendHeartbeat}, but a thrifty leader contacts only the fastest majority at first. */
+  /** Starts a heartbeat round that confirms reads, and returns its number; see {@link confirmedRound}. Leader only. */
   confirm(nowMs: Millis): number {
     assert(this.#state.kind === "leader", "only a leader confirms reads");
     this.#observe(nowMs);

@@ -457,7 +457,7 @@ suite("paxos/group: lease [P8]", (test) => {
   test("without a lease a read is current after a round of heartbeats that began after it [P9]", () => {
     const node = leader();
 
-    const round = node.sendHeartbeat(700);
+    const round = node.confirm(700);
     const before = node.confirmedRound;
     node.step(
       3,
@@ -474,7 +474,7 @@ suite("paxos/group: lease [P8]", (test) => {
 
   test("one member can be told what is chosen; its answer counts from the heartbeat before [P8]", () => {
     const node = leader();
-    const round = node.sendHeartbeat(700);
+    const round = node.confirm(700);
     node.propose(value("x"));
     settle(node);
     node.step(3, { kind: "accepted", ballot: B11, slot: 1 }, 900);

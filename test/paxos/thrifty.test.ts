@@ -104,7 +104,7 @@ suite("paxos/thrifty", (test) => {
   });
 
   const occasions: [string, (node: PaxosGroup) => unknown][] = [
-    ["a heartbeat", (node) => node.sendHeartbeat(AWAKE_MS)],
+    ["a heartbeat", (node) => node.confirm(AWAKE_MS)],
     ["being told", (node) => node.tell(3)],
     ["a change of members", (node) => node.changeMembers({ kind: "add", id: 4, address: "d" })],
     ["a handover", (node) => node.handOver(3)],

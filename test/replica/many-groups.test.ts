@@ -1,4 +1,4 @@
-/** What a node does differently when it hosts many groups. */
+/** Tests the batching and checkpoint rules of a node that hosts many groups. */
 import * as assert from "uvu/assert";
 import {
   CHECKPOINT_LOG_BYTES,
