@@ -18,7 +18,8 @@ export class GroupTime {
   readonly #clock: Clock;
   #baseMs: Millis;
   #startedAtMs: Millis | null = null;
-  #wallAheadMs: Millis = NaN;
+  /** Wall time minus group time. NaN until it has been measured. */
+  #offsetMs: Millis = NaN;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -29,6 +30,7 @@ export class GroupTime {
   start(lastAppliedMs: Millis): void {
     this.#baseMs = lastAppliedMs;
     this.#startedAtMs = this.#clock.monotonicMs();
+    this.#offsetMs = NaN;
   }
 
   stop(): void {
@@ -50,18 +52,24 @@ export class GroupTime {
    * stays fixed until the wall clock is set or drifts, so PEXPIREAT and PEXPIRETIME convert a timestamp consistently.
    */
   wallMs(nowMs: Millis): WallMillis {
-    const offMs = Math.abs(this.#clock.wallMs() - nowMs - this.#wallAheadMs);
-    // The negated comparison also catches the initial NaN.
-    if (!(offMs <= ROUNDING_MS)) this.#measureWall();
-    return nowMs + this.#wallAheadMs;
+    if (!this.#matchesOffset(this.#clock.wallMs() - nowMs)) {
+      // The clocks also seem to differ if the process was preempted after it read `nowMs`.
+      const offsetMs = this.#measureOffset();
+      if (!this.#matchesOffset(offsetMs)) this.#offsetMs = offsetMs;
+    }
+    return nowMs + this.#offsetMs;
   }
 
-  /** Measures the offset between the clocks, and retries if the process was preempted between the two readings. */
-  #measureWall(): void {
+  #matchesOffset(offsetMs: Millis): boolean {
+    return Math.abs(offsetMs - this.#offsetMs) <= ROUNDING_MS;
+  }
+
+  /** Reads both clocks within one millisecond of group time, so that only rounding affects the result. */
+  #measureOffset(): Millis {
     for (let attempt = 1; ; attempt += 1) {
       const beforeMs = this.nowMs();
-      this.#wallAheadMs = this.#clock.wallMs() - beforeMs;
-      if (this.nowMs() - beforeMs <= ROUNDING_MS || attempt === ATTEMPTS_MAX) return;
+      const wallMs = this.#clock.wallMs();
+      if (this.nowMs() === beforeMs || attempt === ATTEMPTS_MAX) return wallMs - beforeMs;
     }
   }
 }
