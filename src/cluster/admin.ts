@@ -242,11 +242,12 @@ export class Admin {
     }
     if (task.isStarted) return WAIT;
     if (hosted?.isLeader !== true) return forwardToLeader(this.#context, task, group);
+    if (hosted.progress.isReconfiguring) return WAIT;
     if (this.#leadership.mayHaveJustStarted(node, hosted)) return WAIT;
     if (!hosted.handOver(node)) {
       return reject(
-        `node ${node} cannot take over group ${groupId} now: it does not reply, is too far ` +
-          "behind, or a leadership transfer is in progress; PAXOS.STATUS shows its lag",
+        `node ${node} cannot take over group ${groupId} now: it does not reply or is too far ` +
+          "behind; PAXOS.STATUS shows its lag",
       );
     }
     return markStarted(this.#context, task, group);

@@ -4,6 +4,7 @@ import type { Reply } from "../base/reply.ts";
 import { causeOf, OK } from "../base/reply.ts";
 import * as errors from "../group/error-replies.ts";
 import type { Group } from "../group/group.ts";
+import type { HostedGroup } from "../group/hosted-group.ts";
 import { onBehalfOf } from "../group/request.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { isDraining } from "../machine/placement.ts";
@@ -54,7 +55,7 @@ export class MemberCommands {
       return WAIT;
     }
     if (hosted?.isLeader !== true) return forwardToLeader(this.#context, task, group);
-    if (!hosted.leads) return WAIT;
+    if (!canChangeMembers(hosted)) return WAIT;
     if (this.#context.routes.map.split !== undefined) return reject(SPLIT_IN_PROGRESS);
     const part = partOfNode(this.#context.routes.map, node);
     if (part !== undefined) {
@@ -96,7 +97,7 @@ export class MemberCommands {
         return forwardToLeader(this.#context, task, group);
       return reject(`node ${leader} leads group 0 and cannot change addresses; upgrade it first`);
     }
-    if (!hosted.leads) return WAIT;
+    if (!canChangeMembers(hosted)) return WAIT;
     if (current === undefined) return this.#notAMember(task, node);
     if (current === address) return markStarted(this.#context, task, group);
     if (routes.map.split !== undefined) return reject(SPLIT_IN_PROGRESS);
@@ -127,7 +128,7 @@ export class MemberCommands {
     if (task.isStarted) return isInGroups ? WAIT : okWhenDurable(groups);
     if (!isMember(this.#context, this.#context.self)) return errors.NO_MEMBER;
     if (hosted?.isLeader !== true) return forwardToLeader(this.#context, task, group);
-    if (!hosted.leads) return WAIT;
+    if (!canChangeMembers(hosted)) return WAIT;
     if (!isMember(this.#context, node)) {
       return isInGroups || task.mayHaveRun
         ? markStarted(this.#context, task, group)
@@ -230,6 +231,14 @@ export class MemberCommands {
     }
     return null;
   }
+}
+
+/**
+ * The cluster transfers leadership and promotes learners on its own at any time. Either takes about one round trip, so
+ * a command waits for it instead of failing.
+ */
+function canChangeMembers({ leads, progress }: HostedGroup): boolean {
+  return leads && !progress.isReconfiguring;
 }
 
 /**

@@ -65,6 +65,8 @@ export interface LogProgress {
   readonly missingEntries: number;
   /** One lease period after a majority last confirmed this node as leader, in monotonic time. */
   readonly confirmedUntil: Millis;
+  /** True while this leader transfers leadership or changes the membership. It cannot start either until then. */
+  readonly isReconfiguring: boolean;
   /** Returns the commit index of a member. Only the leader knows it for other nodes. */
   chosenAt(node: NodeId): Slot;
 }

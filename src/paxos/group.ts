@@ -422,6 +422,13 @@ export class PaxosGroup {
     this.#log.advanceCommitIndex();
   }
 
+  /** True while this leader transfers leadership or changes the membership. Only one of these runs at a time. */
+  get isReconfiguring(): boolean {
+    if (this.#state.kind !== "leader") return false;
+    const { isChanging, handoverTo } = this.#state.leadership;
+    return isChanging || handoverTo !== null;
+  }
+
   /**
    * Starts a single-step membership change. The leader stops taking proposals, waits for pending ones to be
    * chosen, and then proposes the new membership. The change takes effect when it is committed, and may be lost

@@ -369,6 +369,32 @@ suite("cluster/members", (test) => {
     }
   });
 
+  test("a command that arrives during a leadership transfer waits for the next leader", () => {
+    const commands = [
+      ["PAXOS.ADDNODE", "9", "host:9"],
+      ["PAXOS.UPDATENODE", "1", "elsewhere:1"],
+      ["PAXOS.REMOVENODE", "1"],
+      ["PAXOS.HANDOVER", "0", "3"],
+    ];
+    for (const command of commands) {
+      const world = ClusterWorld.ready({ nodes: 4, groups: 1 });
+      world.pass(1_000);
+      const leader = world.leader(0);
+      assert.is(leader.id, 4);
+      // The transfer cannot finish before this write is committed.
+      leader.write(0, setNx("k", "v"));
+      world.until("the write is proposed", () => {
+        const { progress, machine } = leader.group(0);
+        return progress.nextSlot > machine.appliedSlot + 1;
+      });
+      assert.ok(leader.group(0).handOver(2));
+
+      const answer = leader.admin(...command);
+
+      assert.is(textOf(world.answered(answer)), textOf(OK), command.join(" "));
+    }
+  });
+
   test("a removal is asked for anew while it is under way, and answered when it is through", () => {
     const world = ClusterWorld.ready({ nodes: 4 });
     world.pass(1_000);

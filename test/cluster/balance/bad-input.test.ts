@@ -7,10 +7,10 @@ import { textOf } from "../../replica/cluster-world.ts";
 import { Answer, get, setNx } from "../../replica/world.ts";
 import { suite } from "../../support/suite.ts";
 import { placedWorld, restart, settle } from "../placed-world.ts";
-import { add, ask, assertKeys, balanced, members, untilBalanced } from "./balanced-world.ts";
+import { ask, assertKeys, balanced, members, untilBalanced } from "./balanced-world.ts";
 
 suite("balancer/bad input", (test) => {
-  test("of two simultaneous additions one is rejected with the reason, while a removal proceeds", () => {
+  test("two simultaneous additions and a removal all succeed", () => {
     const world = balanced(4);
     for (const id of [5, 6]) world.join(id);
     const answers = [
@@ -19,9 +19,7 @@ suite("balancer/bad input", (test) => {
       world.node(3).admin("paxos.addnode", "6", "host:6"),
     ];
     const replies = answers.map((answer) => textOf(world.answered(answer, 70_000)));
-    assert.equal(replies.slice(0, 2), [textOf(OK), textOf(OK)]);
-    assert.match(replies[2] ?? "", "a change of membership is under way");
-    add(world, 6);
+    assert.equal(replies, [textOf(OK), textOf(OK), textOf(OK)]);
     world.node(4).kill();
     untilBalanced(world);
 
