@@ -121,6 +121,8 @@ suite(
             await page.getByLabel("To", { exact: true }).fill(String(now));
             await button(page, "Show").click();
             await page.waitForURL(new RegExp(`from=${now - 1}&to=${now}$`));
+            // The page loads the period again after the URL has changed, and then shows its start as a local time.
+            await page.locator('input[name="from"][value*=" "]').waitFor();
             await page.getByText("No events in this period").waitFor();
             assert.equal(await page.locator(".labels .text").allTextContents(), [
               "worker-2",
@@ -183,6 +185,18 @@ suite(
             }
           }
           assert.is(await page.locator(".chart canvas").count(), 6);
+
+          // The time of an event includes its date unless that is today.
+          await page.clock.setSystemTime(Date.now() + 86_400_000);
+          await page.goto(`${stage.origin}/#/lock?key=${INCIDENT_KEY}`);
+          await card(page, "Events")
+            .locator(".time", { hasText: /^\d{4}-/ })
+            .first()
+            .waitFor();
+          for (const [screen, size] of Object.entries(SCREENS)) {
+            await page.setViewportSize(size);
+            await assertFits(page, `yesterday's events on a ${screen}`);
+          }
         });
         const script = await (await fetch(`${stage.origin}/dashboard.js`)).text();
         for (const author of ["Jason Miller", "Leon Sorokin"]) assert.match(script, author);
@@ -433,7 +447,13 @@ suite(
             await page.clock.install();
             await page.goto(`${stage.origin}/?reloaded#/lock?key=guarded`);
             await card(page, "Holders").getByText("worker-1").waitFor();
-            await page.route("**/v1/**", () => undefined);
+            const unanswered = new Set<string>();
+            await page.route("**/v1/**", (route) => {
+              unanswered.add(new URL(route.request().url()).pathname);
+            });
+            // Until a poll has sent a request that hangs, the response to its previous request can still arrive.
+            while (!unanswered.has("/v1/me") || !unanswered.has("/v1/locks/guarded"))
+              await page.clock.fastForward(2_000);
             while ((await card(page, "Holders").getByText("Stale.").count()) === 0)
               await page.clock.fastForward(10_000);
             await link(page, "Node not responding").waitFor();

@@ -133,17 +133,21 @@ export async function withStage(body: (stage: Stage) => Promise<void>): Promise<
   });
 }
 
-/** A new cluster starts its history a moment after it starts to serve. */
+/** Each group of a new cluster may start its history a moment after it starts to serve. */
 async function untilRecorded(stage: Stage): Promise<void> {
   const client = await stage.client("warm-up");
-  for (let missing = true; missing;) {
+  // These hash tags belong to groups 0, 1 and 2.
+  const missing = new Set(["b", "c", "a"].map((tag) => `warm-up:{${tag}}`));
+  while (missing.size > 0) {
     await new Promise((resolve) => setTimeout(resolve, 100));
-    await client.pipeline([
-      ["SET", "warm-up", "me", "NX", "PX", 60_000],
-      ["DEL", "warm-up"],
-    ]);
-    const response = await fetch(`${stage.origin}/v1/history?key=warm-up`);
-    missing = !(await response.text()).includes("granted");
+    for (const key of missing) {
+      await client.pipeline([
+        ["SET", key, "me", "NX", "PX", 60_000],
+        ["DEL", key],
+      ]);
+      const response = await fetch(`${stage.origin}/v1/history?key=${encodeURIComponent(key)}`);
+      if ((await response.text()).includes("granted")) missing.delete(key);
+    }
   }
 }
 
