@@ -32,7 +32,7 @@ export async function freePort(): Promise<number> {
 
 /**
  * The first of `count` loopback ports in a row that were free a moment ago, and so were those
- * `distance` above each.
+ * `distance` above each. This process has not been given any of them before.
  */
 export async function freePortRange(count: number, distance: number): Promise<number> {
   for (;;) {
@@ -41,6 +41,7 @@ export async function freePortRange(count: number, distance: number): Promise<nu
       first + step,
       first + step + distance,
     ]);
+    if (ports.flat().some((port) => given.has(port))) continue;
     if (!(await Promise.all(ports.flat().map(isFree))).every(Boolean)) continue;
     for (const port of ports.flat()) given.add(port);
     return first;
