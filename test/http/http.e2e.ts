@@ -173,9 +173,18 @@ suite(
         const client = await paxlock.client();
         await client.call("ACL", "SETUSER", "ann", "on", ">x", "~*", "+lock.list");
         const state = { isCounting: true };
-        const answers = Promise.all(
-          ["", "Bearer ann:x"].map(async (login) => get(port, "/v1/hottest", login)),
-        ).finally(() => (state.isCounting = false));
+        const hottest = async (login: string): Promise<string[]> => {
+          for (;;) {
+            const { status, text } = await get(port, "/v1/hottest", login);
+            assert.is(status, 200, text);
+            const { locks } = JSON.parse(text) as { locks: { key: string; grants: number }[] };
+            // A pause can empty the one-second sample. Two grants of one lock have a grant of the other between them.
+            if (locks.some(({ grants }) => grants > 1)) return locks.map(({ key }) => key).sort();
+          }
+        };
+        const answers = Promise.all(["", "Bearer ann:x"].map(hottest)).finally(
+          () => (state.isCounting = false),
+        );
         while (state.isCounting) {
           for (const db of [0, 3]) {
             await client.pipeline([
@@ -186,8 +195,7 @@ suite(
           }
           await sleep(50);
         }
-        const keys = (await answers).map(({ text }) => text.match(/in-\d/g)?.sort());
-        assert.equal(keys, [["in-0", "in-3"], ["in-0"]]);
+        assert.equal(await answers, [["in-0", "in-3"], ["in-0"]]);
       });
     });
 

@@ -243,8 +243,11 @@ suite("transport/addresses", (test) => {
 
         await two.close();
 
-        await eventually(() => one.transport.problemOf(2)?.rejected === false, "down");
-        assert.match(one.transport.problemOf(2)?.reason ?? "", "connection refused");
+        // If the process is paused, the rejection expires before the next dial has failed.
+        await eventually(() => {
+          const problem = one.transport.problemOf(2);
+          return problem?.rejected === false && problem.reason.includes("connection refused");
+        }, "down, because connections are refused");
       },
     );
   });
