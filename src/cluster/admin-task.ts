@@ -43,6 +43,14 @@ export function reject(text: string): Step {
   return errorReply(`ERR ${text}`);
 }
 
+/**
+ * Rejects a command only if the obstacle has outlasted a leadership transfer or a short pause of a node. A new leader, for
+ * example, knows nothing about its followers until they have answered its first heartbeat.
+ */
+export function rejectIfLasting({ tick, timings }: NodeContext, task: Task, text: string): Step {
+  return (tick - task.sinceTick) * timings.tickMs < timings.adminPatienceMs ? WAIT : reject(text);
+}
+
 export function markStarted(context: NodeContext, task: Task, group: Group): Step {
   task.isStarted = true;
   context.wake(group.id);

@@ -30,7 +30,15 @@ import type { AbandonCommand } from "./abandon/abandon-command.ts";
 import type { Survivors } from "./abandon/survivors.ts";
 import { SURVIVOR, survivorReply } from "./abandon/survivors.ts";
 import type { Step, Task } from "./admin-task.ts";
-import { forward, forwardToLeader, isMember, markStarted, reject, WAIT } from "./admin-task.ts";
+import {
+  forward,
+  forwardToLeader,
+  isMember,
+  markStarted,
+  reject,
+  rejectIfLasting,
+  WAIT,
+} from "./admin-task.ts";
 import type { Balancer } from "./balance/balancer.ts";
 import type { Drains } from "./drains.ts";
 import type { FeatureLevels } from "./feature-levels.ts";
@@ -244,13 +252,13 @@ export class Admin {
     if (hosted?.isLeader !== true) return forwardToLeader(this.#context, task, group);
     if (hosted.progress.isReconfiguring) return WAIT;
     if (this.#leadership.mayHaveJustStarted(node, hosted)) return WAIT;
-    if (!hosted.handOver(node)) {
-      return reject(
-        `node ${node} cannot take over group ${groupId} now: it does not reply or is too far ` +
-          "behind; PAXOS.STATUS shows its lag",
-      );
-    }
-    return markStarted(this.#context, task, group);
+    if (hosted.handOver(node)) return markStarted(this.#context, task, group);
+    const error =
+      `node ${node} cannot take over group ${groupId} now: it does not reply or is too far ` +
+      "behind; PAXOS.STATUS shows its lag";
+    return this.#context.outbound.isConnected(node)
+      ? rejectIfLasting(this.#context, task, error)
+      : reject(error);
   }
 
   #prefer(task: Task): Step {
@@ -356,7 +364,11 @@ export class Admin {
         : errors.linkBroke(node);
     }
     task.isStarted = true;
-    this.#backups.run(task.args, (reply) => this.#finish(task, reply));
+    this.#backups.run(task.args, (reply) => {
+      // The next attempt goes to the new leader.
+      if (reply === errors.ASK_ANOTHER) task.isStarted = false;
+      else this.#finish(task, reply);
+    });
     return WAIT;
   }
 

@@ -4,16 +4,25 @@ import type { Reply } from "../base/reply.ts";
 import { causeOf, OK } from "../base/reply.ts";
 import * as errors from "../group/error-replies.ts";
 import type { Group } from "../group/group.ts";
+import { hasLeader } from "../group/group.ts";
 import type { HostedGroup } from "../group/hosted-group.ts";
 import { onBehalfOf } from "../group/request.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { isDraining } from "../machine/placement.ts";
 import { SPLIT_IN_PROGRESS } from "../machine/split/rules.ts";
 import { partOfNode } from "../machine/split/sides.ts";
+import type { MemberChange } from "../paxos/members.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import { additionError, AddressProbe, updateError } from "./address-checks.ts";
 import type { Step, Task } from "./admin-task.ts";
-import { forwardToLeader, isMember, markStarted, reject, WAIT } from "./admin-task.ts";
+import {
+  forwardToLeader,
+  isMember,
+  markStarted,
+  reject,
+  rejectIfLasting,
+  WAIT,
+} from "./admin-task.ts";
 import type { Drains } from "./drains.ts";
 import { LeadershipCheck } from "./leadership-check.ts";
 import type { LeadershipPolicy } from "./leadership-policy.ts";
@@ -108,8 +117,7 @@ export class MemberCommands {
       const error = updateError(this.#context, task.probe);
       if (error !== null) return reject(error);
     } else if (replaced !== current) return reject(`the address of node ${node} has just changed`);
-    const error = hosted.changeMembers({ kind: "address", id: node, address });
-    return error === null ? markStarted(this.#context, task, group) : reject(error);
+    return this.#start(task, hosted, { kind: "address", id: node, address });
   }
 
   removeNode(task: Task, node: NodeId): Step {
@@ -141,8 +149,15 @@ export class MemberCommands {
       this.#leadership.giveUp(hosted);
       return WAIT;
     }
-    const reason = hosted.changeMembers({ kind: "remove", id: node });
-    return reason === null ? markStarted(this.#context, task, group) : reject(reason);
+    return this.#start(task, hosted, { kind: "remove", id: node });
+  }
+
+  /** Starts a change in group 0 that needs recent replies from a majority. */
+  #start(task: Task, hosted: HostedGroup, change: MemberChange): Step {
+    const error = hosted.changeMembers(change);
+    return error === null
+      ? markStarted(this.#context, task, this.#context.group(0))
+      : rejectIfLasting(this.#context, task, error);
   }
 
   /** PAXOS.REMOVENODE with placement. The leadership may change during a drain, so each attempt starts from the map. */
@@ -177,7 +192,8 @@ export class MemberCommands {
     }
     if (task.hasSeenDrain) return reject(`PAXOS.ADDNODE has cancelled the removal of node ${node}`);
     const error = this.#drains.start(node, onBehalfOf(task.sink));
-    if (error !== null) return reject(error);
+    if (error !== null)
+      return groups.every(hasLeader) ? reject(error) : rejectIfLasting(this.#context, task, error);
     task.isStarted = true;
     return WAIT;
   }

@@ -31,6 +31,8 @@ export const DEFAULT_TIMINGS = {
   sessionTimeoutMs: 5_000,
   /** How long a PAXOS.* command waits for other nodes. */
   adminTimeoutMs: 5_000,
+  /** How long a PAXOS.* command waits for an obstacle that is usually brief, such as a late reply, before it fails. */
+  adminPatienceMs: 2_000,
   /** How long PAXOS.REMOVENODE waits for a node to be drained. The drain continues afterwards. */
   drainTimeoutMs: 60_000,
   /** The balancing interval: how long the nodes must be unchanged, and the load measured, before the balancer acts. */

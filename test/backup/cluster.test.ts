@@ -155,6 +155,23 @@ suite(
       assert.match(failure.message, "node 2 leads a group and runs a release before 0.5.0");
     });
 
+    test("a backup that begins during a leadership transfer continues at the next leader", () => {
+      for (const isAskedDirectly of [true, false]) {
+        const world = readyWorld({ groups: 1 });
+        world.pass(1_000);
+        const [leader, next] = [world.leader(0), world.follower(0)];
+
+        const answer = (isAskedDirectly ? leader : next).admin("paxos.backup", "begin");
+        // The leader has the request, and a majority has not yet confirmed its read.
+        world.until("the read starts", () => leader.group(0).reads.pending.size > 0);
+        assert.ok(leader.group(0).handOver(next.id));
+
+        const reply = world.answered(answer);
+        assert.ok(Array.isArray(reply), textOf(reply));
+        assert.is(next.disk.openViews, 1);
+      }
+    });
+
     test("a deposed leader serves no backup", async () => {
       const world = readyWorld({ groups: 1 });
       const old = world.leader(0);

@@ -395,6 +395,26 @@ suite("cluster/members", (test) => {
     }
   });
 
+  test("a command waits for a node that pauses briefly, and fails if the pause lasts", () => {
+    const cases = [
+      [["PAXOS.HANDOVER", "0", "2"], "ERR node 2 cannot take over group 0 now"],
+      [["PAXOS.REMOVENODE", "3"], "ERR of the voters 1, 2 only 1 answered lately"],
+    ] as const;
+    for (const [command, error] of cases) {
+      const world = ClusterWorld.ready({ groups: 1 });
+      world.until("the preferred node leads", () => world.node(1).leads(0));
+      world.node(2).freeze();
+      world.pass(1_100);
+
+      assert.match(textOf(world.answered(world.node(1).admin(...command))), error);
+      const answer = world.node(1).admin(...command);
+      world.pass(500);
+      world.node(2).thaw();
+
+      assert.is(textOf(world.answered(answer)), textOf(OK), command.join(" "));
+    }
+  });
+
   test("a removal is asked for anew while it is under way, and answered when it is through", () => {
     const world = ClusterWorld.ready({ nodes: 4 });
     world.pass(1_000);

@@ -445,6 +445,8 @@ export class SimNode {
       stopHandoverMs: 500,
       snapshotPatienceMs: 4 * swarm.leaseMs,
       adminTimeoutMs: swarm.requestTimeoutMs,
+      // The known seeds were found without this wait, which only makes a command start later.
+      adminPatienceMs: 0,
       drainTimeoutMs: swarm.requestTimeoutMs,
       balanceMs: swarm.balanceLeases * swarm.leaseMs,
       replaceAfterMs: 3 * swarm.leaseMs,

@@ -6,7 +6,7 @@ import { ByteWriter } from "../../base/bytes.ts";
 import type { GroupId, Millis, Slot, WallMillis } from "../../base/ids.ts";
 import { BACKUP_IDLE_MS, BACKUPS_OPEN_MAX, SNAPSHOT_CHUNK_BYTES } from "../../base/limits.ts";
 import { ReadFailure, type SnapshotView, type StoredRow } from "../../base/ports.ts";
-import type { Reply } from "../../base/reply.ts";
+import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { SnapshotReply } from "../../commands/paxos-backup.ts";
 import * as errors from "../../group/error-replies.ts";
 import { findGroup } from "../../group/group.ts";
@@ -19,8 +19,11 @@ import { LeadershipCheck } from "../leadership-check.ts";
 /** A snapshot, followed by the slots that its group owns in it, see `KeySlots.text`. */
 export type OpenReply = readonly [snapshot: SnapshotReply, slots: string];
 
-/** The snapshot, or null if slots moved while it was being opened, or the reason for another failure. */
-export type OpenResult = OpenReply | null | string;
+/**
+ * The snapshot, or null if slots moved while it was being opened, or `ASK_ANOTHER` if the leader has changed, or the
+ * reason for another failure.
+ */
+export type OpenResult = OpenReply | null | ErrorReply | string;
 
 /** How often a request checks whether its checkpoint is on disk. Slot moves may be paused meanwhile. */
 const POLL_MS: Millis = 5;
@@ -122,9 +125,9 @@ export class OpenSnapshots {
   #attempt(request: Request): OpenResult | undefined {
     const { self, groups, clock, isStopping, diskFailure } = this.#context;
     const hosted = findGroup(groups, request.group)?.hosted ?? null;
-    if (isStopping || hosted === null || (request.barrier === null && !hosted.isLeader)) {
-      return `node ${self} is no longer its leader`;
-    }
+    if (isStopping) return `node ${self} is no longer its leader`;
+    if (hosted === null || (request.barrier === null && !hosted.isLeader))
+      return errors.ASK_ANOTHER;
     if (clock.monotonicMs() > request.deadlineMs) {
       const reason =
         request.barrier === null

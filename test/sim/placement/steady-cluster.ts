@@ -72,7 +72,12 @@ export class SteadyCluster implements World {
       ...{ leaseMs: LEASE_MS, pageEntries: 1_024, checkpointBytes: 4_000_000, keptSlots: 200 },
       ...{ nodeCapacity: 0, nodeBytesMax: 0, turnUs: 50 },
     });
-    const timings = { ...DEFAULT_TIMINGS, tickMs: LEASE_MS / 12, sessionTimeoutMs: 5 * LEASE_MS };
+    const timings = {
+      ...DEFAULT_TIMINGS,
+      tickMs: LEASE_MS / 12,
+      sessionTimeoutMs: 5 * LEASE_MS,
+      adminPatienceMs: 0,
+    };
     this.cluster = { swarm, founders: [1, 2, 3], timings };
     this.network = new Network(this.events, this.#random.split("network"), {
       options: {
