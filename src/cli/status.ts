@@ -26,6 +26,10 @@ import { stopSignal } from "./unless-stopped.ts";
 
 const WATCH_INTERVAL_MS = 1_000;
 
+/** How long the nodes are asked again while a group is changing its leader. */
+const LEADER_WAIT_MS = 2_000;
+const LEADER_POLL_MS = 100;
+
 interface Asked {
   readonly address: NodeAddress;
   readonly timeoutMs: number;
@@ -138,18 +142,7 @@ async function askCluster(
 ): Promise<{ readonly view: ClusterView; readonly layout: Layout | null }> {
   const client = await NodeClient.open(address, timeoutMs);
   try {
-    const asked = await askStatus(client, null);
-    if (typeof asked === "string") {
-      throw new NodeUnreachable(`${formatEndpoint(client.endpoint)}: ${asked}`);
-    }
-    const others: NodeStatus[] = [];
-    for (const { node, connected } of asked.nodes) {
-      if (node === asked.node || !connected) continue;
-      const other = await askStatus(client, node);
-      // A node that has just become unreachable is left out, so the view shows it as down.
-      if (typeof other !== "string") others.push(other);
-    }
-    const view = viewCluster(asked, others);
+    const view = await settledView(() => askView(client));
     // Reading the cluster map needs a leader of group 0. Without one, the request would only time out.
     const hasMap = (view.groups[0]?.leaseMs ?? null) !== null;
     const layout = hasMap ? await askLayout(client) : null;
@@ -157,6 +150,43 @@ async function askCluster(
   } finally {
     client.close();
   }
+}
+
+async function askView(client: NodeClient): Promise<ClusterView> {
+  const asked = await askStatus(client, null);
+  if (typeof asked === "string") {
+    throw new NodeUnreachable(`${formatEndpoint(client.endpoint)}: ${asked}`);
+  }
+  const others: NodeStatus[] = [];
+  for (const { node, connected } of asked.nodes) {
+    if (node === asked.node || !connected) continue;
+    const other = await askStatus(client, node);
+    // A node that has just become unreachable is left out, so the view shows it as down.
+    if (typeof other !== "string") others.push(other);
+  }
+  return viewCluster(asked, others);
+}
+
+/** A healthy cluster transfers leadership on its own, and a view from that moment would show a group without a leader. */
+export async function settledView(ask: () => Promise<ClusterView>): Promise<ClusterView> {
+  let view = await ask();
+  const endMs = performance.now() + LEADER_WAIT_MS;
+  while (isChangingLeader(view) && performance.now() < endMs) {
+    await sleep(LEADER_POLL_MS);
+    view = await ask();
+  }
+  return view;
+}
+
+/** True if a group has no confirmed leader although a majority of its voters works. */
+function isChangingLeader({ nodes, groups }: ClusterView): boolean {
+  const working = nodes.filter(({ diskFailure }) => diskFailure === "").map(({ node }) => node);
+  return groups.some(({ leaseMs, members }) => {
+    const voters = members.filter(({ voter }) => voter);
+    // A sole voter needs no confirmation.
+    if ((leaseMs ?? 0) > 0 || voters.length === 1) return false;
+    return voters.filter(({ node }) => working.includes(node)).length > voters.length / 2;
+  });
 }
 
 /** Gets a node's status through the connected node. Returns a string that describes the problem if that fails. */

@@ -1,7 +1,8 @@
 /** One picture from what several nodes say, and how it is printed. */
 import * as assert from "uvu/assert";
+import { present } from "../../src/base/assert.ts";
 import { viewCluster } from "../../src/commands/cluster-view.ts";
-import { cannotServe } from "../../src/cli/status.ts";
+import { cannotServe, settledView } from "../../src/cli/status.ts";
 import { ranges, table } from "../../src/cli/columns.ts";
 import { statusJson, statusText } from "../../src/cli/status-text.ts";
 import type { GroupStatus, NodeStatus } from "../../src/commands/paxos-status.ts";
@@ -55,6 +56,19 @@ function member(node: number, voter = true): GroupStatus["members"][number] {
 }
 
 suite("cli/cluster-view", (test) => {
+  test("the status is read again during a leadership transfer, but not without a majority", async () => {
+    const deposed = said(1, [group(1, { role: "follower", leader: 0, leaseMs: 0 })]);
+    const unconfirmed = said(1, [group(1, { leaseMs: 0 })]);
+    const views = [
+      ...[deposed, unconfirmed, said(1)].map((one) => viewCluster(one, [said(2), said(3)])),
+      viewCluster(deposed, []),
+    ];
+    const ask = () => Promise.resolve(present(views.shift(), "a view is left"));
+
+    assert.equal((await settledView(ask)).problems, []);
+    assert.is((await settledView(ask)).groups[0]?.leader, 0);
+  });
+
   test("lag and lease are the leader's, how far a member is its own, if that is newer", () => {
     const view = viewCluster(said(2), [said(1), said(3)]);
 
