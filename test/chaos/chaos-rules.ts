@@ -237,7 +237,12 @@ suite(
  * leader finds in its sockets when it wakes, it must not answer from what it remembers.
  */
 async function stopLeader({ cluster, load }: Trial, group: number): Promise<void> {
-  const leader = (await cluster.leaders())[group] ?? 0;
+  // No node knows a leader while the group returns to its preferred node.
+  let leader = 0;
+  await until(async () => {
+    leader = (await cluster.leaders())[group] ?? 0;
+    return leader !== 0;
+  }, 15_000);
   const stopped = cluster.node(leader);
   const other = cluster.node(cluster.ids.find((id) => id !== leader) ?? 0);
   const [short, long] = [`${load.tag(group)}:short`, `${load.tag(group)}:long`];

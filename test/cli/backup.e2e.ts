@@ -77,7 +77,12 @@ suite(
           return info.includes(`last_backup_time:${Math.floor(copy.wallMs / 1000)}\r`) || null;
         });
 
-        await taken(client, "LOCK.ACQUIRE", "later", "me", 300_000);
+        // A node that is not needed for the majority writes the entry later, so node 2 must be needed.
+        await cluster.untilWell();
+        cluster.node(3).signal("SIGSTOP");
+        await taken(client, "LOCK.ACQUIRE", "later", "me", 300_000).finally(() =>
+          cluster.node(3).signal("SIGCONT"),
+        );
         await cluster.untilWell();
         const directory = cluster.directory(2);
         const refusal = await readCopy([directory]).catch((error: Error) => error.message);

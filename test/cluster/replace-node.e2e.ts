@@ -5,6 +5,7 @@
 import { rmSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
+import * as moves from "../support/moves.ts";
 import { runPaxlock } from "../support/paxlock-process.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
@@ -73,6 +74,20 @@ async function admin(
   client.close();
 }
 
+/** Waits until the node `asked` reports that `voter` votes in every group. */
+async function untilVoter(cluster: PaxlockCluster, voter: number, asked: number): Promise<void> {
+  await moves.eventually(
+    `node ${asked} knows that node ${voter} votes in every group`,
+    async () => {
+      const groups = (await cluster.status(asked))?.groups ?? [];
+      const joined = groups.filter(({ members }) =>
+        members.some((member) => member.node === voter && member.voter),
+      );
+      return joined.length === GROUPS || null;
+    },
+  );
+}
+
 /** What `paxlock status` prints once it ends with a code: a group may be without a lease for a moment. */
 async function untilStatus(port: string, expected: number): Promise<string> {
   const endMs = performance.now() + 20_000;
@@ -104,12 +119,8 @@ suite(
 
           const node = await cluster.startJoining(4, [1, 2, 3]);
           await admin(cluster, 3, "PAXOS.ADDNODE", "4", cluster.peerAddress(4));
-          await cluster.until("node 4 votes in every group", ({ groups }) => {
-            const missing = groups.find(
-              ({ members }) => !members.some(({ node: id, voter }) => id === 4 && voter),
-            );
-            return missing === undefined ? null : `not in group ${missing.group}`;
-          });
+          // Whichever node leads group 0 checks the removal against its own copies of the other groups.
+          for (const id of [1, 3, 4]) await untilVoter(cluster, 4, id);
 
           await admin(cluster, 4, "PAXOS.REMOVENODE", "2");
           const view = await cluster.until(

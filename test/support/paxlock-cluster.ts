@@ -5,6 +5,7 @@ import { viewCluster, type ClusterView } from "../../src/commands/cluster-view.t
 import { readStatus, type NodeStatus } from "../../src/commands/paxos-status.ts";
 import type { TlsFiles } from "../../src/base/tls-settings.ts";
 import type { FlakyNetwork } from "./flaky-proxy.ts";
+import { eventually } from "./moves.ts";
 import { Paxlock } from "./paxlock-process.ts";
 import { freePort } from "./ports.ts";
 import { RespClient } from "./resp-client.ts";
@@ -142,13 +143,20 @@ export class PaxlockCluster {
     return asked === undefined ? null : viewCluster(asked, others);
   }
 
-  /** Waits until all members are up, every group is led with a lease, and nobody is behind. */
+  /** Waits until all members are up and connected to each other, every group has a confirmed leader, and nobody is behind. */
   async untilWell(): Promise<void> {
-    await this.until("all is well", (view) => {
+    const { nodes } = await this.until("all is well", (view) => {
       const late = view.groups.find(({ members }) => members.some(({ behind }) => behind !== 0));
       if (late !== undefined) return `group ${late.group} has members that are behind`;
       return view.problems[0] ?? null;
     });
+    // The view asks each node directly, so it can be well before a node that has just started has all of its links.
+    for (const { node } of nodes) {
+      await eventually(`node ${node} is connected to all members`, async () => {
+        const status = await this.status(node);
+        return status?.nodes.every(({ connected }) => connected) === true ? true : null;
+      });
+    }
   }
 
   /** Waits until `missing` finds nothing; otherwise what it said last is the error. */

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import type { ClusterView } from "../../src/commands/cluster-view.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
-import { beginMove, followMove, taken, textOf } from "../support/moves.ts";
+import { beginMove, eventually, followMove, taken, textOf } from "../support/moves.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock } from "../support/paxlock-process.ts";
@@ -61,10 +61,22 @@ async function passLockAround(cluster: PaxlockCluster, tokenBefore: bigint): Pro
   return token;
 }
 
-/** Makes the given nodes the leaders of groups 0, 1 and so on. */
+/**
+ * Makes the given nodes the leaders of groups 0, 1 and so on. A leader with an old release does not wait for its own
+ * transfer to the preferred node, or for a successor whose reply is late.
+ */
 async function handOver(cluster: PaxlockCluster, leaders: readonly number[]): Promise<void> {
   const client = await cluster.node(1).client();
-  for (const [group, id] of leaders.entries()) await taken(client, "PAXOS.HANDOVER", group, id);
+  for (const [group, id] of leaders.entries()) {
+    await eventually(`node ${id} takes over group ${group}`, async () => {
+      const reply = textOf(await client.call("PAXOS.HANDOVER", group, id));
+      assert.match(
+        reply,
+        /^(OK$|TRYAGAIN |CLUSTERDOWN |ERR node \d cannot take over group \d now)/,
+      );
+      return reply === "OK" || null;
+    });
+  }
 }
 
 /** Sends commands that become internal operations through each node, and so to leaders of both releases. */
