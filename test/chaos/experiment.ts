@@ -14,7 +14,7 @@ import type { Fault, FaultKind } from "./faults.ts";
 import { History } from "./history.ts";
 import type { Lab } from "./lab.ts";
 import { ProgressMeter } from "./progress-meter.ts";
-import { InFlightLimit, type LoadOptions } from "./workload.ts";
+import { Load, type LoadOptions } from "./workload.ts";
 
 /** What the clients felt of one fault. */
 export interface Felt {
@@ -30,7 +30,7 @@ export interface Felt {
 
 export interface Trial {
   readonly cluster: Cluster;
-  readonly load: InFlightLimit;
+  readonly load: Load;
   readonly meter: ProgressMeter;
   readonly history: History;
   readonly resource: GuardedResource;
@@ -66,7 +66,7 @@ export async function withTrial(
     const meter = new ProgressMeter(options.groups);
     const hosts = cluster.nodes.map(({ host }) => host);
     const world = { hosts, groups: options.groups, history, resource, meter, random };
-    const load = new InFlightLimit(world, options.load);
+    const load = new Load(world, options.load);
     const felt: Felt[] = [];
     const suffer = (faults: readonly Fault[], forMs: number): Promise<Felt> =>
       sufferFrom({ faults, forMs, meter, history, felt });

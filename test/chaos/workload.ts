@@ -50,7 +50,7 @@ const REDLOCK_SETTINGS = { retryCount: 3, retryDelay: 15, retryJitter: 15 };
 
 type Kind = "ioredis" | "redlock4" | "redlock5";
 
-export class InFlightLimit {
+export class Load {
   readonly #world: World;
   readonly #tags: readonly string[];
   readonly #applications: Application[] = [];
