@@ -341,6 +341,7 @@ export class Admin {
     if (routes.map.placement === undefined) return errors.SPLIT_NEEDS_PLACEMENT;
     const order = parseSplit(task.args);
     if (order.kind === "error") return order;
+    if (order.kind === "abandon") return this.#members.abandonLeavingNode(order.node);
     const cluster = this.#balancer.clusterState();
     if (cluster === null) return WAIT;
     task.isStarted = true;

@@ -27,6 +27,7 @@ import type { Drains } from "./drains.ts";
 import { LeadershipCheck } from "./leadership-check.ts";
 import type { LeadershipPolicy } from "./leadership-policy.ts";
 import { RecentRemovals } from "./recent-removals.ts";
+import { seedLossError } from "./split/split-policy.ts";
 
 export class MemberCommands {
   readonly #context: NodeContext;
@@ -126,6 +127,16 @@ export class MemberCommands {
       : this.#drainNode(task, node);
   }
 
+  /** On the leader of group 0, removes a leaving node that has not switched. It has no replicas on this side. */
+  abandonLeavingNode(node: NodeId): Step {
+    const group = this.#context.group(0);
+    if (partOfNode(this.#context.routes.map, node) === undefined)
+      return reject(`no committed split takes node ${node} to another cluster`);
+    if (!isMember(this.#context, node)) return okWhenDurable([group]);
+    if (group.hosted?.changeMembers({ kind: "remove", id: node }) === null) this.#context.wake(0);
+    return WAIT;
+  }
+
   /** PAXOS.REMOVENODE without placement. */
   #removeFromGroups(task: Task, node: NodeId): Step {
     const { groups } = this.#context;
@@ -185,10 +196,13 @@ export class MemberCommands {
     if (isDraining(routes.map, node)) return WAIT;
     if (routes.map.split !== undefined) {
       if (partOfNode(routes.map, node) === undefined) return reject(SPLIT_IN_PROGRESS);
-      // The operator gives up on a leaving node that has not switched. It has no replicas on this side.
+      // The check needs a member list that includes all earlier removals.
+      const isApplied = group.summary.appliedSlot >= hosted.progress.chosenAt(self);
+      if (!canChangeMembers(hosted) || !isApplied) return WAIT;
+      const loss = seedLossError(this.#context, routes.map.split, node);
+      if (loss !== null) return reject(loss);
       task.mayHaveRun = true;
-      if (hosted.changeMembers({ kind: "remove", id: node }) === null) this.#context.wake(0);
-      return WAIT;
+      return this.abandonLeavingNode(node);
     }
     if (task.hasSeenDrain) return reject(`PAXOS.ADDNODE has cancelled the removal of node ${node}`);
     const error = this.#drains.start(node, onBehalfOf(task.sink));

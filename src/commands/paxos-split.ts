@@ -20,6 +20,7 @@ export type SplitOrder =
   | { readonly kind: "status" }
   | { readonly kind: "cancel" }
   | { readonly kind: "commit"; readonly force: boolean }
+  | { readonly kind: "abandon"; readonly node: NodeId }
   | ({ readonly kind: "start" } & SplitRequest)
   | ({ readonly kind: "check" } & SplitRequest);
 
@@ -56,18 +57,27 @@ export function parseSplit(args: readonly string[]): SplitOrder | ErrorReply {
   if (kind === "cancel" && rest.length === 0) return { kind };
   const force = rest.length === 1 && isWord(rest[0] ?? "", "force");
   if (kind === "commit" && (force || rest.length === 0)) return { kind, force };
+  if (kind === "abandon" && rest.length === 1) {
+    const node = parseNode(rest[0] ?? "");
+    return typeof node === "number" ? { kind, node } : node;
+  }
   const middle = rest.findIndex((one) => isWord(one, "tenants"));
   const hasLists = isWord(rest[0] ?? "", "nodes") && middle > 1 && middle < rest.length - 1;
   const isShort = rest.length <= NODE_ID_MAX + TENANTS_MAX;
   if ((kind !== "start" && kind !== "check") || !hasLists || !isShort) return errors.SYNTAX_ERROR;
   const nodes = new Set<NodeId>();
   for (const text of rest.slice(1, middle)) {
-    const id = parseInteger(text);
-    if (id === null || id < 1 || id > NODE_ID_MAX) return errors.notANodeId(text);
-    nodes.add(Number(id));
+    const node = parseNode(text);
+    if (typeof node !== "number") return node;
+    nodes.add(node);
   }
   const tenants = [...new Set(rest.slice(middle + 1))].sort();
   return { kind, nodes: [...nodes].sort((a, b) => a - b), tenants };
+}
+
+function parseNode(text: string): NodeId | ErrorReply {
+  const id = parseInteger(text);
+  return id === null || id < 1 || id > NODE_ID_MAX ? errors.notANodeId(text) : Number(id);
 }
 
 export function splitReply(status: SplitStatus): Reply {
@@ -98,9 +108,9 @@ export const splitSpec: CommandSpec = {
   complexity: "O(N) in the number of client connections",
   level: FEATURES.split,
   summary:
-    "Splits the cluster in two. START prepares the nodes and tenants that leave, CHECK reports on such a split without starting it, COMMIT passes the point of no return, and CANCEL gives up before that. Without arguments, returns the progress and the connections on the wrong side",
+    "Splits the cluster in two. START prepares the nodes and tenants that leave, CHECK reports on such a split without starting it, COMMIT passes the point of no return, and CANCEL gives up before that. Afterwards, ABANDON removes a leaving node that is lost for good, even if that loses the leaving tenants. Without arguments, returns the progress and the connections on the wrong side",
   arguments: [
-    oneOf("step", [token("START"), token("CHECK"), token("COMMIT"), token("CANCEL")], {
+    oneOf("step", [token("START"), token("CHECK"), token("COMMIT"), token("CANCEL"), { name: "node-id", type: "integer", token: "ABANDON" }], {
       optional: true,
     }),
     { name: "node-id", type: "integer", token: "NODES", optional: true, multiple: true },

@@ -30,6 +30,13 @@ function assertSplit(rig: SplitWorld): void {
   }
 }
 
+/** Passes the point of no return, and kills the leaving nodes before they learn of it. */
+function commitWithoutLeavingNodes({ world }: SplitWorld): void {
+  world.node(1).admin("paxos.split", "commit");
+  world.until("the commit", () => world.leader(0).core.routes.map.split?.stage === "committed");
+  for (const id of [4, 5, 6]) world.node(id).kill();
+}
+
 function changeMap({ world }: SplitWorld, node: number, change: MapChange): string {
   return textOf(world.answered(world.node(node).write(0, changeMapOperation(change))));
 }
@@ -122,9 +129,7 @@ suite("cluster/split", (test) => {
     for (const id of [5, 6]) world.node(id).start();
     world.pass(3_000);
 
-    world.node(1).admin("paxos.split", "commit");
-    world.until("the commit", () => world.leader(0).core.routes.map.split?.stage === "committed");
-    for (const id of [4, 5, 6]) world.node(id).kill();
+    commitWithoutLeavingNodes(rig);
     world.pass(3_000);
     assert.match(textOf(rig.status(1)["detail"] ?? null), "waiting for nodes 4, 5, 6 to switch");
     assert.match(rig.split(1, "cancel"), "has passed the point of no return");
@@ -205,16 +210,32 @@ suite("cluster/split", (test) => {
     for (const id of [7, 8]) assert.is(rig.record(id, "acl setuser admin on"), OK);
   });
 
-  test("PAXOS.REMOVENODE gives up leaving nodes that never switch", () => {
+  test("PAXOS.REMOVENODE removes a majority of the leaving nodes only after one has switched [X4]", () => {
     const rig = new SplitWorld();
     const { world } = rig;
     rig.prepare(1);
-    world.node(1).admin("paxos.split", "commit");
-    world.until("the commit", () => world.leader(0).core.routes.map.split?.stage === "committed");
-    for (const id of [4, 5, 6]) world.node(id).kill();
+    commitWithoutLeavingNodes(rig);
 
     assert.match(textOf(rig.admin(1, "paxos.removenode 3")), "a split is in progress");
-    for (const id of [4, 5]) assert.is(rig.admin(1, `paxos.removenode ${id}`), OK);
+    const [first, second] = ["4", "5"].map((id) => world.leader(0).admin("paxos.removenode", id));
+    assert.is(world.answered(first as Answer), OK);
+    assert.match(textOf(world.answered(second as Answer)), "could lose tenant a for good");
+    world.node(6).start();
+    rig.awaitStage(1, "done");
+    for (const id of [4, 5]) world.node(id).start();
+    world.pass(3_000);
+    assertSplit(rig);
+  });
+
+  test("PAXOS.SPLIT ABANDON gives up leaving nodes that never switch", () => {
+    const rig = new SplitWorld();
+    rig.prepare(1);
+    assert.match(rig.split(1, "abandon 4"), "no committed split takes node 4");
+    commitWithoutLeavingNodes(rig);
+
+    assert.match(rig.split(1, "abandon 3"), "no committed split takes node 3");
+    assert.match(rig.split(1, "abandon x"), "a node id is a whole number");
+    for (const id of [4, 5, 5]) assert.is(rig.split(2, `abandon ${id}`), "OK");
     rig.awaitStage(1, "done");
     rig.assertServes([1, 2, 3], ["", "b"]);
   });

@@ -44,7 +44,7 @@ export class SplitCommand {
     this.#done = calls.done;
   }
 
-  run(order: SplitOrder): void {
+  run(order: Exclude<SplitOrder, { kind: "abandon" }>): void {
     const { split } = this.#map;
     if (order.kind === "start" || order.kind === "check") this.#request(order, order.kind);
     else if (order.kind === "commit" && split !== undefined) this.#commit(split, order.force);

@@ -13,6 +13,7 @@ import { placementVersion } from "../../machine/placement.ts";
 import { sealOperation } from "../../machine/split/seal.ts";
 import { splitOperation } from "../../machine/split/steps.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import { nodesText } from "../balance/cluster-state.ts";
 
 export class SplitPolicy {
   readonly #context: NodeContext;
@@ -36,7 +37,7 @@ export class SplitPolicy {
     }
   }
 
-  /** A leaving node that is no longer a member has either switched, or been given up with PAXOS.REMOVENODE. */
+  /** A leaving node that is no longer a member has either switched, or been removed by an operator. */
   #release(group: HostedGroup, { nodes, voters }: Split): void {
     const { members, outbound, reports, routes } = this.#context;
     const waiting = nodes.filter((node) => members.some(({ id }) => id === node));
@@ -63,4 +64,23 @@ export class SplitPolicy {
       },
     });
   }
+}
+
+/**
+ * Returns the reason why an operator must not remove a leaving node, or null. Once a majority of the new cluster's voters
+ * has been removed, the split finishes and deletes the seed, which may be the only copy [X4].
+ */
+export function seedLossError(
+  { members, outbound }: NodeContext,
+  { voters, tenants }: Split,
+  node: NodeId,
+): string | null {
+  if (!voters.includes(node) || voters.some((voter) => outbound.hasSeceded(voter))) return null;
+  const remaining = members.filter(({ id }) => id !== node && voters.includes(id));
+  if (2 * remaining.length > voters.length) return null;
+  return (
+    `none of ${nodesText(voters)} is known to have switched to the new cluster, so removing node ${node} could lose ` +
+    `${tenants.length === 1 ? "tenant" : "tenants"} ${tenants.join(", ")} for good; start the leaving nodes, or if they ` +
+    `will never return, run PAXOS.SPLIT ABANDON ${node}`
+  );
 }
