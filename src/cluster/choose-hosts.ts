@@ -3,6 +3,7 @@ import type { NodeId } from "../base/ids.ts";
 import type { MapChange } from "../machine/cluster-map.ts";
 import { foundedGroups } from "../machine/cluster-map.ts";
 import { hostsOf, isDraining, zoneOf } from "../machine/placement.ts";
+import type { Member } from "../paxos/members.ts";
 import type { NodeContext } from "../router/node-context.ts";
 
 export interface Candidate {
@@ -46,8 +47,20 @@ export function chooseHosts(
   return chosen.map(({ id }) => id).sort((a, b) => a - b);
 }
 
+/** Returns the members that may get one of `count` replicas. Nodes that cannot vote now qualify only if others are too few. */
+export function eligibleHosts(context: NodeContext, count: number): readonly Member[] {
+  const { routes, members, self, outbound, reports, diskFailure } = context;
+  const staying = members.filter(({ id }) => !isDraining(routes.map, id));
+  const live = staying.filter(({ id }) => id === self || outbound.isConnected(id));
+  const healthy = live.filter(
+    ({ id }) => (id === self ? diskFailure : reports.diskFailureOf(id)) === "",
+  );
+  return [healthy, live, staying].find(({ length }) => length >= count) ?? members;
+}
+
 /** Returns the map change that creates the next open groups. */
-export function nextFounding({ routes, members, self, outbound }: NodeContext): MapChange {
+export function nextFounding(context: NodeContext): MapChange {
+  const { routes, members } = context;
   const { map } = routes;
   if (map.placement === undefined) {
     // Learners are added later by a membership change. With an empty log, a learner would never count as caught up.
@@ -55,10 +68,7 @@ export function nextFounding({ routes, members, self, outbound }: NodeContext): 
   }
   const { replicas } = map.placement;
   const group = foundedGroups(map);
-  const staying = members.filter(({ id }) => !isDraining(map, id));
-  const live = staying.filter(({ id }) => id === self || outbound.isConnected(id));
-  const nodes = [live, staying].find(({ length }) => length >= replicas) ?? members;
-  const candidates = nodes.map(({ id }) => ({ id, zone: zoneOf(map, id) }));
+  const candidates = eligibleHosts(context, replicas).map(({ id }) => ({ id, zone: zoneOf(map, id) }));
   const others = Array.from({ length: group }, (_, id) => hostsOf(map, id));
   const hosts = chooseHosts(candidates, replicas, { others });
   const founders = members.filter(({ id }) => hosts.includes(id));

@@ -16,7 +16,7 @@ import type { Operation } from "../machine/operation.ts";
 import { hostsOf, isDraining, placementVersion, zoneOf } from "../machine/placement.ts";
 import { isRetiredGroup, ownGroups, partOfNode } from "../machine/split/sides.ts";
 import type { NodeContext } from "../router/node-context.ts";
-import { chooseHosts } from "./choose-hosts.ts";
+import { chooseHosts, eligibleHosts } from "./choose-hosts.ts";
 
 type NodeOptions = Pick<NodeReport, "zone" | "replicas">;
 
@@ -62,8 +62,7 @@ export class PlacementPolicy {
     if (behind.length > 0 || groups.length < ownGroups(map).length) return false;
     const isFirstUse = map.placement === undefined;
     if (isFirstUse && members.some(({ id }) => this.#optionsOf(id) === undefined)) return false;
-    const candidates = members
-      .filter(({ id }) => !isDraining(map, id))
+    const candidates = eligibleHosts(this.#context, count)
       .map(({ id }) => ({ id, zone: this.#optionsOf(id)?.zone ?? zoneOf(map, id) }));
     const hosts: (readonly NodeId[])[] = [];
     for (let id = 0; id < foundedGroups(map); id += 1) {

@@ -146,6 +146,26 @@ suite("cluster/placement", (test) => {
     assert.is(world.node(4).disk.groups[2]?.dropped, undefined);
   });
 
+  test("PAXOS.GROUPS and PAXOS.REPLICAS choose no host that is down or has a full disk", () => {
+    const world = placedWorld({ groups: 1 });
+    const hosts = (group: number): readonly number[] =>
+      hostsOf(world.leader(0).core.routes.map, group);
+    for (const id of [4, 5]) world.node(id).disk.failing = "ENOSPC";
+    edit(world, { kind: "note" });
+    world.pass(2_000);
+    world.answered(
+      world.node(1).write(0, changeMapOperation({ kind: "groups", count: 2, spread: null })),
+    );
+    world.until("group 1 exists", () => hosts(1).length > 0);
+    assert.equal(hosts(1), [1, 2, 6]);
+
+    world.node(5).disk.failing = null;
+    world.node(4).kill();
+    world.pass(3_000);
+    assert.is(world.answered(world.node(1).admin("paxos.replicas", "5")), OK);
+    for (const group of [0, 1]) assert.equal(hosts(group), [1, 2, 3, 5, 6]);
+  });
+
   test("an edit is rejected if it is stale or invalid, and then records no action", () => {
     const world = placedWorld({ nodes: 4 });
     const node = world.leader(0);
