@@ -400,7 +400,7 @@ export const MOVE_COMMAND = {
       placeholder: "group",
       meaning: "Destination group.",
       default:
-        "the open group with the fewest slots, among those that do not already own all of them",
+        "the open group with the fewest slots, among those that do not already own all of them; with placement, an empty group 0 comes last",
     },
     {
       name: "follow",

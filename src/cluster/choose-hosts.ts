@@ -68,7 +68,10 @@ export function nextFounding(context: NodeContext): MapChange {
   }
   const { replicas } = map.placement;
   const group = foundedGroups(map);
-  const candidates = eligibleHosts(context, replicas).map(({ id }) => ({ id, zone: zoneOf(map, id) }));
+  const candidates = eligibleHosts(context, replicas).map(({ id }) => ({
+    id,
+    zone: zoneOf(map, id),
+  }));
   const others = Array.from({ length: group }, (_, id) => hostsOf(map, id));
   const hosts = chooseHosts(candidates, replicas, { others });
   const founders = members.filter(({ id }) => hosts.includes(id));

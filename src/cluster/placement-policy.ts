@@ -62,8 +62,10 @@ export class PlacementPolicy {
     if (behind.length > 0 || groups.length < ownGroups(map).length) return false;
     const isFirstUse = map.placement === undefined;
     if (isFirstUse && members.some(({ id }) => this.#optionsOf(id) === undefined)) return false;
-    const candidates = eligibleHosts(this.#context, count)
-      .map(({ id }) => ({ id, zone: this.#optionsOf(id)?.zone ?? zoneOf(map, id) }));
+    const candidates = eligibleHosts(this.#context, count).map(({ id }) => ({
+      id,
+      zone: this.#optionsOf(id)?.zone ?? zoneOf(map, id),
+    }));
     const hosts: (readonly NodeId[])[] = [];
     for (let id = 0; id < foundedGroups(map); id += 1) {
       const wanted = isRetiredGroup(map, id) ? 0 : count;

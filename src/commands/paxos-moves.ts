@@ -164,7 +164,8 @@ function planMove(args: readonly string[], server: ServerPort): Plan {
   if ("text" in parsed) return answer(parsed);
   const { subjects, tenant, hasKeys } = parsed;
   const db = tenant === null ? 0 : server.slots.tenantDatabases().get(tenant);
-  if (db === undefined) return answer(errors.noSuchTenant(tenant ?? ""));
+  if (db === undefined)
+    return answer(server.foreign.tenantError(tenant ?? "") ?? errors.noSuchTenant(tenant ?? ""));
   const named = parsed.slots ?? KeySlots.ALL;
   // A slot range applies to all namespaces, but a key belongs to one.
   const slots = tenant === null && !hasKeys ? named : named.inNamespace(namespaceOf(db));
@@ -189,12 +190,17 @@ function planMove(args: readonly string[], server: ServerPort): Plan {
   };
 }
 
-/** Returns the open group with the fewest slots, ignoring any that already owns all of `slots`. */
+/**
+ * Returns the open group with the fewest slots, ignoring any that already owns all of `slots`. With placement, an empty
+ * group 0 comes last: every node applies its log, so the balancer would move the slots out again.
+ */
 function emptiestGroup(map: ClusterMap, slots: KeySlots, server: ServerPort): GroupId | null {
   const used = inUse(server);
   const candidates = Array.from({ length: map.openGroups }, (_, group) => {
     const owned = server.slots.ownedBy(group);
-    return { group, size: owned.intersection(used).size, lacks: slots.without(owned).size };
+    const size = owned.intersection(used).size;
+    const isLast = group === 0 && size === 0 && map.placement !== undefined;
+    return { group, size: isLast ? Infinity : size, lacks: slots.without(owned).size };
   }).filter(({ group, lacks }) => lacks > 0 && destinationError(map, group) === null);
   return candidates.sort((a, b) => a.size - b.size || a.group - b.group)[0]?.group ?? null;
 }

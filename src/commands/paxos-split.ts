@@ -110,9 +110,19 @@ export const splitSpec: CommandSpec = {
   summary:
     "Splits the cluster in two. START prepares the nodes and tenants that leave, CHECK reports on such a split without starting it, COMMIT passes the point of no return, and CANCEL gives up before that. Afterwards, ABANDON removes a leaving node that is lost for good, even if that loses the leaving tenants. Without arguments, returns the progress and the connections on the wrong side",
   arguments: [
-    oneOf("step", [token("START"), token("CHECK"), token("COMMIT"), token("CANCEL"), { name: "node-id", type: "integer", token: "ABANDON" }], {
-      optional: true,
-    }),
+    oneOf(
+      "step",
+      [
+        token("START"),
+        token("CHECK"),
+        token("COMMIT"),
+        token("CANCEL"),
+        { name: "node-id", type: "integer", token: "ABANDON" },
+      ],
+      {
+        optional: true,
+      },
+    ),
     { name: "node-id", type: "integer", token: "NODES", optional: true, multiple: true },
     { name: "tenant", type: "string", token: "TENANTS", optional: true, multiple: true },
     token("FORCE", { optional: true }),
