@@ -31,6 +31,13 @@ export interface NodeAddress {
   readonly tls?: ConnectionOptions | undefined;
 }
 
+/** Moves the first endpoint to the end. A retry needs this, because a node that is cut off or not a member still replies. */
+export function rotated(address: NodeAddress): NodeAddress {
+  const { host, port, fallbacks: [next, ...others] = [] } = address;
+  if (next === undefined) return address;
+  return { ...address, ...next, fallbacks: [...others, { host, port }] };
+}
+
 /** Why a node could not be asked, in words for a person. */
 export class NodeUnreachable extends Error {
   override readonly name = "NodeUnreachable";

@@ -1,5 +1,7 @@
 /** `paxlock backup` against real nodes: the file, standard output, permissions, failures and a survivor's directory. */
+import { once } from "node:events";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { readCopy } from "../../src/cli/backup/read-copy.ts";
@@ -114,6 +116,17 @@ suite(
           const piped = await shell(`${backup} - | gzip | "$@" backup --verify -`, cwd);
           assert.is(piped.code, 0, piped.stderr);
           assert.match(piped.stdout, /^Keys: +4$/m);
+
+          const cutOff = createServer((socket) => {
+            socket.on("data", () => socket.write("-TRYAGAIN no leader\r\n"));
+            socket.on("error", () => undefined);
+          });
+          await once(cutOff.listen(0, "127.0.0.1"), "listening");
+          const ports = [(cutOff.address() as AddressInfo).port, paxlock.port];
+          const addresses = ports.map((port) => `127.0.0.1:${port}`).join();
+          const second = await shell(`"$@" backup - --address ${addresses} > /dev/null`, cwd).finally(() => cutOff.close());
+          assert.is(second.code, 0, second.stderr);
+          assert.not.match(second.stderr, "has not recorded");
 
           const full = await shell(`${backup} - > /dev/full`, cwd);
           assert.equal(

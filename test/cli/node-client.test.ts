@@ -1,6 +1,7 @@
 /** The connection of `paxlock` commands to a node: replies in any pieces, and nothing else's. */
 import { createServer, type AddressInfo, type Socket } from "node:net";
 import * as assert from "uvu/assert";
+import { clusterConnector } from "../../src/cli/auto-join.ts";
 import { NodeClient, NodeUnreachable } from "../../src/cli/node-client.ts";
 import { parseReply } from "../../src/resp/reply-parser.ts";
 import { suite } from "../support/suite.ts";
@@ -60,6 +61,21 @@ suite("cli/node-client", (test) => {
           client.close();
           assert.is(client.endpoint.port, port);
         }),
+    );
+  });
+
+  test("--auto-join gets past an address whose node replies but is not a member", async () => {
+    const replying = (text: string) => (_: string, socket: Socket) => void socket.write(text);
+    await withServer(replying("-CLUSTERDOWN not a member\r\n"), (own) =>
+      withServer(replying(":4\r\n"), async (member) => {
+        const connect = clusterConnector(`127.0.0.1:${own},127.0.0.1:${member}`, []);
+        const results: unknown[] = [];
+        for (const client of [connect(), connect(), connect()]) {
+          results.push(await client.call("PAXOS.NEWID", "request").finally(() => client.close()));
+        }
+        const refusal = "CLUSTERDOWN not a member";
+        assert.equal(results, [refusal, { reply: 4 }, refusal]);
+      }),
     );
   });
 

@@ -4,7 +4,7 @@ import { CopyError } from "../../backup/copy.ts";
 import { type ClientReply, isErrorReply } from "../../resp/reply-parser.ts";
 import { complain, EXIT, UsageError, warn } from "../complain.ts";
 import type { NodeAddress } from "../node-client.ts";
-import { NodeClient, NodeUnreachable } from "../node-client.ts";
+import { NodeClient, NodeUnreachable, rotated } from "../node-client.ts";
 import { BACKUP_COMMAND } from "../own-commands.ts";
 import { splitOptions } from "../own-options.ts";
 import { PatientClient, RETRY_LIMIT_MS } from "../patient-client.ts";
@@ -25,6 +25,11 @@ const RETRY_DELAY_MS = 250;
 
 /** Recording the time is retried for the length of a failover. */
 const RECORD_ATTEMPTS = 8;
+
+interface Downloaded extends Progress {
+  /** The addresses in the order that succeeded. */
+  readonly address: NodeAddress;
+}
 
 export async function backup(argv: readonly string[]): Promise<void> {
   const options = splitOptions(argv, BACKUP_COMMAND);
@@ -68,7 +73,7 @@ async function take(path: string, address: NodeAddress): Promise<void> {
   const stop = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => stop.abort());
   const output = path === "-" ? standardOutput() : await FileOutput.create(path);
-  let result: Progress | null;
+  let result: Downloaded | null;
   try {
     result = await unlessStopped(downloadWithRetries(address, output, stop.signal), stop.signal);
     if (result !== null) await output.commit();
@@ -83,26 +88,27 @@ async function take(path: string, address: NodeAddress): Promise<void> {
   const { clusterId, bytes, wallMs } = result;
   const name = path === "-" ? "standard output" : path;
   process.stderr.write(`Backed up cluster ${clusterId} to ${name} (${sizeText(bytes)}).\n`);
-  await unlessStopped(recordTime(address, wallMs, stop.signal), stop.signal);
+  await unlessStopped(recordTime(result.address, wallMs, stop.signal), stop.signal);
 }
 
-/** Starts again after a failure, such as the death of a leader, unless bytes have gone to standard output. */
+/** After a failure, such as the death of a leader, starts again at the next address, unless bytes have gone to standard output. */
 async function downloadWithRetries(
-  address: NodeAddress,
+  given: NodeAddress,
   output: Output,
   stop: AbortSignal,
-): Promise<Progress | null> {
+): Promise<Downloaded | null> {
+  let address = given;
   const line = new ProgressLine();
   stop.addEventListener("abort", () => line.clear());
   // A wrong address or password fails without retries.
   let client = await NodeClient.open(address, REPLY_TIMEOUT_MS);
   let deadlineMs = Infinity;
-  let reported = "";
+  const reported = new Set<string>();
   try {
     while (!stop.aborted) {
       try {
         if (!client.isOpen) client = await NodeClient.open(address, REPLY_TIMEOUT_MS);
-        return await download(client, output, (progress) => line.show(progress));
+        return { ...(await download(client, output, (progress) => line.show(progress))), address };
       } catch (thrown) {
         line.clear();
         deadlineMs = Math.min(deadlineMs, performance.now() + RETRY_LIMIT_MS);
@@ -110,9 +116,11 @@ async function downloadWithRetries(
         if (!(await output.rewind())) {
           throw new BackupFailure(`${thrown.message}; the output is incomplete, discard it`, true);
         }
-        if (thrown.message !== reported) warn(`${thrown.message}; starting again`);
-        reported = thrown.message;
+        if (!reported.has(thrown.message)) warn(`${thrown.message}; starting again`);
+        reported.add(thrown.message);
         await sleep(RETRY_DELAY_MS);
+        client.close();
+        address = rotated(address);
       }
     }
     return null;
