@@ -71,6 +71,15 @@ export function survivorSnapshots(
   return snapshots.map((one) => (one.appliedSlot === 0 ? { ...one, wallMs: startMs } : one));
 }
 
+/**
+ * Returns the newer of two replicas of a group. A replica that arrived as a snapshot has no time until the group's next
+ * write, but it has every write of an older replica.
+ */
+export function newerSnapshot(a: GroupSnapshot, b: GroupSnapshot): GroupSnapshot {
+  const [newer, older] = b.appliedSlot > a.appliedSlot ? [b, a] : [a, b];
+  return newer.wallMs === 0 ? { ...newer, wallMs: older.wallMs } : newer;
+}
+
 function readCheckpoint(recovery: Recovery, id: GroupId): Checkpoint | null {
   const checkpoint = recovery.checkpoint(id);
   if (checkpoint === null) return null;

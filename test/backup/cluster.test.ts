@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import { buildCopy } from "../../src/backup/build-copy.ts";
 import type { ClusterCopy, GroupSnapshot } from "../../src/backup/copy.ts";
-import { survivorSnapshots } from "../../src/backup/survivor.ts";
+import { newerSnapshot, survivorSnapshots } from "../../src/backup/survivor.ts";
 import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { KeySlots } from "../../src/base/key-slots.ts";
@@ -439,6 +439,20 @@ suite(
 
       assert.equal(groups.map(({ appliedSlot }) => appliedSlot).sort(), [0, 0, 1]);
       assert.ok(wallMs <= startedMs && wallMs > startedMs - 5_000, `${startedMs - wallMs} ms`);
+    });
+
+    test("[R2] the newest replica takes the time of an older one only if it has none", () => {
+      const replica = (appliedSlot: number, wallMs: number): GroupSnapshot => {
+        return { id: 1, appliedSlot, wallMs, meta: new Uint8Array(), rows: [] };
+      };
+      for (const [a, b, expected] of [
+        [replica(10, 0), replica(10, 500), replica(10, 500)],
+        [replica(10, 0), replica(7, 500), replica(10, 500)],
+        [replica(10, 400), replica(7, 500), replica(10, 400)],
+        [replica(10, 0), replica(7, 0), replica(10, 0)],
+      ] as const) {
+        assert.equal([newerSnapshot(a, b), newerSnapshot(b, a)], [expected, expected]);
+      }
     });
 
     test("a survivor has the entries that it accepted, and a time at which it was up to date", () => {

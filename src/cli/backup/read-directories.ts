@@ -2,7 +2,7 @@
 import { buildCopy, clusterIdOf, type CopySource } from "../../backup/build-copy.ts";
 import type { ClusterCopy, GroupSnapshot } from "../../backup/copy.ts";
 import { CopyError } from "../../backup/copy.ts";
-import { survivorSnapshots } from "../../backup/survivor.ts";
+import { newerSnapshot, survivorSnapshots } from "../../backup/survivor.ts";
 import { present } from "../../base/assert.ts";
 import type { GroupId } from "../../base/ids.ts";
 import type { AcceptedRecord } from "../../base/ports.ts";
@@ -47,8 +47,7 @@ export async function readDirectories(
       );
     }
     for (const snapshot of source.snapshots) {
-      const known = newest.get(snapshot.id)?.appliedSlot ?? -1;
-      if (snapshot.appliedSlot > known) newest.set(snapshot.id, snapshot);
+      newest.set(snapshot.id, newerSnapshot(newest.get(snapshot.id) ?? snapshot, snapshot));
     }
   }
   const combined = { ...present(first, "a path is given"), snapshots: [...newest.values()] };
