@@ -248,7 +248,7 @@ function checkExpected(
     throw new StorageOpenError(
       "other-cluster",
       `the data directory ${directory} belongs to cluster ${meta.clusterId}, not ${clusterId}; ` +
-        "choose another --dir",
+        `choose another --dir, or pass --cluster-id ${meta.clusterId} to restart the node of that cluster`,
     );
   }
   if (nodeId !== meta.nodeId) {

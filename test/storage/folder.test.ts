@@ -81,6 +81,7 @@ suite(
 
         assert.is(cluster.code, "other-cluster");
         assert.match(cluster.message, /belongs to cluster 00c0ffee00c0ffee, not ff; choose/);
+        assert.match(cluster.message, "--cluster-id 00c0ffee00c0ffee");
         assert.is(node.code, "other-node");
         assert.is(groups.code, "other-groups");
         assert.match(groups.message, /was created with 4 groups, not 8; .*--groups 4/);
