@@ -187,10 +187,12 @@ async function restoreBackup(fresh: PaxlockCluster, file: string, ledger: Ledger
   const { code, stdout, stderr } = await fromInput(file);
   assert.is(code, 0, stderr);
   assert.match(stdout, /into cluster second: 3 keys, 2 users, 1 tenant, 1 script\..*INCR go back/s);
+  assert.match(stdout, "another copy of cluster paxlock, pass --tokens-above");
   await checkRecovered(port, ledger, "accounts");
 
-  const again = await restore(port, file, ...HOLD, "--requirepass", PASSWORD);
+  const again = await restore(port, file, ...HOLD, "--requirepass", PASSWORD, "--tokens-above", "1");
   assert.match(again.stdout, /already been restored/);
+  assert.match(again.stderr, "--tokens-above has no effect");
 }
 
 suite(

@@ -40,6 +40,7 @@ export function restoreReport(copy: ClusterCopy, restored: Restored): string {
     "What may have been lost:",
     ...losses.map((loss) => `  - ${loss}`),
     `Never start the nodes of cluster ${copy.clusterId} again.`,
+    `If you later restore another copy of cluster ${copy.clusterId}, pass --tokens-above, or tokens may go back.`,
     "",
   ].join("\n");
 }

@@ -96,6 +96,11 @@ async function load(copy: ClusterCopy, order: Order, port: ClusterPort): Promise
     process.stdout.write(
       `This copy has already been restored into cluster ${target.cluster}. Nothing was changed.\n`,
     );
+    if (order.tokensAbove !== null) {
+      warn(
+        "warning: --tokens-above has no effect on a completed restore. If the first run did not have it, restore into another new cluster",
+      );
+    }
   } else {
     const age = ageMs !== null && ageMs >= 0 ? ageMs : null;
     const restored = { ...terms, cluster: target.cluster, keys: outcome.keys, ageMs: age };
