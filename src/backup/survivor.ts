@@ -66,14 +66,15 @@ export function survivorSnapshots(
   // A single node misses no entry, so its idle groups are as recent as its busiest one.
   const newestMs = Math.max(...snapshots.map(({ wallMs }) => wallMs));
   if (membersMax === 1) return snapshots.map((snapshot) => ({ ...snapshot, wallMs: newestMs }));
-  // A group without entries is as old as the cluster, whose start the group times of the others show.
+  // An idle group may have no dated entry: it never had one, arrived as a snapshot, or its log has been deleted. It
+  // counts as being as old as the cluster, whose start the group times of the others show.
   const startMs = startTimes.length === 0 ? 0 : Math.min(...startTimes);
-  return snapshots.map((one) => (one.appliedSlot === 0 ? { ...one, wallMs: startMs } : one));
+  return snapshots.map((one) => (one.wallMs === 0 ? { ...one, wallMs: startMs } : one));
 }
 
 /**
- * Returns the newer of two replicas of a group. A replica that arrived as a snapshot has no time until the group's next
- * write, but it has every write of an older replica.
+ * Returns the newer of two replicas of a group. If all groups of a node are idle, its replicas may have no time, but
+ * the newer one has every write of an older replica.
  */
 export function newerSnapshot(a: GroupSnapshot, b: GroupSnapshot): GroupSnapshot {
   const [newer, older] = b.appliedSlot > a.appliedSlot ? [b, a] : [a, b];

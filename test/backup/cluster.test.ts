@@ -441,6 +441,23 @@ suite(
       assert.ok(wallMs <= startedMs && wallMs > startedMs - 5_000, `${startedMs - wallMs} ms`);
     });
 
+    test("[R2] an idle group whose entries a checkpoint has replaced is as old as the cluster", () => {
+      const world = readyWorld();
+      const startedMs = world.clock.wallMs();
+      world.pass(5_000);
+      const keys = fill(world, 30);
+      world.pass(200);
+      world.node(1).core.replica.wantCheckpoint(1);
+      world.pass(1_000);
+      world.node(1).disk.groups[1]?.log.splice(0);
+
+      const copy = copyOf(world, snapshotsOf(world, 1));
+
+      assert.equal(keysOf(copy), keys);
+      const { wallMs } = copy;
+      assert.ok(wallMs <= startedMs && wallMs > startedMs - 5_000, `${startedMs - wallMs} ms`);
+    });
+
     test("[R2] the newest replica takes the time of an older one only if it has none", () => {
       const replica = (appliedSlot: number, wallMs: number): GroupSnapshot => {
         return { id: 1, appliedSlot, wallMs, meta: new Uint8Array(), rows: [] };

@@ -190,7 +190,15 @@ async function restoreBackup(fresh: PaxlockCluster, file: string, ledger: Ledger
   assert.match(stdout, "another copy of cluster paxlock, pass --tokens-above");
   await checkRecovered(port, ledger, "accounts");
 
-  const again = await restore(port, file, ...HOLD, "--requirepass", PASSWORD, "--tokens-above", "1");
+  const again = await restore(
+    port,
+    file,
+    ...HOLD,
+    "--requirepass",
+    PASSWORD,
+    "--tokens-above",
+    "1",
+  );
   assert.match(again.stdout, /already been restored/);
   assert.match(again.stderr, "--tokens-above has no effect");
 }

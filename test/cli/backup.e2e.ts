@@ -124,7 +124,10 @@ suite(
           await once(cutOff.listen(0, "127.0.0.1"), "listening");
           const ports = [(cutOff.address() as AddressInfo).port, paxlock.port];
           const addresses = ports.map((port) => `127.0.0.1:${port}`).join();
-          const second = await shell(`"$@" backup - --address ${addresses} > /dev/null`, cwd).finally(() => cutOff.close());
+          const second = await shell(
+            `"$@" backup - --address ${addresses} > /dev/null`,
+            cwd,
+          ).finally(() => cutOff.close());
           assert.is(second.code, 0, second.stderr);
           assert.not.match(second.stderr, "has not recorded");
 
