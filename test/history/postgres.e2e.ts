@@ -190,6 +190,33 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
     assert.equal(await holdsAt(3_000, "other"), ["2 unknown"]);
   },
 
+  async "an abandoned group leaves a gap from its last stored event"({ url, sink, reader }) {
+    const notice = (group: number, atMs: number): EventFields => ({
+      ...{ kind: "admin", key: "", atMs, untracked: "cluster" },
+      detail: `earlier holds are no longer tracked: group ${group} was abandoned, and its last events are missing`,
+    });
+    const periods = async (): Promise<unknown> =>
+      (await reader.gaps(ALWAYS)).map(({ fromMs, toMs }) => [fromMs, toMs]);
+    const warningsAt = async (atMs: number, key: string): Promise<unknown> => {
+      const period = { fromMs: START_MS + atMs, toMs: START_MS + atMs };
+      return codesOf(await ask(url, OWN, { ...period, key, wants: "state" }));
+    };
+    await append(sink, "id-1-a", [{ kind: "queued", request: "r", atMs: DAY_MS }]);
+    await append(sink, "id-10-a", [{ key: "other", atMs: 0 }]);
+    await append(sink, "id-0-a", [notice(1, 2 * DAY_MS)]);
+    await sink.store(batchOf("id-0-a", 0, [notice(1, 2 * DAY_MS)]));
+    const first = [START_MS + DAY_MS, START_MS + 2 * DAY_MS];
+    assert.equal(await periods(), [first]);
+    assert.equal(await warningsAt(0.5 * DAY_MS, "unexported"), []);
+    assert.equal(await warningsAt(1.5 * DAY_MS, "unexported"), ["gap"]);
+    // The request was dropped with its group, but still seems to be waiting.
+    assert.equal(await warningsAt(3 * DAY_MS, "job"), ["gap"]);
+
+    // Group 2 has never reached the database.
+    await append(sink, "id-0-a", [notice(2, 4 * DAY_MS)]);
+    assert.equal(await periods(), [[null, START_MS + 4 * DAY_MS], first]);
+  },
+
   async "awkward keys stay distinct, and clusters and tenants stay apart"({ sink, reader }) {
     const grants = AWKWARD_TEXTS.map((key) => ({ key, owner: key, token: "1" }));
     await append(sink, "s", [...grants, ...grants.map((grant) => ({ ...grant, tenant: "t" }))]);

@@ -60,6 +60,7 @@ export interface StoredGap {
   /** Null if the gap is at the start of its stream. */
   readonly fromMs: WallMillis | null;
   readonly toMs: WallMillis;
+  /** The number of lost events. It is 1 for an abandoned group, whose number is unknown. */
   readonly missing: number;
 }
 

@@ -56,6 +56,21 @@ export const MARK_UNTRACKED = `
     AND acquired_at <= ${fromMs("$4")} AND ($5::text IS NULL OR tenant = $5)
     AND (SELECT sequence FROM paxlock.streams WHERE id = $2) = $3`;
 
+/**
+ * Records the gap of an abandoned group, from its last stored event until the notice. $1 is the cluster, and $2 to $4
+ * are the notice's stream, sequence number and time. $5 is the prefix of the group's stream ID. It may be repeated.
+ *
+ * The lost sequence numbers are unknown. The row has the notice's negated one, which no other gap can have.
+ */
+export const STORE_ABANDONED = `
+  INSERT INTO paxlock.gaps (cluster, stream, first_sequence, last_sequence, from_time, to_time)
+  SELECT clusters.number, streams.number, -$3::bigint, -$3::bigint,
+    (SELECT last_time FROM paxlock.streams WHERE starts_with(id, $5) ORDER BY last_time NULLS FIRST LIMIT 1),
+    ${fromMs("$4")}
+  FROM paxlock.clusters, paxlock.streams
+  WHERE clusters.id = $1 AND streams.id = $2 AND (SELECT max(version) FROM paxlock.migrations) = ${SCHEMA_VERSION}
+  ON CONFLICT DO NOTHING`;
+
 /** $1 is the cluster, $2 the event's sequence number, $3 its time, and $4 and $5 its `recording`. It may be repeated. */
 export const STORE_SETTINGS = `
   INSERT INTO paxlock.settings (cluster, sequence, time, off_since, keys)
