@@ -8,6 +8,7 @@ import * as errors from "./error-replies.ts";
 import type { Plan } from "./plan.ts";
 import { answer } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
+import type { Session } from "./session.ts";
 import type { CommandSpec } from "./spec.ts";
 import { CONTAINER, helpSubcommand } from "./spec.ts";
 
@@ -38,7 +39,7 @@ function planGet(args: readonly string[], server: ServerPort): Plan {
 /** As in Redis, a name that contains one of these characters is a glob pattern. */
 const IS_PATTERN = /[[*?]/;
 
-function planSet(args: readonly string[], server: ServerPort): Plan {
+function planSet(args: readonly string[], session: Session, server: ServerPort): Plan {
   if (args.length % 2 !== 0) return answer(errors.SYNTAX_ERROR);
   const pairs: [string, string][] = [];
   for (let index = 2; index < args.length; index += 2) {
@@ -47,7 +48,7 @@ function planSet(args: readonly string[], server: ServerPort): Plan {
   const setsPassword = pairs.some(([name]) => name.toLowerCase() === "requirepass");
   if (setsPassword && !defaultUser(server).hasNodePassword)
     return answer(errors.PASSWORD_SET_BY_ACL);
-  const error = server.setConfig(pairs);
+  const error = server.setConfig(pairs, session);
   return answer(error === null ? OK : errorReply(error));
 }
 
@@ -116,7 +117,7 @@ export const configSpec = {
           ],
         },
       ],
-      plan: (args, _, server) => planSet(args, server),
+      plan: planSet,
     },
     {
       ...shape,

@@ -1,4 +1,5 @@
 /** The interface through which commands such as INFO, CONFIG and CLIENT use the running node. `server/` implements it. */
+import type { ClientDescription } from "../base/client-identity.ts";
 import type { SlotRange } from "../base/hash-slot.ts";
 import type { HistoryStatus } from "../base/history-sink.ts";
 import type { HistoryQueryPort } from "../base/history-query.ts";
@@ -102,8 +103,8 @@ export interface ServerPort {
   readonly historyQueries: HistoryQueryPort;
   /** The parameters for CONFIG GET, named and formatted as in Redis. */
   config(): ReadonlyMap<string, string>;
-  /** Sets all parameters or none. Returns null on success, or the complete error text for the client. */
-  setConfig(pairs: readonly (readonly [name: string, value: string])[]): string | null;
+  /** Sets all parameters or none, and records the change in the history. Returns null, or the complete error text. */
+  setConfig(pairs: readonly (readonly [name: string, value: string])[], client: ClientDescription): string | null;
   slowLog(): readonly SlowEntry[];
   resetSlowLog(): void;
   /** Returns the source of a cached script, or null if this node does not know the script. */

@@ -179,6 +179,8 @@ export class NodeCore implements NodeContext {
     this.onEvent = (event) => {
       if (event.kind === "balance")
         this.history.recordAction(`balancer: ${event.action} (${event.reason})`, "");
+      if (event.kind === "address" && event.problem === "")
+        this.history.recordAction(`node ${event.node} has moved to ${event.address}`, "");
       options.onEvent?.(event);
     };
     const hold = new UpgradeHold(options.heldLevel ?? 0, () =>

@@ -1,13 +1,14 @@
 /**
  * Records the commands that administer the cluster in the history, once they have succeeded. Changes of users and
- * tenants, and flushes, are recorded by the state machine instead.
+ * tenants, and flushes, are recorded by the state machine instead. CONFIG SET may also run inside a transaction, so
+ * `server-port.ts` records it.
  */
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { Plan } from "../commands/plan.ts";
 
-/** For each command, whether these arguments change anything. */
-const CHANGES: ReadonlyMap<string, (args: readonly string[]) => boolean> = new Map([
+/** For each command, whether a call with these arguments is recorded. */
+const RECORDED: ReadonlyMap<string, (args: readonly string[]) => boolean> = new Map([
   ...["addnode", "removenode", "handover", "move", "cancel", "groups", "replicas", "balance"].map(
     (name) => [`paxos.${name}`, (args: readonly string[]) => args.length > 1] as const,
   ),
@@ -16,16 +17,14 @@ const CHANGES: ReadonlyMap<string, (args: readonly string[]) => boolean> = new M
   ["paxos.upgrade", () => true],
   ["paxos.updatenode", () => true],
   ["paxos.split", ([, word = "check"]) => word.toLowerCase() !== "check"],
-  ["config|set", () => true],
+  // A backup changes nothing, but it copies all keys and password hashes.
+  ["paxos.backup", ([, word = ""]) => word.toLowerCase() === "begin"],
 ]);
 
 /** Returns the text to record for a command, or null if it is not recorded. */
 export function describeAction(command: string, args: readonly string[]): string | null {
-  if (CHANGES.get(command)?.(args) !== true) return null;
-  if (command !== "config|set") return [command.toUpperCase(), ...args.slice(1)].join(" ");
-  // A value may be a password.
-  const names = args.filter((_, index) => index > 0 && index % 2 === 0);
-  return `CONFIG SET ${names.join(" ")}`;
+  if (RECORDED.get(command)?.(args) !== true) return null;
+  return [command.toUpperCase(), ...args.slice(1)].join(" ");
 }
 
 /** Returns a plan that also calls `record` if its reply is not an error. */

@@ -1,5 +1,6 @@
 /** Implements `ServerPort`, through which commands such as INFO, CONFIG and CLIENT access the running node. */
 import { createHash, randomBytes, randomInt } from "node:crypto";
+import { encodeClient } from "../base/client-identity.ts";
 import type { NodeId } from "../base/ids.ts";
 import { DATABASES } from "../base/limits.ts";
 import type { Clock } from "../base/ports.ts";
@@ -195,7 +196,13 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
       held: (db) => storedUsage(node, db),
     }),
     config: () => settings.parameters({ port, maxMemory: node.stateBytesMax }),
-    setConfig: (pairs) => settings.set(pairs),
+    setConfig: (pairs, client) => {
+      const error = settings.set(pairs);
+      // A value may be a password.
+      const names = pairs.map(([name]) => name).join(" ");
+      if (error === null) node.history.recordAction(`CONFIG SET ${names}`, encodeClient(client));
+      return error;
+    },
     slowLog: () => server.slowLog.entries(),
     resetSlowLog: () => {
       server.slowLog.reset();

@@ -83,6 +83,20 @@ suite("cluster/history", (test) => {
     assert.equal(sinks.grants("hung"), ["buffered", "later"]);
   });
 
+  test("an address that the cluster adopts by itself is recorded, and a failed attempt is not", () => {
+    const sinks = new Sinks(() => ["db"]);
+    const world = started({ history: sinks.history });
+    const { core } = world.leader(0);
+    core.onEvent({ kind: "address", node: 2, address: "wrong:1", problem: "it does not answer" });
+    core.onEvent({ kind: "address", node: 2, address: "new:1", problem: "" });
+    world.pass(2_000);
+
+    assert.equal(
+      sinks.stored.map(({ detail }) => detail).filter((detail) => detail.includes("moved")),
+      ["node 2 has moved to new:1"],
+    );
+  });
+
   test("history waits for a node of an older release, and writes nothing meanwhile", () => {
     const sinks = new Sinks((node) => (node === 3 ? [] : ["db"]));
     const world = started({ history: sinks.history, featureLevels: { 3: FEATURES.history - 1 } });

@@ -69,6 +69,11 @@ suite(
             "tenant=shop",
           );
           await client.call("CONFIG", "SET", "slowlog-max-len", 7);
+          await client.pipeline([["MULTI"], ["CONFIG", "SET", "timeout", 0], ["DISCARD"]]);
+          await client.pipeline([["MULTI"], ["CONFIG", "SET", "nx-wait", 0], ["EXEC"]]);
+          await client.call("CONFIG", "SET", "no-such-parameter", 0);
+          await taken(client, "PAXOS.BACKUP", "BEGIN");
+          await taken(client, "PAXOS.BACKUP", "DONE", Date.now());
           await client.call("PAXOS.GROUPS");
           await taken(client, "PAXOS.GROUPS", 3);
           await taken(client, "PAXOS.PREFER", "NODE", 1);
@@ -91,8 +96,10 @@ suite(
           );
           assert.equal(actions.map(({ detail }) => detail).sort(), [
             "ACL SETUSER ann on #(redacted) +@all ~* tenant=shop",
+            "CONFIG SET nx-wait",
             "CONFIG SET slowlog-max-len",
             "FLUSHALL",
+            "PAXOS.BACKUP BEGIN",
             "PAXOS.GROUPS 3",
             "PAXOS.PREFER NODE 1",
             "PAXOS.UPGRADE CONFIRM",
