@@ -77,7 +77,7 @@ export interface HistoryQuestion {
 /** The reasons why an answer may be incomplete or ambiguous. */
 export const HISTORY_WARNINGS = {
   gap: "Events were lost before they could be stored",
-  "before-start": "The history does not reach back this far; it is complete only from this time",
+  "before-start": "The history does not reach back this far, so events are missing",
   "history-off": "Nothing was recorded while history was off",
   "keys-excluded": "Keys that this query asks about were not recorded, because of --history-keys",
   "not-exported": "Events after this time may not have reached the database yet",

@@ -27,7 +27,7 @@ const WEEKDAYS = ["sunday", "monday", "tuesday", "wednesday", "thursday", "frida
 
 const DAY = /^(?:(\d{4}-\d\d-\d\d)t?|(?:last )?([a-z]+))? ?(?:at )?(.*)$/;
 const CLOCK =
-  /^(\d\d?):([0-5]\d)(?::([0-5]\d)(?:[.,](\d+))?)? ?([ap]m)? ?(?:(z|utc|gmt)|([+-])([01]\d):?([0-5]\d)?)?$/;
+  /^(\d\d?)(?::([0-5]\d)(?::([0-5]\d)(?:[.,](\d+))?)?|(?= ?[ap]m)) ?([ap]m)? ?(?:(z|utc|gmt)|([+-])([01]\d):?([0-5]\d)?)?$/;
 
 export class TimeZone {
   readonly name: string;
@@ -140,7 +140,7 @@ function parseClock(
 ): { readonly ms: number; readonly offsetMs: number | null } | null {
   const found = CLOCK.exec(text);
   if (found === null) return null;
-  const [, hour, minute, second = "0", fraction = "", half, utc, sign, hours = "", minutes = ""] =
+  const [, hour, minute = "0", second = "0", fraction = "", half, utc, sign, hours = "", minutes = ""] =
     found;
   if (Number(hour) > (half === undefined ? 23 : 12)) return null;
   const hour24 = half === undefined ? Number(hour) : (Number(hour) % 12) + (half === "pm" ? 12 : 0);

@@ -68,10 +68,16 @@ export function historyRoutes(routes: FastifyInstance, answer: Answer): void {
   });
 }
 
+/** If an ISO time is pasted into a URL, the plus sign of its offset arrives as a space. */
+function withPlusSign(time: string | undefined): string | undefined {
+  return time?.replace(/^([\d-]{10}T[\d:.]+) (\d\d:?\d\d)$/, "$1+$2");
+}
+
 function parseQuery(query: Query): { readonly zone: TimeZone; readonly args: readonly string[] } {
   try {
     const zone = new TimeZone(query.zone ?? "UTC");
-    return { zone, args: historyCommand(query, { zone, nowMs: Date.now() }) };
+    const [from, to, at] = [query.from, query.to, query.at].map(withPlusSign);
+    return { zone, args: historyCommand({ ...query, from, to, at }, { zone, nowMs: Date.now() }) };
   } catch (thrown) {
     throw thrown instanceof QueryError ? badRequest(thrown.message) : thrown;
   }

@@ -163,6 +163,9 @@ async function checkHttp(port: number): Promise<void> {
   assert.match(await csv.text(), /^time,event,.*\r\n\S+\+09:00,released,.*\r\n$/);
   assert.ok(csv.headers.has("paxlock-cursor"));
   assert.is((await get("from=soon")).status, 400);
+  const pasted = "2026-03-03T03:12:00.000+01:00";
+  assert.is((await page(`key=job&at=${pasted}`)).toMs, Date.parse(pasted));
+  assert.is((await get("from=03:12+04:00")).status, 400);
 }
 
 suite(
