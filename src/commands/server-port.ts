@@ -104,7 +104,10 @@ export interface ServerPort {
   /** The parameters for CONFIG GET, named and formatted as in Redis. */
   config(): ReadonlyMap<string, string>;
   /** Sets all parameters or none, and records the change in the history. Returns null, or the complete error text. */
-  setConfig(pairs: readonly (readonly [name: string, value: string])[], client: ClientDescription): string | null;
+  setConfig(
+    pairs: readonly (readonly [name: string, value: string])[],
+    client: ClientDescription,
+  ): string | null;
   slowLog(): readonly SlowEntry[];
   resetSlowLog(): void;
   /** Returns the source of a cached script, or null if this node does not know the script. */

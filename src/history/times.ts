@@ -140,8 +140,18 @@ function parseClock(
 ): { readonly ms: number; readonly offsetMs: number | null } | null {
   const found = CLOCK.exec(text);
   if (found === null) return null;
-  const [, hour, minute = "0", second = "0", fraction = "", half, utc, sign, hours = "", minutes = ""] =
-    found;
+  const [
+    ,
+    hour,
+    minute = "0",
+    second = "0",
+    fraction = "",
+    half,
+    utc,
+    sign,
+    hours = "",
+    minutes = "",
+  ] = found;
   if (Number(hour) > (half === undefined ? 23 : 12)) return null;
   const hour24 = half === undefined ? Number(hour) : (Number(hour) % 12) + (half === "pm" ? 12 : 0);
   const seconds = (hour24 * 60 + Number(minute)) * 60 + Number(second);

@@ -6,7 +6,14 @@ import { storedText } from "../stored-text.ts";
 import { PostgresConnection } from "./connection.ts";
 import { migrationStatement, SCHEMA_VERSION } from "./migrations.ts";
 import { createPartitionsStatement, DAY_MS, EXPIRE } from "./partitions.ts";
-import { encodeBatch, MARK_UNTRACKED, STORE_ABANDONED, STORE_EVENTS, STORE_GAP, STORE_SETTINGS } from "./store.ts";
+import {
+  encodeBatch,
+  MARK_UNTRACKED,
+  STORE_ABANDONED,
+  STORE_EVENTS,
+  STORE_GAP,
+  STORE_SETTINGS,
+} from "./store.ts";
 
 /** The SQLSTATEs of a unique violation, a serialisation failure and a deadlock: another exporter got there first. */
 const CONFLICTS: readonly unknown[] = ["23505", "40001", "40P01"];

@@ -118,7 +118,7 @@ export function gapProblems({ warnings }: HistoryAnswer): Problem[] {
   const from = time(Math.min(...gaps.map(({ fromMs }) => fromMs ?? 0)));
   const to = time(Math.max(...gaps.map(({ toMs }) => toMs ?? 0)));
   const advice =
-    "Timelines of that period are incomplete. Raise --history-buffer to bridge longer outages.";
+    "Timelines of that period are incomplete. If the database was down, raise --history-buffer.";
   return [
     {
       severity: "warning",
