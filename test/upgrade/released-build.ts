@@ -17,9 +17,9 @@ export interface ReleasedCommit {
 }
 
 export const LAST_RELEASE: ReleasedCommit = {
-  commit: "5aff1c2d2afb2dccee300be3507a2f3d62a413b6",
-  version: "0.4.0",
-  featureLevel: 7,
+  commit: "e2eeaca96aca446375952b21dc6e58a977ae4665",
+  version: "0.5.0",
+  featureLevel: 8,
 };
 
 /** The releases that rolling upgrades start from. An upgrade from an older one skips feature levels. */
@@ -27,6 +27,7 @@ export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
   { commit: "2a02a51201435c94a10eb27e55de747d94602e9a", version: "0.1.0", featureLevel: 4 },
   { commit: "b6e5281f4d2d74e8a37bdee35a193302d92d891a", version: "0.2.0", featureLevel: 5 },
   { commit: "a3e3d457b8252c50110e80e26e220e0fb12e141f", version: "0.3.0", featureLevel: 6 },
+  { commit: "5aff1c2d2afb2dccee300be3507a2f3d62a413b6", version: "0.4.0", featureLevel: 7 },
   LAST_RELEASE,
 ];
 

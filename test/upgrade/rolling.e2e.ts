@@ -1,6 +1,7 @@
 /** Rolling upgrades from real builds of earlier releases: what survives them, and when the feature level rises. */
 import { join } from "node:path";
 import * as assert from "uvu/assert";
+import { present } from "../../src/base/assert.ts";
 import type { ClusterView } from "../../src/commands/cluster-view.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
@@ -12,12 +13,16 @@ import { suite } from "../support/suite.ts";
 import type { Ports } from "./feature-load.ts";
 import { answers, FeatureLoad } from "./feature-load.ts";
 import type { ReleasedCommit } from "./released-build.ts";
-import { LAST_RELEASE, releasedBuild, unavailable, UPGRADED_RELEASES } from "./released-build.ts";
+import { releasedBuild, unavailable, UPGRADED_RELEASES } from "./released-build.ts";
 
 const CHECKOUT = new URL("../../", import.meta.url);
 const NODES = [1, 2, 3];
 const LEASE_MS = 3_600_000;
 const NEW = [VERSION, FEATURE_LEVEL] as const;
+const PREVIOUS_LEVEL = present(
+  UPGRADED_RELEASES.findLast(({ featureLevel }) => featureLevel < FEATURE_LEVEL),
+  "a release has a lower feature level",
+);
 
 /** The load's vote is at the Redlock port of node 1. */
 function portsOf(cluster: PaxlockCluster, id: number): Ports {
@@ -152,7 +157,13 @@ async function upgradeFrom(release: ReleasedCommit): Promise<void> {
           .node(1)
           .restart(root)
           .then(() => "it started", String);
-        assert.match(downgrade, `has feature level ${FEATURE_LEVEL}, and this release`);
+        if (release.featureLevel < FEATURE_LEVEL) {
+          assert.match(downgrade, `has feature level ${FEATURE_LEVEL}, and this release`);
+          return;
+        }
+        assert.is(downgrade, "it started");
+        await cluster.untilWell();
+        assert.equal(await answers(portsOf(cluster, 1), load.queries), expected);
       } finally {
         load.close();
       }
@@ -242,7 +253,7 @@ suite(
     });
 
     test("a held upgrade can be rolled back with all locks intact, until it is confirmed", () =>
-      rollBackTo(LAST_RELEASE));
+      rollBackTo(PREVIOUS_LEVEL));
   },
   {
     timeoutMs: 240_000,
