@@ -62,14 +62,18 @@ export class PlacementPolicy {
     if (behind.length > 0 || groups.length < ownGroups(map).length) return false;
     const isFirstUse = map.placement === undefined;
     if (isFirstUse && members.some(({ id }) => this.#optionsOf(id) === undefined)) return false;
-    const candidates = eligibleHosts(this.#context, count).map(({ id }) => ({
-      id,
-      zone: this.#optionsOf(id)?.zone ?? zoneOf(map, id),
-    }));
+    const eligible = eligibleHosts(this.#context, count).map(({ id }) => id);
     const hosts: (readonly NodeId[])[] = [];
     for (let id = 0; id < foundedGroups(map); id += 1) {
       const wanted = isRetiredGroup(map, id) ? 0 : count;
-      hosts.push(chooseHosts(candidates, wanted, { others: hosts, current: hostsOf(map, id) }));
+      const current = hostsOf(map, id);
+      // A host that is down may only be restarting. The balancer replaces it after --replace-after.
+      const kept = count < current.length ? [] : current.filter((node) => !isDraining(map, node));
+      const candidates = [...new Set([...eligible, ...kept])].map((node) => ({
+        id: node,
+        zone: this.#optionsOf(node)?.zone ?? zoneOf(map, node),
+      }));
+      hosts.push(chooseHosts(candidates, wanted, { others: hosts, current }));
     }
     const note = { action: `keep ${count} replicas of each group`, reason: "set by an operator" };
     const options = { expected: placementVersion(map), note };

@@ -166,6 +166,18 @@ suite("cluster/placement", (test) => {
     for (const group of [0, 1]) assert.equal(hosts(group), [1, 2, 3, 5, 6]);
   });
 
+  test("raising the replica count takes no replica from a node that is restarting", () => {
+    const world = placedWorld();
+    world.node(4).kill();
+    world.pass(3_000);
+
+    assert.is(world.answered(world.node(1).admin("paxos.replicas", "5")), OK);
+
+    const { map } = world.leader(0).core.routes;
+    assert.equal(hostsOf(map, 0), [1, 2, 3, 5, 6]);
+    assert.equal(hostsOf(map, 1), [1, 2, 4, 5, 6]);
+  });
+
   test("an edit is rejected if it is stale or invalid, and then records no action", () => {
     const world = placedWorld({ nodes: 4 });
     const node = world.leader(0);
