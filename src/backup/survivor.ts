@@ -61,7 +61,9 @@ export function survivorSnapshots(
     const entry = datingEntry(log, committed, state.appliedSlot);
     snapshots.push({ id, ...state, wallMs: entry?.wallMs ?? 0 });
     membersMax = Math.max(membersMax, members);
-    if (entry !== null) startTimes.push(entry.wallMs - entry.nowMs);
+    // Group time falls behind at each failover, by as long as the group has been idle, so the oldest entry is used.
+    const oldest = datingEntry(log, 0, state.appliedSlot);
+    if (oldest !== null) startTimes.push(oldest.wallMs - oldest.nowMs);
   }
   // A single node misses no entry, so its idle groups are as recent as its busiest one.
   const newestMs = Math.max(...snapshots.map(({ wallMs }) => wallMs));
@@ -77,7 +79,8 @@ export function survivorSnapshots(
  * the newer one has every write of an older replica.
  */
 export function newerSnapshot(a: GroupSnapshot, b: GroupSnapshot): GroupSnapshot {
-  const [newer, older] = b.appliedSlot > a.appliedSlot ? [b, a] : [a, b];
+  const isSecondNewer = (b.appliedSlot - a.appliedSlot || b.wallMs - a.wallMs) > 0;
+  const [newer, older] = isSecondNewer ? [b, a] : [a, b];
   return newer.wallMs === 0 ? { ...newer, wallMs: older.wallMs } : newer;
 }
 

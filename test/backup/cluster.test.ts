@@ -6,6 +6,7 @@ import { newerSnapshot, survivorSnapshots } from "../../src/backup/survivor.ts";
 import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { KeySlots } from "../../src/base/key-slots.ts";
+import { NO_OP } from "../../src/group/no-op.ts";
 import { BACKUP_IDLE_MS, BACKUPS_OPEN_MAX, MOVES_PAUSE_MS } from "../../src/base/limits.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import { BackupFailure } from "../../src/cli/backup/download.ts";
@@ -458,12 +459,36 @@ suite(
       assert.ok(wallMs <= startedMs && wallMs > startedMs - 5_000, `${startedMs - wallMs} ms`);
     });
 
-    test("[R2] the newest replica takes the time of an older one only if it has none", () => {
+    test("[R2] a failover of an idle group does not make an undated group look newer", () => {
+      const world = readyWorld({ groups: 2 });
+      const write = (): unknown => world.answered(world.leader(0).write(0, NO_OP));
+      write();
+      const writtenMs = world.clock.wallMs();
+      // The next leader continues from the group time of that write.
+      world.pass(10_000);
+      const next = world.up.find((node) => !node.leads(0))?.id ?? 0;
+      assert.is(world.answered(world.node(1).admin("paxos.handover", "0", String(next))), OK);
+      write();
+      world.pass(200);
+      world.node(1).core.replica.wantCheckpoint(0);
+      const obsolete = [...(world.node(1).disk.groups[0]?.log ?? [])];
+      world.pass(1_000);
+
+      const recovery = world.node(1).disk.recovery();
+      const [dated, undated] = survivorSnapshots(recovery, (id) => newMachine(id, 2), obsolete);
+
+      assert.ok((dated?.wallMs ?? 0) > writtenMs + 9_000, `${dated?.wallMs} and ${writtenMs}`);
+      const wallMs = undated?.wallMs ?? 0;
+      assert.ok(wallMs > 0 && wallMs <= writtenMs, `${wallMs - writtenMs} ms`);
+    });
+
+    test("[R2] the newest replica and its time do not depend on the order of the directories", () => {
       const replica = (appliedSlot: number, wallMs: number): GroupSnapshot => {
         return { id: 1, appliedSlot, wallMs, meta: new Uint8Array(), rows: [] };
       };
       for (const [a, b, expected] of [
         [replica(10, 0), replica(10, 500), replica(10, 500)],
+        [replica(10, 100), replica(10, 500), replica(10, 500)],
         [replica(10, 0), replica(7, 500), replica(10, 500)],
         [replica(10, 400), replica(7, 500), replica(10, 400)],
         [replica(10, 0), replica(7, 0), replica(10, 0)],

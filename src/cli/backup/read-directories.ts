@@ -31,7 +31,7 @@ export async function readDirectories(
     const snapshots = survivorSnapshots(
       folder.recovery,
       (id) => newMachine(parts, id),
-      lastCheckpointedEntries(folder),
+      checkpointedEntries(folder),
     );
     const source = { clusterId, foundingGroups: groups, snapshots };
     return { ...source, clusterId: clusterIdOf(source) };
@@ -56,14 +56,19 @@ export async function readDirectories(
   return copy.members.length > 0 ? copy : { ...copy, members: founders };
 }
 
-/** A checkpoint has no wall time. The entries that it replaced have one, and usually are still in a log file. */
-function lastCheckpointedEntries({ recovery, visitLogFiles }: StoppedFolder): AcceptedRecord[] {
+/**
+ * A checkpoint has no wall time. The entries that it replaced have one, and usually are still in a log file. Returns the
+ * first and the last of them for each group.
+ */
+function checkpointedEntries({ recovery, visitLogFiles }: StoppedFolder): AcceptedRecord[] {
+  const first = new Map<GroupId, AcceptedRecord>();
   const last = new Map<GroupId, AcceptedRecord>();
   visitLogFiles((record) => {
     const { group, slot, value } = record;
     if (value.length === 0 || isMembersValue(value)) return;
     if (slot > (recovery.checkpoint(group)?.appliedSlot ?? 0)) return;
+    if (slot <= (first.get(group)?.slot ?? Infinity)) first.set(group, record);
     if (slot >= (last.get(group)?.slot ?? 0)) last.set(group, record);
   });
-  return [...last.values()];
+  return [...first.values(), ...last.values()];
 }
