@@ -3,6 +3,7 @@ import { createServer, type AddressInfo, type Socket } from "node:net";
 import * as assert from "uvu/assert";
 import { clusterConnector } from "../../src/cli/auto-join.ts";
 import { NodeClient, NodeUnreachable } from "../../src/cli/node-client.ts";
+import { ClusterPort } from "../../src/cli/restore/cluster-port.ts";
 import { parseReply } from "../../src/resp/reply-parser.ts";
 import { suite } from "../support/suite.ts";
 
@@ -75,6 +76,31 @@ suite("cli/node-client", (test) => {
         }
         const refusal = "CLUSTERDOWN not a member";
         assert.equal(results, [refusal, { reply: 4 }, refusal]);
+      }),
+    );
+  });
+
+  test("a restore continues at the next address, on one connection, if its node is cut off", async () => {
+    const sockets = new Set<Socket>();
+    const replying = (text: string) => (input: string, socket: Socket) => {
+      sockets.add(socket);
+      socket.write(text.repeat(input.split("*").length - 1));
+    };
+    await withServer(replying("-CLUSTERDOWN no leader\r\n"), (cutOff) =>
+      withServer(replying(":1\r\n"), async (healthy) => {
+        const host = "127.0.0.1";
+        const fallbacks = [{ host, port: healthy }];
+        const port = new ClusterPort({ host, port: cutOff, fallbacks, password: "" });
+        const read = async (): Promise<unknown> =>
+          new Promise((done) => port.readAll({ kind: "recovery-read" }, done));
+        try {
+          await Promise.all([read(), read()]);
+          assert.ok(port.isUnavailable);
+          assert.equal(await Promise.all([read(), read()]), [[1], [1]]);
+          assert.is(sockets.size, 2);
+        } finally {
+          port.close();
+        }
       }),
     );
   });

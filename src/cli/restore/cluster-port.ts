@@ -8,7 +8,6 @@ import type { Operation } from "../../machine/operation.ts";
 import { writeOperation } from "../../machine/operations/table.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
 import type { NodeAddress } from "../node-client.ts";
-import { NodeUnreachable } from "../node-client.ts";
 import { PatientClient, RETRY_LIMIT_MS } from "../patient-client.ts";
 
 const LOGIN_ERROR = /\b(NOAUTH|NOPERM|WRONGPASS) /;
@@ -20,7 +19,6 @@ export class ClusterPort implements RestorePort {
   /** True once a step may have changed the cluster. */
   hasWritten = false;
   readonly #address: NodeAddress;
-  #connecting: Promise<unknown> | null = null;
   #failingSinceMs: number | null = null;
   #isClosed = false;
 
@@ -58,15 +56,7 @@ export class ClusterPort implements RestorePort {
   }
 
   async #call(words: readonly string[]): Promise<Reply> {
-    // Concurrent requests share one attempt to reconnect.
-    this.#connecting ??= this.client.connect().finally(() => (this.#connecting = null));
-    const result = await this.#connecting.then(
-      () => this.client.call("PAXOS.RESTORE", ...words),
-      (thrown: unknown) => {
-        if (thrown instanceof NodeUnreachable) return thrown.message;
-        throw thrown;
-      },
-    );
+    const result = await this.client.call("PAXOS.RESTORE", ...words);
     this.isUnavailable = typeof result === "string";
     if (typeof result !== "string") {
       this.#failingSinceMs = null;
