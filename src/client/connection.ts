@@ -22,9 +22,12 @@ export class ServerError extends Error {
   override readonly name = "ServerError";
   /** The first word, such as `CLUSTERDOWN`. */
   readonly code: string;
+  /** True for WRONGCLUSTER while another configured address may belong to the right cluster. */
+  readonly isMisdirected: boolean;
 
-  constructor(message: string) {
+  constructor(message: string, isMisdirected = false) {
     super(message);
+    this.isMisdirected = isMisdirected;
     this.code = message.split(" ", 1)[0] ?? "";
   }
 }
@@ -47,8 +50,16 @@ export class NoAnswer extends Error {
  */
 export type Late = (answer: Promise<RawReply>) => void;
 
+interface OpenOptions {
+  readonly closed: AbortSignal;
+  readonly giveUp: AbortSignal | undefined;
+  /** Called when the node replies WRONGCLUSTER. Returns {@link ServerError.isMisdirected}. */
+  readonly onWrongCluster: () => boolean;
+}
+
 export class Connection {
   readonly endpoint: Endpoint;
+  readonly #onWrongCluster: OpenOptions["onWrongCluster"];
   readonly #redis: Redis;
   readonly #ended = new AbortController();
   /** Reject the requests on the way. */
@@ -59,8 +70,9 @@ export class Connection {
   #isDisconnecting = false;
   #failure = "the node closed the connection";
 
-  private constructor(endpoint: Endpoint, redis: Redis, closed: AbortSignal) {
+  private constructor(endpoint: Endpoint, redis: Redis, { closed, onWrongCluster }: OpenOptions) {
     this.endpoint = endpoint;
+    this.#onWrongCluster = onWrongCluster;
     this.#redis = redis;
     redis.on("error", (error: Error) => {
       this.#failure = errorMessage(error);
@@ -80,8 +92,9 @@ export class Connection {
   static async open(
     endpoint: Endpoint,
     settings: ClientSettings,
-    { closed, giveUp }: { readonly closed: AbortSignal; readonly giveUp: AbortSignal | undefined },
+    options: OpenOptions,
   ): Promise<Connection> {
+    const { closed, giveUp } = options;
     const { username, password, tls, db, name, connectTimeoutMs } = settings;
     if (closed.aborted) throw new NoAnswer(`${formatEndpoint(endpoint)}: ${CLOSED}`, false);
     const redis = new Redis({
@@ -103,7 +116,7 @@ export class Connection {
       retryStrategy: null,
       maxRetriesPerRequest: 0,
     });
-    const connection = new Connection(endpoint, redis, closed);
+    const connection = new Connection(endpoint, redis, options);
     // ioredis bounds the connecting, not the greeting behind it: a frozen node takes connections.
     const timer = setTimeout(
       () => connection.close(`no handshake reply within ${connectTimeoutMs} ms`),
@@ -166,7 +179,8 @@ export class Connection {
         throw thrown;
       }
       if (thrown instanceof Error && thrown.name === "ReplyError") {
-        throw new ServerError(thrown.message);
+        const { message } = thrown;
+        throw new ServerError(message, message.startsWith("WRONGCLUSTER ") && this.#onWrongCluster());
       }
       throw this.#noAnswer(this.#failure, true);
     } finally {

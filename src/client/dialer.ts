@@ -18,6 +18,8 @@ export class Dialer {
   readonly clock: Clock;
   /** A ring that begins with the preferred node. */
   readonly #nodes: { readonly endpoint: Endpoint; avoidedUntilMs: number }[];
+  /** The nodes that have replied WRONGCLUSTER. */
+  readonly #foreign = new Set<Endpoint>();
   readonly routes = new RouteTable();
   readonly #end = new AbortController();
   readonly closed: AbortSignal = this.#end.signal;
@@ -62,7 +64,8 @@ export class Dialer {
 
   /** As {@link Connection.open}. */
   async connect(endpoint: Endpoint, giveUp?: AbortSignal): Promise<Connection> {
-    return Connection.open(endpoint, this.settings, { closed: this.closed, giveUp });
+    const onWrongCluster = (): boolean => this.#foreign.add(endpoint).size < this.#nodes.length;
+    return Connection.open(endpoint, this.settings, { closed: this.closed, giveUp, onWrongCluster });
   }
 
   close(): void {

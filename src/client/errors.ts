@@ -251,6 +251,7 @@ function inBrackets(said: string): string {
 
 function adviceFor(said: string): string {
   if (/^(NOAUTH|WRONGPASS) /.test(said)) return "pass the correct password to createClient";
+  if (said.startsWith("WRONGCLUSTER ")) return "list the nodes of that cluster in addresses";
   if (said.startsWith("OOM ")) return "wait until locks are freed";
   return /unknown command/i.test(said)
     ? "check that addresses lists Paxlock nodes of this version"

@@ -47,6 +47,7 @@ export async function* watch(
       } catch (thrown) {
         if (!canPass(thrown)) throw refusal(thrown, doing, [key]);
         if (dialer.closed.aborted) throw new ClientClosedError();
+        if (!(thrown instanceof NoAnswer) && thrown.isMisdirected) line.turnAway(thrown.message);
         if (thrown instanceof NoAnswer && thrown.sent) heardMs = clock.nowMs();
         if (clock.nowMs() - heardMs >= settings.requestTimeoutMs) {
           throw new UnavailableError(doing, { said: thrown.message });

@@ -56,7 +56,36 @@ async function withScene(listed: number, body: (scene: Scene) => Promise<void>):
   });
 }
 
+const WRONG_CLUSTER = "WRONGCLUSTER after a split, cluster old has the default databases";
+
 suite("client/routing", (test) => {
+  test("after a split, WRONGCLUSTER is an error only once every address has returned it", async () => {
+    const requests: readonly ((client: Client) => Promise<unknown>)[] = [
+      async (client) => client.info(LOW),
+      async (client) => (await client.acquire(LOW, { waitMs: 1_000 })).release(),
+      async (client) => client.watch(LOW).next(),
+    ];
+    for (const request of requests) {
+      await withFakeCluster(3, async (cluster) => {
+        const { fate } = cluster;
+        cluster.fate = (seen) => {
+          const [command = ""] = seen.args;
+          if (seen.node < 2 && /^LOCK\.(?!SESSION)/.test(command)) return { error: WRONG_CLUSTER };
+          return command === "LOCK.WATCH" ? { error: "ERR reached" } : fate(seen);
+        };
+        const outcome = async (listed: number): Promise<string> => {
+          const client = new Client({ addresses: cluster.addresses.slice(0, listed) });
+          return request(client)
+            .then(() => "reached", String)
+            .finally(async () => client.close());
+        };
+
+        assert.match(await outcome(3), "reached");
+        for (const listed of [1, 2]) assert.match(await outcome(listed), /^RefusedError.*WRONGCLUSTER/);
+      });
+    }
+  });
+
   test("requests, waits and bound locks go to a host, and follow a change of routes", async () => {
     await withScene(4, async ({ cluster, nodesFor, refresh }) => {
       place(cluster, [2], [4]);
