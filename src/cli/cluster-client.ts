@@ -5,6 +5,7 @@ import {
   LockLostError,
   NotAcquiredError,
   PaxlockError,
+  RefusedError,
   UnavailableError,
 } from "../client/errors.ts";
 import { fromBytes, quote } from "../config/values.ts";
@@ -50,7 +51,7 @@ export async function withClient(
 }
 
 /** The client library's messages mention its own options, so they are reworded for the command line. */
-function messageOf(error: PaxlockError): string {
+export function messageOf(error: PaxlockError): string {
   if (error instanceof NotAcquiredError) {
     const [key = ""] = error.keys;
     const waited = `${Math.round(error.waitedMs)} ms`;
@@ -63,6 +64,10 @@ function messageOf(error: PaxlockError): string {
     const failure = tlsFailure(error.message);
     if (failure !== null) return `cannot connect with TLS: ${failure}`;
     return error.message.replace("addresses names them", "--address names them");
+  }
+  if (error instanceof RefusedError && error.message.includes("has the default databases;")) {
+    const advice = "to use the locks of this cluster, pass --user with a tenant's user";
+    return error.message.replace(error.advice, advice);
   }
   return error.message;
 }

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, ListOptions } from "../client/client.ts";
 import { PaxlockError, RefusedError } from "../client/errors.ts";
 import type { LockEntry } from "../client/replies.ts";
-import { withClient } from "./cluster-client.ts";
+import { messageOf, withClient } from "./cluster-client.ts";
 import { UsageError, warn } from "./complain.ts";
 import { lockJson, locksSignature, locksText, moreText, type ShownLock } from "./locks-text.ts";
 import { LOCKS_COMMAND, LOCKS_SHOWN } from "./own-commands.ts";
@@ -95,7 +95,7 @@ async function pollLocks(query: Query, stop: AbortSignal): Promise<readonly [str
     return [locksSignature(snapshot.locks), text(snapshot, query) + end];
   } catch (thrown) {
     if (!(thrown instanceof PaxlockError)) throw thrown;
-    const { message } = thrown;
+    const message = messageOf(thrown);
     const shown = query.json ? `${JSON.stringify({ problem: message })}\n` : `! ${message}\n`;
     return [`! ${thrown.code}`, shown + end];
   }

@@ -180,7 +180,10 @@ export class Connection {
       }
       if (thrown instanceof Error && thrown.name === "ReplyError") {
         const { message } = thrown;
-        throw new ServerError(message, message.startsWith("WRONGCLUSTER ") && this.#onWrongCluster());
+        throw new ServerError(
+          message,
+          message.startsWith("WRONGCLUSTER ") && this.#onWrongCluster(),
+        );
       }
       throw this.#noAnswer(this.#failure, true);
     } finally {

@@ -65,7 +65,11 @@ export class Dialer {
   /** As {@link Connection.open}. */
   async connect(endpoint: Endpoint, giveUp?: AbortSignal): Promise<Connection> {
     const onWrongCluster = (): boolean => this.#foreign.add(endpoint).size < this.#nodes.length;
-    return Connection.open(endpoint, this.settings, { closed: this.closed, giveUp, onWrongCluster });
+    return Connection.open(endpoint, this.settings, {
+      closed: this.closed,
+      giveUp,
+      onWrongCluster,
+    });
   }
 
   close(): void {

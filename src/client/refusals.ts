@@ -14,7 +14,11 @@ const PASSING = new Set(["TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MISCONF", "LOADI
 /** True when there was no answer, or the cluster only cannot do it now. */
 export function canPass(thrown: unknown): thrown is ServerError | NoAnswer {
   if (!(thrown instanceof ServerError)) return thrown instanceof NoAnswer;
-  return PASSING.has(thrown.code) || thrown.isMisdirected || /max number of clients/i.test(thrown.message);
+  return (
+    PASSING.has(thrown.code) ||
+    thrown.isMisdirected ||
+    /max number of clients/i.test(thrown.message)
+  );
 }
 
 /** True when the request may have had its effect although it failed. */

@@ -11,7 +11,7 @@ import { fieldOf, given, listOf } from "./lock-commands.ts";
 import { databasesInUse, LockListing } from "./lock-listing.ts";
 import { selectableDatabases } from "./login.ts";
 import { notationOf } from "./notation.ts";
-import type { Problem } from "./problem.ts";
+import { problemOf, ProblemError, type Problem } from "./problem.ts";
 import * as schemas from "./schemas.ts";
 
 interface Wanted {
@@ -45,6 +45,15 @@ const NOT_HELD: Problem = {
   code: "NOTHELD",
   detail: "this owner does not hold the lock; its lease may have expired",
 };
+
+/** An administrator of a cluster that has left in a split has reached the right cluster, but must name a tenant. */
+function checkListable({ server }: ServingNode, db: number): void {
+  const error = isTenantDatabase(db) ? null : server.foreign.databaseError(db);
+  if (error === null) return;
+  const problem = problemOf(error);
+  const advice = "all locks of this cluster belong to tenants, so choose a tenant (?tenant=name)";
+  throw new ProblemError({ ...problem, detail: `${advice}; ${problem.detail}` });
+}
 
 /** Registers the routes of locks and of the tenants that have some; `serving` is null until the node serves. */
 export function lockRoutes(
@@ -82,6 +91,7 @@ export function lockRoutes(
     { schema: schemas.list },
     async (request, reply) =>
       answer(request, reply, async (call, node, db) => {
+        checkListable(node, db);
         const { query } = request;
         const isOne = query.db !== undefined || isTenantDatabase(db);
         const databases = isOne ? [query.db ?? 0] : databasesInUse(node.server);
@@ -96,6 +106,7 @@ export function lockRoutes(
     { schema: schemas.hottest },
     async (request, reply) =>
       answer(request, reply, async (call, node, db) => {
+        checkListable(node, db);
         // Refused for a user who may not see every lock.
         await call("LOCK.LIST", "QUEUED", "COUNT", "1");
         const isOne = request.query.db !== undefined || isTenantDatabase(db);

@@ -81,7 +81,8 @@ suite("client/routing", (test) => {
         };
 
         assert.match(await outcome(3), "reached");
-        for (const listed of [1, 2]) assert.match(await outcome(listed), /^RefusedError.*WRONGCLUSTER/);
+        for (const listed of [1, 2])
+          assert.match(await outcome(listed), /^RefusedError.*WRONGCLUSTER/);
       });
     }
   });

@@ -33,9 +33,10 @@ async function withNode(
     server: node,
     events: new Subscriptions(),
     onAnswered: () => () => undefined,
-    connect: () => {
-      throw new Error("no command may be sent");
-    },
+    connect: () => ({
+      call: () => Promise.reject(new Error("no command may be sent")),
+      close: () => undefined,
+    }),
     traces: null,
   });
   try {
@@ -86,6 +87,16 @@ suite("http/starting", (test) => {
       for (const text of responses)
         assert.match(text, /^421 .*WRONGCLUSTER.*connect to host:7004/, text);
       assert.match(await get("v1/locks", `Basic ${btoa("bob:x")}`), /^401 /);
+    });
+  });
+
+  test("a list of locks in a cluster without the default databases asks for a tenant", async () => {
+    const part = { cluster: "other", addresses: ["host:7001"] };
+    const databaseError = () => wrongCluster("the default databases", part);
+    const foreign = { ...fakeServer().foreign, databaseError };
+    await withNode(fakeServer({ foreign }), async (get) => {
+      for (const path of ["v1/locks", "v1/hottest"])
+        assert.match(await get(path), /^421 .*WRONGCLUSTER.*\?tenant=.*connect to host:7001"/);
     });
   });
 
