@@ -4,7 +4,7 @@
  * Each group's events form a *stream* with consecutive sequence numbers. A sink keeps one *cursor* per stream: the
  * number of the last event that it has stored or counted as lost.
  */
-import type { Millis, WallMillis } from "./ids.ts";
+import type { GroupId, Millis, WallMillis } from "./ids.ts";
 
 /** The events that end a hold. `lost` means that the holder's session ended. */
 export const HISTORY_END_KINDS = ["released", "expired", "broken", "lost"] as const;
@@ -142,6 +142,17 @@ export interface OutboxView {
   /** Returns the oldest events above the sequence number `after`, or null if the outbox has none. */
   read(after: number, eventsMax: number): HistoryBatch | null;
 }
+
+/** A database whose cursor for the stream has reached `sequence` has all events of the group up to `untilMs`. */
+export interface StreamMark {
+  readonly stream: string;
+  readonly sequence: number;
+  /** Absent if `sequence` is the group's newest event. */
+  readonly untilMs?: WallMillis;
+}
+
+/** The marks of every group of a cluster. A group whose leader has not reported any has an empty list. */
+export type GroupMarks = ReadonlyMap<GroupId, readonly StreamMark[]>;
 
 export interface HistoryStatus {
   readonly isOn: boolean;

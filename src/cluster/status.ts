@@ -6,6 +6,7 @@ import { hostsOf, zoneOf } from "../machine/placement.ts";
 import { describeBallot } from "../paxos/ballot.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { Group } from "../group/group.ts";
+import { marksOf } from "./history/marks.ts";
 import { recoveryStatus } from "./recovery-status.ts";
 
 /** A split changes the id of the leaving nodes while they run. */
@@ -78,6 +79,7 @@ function groupStatus({ self, clock, routes: { map } }: NodeContext, group: Group
   const { summary, hosted } = group;
   const role = hosted?.progress.role ?? "follower";
   const leaseMs = (hosted?.progress.confirmedUntil ?? -Infinity) - clock.monotonicMs();
+  const historyMarks = hosted === null ? [] : marksOf(hosted);
   return {
     group: group.id,
     role,
@@ -99,6 +101,7 @@ function groupStatus({ self, clock, routes: { map } }: NodeContext, group: Group
     ...(map.placement === undefined
       ? {}
       : { hosts: hostsOf(map, group.id), hosted: hosted !== null }),
+    ...(historyMarks.length === 0 ? {} : { historyMarks }),
   };
 }
 

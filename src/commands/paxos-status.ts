@@ -4,6 +4,7 @@
  * Only a group's leader knows the lease and the followers' lag, so `paxlock status` queries every node.
  * Users' scripts depend on the fields: add new ones freely, but never rename one or change its meaning.
  */
+import type { StreamMark } from "../base/history-sink.ts";
 import type { GroupId, Millis, NodeId, Slot } from "../base/ids.ts";
 import type { LinkProblem } from "../base/ports.ts";
 import type { MapReply, Reply } from "../base/reply.ts";
@@ -101,6 +102,8 @@ export interface GroupStatus {
   readonly hosted?: boolean;
   /** Set by a leader that keeps the group only because of PAXOS.HANDOVER. */
   readonly handedOver?: boolean;
+  /** Set by a leader that a majority has recently confirmed, once history has been switched on. Absent in 0.5.0. */
+  readonly historyMarks?: readonly StreamMark[];
 }
 
 /** A member of one group. */
@@ -192,7 +195,12 @@ function groupReply(group: GroupStatus): Reply {
     ...optional("hosts", group.hosts),
     ...optional("hosted", group.hosted === undefined ? undefined : Number(group.hosted)),
     ...optional("handed-over", group.handedOver === true ? 1 : undefined),
+    ...optional("history-marks", group.historyMarks?.map(markReply)),
   ]);
+}
+
+function markReply({ stream, sequence, untilMs }: StreamMark): Reply {
+  return map([["stream", stream], ["sequence", sequence], ...optional("until-ms", untilMs)]);
 }
 
 function optional(name: string, value: Reply | undefined): (readonly [string, Reply])[] {
@@ -306,6 +314,7 @@ function readGroup(reply: unknown): GroupStatus | null {
   const role = ROLES.find((known) => known === fields.get("role"));
   const members = itemsOf(fields.get("members"), readMember);
   const hosts = itemsOf(fields.get("hosts"), (host) => (isCount(host) ? host : null));
+  const historyMarks = itemsOf(fields.get("history-marks"), readMark);
   if (!isCount(group) || role === undefined || members === null) return null;
   return {
     group,
@@ -321,7 +330,16 @@ function readGroup(reply: unknown): GroupStatus | null {
     members,
     ...(hosts === null ? {} : { hosts, hosted: fields.get("hosted") === 1 }),
     ...(fields.get("handed-over") === 1 ? { handedOver: true } : {}),
+    ...(historyMarks === null ? {} : { historyMarks }),
   };
+}
+
+function readMark(reply: unknown): StreamMark | null {
+  const fields = fieldsOf(reply);
+  const sequence = fields?.get("sequence");
+  if (fields === null || !isCount(sequence)) return null;
+  const until = fields.has("until-ms") ? { untilMs: count(fields.get("until-ms")) } : {};
+  return { stream: text(fields.get("stream")), sequence, ...until };
 }
 
 function readMember(reply: unknown): GroupMember | null {

@@ -12,11 +12,12 @@ import {
   HISTORY_TIME_MAX,
   HISTORY_WARNINGS,
 } from "../base/history-query.ts";
+import type { GroupMarks } from "../base/history-sink.ts";
 import { HISTORY_END_KINDS } from "../base/history-sink.ts";
 import type { WallMillis } from "../base/ids.ts";
 import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { findClockStep, inOrder } from "./event-order.ts";
-import type { HistoryReader, Period } from "./postgres/reader.ts";
+import type { Coverage, HistoryReader, Period } from "./postgres/reader.ts";
 import { NOTABLE_KINDS } from "./postgres/reader.ts";
 import { originalBytes, storedText } from "./stored-text.ts";
 
@@ -33,10 +34,10 @@ type Part<Field extends keyof HistoryAnswer> = Pick<HistoryAnswer, Field | "warn
 /** The progress of the export to the queried database, as seen by this node. */
 export interface ExportProgress {
   readonly nowMs: WallMillis;
-  /** The time of the oldest event that the node has not seen stored. Null if there is none. */
-  readonly pendingFromMs: WallMillis | null;
-  /** False if other events may be missing too. The newest stored event is then the only evidence. */
-  readonly isComplete: boolean;
+  /** False if history is off, or the cluster is another one. Nothing after the newest stored event is known then. */
+  readonly isRecording: boolean;
+  /** Collected after `nowMs`. Empty for another cluster. */
+  readonly groups: GroupMarks;
 }
 
 /** The cluster and tenant whose history is queried. */
@@ -75,14 +76,10 @@ export async function answerQuestion(
       ),
     );
   }
-  const { startMs, newestMs } = coverage;
+  const { startMs } = coverage;
   if ((fromMs ?? period.toMs) < startMs) warnings.push(warning("before-start", null, startMs));
-  const { nowMs, pendingFromMs, isComplete } = progress;
-  const exportedMs = Math.min(
-    isComplete ? Math.max(nowMs, newestMs ?? 0) : (newestMs ?? startMs),
-    (pendingFromMs ?? Infinity) - 1,
-  );
-  if ((toMs ?? nowMs) > exportedMs) warnings.push(warning("not-exported", exportedMs, null));
+  const exportedMs = exportedUntil(coverage, progress);
+  if ((toMs ?? progress.nowMs) > exportedMs) warnings.push(warning("not-exported", exportedMs, null));
   for (const found of [page, held, queue].flatMap((part) => part?.warnings ?? [])) {
     if (!warnings.some(({ code }) => code === found.code)) warnings.push(found);
   }
@@ -96,6 +93,26 @@ export async function answerQuestion(
     cursor: page?.cursor ?? null,
     warnings,
   };
+}
+
+/** Returns the time up to which the database has the events of all groups. A key may have been in any of them. */
+function exportedUntil(
+  { startMs, streams }: Coverage,
+  { nowMs, isRecording, groups }: ExportProgress,
+): WallMillis {
+  const newestMs = Math.max(0, ...streams.map(({ lastMs }) => lastMs ?? 0)) || startMs;
+  const times = [...groups].map(([group, marks]) => {
+    const name = marks[0]?.stream;
+    // Without marks, the stream is known only by the group in its ID. After a split, several may match.
+    const own = streams.filter(({ id }) =>
+      name === undefined ? id.split("-")[1] === String(group) : id === name,
+    );
+    // More events may have the time of the last stored one.
+    const storedMs = own.length === 0 ? startMs : Math.min(...own.map(({ lastMs }) => lastMs ?? startMs));
+    const reached = marks.filter(({ sequence }) => sequence <= (own[0]?.sequence ?? 0));
+    return Math.max(storedMs - 1, ...reached.map(({ untilMs }) => untilMs ?? Infinity));
+  });
+  return Math.min(isRecording ? Math.max(nowMs, newestMs) : newestMs, ...times);
 }
 
 interface Asked {

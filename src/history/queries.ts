@@ -25,7 +25,7 @@ export interface QueryOptions {
   readonly settings: () => Pick<HistorySettings, "cluster" | "keys">;
   /** Returns the ID of the tenant that has this name now. */
   readonly tenantId: (name: string) => string;
-  readonly progress: () => ExportProgress;
+  readonly progress: () => Promise<ExportProgress>;
 }
 
 export class HistoryQueries implements HistoryQueryPort {
@@ -52,7 +52,6 @@ export class HistoryQueries implements HistoryQueryPort {
       const tenantId = askedBy === "" ? undefined : this.#options.tenantId(askedBy);
       const settings = this.#options.settings();
       const own = storedText(settings.cluster);
-      const known = this.#options.progress();
       // Until this cluster has a history ID, any history under its cluster ID is that of another cluster.
       const isOwn = question.cluster === undefined && (isOn || own !== "");
       const ids = isOwn
@@ -62,7 +61,7 @@ export class HistoryQueries implements HistoryQueryPort {
       if (ids.length > 1) return { kind: "ambiguous-cluster", ids: ids.map(toBytes) };
       const scope = { cluster, tenantId, keys: cluster === own ? settings.keys : [] };
       const progress =
-        cluster === own ? known : { ...known, pendingFromMs: null, isComplete: false };
+        cluster === own ? await this.#options.progress() : { nowMs: Date.now(), isRecording: false, groups: new Map() };
       const owner = question.owner === undefined ? undefined : shortened(question.owner);
       const answer = await answerQuestion(this.#reader, scope, { ...question, owner }, progress);
       if (answer === null) return { kind: "unknown-cluster" };

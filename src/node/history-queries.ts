@@ -1,7 +1,10 @@
 /** Chooses the database that answers this node's history queries, and reports how current that database is. */
+import type { GroupMarks } from "../base/history-sink.ts";
+import { collectMarks } from "../cluster/history/marks.ts";
 import { clusterIdOf } from "../cluster/status.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { NodeCore } from "../core/node-core.ts";
+import type { ExportProgress } from "../history/answers.ts";
 import { HistoryQueries } from "../history/queries.ts";
 import { systemClock } from "./clock.ts";
 
@@ -16,19 +19,24 @@ export function openHistoryQueries(
     clusterId: () => clusterIdOf(core),
     settings: () => core.history.settings,
     tenantId: (name) => core.catalog.tenant(name)?.get("id") ?? "",
-    progress: () => {
-      const nowMs = systemClock.wallMs();
-      const { isOn, sinks } = core.history.status();
-      const status = sinks.find(({ name }) => name === sink?.name);
-      const seesAllGroups = core.groups.every(
-        ({ hosted, summary }) =>
-          hosted !== null && !summary.leaderless && summary.appliedSlot >= summary.chosenSlot,
-      );
-      return {
-        nowMs,
-        pendingFromMs: status === undefined || status.pending === 0 ? null : nowMs - status.lagMs,
-        isComplete: isOn && historyReplica === null && seesAllGroups,
-      };
-    },
+    progress: sharedProgress(core),
   });
+}
+
+/** Concurrent queries share a round of requests to the leaders. Each gets a round that starts after its call. */
+function sharedProgress(core: NodeCore): () => Promise<ExportProgress> {
+  let last: Promise<unknown> = Promise.resolve();
+  let next: Promise<ExportProgress> | null = null;
+  return async () => {
+    next ??= last.then(async () => {
+      next = null;
+      const [nowMs, isRecording] = [systemClock.wallMs(), core.history.isOn];
+      const groups = await new Promise<GroupMarks>((resolve) => {
+        collectMarks(core, (args, sink) => core.admin.request(args, sink), resolve);
+      });
+      return { nowMs, isRecording, groups };
+    });
+    last = next;
+    return next;
+  };
 }

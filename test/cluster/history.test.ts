@@ -1,14 +1,15 @@
 /** The export of history in virtual time: nodes that disagree, sinks that hang, upgrades and splits. */
 import * as assert from "uvu/assert";
-import type { HistoryEvent } from "../../src/base/history-sink.ts";
+import type { GroupMarks, HistoryEvent } from "../../src/base/history-sink.ts";
 import { OK } from "../../src/base/reply.ts";
+import { collectMarks } from "../../src/cluster/history/marks.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { ClusterOptions } from "../replica/cluster-world.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
 import { setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
 import { Sinks } from "./history-sinks.ts";
-import { placedWorld, restart, votersAt } from "./placed-world.ts";
+import { placedWorld, replicasOf, restart, votersAt } from "./placed-world.ts";
 import { SplitWorld } from "./split-world.ts";
 
 function lock(world: ClusterWorld, key: string): void {
@@ -114,6 +115,34 @@ suite("cluster/history", (test) => {
     const problems = world.up.map(({ core }) => core.history.status().problem);
 
     assert.ok(problems.some((problem) => /^no host of group \d+ names the sink db/.test(problem)));
+  });
+
+  test("a node learns the marks of a group on other nodes, but only while it has a majority", () => {
+    const sinks = new Sinks(() => ["db", "hung"]);
+    const world = placedWorld({ history: sinks.history });
+    const { core } = world.node(1);
+    const marksOfGroup = (): unknown => {
+      const results: GroupMarks[] = [];
+      collectMarks(core, (args, sink) => core.admin.request(args, sink), (marks) => results.push(marks));
+      world.pass(1_000);
+      assert.is(results.length, 1);
+      return results[0]?.get(1)?.map(({ sequence, untilMs }) => [sequence, untilMs]);
+    };
+    world.pass(3_000);
+    assert.is(core.group(1).hosted, null);
+    assert.equal(marksOfGroup(), [[0, undefined]]);
+
+    assert.is(world.answered(world.node(1).write(1, setNx("lock", "owner", 3_600_000))), OK);
+    world.pass(2_000);
+    const grantMs = sinks.stored.find(({ kind }) => kind === "granted")?.wallMs ?? 0;
+    assert.equal(marksOfGroup(), [[1, undefined], [0, grantMs - 1]]);
+
+    const leader = world.leader(1);
+    for (const id of replicasOf(world, 1)) if (id !== leader.id) world.node(id).kill();
+    world.pass(core.group(1).summary.leaseMs);
+    assert.equal(marksOfGroup(), []);
+    leader.kill();
+    assert.equal(marksOfGroup(), []);
   });
 
   test("after a split, each cluster records under its own id, and the old one stops tracking the tenant", () => {

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { HistoryAnswer, HistoryQuestion } from "../../src/base/history-query.ts";
+import type { GroupMarks, StreamMark } from "../../src/base/history-sink.ts";
 import { REDLOCK_LOCKS_DATABASE } from "../../src/base/limits.ts";
 import { PostgresConnection } from "../../src/history/postgres/connection.ts";
 import { MIGRATIONS } from "../../src/history/postgres/migrations.ts";
@@ -49,14 +50,14 @@ async function ask(
   return run(queriesOf(url, settings), question);
 }
 
-function queriesOf(url: string, settings: Settings): HistoryQueries {
+function queriesOf(url: string, settings: Settings, groups: GroupMarks = new Map()): HistoryQueries {
   return new HistoryQueries({
     target: { kind: "postgres", name: "test", location: url },
     isOn: true,
     clusterId: () => "paxlock",
     settings: () => settings,
     tenantId: () => "",
-    progress: () => ({ nowMs: ALWAYS.toMs, pendingFromMs: null, isComplete: true }),
+    progress: async () => Promise.resolve({ nowMs: ALWAYS.toMs, isRecording: true, groups }),
   });
 }
 
@@ -333,6 +334,31 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
       return codesOf(await ask(world.url, { cluster: "paxlock@bb", keys: [] }, question));
     };
     assert.equal([await codes(1), await codes(2)], [[], ["not-exported"]]);
+  },
+
+  async "newer events of another group do not vouch for a group that is down or behind"(world) {
+    await append(world.sink, "id-1-a", [{ token: "1", atMs: DAY_MS }]);
+    await append(world.sink, "id-10-a", [{ key: "other", token: "2", atMs: 9 * DAY_MS }]);
+    /** Returns the days on which an answer warns. Group 10 is fully exported. */
+    const doubted = async (marks: readonly StreamMark[], group = 1): Promise<number[]> => {
+      const groups = new Map([[10, [{ stream: "id-10-a", sequence: 1 }]], [group, marks]]);
+      const queries = queriesOf(world.url, OWN, groups);
+      const days = [];
+      for (const day of [0.5, 2, 4, 10]) {
+        const atMs = START_MS + day * DAY_MS;
+        const { warnings } = await run(queries, { wants: "state", fromMs: atMs, toMs: atMs });
+        if (warnings?.some(({ code }) => code === "not-exported") === true) days.push(day);
+      }
+      return days;
+    };
+    const stream = "id-1-a";
+    const untilMs = START_MS + 3 * DAY_MS;
+    assert.equal(await doubted([]), [2, 4, 10], "down");
+    assert.equal(await doubted([{ stream, sequence: 1 }]), [], "idle");
+    assert.equal(await doubted([{ stream, sequence: 5 }, { stream, sequence: 1, untilMs }]), [4, 10], "cannot export");
+    assert.equal(await doubted([{ stream, sequence: 5 }, { stream, sequence: 4, untilMs }]), [2, 4, 10], "lagging replica");
+    assert.equal(await doubted([{ stream: "id-2-a", sequence: 0 }], 2), [], "never used");
+    assert.equal(await doubted([], 2), [0.5, 2, 4, 10], "down, and never exported");
   },
 
   async "pages are filled with the events that the user may read, and point to no others"(world) {

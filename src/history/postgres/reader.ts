@@ -48,8 +48,16 @@ export interface EventQuery extends Period {
 export interface Coverage {
   /** The history is complete from this time, apart from gaps. */
   readonly startMs: WallMillis;
-  /** The time of the newest event of the cluster, or of one that was split from it. Null if there is none. */
-  readonly newestMs: WallMillis | null;
+  /** The streams of the cluster, and of those that share its origin through a split. */
+  readonly streams: readonly StoredStream[];
+}
+
+interface StoredStream {
+  readonly id: string;
+  /** The cursor. */
+  readonly sequence: number;
+  /** The time of the last stored event. Null if there is none. */
+  readonly lastMs: WallMillis | null;
 }
 
 export interface StoredSettings extends Recording {
@@ -126,8 +134,9 @@ const GAPS = `
 /** The IDs of a cluster's streams start with the random part of its history ID. */
 const COVERAGE = `
   SELECT round(${toMs("greatest(first_seen, now() - keep)")}) AS "startMs",
-    (SELECT ${toMs("max(last_time)")} FROM paxlock.streams
-      WHERE starts_with(streams.id, coalesce(substring(clusters.id FROM '@([^@]*)$'), ''))) AS "newestMs"
+    (SELECT coalesce(json_agg(json_build_object('id', streams.id, 'sequence', sequence, 'lastMs', ${toMs("last_time")})), '[]')
+      FROM paxlock.streams
+      WHERE starts_with(streams.id, coalesce(substring(clusters.id FROM '@([^@]*)$'), ''))) AS streams
   FROM paxlock.clusters WHERE id = $1`;
 
 const SETTINGS = `
